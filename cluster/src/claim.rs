@@ -11,8 +11,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+pub use headwater_media::handover::{Progress, TrackProgress};
 use headwater_media::id::{DiscontinuitySeq, Epoch, GroupSeq, SessionId, StreamName, TrackName};
-use serde::{Deserialize, Serialize};
 
 use crate::command::{Answer, Claim, Cut, Grant, NodeState, Refusal, Role};
 use crate::id::{Incarnation, NodeId, WallTime};
@@ -25,38 +25,6 @@ pub const ASK_MAX: Duration = Duration::from_millis(100);
 /// How often a claim is made anew because the stream's epoch had moved on. Each time somebody
 /// else won; more than a few in a row are a fight that a policy must end.
 pub const ATTEMPTS_MAX: u32 = 8;
-
-/// How far a node has a stream.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Progress {
-    /// The epoch that this is about: the highest of which the node has anything.
-    #[serde(with = "crate::id::epoch")]
-    pub epoch: Epoch,
-    /// The node is the epoch's owner, and has stopped for good before it answered. Then all the
-    /// rest is exact.
-    pub fenced: bool,
-    /// The number after the highest group of which the node has anything.
-    #[serde(with = "crate::id::group_seq")]
-    pub next_group: GroupSeq,
-    /// The highest discontinuity number that it has seen.
-    #[serde(with = "crate::id::discontinuity_seq")]
-    pub discontinuity: DiscontinuitySeq,
-    /// How far each track goes.
-    pub tracks: Vec<TrackProgress>,
-}
-
-/// How far a node has a track: all before this frame, without a gap.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct TrackProgress {
-    /// The track.
-    #[serde(with = "crate::id::track_name")]
-    pub track: TrackName,
-    /// Its newest group.
-    #[serde(with = "crate::id::group_seq")]
-    pub group: GroupSeq,
-    /// How many of its frames the node has.
-    pub frames: u32,
-}
 
 /// A publisher's wish.
 #[derive(Clone, Debug)]

@@ -9,7 +9,8 @@
 use std::fmt;
 
 use bytes::Bytes;
-use headwater_media::id::{DiscontinuitySeq, Epoch, GroupSeq, SessionId, StreamName, TrackName};
+pub use headwater_media::handover::{Cut, Extension, Grant, Stop};
+use headwater_media::id::{DiscontinuitySeq, Epoch, GroupSeq, SessionId, StreamName};
 use serde::{Deserialize, Serialize};
 
 use crate::id::{Incarnation, NodeId, NodeName, Region, WallTime};
@@ -59,35 +60,19 @@ pub struct NodeInfo {
     pub incarnation: Incarnation,
 }
 
-/// Where the group that was in flight ends for good, on one track, when an owner is replaced.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Cut {
-    /// The track.
-    #[serde(with = "crate::id::track_name")]
-    pub track: TrackName,
-    /// Its last group of the epoch before. Higher groups of that epoch are void.
-    #[serde(with = "crate::id::group_seq")]
-    pub group: GroupSeq,
-    /// How many frames of that group count. More were never shown; who has fewer fetches them.
-    pub frames: u32,
-}
-
 /// A publisher's session asks for a stream.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Claim {
     /// The stream.
-    #[serde(with = "crate::id::stream_name")]
     pub stream: StreamName,
     /// The node that has the publisher.
     pub node: NodeId,
     /// Its start.
     pub incarnation: Incarnation,
     /// The publisher's session. The same session asking again gets its first answer.
-    #[serde(with = "crate::id::session_id")]
     pub session: SessionId,
     /// The stream's epoch as the claimer knows it (`View::epoch_of`). Another one stands: refused,
     /// and the answer tells it.
-    #[serde(with = "crate::id::epoch")]
     pub expects: Epoch,
     /// Take the stream also from a publisher that is live.
     pub takeover: bool,
@@ -95,49 +80,11 @@ pub struct Claim {
     /// next number. Only then may a claim begin below what was reserved.
     pub owner_answered: bool,
     /// The number to begin at, at least.
-    #[serde(with = "crate::id::group_seq")]
     pub first_group: GroupSeq,
     /// The discontinuity number to begin at, at least.
-    #[serde(with = "crate::id::discontinuity_seq")]
     pub discontinuity: DiscontinuitySeq,
     /// Where the tracks of the epoch before end.
     pub cut: Vec<Cut>,
-    /// The proposer's clock.
-    pub now: WallTime,
-}
-
-/// An owner's wish for more group numbers of one stream.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Extension {
-    /// The stream.
-    #[serde(with = "crate::id::stream_name")]
-    pub stream: StreamName,
-    /// The epoch in which it is owned.
-    #[serde(with = "crate::id::epoch")]
-    pub epoch: Epoch,
-    /// The first number that is not reserved.
-    #[serde(with = "crate::id::group_seq")]
-    pub reserved_to: GroupSeq,
-    /// The discontinuity number in use.
-    #[serde(with = "crate::id::discontinuity_seq")]
-    pub discontinuity: DiscontinuitySeq,
-}
-
-/// An owner's last word on what it published: exact numbers.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Stop {
-    /// The stream.
-    #[serde(with = "crate::id::stream_name")]
-    pub stream: StreamName,
-    /// The epoch in which it was owned.
-    #[serde(with = "crate::id::epoch")]
-    pub epoch: Epoch,
-    /// The number that the next group would have had.
-    #[serde(with = "crate::id::group_seq")]
-    pub next_group: GroupSeq,
-    /// The last discontinuity number used.
-    #[serde(with = "crate::id::discontinuity_seq")]
-    pub discontinuity: DiscontinuitySeq,
     /// The proposer's clock.
     pub now: WallTime,
 }
@@ -243,10 +190,8 @@ pub enum Command {
     /// as used. While its claimant lives, only that one may say so.
     Abandon {
         /// The stream.
-        #[serde(with = "crate::id::stream_name")]
         stream: StreamName,
         /// The epoch in which it was owned.
-        #[serde(with = "crate::id::epoch")]
         epoch: Epoch,
         /// The node that says so.
         node: NodeId,
@@ -257,7 +202,6 @@ pub enum Command {
     /// what the lost majority had granted.
     SkipNumbers {
         /// The number.
-        #[serde(with = "crate::id::group_seq")]
         first_group: GroupSeq,
     },
     /// A node that drains takes part again.
@@ -299,31 +243,12 @@ impl Default for Settings {
     }
 }
 
-/// What a claim that was granted is granted.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Grant {
-    /// The epoch: one more than the last.
-    #[serde(with = "crate::id::epoch")]
-    pub epoch: Epoch,
-    /// The number of the first group.
-    #[serde(with = "crate::id::group_seq")]
-    pub first_group: GroupSeq,
-    /// The discontinuity number of the first group.
-    #[serde(with = "crate::id::discontinuity_seq")]
-    pub discontinuity: DiscontinuitySeq,
-    /// The first number that may not be used before it is reserved.
-    #[serde(with = "crate::id::group_seq")]
-    pub reserved_to: GroupSeq,
-}
-
 /// A stream that was asked about in an epoch that is over.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct StaleStream {
     /// The stream.
-    #[serde(with = "crate::id::stream_name")]
     pub stream: StreamName,
     /// The epoch that stands (the same as asked, if the stream was ended in it).
-    #[serde(with = "crate::id::epoch")]
     pub current: Epoch,
 }
 
@@ -341,7 +266,6 @@ pub enum Refusal {
     #[error("the stream's epoch is {current}")]
     Stale {
         /// The epoch that stands.
-        #[serde(with = "crate::id::epoch")]
         current: Epoch,
     },
     /// The cluster has no such node (or removed it).

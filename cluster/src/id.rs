@@ -1,13 +1,10 @@
-//! Names and numbers of nodes, each its own type; and how the media crate's names and numbers are
-//! written on disk and wire.
-//!
-//! Not here: streams, sessions, groups and epochs themselves (`headwater_media::id`); who allots a
-//! node's number (`state`).
+//! Ids and names of nodes and regions.
 
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
+pub use headwater_media::handover::UnixMillis as WallTime;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -49,21 +46,6 @@ pub struct Incarnation(pub u64);
 impl fmt::Display for Incarnation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
-    }
-}
-
-/// Milliseconds since 1970 by the clock of whoever proposed a command. Replicas never read a clock
-/// of their own while they apply one.
-#[derive(
-    Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Debug, Default, Serialize, Deserialize,
-)]
-pub struct WallTime(pub u64);
-
-impl WallTime {
-    /// This time and `ms` milliseconds more.
-    #[must_use]
-    pub fn plus_ms(self, ms: u64) -> Self {
-        Self(self.0.saturating_add(ms))
     }
 }
 
@@ -145,79 +127,6 @@ name! {
 name! {
     /// Where a node stands: `eu-west`. Nodes of a region share a near network.
     Region
-}
-
-/// Serde for the media crate's names and numbers, which know no serde of their own. Used as
-/// `#[serde(with = "crate::id::stream_name")]`.
-macro_rules! as_text {
-    ($module:ident, $type:ty) => {
-        pub(crate) mod $module {
-            use serde::de::Error as _;
-            use serde::{Deserialize as _, Deserializer, Serializer};
-
-            pub(crate) fn serialize<S: Serializer>(
-                value: &impl std::borrow::Borrow<$type>,
-                serializer: S,
-            ) -> Result<S::Ok, S::Error> {
-                serializer.collect_str(value.borrow())
-            }
-
-            pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
-                deserializer: D,
-            ) -> Result<$type, D::Error> {
-                let text = String::deserialize(deserializer)?;
-                <$type>::parse(&text).map_err(D::Error::custom)
-            }
-        }
-    };
-}
-
-macro_rules! as_number {
-    ($module:ident, $type:ident) => {
-        pub(crate) mod $module {
-            use headwater_media::id::$type;
-            use serde::{Deserialize as _, Deserializer, Serialize as _, Serializer};
-
-            pub(crate) fn serialize<S: Serializer>(
-                value: &$type,
-                serializer: S,
-            ) -> Result<S::Ok, S::Error> {
-                value.0.serialize(serializer)
-            }
-
-            pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
-                deserializer: D,
-            ) -> Result<$type, D::Error> {
-                u64::deserialize(deserializer).map($type)
-            }
-        }
-    };
-}
-
-as_text!(stream_name, headwater_media::id::StreamName);
-as_text!(track_name, headwater_media::id::TrackName);
-as_number!(group_seq, GroupSeq);
-as_number!(epoch, Epoch);
-as_number!(discontinuity_seq, DiscontinuitySeq);
-
-pub(crate) mod session_id {
-    use headwater_media::id::SessionId;
-    use serde::de::Error as _;
-    use serde::{Deserialize as _, Deserializer, Serializer};
-
-    pub(crate) fn serialize<S: Serializer>(
-        value: &SessionId,
-        serializer: S,
-    ) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(value)
-    }
-
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
-        deserializer: D,
-    ) -> Result<SessionId, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        text.parse().map_err(D::Error::custom)
-    }
 }
 
 #[cfg(test)]

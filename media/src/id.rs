@@ -6,6 +6,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use thiserror::Error;
 
 /// Most segments a stream name may have.
@@ -157,6 +158,8 @@ macro_rules! number {
     ($(#[$doc:meta])* $name:ident($inner:ty)) => {
         $(#[$doc])*
         #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Debug, Default)]
+        #[derive(Serialize, Deserialize)]
+        #[serde(transparent)]
         pub struct $name(pub $inner);
 
         impl $name {
@@ -233,6 +236,27 @@ impl FromStr for SessionId {
         u128::from_str_radix(text, 16).map(Self).map_err(|_| SessionIdError)
     }
 }
+
+/// Serializes an id as its text, and validates it when it is read.
+macro_rules! serde_as_text {
+    ($name:ident, $parse:path) => {
+        impl Serialize for $name {
+            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                serializer.collect_str(self)
+            }
+        }
+
+        impl<'de> Deserialize<'de> for $name {
+            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                $parse(&String::deserialize(deserializer)?).map_err(de::Error::custom)
+            }
+        }
+    };
+}
+
+serde_as_text!(StreamName, StreamName::parse);
+serde_as_text!(TrackName, TrackName::parse);
+serde_as_text!(SessionId, SessionId::from_str);
 
 #[cfg(test)]
 mod tests {

@@ -7,8 +7,10 @@
 pub mod broadcast;
 pub mod bus;
 pub mod codec;
+pub mod flow;
 pub mod fmp4;
 pub mod frame;
+pub mod handover;
 pub mod id;
 pub mod language;
 pub mod limits;

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, Instant};
 
+pub use headwater_media::flow::ReceiveStats;
 use headwater_media::limits::BusLimits;
 use headwater_media::{
     Broadcast, BroadcastState, Epoch, GroupSeq, StreamName, TrackName, TrackWriter,
@@ -137,18 +138,6 @@ pub enum FillError {
     /// The frames do not fit.
     #[error("the frames do not fit: {}", .0.as_str())]
     Refused(RefuseReason),
-}
-
-/// Where a stream comes from, and how fast.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct ReceiveStats {
-    /// The present parent; none while one is looked for, and for streams published here.
-    pub parent: Option<u64>,
-    /// Payload bytes received, from all parents.
-    pub bytes: u64,
-    /// The recent time from a frame's capture to its arrival here; none while the owner's clock is
-    /// unknown.
-    pub delay: Option<Duration>,
 }
 
 /// All streams that the node pulls. Cheap to clone; clones share them.

@@ -22,35 +22,21 @@ pub(crate) enum Request {
     /// Answered by the leader alone.
     ReadIndex,
     /// How far has this stream come with you?
-    Progress {
-        #[serde(with = "crate::id::stream_name")]
-        stream: StreamName,
-    },
+    Progress { stream: StreamName },
     /// If you own this stream in this epoch: end it, and say how far it came.
-    Fence {
-        #[serde(with = "crate::id::stream_name")]
-        stream: StreamName,
-        #[serde(with = "crate::id::epoch")]
-        epoch: Epoch,
-    },
+    Fence { stream: StreamName, epoch: Epoch },
     /// These are all the nodes that I do not hear.
     Suspect(Vec<(NodeId, Incarnation)>),
     /// My certificate is about to end: sign this request (PKCS #10, DER).
     Renew { request: Vec<u8> },
     /// For how long has your publisher of this stream sent nothing?
-    Silence {
-        #[serde(with = "crate::id::stream_name")]
-        stream: StreamName,
-    },
+    Silence { stream: StreamName },
     /// Feed me the directory; I have the log up to here. Answered by a stream of `feed::wire`.
     Follow { from: Option<Position> },
     /// These are all the relays that I hear.
     Attending(Vec<(NodeId, Incarnation)>),
     /// How does this stream come to you?
-    Arrival {
-        #[serde(with = "crate::id::stream_name")]
-        stream: StreamName,
-    },
+    Arrival { stream: StreamName },
 }
 
 impl Request {

@@ -30,14 +30,12 @@ pub enum SnapshotError {
 /// A stream as it is written.
 #[derive(Serialize)]
 struct EntryRef<'a> {
-    #[serde(with = "crate::id::stream_name")]
     name: &'a StreamName,
     record: &'a StreamRecord,
 }
 
 #[derive(Deserialize)]
 struct Entry {
-    #[serde(with = "crate::id::stream_name")]
     name: StreamName,
     record: StreamRecord,
 }

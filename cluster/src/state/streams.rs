@@ -38,13 +38,10 @@ pub enum Publisher {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Start {
     /// The epoch.
-    #[serde(with = "crate::id::epoch")]
     pub epoch: Epoch,
     /// Its first group.
-    #[serde(with = "crate::id::group_seq")]
     pub first_group: GroupSeq,
     /// The discontinuity number of that group.
-    #[serde(with = "crate::id::discontinuity_seq")]
     pub discontinuity: DiscontinuitySeq,
     /// Where the tracks of the epoch before end.
     pub cut: Vec<Cut>,
@@ -58,15 +55,12 @@ pub struct StreamRecord {
     /// Whether it has a publisher.
     pub publisher: Publisher,
     /// The publisher's session.
-    #[serde(with = "crate::id::session_id")]
     pub session: SessionId,
     /// What the newest claim was granted.
     pub grant: Grant,
     /// The number at which the next claim begins, at least: all lower ones may have been used.
-    #[serde(with = "crate::id::group_seq")]
     pub reserved_to: GroupSeq,
     /// The highest discontinuity number that is known to be used.
-    #[serde(with = "crate::id::discontinuity_seq")]
     pub discontinuity: DiscontinuitySeq,
     /// The newest epochs' beginnings, newest last, [`STARTS_KEPT`] at most.
     pub starts: Vec<Start>,
@@ -132,13 +126,10 @@ impl StreamRecord {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Floor {
     /// The epoch that an unknown name counts as having.
-    #[serde(with = "crate::id::epoch")]
     pub epoch: Epoch,
     /// The first group of an unknown name, at least.
-    #[serde(with = "crate::id::group_seq")]
     pub group: GroupSeq,
     /// The first discontinuity number of an unknown name, at least.
-    #[serde(with = "crate::id::discontinuity_seq")]
     pub discontinuity: DiscontinuitySeq,
 }
 

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
+pub use headwater_media::flow::Flow;
 use headwater_media::limits::BusLimits;
 use headwater_media::{
     Broadcast, Epoch, Frame, GroupHeader, GroupSeq, StreamName, TrackName, WallTime,
@@ -31,7 +32,6 @@ use crate::wire::{Announced, Load, StartAt, WireError, close_code};
 
 use self::priority_gate::PriorityGate;
 use self::subscribe::FetchReply;
-pub use self::subscribe::Flow;
 pub(crate) use self::subscribe::{Command, PulledStream};
 
 /// Maximum number of commands waiting for a hop.
