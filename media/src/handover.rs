@@ -5,8 +5,10 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::frame::Group;
 use crate::id::{DiscontinuitySeq, Epoch, GroupSeq, StreamName, TrackName};
 use crate::time::WallTime;
+use crate::track::PartCount;
 
 /// Milliseconds since 1970, by the clock of the node that proposed a command. Replicas never read
 /// their own clock while they apply one.
@@ -105,4 +107,22 @@ pub struct TrackProgress {
     pub group: GroupSeq,
     /// The number of frames of that group.
     pub frames: u32,
+}
+
+/// The number of frames of `group` that are in complete parts, and so may have been served.
+#[must_use]
+pub fn frames_in_parts(group: &Group) -> u32 {
+    if let Some(len) = group.final_len() {
+        return len;
+    }
+    let (mut whole, mut count) = (0, PartCount::default());
+    for (index, frame) in (0..group.len()).filter_map(|at| Some((at, group.frame(at)?))) {
+        let ends = count.add(&group.header().config.parts, frame);
+        if ends.with {
+            whole = index + 1;
+        } else if ends.before {
+            whole = index;
+        }
+    }
+    whole
 }

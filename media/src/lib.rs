@@ -17,6 +17,7 @@ pub mod limits;
 pub mod time;
 pub mod track;
 pub mod ts;
+pub mod upstream;
 
 pub use broadcast::{Broadcast, BroadcastState, BroadcastWatch};
 pub use bus::{Cursor, Item, Start, TrackWriter};

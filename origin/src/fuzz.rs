@@ -3,10 +3,9 @@
 //! Not here: parsers that are public anyway. Not part of the interface.
 
 use bytes::BytesMut;
-
-use crate::http::hls::fuzz_target;
-use crate::ingest::rtmp::session::{Event, Session, SessionLimits};
-use crate::ingest::rtmp::tracks::Tracks;
+use headwater_hls::service::fuzz_target;
+use headwater_rtmp::session::{Event, Session, SessionLimits};
+use headwater_rtmp::tracks::Tracks;
 
 const LIMITS: SessionLimits =
     SessionLimits { message_bytes: 64 << 10, buffered_bytes: 96 << 10, chunk_streams: 16 };
@@ -26,7 +25,7 @@ pub fn http_head(bytes: &[u8]) {
 
 /// What callers send to the SRT port: datagrams, each behind two bytes.
 pub fn srt_port(bytes: &[u8]) {
-    crate::ingest::srt::protocol::fuzz_target(bytes);
+    headwater_srt::fuzz_target(bytes);
 }
 
 /// What an RTMP client sends after its handshake, with the tags it publishes.

@@ -2,9 +2,6 @@
 //!
 //! Not here: what is logged (each part says its own, with the fields `stream`, `session`, `peer`).
 
-use std::time::{Duration, Instant};
-
-use parking_lot::Mutex;
 use tracing_appender::non_blocking::{NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::format::FmtSpan;
@@ -66,29 +63,6 @@ fn speaks_of_us(filter: &str) -> bool {
     filter.split(',').any(|part| !part.contains('=') || part.trim().starts_with("headwater"))
 }
 
-/// Lines a second that callers of one kind can have logged by being refused.
-const REFUSALS_A_SECOND: u32 = 10;
-
-/// Keeps callers who are refused over and over from filling the disk: the counters have them all.
-pub(crate) struct Refusals(Mutex<Option<(Instant, u32)>>);
-
-impl Refusals {
-    pub(crate) const fn new() -> Self {
-        Self(Mutex::new(None))
-    }
-
-    /// Whether one more line may be written now.
-    #[allow(clippy::disallowed_methods, reason = "driver: spaces its log lines by the clock")]
-    pub(crate) fn may_log(&self) -> bool {
-        let now = Instant::now();
-        let mut lines = self.0.lock();
-        let under_way = lines.filter(|(since, _)| now < *since + Duration::from_secs(1));
-        let (since, count) = under_way.unwrap_or((now, 0));
-        *lines = Some((since, count.saturating_add(1)));
-        count < REFUSALS_A_SECOND
-    }
-}
-
 /// A filter, to which openraft's own lines belong only if it names them: the library tells of each
 /// heartbeat that a dead node misses, and the cluster says what matters of it.
 fn filter(text: &str) -> anyhow::Result<EnvFilter> {
@@ -104,12 +78,5 @@ mod tests {
     fn a_filter_for_another_program_says_nothing_of_this_one() {
         assert!(speaks_of_us("debug,quinn=off") && speaks_of_us("headwater_sfu=trace"));
         assert!(!speaks_of_us("myapp=debug"));
-    }
-
-    #[test]
-    fn who_is_refused_over_and_over_cannot_fill_the_log() {
-        let refusals = Refusals::new();
-        let lines = (0..1_000).filter(|_| refusals.may_log()).count();
-        assert!((10..100).contains(&lines), "{lines}");
     }
 }

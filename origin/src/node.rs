@@ -16,32 +16,33 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use arc_swap::ArcSwapOption;
+use headwater_access::Access;
 use headwater_cluster::cluster::{Cluster, Fault};
+use headwater_hls::packager::Packager;
+use headwater_hls::service::HlsService;
+use headwater_live::clock::Clock;
+use headwater_live::ownership::Ownership;
+use headwater_live::sessions::Sessions;
+use headwater_live::streams::Streams;
 use headwater_media::Broadcast;
 use headwater_relay::pulls::Pulls;
+use headwater_rtmp::{RtmpDeps, RtmpServer};
 use headwater_sfu::{Sfu, SfuError};
+use headwater_srt::{SrtDeps, SrtServer};
+use headwater_transcode::audio;
+use headwater_transcode::audio::AudioBridges;
+pub(crate) use record::api_url;
+pub use record::{Record, read_record};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use self::drain::Running;
-use crate::auth::Access;
 use crate::bridge::{Bridge, BridgeParts};
-use crate::clock::Clock;
 use crate::config::{Config, RawConfig};
-use crate::http::hls::HlsService;
 use crate::http::server::HttpServer;
-use crate::http::{Addresses, App, Health, Quorum, Routes, WebRtcSessions};
-use crate::ingest::rtmp::{RtmpDeps, RtmpServer};
-use crate::ingest::srt::{SrtDeps, SrtServer};
-use crate::ownership::{Clustered, NewsQueue, Ownership, StreamsHolder};
-use crate::packager::Packager;
-use crate::sessions::Sessions;
-use crate::streams::Streams;
-use crate::transcode::audio::{self, AudioBridges, HlsAudio};
-
-pub(crate) use record::api_url;
-pub use record::{Record, read_record};
+use crate::http::{Addresses, App, Health, HlsAudio, Quorum, Routes, WebRtcSessions};
+use crate::ownership::{Clustered, NewsQueue, StreamsHolder};
 
 /// How often streams whose publisher stays away are looked for, and metrics folded.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(200);
@@ -346,7 +347,8 @@ fn bind_srt(app: &Arc<App>) -> anyhow::Result<Option<SrtServer>> {
         sessions: app.sessions.clone(),
         streams: app.streams.clone(),
     };
-    SrtServer::bind(options, deps).map(Some).with_context(|| cannot_listen("srt", listen))
+    let server = SrtServer::bind(options, deps).with_context(|| cannot_listen("srt", listen))?;
+    Ok(Some(server.with_recoder(headwater_transcode::audio::aac_recoder)))
 }
 
 fn cannot_listen(section: &str, address: SocketAddr) -> String {

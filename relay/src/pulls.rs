@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 pub use headwater_media::flow::ReceiveStats;
 use headwater_media::limits::BusLimits;
+use headwater_media::upstream::{PullGuard, Upstream, UpstreamError};
 use headwater_media::{
     Broadcast, BroadcastState, Epoch, GroupSeq, StreamName, TrackName, TrackWriter,
 };
@@ -257,6 +258,38 @@ impl Drop for Pull {
 impl Hold for Pull {
     fn terms(&self, terms: Terms) {
         self.prefer(terms.priority.clamp(UNWATCHED, WATCHED));
+    }
+}
+
+impl PullGuard for Pull {
+    fn broadcast(&self) -> Broadcast {
+        self.broadcast()
+    }
+}
+
+impl Upstream for Pulls {
+    fn pull(&self, stream: &StreamName) -> Result<Box<dyn PullGuard>, UpstreamError> {
+        Ok(Box::new(self.pull(stream)?))
+    }
+
+    fn attach(
+        &self,
+        broadcast: &Broadcast,
+        writers: Vec<TrackWriter>,
+    ) -> Result<Box<dyn PullGuard>, UpstreamError> {
+        Ok(Box::new(self.attach(broadcast, writers)?))
+    }
+
+    fn detach(&self, stream: &StreamName) -> Option<(Broadcast, Vec<TrackWriter>)> {
+        self.detach(stream)
+    }
+
+    fn get(&self, stream: &StreamName) -> Option<(Broadcast, Epoch)> {
+        self.get(stream)
+    }
+
+    fn receive_stats(&self, stream: &StreamName) -> Option<ReceiveStats> {
+        self.receive_stats(stream)
     }
 }
 

@@ -131,10 +131,11 @@ fn put(view: &View, part: &str, value: Value) -> Command {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use headwater_cluster::command::{Answer, NodeInfo, Refusal, Role};
     use headwater_cluster::id::{Incarnation, NodeName, Region};
     use headwater_cluster::state::{NODES_MAX, State as Directory};
+
+    use super::*;
 
     fn relay(id: u64) -> Command {
         Command::PutNode(NodeInfo {

@@ -13,11 +13,11 @@ use headwater_cluster::command::{Cut, NodeState, Role};
 use headwater_cluster::id::NodeId;
 use headwater_cluster::state::{Publisher, StreamRecord};
 use headwater_cluster::view::View;
+use headwater_live::ingest::{ABSENCE_GROUPS_MAX, Heritage};
 use headwater_media::{Epoch, GroupSeq, StreamName, Track, TrackName};
 use headwater_relay::intake::CutOutcome;
 
 use super::Bridge;
-use crate::ingest::{ABSENCE_GROUPS_MAX, Heritage};
 
 /// How long the rest of a group is looked for that was in flight when its owner died.
 const FILL_WITHIN: Duration = Duration::from_secs(2);

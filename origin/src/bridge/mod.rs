@@ -21,12 +21,15 @@ use headwater_cluster::cluster::Cluster;
 use headwater_cluster::command::NodeState;
 use headwater_cluster::id::NodeId;
 use headwater_cluster::view::View;
+use headwater_live::clock::Clock;
+use headwater_live::streams::Streams;
 use headwater_media::{Epoch, StreamName};
 use headwater_relay::choice::Prospects;
 use headwater_relay::hop::{HopOptions, WallClock};
 use headwater_relay::plan::Options as TreeOptions;
 use headwater_relay::pulls::{Candidate, Parents, Pulls, Wanted};
 use headwater_relay::wire::{Announced, Load};
+use headwater_transcode::audio::AudioBridges;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -38,9 +41,6 @@ use self::hops::Hops;
 use self::tidy::Hot;
 use self::tree::Tree;
 pub(crate) use self::tree::nodes_of;
-use crate::clock::Clock;
-use crate::streams::Streams;
-use crate::transcode::audio::AudioBridges;
 
 /// Between two looks whether the children have left.
 const LEFT_INTERVAL: Duration = Duration::from_millis(10);

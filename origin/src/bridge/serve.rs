@@ -8,19 +8,19 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use headwater_live::streams::Streams;
 use headwater_media::{Broadcast, BroadcastState, Epoch, StreamName};
 use headwater_relay::hop::{Found, Hold, Hop, Source};
 use headwater_relay::parent::{Refusal, Terms};
 use headwater_relay::pulls::{Pull, Pulls, UNWATCHED, WATCHED};
 use headwater_relay::route::{Route, Standing};
 use headwater_relay::wire::{Announced, Load, RefusalCode, StartAt};
+use headwater_transcode::audio::{AudioBridges, AudioTarget};
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
 use super::Bridge;
 use super::load::Meter;
-use crate::streams::Streams;
-use crate::transcode::audio::{AudioBridges, AudioTarget};
 
 /// How often it is looked whether a stream that a child takes has another owner, and sound that
 /// other nodes' viewers need made.

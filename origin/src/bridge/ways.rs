@@ -97,10 +97,11 @@ impl Ways {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use headwater_cluster::command::{Answer, Command, NodeInfo, Role};
     use headwater_cluster::id::{Incarnation, NodeName, Region};
     use headwater_cluster::state::State as Directory;
+
+    use super::*;
 
     #[test]
     fn a_way_has_a_grade_once_enough_packets_were_counted_and_another_hop_begins_anew() {

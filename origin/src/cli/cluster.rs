@@ -14,6 +14,8 @@ use clap::{Args, Subcommand};
 use headwater_cluster::cluster::{NO_QUORUM, recover_force};
 use headwater_cluster::id::{NameError, NodeName};
 use headwater_cluster::identity::{Folder, Identity};
+use headwater_live::clock::Clock;
+use headwater_live::ingest::floor_of_unknown;
 use headwater_media::StreamName;
 use http::Method;
 use serde_json::Value as Json;
@@ -21,9 +23,7 @@ use serde_json::Value as Json;
 use super::client::{ask, send};
 use super::table::Table;
 use super::{FindArgs, complain, say, tree};
-use crate::clock::Clock;
 use crate::config::{Config, Input, NodeRole, Value as _};
-use crate::ingest::floor_of_unknown;
 
 #[derive(Subcommand, Debug)]
 pub(super) enum ClusterCommand {

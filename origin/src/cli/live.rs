@@ -6,9 +6,8 @@ use headwater_media::{SessionId, StreamName};
 use http::Method;
 use serde_json::Value;
 
-use super::FindArgs;
 use super::client::ask;
-use super::say;
+use super::{FindArgs, say};
 
 /// Lists streams, or shows one with its sessions.
 pub(super) fn streams(

@@ -146,8 +146,9 @@ impl Value for JoinToken {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use headwater_cluster::identity::ClusterId;
+
+    use super::*;
 
     fn read<T: Value>(text: &str) -> Option<T> {
         T::read(Input::Text(text))

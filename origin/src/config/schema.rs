@@ -19,7 +19,6 @@ use super::value::{
     BitRate, ByteSize, HlsAudio, Input, LogFilter, LogFormat, NodeRole, Passphrase,
     SecondPublisher, Value,
 };
-
 use crate::demo::DemoOptions;
 
 /// A key as documentation shows it.

@@ -13,6 +13,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
+use headwater_live::clock::Clock;
+use headwater_live::ingest::{Publisher, PushError, RawFrame, TrackId};
+use headwater_live::sessions::{OpenError, Role, SessionCounters, SessionInfo, Sessions};
+use headwater_live::streams::{PublishError, Streams};
 use headwater_media::codec::h264;
 use headwater_media::codec::opus::OpusConfig;
 use headwater_media::{ClockRate, Codec, MediaKind, MediaTime, StreamName};
@@ -26,10 +30,6 @@ use tokio_util::sync::CancellationToken;
 
 use self::picture::Picture;
 use self::sound::Tone;
-use crate::clock::Clock;
-use crate::ingest::{Publisher, PushError, RawFrame, TrackId};
-use crate::sessions::{OpenError, Role, SessionCounters, SessionInfo, Sessions};
-use crate::streams::{PublishError, Streams};
 
 /// A little less than two seconds, so that the frame that reaches them is the keyframe.
 const KEYFRAME_INTERVAL_MICROS: i64 = 1_990_000;

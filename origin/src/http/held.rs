@@ -10,6 +10,8 @@ use std::sync::Arc;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use headwater_access::Action;
+use headwater_live::slots::network;
 use http::StatusCode;
 use http_body::Body as _;
 use parking_lot::Mutex;
@@ -17,8 +19,6 @@ use parking_lot::Mutex;
 use super::guarded::{Guard, guarded};
 use super::server::Peer;
 use super::{App, Problem, names};
-use crate::auth::Action;
-use crate::places::network;
 
 /// Smaller answers are not counted: they weigh no more than their requests.
 const SMALL_BYTES: usize = 2 << 10;

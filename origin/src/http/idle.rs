@@ -6,9 +6,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use headwater_live::slots::Idle;
 use parking_lot::Mutex;
-
-use crate::places::Idle;
 
 /// The requests of one connection.
 #[derive(Debug)]

@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use headwater_live::slots::Idle;
 use http::Request;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -25,7 +26,6 @@ use super::idle::Requests;
 use super::refusal::Worded;
 use super::server::{HEADER_BYTES_MAX, HttpOptions, Local, Peer, Service};
 use super::stall::Bodies;
-use crate::places::Idle;
 
 /// What all connections have in common.
 pub(super) struct Terms<'a, S> {

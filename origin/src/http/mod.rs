@@ -8,7 +8,7 @@ mod direct;
 mod guarded;
 pub mod health;
 mod held;
-pub mod hls;
+mod hls_demand;
 mod idle;
 mod library;
 mod names;
@@ -22,32 +22,33 @@ pub mod webrtc;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
+pub use api::Quorum;
 use arc_swap::ArcSwapOption;
+pub use body::SDP_BYTES_MAX;
+pub(crate) use direct::fuzz_target;
+use headwater_access::{Access, Action, Caller};
 use headwater_cluster::cluster::Cluster;
+use headwater_hls::packager::Packager;
+use headwater_live::clock::Clock;
+use headwater_live::sessions::Sessions;
+use headwater_live::streams::Streams;
 use headwater_media::{StreamName, WallTime};
 use headwater_sfu::Sfu;
+use headwater_transcode::audio::AudioBridges;
+pub use health::Health;
+pub use hls_demand::HlsAudio;
 use http::StatusCode;
 use http::header::{HeaderValue, WWW_AUTHENTICATE};
 use http::request::Parts;
-use serde::Serialize;
-
-use crate::auth::{Access, Action, Caller};
-use crate::bridge::Bridge;
-use crate::clock::Clock;
-use crate::config::Config;
-use crate::packager::Packager;
-use crate::sessions::Sessions;
-use crate::streams::Streams;
-use crate::transcode::audio::AudioBridges;
-
-pub use api::Quorum;
-pub use body::SDP_BYTES_MAX;
-pub use direct::Seat;
-pub(crate) use direct::fuzz_target;
-pub use health::Health;
 pub use problem::Problem;
 pub use routes::Routes;
+use serde::Serialize;
 pub use webrtc::WebRtcSessions;
+
+use crate::bridge::Bridge;
+use crate::config::Config;
+#[doc(hidden)]
+pub use crate::deprecated::http::*;
 
 /// Where the node's listeners are bound; none for those switched off.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -111,7 +112,8 @@ impl App {
         stream: Option<&StreamName>,
     ) -> Result<(), Problem> {
         let token = names::token(parts);
-        let nearness = names::nearness(&parts.headers, &parts.uri, &self.access);
+        let nearness =
+            headwater_access::request::nearness(&parts.headers, &parts.uri, &self.access);
         let caller = Caller { peer: peer.ip(), token: token.as_deref(), nearness };
         self.access.check(caller, action, stream).map_err(|denied| {
             let problem =

@@ -2,20 +2,19 @@
 //!
 //! Not here: whether they exist.
 
-use std::borrow::Cow;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
+use headwater_access::Access;
+use headwater_access::request::{bearer, percent_decoded};
 use headwater_media::{SessionId, StreamName};
-use http::header::{AUTHORIZATION, CONNECTION, HOST, HeaderValue, ORIGIN};
+use http::header::{CONNECTION, HOST, HeaderValue};
 use http::request::Parts;
-use http::uri::Authority;
-use http::{HeaderMap, Request, StatusCode, Uri, Version};
+use http::{HeaderMap, Request, StatusCode, Version};
 
 use super::Problem;
 use super::server::HEADER_FIELDS_MAX;
-use crate::auth::{Access, Nearness};
 
 /// The variable part of a path, as the router gives it.
 pub(super) type PathOf = Result<Path<String>, PathRejection>;
@@ -30,20 +29,6 @@ fn invalid_name(detail: String) -> Problem {
     Problem::new(StatusCode::BAD_REQUEST, "invalid-stream-name", title, detail)
 }
 
-/// Whether a request comes from where its connection does; `access` knows the machine's own addresses.
-pub(super) fn nearness(headers: &HeaderMap, uri: &Uri, access: &Access) -> Nearness {
-    if FORWARDED.iter().any(|name| headers.contains_key(*name)) {
-        return Nearness::Proxied;
-    }
-    let host = headers.get(HOST).and_then(|value| value.to_str().ok());
-    let authority = uri.authority().map(Authority::as_str).or(host);
-    match authority.map(str::parse::<Authority>) {
-        Some(Ok(authority)) if !of_this_machine(authority.host(), access) => Nearness::ForeignHost,
-        _ if headers.get(ORIGIN).is_some_and(|it| !is_near(it, access)) => Nearness::ForeignPage,
-        _ => Nearness::Direct,
-    }
-}
-
 /// Who asks, for people to read and for fair shares; nothing is allowed by it. A proxy on this machine is
 /// believed, and of its list the entry that it has added itself.
 pub(super) fn client(peer: SocketAddr, headers: &HeaderMap, access: &Access) -> SocketAddr {
@@ -54,14 +39,6 @@ pub(super) fn client(peer: SocketAddr, headers: &HeaderMap, access: &Access) -> 
     let last = last.and_then(|value| value.to_str().ok()?.rsplit(',').next());
     let ip = last.and_then(|text| text.trim().parse::<IpAddr>().ok());
     ip.map_or(peer, |ip| SocketAddr::new(ip, 0))
-}
-
-/// Whether a browser asks for a page of this machine. Any page that its user opens can ask.
-fn is_near(origin: &HeaderValue, access: &Access) -> bool {
-    let origin = origin.to_str().ok().and_then(|text| text.parse::<Uri>().ok());
-    // Sandboxed pages are of nowhere: `null`.
-    let page = origin.as_ref().filter(|origin| origin.scheme().is_some());
-    page.and_then(Uri::host).is_some_and(|host| of_this_machine(host, access))
 }
 
 /// Checks that a request names one host: just one in HTTP/1.1, at most one elsewhere (RFC 9112
@@ -110,19 +87,6 @@ pub(super) fn is_host(text: &str) -> bool {
 
 /// What names of hosts have besides letters and digits (RFC 3986 §3.2.2).
 const NAME_MARKS: &[u8] = b"-._~%!$&'()*+,;=";
-
-/// Headers by which proxies say for whom they speak.
-const FORWARDED: [&str; 6] =
-    ["forwarded", "x-forwarded-for", "x-forwarded-host", "x-forwarded-proto", "x-real-ip", "via"];
-
-/// Whether only this machine can be meant by `host`.
-fn of_this_machine(host: &str, access: &Access) -> bool {
-    let bare = host.trim_start_matches('[').trim_end_matches(']');
-    match bare.parse::<IpAddr>() {
-        Ok(address) => access.is_own(address),
-        Err(_) => access.is_own_name(host),
-    }
-}
 
 /// Reads a stream's name.
 pub(super) fn stream(text: &str) -> Result<StreamName, Problem> {
@@ -197,11 +161,6 @@ pub(super) fn token(parts: &Parts) -> Option<String> {
     bearer(&parts.headers).map(str::to_owned).or_else(|| query(parts, "token"))
 }
 
-fn bearer(headers: &HeaderMap) -> Option<&str> {
-    let (scheme, token) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
-    scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
-}
-
 /// The first value of `key` in the query, percent-decoded.
 pub(super) fn query(parts: &Parts, key: &str) -> Option<String> {
     parts.uri.query()?.split('&').find_map(|pair| {
@@ -210,31 +169,10 @@ pub(super) fn query(parts: &Parts, key: &str) -> Option<String> {
     })
 }
 
-/// Decodes `%XX`; what is not UTF-8 afterwards is replaced.
-pub(super) fn percent_decoded(text: &str) -> Cow<'_, str> {
-    if !text.contains('%') {
-        return Cow::Borrowed(text);
-    }
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((byte, tail)) = rest.split_first() {
-        let digit = |digit: &u8| char::from(*digit).to_digit(16).and_then(|d| u8::try_from(d).ok());
-        let escaped = match (byte, tail) {
-            (b'%', [high, low, after @ ..]) => digit(high).zip(digit(low)).map(|d| (d, after)),
-            _ => None,
-        };
-        let (byte, after) = match escaped {
-            Some(((high, low), after)) => (high << 4 | low, after),
-            None => (*byte, tail),
-        };
-        bytes.push(byte);
-        rest = after;
-    }
-    Cow::Owned(String::from_utf8_lossy(&bytes).into_owned())
-}
-
 #[cfg(test)]
 mod tests {
+    use http::header::AUTHORIZATION;
+
     use super::*;
 
     fn parts(uri: &str, authorization: Option<&str>) -> Parts {
@@ -260,49 +198,6 @@ mod tests {
         ] {
             assert_eq!(token(&parts(uri, header)).as_deref(), expected, "{uri} {header:?}");
         }
-    }
-
-    #[test]
-    fn a_request_by_a_proxy_or_for_another_host_is_not_near() {
-        let of = |uri: &str, name: &'static str, value: &'static str| {
-            let mut parts = parts(uri, None);
-            parts.headers.insert(name, http::HeaderValue::from_static(value));
-            let access = Access::new(false).named(String::from("Box"));
-            nearness(&parts.headers, &parts.uri, &access)
-        };
-        for host in ["127.0.0.1:8080", "[::1]:8080", "localhost", "a.localhost:1", "box", "%x%"] {
-            assert_eq!(of("/", "host", host), Nearness::Direct, "{host}");
-        }
-        for host in ["example.org", "evil.example.:80", "foo", "10.0.0.1", "[2001:db8::1]:80"] {
-            assert_eq!(of("/", "host", host), Nearness::ForeignHost, "{host}");
-        }
-        assert_eq!(of("http://example.org/", "host", "localhost"), Nearness::ForeignHost);
-        for page in ["http://localhost:3000", "http://127.0.0.1:8080"] {
-            assert_eq!(of("/", "origin", page), Nearness::Direct, "{page}");
-        }
-        for page in ["https://evil.example", "http://10.0.0.1:80", "null"] {
-            assert_eq!(of("/", "origin", page), Nearness::ForeignPage, "{page}");
-        }
-        assert_eq!(of("/", "x-forwarded-for", "10.0.0.1"), Nearness::Proxied);
-        assert_eq!(of("/", "forwarded", "for=10.0.0.1"), Nearness::Proxied);
-        assert_eq!(of("/", "via", "1.1 example.org"), Nearness::Proxied);
-    }
-
-    #[test]
-    fn a_machine_may_call_itself_by_the_address_that_it_is_called_at() {
-        let access = Access::new(false).at(IpAddr::from([10, 0, 0, 1]));
-        let of = |host: &'static str, origin: &'static str| {
-            let mut parts = parts("/", None);
-            for (name, value) in [(HOST, host), (ORIGIN, origin)] {
-                parts.headers.insert(name, HeaderValue::from_static(value));
-            }
-            nearness(&parts.headers, &parts.uri, &access)
-        };
-        let page = "http://10.0.0.1:8080";
-        assert_eq!(of("10.0.0.1:8080", page), Nearness::Direct);
-        assert_eq!(of("10.0.0.2:8080", page), Nearness::ForeignHost);
-        assert_eq!(of("10.0.0.1:8080", "https://evil.example"), Nearness::ForeignPage);
-        assert_eq!(of("evil.example", page), Nearness::ForeignHost);
     }
 
     #[test]

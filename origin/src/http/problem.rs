@@ -117,8 +117,9 @@ impl IntoResponse for Problem {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use http_body_util::BodyExt as _;
+
+    use super::*;
 
     #[test]
     fn what_was_asked_for_is_not_repeated_at_length() {

@@ -9,10 +9,10 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use headwater_live::slots::Idle;
 use hyper::rt::{Read, ReadBufCursor, Write};
 
 use super::problem::PROBLEM_TYPE;
-use crate::places::Idle;
 
 /// One answer, whole, after which the connection ends.
 fn answer(status: &str, slug: &str, title: &str, detail: &str, more: &str) -> Vec<u8> {

@@ -12,6 +12,9 @@ use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Extension, Router};
+use headwater_access::Action;
+use headwater_hls::service as hls;
+use headwater_hls::service::{HlsService, Reply, Seat};
 use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CACHE_CONTROL, CONTENT_TYPE, HeaderValue, SERVER};
 use http::request::Parts;
 use http::{HeaderMap, Method, Request, StatusCode, Uri};
@@ -19,15 +22,12 @@ use hyper::body::Incoming;
 use serde::Serialize;
 use tower::ServiceExt as _;
 
-use super::direct::Seat;
 use super::health::Report;
 use super::held::{self, Room};
-use super::hls::{self, HlsService, Reply};
 use super::names::PathOf;
 use super::server::{Peer, Service};
 use super::{App, Problem, api, names, webrtc};
 use crate::assets;
-use crate::auth::Action;
 
 /// `Server` of every response.
 const SERVER_VALUE: HeaderValue =

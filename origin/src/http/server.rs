@@ -10,6 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
+use headwater_hls::service::{Reply, Seat};
+use headwater_live::listen;
+use headwater_live::slots::{Idle, Open, Places};
 use http::{Request, Response};
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
@@ -19,11 +22,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::direct::{self, Closing, Ended, Seat, Terms, Why};
-use super::hls::Reply;
-use super::{library, refusal};
-use crate::listen;
-use crate::places::{Idle, Open, Places};
+use super::direct::{Closing, Ended, Terms, Why};
+use super::{direct, library, refusal};
 
 /// Streams of one HTTP/2 connection at a time. A player uses about ten; a shared proxy opens
 /// further connections.

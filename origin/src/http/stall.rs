@@ -131,12 +131,12 @@ impl Guard for Watched {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use headwater_live::slots::Idle;
     use http_body::Frame;
     use http_body_util::{BodyExt as _, Full, StreamBody};
 
     use super::super::idle::Requests;
     use super::*;
-    use crate::places::Idle;
 
     fn requests() -> Arc<Requests> {
         Arc::new(Requests::new(Idle::new()))

@@ -11,16 +11,17 @@ use std::time::{Duration, Instant};
 use headwater_cluster::cluster::Cluster;
 use headwater_cluster::command::{NodeState, Role};
 use headwater_cluster::view::View;
+use headwater_hls::service as hls;
+use headwater_hls::service::HlsService;
+use headwater_live::sessions::Sessions;
+use headwater_live::streams::Streams;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::record::Written;
 use crate::bridge::Bridge;
 use crate::http::App;
-use crate::http::hls::{self, HlsService};
 use crate::ownership::StreamsHolder;
-use crate::sessions::Sessions;
-use crate::streams::Streams;
 
 /// How long playlists that have ended are still served in a drain: a player of parts of 200 ms asks
 /// several times within it.

@@ -11,26 +11,25 @@ use headwater_cluster::control::holder::Holder;
 use headwater_cluster::endpoint::EndpointOptions;
 use headwater_cluster::id::{NAME_BYTES_MAX, NodeName};
 use headwater_cluster::identity::{Folder, JoinToken};
+use headwater_hls::packager::{AudioChoice, PackagerOptions, WindowOptions};
+use headwater_hls::service::HlsOptions;
+use headwater_live::ingest::IngestOptions;
+use headwater_live::listen::available;
+use headwater_live::streams::{Policy, StreamsOptions};
 use headwater_media::StreamName;
 use headwater_media::limits::BusLimits;
-
 use headwater_relay::hop::HopOptions;
 use headwater_relay::pulls::PullOptions;
+use headwater_rtmp::RtmpOptions;
 use headwater_sfu::SfuConfig;
+use headwater_srt::SrtOptions;
+use headwater_transcode::audio::AudioOptions;
 
 use crate::bridge::TreeWish;
 use crate::config::{Config, HlsAudio, HostPort, RawConfig, SecondPublisher};
 use crate::descriptors;
 use crate::http::SDP_BYTES_MAX;
-use crate::http::hls::HlsOptions;
 use crate::http::server::HttpOptions;
-use crate::ingest::IngestOptions;
-use crate::ingest::rtmp::RtmpOptions;
-use crate::ingest::srt::SrtOptions;
-use crate::listen::available;
-use crate::packager::{AudioChoice, PackagerOptions, WindowOptions};
-use crate::streams::{Policy, StreamsOptions};
-use crate::transcode::audio::AudioOptions;
 
 /// The longest message that RTMP can carry, in bytes.
 const RTMP_MESSAGE_BYTES_MAX: usize = (1 << 24) - 1;

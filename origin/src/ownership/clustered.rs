@@ -13,18 +13,19 @@ use headwater_cluster::cluster::{self, Cluster};
 use headwater_cluster::command::{
     Answer, Command, Extension, Grant, NodeState, Refusal, Role, StaleStream, Stop,
 };
-use headwater_cluster::id::{NodeId, WallTime as ClusterTime};
+use headwater_cluster::id::NodeId;
 use headwater_cluster::state::{NodeRecord, Owner, Publisher, StreamRecord};
 use headwater_cluster::view::View;
-use headwater_media::{Epoch, GroupSeq, SessionId, StreamName, WallTime};
+use headwater_live::ingest::ABSENCE_GROUPS_MAX;
+use headwater_live::ownership::{Ask, ClaimError, Granted, News, Ownership};
+use headwater_live::streams::Streams;
+use headwater_media::{Epoch, GroupSeq, SessionId, StreamName};
 use tokio::sync::mpsc;
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
-use super::{Ask, ClaimError, Granted, News, Ownership, granted};
+use super::granted;
 use crate::bridge::Bridge;
-use crate::ingest::ABSENCE_GROUPS_MAX;
-use crate::streams::Streams;
 
 /// News that may wait to be told: a stream has one or two at a time.
 const NEWS_MAX: usize = 8_192;
@@ -46,11 +47,6 @@ const OLD: Duration = Duration::from_secs(60);
 
 /// Origins that a publisher is told of who came to a relay.
 const ORIGINS_TOLD: usize = 3;
-
-/// A time as the cluster's commands bear it.
-pub(crate) fn cluster_time(now: WallTime) -> ClusterTime {
-    ClusterTime(now.micros().max(0).unsigned_abs() / 1_000)
-}
 
 /// What a node has to tell its cluster, and since when.
 pub type NewsQueue = mpsc::Receiver<Told>;

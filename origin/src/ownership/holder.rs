@@ -8,10 +8,9 @@ use std::time::Duration;
 use headwater_cluster::claim::Progress;
 use headwater_cluster::control::holder::{Arrival, Holder};
 use headwater_cluster::id::NodeId;
+use headwater_live::streams::Streams;
 use headwater_media::{Epoch, StreamName};
 use parking_lot::RwLock;
-
-use crate::streams::Streams;
 
 /// The node's streams, as the cluster asks about them. It is made before them, since the cluster
 /// is there first. They hold the cluster in turn, so the node lets them go at its end: a data folder

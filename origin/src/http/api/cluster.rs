@@ -258,10 +258,11 @@ fn refused(refusal: &Refusal) -> Problem {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use headwater_cluster::command::{Command, NodeInfo};
     use headwater_cluster::id::{Incarnation, NodeName, Region};
     use headwater_cluster::state::State as Directory;
+
+    use super::*;
 
     fn view(names: &[&str]) -> View {
         let mut state = Directory::default();

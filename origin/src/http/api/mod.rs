@@ -17,26 +17,26 @@ use axum::extract::FromRequestParts;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get};
 use axum::{Extension, Json, Router};
+pub(super) use cluster::{drains, unready};
+use headwater_access::Action;
 use headwater_cluster::command::Role as ClusterRole;
+use headwater_hls::service as hls;
+use headwater_live::sessions::{Role, SessionSnapshot};
 use headwater_media::StreamName;
 use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CACHE_CONTROL, CONTENT_TYPE};
 use http::request::Parts;
 use http::{HeaderValue, StatusCode};
-use serde::de::DeserializeOwned;
-
-use super::names::PathOf;
-use super::server::Peer;
-use super::{App, Problem, body, hls, names};
-use crate::auth::Action;
-use crate::sessions::{Role, SessionSnapshot};
-
-pub(super) use cluster::{drains, unready};
 pub use quorum::Quorum;
+use serde::de::DeserializeOwned;
 pub use tree::{ComingView, HopView, LoadView, TreeNodeView, TreeView};
 pub use view::{
     ClusterNodeView, ClusterView, JoinTokenView, NodeView, ResolutionView, SessionList,
     SessionView, StreamList, StreamView, TrackView,
 };
+
+use super::names::PathOf;
+use super::server::Peer;
+use super::{App, Problem, body, names};
 
 /// Sessions in one answer unless `?limit=` says otherwise.
 const SESSIONS_DEFAULT: usize = 1_000;

@@ -305,11 +305,12 @@ fn place(reason: Reason) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use headwater_cluster::command::{Answer, Claim, Command, NodeInfo};
     use headwater_cluster::id::{Incarnation, NodeName, Region, WallTime};
     use headwater_cluster::state::State as Directory;
     use headwater_media::{DiscontinuitySeq, Epoch, GroupSeq, SessionId};
+
+    use super::*;
 
     fn directory(stream: &StreamName) -> Directory {
         let mut state = Directory::default();

@@ -5,12 +5,12 @@
 use std::net::SocketAddr;
 
 use headwater_cluster::cluster::NodeStatus;
+use headwater_live::sessions::SessionSnapshot;
 use headwater_media::{BroadcastState, MediaKind, SessionId, Track};
 use serde::Serialize;
 
 use super::measure::measure;
 use crate::http::Addresses;
-use crate::sessions::SessionSnapshot;
 
 /// `/api/v1/node`.
 #[derive(Serialize, Debug)]

@@ -3,7 +3,7 @@
 //! Not here: what heads say (`head`), what requests get (the `Service`), other requests (`server`).
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::io::{self, Read as _};
 use std::mem::MaybeUninit;
 use std::net::{Shutdown, SocketAddr};
@@ -11,9 +11,13 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use bytes::Bytes;
+use headwater_hls::service::Reply;
+use headwater_hls::service::http1::write_head;
+use headwater_hls::service::seat::{Seat, Told};
+use headwater_live::slots::Idle;
 use http::Request;
 use socket2::SockRef;
 use tokio::io::{AsyncRead as _, ReadBuf};
@@ -25,11 +29,8 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFuture};
 use super::alarm::Alarm;
 use super::head::{self, HEAD_BYTES_MAX, Read};
 use super::outgoing::Outgoing;
-use super::seat::{Seat, Told};
-use crate::http::hls::Reply;
 use crate::http::server::Service;
 use crate::http::stall;
-use crate::places::Idle;
 
 /// Bytes that are read at a time: most heads have less than 1 KiB.
 const READ_BYTES: usize = 4 << 10;
@@ -438,33 +439,5 @@ impl<S: Service> Connection<'_, S> {
 thread_local! {
     /// Room for what is sent, which nearly always goes in one call, so that a thread needs it once.
     static SCRATCH: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
-    /// A second since 1970, and how `Date` writes it.
-    static DATE: RefCell<(u64, String)> = const { RefCell::new((0, String::new())) };
-}
 
-fn write_head(out: &mut Vec<u8>, reply: &Reply, close: bool) {
-    with_date(|date| head::write(out, reply.status(), reply.fields(), date, close));
-}
-
-/// An answer as it is sent to many, head and body in one piece. None of them is the last.
-pub(in crate::http) fn whole(reply: &Reply) -> Bytes {
-    let mut out = Vec::new();
-    write_head(&mut out, reply, false);
-    for piece in reply.body().rope().pieces() {
-        out.extend_from_slice(piece);
-    }
-    out.into()
-}
-
-/// Shows `take` the time as `Date` writes it.
-fn with_date<R>(take: impl FnOnce(&str) -> R) -> R {
-    let now = SystemTime::now();
-    let second = now.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
-    DATE.with_borrow_mut(|(written, text)| {
-        if *written != second || text.is_empty() {
-            *written = second;
-            *text = httpdate::fmt_http_date(now);
-        }
-        take(text)
-    })
 }

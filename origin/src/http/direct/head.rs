@@ -11,7 +11,7 @@ use http::header::{
     HeaderName, HeaderValue, IF_NONE_MATCH, IF_RANGE, ORIGIN, RANGE, TRANSFER_ENCODING, UPGRADE,
     VIA,
 };
-use http::{Method, Request, StatusCode, Uri};
+use http::{Method, Request, Uri};
 
 use crate::http::names::is_host;
 
@@ -136,37 +136,6 @@ fn closes(value: &HeaderValue) -> Option<bool> {
     Some(close)
 }
 
-/// Writes the head of an answer to `out`: its own fields, `Date`, and `Connection: close` where the
-/// connection ends with it.
-pub(super) fn write<'a>(
-    out: &mut Vec<u8>,
-    status: StatusCode,
-    fields: impl Iterator<Item = (&'a HeaderName, &'a HeaderValue)>,
-    date: &str,
-    close: bool,
-) {
-    out.extend_from_slice(b"HTTP/1.1 ");
-    out.extend_from_slice(status.as_str().as_bytes());
-    out.push(b' ');
-    out.extend_from_slice(status.canonical_reason().unwrap_or("").as_bytes());
-    out.extend_from_slice(b"\r\n");
-    for (name, value) in fields {
-        field(out, name.as_str().as_bytes(), value.as_bytes());
-    }
-    field(out, b"date", date.as_bytes());
-    if close {
-        field(out, b"connection", b"close");
-    }
-    out.extend_from_slice(b"\r\n");
-}
-
-fn field(head: &mut Vec<u8>, name: &[u8], value: &[u8]) {
-    head.extend_from_slice(name);
-    head.extend_from_slice(b": ");
-    head.extend_from_slice(value);
-    head.extend_from_slice(b"\r\n");
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -234,18 +203,5 @@ mod tests {
             let Read::Other(again) = of(text) else { panic!("{text:?}") };
             assert_eq!(again, text.as_bytes());
         }
-    }
-
-    #[test]
-    fn an_answers_head_has_its_fields_a_date_and_says_when_it_is_the_last() {
-        let length = HeaderValue::from(7);
-        let text = |close| {
-            let (mut out, fields) = (Vec::new(), [(&CONTENT_LENGTH, &length)]);
-            write(&mut out, StatusCode::NOT_FOUND, fields.into_iter(), "now", close);
-            String::from_utf8(out).unwrap()
-        };
-        let head = "HTTP/1.1 404 Not Found\r\ncontent-length: 7\r\ndate: now\r\n";
-        assert_eq!(text(false), format!("{head}\r\n"));
-        assert_eq!(text(true), format!("{head}connection: close\r\n\r\n"));
     }
 }

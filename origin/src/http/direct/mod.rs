@@ -10,12 +10,10 @@ mod alarm;
 mod connection;
 mod head;
 mod outgoing;
-mod seat;
 #[cfg(test)]
 mod tests;
 
-pub(super) use connection::{Closing, Ended, Terms, Why, serve, whole};
-pub use seat::Seat;
+pub(super) use connection::{Closing, Ended, Terms, Why, serve};
 
 /// Bytes as a stranger sends them, for fuzzing.
 pub(crate) fn fuzz_target(bytes: &[u8]) {

@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 
 use axum::body::Body;
 use bytes::Bytes;
+use headwater_hls::service::http1::whole;
+use headwater_hls::service::{Reply, Seat};
 use http::{Request, Response};
 use http_body_util::{BodyExt as _, Empty};
 use hyper::body::Incoming;
@@ -19,8 +21,6 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::{Seat, whole};
-use crate::http::hls::Reply;
 use crate::http::server::{HttpOptions, HttpServer, Service};
 
 /// Long enough for what must happen.

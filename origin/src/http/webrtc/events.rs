@@ -323,10 +323,11 @@ fn another(view: &View, own: NodeId, session: SessionId) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use headwater_cluster::command::{Command, NodeInfo, Role};
     use headwater_cluster::id::{Incarnation, NodeName, Region};
     use headwater_cluster::state::State;
+
+    use super::*;
 
     #[test]
     fn viewers_of_a_node_that_leaves_stay_in_their_region_where_they_can() {

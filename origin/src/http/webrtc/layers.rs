@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
+use headwater_live::layers::{keeps_up, newest, pixels, resolution};
 use headwater_media::codec::Resolution;
 use headwater_media::{Broadcast, Codec, StreamName, Track};
 use http::{Method, StatusCode};
@@ -20,7 +21,6 @@ use tokio::sync::watch;
 
 use super::{JSON, Request, media_type, reply};
 use crate::http::{Problem, names};
-use crate::pictures::{keeps_up, newest, pixels, resolution};
 
 /// The extension's name, as `Link` gives it.
 const RELATION: &str = "urn:ietf:params:whep:ext:core:layer";
@@ -257,6 +257,7 @@ fn bitrate(track: &Track) -> u64 {
 #[allow(clippy::disallowed_methods, reason = "tests read the clock")]
 mod tests {
     use std::sync::Arc;
+    use std::time::{Duration, Instant};
 
     use headwater_media::codec::vp8::Vp8Config;
     use headwater_media::frame::GroupHeader;
@@ -265,8 +266,6 @@ mod tests {
         ClockRate, ConfigVersion, DiscontinuitySeq, Epoch, GroupSeq, MediaKind, MediaTime,
         PartPlan, TrackConfig, TrackName, TrackWriter, WallTime,
     };
-
-    use std::time::{Duration, Instant};
 
     use super::*;
 
@@ -398,7 +397,7 @@ mod tests {
 
     #[test]
     fn a_larger_layer_must_go_on_for_longer_each_time_that_it_was_left() {
-        use crate::pictures::{Climb, FORGIVEN, STEADY};
+        use headwater_live::layers::{Climb, FORGIVEN, STEADY};
 
         let layers = Layers::new(&[360, 720]);
         let (small, large) = (layers.track(360), layers.track(720));

@@ -19,20 +19,19 @@ use axum::extract::{Path, State};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::any;
 use axum::{Extension, Router};
+use headwater_access::{Action, Nearness};
+use headwater_live::log_limit::LogLimit;
+use headwater_live::sessions::Dismissal;
 use headwater_media::{SessionId, StreamName};
 use headwater_sfu::{CloseReason, PatchOutcome, Sfu, SfuError};
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE, ETAG, HeaderValue, IF_MATCH};
 use http::request::Parts;
 use http::{HeaderMap, Method, StatusCode, Uri};
+pub use sessions::WebRtcSessions;
 
 use super::names::PathOf;
 use super::server::{Local, Peer};
 use super::{App, Problem, body, names};
-use crate::auth::{Action, Nearness};
-use crate::logging::Refusals;
-use crate::sessions::Dismissal;
-
-pub use sessions::WebRtcSessions;
 
 /// The media type of offers and answers.
 const SDP: &str = "application/sdp";
@@ -45,7 +44,7 @@ const FRAGMENT: &str = "application/trickle-ice-sdpfrag";
 const ENDPOINT_METHODS: &str = "GET, HEAD, POST, OPTIONS";
 const SESSION_METHODS: &str = "GET, HEAD, PATCH, DELETE, OPTIONS";
 
-static REFUSALS: Refusals = Refusals::new();
+static REFUSALS: LogLimit = LogLimit::new();
 
 /// Which of the two protocols a request speaks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -128,7 +127,7 @@ pub(super) async fn stream_first(
         let query = parts.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
         return Some(reply::redirect(&format!("/{}/{stream}{query}", protocol.name())));
     }
-    let stream = names::percent_decoded(stream).into_owned();
+    let stream = headwater_access::request::percent_decoded(stream).into_owned();
     Some(request.answer(Ok(Path(stream)), body).await)
 }
 
@@ -216,7 +215,7 @@ impl Request {
 
     fn is_proxied(&self) -> bool {
         let Parts { headers, uri, .. } = &self.parts;
-        names::nearness(headers, uri, &self.app.access) == Nearness::Proxied
+        headwater_access::request::nearness(headers, uri, &self.app.access) == Nearness::Proxied
     }
 
     fn allow(&self, stream: &StreamName) -> Result<(), Problem> {

@@ -1,6 +1,6 @@
 //! Which WebRTC sessions there are, and under which resource.
 //!
-//! Not here: the node's list of all sessions (`crate::sessions`), their media (the SFU).
+//! Not here: the node's list of all sessions (`headwater_live::sessions`), their media (the SFU).
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -9,10 +9,14 @@ use std::time::Duration;
 
 use axum::response::Response;
 use futures_util::future::{join_all, select_all};
+use headwater_live::clock::Clock;
+use headwater_live::layers::{Climb, keeps_up, pixels};
+use headwater_live::sessions::{Role, SessionHandle, SessionInfo};
 use headwater_media::{
     Broadcast, BroadcastState, Codec, MediaKind, SessionId, StreamName, Track, WallTime,
 };
 use headwater_sfu::{CloseReason, PlayTracks, SessionStats, Sfu};
+use headwater_transcode::audio::{AudioTarget, Listening};
 use http::StatusCode;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, Interval};
@@ -20,11 +24,7 @@ use tokio::time::{Instant, Interval};
 use super::layers::{self, Screen, Wish};
 use super::strain::Strain;
 use super::{Request, problem_of, whip};
-use crate::clock::Clock;
 use crate::http::{App, Problem, names};
-use crate::pictures::{Climb, keeps_up, pixels};
-use crate::sessions::{Role, SessionHandle, SessionInfo};
-use crate::transcode::audio::{AudioTarget, Listening};
 
 /// Longest `?wait=`; longer is taken as this.
 const WAIT_MAX: Duration = Duration::from_secs(60);

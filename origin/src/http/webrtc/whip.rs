@@ -5,6 +5,10 @@
 use std::sync::{Arc, Weak};
 
 use axum::response::Response;
+use headwater_live::ingest::{EndReason, PublisherControl};
+use headwater_live::ownership::ClaimError;
+use headwater_live::sessions::{OpenError, Role, SessionHandle, SessionInfo};
+use headwater_live::streams::{PublishError, Standing};
 use headwater_media::{SessionId, StreamName};
 use headwater_sfu::{CloseReason, Sfu};
 use http::StatusCode;
@@ -12,11 +16,7 @@ use tokio::sync::oneshot;
 
 use super::{Request, problem_of};
 use crate::http::{App, Problem};
-use crate::ingest::whip::WhipSink;
-use crate::ingest::{EndReason, PublisherControl};
-use crate::ownership::ClaimError;
-use crate::sessions::{OpenError, Role, SessionHandle, SessionInfo};
-use crate::streams::{PublishError, Standing};
+use crate::whip::WhipSink;
 
 /// Answers a publisher's offer.
 pub(super) async fn publish(

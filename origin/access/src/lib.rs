@@ -1,0 +1,265 @@
+//! The one seam through which every publish, play and admin entry passes.
+//!
+//! It allows all from the node's own machine, and from elsewhere only with `[auth] open = true`; changes of
+//! the node and its cluster never from elsewhere.
+//! Not here: sessions and their limits (`sessions`), how a protocol carries a token.
+
+pub mod request;
+
+use std::net::IpAddr;
+
+use headwater_media::StreamName;
+use thiserror::Error;
+
+/// What somebody wants to do.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Action {
+    /// Send media under a stream's name.
+    Publish,
+    /// Receive a stream's media or playlists.
+    Play,
+    /// See by the API how the node does.
+    Look,
+    /// Change the node or its cluster, end sessions of others.
+    Admin,
+}
+
+/// Who asks.
+#[derive(Clone, Copy, Debug)]
+pub struct Caller<'a> {
+    /// From where.
+    pub peer: IpAddr,
+    /// The token that was shown.
+    pub token: Option<&'a str>,
+    /// What an address of loopback says about the caller.
+    pub nearness: Nearness,
+}
+
+impl<'a> Caller<'a> {
+    /// One who speaks to us without anybody between.
+    #[must_use]
+    pub fn direct(peer: IpAddr, token: Option<&'a str>) -> Self {
+        Self { peer, token, nearness: Nearness::Direct }
+    }
+}
+
+/// Whether a caller is where its address says.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Nearness {
+    /// It is.
+    Direct,
+    /// A proxy speaks for somebody who may be anywhere.
+    Proxied,
+    /// A browser of this machine that a page from elsewhere has led here under its own name (DNS
+    /// rebinding).
+    ForeignHost,
+    /// A page of another site asks, in a browser of this machine. Such pages may publish and play, as CORS
+    /// tells them.
+    ForeignPage,
+}
+
+/// Why it is not allowed.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum Denied {
+    /// An operator's request from elsewhere, whether the node is open or not.
+    #[error(
+        "only callers of the node's own machine may change it or its cluster: run the command there, and \
+         reach it by 127.0.0.1 if it listens at every address"
+    )]
+    NotOperator,
+    /// The address is not loopback and the node is not open.
+    #[error(
+        "{peer} may not {verb} here: this node serves its own machine only, which reaches it by 127.0.0.1; \
+         set `[auth] open = true` to let everybody in"
+    )]
+    NotOpen {
+        /// Whose request it was.
+        peer: IpAddr,
+        /// `publish`, `play` or `look in`.
+        verb: &'static str,
+    },
+    /// A proxy on this machine asks for somebody else, and the node is not open.
+    #[error(
+        "somebody behind a proxy may not {verb} here: this node serves callers of \
+         its own machine only; set `[auth] open = true` to let everybody in"
+    )]
+    Proxied {
+        /// `publish`, `play` or `look in`.
+        verb: &'static str,
+    },
+    /// The request names this node by a name that is not its machine's own, and the node is not
+    /// open.
+    #[error(
+        "a request for another host's name may not {verb} here: this node answers to \
+         localhost, its machine's own name and loopback addresses only; set `[auth] open = true` to let everybody in"
+    )]
+    ForeignHost {
+        /// `publish`, `play` or `look in`.
+        verb: &'static str,
+    },
+    /// A page of another site asks for what is the operator's to see, and the node is not open.
+    #[error(
+        "a page of another site may publish and play, but not look in here; set `[auth] open = true` to \
+         let everybody in"
+    )]
+    ForeignPage,
+}
+
+/// Decides who may do what.
+#[derive(Clone, Debug)]
+pub struct Access {
+    open: bool,
+    own: Option<IpAddr>,
+    name: Option<String>,
+}
+
+impl Access {
+    /// `open`: `[auth] open`, whether addresses other than loopback are let in.
+    #[must_use]
+    pub fn new(open: bool) -> Self {
+        Self { open, own: None, name: None }
+    }
+
+    /// Takes the address that the node listens at for its machine's own, as loopback addresses are: whoever
+    /// calls from there is on this machine. Not so for a node that listens at all of them: in some containers
+    /// every caller seems to come from the container itself.
+    #[must_use]
+    pub fn at(self, listens: IpAddr) -> Self {
+        let own = Some(listens.to_canonical()).filter(|ip| !ip.is_unspecified());
+        Self { own, ..self }
+    }
+
+    /// Takes `host` for a name that only this machine has, as `localhost` is.
+    #[must_use]
+    pub fn named(self, host: String) -> Self {
+        Self { name: Some(host).filter(|host| !host.is_empty()), ..self }
+    }
+
+    /// Whether only this machine can be meant by the name. Not so for others without a dot: whoever runs the
+    /// network says what they mean.
+    #[must_use]
+    pub fn is_own_name(&self, host: &str) -> bool {
+        let host = host.trim_end_matches('.').to_ascii_lowercase();
+        let own = self.name.as_deref().is_some_and(|name| {
+            // Of `box.example.org` also `box`.
+            let short = name.split('.').next().unwrap_or(name);
+            host.eq_ignore_ascii_case(name) || host.eq_ignore_ascii_case(short)
+        });
+        own || host == "localhost" || host.ends_with(".localhost")
+    }
+
+    /// Whether only this machine has the address.
+    #[must_use]
+    pub fn is_own(&self, address: IpAddr) -> bool {
+        // An IPv4 peer of a dual-stack socket comes as ::ffff:127.0.0.1.
+        let address = address.to_canonical();
+        address.is_loopback() || self.own == Some(address)
+    }
+
+    /// Whether everybody is let in.
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        self.open
+    }
+
+    /// Whether `caller` may take `action` on `stream`.
+    ///
+    /// # Errors
+    /// Says what to do about it.
+    pub fn check(
+        &self,
+        caller: Caller<'_>,
+        action: Action,
+        _stream: Option<&StreamName>,
+    ) -> Result<(), Denied> {
+        let verb = match action {
+            Action::Publish => "publish",
+            Action::Play => "play",
+            Action::Look => "look in",
+            Action::Admin => {
+                // Whoever may watch an open node must not get its cluster with it.
+                let near = caller.nearness == Nearness::Direct;
+                let local = near && self.is_own(caller.peer);
+                return if local { Ok(()) } else { Err(Denied::NotOperator) };
+            }
+        };
+        if self.open {
+            return Ok(());
+        }
+        if !self.is_own(caller.peer) {
+            return Err(Denied::NotOpen { peer: caller.peer, verb });
+        }
+        match caller.nearness {
+            Nearness::Proxied => Err(Denied::Proxied { verb }),
+            Nearness::ForeignHost if action != Action::Play => Err(Denied::ForeignHost { verb }),
+            Nearness::ForeignPage if action == Action::Look => Err(Denied::ForeignPage),
+            Nearness::Direct | Nearness::ForeignHost | Nearness::ForeignPage => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_loopback_is_let_in_unless_the_node_is_open() {
+        let allowed = |open: bool, peer: &str| {
+            let peer = peer.parse().unwrap();
+            Access::new(open).check(Caller::direct(peer, None), Action::Play, None).is_ok()
+        };
+        for loopback in ["127.0.0.1", "127.8.9.1", "::1", "::ffff:127.0.0.1"] {
+            assert!(allowed(false, loopback), "{loopback}");
+        }
+        for elsewhere in ["10.0.0.1", "192.0.2.1", "::", "2001:db8::1", "::ffff:10.0.0.1"] {
+            assert!(!allowed(false, elsewhere), "{elsewhere}");
+            assert!(allowed(true, elsewhere), "{elsewhere}");
+        }
+    }
+
+    #[test]
+    fn the_one_address_that_a_node_listens_at_is_its_machines_own() {
+        let check = |listens: &str, peer: &str| {
+            let access = Access::new(false).at(listens.parse().unwrap());
+            access.check(Caller::direct(peer.parse().unwrap(), None), Action::Admin, None).is_ok()
+        };
+        assert!(check("10.0.0.1", "10.0.0.1") && check("10.0.0.1", "::ffff:10.0.0.1"));
+        assert!(check("10.0.0.1", "127.0.0.1") && !check("10.0.0.1", "10.0.0.2"));
+        for everywhere in ["0.0.0.0", "::"] {
+            assert!(!check(everywhere, "10.0.0.1") && !check(everywhere, everywhere));
+        }
+    }
+
+    #[test]
+    fn loopback_says_nothing_of_callers_behind_a_proxy_or_under_a_foreign_name() {
+        for nearness in [Nearness::Proxied, Nearness::ForeignHost, Nearness::ForeignPage] {
+            let caller = Caller { peer: "::1".parse().unwrap(), token: None, nearness };
+            let check = |open| Access::new(open).check(caller, Action::Look, None);
+            assert!(check(false).unwrap_err().to_string().contains("[auth] open"));
+            assert_eq!(check(true), Ok(()));
+        }
+    }
+
+    #[test]
+    fn pages_of_other_sites_may_publish_and_play_and_no_more() {
+        let caller =
+            Caller { peer: "::1".parse().unwrap(), token: None, nearness: Nearness::ForeignPage };
+        let allowed = |action| Access::new(false).check(caller, action, None).is_ok();
+        assert!(allowed(Action::Publish) && allowed(Action::Play));
+        assert!(!allowed(Action::Look) && !allowed(Action::Admin));
+    }
+
+    #[test]
+    fn nobody_from_elsewhere_changes_a_node_however_open_it_is() {
+        let check = |peer: &str, nearness| {
+            let caller = Caller { peer: peer.parse().unwrap(), token: None, nearness };
+            Access::new(true).check(caller, Action::Admin, None)
+        };
+        assert_eq!(check("::1", Nearness::Direct), Ok(()));
+        for nearness in [Nearness::Proxied, Nearness::ForeignHost] {
+            assert_eq!(check("::1", nearness), Err(Denied::NotOperator));
+        }
+        assert_eq!(check("10.0.0.1", Nearness::Direct), Err(Denied::NotOperator));
+    }
+}

@@ -1,0 +1,126 @@
+//! Reads from an HTTP request what the access check needs.
+
+use std::borrow::Cow;
+use std::net::IpAddr;
+
+use http::header::{AUTHORIZATION, HOST, HeaderValue, ORIGIN};
+use http::uri::Authority;
+use http::{HeaderMap, Uri};
+
+use crate::{Access, Nearness};
+
+/// Whether a request comes from where its connection does; `access` knows the machine's own addresses.
+pub fn nearness(headers: &HeaderMap, uri: &Uri, access: &Access) -> Nearness {
+    if FORWARDED.iter().any(|name| headers.contains_key(*name)) {
+        return Nearness::Proxied;
+    }
+    let host = headers.get(HOST).and_then(|value| value.to_str().ok());
+    let authority = uri.authority().map(Authority::as_str).or(host);
+    match authority.map(str::parse::<Authority>) {
+        Some(Ok(authority)) if !of_this_machine(authority.host(), access) => Nearness::ForeignHost,
+        _ if headers.get(ORIGIN).is_some_and(|it| !is_near(it, access)) => Nearness::ForeignPage,
+        _ => Nearness::Direct,
+    }
+}
+
+/// Whether a browser asks for a page of this machine. Any page that its user opens can ask.
+fn is_near(origin: &HeaderValue, access: &Access) -> bool {
+    let origin = origin.to_str().ok().and_then(|text| text.parse::<Uri>().ok());
+    // Sandboxed pages are of nowhere: `null`.
+    let page = origin.as_ref().filter(|origin| origin.scheme().is_some());
+    page.and_then(Uri::host).is_some_and(|host| of_this_machine(host, access))
+}
+
+/// Headers by which proxies say for whom they speak.
+const FORWARDED: [&str; 6] =
+    ["forwarded", "x-forwarded-for", "x-forwarded-host", "x-forwarded-proto", "x-real-ip", "via"];
+
+/// Whether only this machine can be meant by `host`.
+fn of_this_machine(host: &str, access: &Access) -> bool {
+    let bare = host.trim_start_matches('[').trim_end_matches(']');
+    match bare.parse::<IpAddr>() {
+        Ok(address) => access.is_own(address),
+        Err(_) => access.is_own_name(host),
+    }
+}
+
+/// The token of an `Authorization: Bearer` header.
+pub fn bearer(headers: &HeaderMap) -> Option<&str> {
+    let (scheme, token) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
+}
+
+/// Decodes `%XX`; what is not UTF-8 afterwards is replaced.
+pub fn percent_decoded(text: &str) -> Cow<'_, str> {
+    if !text.contains('%') {
+        return Cow::Borrowed(text);
+    }
+    let mut bytes = Vec::with_capacity(text.len());
+    let mut rest = text.as_bytes();
+    while let Some((byte, tail)) = rest.split_first() {
+        let digit = |digit: &u8| char::from(*digit).to_digit(16).and_then(|d| u8::try_from(d).ok());
+        let escaped = match (byte, tail) {
+            (b'%', [high, low, after @ ..]) => digit(high).zip(digit(low)).map(|d| (d, after)),
+            _ => None,
+        };
+        let (byte, after) = match escaped {
+            Some(((high, low), after)) => (high << 4 | low, after),
+            None => (*byte, tail),
+        };
+        bytes.push(byte);
+        rest = after;
+    }
+    Cow::Owned(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parts(uri: &str) -> http::request::Parts {
+        http::Request::builder().uri(uri).body(()).unwrap().into_parts().0
+    }
+
+    #[test]
+    fn a_request_by_a_proxy_or_for_another_host_is_not_near() {
+        let of = |uri: &str, name: &'static str, value: &'static str| {
+            let mut parts = parts(uri);
+            parts.headers.insert(name, http::HeaderValue::from_static(value));
+            let access = Access::new(false).named(String::from("Box"));
+            nearness(&parts.headers, &parts.uri, &access)
+        };
+        for host in ["127.0.0.1:8080", "[::1]:8080", "localhost", "a.localhost:1", "box", "%x%"] {
+            assert_eq!(of("/", "host", host), Nearness::Direct, "{host}");
+        }
+        for host in ["example.org", "evil.example.:80", "foo", "10.0.0.1", "[2001:db8::1]:80"] {
+            assert_eq!(of("/", "host", host), Nearness::ForeignHost, "{host}");
+        }
+        assert_eq!(of("http://example.org/", "host", "localhost"), Nearness::ForeignHost);
+        for page in ["http://localhost:3000", "http://127.0.0.1:8080"] {
+            assert_eq!(of("/", "origin", page), Nearness::Direct, "{page}");
+        }
+        for page in ["https://evil.example", "http://10.0.0.1:80", "null"] {
+            assert_eq!(of("/", "origin", page), Nearness::ForeignPage, "{page}");
+        }
+        assert_eq!(of("/", "x-forwarded-for", "10.0.0.1"), Nearness::Proxied);
+        assert_eq!(of("/", "forwarded", "for=10.0.0.1"), Nearness::Proxied);
+        assert_eq!(of("/", "via", "1.1 example.org"), Nearness::Proxied);
+    }
+
+    #[test]
+    fn a_machine_may_call_itself_by_the_address_that_it_is_called_at() {
+        let access = Access::new(false).at(IpAddr::from([10, 0, 0, 1]));
+        let of = |host: &'static str, origin: &'static str| {
+            let mut parts = parts("/");
+            for (name, value) in [(HOST, host), (ORIGIN, origin)] {
+                parts.headers.insert(name, HeaderValue::from_static(value));
+            }
+            nearness(&parts.headers, &parts.uri, &access)
+        };
+        let page = "http://10.0.0.1:8080";
+        assert_eq!(of("10.0.0.1:8080", page), Nearness::Direct);
+        assert_eq!(of("10.0.0.2:8080", page), Nearness::ForeignHost);
+        assert_eq!(of("10.0.0.1:8080", "https://evil.example"), Nearness::ForeignPage);
+        assert_eq!(of("evil.example", page), Nearness::ForeignHost);
+    }
+}

@@ -1,0 +1,38 @@
+//! LL-HLS over HTTP (RFC 8216bis): playlists, init sections, segments and parts.
+//!
+//! One service function without a router in front of it, since thousands of requests wait here at
+//! a time. Not here: what a playlist says (`packager`), connections (the node's server).
+
+mod audience;
+mod body;
+mod crowd;
+mod demand;
+#[doc(hidden)]
+pub mod http1;
+mod meter;
+mod negotiate;
+mod park;
+mod path;
+mod refusals;
+mod renditions;
+mod reply;
+#[doc(hidden)]
+pub mod seat;
+mod serve;
+#[cfg(test)]
+mod tests;
+mod wait;
+
+pub use audience::{viewers, viewers_in_all};
+pub use body::HlsBody;
+pub use demand::{AudioCodec, Demand, NoDemand};
+pub use reply::Reply;
+pub use seat::Seat;
+pub use serve::{HlsOptions, HlsService};
+
+/// A path and a query as a stranger sends them, for fuzzing.
+#[doc(hidden)]
+pub fn fuzz_target(path: &str, query: &str) {
+    let _ = path::Target::parse(path).is_ok();
+    let _ = path::Query::parse(query).is_ok();
+}

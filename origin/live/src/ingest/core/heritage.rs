@@ -1,0 +1,54 @@
+//! What a stream's next owner must know of it where it has nothing of it itself.
+//!
+//! Not here: numbers, which the cluster agrees on (`numbers`), who is asked (`bridge::follow`).
+
+use headwater_media::{ClockRate, Frame, GroupHeader, MediaKind, WallTime};
+
+/// What the next owner of a stream must know of it to go on as the one before: playlists on other
+/// nodes list the segments of both, under one target duration and part target that never change.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Heritage {
+    /// Wall-clock time of the broadcast timeline's zero.
+    pub(super) zero: Option<WallTime>,
+    /// `EXT-X-TARGETDURATION`, once it was settled.
+    pub(super) target_duration_s: Option<u32>,
+    pub(super) parts: Vec<PartTarget>,
+}
+
+/// `PART-TARGET` of a kind of track.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct PartTarget {
+    pub(super) kind: MediaKind,
+    /// In ticks of `rate`.
+    pub(super) ticks: u32,
+    pub(super) rate: ClockRate,
+}
+
+impl Heritage {
+    /// By what a group's owner said of it and of its first frame.
+    pub fn of(header: &GroupHeader, first: Option<&Frame>) -> Self {
+        let config = &header.config;
+        let kind = config.codec.kind();
+        let shown = match kind {
+            MediaKind::Video => first.map(|frame| config.shown_from(frame)),
+            MediaKind::Audio => Some(header.start),
+        };
+        let zero = shown.map(|shown| header.wall.plus_micros(-shown.micros()));
+        let parts = PartTarget { kind, ticks: config.parts.target_ticks, rate: config.rate };
+        Self { zero, target_duration_s: header.target_duration_s, parts: vec![parts] }
+    }
+
+    /// With what another track tells besides.
+    #[must_use]
+    pub fn and(mut self, other: Self) -> Self {
+        self.zero = self.zero.or(other.zero);
+        self.target_duration_s = self.target_duration_s.or(other.target_duration_s);
+        self.parts.extend(other.parts);
+        self
+    }
+
+    /// Whether the timeline's zero is known by it.
+    pub fn tells_time(&self) -> bool {
+        self.zero.is_some()
+    }
+}

@@ -1,0 +1,17 @@
+//! The streams that are live on a node: their registry, their ownership, and the timeline that every
+//! protocol publishes into.
+//!
+//! A protocol opens a session ([`sessions::Sessions::open`]), claims a name
+//! ([`streams::Streams::publish`]) and pushes frames into the [`ingest::Publisher`] that it gets.
+//! Outputs find a broadcast by name and read its tracks from the bus.
+
+pub mod clock;
+pub mod ingest;
+pub mod layers;
+pub mod listen;
+pub mod log_limit;
+pub mod ownership;
+pub mod recode;
+pub mod sessions;
+pub mod slots;
+pub mod streams;

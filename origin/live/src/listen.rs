@@ -1,0 +1,62 @@
+//! Listeners that take IPv4 and IPv6.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+
+use socket2::{Domain, Socket, Type};
+
+/// Connections that wait to be accepted.
+const BACKLOG: i32 = 1_024;
+
+/// `address` as this system can have it: `[::]` is `0.0.0.0` where there is no IPv6.
+pub fn available(address: SocketAddr) -> SocketAddr {
+    let has_ipv6 = || UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).is_ok();
+    if address.ip() == IpAddr::V6(Ipv6Addr::UNSPECIFIED) && !has_ipv6() {
+        return SocketAddr::from((Ipv4Addr::UNSPECIFIED, address.port()));
+    }
+    address
+}
+
+/// A socket to bind to `address`. On `[::]` it takes IPv4 too, whatever the system's default.
+pub fn socket(address: SocketAddr, kind: Type) -> io::Result<Socket> {
+    let socket = Socket::new(Domain::for_address(address), kind, None)?;
+    if address.is_ipv6() {
+        socket.set_only_v6(false)?;
+    }
+    socket.set_nonblocking(true)?;
+    Ok(socket)
+}
+
+/// A TCP listener.
+pub fn tcp(address: SocketAddr) -> io::Result<tokio::net::TcpListener> {
+    let socket = socket(address, Type::STREAM)?;
+    socket.set_reuse_address(true)?;
+    socket.bind(&address.into())?;
+    socket.listen(BACKLOG)?;
+    tokio::net::TcpListener::from_std(socket.into())
+}
+
+/// A caller's address: IPv4 where it came by IPv4, as sockets on `[::]` map it.
+pub fn unmapped(address: SocketAddr) -> SocketAddr {
+    SocketAddr::new(address.ip().to_canonical(), address.port())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_listener_on_every_interface_is_called_by_both_families() {
+        let listener = tcp(available("[::]:0".parse().unwrap())).unwrap();
+        let address = listener.local_addr().unwrap();
+        let mut loopbacks = vec![IpAddr::from(Ipv4Addr::LOCALHOST)];
+        if address.is_ipv6() {
+            loopbacks.push(Ipv6Addr::LOCALHOST.into());
+        }
+        for ip in loopbacks {
+            let called = std::net::TcpStream::connect((ip, address.port())).unwrap();
+            let (_stream, peer) = listener.accept().await.unwrap();
+            assert_eq!(unmapped(peer), called.local_addr().unwrap());
+        }
+    }
+}

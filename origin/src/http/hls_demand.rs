@@ -1,0 +1,56 @@
+//! Translates into bridges what HLS clients ask for, and what the owner before has made.
+//!
+//! Not here: what a playlist lists (`packager`), the bridges themselves (`super`).
+
+use headwater_hls::service::{AudioCodec, Demand};
+use headwater_live::streams::Streams;
+use headwater_media::{Broadcast, StreamName};
+use headwater_transcode::audio::{AudioBridges, AudioTarget};
+
+/// Finds streams, and begins and prolongs bridges, for HLS, whose clients have no sessions: each request for a
+/// playlist counts as listening.
+pub struct HlsAudio {
+    streams: Streams,
+    bridges: AudioBridges,
+}
+
+impl HlsAudio {
+    /// For the streams of a node.
+    #[must_use]
+    pub fn new(streams: Streams, bridges: AudioBridges) -> Self {
+        Self { streams, bridges }
+    }
+}
+
+impl Demand for HlsAudio {
+    fn find(&self, stream: &StreamName) -> Option<Broadcast> {
+        self.streams.find(stream)
+    }
+
+    fn is_coming(&self, stream: &StreamName) -> bool {
+        self.streams.is_published_elsewhere(stream)
+    }
+
+    fn prolong(&self, stream: &StreamName, codec: AudioCodec) {
+        if let Some(broadcast) = self.streams.get(stream) {
+            self.bridges.prolong(&broadcast, target(codec));
+        }
+    }
+
+    fn want(&self, stream: &StreamName, codec: AudioCodec, made: bool) -> bool {
+        let target = target(codec);
+        let Some(broadcast) = self.streams.get(stream) else { return false };
+        let listens = || self.bridges.listen(&broadcast, target).is_some();
+        (made && listens())
+            || self.bridges.is_source(&broadcast, target)
+            || self.bridges.comes_from_elsewhere(&broadcast)
+            || listens()
+    }
+}
+
+fn target(codec: AudioCodec) -> AudioTarget {
+    match codec {
+        AudioCodec::Aac => AudioTarget::Aac,
+        AudioCodec::Opus => AudioTarget::Opus,
+    }
+}

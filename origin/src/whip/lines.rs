@@ -1,0 +1,137 @@
+//! Which m-lines of an SDP answer will bring media, and what an offer says of its keyframes.
+//!
+//! Not here: offers and what is answered to them (`headwater-sfu`).
+
+use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use base64::{Engine, alphabet};
+use headwater_media::MediaKind;
+
+/// An m-line that the publisher may send on.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Line {
+    pub(super) kind: MediaKind,
+    /// Its place in the answer, from 0.
+    pub(super) index: usize,
+    /// The first simulcast layer, the one the publisher prefers (RFC 8853 §5.1); none without
+    /// simulcast.
+    pub(super) first_layer: Option<String>,
+}
+
+impl Line {
+    /// Whether this is the line's main stream: the only one, or the first layer.
+    pub(super) fn takes(&self, index: usize, rid: Option<&str>) -> bool {
+        self.index == index
+            && match (&self.first_layer, rid) {
+                (Some(first), Some(rid)) => first == rid,
+                (None, _) | (_, None) => true,
+            }
+    }
+}
+
+/// The m-lines that were answered with `recvonly`. Reads our own answers, leniently.
+pub(super) fn accepted_lines(answer: &str) -> Vec<Line> {
+    let mut lines = Vec::new();
+    let mut current: Option<Line> = None;
+    let mut receives = false;
+    let mut index = 0;
+    for text in answer.lines().map(str::trim_end).chain(["m=end"]) {
+        if let Some(media) = text.strip_prefix("m=") {
+            lines.extend(current.take().filter(|_| receives));
+            let mut words = media.split(' ');
+            let kind = match words.next() {
+                Some("video") => Some(MediaKind::Video),
+                Some("audio") => Some(MediaKind::Audio),
+                _ => None,
+            };
+            let rejected = words.next() == Some("0");
+            current =
+                kind.filter(|_| !rejected).map(|kind| Line { kind, index, first_layer: None });
+            receives = false;
+            index += 1;
+        } else if text == "a=recvonly" {
+            receives = true;
+        } else if let Some(layers) = text.strip_prefix("a=simulcast:recv ")
+            && let Some(line) = &mut current
+        {
+            let first = layers.split([';', ',', ' ']).next().unwrap_or("");
+            line.first_layer = Some(first.trim_start_matches('~').to_owned());
+        }
+    }
+    lines
+}
+
+/// Whether the publisher makes keyframes when asked. One that takes Full Intra Requests must obey
+/// them (RFC 5104 §3.5.1), and so all browsers do. OBS and ffmpeg leave them out of their offers:
+/// their encoders keep a rhythm of their own, though OBS offers picture loss indications.
+pub(super) fn makes_keyframes_on_request(offer: &str) -> bool {
+    let feedback = offer.lines().filter_map(|line| line.strip_prefix("a=rtcp-fb:"));
+    feedback.filter_map(|text| text.split_once(' ')).any(|(_, kind)| kind.trim() == "ccm fir")
+}
+
+/// The H.264 parameter sets that an offer has beside its formats (`sprop-parameter-sets`, RFC 6184 §8.1), by
+/// m-line: some publishers send them nowhere else.
+pub(super) fn parameter_sets(offer: &str) -> Vec<Vec<Vec<u8>>> {
+    const NAME: &str = "sprop-parameter-sets=";
+    let lenient =
+        GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);
+    let base64 = GeneralPurpose::new(&alphabet::STANDARD, lenient);
+    let mut lines: Vec<Vec<Vec<u8>>> = Vec::new();
+    for text in offer.lines().map(str::trim_end) {
+        if text.starts_with("m=") {
+            lines.push(Vec::new());
+        }
+        let (Some(line), Some(format)) = (lines.last_mut(), text.strip_prefix("a=fmtp:")) else {
+            continue;
+        };
+        let parameters = format.split_once(' ').map_or("", |(_, parameters)| parameters);
+        let sets = parameters.split(';').find_map(|parameter| parameter.trim().strip_prefix(NAME));
+        // Formats of one m-line differ in how they are packetised: the first that has sets tells for all.
+        if let Some(sets) = sets.filter(|_| line.is_empty()) {
+            line.extend(sets.split(',').filter_map(|set| base64.decode(set).ok()));
+        }
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn browsers_make_keyframes_on_request_and_obs_does_not() {
+        let obs = "m=video 9 UDP/TLS/RTP/SAVPF 96\r\na=rtpmap:96 H264/90000\r\n\
+            a=rtcp-fb:96 nack\r\na=rtcp-fb:96 nack pli\r\na=rtcp-fb:96 goog-remb\r\n";
+        assert!(!makes_keyframes_on_request(obs));
+        assert!(makes_keyframes_on_request(&format!("{obs}a=rtcp-fb:96 ccm fir\r\n")));
+        assert!(makes_keyframes_on_request("a=rtcp-fb:* ccm fir\n"));
+    }
+
+    #[test]
+    fn parameter_sets_of_an_offer_are_read() {
+        let offer = "v=0\r\na=fmtp:1 sprop-parameter-sets=AAAA\r\nm=audio 9 x 111\r\n\
+            a=fmtp:111 useinbandfec=1\r\nm=video 9 x 96 97\r\n\
+            a=fmtp:96 packetization-mode=1; sprop-parameter-sets=Z0LAHw==,aMs;profile-level-id=42c01f\r\n\
+            a=fmtp:97 sprop-parameter-sets=AAAA\r\n";
+        let sets = vec![vec![0x67, 0x42, 0xc0, 0x1f], vec![0x68, 0xcb]];
+        assert_eq!(parameter_sets(offer), [vec![], sets]);
+        assert_eq!(
+            parameter_sets("m=video\na=fmtp:9 sprop-parameter-sets=!,?"),
+            [Vec::<Vec<u8>>::new()]
+        );
+    }
+
+    #[test]
+    fn accepted_lines_are_those_that_receive() {
+        let answer = "v=0\r\na=group:BUNDLE 0 1 2 3\r\nm=audio 9 UDP/TLS/RTP/SAVPF 111\r\n\
+            a=mid:0\r\na=recvonly\r\nm=video 9 UDP/TLS/RTP/SAVPF 96\r\na=inactive\r\n\
+            m=video 0 UDP/TLS/RTP/SAVPF 96\r\na=recvonly\r\nm=video 9 UDP/TLS/RTP/SAVPF 96\r\n\
+            a=recvonly\r\na=rid:h recv\r\na=simulcast:recv h;m;l\r\nm=application 9 x 1\r\n\
+            a=recvonly\r\n";
+        let audio = Line { kind: MediaKind::Audio, index: 0, first_layer: None };
+        let layers = Line { kind: MediaKind::Video, index: 3, first_layer: Some("h".into()) };
+        assert_eq!(accepted_lines(answer), [audio, layers.clone()]);
+        assert!(layers.takes(3, Some("h")) && layers.takes(3, None));
+        assert!(!layers.takes(3, Some("l")) && !layers.takes(1, Some("h")));
+        assert_eq!(accepted_lines("garbage"), []);
+    }
+}

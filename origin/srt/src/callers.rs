@@ -1,0 +1,110 @@
+//! What SRT callers ask for, and whether they get it.
+//!
+//! Not here: their sessions (`server`), how a stream id is written (`streamid`).
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use headwater_live::ingest::Publisher;
+use headwater_live::sessions::SessionHandle;
+use headwater_live::streams::Streams;
+use headwater_media::Broadcast;
+use tokio::sync::mpsc;
+
+use super::SrtOptions;
+use super::protocol::ConnId;
+use super::server::Command;
+use super::streamid::{Mode, StreamId, StreamIdError};
+
+/// Who names no stream does not replace a publisher that has sent something of late, whatever the policy.
+const NAMELESS_AFTER: Duration = Duration::from_secs(2);
+
+/// A caller whose handshake waits for its answer.
+pub(super) struct Waiting {
+    pub(super) peer: SocketAddr,
+    pub(super) key_length: u8,
+    pub(super) user: Option<String>,
+    pub(super) handle: Arc<SessionHandle>,
+}
+
+/// What a caller gets.
+pub(super) enum Wanted {
+    Publish(Box<Publisher>),
+    Play(Broadcast),
+    /// The default stream, once it sends something: a player without a stream id calls just the same.
+    Default,
+}
+
+/// Why a caller is not let in: an HTTP status and what to do about it.
+pub(super) struct Refusal {
+    pub(super) status: u16,
+    pub(super) detail: String,
+}
+
+impl Refusal {
+    pub(super) fn new(status: u16, detail: impl ToString) -> Self {
+        Self { status, detail: detail.to_string() }
+    }
+}
+
+/// Reads what a caller asks for, and whether it named no stream: then it may publish the default one.
+pub(super) fn wish(
+    stream_id: &[u8],
+    options: &SrtOptions,
+    streams: &Streams,
+) -> Result<(StreamId, bool), Refusal> {
+    match (StreamId::parse(stream_id), &options.default_stream) {
+        (Err(StreamIdError::Missing), Some(stream)) => {
+            let is_live = match streams.silence(stream) {
+                Some(silence) => silence < NAMELESS_AFTER,
+                None => streams.is_published_elsewhere(stream),
+            };
+            if is_live {
+                let detail = format!("{stream} is live; players name it: read:{stream}");
+                return Err(Refusal::new(409, detail));
+            }
+            Ok((StreamId::publishing(stream.clone()), true))
+        }
+        (asked, _) => Ok((asked.map_err(|error| Refusal::new(error.status(), error))?, false)),
+    }
+}
+
+/// Has the stream given to a caller that did not name it and has sent something.
+pub(super) fn claim(
+    id: ConnId,
+    streams: &Streams,
+    handle: &Arc<SessionHandle>,
+    commands: &mpsc::Sender<Command>,
+) {
+    let (streams, handle, commands) = (streams.clone(), Arc::clone(handle), commands.clone());
+    tokio::spawn(async move {
+        let asked = StreamId::publishing(handle.info().stream.clone());
+        let wanted = find(&streams, &asked, &handle).await;
+        // A driver that is gone needs no answer.
+        let _ = commands.send(Command::Claimed(id, wanted)).await;
+    });
+}
+
+/// Finds what a caller asks for.
+pub(super) async fn find(
+    streams: &Streams,
+    asked: &StreamId,
+    handle: &SessionHandle,
+) -> Result<Wanted, Refusal> {
+    match asked.mode {
+        Mode::Publish => match streams.publish(&asked.stream, handle).await {
+            Ok(publisher) => Ok(Wanted::Publish(Box::new(publisher))),
+            Err(error) if error.is_busy() => Err(Refusal::new(409, error)),
+            Err(error) if error.is_of_relay() => Err(Refusal::new(403, error)),
+            Err(error) => Err(Refusal::new(503, error)),
+        },
+        Mode::Request => streams.find(&asked.stream).map(Wanted::Play).ok_or_else(|| {
+            let name = &asked.stream;
+            let why = format!(
+                "stream {name} is not live; an encoder says m=publish in its stream id, or publish:{name}"
+            );
+            Refusal::new(404, why)
+        }),
+    }
+}

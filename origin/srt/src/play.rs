@@ -1,0 +1,436 @@
+//! A reader: the newest group onwards of a broadcast's video and audio, as MPEG-TS messages.
+//!
+//! Paced by arrival. A reader whose connection cannot keep up is made to skip to the next group
+//! that it can start with, and this is counted; it never holds anybody else.
+//! `merge` puts the tracks into one order.
+#![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use bytes::{Bytes, BytesMut};
+use futures_util::future::select_all;
+use headwater_live::layers::{Climb, is_beside, keeps_up, pixels};
+use headwater_live::sessions::SessionCounters;
+use headwater_media::broadcast::BroadcastWatch;
+use headwater_media::ts::{MuxError, Muxer};
+use headwater_media::{
+    Broadcast, BroadcastState, Cursor, Group, Item, MediaKind, Start, Track, TrackConfig,
+};
+use tokio::sync::mpsc;
+
+use super::merge::{Merge, Waiting};
+use super::metrics as meters;
+use super::protocol::ConnId;
+use super::server::Command;
+
+/// How long tracks that are announced are waited for at the start.
+const TRACKS_WAIT: Duration = Duration::from_secs(1);
+/// Bytes that are multiplexed at most before they are handed on.
+const FLUSH_BYTES: usize = 64 << 10;
+/// For so long the end of a stream is waited for at least, until the reader acknowledges it.
+const LAST_WORDS: Duration = Duration::from_secs(1);
+/// And so long after its time a program has taken out what is due, on a busy machine too.
+const TAKES_WITHIN: Duration = Duration::from_millis(250);
+/// How often to look for a track that came later.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Where a reader's messages go.
+pub(super) struct Outlet {
+    /// The connection.
+    pub(super) id: ConnId,
+    /// The driver.
+    pub(super) commands: mpsc::Sender<Command>,
+    /// Packets that wait in the connection; the driver keeps it.
+    pub(super) backlog: Arc<AtomicUsize>,
+    /// At this many the reader skips.
+    pub(super) backlog_max: usize,
+    /// Bytes of a message, whole TS packets.
+    pub(super) payload_size: usize,
+    /// How long the reader keeps what it got before it gives that out.
+    pub(super) latency: Duration,
+    /// The session's counts.
+    pub(super) counters: Arc<SessionCounters>,
+}
+
+/// Reads `broadcast` until it ends; then asks the driver to close the connection.
+pub(super) async fn run(broadcast: Broadcast, outlet: Outlet) {
+    let why = match read(&broadcast, &outlet).await {
+        Ok(()) => {
+            last_words(&outlet).await;
+            "the stream ended".to_owned()
+        }
+        Err(error) => error.to_string(),
+    };
+    // The driver is gone when it cannot be told, and the connection with it.
+    let _ = outlet.commands.send(Command::Close(outlet.id, why)).await;
+}
+
+/// Waits until the reader has given out the stream's end: programs on libsrt lose with the
+/// connection what is not due yet.
+async fn last_words(outlet: &Outlet) {
+    let until = tokio::time::Instant::now() + LAST_WORDS.max(outlet.latency * 2);
+    loop {
+        // The driver counts what was handed to it only once it has taken that.
+        tokio::time::sleep(LAST_WORDS / 50).await;
+        if outlet.backlog.load(Ordering::Relaxed) == 0 || tokio::time::Instant::now() >= until {
+            break;
+        }
+    }
+    tokio::time::sleep(outlet.latency + TAKES_WITHIN).await;
+}
+
+/// One track that is read.
+struct Lane {
+    track: Track,
+    cursor: Cursor,
+    config: Arc<TrackConfig>,
+    /// The group the cursor is in.
+    group: Option<Arc<Group>>,
+    /// The next frame is the first of its group.
+    first: bool,
+    ended: bool,
+}
+
+/// The first video that goes on and the first audio track that MPEG-TS can carry; of a picture's layers the
+/// largest that goes on.
+fn choose(broadcast: &Broadcast) -> Vec<(Track, Arc<TrackConfig>)> {
+    let tracks = broadcast.tracks();
+    let chosen = |kind: MediaKind| {
+        let of_kind = tracks.iter().filter(|track| track.kind() == kind);
+        let carried = of_kind.filter_map(|track| {
+            let config = track.config()?;
+            Muxer::new([&*config]).is_ok().then(|| (track.clone(), config))
+        });
+        let carried: Vec<_> = carried.collect();
+        let is_shown = |track: &Track| track.kind() == MediaKind::Video && keeps_up(track, &tracks);
+        let going_on = carried.iter().find(|(track, _)| is_shown(track));
+        let (first, _) = going_on.or(carried.first())?;
+        let layers = carried.iter().rev().filter(|(track, _)| {
+            track.name().picture() == first.name().picture() && keeps_up(track, &tracks)
+        });
+        layers.max_by_key(|(track, _)| pixels(track)).or_else(|| carried.first()).cloned()
+    };
+    [MediaKind::Video, MediaKind::Audio].into_iter().filter_map(chosen).collect()
+}
+
+/// Waits until there is something to read. False when the broadcast ends without.
+async fn wait_for_tracks(broadcast: &Broadcast, watch: &mut BroadcastWatch) -> bool {
+    let deadline = tokio::time::Instant::now() + TRACKS_WAIT;
+    for kind in [MediaKind::Video, MediaKind::Audio] {
+        let track = broadcast.tracks().iter().find(|track| track.kind() == kind).cloned();
+        if let Some(track) = track
+            && tokio::time::timeout_at(deadline, track.ready()).await.is_err()
+        {
+            tracing::debug!(stream = %broadcast.name(), track = %track.name(), "not ready yet");
+        }
+    }
+    while choose(broadcast).is_empty() {
+        if broadcast.state() == BroadcastState::Ended {
+            return false;
+        }
+        let tracks = broadcast.tracks();
+        if !tracks.is_empty() && tracks.iter().all(|track| track.config().is_some()) {
+            tracing::warn!(stream = %broadcast.name(),
+                "an SRT reader is let go: MPEG-TS carries H.264, H.265, AAC and Opus, and the \
+                 stream has none of them");
+            return false;
+        }
+        tokio::select! {
+            open = watch.changed() => if !open { return false },
+            () = tokio::time::sleep(LOOK_INTERVAL) => {}
+        }
+    }
+    true
+}
+
+async fn read(broadcast: &Broadcast, outlet: &Outlet) -> Result<(), MuxError> {
+    let mut watch = broadcast.watch();
+    if !wait_for_tracks(broadcast, &mut watch).await {
+        return Ok(());
+    }
+    let mut reader = Reader::new(choose(broadcast), outlet)?;
+    let mut look = tokio::time::interval(LOOK_INTERVAL);
+    loop {
+        let now = Instant::now();
+        // Before the last look at the tracks: all of them have ended by then.
+        let has_ended = broadcast.state() == BroadcastState::Ended;
+        reader.pull(now);
+        reader.give(now)?;
+        if reader.is_over() || has_ended {
+            return Ok(());
+        }
+        let due = reader.merge.due().unwrap_or(now + LOOK_INTERVAL);
+        tokio::select! {
+            () = reader.changed() => {}
+            () = tokio::time::sleep_until(due.into()) => {}
+            _ = look.tick() => reader.take_in(broadcast, Instant::now())?,
+            _ = watch.changed() => reader.take_in(broadcast, Instant::now())?,
+        }
+    }
+}
+
+struct Reader<'a> {
+    outlet: &'a Outlet,
+    lanes: Vec<Lane>,
+    merge: Merge,
+    muxer: Muxer,
+    /// Multiplexed, not yet sent.
+    out: BytesMut,
+    /// Frames are dropped until one that begins a group in the first track.
+    skipping: bool,
+    /// A larger encoding of the picture that goes on again: it is read from the next group on.
+    larger: Option<Track>,
+    climb: Climb,
+}
+
+impl<'a> Reader<'a> {
+    fn new(chosen: Vec<(Track, Arc<TrackConfig>)>, outlet: &'a Outlet) -> Result<Self, MuxError> {
+        let muxer = Muxer::new(chosen.iter().map(|(_, config)| &**config))?;
+        let merge = Merge::new(0);
+        let out = BytesMut::new();
+        let (lanes, skipping, larger) = (Vec::new(), false, None);
+        let climb = Climb::default();
+        let mut reader = Self { outlet, lanes, merge, muxer, out, skipping, larger, climb };
+        for (track, config) in chosen {
+            reader.add(track, config);
+        }
+        Ok(reader)
+    }
+
+    fn add(&mut self, track: Track, config: Arc<TrackConfig>) {
+        // All tracks begin at the same boundary: groups of a broadcast share their numbers. Not at that of a
+        // camera that was switched off long ago.
+        let beside = |lane: &&Lane| !lane.ended && is_beside(&lane.track, &track);
+        let lead = self.lanes.iter().find(beside).map(|lane| &lane.track);
+        let lead = lead.and_then(|track| {
+            let window = track.window();
+            let independent = window.iter().rev().find(|group| group.header().independent);
+            independent.or(window.last()).map(|group| group.seq())
+        });
+        let start = lead.map_or(Start::Newest, |seq| Start::At(seq, 0));
+        let cursor = track.read(start);
+        let kind = track.kind();
+        let lane = Lane { track, cursor, config, group: None, first: false, ended: false };
+        // One that came back after its track had ended goes on in the old one's place.
+        let place = self.lanes.iter().position(|lane| lane.ended && lane.track.kind() == kind);
+        match place.and_then(|at| Some((at, self.lanes.get_mut(at)?))) {
+            Some((at, ended)) => {
+                *ended = lane;
+                self.merge.begin_anew(at);
+            }
+            None => {
+                self.lanes.push(lane);
+                self.merge.add();
+            }
+        }
+    }
+
+    /// Begins to read tracks that came after the start, and leaves one that has stopped for another
+    /// that goes on: browsers let their largest layer go when their line gets thin, and bring it back.
+    fn take_in(&mut self, broadcast: &Broadcast, now: Instant) -> Result<(), MuxError> {
+        let (mut came, tracks) = (false, broadcast.tracks());
+        for (track, config) in choose(broadcast) {
+            if track.is_finished() {
+                continue;
+            }
+            let has_stopped = |lane: &&mut Lane| {
+                lane.track.kind() == track.kind()
+                    && !lane.track.is(&track)
+                    && !keeps_up(&lane.track, &tracks)
+            };
+            let goes_on = keeps_up(&track, &tracks);
+            if goes_on {
+                for lane in self.lanes.iter_mut().filter(has_stopped) {
+                    self.climb.goes(&lane.track, &track, true, now);
+                    lane.ended = true;
+                }
+            }
+            let has = |lane: &&Lane| !lane.ended && lane.track.kind() == track.kind();
+            let Some(read) = self.lanes.iter().find(has) else {
+                self.add(track, config);
+                came = true;
+                continue;
+            };
+            if track.kind() == MediaKind::Video {
+                // Another camera takes over where this one stops alone.
+                let is_layer = track.name().picture() == read.track.name().picture();
+                let grows = goes_on && is_layer && pixels(&track) > pixels(&read.track);
+                if !grows {
+                    self.climb.rests();
+                }
+                let is_awaited = self.larger.is_some();
+                let goes =
+                    grows && (is_awaited || self.climb.goes(&read.track, &track, false, now));
+                self.larger = goes.then_some(track);
+            }
+        }
+        if came { self.new_program() } else { Ok(()) }
+    }
+
+    fn new_program(&mut self) -> Result<(), MuxError> {
+        self.muxer.change(self.lanes.iter().map(|lane| &*lane.config))?;
+        self.muxer.keep_time_by(self.leader());
+        Ok(())
+    }
+
+    fn is_over(&self) -> bool {
+        self.lanes.iter().all(|lane| lane.ended)
+    }
+
+    /// Waits until a track has something new.
+    async fn changed(&mut self) {
+        let open = self.lanes.iter_mut().filter(|lane| !lane.ended);
+        let changes: Vec<_> = open.map(|lane| Box::pin(lane.cursor.changed())).collect();
+        if changes.is_empty() {
+            return std::future::pending().await;
+        }
+        select_all(changes).await;
+    }
+
+    /// The track at whose groups a reader can begin, and which keeps the program's time: the video, or the
+    /// first that goes on.
+    fn leader(&self) -> usize {
+        let is_open = |lane: &Lane| !lane.ended;
+        let goes_on = |lane: &Lane| {
+            let mut others = self.lanes.iter().filter(|other| is_open(other));
+            is_open(lane) && others.all(|other| is_beside(&lane.track, &other.track))
+        };
+        let is_video = |lane: &Lane| lane.track.kind() == MediaKind::Video && goes_on(lane);
+        let video = self.lanes.iter().position(is_video);
+        let any = || self.lanes.iter().position(goes_on);
+        video.or_else(any).or_else(|| self.lanes.iter().position(is_open)).unwrap_or(0)
+    }
+
+    /// Takes what the tracks have.
+    fn pull(&mut self, now: Instant) {
+        self.take(now);
+        self.muxer.keep_time_by(self.leader());
+    }
+
+    fn take(&mut self, now: Instant) {
+        for (index, lane) in self.lanes.iter_mut().enumerate() {
+            if lane.ended {
+                continue;
+            }
+            while let Some(item) = lane.cursor.try_next() {
+                match item {
+                    Item::Group { group, skipped } => {
+                        let at = group.seq();
+                        // Groups of a broadcast share their numbers, and this one may begin later there.
+                        let begins = |larger: &mut Track| {
+                            larger.group(at).is_none_or(|group| group.header().independent)
+                        };
+                        if lane.track.kind() == MediaKind::Video
+                            && let Some(larger) = self.larger.take_if(begins)
+                        {
+                            lane.cursor = larger.read(Start::At(at, 0));
+                            lane.track = larger;
+                            continue;
+                        }
+                        if skipped > 0 {
+                            meters::skipped();
+                        }
+                        lane.group = Some(group);
+                        lane.first = true;
+                    }
+                    Item::Frame(place) => {
+                        if let (Some(frame), Some(group)) = (place.frame(), &lane.group) {
+                            let first = std::mem::take(&mut lane.first);
+                            let group = Arc::clone(group);
+                            let frame = frame.clone();
+                            self.merge.push(now, index, Waiting { frame, group, first });
+                        }
+                    }
+                    Item::GroupEnd(_) => {}
+                    Item::End => {
+                        lane.ended = true;
+                        self.merge.end(index);
+                        break;
+                    }
+                }
+            }
+        }
+    }
+
+    /// Sends the frames whose turn it is.
+    fn give(&mut self, now: Instant) -> Result<(), MuxError> {
+        while let Some((index, waiting)) = self.merge.pop(now) {
+            if self.skip(index, &waiting) {
+                self.outlet.counters.frames_dropped.fetch_add(1, Ordering::Relaxed);
+                continue;
+            }
+            self.mux(index, &waiting)?;
+            if self.out.len() >= FLUSH_BYTES {
+                self.flush(false);
+            }
+        }
+        self.flush(true);
+        Ok(())
+    }
+
+    /// Whether a frame is left out because the connection cannot keep up.
+    fn skip(&mut self, index: usize, waiting: &Waiting) -> bool {
+        let backlog = self.outlet.backlog.load(Ordering::Relaxed);
+        if backlog >= self.outlet.backlog_max && !self.skipping {
+            self.skipping = true;
+            meters::skipped();
+        }
+        let entry = index == self.leader() && waiting.first && waiting.group.header().independent;
+        if self.skipping && entry && backlog < self.outlet.backlog_max / 2 {
+            self.skipping = false;
+        }
+        self.skipping
+    }
+
+    fn mux(&mut self, index: usize, waiting: &Waiting) -> Result<(), MuxError> {
+        let config = &waiting.group.header().config;
+        let mut result = self.muxer.push(index, &waiting.frame, config, &mut self.out);
+        if matches!(result, Err(MuxError::CodecChanged(_)))
+            && let Some(lane) = self.lanes.get_mut(index)
+        {
+            lane.config = Arc::clone(config);
+            self.new_program()?;
+            result = self.muxer.push(index, &waiting.frame, config, &mut self.out);
+        }
+        let counters = &self.outlet.counters;
+        match result {
+            Ok(()) => {
+                counters.frames_out.fetch_add(1, Ordering::Relaxed);
+            }
+            // A single frame that cannot be carried is that frame's loss.
+            Err(MuxError::NalUnits | MuxError::FrameSize(_)) => {
+                counters.frames_dropped.fetch_add(1, Ordering::Relaxed);
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Hands whole messages to the driver, and the rest too when nothing follows at once.
+    fn flush(&mut self, all: bool) {
+        let size = self.outlet.payload_size;
+        let mut messages: Vec<Bytes> = Vec::new();
+        while self.out.len() >= size {
+            messages.push(self.out.split_to(size).freeze());
+        }
+        if all && !self.out.is_empty() {
+            messages.push(self.out.split().freeze());
+        }
+        if messages.is_empty() {
+            return;
+        }
+        let added = messages.len();
+        // Counted here too, so that a burst is seen before the driver comes round.
+        self.outlet.backlog.fetch_add(added, Ordering::Relaxed);
+        let command = Command::Send(self.outlet.id, messages);
+        if self.outlet.commands.try_send(command).is_err() && !self.skipping {
+            self.skipping = true;
+            meters::skipped();
+        }
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests;

@@ -1,0 +1,617 @@
+//! The SRT port's driver: one task.
+//!
+//! Moves datagrams between the socket and the protocol's [`Listener`], keeps its timers, and turns
+//! its events into sessions.
+#![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
+
+use std::collections::HashMap;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use headwater_access::{Access, Action, Caller};
+use headwater_live::clock::Clock;
+use headwater_live::ingest::Publisher;
+use headwater_live::recode::{NewRecoder, no_recoder};
+use headwater_live::sessions::{Role, SessionHandle, SessionInfo, Sessions};
+use headwater_live::streams::Streams;
+use headwater_media::{Broadcast, SessionId, StreamName};
+use metrics::Counter;
+use tokio::sync::mpsc;
+use tokio::task::AbortHandle;
+use tokio_util::sync::CancellationToken;
+
+use super::callers::{self, Refusal, Waiting, Wanted};
+use super::metrics::{self as meters, PortMeter, SessionMeter};
+use super::play::{self, Outlet};
+use super::port::Port;
+use super::protocol::{CloseReason, ConnId, Event, Listener, REFUSAL_DELAY, SendRefused};
+use super::streamid::Mode;
+use super::{PASSPHRASE_BYTES, SrtOptions};
+use crate::ts::TsIngest;
+
+/// Datagrams taken in one turn, so that timers and readers get theirs under a flood.
+const DATAGRAMS_A_TURN: usize = 256;
+/// Commands taken in one turn.
+const COMMANDS_A_TURN: usize = 256;
+/// Commands that may wait: readers that find no room skip ahead.
+const COMMANDS_MAX: usize = 4_096;
+/// Timers are kept to this grain: the protocol's shortest interval is 10 ms.
+const TIMER_GRAIN: Duration = Duration::from_millis(1);
+/// How long to sleep when nothing is due.
+const IDLE: Duration = Duration::from_secs(3_600);
+/// How often counts go to the metrics.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// What the listener works with.
+#[derive(Clone)]
+pub struct SrtDeps {
+    /// The node's clock.
+    pub clock: Clock,
+    /// Who may publish and play.
+    pub access: Access,
+    /// The registry of sessions.
+    pub sessions: Sessions,
+    /// The directory of streams.
+    pub streams: Streams,
+}
+
+/// A bound SRT port.
+pub struct SrtServer {
+    port: Port,
+    local: SocketAddr,
+    listener: Listener,
+    options: SrtOptions,
+    deps: SrtDeps,
+    new_recoder: NewRecoder,
+}
+
+impl SrtServer {
+    /// Binds the port. Call within a tokio runtime.
+    ///
+    /// # Errors
+    /// The address cannot be bound, or an option is out of its range.
+    pub fn bind(options: SrtOptions, deps: SrtDeps) -> io::Result<Self> {
+        let invalid = |text: String| io::Error::new(io::ErrorKind::InvalidInput, text);
+        if !super::payload_size_allowed(options.payload_size) {
+            return Err(invalid(format!(
+                "an SRT payload of {} bytes is not 1 to 7 TS packets of 188 bytes",
+                options.payload_size
+            )));
+        }
+        if options.passphrase.as_deref().is_some_and(|text| !super::passphrase_allowed(text)) {
+            return Err(invalid(format!(
+                "an SRT passphrase has {} to {} bytes and no zero byte",
+                PASSPHRASE_BYTES.start(),
+                PASSPHRASE_BYTES.end()
+            )));
+        }
+        let mut seed = [0; 32];
+        getrandom::fill(&mut seed)?;
+        let listener = Listener::new(options.protocol(), Instant::now(), seed);
+        let socket = super::port::open(&options)?;
+        let local = socket.local_addr()?;
+        let port = Port::new(socket)?;
+        Ok(Self { port, local, listener, options, deps, new_recoder: no_recoder })
+    }
+
+    /// Accepts MPEG audio and AC-3 too, which `new_recoder` transcodes to AAC.
+    #[must_use]
+    pub fn with_recoder(self, new_recoder: NewRecoder) -> Self {
+        Self { new_recoder, ..self }
+    }
+
+    /// The address it is bound to.
+    #[must_use]
+    pub fn local_addr(&self) -> SocketAddr {
+        self.local
+    }
+
+    /// Serves until `shutdown`, then says goodbye to every peer.
+    ///
+    /// # Errors
+    /// The socket fails for good.
+    pub async fn run(self, shutdown: CancellationToken) -> io::Result<()> {
+        let Self { mut port, listener, options, deps, new_recoder, .. } = self;
+        let (commands, mut inbox) = mpsc::channel(COMMANDS_MAX);
+        let (sessions, waiting) = (HashMap::new(), HashMap::new());
+        let meter = PortMeter::default();
+        let (received, sent) = meters::bytes();
+        let mut driver = Driver {
+            listener,
+            options,
+            deps,
+            new_recoder,
+            commands,
+            sessions,
+            waiting,
+            meter,
+            received,
+            sent,
+        };
+        let mut report = tokio::time::interval(REPORT_INTERVAL);
+        report.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            let now = Instant::now();
+            let due = driver.listener.poll_timeout().unwrap_or(now + IDLE);
+            let wake = due.max(now + TIMER_GRAIN);
+            tokio::select! {
+                () = shutdown.cancelled() => break,
+                ready = port.readable() => {
+                    ready?;
+                    driver.receive(&mut port);
+                }
+                Some(command) = inbox.recv() => driver.command(command),
+                _ = report.tick() => driver.report(),
+                () = tokio::time::sleep_until(wake.into()) => {}
+            }
+            for _ in 0..COMMANDS_A_TURN {
+                let Ok(command) = inbox.try_recv() else { break };
+                driver.command(command);
+            }
+            driver.turn(&port);
+        }
+        driver.close_all("the node is shutting down");
+        // LogLimit too: nobody is here to send them later.
+        driver.transmit(&port, Instant::now() + REFUSAL_DELAY);
+        Ok(())
+    }
+}
+
+/// What tasks ask of the driver.
+pub(super) enum Command {
+    /// Send messages to a reader.
+    Send(ConnId, Vec<Bytes>),
+    /// End a session.
+    Close(ConnId, String),
+    /// A caller's wish was looked into.
+    Decided(ConnId, Box<Waiting>, Result<Wanted, Refusal>),
+    /// So was that of one who named no stream, and has sent something.
+    Claimed(ConnId, Result<Wanted, Refusal>),
+}
+
+/// A publisher that sends nothing for this long is ended, though its connection lives.
+const IDLE_MAX: Duration = Duration::from_secs(30 * 60);
+/// The same for one who named no stream: it may be a player, which sends nothing ever.
+const NAMELESS_IDLE_MAX: Duration = Duration::from_secs(5);
+/// So many of its packets are kept until it has the stream: 1.4 MB.
+const HELD_MAX: usize = 1_024;
+
+enum Activity {
+    Publish {
+        ingest: Box<TsIngest>,
+        heard: Instant,
+    },
+    Play {
+        backlog: Arc<AtomicUsize>,
+        _task: AbortOnDrop,
+        told: bool,
+    },
+    /// It named no stream, and gets the default one with the first packets that it sends.
+    Nameless {
+        since: Instant,
+        /// It has sent something, and is about to get it.
+        claims: bool,
+        held: Vec<Bytes>,
+    },
+}
+
+struct AbortOnDrop(AbortHandle);
+
+impl Drop for AbortOnDrop {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+struct Session {
+    handle: Arc<SessionHandle>,
+    activity: Activity,
+    meter: SessionMeter,
+    /// Ends the session when it is kicked, replaced or drained.
+    _watch: AbortOnDrop,
+}
+
+impl Session {
+    fn stream(&self) -> &StreamName {
+        &self.handle.info().stream
+    }
+}
+
+/// A backlog at which any reader skips.
+const BEHIND: usize = usize::MAX / 2;
+
+struct Driver {
+    listener: Listener,
+    options: SrtOptions,
+    deps: SrtDeps,
+    new_recoder: NewRecoder,
+    commands: mpsc::Sender<Command>,
+    sessions: HashMap<ConnId, Session>,
+    /// Callers that wait for their handshake's answer.
+    waiting: HashMap<ConnId, SocketAddr>,
+    meter: PortMeter,
+    /// Bytes of media, both ways.
+    received: Counter,
+    sent: Counter,
+}
+
+impl Driver {
+    fn receive(&mut self, port: &mut Port) {
+        let now = Instant::now();
+        let mut datagrams = 0;
+        while datagrams < DATAGRAMS_A_TURN {
+            let take = |peer, datagram: &[u8]| {
+                self.listener.handle_datagram(now, peer, datagram);
+            };
+            match port.receive(take) {
+                Ok(count) => datagrams += count,
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
+                Err(_) => {
+                    // A peer's port that is closed now and the like: no session's fault.
+                    meters::socket_error("receive");
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Does what is due, handles what happened, sends what is to be sent.
+    fn turn(&mut self, port: &Port) {
+        let now = Instant::now();
+        self.listener.handle_timeout(now);
+        while let Some(event) = self.listener.poll_event() {
+            self.event(now, event);
+        }
+        self.transmit(port, now);
+        for (id, session) in &self.sessions {
+            if let Activity::Play { backlog, .. } = &session.activity {
+                let packets = self.listener.backlog(now, *id).unwrap_or(BEHIND);
+                backlog.store(packets, Ordering::Relaxed);
+            }
+        }
+    }
+
+    /// Sends what may go at that time.
+    fn transmit(&mut self, port: &Port, now: Instant) {
+        while let Some((peer, datagram)) = self.listener.poll_transmit(now) {
+            // A datagram that the socket does not take is lost like one on the way.
+            if port.send(peer, &datagram).is_err() {
+                meters::socket_error("send");
+            }
+        }
+    }
+
+    fn event(&mut self, now: Instant, event: Event) {
+        match event {
+            Event::Connect { id, peer, stream_id, key_length } => {
+                if let Err(refusal) = self.connect(id, peer, &stream_id, key_length) {
+                    self.refuse(id, peer, &refusal);
+                }
+            }
+            Event::Data { id, payload } => self.data(now, id, &payload),
+            Event::Closed { id, reason, stats } => {
+                if let Some(mut session) = self.sessions.remove(&id) {
+                    session.meter.count(stats);
+                    if let Activity::Publish { ingest, .. } = &mut session.activity {
+                        // The last picture: only a next one would have ended it. The session is
+                        // over whatever comes of it.
+                        let _ = ingest.finish(self.deps.clock.at(now));
+                    }
+                    let why = match reason {
+                        CloseReason::Shutdown => "the peer left",
+                        CloseReason::Timeout => "the peer fell silent",
+                        CloseReason::Unsecure => {
+                            "the peer encrypts: remove its passphrase, or set [srt] passphrase"
+                        }
+                    };
+                    ended(&session, why);
+                }
+            }
+            Event::Refused { peer, code } => {
+                let reason = meters::refused(code);
+                if code < 1_000 {
+                    let remedy = meters::remedy(code);
+                    tracing::info!(%peer, code, reason, remedy, "SRT caller refused");
+                }
+            }
+        }
+    }
+
+    fn connect(
+        &mut self,
+        id: ConnId,
+        peer: SocketAddr,
+        stream_id: &[u8],
+        key_length: u8,
+    ) -> Result<(), Refusal> {
+        let (asked, is_nameless) = callers::wish(stream_id, &self.options, &self.deps.streams)?;
+        let (action, role) = match asked.mode {
+            Mode::Publish => (Action::Publish, Role::Publisher),
+            Mode::Request => (Action::Play, Role::Viewer),
+        };
+        let token = asked.token.as_deref();
+        self.deps
+            .access
+            .check(Caller::direct(peer.ip(), token), action, Some(&asked.stream))
+            .map_err(|denied| Refusal::new(if token.is_none() { 401 } else { 403 }, denied))?;
+        if role == Role::Viewer && self.deps.streams.is_draining() {
+            return Err(Refusal::new(503, "the node is about to stop; ask another one"));
+        }
+        let most = self.options.connections_max;
+        if role == Role::Viewer && self.readers() >= most - most / 4 {
+            let detail = "too many SRT readers: the other connections are for publishers";
+            return Err(Refusal::new(503, detail));
+        }
+        let info = SessionInfo { role, protocol: "srt", stream: asked.stream.clone(), peer };
+        let handle = self.deps.sessions.open(info).map_err(|full| Refusal::new(503, full))?;
+        let caller =
+            Waiting { peer, key_length, user: asked.user.clone(), handle: Arc::new(handle) };
+        if is_nameless {
+            self.decided(id, caller, Ok(Wanted::Default));
+            return Ok(());
+        }
+        // The cluster is asked meanwhile; the caller waits for its handshake's answer.
+        let (streams, commands) = (self.deps.streams.clone(), self.commands.clone());
+        self.waiting.insert(id, peer);
+        tokio::spawn(async move {
+            let wanted = callers::find(&streams, &asked, &caller.handle).await;
+            // A driver that is gone needs no answer.
+            let _ = commands.send(Command::Decided(id, Box::new(caller), wanted)).await;
+        });
+        Ok(())
+    }
+
+    fn readers(&self) -> usize {
+        let reads = |session: &&Session| matches!(session.activity, Activity::Play { .. });
+        self.sessions.values().filter(reads).count()
+    }
+
+    /// What a caller asked for was found, or not: it is let in, or refused.
+    fn decided(&mut self, id: ConnId, caller: Waiting, wanted: Result<Wanted, Refusal>) {
+        let Waiting { peer, key_length, user, handle } = caller;
+        self.waiting.remove(&id);
+        let wanted = match wanted {
+            Ok(wanted) => wanted,
+            Err(refusal) => return self.refuse(id, peer, &refusal),
+        };
+        if !self.listener.accept(Instant::now(), id) {
+            return;
+        }
+        let session = handle.id();
+        let (activity, over) = match wanted {
+            Wanted::Play(broadcast) => {
+                (self.play(id, broadcast, &handle), CancellationToken::new())
+            }
+            Wanted::Publish(publisher) => {
+                publisher.comes_late(self.listener.latency(id));
+                publishing(*publisher, self.new_recoder)
+            }
+            Wanted::Default => {
+                let (since, held) = (Instant::now(), Vec::new());
+                (Activity::Nameless { since, claims: false, held }, CancellationToken::new())
+            }
+        };
+        let _watch = self.watch(id, &handle, over);
+        let meter = SessionMeter::default();
+        let (stream, role) = (handle.info().stream.clone(), handle.info().role.as_str());
+        self.sessions.insert(id, Session { handle, activity, meter, _watch });
+        tracing::info!(%stream, %session, %peer, role, key_length, user, "SRT session opened");
+    }
+
+    /// Ends the session when it is kicked, or `over`.
+    fn watch(&self, id: ConnId, handle: &SessionHandle, over: CancellationToken) -> AbortOnDrop {
+        let watch = tokio::spawn(close_when(self.commands.clone(), id, handle.kicked(), over));
+        AbortOnDrop(watch.abort_handle())
+    }
+
+    /// Who named no stream has the default one, or not.
+    fn claimed(&mut self, id: ConnId, wanted: Result<Wanted, Refusal>) {
+        let Some(handle) = self.sessions.get(&id).map(|it| Arc::clone(&it.handle)) else { return };
+        let publisher = match wanted {
+            Ok(Wanted::Publish(publisher)) => *publisher,
+            Ok(_) => return,
+            Err(refusal) => {
+                let code = 1_000 + refusal.status;
+                tracing::info!(session = %handle.id(), code, reason = refusal.detail, "SRT caller refused");
+                return self.close(id, &refusal.detail);
+            }
+        };
+        publisher.comes_late(self.listener.latency(id));
+        let (activity, over) = publishing(publisher, self.new_recoder);
+        let watch = self.watch(id, &handle, over);
+        let Some(session) = self.sessions.get_mut(&id) else { return };
+        session._watch = watch;
+        if let Activity::Nameless { held, .. } = std::mem::replace(&mut session.activity, activity)
+        {
+            let now = Instant::now();
+            held.iter().for_each(|payload| self.take(now, id, payload));
+        }
+    }
+
+    fn play(&self, id: ConnId, broadcast: Broadcast, handle: &SessionHandle) -> Activity {
+        let backlog = Arc::new(AtomicUsize::new(0));
+        let outlet = Outlet {
+            id,
+            commands: self.commands.clone(),
+            backlog: Arc::clone(&backlog),
+            backlog_max: self.options.send_packets / 2,
+            payload_size: self.options.payload_size,
+            latency: self.listener.peer_latency(id),
+            counters: Arc::clone(handle.counters()),
+        };
+        let task = tokio::spawn(play::run(broadcast, outlet)).abort_handle();
+        Activity::Play { backlog, _task: AbortOnDrop(task), told: false }
+    }
+
+    fn refuse(&mut self, id: ConnId, peer: SocketAddr, refusal: &Refusal) {
+        let code = 1_000 + refusal.status;
+        tracing::info!(%peer, code, reason = refusal.detail, "SRT caller refused");
+        self.listener.reject(Instant::now(), id, refusal.status);
+    }
+
+    fn data(&mut self, now: Instant, id: ConnId, payload: &[u8]) {
+        let Some(session) = self.sessions.get_mut(&id) else { return };
+        let counters = session.handle.counters();
+        counters.bytes_in.fetch_add(payload.len() as u64, Ordering::Relaxed);
+        self.received.increment(payload.len() as u64);
+        match &mut session.activity {
+            Activity::Publish { heard, .. } => {
+                *heard = now;
+                self.take(now, id, payload);
+            }
+            Activity::Nameless { claims, held, .. } => {
+                if !std::mem::replace(claims, true) {
+                    callers::claim(id, &self.deps.streams, &session.handle, &self.commands);
+                }
+                if held.len() < HELD_MAX {
+                    held.push(Bytes::copy_from_slice(payload));
+                }
+            }
+            Activity::Play { told: true, .. } => {}
+            Activity::Play { told, .. } => {
+                *told = true;
+                tracing::warn!(stream = %session.handle.info().stream, session = %session.handle.id(),
+                    "an SRT reader sends media, which is dropped: to publish, its streamid must say so \
+                     (publish:NAME, or #!::m=publish,r=NAME)");
+            }
+        }
+    }
+
+    /// Hands over what a publisher has sent.
+    fn take(&mut self, now: Instant, id: ConnId, payload: &[u8]) {
+        let Some(session) = self.sessions.get_mut(&id) else { return };
+        let Activity::Publish { ingest, .. } = &mut session.activity else { return };
+        let counters = session.handle.counters();
+        let before = ingest.counts();
+        let taken = ingest.push(payload, self.deps.clock.at(now));
+        let counts = ingest.counts();
+        counters.frames_in.fetch_add(counts.frames - before.frames, Ordering::Relaxed);
+        counters.frames_dropped.fetch_add(counts.dropped - before.dropped, Ordering::Relaxed);
+        if let Err(error) = taken {
+            self.close(id, &error.to_string());
+        }
+    }
+
+    fn command(&mut self, command: Command) {
+        match command {
+            Command::Send(id, messages) => {
+                let now = Instant::now();
+                let Some(session) = self.sessions.get(&id) else { return };
+                let counters = session.handle.counters();
+                for message in messages {
+                    let size = message.len() as u64;
+                    match self.listener.send(now, id, message) {
+                        Ok(()) => {
+                            counters.bytes_out.fetch_add(size, Ordering::Relaxed);
+                            self.sent.increment(size);
+                        }
+                        // The reader's task sees the backlog and skips; a message lost here is
+                        // one that the network would not have carried in time.
+                        Err(SendRefused::Full | SendRefused::TooLarge) => meters::unsent(),
+                        Err(SendRefused::Gone) => {
+                            return self.close(id, "the connection can carry no more packets");
+                        }
+                        Err(SendRefused::Unheard) => {
+                            return self.close(id, "the reader acknowledges nothing");
+                        }
+                    }
+                }
+            }
+            Command::Decided(id, caller, wanted) => self.decided(id, *caller, wanted),
+            Command::Claimed(id, wanted) => self.claimed(id, wanted),
+            Command::Close(id, why) => {
+                let reason = self.sessions.get(&id).and_then(|session| match &session.activity {
+                    Activity::Publish { ingest, .. } => ingest.publisher().reason(),
+                    Activity::Play { .. } | Activity::Nameless { .. } => None,
+                });
+                let why = reason.map_or(why, |reason| reason.to_string());
+                self.close(id, &why);
+            }
+        }
+    }
+
+    fn close(&mut self, id: ConnId, why: &str) {
+        if let Some(mut session) = self.sessions.remove(&id) {
+            if let Some(stats) = self.listener.stats(id) {
+                session.meter.count(stats);
+            }
+            ended(&session, why);
+        }
+        self.listener.close(Instant::now(), id);
+    }
+
+    fn close_all(&mut self, why: &str) {
+        let ids: Vec<_> = self.sessions.keys().copied().collect();
+        for id in ids {
+            self.close(id, why);
+        }
+        for (id, peer) in std::mem::take(&mut self.waiting) {
+            self.refuse(id, peer, &Refusal::new(503, why));
+        }
+    }
+
+    fn report(&mut self) {
+        for (id, session) in &mut self.sessions {
+            let stats = self.listener.stats(*id);
+            // What it has sent may be held back for seconds: its stream would not wait for so long.
+            if let Activity::Nameless { claims: claims @ false, .. } = &mut session.activity
+                && stats.is_some_and(|stats| stats.packets_received > 0)
+            {
+                *claims = true;
+                callers::claim(*id, &self.deps.streams, &session.handle, &self.commands);
+            }
+            if let Some(stats) = stats {
+                session.meter.count(stats);
+            }
+        }
+        let idle = |(_, session): &(&ConnId, &Session)| match &session.activity {
+            Activity::Publish { heard, .. } => heard.elapsed() >= IDLE_MAX,
+            Activity::Nameless { since, claims, .. } => {
+                since.elapsed() >= if *claims { IDLE_MAX } else { NAMELESS_IDLE_MAX }
+            }
+            Activity::Play { .. } => false,
+        };
+        let idle = self.sessions.iter().filter(idle).map(|(id, _)| *id);
+        for id in idle.collect::<Vec<_>>() {
+            self.close(id, "it has sent nothing for too long");
+        }
+        self.meter.count(self.listener.port_stats(), self.listener.connections());
+    }
+}
+
+/// What a publisher's session does, and what says that it is over.
+fn publishing(publisher: Publisher, new_recoder: NewRecoder) -> (Activity, CancellationToken) {
+    let over = publisher.ended();
+    let (ingest, heard) =
+        (Box::new(TsIngest::new(publisher).with_recoder(new_recoder)), Instant::now());
+    (Activity::Publish { ingest, heard }, over)
+}
+
+fn ended(session: &Session, why: &str) {
+    let id: SessionId = session.handle.id();
+    let info = session.handle.info();
+    let stats = session.meter.total();
+    tracing::info!(stream = %session.stream(), session = %id, peer = %info.peer,
+        role = info.role.as_str(), reason = why, packets_in = stats.packets_received,
+        lost = stats.packets_lost, dropped = stats.packets_dropped,
+        packets_out = stats.packets_sent, resent = stats.packets_resent, "SRT session ended");
+}
+
+/// Asks the driver to end a session when an operator or the stream directory wants it.
+async fn close_when(
+    commands: mpsc::Sender<Command>,
+    id: ConnId,
+    kicked: CancellationToken,
+    over: CancellationToken,
+) {
+    tokio::select! {
+        () = kicked.cancelled() => {}
+        () = over.cancelled() => {}
+    }
+    // The driver is gone when it cannot be told, and the session with it.
+    let _ = commands.send(Command::Close(id, "an operator ended the session".to_owned())).await;
+}

@@ -1,0 +1,314 @@
+//! MPEG-TS into a [`Publisher`]: the tracks of the program map, access units with their times.
+//!
+//! After a loss the frames that are whole go on (a decoder conceals what they refer to, and the
+//! next keyframe mends it); what is damaged is dropped and counted. Not here: transport
+//! (`srt`), packets and tables (`media::ts`), mending of time stamps (`publisher`).
+
+mod audio;
+mod parser;
+mod synced;
+
+use std::collections::HashSet;
+
+use headwater_live::ingest::{Publisher, PushError, RawFrame, TrackId};
+use headwater_live::recode::{NewRecoder, no_recoder};
+use headwater_media::codec::{CodecError, FrameStamp};
+use headwater_media::ts::{DemuxOptions, Demuxer, Event, LostReason, Pes, StreamCodec};
+use headwater_media::{Labels, Language, MediaKind, WallTime};
+use metrics::counter;
+
+use self::parser::{Parser, Unit};
+
+/// Elementary streams of one publisher that are followed at once; further ones are left out.
+const STREAMS_MAX: usize = 16;
+/// Bytes of frames under way at most, of all streams.
+const BUFFERED_BYTES_MAX: usize = 32 << 20;
+
+/// What a [`TsIngest`] did so far.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+pub struct TsCounts {
+    /// Frames that the publisher took.
+    pub frames: u64,
+    /// Frames, or damaged pieces of them, that were dropped.
+    pub dropped: u64,
+}
+
+/// One publisher's transport stream.
+pub struct TsIngest {
+    demuxer: Demuxer,
+    publisher: Publisher,
+    new_recoder: NewRecoder,
+    streams: Vec<Stream>,
+    counts: TsCounts,
+    /// Bytes that came and have not counted towards the publisher's bitrate yet.
+    unpaid_bytes: usize,
+    warned: HashSet<&'static str>,
+    /// What is not carried.
+    left_out: Vec<String>,
+}
+
+struct Stream {
+    pid: u16,
+    codec: StreamCodec,
+    track: TrackId,
+    parser: Parser,
+    /// The program map no longer lists it; a stream of its kind may take its track over.
+    ended: bool,
+    /// It took over a track of another codec, and its own headers have not come yet.
+    awaits_codec: bool,
+}
+
+impl TsIngest {
+    /// Feeds `publisher`.
+    #[must_use]
+    pub fn new(publisher: Publisher) -> Self {
+        Self {
+            demuxer: Demuxer::new(DemuxOptions::default()),
+            publisher,
+            new_recoder: no_recoder,
+            streams: Vec::new(),
+            counts: TsCounts::default(),
+            unpaid_bytes: 0,
+            warned: HashSet::new(),
+            left_out: Vec::new(),
+        }
+    }
+
+    /// Accepts MPEG audio and AC-3 too, which `new_recoder` transcodes to AAC.
+    #[must_use]
+    pub fn with_recoder(self, new_recoder: NewRecoder) -> Self {
+        Self { new_recoder, ..self }
+    }
+
+    /// The publisher that is fed.
+    #[must_use]
+    pub fn publisher(&self) -> &Publisher {
+        &self.publisher
+    }
+
+    /// What was done so far.
+    #[must_use]
+    pub fn counts(&self) -> TsCounts {
+        self.counts
+    }
+
+    /// Takes bytes of the transport stream, cut anywhere, that came at `now`.
+    ///
+    /// # Errors
+    /// Only those that must end the session.
+    pub fn push(&mut self, bytes: &[u8], now: WallTime) -> Result<(), PushError> {
+        self.demuxer.push(bytes);
+        self.drain(now)
+    }
+
+    /// The stream has ended: takes what waited for its end.
+    ///
+    /// # Errors
+    /// As [`Self::push`].
+    pub fn finish(&mut self, now: WallTime) -> Result<(), PushError> {
+        self.demuxer.finish();
+        self.drain(now)?;
+        for at in 0..self.streams.len() {
+            let rest = self.streams.get_mut(at).map(|stream| stream.parser.finish());
+            rest.into_iter().flatten().try_for_each(|unit| self.unit(at, unit, now))?;
+        }
+        Ok(())
+    }
+
+    fn drain(&mut self, now: WallTime) -> Result<(), PushError> {
+        while let Some(event) = self.demuxer.poll() {
+            match event {
+                Event::Track { pid, codec, language } => {
+                    self.begin(pid, codec)?;
+                    self.label(pid, language);
+                }
+                Event::TrackEnded { pid } => {
+                    for stream in self.streams.iter_mut().filter(|stream| stream.pid == pid) {
+                        stream.ended = true;
+                    }
+                }
+                Event::Pes(pes) => {
+                    self.unpaid_bytes += pes.data.len();
+                    self.pes(&pes, now)?;
+                    // Reading what makes no frame costs as much.
+                    let idle = self.unpaid_bytes.saturating_sub(self.buffered());
+                    self.unpaid_bytes -= idle;
+                    self.publisher.charge(idle, now)?;
+                }
+                Event::Lost { pid, reason } => self.lost(pid, reason),
+                Event::Unsupported { pid, name, .. } => self.leave_out(pid, name),
+                Event::Data { pid, name } => {
+                    tracing::info!(pid, "{name} in the MPEG-TS stream is not passed on");
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn begin(&mut self, pid: u16, codec: StreamCodec) -> Result<(), PushError> {
+        let is_same = |stream: &Stream| stream.ended && stream.codec == codec;
+        let is_alike =
+            |stream: &Stream| stream.ended && stream.codec.is_video() == codec.is_video();
+        let same = self.streams.iter().position(is_same);
+        let replaced = same.or_else(|| self.streams.iter().position(is_alike));
+        if let Some(stream) = replaced.and_then(|at| self.streams.get_mut(at)) {
+            stream.pid = pid;
+            stream.ended = false;
+            // Players go on with the track in its new codec, once that is known.
+            stream.awaits_codec |= stream.codec != codec;
+            stream.codec = codec;
+            stream.parser = Parser::new(codec, self.new_recoder);
+            return Ok(());
+        }
+        if self.streams.len() >= STREAMS_MAX {
+            self.warn(
+                "ts-streams",
+                format!("more than {STREAMS_MAX} elementary streams: the rest was left out"),
+            );
+            return Ok(());
+        }
+        let kind = if codec.is_video() { MediaKind::Video } else { MediaKind::Audio };
+        match self.publisher.add_track(kind) {
+            Ok(track) => {
+                let parser = Parser::new(codec, self.new_recoder);
+                let (ended, awaits_codec) = (false, false);
+                self.streams.push(Stream { pid, codec, track, parser, ended, awaits_codec });
+                Ok(())
+            }
+            Err(error) if error.is_fatal() => Err(error),
+            Err(error) => {
+                self.warn("ts-tracks", format!("PID {pid} was left out: {error}"));
+                Ok(())
+            }
+        }
+    }
+
+    fn label(&self, pid: u16, language: Option<Language>) {
+        if let Some(stream) = self.streams.iter().find(|stream| stream.pid == pid) {
+            self.publisher.label(stream.track, Labels { language, ..Labels::default() });
+        }
+    }
+
+    /// The warning names all that are left out: the one that somebody misses need not be the first.
+    fn leave_out(&mut self, pid: u16, name: &str) {
+        let one = format!("{name} (PID {pid})");
+        if self.left_out.len() >= STREAMS_MAX || self.left_out.contains(&one) {
+            return;
+        }
+        self.left_out.push(one);
+        let text = format!(
+            "of the MPEG-TS stream this is not carried and was left out: {}; encode video as H.264 or \
+             H.265 and audio as AAC or Opus (ffmpeg: -c:v libx264 -c:a aac)",
+            self.left_out.join(", ")
+        );
+        self.publisher.leave_out("ts-codec", text);
+    }
+
+    fn lost(&mut self, pid: Option<u16>, reason: LostReason) {
+        counter!("headwater_ts_lost_total", "reason" => reason.name()).increment(1);
+        if reason == LostReason::Scrambled {
+            self.warn(
+                "ts-scrambled",
+                "the MPEG-TS stream is scrambled: send it in clear and encrypt with SRT's \
+                 passphrase"
+                    .to_owned(),
+            );
+        }
+        if reason == LostReason::Continuity {
+            self.warn(
+                "ts-loss",
+                "packets of the MPEG-TS stream are missing: raise SRT's latency where the network \
+                 loses them, or mend the encoder (GStreamer's mpegtsmux needs alignment=7)"
+                    .to_owned(),
+            );
+        }
+        let hit = |stream: &&mut Stream| pid.is_none_or(|pid| stream.pid == pid);
+        for stream in self.streams.iter_mut().filter(hit) {
+            self.counts.dropped += 1;
+            stream.parser.reset();
+        }
+    }
+
+    fn pes(&mut self, pes: &Pes, now: WallTime) -> Result<(), PushError> {
+        let is_its = |stream: &Stream| stream.pid == pes.pid && !stream.ended;
+        let Some(at) = self.streams.iter().position(is_its) else { return Ok(()) };
+        let Some(stream) = self.streams.get_mut(at) else { return Ok(()) };
+        let units = stream.parser.push(pes);
+        if stream.parser.has_intra_refresh() && self.warned.insert("ts-intra-refresh") {
+            self.publisher.warn_of_intra_refresh();
+        }
+        if self.buffered() > BUFFERED_BYTES_MAX {
+            self.lost(Some(pes.pid), LostReason::TooLarge);
+        }
+        units.into_iter().try_for_each(|unit| self.unit(at, unit, now))
+    }
+
+    /// Bytes of frames under way.
+    fn buffered(&self) -> usize {
+        self.streams.iter().map(|stream| stream.parser.buffered()).sum()
+    }
+
+    fn unit(
+        &mut self,
+        at: usize,
+        unit: Result<Unit, CodecError>,
+        now: WallTime,
+    ) -> Result<(), PushError> {
+        let Some(stream) = self.streams.get_mut(at) else { return Ok(()) };
+        let Unit { payload, keyframe, codec, stamp } = match unit {
+            Ok(unit) => unit,
+            Err(error) => {
+                self.damaged(&error);
+                return Ok(());
+            }
+        };
+        let track = stream.track;
+        stream.awaits_codec &= codec.is_none();
+        if let Some(codec) = codec {
+            self.publisher.configure(track, codec)?;
+        } else if stream.awaits_codec {
+            self.counts.dropped += 1;
+            return Ok(());
+        }
+        if payload.is_empty() {
+            return Ok(());
+        }
+        let Some(FrameStamp { pts, dts }) = stamp else {
+            self.counts.dropped += 1;
+            self.untimed();
+            return Ok(());
+        };
+        self.give(track, RawFrame { pts, dts, keyframe, capture: None, payload }, now)
+    }
+
+    fn give(&mut self, track: TrackId, frame: RawFrame, now: WallTime) -> Result<(), PushError> {
+        self.unpaid_bytes = self.unpaid_bytes.saturating_sub(frame.payload.len());
+        match self.publisher.push(track, frame, now) {
+            Ok(()) => self.counts.frames += 1,
+            Err(error) if error.is_fatal() => return Err(error),
+            Err(_) => self.counts.dropped += 1,
+        }
+        Ok(())
+    }
+
+    fn damaged(&mut self, error: &dyn std::fmt::Display) {
+        counter!("headwater_ts_lost_total", "reason" => "codec").increment(1);
+        self.counts.dropped += 1;
+        self.warn("ts-damaged", format!("a frame of the MPEG-TS stream was dropped: {error}"));
+    }
+
+    fn untimed(&mut self) {
+        counter!("headwater_ts_lost_total", "reason" => "no-time").increment(1);
+        self.warn("ts-no-time", "frames without time stamps (PTS) were dropped".to_owned());
+    }
+
+    fn warn(&mut self, key: &'static str, text: String) {
+        if self.warned.insert(key) {
+            self.publisher.warn(key, text);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

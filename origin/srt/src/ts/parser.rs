@@ -1,0 +1,143 @@
+//! One elementary stream: its frames out of its PES, in the bus's form.
+//!
+//! Not here: which elementary streams there are (`super`).
+
+use std::iter::repeat_n;
+
+use bytes::Bytes;
+use headwater_live::recode::NewRecoder;
+use headwater_media::codec::{
+    Assembler, CodecError, FrameStamp, InBandSets, TimedUnit, h264, h265,
+};
+use headwater_media::ts::{Pes, StreamCodec};
+use headwater_media::{ClockRate, Codec, MediaTime};
+
+use super::audio::{AdtsStream, AudioFound, opus};
+use super::synced::{LatmAudio, RecodedAudio};
+
+/// Reads an elementary stream.
+pub(super) enum Parser {
+    H264(Box<Assembler<h264::ParameterSets>>),
+    H265(Box<Assembler<h265::ParameterSets>>),
+    Aac(AdtsStream),
+    /// Channels; configured or not.
+    Opus(u8, bool),
+    Latm(LatmAudio),
+    Recoded(Box<RecodedAudio>),
+}
+
+/// A frame, or a codec's headers alone.
+pub(super) struct Unit {
+    pub(super) payload: Bytes,
+    pub(super) keyframe: bool,
+    /// The headers, where they are new.
+    pub(super) codec: Option<Codec>,
+    /// None before the first time stamp.
+    pub(super) stamp: Option<FrameStamp>,
+}
+
+pub(super) type Units = Vec<Result<Unit, CodecError>>;
+
+impl Parser {
+    pub(super) fn new(codec: StreamCodec, new_recoder: NewRecoder) -> Self {
+        match codec {
+            StreamCodec::H264 => Self::H264(Box::default()),
+            StreamCodec::H265 => Self::H265(Box::default()),
+            StreamCodec::AacAdts => Self::Aac(AdtsStream::default()),
+            StreamCodec::Opus { channels } => Self::Opus(channels, false),
+            StreamCodec::AacLatm => Self::Latm(LatmAudio::default()),
+            StreamCodec::MpegAudio | StreamCodec::Ac3 => {
+                Self::Recoded(Box::new(RecodedAudio::new(codec, new_recoder)))
+            }
+        }
+    }
+
+    /// Takes a PES; gives the frames that are complete with it.
+    pub(super) fn push(&mut self, pes: &Pes) -> Units {
+        let at = |ticks| MediaTime::new(ticks, ClockRate::VIDEO);
+        let stamp = pes.pts.map(|pts| FrameStamp { pts: at(pts), dts: at(pes.dts.unwrap_or(pts)) });
+        match self {
+            Self::H264(assembler) => {
+                assembler.push_bytes(&pes.data, stamp);
+                drain(assembler, Codec::H264)
+            }
+            Self::H265(assembler) => {
+                assembler.push_bytes(&pes.data, stamp);
+                drain(assembler, Codec::H265)
+            }
+            Self::Aac(adts) => adts.push(pes).units(),
+            Self::Opus(channels, configured) => opus(pes, *channels, configured).units(),
+            Self::Latm(latm) => latm.push(pes).units(),
+            Self::Recoded(audio) => audio.push(pes).units(),
+        }
+    }
+
+    /// The stream has ended: gives the frames that only a next one would have completed.
+    pub(super) fn finish(&mut self) -> Units {
+        match self {
+            Self::H264(assembler) => {
+                assembler.finish();
+                drain(assembler, Codec::H264)
+            }
+            Self::H265(assembler) => {
+                assembler.finish();
+                drain(assembler, Codec::H265)
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// Something was lost before what comes next.
+    pub(super) fn reset(&mut self) {
+        match self {
+            Self::H264(assembler) => assembler.reset(),
+            Self::H265(assembler) => assembler.reset(),
+            Self::Aac(adts) => adts.reset(),
+            Self::Opus(..) => {}
+            Self::Latm(latm) => latm.reset(),
+            Self::Recoded(audio) => audio.reset(),
+        }
+    }
+
+    /// Whether decoding can start nowhere after the first keyframe.
+    pub(super) fn has_intra_refresh(&self) -> bool {
+        match self {
+            Self::H264(assembler) => assembler.has_intra_refresh(),
+            _ => false,
+        }
+    }
+
+    /// Bytes of the frame under way.
+    pub(super) fn buffered(&self) -> usize {
+        match self {
+            Self::H264(assembler) => assembler.buffered(),
+            Self::H265(assembler) => assembler.buffered(),
+            _ => 0,
+        }
+    }
+}
+
+fn drain<S: InBandSets>(assembler: &mut Assembler<S>, codec: fn(S::Config) -> Codec) -> Units {
+    let found = std::iter::from_fn(|| assembler.poll());
+    let units = found.map(|found| {
+        let TimedUnit { unit, stamp } = found?;
+        let codec = unit.config_changed.map(codec);
+        Ok(Unit { payload: unit.payload, keyframe: unit.keyframe, codec, stamp })
+    });
+    units.collect()
+}
+
+impl AudioFound {
+    fn units(self) -> Units {
+        let unit = |payload, codec, stamp| Ok(Unit { payload, keyframe: true, codec, stamp });
+        let headers = self.codec.map(|codec| unit(Bytes::new(), Some(codec), None));
+        let damage = self.damage.map(Err);
+        let untimed =
+            repeat_n((), self.untimed).map(|()| unit(Bytes::from_static(&[0]), None, None));
+        let frames = self
+            .frames
+            .into_iter()
+            .map(|(time, payload)| unit(payload, None, Some(FrameStamp { pts: time, dts: time })));
+        headers.into_iter().chain(damage).chain(untimed).chain(frames).collect()
+    }
+}

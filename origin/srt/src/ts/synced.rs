@@ -1,0 +1,242 @@
+//! Audio of MPEG-TS in forms that no output carries: AAC in LATM, which is unwrapped; MPEG audio and AC-3, which
+//! are made into AAC.
+//!
+//! Not here: decoding and encoding (`transcode::audio`).
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use bytes::{Bytes, BytesMut};
+use headwater_live::recode::{NewRecoder, Recoder, SourceHeader};
+use headwater_media::codec::CodecError;
+use headwater_media::codec::aac::AacConfig;
+use headwater_media::codec::aac::latm::{self, LatmStream};
+use headwater_media::ts::{Pes, StreamCodec};
+use headwater_media::{ClockRate, Codec, MediaDuration, MediaTime};
+
+use super::audio::AudioFound;
+
+/// A frame of either kind is shorter.
+const FRAME_BYTES_MAX: usize = 16 << 10;
+
+/// Frames that begin with a sync word, across PES, whose cuts need not be the frames'.
+#[derive(Default)]
+struct SyncedFrames {
+    carry: BytesMut,
+}
+
+impl SyncedFrames {
+    /// Takes a PES; gives each whole frame, with the PES's time if it is the first that begins there. `size` gives
+    /// the bytes of the frame that begins with some data, if one does.
+    fn push(
+        &mut self,
+        pes: &Pes,
+        size: impl Fn(&[u8]) -> Option<usize>,
+        mut each: impl FnMut(Result<(Bytes, Option<MediaTime>), CodecError>),
+    ) {
+        let mut begins = self.carry.len();
+        let mut time = pes.pts.map(|ticks| MediaTime::new(ticks, ClockRate::VIDEO));
+        self.carry.extend_from_slice(&pes.data);
+        let mut skipped = 0;
+        // A header is within eight bytes, and the next one confirms it.
+        while self.carry.len() >= 8 {
+            let bytes = size(&self.carry).filter(|bytes| (4..=FRAME_BYTES_MAX).contains(bytes));
+            let next = bytes.and_then(|bytes| self.carry.get(bytes..));
+            let is_sound =
+                skipped == 0 || next.is_some_and(|next| next.len() < 8 || size(next).is_some());
+            match bytes {
+                Some(bytes) if self.carry.len() < bytes => break,
+                Some(bytes) if is_sound => {
+                    if skipped > 0 {
+                        let what = "bytes between audio frames";
+                        each(Err(CodecError::Invalid { what, value: skipped }));
+                        skipped = 0;
+                    }
+                    let own = if begins == 0 { time.take() } else { None };
+                    each(Ok((self.carry.split_to(bytes).freeze(), own)));
+                    begins = begins.saturating_sub(bytes);
+                }
+                _ => {
+                    skipped += 1;
+                    drop(self.carry.split_to(1));
+                    begins = begins.saturating_sub(1);
+                }
+            }
+        }
+    }
+}
+
+/// AAC in LATM.
+#[derive(Default)]
+pub(super) struct LatmAudio {
+    frames: SyncedFrames,
+    stream: LatmStream,
+    config: Option<AacConfig>,
+    /// Where the next block without a time stamp of its own stands.
+    next: Option<MediaTime>,
+}
+
+impl LatmAudio {
+    pub(super) fn reset(&mut self) {
+        (self.frames, self.next) = (SyncedFrames::default(), None);
+    }
+
+    pub(super) fn push(&mut self, pes: &Pes) -> AudioFound {
+        let mut found = AudioFound::default();
+        let Self { frames, stream, config, next } = self;
+        frames.push(pes, latm::frame_bytes, |frame| {
+            let blocks = frame.and_then(|(frame, time)| {
+                *next = time.or(*next);
+                stream.take(&frame)
+            });
+            let blocks = blocks.unwrap_or_else(|error| {
+                found.damage.get_or_insert(error);
+                Vec::new()
+            });
+            let Some(said) = stream.config() else { return };
+            if config.as_ref() != Some(said) {
+                *config = Some(said.clone());
+                found.codec = Some(Codec::Aac(said.clone()));
+            }
+            for block in blocks {
+                match (*next, ClockRate::new(said.sample_rate)) {
+                    (Some(time), Some(rate)) => {
+                        found.frames.push((time, block));
+                        let length = MediaDuration::new(said.frame_samples.into(), rate);
+                        *next = Some(time.plus(length));
+                    }
+                    _ => found.untimed += 1,
+                }
+            }
+        });
+        found
+    }
+}
+
+/// MPEG audio or AC-3, made into AAC.
+pub(super) struct RecodedAudio {
+    codec: StreamCodec,
+    frames: SyncedFrames,
+    /// With the header of what it takes.
+    recoder: Option<(SourceHeader, Box<dyn Recoder>)>,
+    new_recoder: NewRecoder,
+    /// Where the next frame without a time stamp of its own stands.
+    next: Option<MediaTime>,
+}
+
+impl RecodedAudio {
+    pub(super) fn new(codec: StreamCodec, new_recoder: NewRecoder) -> Self {
+        Self { codec, frames: SyncedFrames::default(), recoder: None, new_recoder, next: None }
+    }
+
+    pub(super) fn reset(&mut self) {
+        (self.frames, self.next) = (SyncedFrames::default(), None);
+    }
+
+    pub(super) fn push(&mut self, pes: &Pes) -> AudioFound {
+        let mut found = AudioFound::default();
+        let mut frames = std::mem::take(&mut self.frames);
+        let codec = self.codec;
+        let size =
+            |data: &[u8]| SourceHeader::parse(codec, data).ok().map(|header| header.frame_bytes());
+        frames.push(pes, size, |frame| {
+            let taken = frame.and_then(|(frame, time)| {
+                self.next = time.or(self.next);
+                self.take(&frame, &mut found)
+            });
+            if let Err(error) = taken {
+                found.damage.get_or_insert(error);
+            }
+        });
+        self.frames = frames;
+        found
+    }
+
+    fn take(&mut self, frame: &[u8], found: &mut AudioFound) -> Result<(), CodecError> {
+        let header = SourceHeader::parse(self.codec, frame)?;
+        if matches!(header, SourceHeader::Ac3(header) if header.dependent) {
+            // Further channels: there are no more than two here.
+            return Ok(());
+        }
+        let (samples, rate) = header.length();
+        let Some((time, rate)) = self.next.zip(ClockRate::new(rate)) else {
+            found.untimed += 1;
+            return Ok(());
+        };
+        self.next = Some(time.plus(MediaDuration::new(samples.into(), rate)));
+        if self.recoder.as_ref().is_none_or(|(known, _)| !known.is_like(&header)) {
+            let recoder = (self.new_recoder)(&header).map_err(|error| {
+                tracing::debug!(%error, "no decoder");
+                CodecError::Unsupported("this form of MPEG audio or AC-3")
+            })?;
+            found.codec = recoder.codec();
+            self.recoder = Some((header, recoder));
+        }
+        let Some((_, recoder)) = &mut self.recoder else { return Ok(()) };
+        const BROKEN: CodecError = CodecError::Truncated("a frame of MPEG audio or AC-3");
+        // The decoders are others' code, and this task serves all callers.
+        let made = catch_unwind(AssertUnwindSafe(|| recoder.push(frame, time)));
+        let Ok(made) = made else {
+            self.recoder = None;
+            tracing::warn!("an audio decoder has failed, and begins anew");
+            return Err(BROKEN);
+        };
+        let made = made.map_err(|error| {
+            tracing::debug!(%error, "an audio frame cannot be decoded");
+            BROKEN
+        })?;
+        found.frames.extend(made);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+
+    use super::*;
+
+    /// Silent MP2 at 48 kHz, 192 kb/s, stereo: no bits are allocated to any subband.
+    fn silence(frames: usize) -> Vec<u8> {
+        let mut frame = vec![0; 576];
+        frame[..4].copy_from_slice(&[0xff, 0xfd, 0xa4, 0x04]);
+        frame.repeat(frames)
+    }
+
+    fn pes(pts: Option<i64>, data: &[u8]) -> Pes {
+        Pes { pid: 1, pts, dts: pts, data: Bytes::copy_from_slice(data), random_access: true }
+    }
+
+    #[test]
+    fn mp2_becomes_aac_that_follows_its_times() {
+        let mut audio =
+            RecodedAudio::new(StreamCodec::MpegAudio, headwater_transcode::audio::aac_recoder);
+        let bytes = silence(100);
+        let (mut frames, mut codecs) = (Vec::new(), 0);
+        for (number, piece) in bytes.chunks(1_000).enumerate() {
+            // The first frame that begins in the piece.
+            let first = (number * 1_000).div_ceil(576) as i64;
+            let found = audio.push(&pes(Some(90_000 + first * 2_160), piece));
+            assert!(found.damage.is_none() && found.untimed == 0, "{:?}", found.damage);
+            codecs += usize::from(matches!(found.codec, Some(Codec::Aac(_))));
+            frames.extend(found.frames.into_iter().map(|(time, _)| time.ticks()));
+        }
+        assert_eq!(codecs, 1);
+        assert!((105..=112).contains(&frames.len()), "{}", frames.len());
+        assert!(frames.windows(2).all(|pair| pair[1] - pair[0] == 1_024));
+        // 1 s, less what the encoder is late by.
+        assert!((46_900..=49_024).contains(&frames[0]), "{}", frames[0]);
+    }
+
+    #[test]
+    fn garbage_between_frames_is_passed_over() {
+        let mut audio =
+            RecodedAudio::new(StreamCodec::MpegAudio, headwater_transcode::audio::aac_recoder);
+        let bytes = [&silence(3)[..], &[0x55; 700], &silence(3)].concat();
+        let found = audio.push(&pes(Some(0), &bytes));
+        assert!(matches!(found.damage, Some(CodecError::Invalid { value: 700, .. })));
+        assert!(!found.frames.is_empty());
+        for at in 0..bytes.len() {
+            audio.push(&pes(None, &bytes[at..]));
+            assert!(audio.frames.carry.len() <= FRAME_BYTES_MAX);
+        }
+    }
+}
