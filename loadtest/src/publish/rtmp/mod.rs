@@ -1,10 +1,8 @@
-//! An RTMP publisher with a minimal client of its own: publishing takes five commands.
+//! An RTMP publisher on the chunk and AMF0 codecs of `headwater-rtmp`.
 //!
 //! RTMPS and enhanced RTMP are not supported.
 #![allow(clippy::disallowed_methods, reason = "driver: reads clocks, waits")]
 
-mod amf0;
-mod chunk;
 mod session;
 
 use std::sync::Arc;

@@ -2,25 +2,26 @@
 //!
 //! Handshake (RTMP 1.0 §5.2), `connect`, `createStream`, `publish`, then FLV tags as messages.
 
+use bytes::{Bytes, BytesMut};
 use headwater_media::codec::aac::AacConfig;
 use headwater_media::codec::h264::H264Config;
+use headwater_rtmp::amf0::{self, Value};
+use headwater_rtmp::chunk::{ChunkLimits, ChunkReader, ChunkWriter, Message};
+use headwater_rtmp::reply::kind::{
+    AUDIO, COMMAND_AMF0, DATA_AMF0, SET_CHUNK_SIZE, USER_CONTROL, VIDEO,
+};
 
-use super::amf0::{self, Value};
-use super::chunk::{self, Malformed, Message, Reader};
 use crate::source::AccessUnit;
 
 /// Size of C1, S1, C2 and S2.
 const HANDSHAKE_BYTES: usize = 1_536;
 const VERSION: u8 = 3;
 /// Chunk size for sending: a frame fits in one or a few chunks.
-const CHUNK_BYTES: usize = 65_536;
+const CHUNK_BYTES: u32 = 65_536;
 
-const SET_CHUNK_SIZE: u8 = 1;
-const USER_CONTROL: u8 = 4;
-const AUDIO: u8 = 8;
-const VIDEO: u8 = 9;
-const DATA_AMF0: u8 = 18;
-const COMMAND_AMF0: u8 = 20;
+const LIMITS: ChunkLimits =
+    ChunkLimits { streams: 64, message_bytes: 1 << 20, buffered_bytes: 4 << 20 };
+
 /// User control events (§7.1.7).
 const PING_REQUEST: [u8; 2] = [0, 6];
 const PING_RESPONSE: [u8; 2] = [0, 7];
@@ -38,8 +39,8 @@ const PUBLISH: f64 = 5.0;
 /// Why a session ended.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum SessionError {
-    #[error(transparent)]
-    Malformed(#[from] Malformed),
+    #[error("the server does not speak RTMP")]
+    Malformed,
     /// The server refused, for this reason.
     #[error("the server refused: {0}")]
     Refused(String),
@@ -61,16 +62,16 @@ pub(super) struct Session {
     key: String,
     url: String,
     stream: u32,
-    sent_chunk: usize,
-    handshake: Vec<u8>,
-    reader: Reader,
-    out: Vec<u8>,
+    reader: ChunkReader,
+    writer: ChunkWriter,
+    input: BytesMut,
+    out: BytesMut,
 }
 
 impl Session {
     /// Creates a session that publishes `key` in `app`; `url` is sent as `tcUrl`.
     pub(super) fn new(app: &str, key: &str, url: &str) -> Self {
-        let mut out = vec![VERSION];
+        let mut out = BytesMut::from(&[VERSION][..]);
         out.resize(1 + HANDSHAKE_BYTES, 0);
         Self {
             state: State::Handshake,
@@ -78,9 +79,9 @@ impl Session {
             key: key.to_owned(),
             url: url.to_owned(),
             stream: 0,
-            sent_chunk: 128,
-            handshake: Vec::new(),
-            reader: Reader::default(),
+            reader: ChunkReader::new(LIMITS),
+            writer: ChunkWriter::default(),
+            input: BytesMut::new(),
             out,
         }
     }
@@ -91,8 +92,8 @@ impl Session {
     }
 
     /// Takes the bytes to send.
-    pub(super) fn take_output(&mut self) -> Vec<u8> {
-        std::mem::take(&mut self.out)
+    pub(super) fn take_output(&mut self) -> Bytes {
+        self.out.split().freeze()
     }
 
     /// Handles received bytes.
@@ -100,24 +101,22 @@ impl Session {
     /// # Errors
     /// The bytes are not valid RTMP, or the server refused.
     pub(super) fn handle(&mut self, bytes: &[u8]) -> Result<(), SessionError> {
+        self.input.extend_from_slice(bytes);
         if self.state == State::Handshake {
-            self.handshake.extend_from_slice(bytes);
-            let answer = 1 + 2 * HANDSHAKE_BYTES;
-            let Some((answer, rest)) = self.handshake.split_at_checked(answer) else {
+            if self.input.len() < 1 + 2 * HANDSHAKE_BYTES {
                 return Ok(());
-            };
+            }
+            let answer = self.input.split_to(1 + 2 * HANDSHAKE_BYTES);
             if answer.first() != Some(&VERSION) {
-                return Err(Malformed.into());
+                return Err(SessionError::Malformed);
             }
             // C2 echoes S1.
             self.out.extend_from_slice(answer.get(1..=HANDSHAKE_BYTES).unwrap_or_default());
-            self.reader.push(rest);
-            self.handshake = Vec::new();
             self.connect();
-        } else {
-            self.reader.push(bytes);
         }
-        while let Some(message) = self.reader.next_message()? {
+        while let Some(message) =
+            self.reader.read(&mut self.input).map_err(|_| SessionError::Malformed)?
+        {
             self.message(&message)?;
         }
         Ok(())
@@ -125,26 +124,22 @@ impl Session {
 
     fn connect(&mut self) {
         self.state = State::Connecting;
-        let bytes = CHUNK_BYTES as u32;
-        self.send(ID_CONTROL, SET_CHUNK_SIZE, 0, 0, bytes.to_be_bytes().to_vec());
-        self.sent_chunk = CHUNK_BYTES;
+        self.send(ID_CONTROL, SET_CHUNK_SIZE, 0, 0, CHUNK_BYTES.to_be_bytes().to_vec());
+        self.writer.set_chunk_size(CHUNK_BYTES);
         let object = Value::object([
-            ("app", Value::string(&self.app)),
-            ("type", Value::string("nonprivate")),
-            ("flashVer", Value::string("FMLE/3.0 (compatible; headwater-loadtest)")),
-            ("tcUrl", Value::string(&self.url)),
+            ("app", Value::text(&self.app)),
+            ("type", Value::text("nonprivate")),
+            ("flashVer", Value::text("FMLE/3.0 (compatible; headwater-loadtest)")),
+            ("tcUrl", Value::text(&self.url)),
         ]);
-        self.command(0, &[Value::string("connect"), Value::Number(CONNECT), object]);
+        self.command(0, &[Value::text("connect"), Value::Number(CONNECT), object]);
     }
 
     fn message(&mut self, message: &Message) -> Result<(), SessionError> {
-        match (message.kind, message.payload.as_slice()) {
+        match (message.kind, &*message.payload) {
             (SET_CHUNK_SIZE, [a, b, c, d, ..]) => {
                 let bytes = u32::from_be_bytes([*a, *b, *c, *d]) & 0x7fff_ffff;
-                if bytes == 0 {
-                    return Err(Malformed.into());
-                }
-                self.reader.chunk_bytes = bytes as usize;
+                self.reader.set_chunk_size(bytes).map_err(|_| SessionError::Malformed)?;
             }
             (USER_CONTROL, payload) => {
                 if let Some(stamp) = payload.strip_prefix(&PING_REQUEST) {
@@ -152,28 +147,32 @@ impl Session {
                     self.send(ID_CONTROL, USER_CONTROL, 0, 0, answer);
                 }
             }
-            (COMMAND_AMF0, payload) => self.answer(&amf0::read_all(payload))?,
+            (COMMAND_AMF0, payload) => {
+                self.answer(&amf0::decode_all(payload).map_err(|_| SessionError::Malformed)?)?
+            }
             _ => {}
         }
         Ok(())
     }
 
     fn answer(&mut self, values: &[Value]) -> Result<(), SessionError> {
-        let refused = |info: Option<&Value>| {
-            SessionError::Refused(info.map_or_else(|| "no reason given".to_owned(), amf0::status))
+        let refused = |info: &Value| {
+            let reason: Vec<_> =
+                ["code", "description"].iter().filter_map(|name| text(info, name)).collect();
+            SessionError::Refused(reason.join(": "))
         };
         let [Value::String(name), rest @ ..] = values else { return Ok(()) };
         match (name.as_str(), rest) {
             ("_result", [Value::Number(CONNECT), ..]) if self.state == State::Connecting => {
                 self.state = State::Creating;
                 for (name, transaction) in [("releaseStream", 2.0), ("FCPublish", 3.0)] {
-                    let key = Value::string(&self.key);
+                    let key = Value::text(&self.key);
                     self.command(
                         0,
-                        &[Value::string(name), Value::Number(transaction), Value::Null, key],
+                        &[Value::text(name), Value::Number(transaction), Value::Null, key],
                     );
                 }
-                let create = [Value::string("createStream"), Value::Number(CREATE_STREAM)];
+                let create = [Value::text("createStream"), Value::Number(CREATE_STREAM)];
                 self.command(0, &[&create[..], &[Value::Null]].concat());
             }
             ("_result", [Value::Number(CREATE_STREAM), _, Value::Number(stream), ..])
@@ -183,23 +182,23 @@ impl Session {
                 // Message stream ids are small integers.
                 self.stream = *stream as u32;
                 let publish = [
-                    Value::string("publish"),
+                    Value::text("publish"),
                     Value::Number(PUBLISH),
                     Value::Null,
-                    Value::string(&self.key),
-                    Value::string("live"),
+                    Value::text(&self.key),
+                    Value::text("live"),
                 ];
                 self.command(self.stream, &publish);
             }
             // Errors for legacy commands that a server may not implement.
             ("_error", [Value::Number(transaction), ..])
                 if *transaction > CONNECT && *transaction < CREATE_STREAM => {}
-            ("_error", [_, _, info, ..]) => return Err(refused(Some(info))),
-            ("onStatus", [_, _, info, ..]) => match (info.text("level"), info.text("code")) {
+            ("_error", [_, _, info, ..]) => return Err(refused(info)),
+            ("onStatus", [_, _, info, ..]) => match (text(info, "level"), text(info, "code")) {
                 (_, Some("NetStream.Publish.Start")) => self.state = State::Live,
-                (Some("error"), _) => return Err(refused(Some(info))),
+                (Some("error"), _) => return Err(refused(info)),
                 (_, Some(code)) if code.ends_with("BadName") || code.ends_with("Denied") => {
-                    return Err(refused(Some(info)));
+                    return Err(refused(info));
                 }
                 _ => {}
             },
@@ -217,8 +216,8 @@ impl Session {
             ("videocodecid", Value::Number(7.0)),
             ("audiocodecid", Value::Number(if audio.is_some() { 10.0 } else { 0.0 })),
         ]);
-        let set = [Value::string("@setDataFrame"), Value::string("onMetaData"), metadata];
-        self.send(ID_AUDIO, DATA_AMF0, self.stream, 0, amf0::write_all(&set));
+        let set = [Value::text("@setDataFrame"), Value::text("onMetaData"), metadata];
+        self.send(ID_AUDIO, DATA_AMF0, self.stream, 0, encode_all(&set));
         // Keyframe, AVC; sequence header; composition offset 0.
         let header = [&[0x17, 0, 0, 0, 0][..], &video.to_avcc()].concat();
         self.send(ID_VIDEO, VIDEO, self.stream, 0, header);
@@ -252,19 +251,29 @@ impl Session {
     pub(super) fn end(&mut self) {
         if self.is_live() {
             let stream = Value::Number(f64::from(self.stream));
-            let delete = [Value::string("deleteStream"), Value::Number(0.0), Value::Null, stream];
+            let delete = [Value::text("deleteStream"), Value::Number(0.0), Value::Null, stream];
             self.command(0, &delete);
         }
     }
 
     fn command(&mut self, stream: u32, values: &[Value]) {
-        self.send(ID_COMMAND, COMMAND_AMF0, stream, 0, amf0::write_all(values));
+        self.send(ID_COMMAND, COMMAND_AMF0, stream, 0, encode_all(values));
     }
 
-    fn send(&mut self, id: u8, kind: u8, stream: u32, timestamp_ms: u32, payload: Vec<u8>) {
-        let message = Message { kind, stream, timestamp_ms, payload };
-        chunk::write(id, &message, self.sent_chunk, &mut self.out);
+    fn send(&mut self, id: u8, kind: u8, stream: u32, timestamp: u32, payload: impl Into<Bytes>) {
+        let message = Message { kind, stream, timestamp, payload: payload.into() };
+        self.writer.write(id, &message, &mut self.out);
     }
+}
+
+fn encode_all(values: &[Value]) -> Bytes {
+    let mut out = BytesMut::new();
+    values.iter().for_each(|value| amf0::encode(value, &mut out));
+    out.freeze()
+}
+
+fn text<'a>(object: &'a Value, name: &str) -> Option<&'a str> {
+    object.get(name)?.as_str()
 }
 
 #[cfg(test)]
@@ -285,47 +294,45 @@ mod tests {
     }
 
     fn messages(bytes: &[u8]) -> Vec<Message> {
-        let mut reader = Reader::default();
-        reader.chunk_bytes = CHUNK_BYTES;
-        reader.push(bytes);
-        std::iter::from_fn(|| reader.next_message().unwrap()).collect()
+        let (mut reader, mut input) = (ChunkReader::new(LIMITS), BytesMut::from(bytes));
+        reader.set_chunk_size(CHUNK_BYTES).unwrap();
+        std::iter::from_fn(|| reader.read(&mut input).unwrap()).collect()
     }
 
     fn answer(session: &mut Session, values: &[Value]) -> Result<Vec<Message>, SessionError> {
-        let payload = amf0::write_all(values);
-        let message = Message { kind: COMMAND_AMF0, stream: 0, timestamp_ms: 0, payload };
-        let mut bytes = Vec::new();
-        chunk::write(3, &message, 128, &mut bytes);
+        let payload = encode_all(values);
+        let message = Message { kind: COMMAND_AMF0, stream: 0, timestamp: 0, payload };
+        let mut bytes = BytesMut::new();
+        ChunkWriter::default().write(3, &message, &mut bytes);
         session.handle(&bytes)?;
         Ok(messages(&session.take_output()))
     }
 
     fn names(messages: &[Message]) -> Vec<Value> {
-        messages.iter().filter_map(|m| amf0::read_all(&m.payload).into_iter().next()).collect()
+        messages
+            .iter()
+            .filter_map(|m| amf0::decode_all(&m.payload).unwrap().into_iter().next())
+            .collect()
     }
 
     fn status(code: &str, level: &str) -> [Value; 4] {
-        let info = Value::object([("level", Value::string(level)), ("code", Value::string(code))]);
-        [Value::string("onStatus"), Value::Number(0.0), Value::Null, info]
+        let info = Value::object([("level", Value::text(level)), ("code", Value::text(code))]);
+        [Value::text("onStatus"), Value::Number(0.0), Value::Null, info]
     }
 
     #[test]
     fn a_stream_is_published_in_the_order_of_encoders() {
         let (mut session, sent) = connected();
         assert_eq!(sent[0].kind, SET_CHUNK_SIZE);
-        assert_eq!(names(&sent[1..]), [Value::string("connect")]);
-        let result = [Value::string("_result"), Value::Number(CONNECT), Value::Null, Value::Null];
+        assert_eq!(names(&sent[1..]), [Value::text("connect")]);
+        let result = [Value::text("_result"), Value::Number(CONNECT), Value::Null, Value::Null];
         let sent = answer(&mut session, &result).unwrap();
-        let expected = ["releaseStream", "FCPublish", "createStream"].map(Value::string);
+        let expected = ["releaseStream", "FCPublish", "createStream"].map(Value::text);
         assert_eq!(names(&sent), expected);
-        let created = [
-            Value::string("_result"),
-            Value::Number(CREATE_STREAM),
-            Value::Null,
-            Value::Number(3.0),
-        ];
+        let created =
+            [Value::text("_result"), Value::Number(CREATE_STREAM), Value::Null, Value::Number(3.0)];
         let sent = answer(&mut session, &created).unwrap();
-        assert_eq!((names(&sent), sent[0].stream), (vec![Value::string("publish")], 3));
+        assert_eq!((names(&sent), sent[0].stream), (vec![Value::text("publish")], 3));
         assert!(!session.is_live());
         answer(&mut session, &status("NetStream.Publish.Start", "status")).unwrap();
         assert!(session.is_live());
@@ -342,18 +349,18 @@ mod tests {
     #[test]
     fn a_ping_is_answered() {
         let (mut session, _) = connected();
-        let payload = vec![0, 6, 1, 2, 3, 4];
-        let ping = Message { kind: USER_CONTROL, stream: 0, timestamp_ms: 0, payload };
-        let mut bytes = Vec::new();
-        chunk::write(2, &ping, 128, &mut bytes);
+        let payload = Bytes::from_static(&[0, 6, 1, 2, 3, 4]);
+        let ping = Message { kind: USER_CONTROL, stream: 0, timestamp: 0, payload };
+        let mut bytes = BytesMut::new();
+        ChunkWriter::default().write(2, &ping, &mut bytes);
         session.handle(&bytes).unwrap();
-        assert_eq!(messages(&session.take_output())[0].payload, [0, 7, 1, 2, 3, 4]);
+        assert_eq!(messages(&session.take_output())[0].payload[..], [0, 7, 1, 2, 3, 4]);
     }
 
     #[test]
     fn a_server_of_another_protocol_is_recognized() {
         let mut session = Session::new("a", "b", "c");
         let other = vec![b'H'; 1 + 2 * HANDSHAKE_BYTES];
-        assert_eq!(session.handle(&other), Err(Malformed.into()));
+        assert_eq!(session.handle(&other), Err(SessionError::Malformed));
     }
 }
