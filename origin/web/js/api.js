@@ -1,21 +1,31 @@
-// Talks to the node: the JSON API, errors in words, stream names.
-// Not here: WebRTC signalling (`webrtc.js`).
+// Client for the node's JSON API: requests, readable errors and stream names.
+
+/** @import { Problem } from './types.js' */
 
 const SEGMENT = /^[A-Za-z0-9._~-]{1,64}$/;
 
-/** Whether the node would take this as a stream's name. */
+/**
+ * Whether the node accepts `name` as a stream name.
+ * @param {string} name
+ */
 export function validName(name) {
   const segments = name.split('/');
   return segments.length <= 8
     && segments.every((segment) => SEGMENT.test(segment) && !['.', '..', '-'].includes(segment));
 }
 
-/** The stream that a page's path names, as in `/play/auction/lot-7`. */
+/**
+ * The stream name in the page's path, as in `/play/auction/lot-7`.
+ * @param {'play' | 'publish'} page
+ */
 export function streamOfPage(page) {
   return decodeURI(window.location.pathname).slice(`/${page}/`.length).replace(/\/$/, '');
 }
 
-/** Aborted when one of `signals` is: `AbortSignal.any`, which browsers have since 2024 only. */
+/**
+ * `AbortSignal.any`, with a fallback for browsers older than 2024.
+ * @param {AbortSignal[]} signals
+ */
 export function firstOf(signals) {
   if (AbortSignal.any) return AbortSignal.any(signals);
   const all = new AbortController();
@@ -27,25 +37,32 @@ export function firstOf(signals) {
   return all.signal;
 }
 
-/** An answer of the node that is not a success. */
+/** A failed request to the node. */
 export class NodeError extends Error {
+  /**
+   * @param {number} status HTTP status; 0 if there was no response
+   * @param {string} slug last segment of the problem type, such as `stream-not-found`
+   * @param {string} message
+   * @param {number | null} retryAfter seconds to wait before a retry, from `Retry-After`
+   * @param {Problem} members the problem document (RFC 9457)
+   */
   constructor(status, slug, message, retryAfter, members = {}) {
     super(message);
     this.status = status;
     this.slug = slug;
-    /** All that the node said, by name. */
     this.members = members;
-    /** Seconds to wait before another try, where the node said so. */
     this.retryAfter = retryAfter;
   }
 }
 
+/** @type {Partial<Record<string, string>>} */
 const WORDS = {
   'stream-not-found': 'The stream is not live.',
   'invalid-stream-name': 'That is not a valid stream name.',
   'stream-busy': 'Someone else is publishing under this name.',
 };
 
+/** @type {Partial<Record<number, string>>} */
 const BY_STATUS = {
   401: 'This stream asks for a token.',
   403: 'This is not allowed from here.',
@@ -56,8 +73,12 @@ const BY_STATUS = {
   503: 'The node cannot take more at the moment.',
 };
 
-/** Turns a failed response into an error that a person understands. */
+/**
+ * Converts an error response to an error with a message for the user.
+ * @param {Response} response
+ */
 export async function problem(response) {
+  /** @type {Problem} */
   let body = {};
   if ((response.headers.get('content-type') ?? '').includes('json')) {
     body = await response.json().catch(() => ({}));
@@ -71,7 +92,11 @@ export async function problem(response) {
   return new NodeError(response.status, slug, `${words}${detail}`, retryAfter, body);
 }
 
-/** `fetch` whose failures read well: the node's problem, or that it cannot be reached. */
+/**
+ * `fetch` that throws a `NodeError` on an error status or a network failure.
+ * @param {string} url
+ * @param {RequestInit} options
+ */
 export async function request(url, options = {}) {
   let response;
   try {
@@ -83,10 +108,15 @@ export async function request(url, options = {}) {
   return response;
 }
 
-/** No answer of the API takes so long; a node that has fallen silent gives none. */
+/** A node that has crashed or is cut off may never respond. */
 const ANSWER_MS = 5000;
 
-/** GETs JSON. */
+/**
+ * Fetches a JSON document; the caller states its type.
+ * @param {string} path
+ * @param {RequestInit} options
+ * @returns {Promise<unknown>}
+ */
 export async function json(path, options = {}) {
   const signal = AbortSignal.timeout(ANSWER_MS);
   const headers = { accept: 'application/json' };
@@ -94,7 +124,11 @@ export async function json(path, options = {}) {
   return response.json();
 }
 
-/** Carries a page's `?token=` on to the node's routes. */
+/**
+ * The absolute URL of `path`, with the page's `?token=` and `query` added.
+ * @param {string} path
+ * @param {Record<string, string>} query
+ */
 export function withToken(path, query = {}) {
   const url = new URL(path, window.location.href);
   const token = new URLSearchParams(window.location.search).get('token');

@@ -1,15 +1,15 @@
-// Starts pictures where browsers let nothing play that nobody has asked for.
-// Not here: what is played.
+// Starts playback within the browser's autoplay policy.
 
 /**
- * Plays; without sound where the browser refuses it with. Where it refuses that too (phones that save
- * power), the video gets an event `refused` and waits for its viewer to ask.
+ * Plays the video, muted if the browser blocks autoplay with audio. If it blocks that too (phones
+ * in power-saving mode), dispatches a `refused` event on the element.
+ * @param {HTMLVideoElement} video
  */
 export async function playPicture(video) {
   try {
     await video.play();
   } catch (error) {
-    // Whoever stops or changes the picture meanwhile ends the wait for it as well.
+    // `play()` also rejects when the video is paused or its source changes meanwhile.
     if (error.name !== 'NotAllowedError') return;
     if (video.muted) {
       video.dispatchEvent(new Event('refused'));

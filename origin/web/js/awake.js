@@ -1,11 +1,12 @@
 // Keeps a phone's screen on.
-// Not here: when that is wanted (`play.js`, `publish.js`).
 
+/** @type {Promise<WakeLockSentinel | null> | null} */
 let screenLock = null;
 
 /**
- * Phones lock after a while without a touch, even where a muted picture plays or a camera is on air. Call it
- * again and again: the browser lets go of the lock when the page is hidden.
+ * Acquires or releases the wake lock: phones lock even while muted video plays or a camera is live.
+ * Call it periodically, because the browser releases the lock when the page is hidden.
+ * @param {boolean} wanted
  */
 export function keepScreenOn(wanted) {
   if (wanted && !screenLock) {

@@ -1,17 +1,17 @@
-// The time of the node that this page is from: a viewer's own clock may be wrong by seconds, and delays are
-// told by what nodes have stamped.
-// Not here: how the picture's burnt-in clock is drawn and read (`clockcode.js`).
+// Tracks the node's wall clock. Latency is measured against timestamps from nodes, and the viewer's
+// own clock may be off by seconds.
 import { pause } from './servers.js';
 
 const TRIES = 3;
 const AGAIN_MS = 60_000;
-/** A clock that is off by less is right as far as can be told, and so is one that is off by half the time of the question. */
+/** Offsets below this, or below half the round-trip time, are measurement noise. */
 const OFF_MS = 200;
 let aheadMs = 0;
 
-/** Milliseconds since 1970 by the node's clock; by the viewer's own until the node has been asked. */
+/** Unix time in milliseconds by the node's clock; by the local clock until the first sync. */
 export const nodeTime = () => Date.now() + aheadMs;
 
+/** @param {string} url the node's base URL */
 async function ask(url) {
   const sent = Date.now();
   const response = await fetch(`${url}/readyz`, { cache: 'no-store', credentials: 'omit' });
@@ -20,7 +20,10 @@ async function ask(url) {
   return { tookMs: came - sent, aheadMs: Date.parse(time) - (sent + came) / 2 };
 }
 
-/** Asks the node for its time, now and then; the quickest answer of some is the best. */
+/**
+ * Syncs with the node's clock periodically, using the sample with the shortest round trip.
+ * @param {string} url the node's base URL
+ */
 export async function followClock(url) {
   for (;;) {
     const answers = [];

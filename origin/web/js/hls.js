@@ -1,7 +1,5 @@
-// Plays a stream by LL-HLS: with hls.js where the browser has Media Source Extensions, else by
-// the browser's own player.
-// Not here: the page around it (`play.js`); hls.js itself (`/assets/vendor/hls.js`), how it moves
-// to another node (`loader.js`).
+// LL-HLS player: uses hls.js if the browser has Media Source Extensions, native HLS otherwise.
+// Failover between nodes is in `loader.js`.
 import { playPicture } from './autoplay.js';
 import { firstOf, json } from './api.js';
 import { nodeTime } from './clock.js';
@@ -10,46 +8,52 @@ import { following } from './loader.js';
 import { Route, pause } from './servers.js';
 import { retryDelay } from './webrtc.js';
 
+/** @import Hls from 'hls.js' */
+/** @import { Servers } from './servers.js' */
+/** @import { Latency, PlayerPhase, PlayerStats } from './types.js' */
+
 const MISSING = 'This build has no hls.js, which this browser needs: install Node.js, run '
   + '“npm ci” in origin/web, and build again.';
 const ENDED_POLL_MS = 2000;
-/** hls.js (1.7) may append to a buffer that is still at work; the next try succeeds, unless the machine is slow. */
+/** hls.js 1.7 may append to a buffer that is still updating. A slow machine needs many retries. */
 const APPEND_TRIES = 20;
-/** After this time a size is tried again that was gone: its publisher may have stopped it for a moment. */
+/** When a failed rendition is tried again: its publisher may only have paused it. */
 const SIZE_AGAIN_MS = 30_000;
-/** How often it is looked whether a stream has what it lacked: hls.js reads what there is only once. */
+/** Poll interval for tracks that start late: hls.js loads the multivariant playlist only once. */
 const MORE_POLL_MS = 10_000;
 const MORE_POLL_MAX_MS = 300_000;
-/** What a multivariant playlist may list, and what is said when it comes later. */
+/** Track kinds in a multivariant playlist, and the message shown when one starts late. */
 const KINDS = [
   { sign: /mp4a|opus/i, news: 'There is sound now' },
   { sign: /RESOLUTION=/, news: 'There is a picture now' },
 ];
 
+/** @param {string} playlist */
 function kindsIn(playlist) {
   return KINDS.filter(({ sign }) => sign.test(playlist));
 }
 
 /**
- * Catching up, too slowly to be heard: hls.js starts behind its target by the time that its start
- * takes and stays there, and its own remedy wants a second of buffer, which low delay never has.
+ * Catch-up at an inaudible rate. hls.js starts behind its target latency by its startup time and
+ * stays there; its own catch-up needs a second of buffer, which low latency never has.
  */
 const CATCH_UP = { rate: 1.05, fromMs: 150, untilMs: 40, bufferMinMs: 300 };
-/** Less than this is not worth a seek. */
+/** A shorter distance is not worth a seek. */
 const SEEK_MARGIN_S = 0.1;
-/** Further behind than this, as after a pause, it jumps: live is what counts. */
+/** Further behind the target than this, as after a pause, the player seeks to the live edge. */
 const JUMP_FROM_MS = 3000;
 
+/** @type {Promise<typeof Hls | null> | null} */
 let loading = null;
 
-/** Loads hls.js once; null where the build went without it. */
+/** Loads hls.js once; null if the build does not include it. */
 function library() {
   loading ??= new Promise((resolve) => {
     const script = document.createElement('script');
     script.src = '/assets/vendor/hls.js';
     script.onload = () => resolve(window.Hls ?? null);
     script.onerror = () => {
-      // The next start tries again: the line may have been down.
+      // Retry on the next start: the network may have been down.
       loading = null;
       script.remove();
       resolve(null);
@@ -60,10 +64,12 @@ function library() {
 }
 
 export class HlsPlayer {
-  /** idle, connecting, waiting, playing, stalled, retrying, ended, failed */
+  /** @type {PlayerPhase} */
   phase = 'idle';
   message = '';
+  /** @type {PlayerStats} */
   stats = {};
+  /** @type {number | null} */
   startupMs = null;
   reconnects = 0;
   stalls = 0;
@@ -71,14 +77,23 @@ export class HlsPlayer {
   #api;
   #video;
   #onChange;
+  /** @type {AbortController | null} */
   #run = null;
+  /** @type {Hls | null} */
   #hls = null;
   #bytes = 0;
+  /** @type {{at: number, bytes: number, frames: number} | null} */
   #before = null;
   #isLive = false;
   #morePollMs = MORE_POLL_MS;
   #plain = new URLSearchParams(window.location.search).get('hlsjs') === 'defaults';
 
+  /**
+   * @param {string} stream
+   * @param {HTMLVideoElement} video
+   * @param {() => void} onChange
+   * @param {Servers} servers
+   */
   constructor(stream, video, onChange, servers) {
     this.#path = `/hls/${stream}/index.m3u8`;
     this.#api = `/api/v1/streams/${stream}`;
@@ -99,7 +114,7 @@ export class HlsPlayer {
     return this.#run !== null;
   }
 
-  /** The one of hls.js, while there is one. */
+  /** The hls.js instance, if one is running. */
   get library() {
     return this.#hls;
   }
@@ -153,7 +168,7 @@ export class HlsPlayer {
         await pause(retryDelay(waiting ? 1 : tries, error), run.signal);
         tries += 1;
       } finally {
-        // Who stopped it has closed already, and may have begun anew.
+        // After an abort, `stop()` has cleaned up and a new run may have started.
         if (!run.signal.aborted) this.#close();
       }
     }
@@ -169,7 +184,12 @@ export class HlsPlayer {
     this.#show('idle', '');
   }
 
-  /** Plays by hls.js until a failure that it cannot mend; resolves with the reason. */
+  /**
+   * Plays with hls.js until the stream ends or fails unrecoverably.
+   * @param {typeof Hls} Library
+   * @param {AbortSignal} signal
+   * @returns {Promise<string>} the reason
+   */
   #byLibrary(Hls, signal) {
     return new Promise((resolve) => {
       signal.addEventListener('abort', () => resolve('stopped'), { once: true });
@@ -188,7 +208,7 @@ export class HlsPlayer {
       });
       hls.on(Hls.Events.ERROR, (_, { fatal, details, response }) => {
         if (details === Hls.ErrorDetails.AUDIO_TRACK_LOAD_ERROR && response?.code === 404) {
-          // hls.js would ask for it for ever, and no picture plays without its sound.
+          // hls.js would retry forever, and video stalls without its audio track.
           resolve('The sound has changed');
           return;
         }
@@ -201,14 +221,18 @@ export class HlsPlayer {
       });
       this.#video.addEventListener('ended', () => resolve('ended'), { once: true, signal });
       hls.on(Hls.Events.MANIFEST_PARSED, () => playPicture(this.#video));
-      // It may begin anew by itself, which leaves the picture standing.
+      // hls.js may reattach by itself to recover, which pauses the video.
       hls.on(Hls.Events.MEDIA_ATTACHED, () => { if (this.startupMs !== null) playPicture(this.#video); });
       hls.loadSource(this.route.lasting(this.#path));
       hls.attachMedia(this.#video);
     });
   }
 
-  /** Plays by the browser itself: it has one URL, so that another node means a new start. */
+  /**
+   * Plays with native HLS. It takes a single URL, so a failover needs a restart.
+   * @param {AbortSignal} signal
+   * @returns {Promise<string>} the reason why playback ended
+   */
   #byBrowser(signal) {
     return new Promise((resolve) => {
       const options = { once: true, signal };
@@ -220,7 +244,11 @@ export class HlsPlayer {
     });
   }
 
-  /** Resolves, with why to start anew, when there is a picture or sound where there was none. */
+  /**
+   * Resolves with a message when the stream gains a kind of track that it lacked.
+   * @param {typeof TRACK_KINDS} kinds those that it has
+   * @param {AbortSignal} signal
+   */
   async #moreComes(had, signal) {
     for (;;) {
       await pause(this.#morePollMs, signal);
@@ -229,31 +257,32 @@ export class HlsPlayer {
         const now = await this.route.request(this.#path, { signal, cache: 'no-store' });
         const more = kindsIn(await now.text()).find((kind) => !had.includes(kind));
         if (more) {
-          // Where it comes and goes, the other shall not begin anew each time.
+          // Back off, so that a flapping track does not keep restarting playback.
           this.#morePollMs = Math.min(this.#morePollMs * 2, MORE_POLL_MAX_MS);
           return more.news;
         }
       } catch {
-        // The player itself notices what is wrong with the stream.
+        // The player reports stream errors itself.
       }
     }
   }
 
-  /** Resolves when the stream is live once more. */
+  /** @param {AbortSignal} signal */
   async #liveAgain(signal) {
     while (!signal.aborted) {
       await pause(ENDED_POLL_MS, signal);
       try {
         if (await this.#live(signal)) return;
       } catch {
-        // Not live yet, or out of reach: look again.
+        // Not live yet, or unreachable: poll again.
       }
     }
   }
 
   /**
-   * By the page's own node; where it does not tell, or has it not, by the playlists of the one in use: it
-   * takes the stream from elsewhere for who asks for them.
+   * Asks the API of the page's node. If that fails or lacks the stream, checks the playlists of the
+   * current node: requesting them makes it pull the stream from its owner.
+   * @param {AbortSignal} signal
    */
   async #live(signal) {
     const told = await json(this.#api).catch(() => null);
@@ -277,13 +306,17 @@ export class HlsPlayer {
     this.#hls = null;
   }
 
+  /**
+   * @param {PlayerPhase} phase
+   * @param {string} message
+   */
   #show(phase, message) {
     this.phase = phase;
     this.message = message;
     this.#onChange();
   }
 
-  /** Reads the figures; call about once a second. */
+  /** Updates `stats`; call about once a second. */
   async measure() {
     const video = this.#video;
     if (!this.#run || this.startupMs === null) {
@@ -316,13 +349,16 @@ export class HlsPlayer {
     };
   }
 
-  /** Milliseconds of media ready to play. */
+  /** Media buffered ahead of the playhead. */
   #ahead() {
     const { buffered, currentTime } = this.#video;
     return buffered.length > 0 ? Math.max(buffered.end(buffered.length - 1) - currentTime, 0) * 1000 : null;
   }
 
-  /** Makes good what the start took: once, as soon as the live position is loaded. */
+  /**
+   * Recovers the startup time: seeks once, as soon as the live position is buffered.
+   * @param {Hls} hls
+   */
   #toLive(hls) {
     const video = this.#video;
     if (this.#isLive || video.readyState < video.HAVE_CURRENT_DATA) return;
@@ -334,7 +370,10 @@ export class HlsPlayer {
     if (live > currentTime + SEEK_MARGIN_S && !video.paused) video.currentTime = live;
   }
 
-  /** Plays a little faster while the delay is above the target and the buffer can bear it. */
+  /**
+   * Plays slightly faster while latency is above the target and enough is buffered.
+   * @param {Hls} hls
+   */
   #catchUp(hls) {
     const above = (hls.latency - hls.targetLatency) * 1000;
     const live = hls.liveSyncPosition;
@@ -347,6 +386,11 @@ export class HlsPlayer {
     this.#video.playbackRate = faster ? CATCH_UP.rate : 1;
   }
 
+  /**
+   * The best available latency estimate.
+   * @param {Hls | null} hls
+   * @returns {Latency}
+   */
   #latency(hls) {
     if (this.picture.visible) {
       return { latencyMs: this.picture.latest, latencyFrom: 'read from the picture',
@@ -359,7 +403,10 @@ export class HlsPlayer {
   }
 }
 
-/** The wall-clock time of what a browser's own player shows. */
+/**
+ * The wall-clock time of the playhead in native HLS.
+ * @param {HTMLVideoElement} video
+ */
 function startDate(video) {
   const start = video.getStartDate?.();
   return start && Number.isFinite(start.getTime())

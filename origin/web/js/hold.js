@@ -1,10 +1,10 @@
-// Keeps the last picture of a video in sight while the video has nothing to show.
-// Not here: when (`whep.js`).
+// Freeze frame: keeps a video's last frame visible while the player reconnects.
 
 export class Hold {
   #video;
   #canvas = document.createElement('canvas');
 
+  /** @param {HTMLVideoElement} video */
   constructor(video) {
     this.#video = video;
     this.#canvas.className = 'held';
@@ -17,7 +17,7 @@ export class Hold {
     return !this.#canvas.hidden;
   }
 
-  /** Takes the picture that the video shows. Too late once its tracks have ended: then it is black. */
+  /** Captures the current frame. Call it before the tracks end: afterwards the video is black. */
   take() {
     const { videoWidth: width, videoHeight: height, readyState } = this.#video;
     if (width === 0 || readyState < HTMLMediaElement.HAVE_CURRENT_DATA) return;

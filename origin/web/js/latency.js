@@ -1,23 +1,25 @@
-// Delay from the publisher's clock to the screen, sampled once a frame from the bar code in the
-// picture, and percentiles of the newest samples.
-// Not here: the bar code's layout (`clockcode.js`), other estimates (`whep.js`, `hls.js`).
+// Glass-to-glass latency, sampled on each frame from the burnt-in clock (`clockcode.js`).
 import { nodeTime } from './clock.js';
 import { age, read, rowsToRead } from './clockcode.js';
 
 const WINDOW = 300;
-/** After this many frames without a code, look at one frame in `IDLE_EVERY` only. */
+/** After this many frames without a code, only one frame in `IDLE_EVERY` is read. */
 const MISSES_MAX = 60;
 const IDLE_EVERY = 30;
-/** No stream is this far behind its publisher's clock: beyond it, the clocks disagree. */
+/** A larger latency means that the clocks disagree. */
 const PLAUSIBLE_MS = 120_000;
 
+/**
+ * @param {number[]} values
+ * @param {number} fraction from 0 to 1
+ */
 export function percentile(values, fraction) {
   if (values.length === 0) return null;
   const sorted = values.slice().sort((a, b) => a - b);
   return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * fraction))];
 }
 
-/** Watches a video element; calls `onFrame` at each frame that it presents. */
+/** Reads the burnt-in clock from the frames that a video element presents. */
 export class PictureClock {
   #video;
   #buffer = new Uint8Array(0);
@@ -25,19 +27,30 @@ export class PictureClock {
   #handle = null;
   #reading = false;
   #onFrame;
-  /** Newest delays in milliseconds. */
+  /**
+   * The latest latencies in milliseconds.
+   * @type {number[]}
+   */
   samples = [];
-  /** Every sample since the start, kept where a test asks for it. */
+  /**
+   * With `?log`, for tests: every sample as time and latency.
+   * @type {[number, number][] | null}
+   */
   log = new URLSearchParams(window.location.search).has('log') ? [] : null;
 
+  /**
+   * @param {HTMLVideoElement} video
+   * @param {(presentationTime: number) => void} onFrame called for each presented frame
+   */
   constructor(video, onFrame = () => {}) {
     this.#video = video;
     this.#onFrame = onFrame;
     if (!('requestVideoFrameCallback' in video)) {
-      // Older Firefox: that it plays is all that can be told.
+      // Older Firefox: only playback progress can be observed.
       video.addEventListener('timeupdate', () => onFrame({ presentationTime: performance.now() }));
       return;
     }
+    /** @type {VideoFrameRequestCallback} */
     const each = (at, metadata) => {
       this.#handle = video.requestVideoFrameCallback(each);
       this.#onFrame(metadata);
@@ -57,7 +70,7 @@ export class PictureClock {
     this.#misses = 0;
   }
 
-  /** Whether the picture carries a readable clock. */
+  /** Whether the video carries a readable clock. */
   get visible() {
     return this.samples.length > 0 && this.#misses < MISSES_MAX;
   }
@@ -66,6 +79,7 @@ export class PictureClock {
     return this.visible ? percentile(this.samples.slice(-10), 0.5) : null;
   }
 
+  /** @param {number} now */
   async #read(now) {
     if (!('VideoFrame' in window)) return;
     this.#reading = true;
@@ -75,7 +89,7 @@ export class PictureClock {
       frame = new VideoFrame(this.#video);
       value = await this.#decode(frame);
     } catch {
-      // No picture at this moment, or one that may not be read.
+      // There is no frame yet, or it is not readable.
     } finally {
       frame?.close();
       this.#reading = false;
@@ -91,11 +105,13 @@ export class PictureClock {
     this.log?.push([now, delay]);
   }
 
+  /** @param {VideoFrame} frame */
   async #decode(frame) {
     const { x, y, width, height } = frame.visibleRect;
     const { first, count } = rowsToRead(height);
     const rect = { x, y: y + first, width: width & ~1, height: count };
     const planar = frame.format !== null && /^(I4|NV12)/.test(frame.format);
+    /** @type {VideoFrameCopyToOptions} */
     const options = planar ? { rect } : { rect, format: 'RGBA' };
     const size = frame.allocationSize(options);
     if (this.#buffer.length < size) this.#buffer = new Uint8Array(size);

@@ -1,25 +1,31 @@
-// The way by which hls.js loads: every request goes to the node in use, and again to the next one
-// where that one dies. hls.js sees one server, whose names and bytes are the same on every node.
-// Not here: which node that is (`servers.js`).
+// An hls.js loader with failover: requests go to the current node and are resent to the next one if
+// it dies. hls.js sees a single server, since URLs and bytes are the same on every node.
 import { backOff, pause } from './servers.js';
 
+/** @import { HlsConfig, Loader, LoaderCallbacks, LoaderConfiguration, LoaderContext } from 'hls.js' */
+/** @import { Route, Server } from './servers.js' */
+
 /**
- * For so long after a move, the node may have begun to take the stream from its owner just for us:
- * it has the segment in the making and none before. Other nodes are asked for what it lacks.
+ * Warm-up after a failover. The new node may only now start pulling the stream from its owner, so
+ * it has the current segment and no earlier ones. Those are requested from other nodes.
  */
 const ARRIVING_MS = 10_000;
-/** Rounds through all nodes for something that none has, and the wait between them. */
+/** Limit of passes over all nodes for a missing resource, and the pause between passes. */
 const ROUNDS_MAX = 8;
 const ROUND_MS = 150;
-/** Time for another node to give what the one in use lacks. */
+/** Timeout of a request to a node other than the current one. */
 const OTHER_MS = 1000;
-/** Tries of one request at nodes that live and yet fail it; hls.js decides after that. */
+/** Retries of a request that reachable nodes keep failing; then hls.js handles the error. */
 const TRIES_MAX = 4;
-/** A proxy's word that what stands behind it is gone. */
+/** Statuses with which a proxy reports that its upstream is down. */
 const GATEWAY = [502, 504];
-/** A node that says this with 503 is to be left: it goes away, or is full. */
+/** Problem types of a 503 that trigger a failover: the node is draining or full. */
 const GOES = ['shutting-down', 'too-many-waiting'];
 
+/**
+ * @param {unknown} xhr the request of hls.js's loader
+ * @returns {string}
+ */
 function slugOf(xhr) {
   try {
     return JSON.parse(xhr.responseText).type;
@@ -30,12 +36,16 @@ function slugOf(xhr) {
 
 const SEQUENCE = /^#EXT-X-MEDIA-SEQUENCE:(\d+)/m;
 const SKIP = /^#EXT-X-SKIP:.*SKIPPED-SEGMENTS=(\d+)/m;
-/** Tags of a media playlist as a whole. */
+/** Tags that apply to the whole media playlist. */
 const HEADER = new RegExp('^#(EXTM3U|EXT-X-(VERSION|TARGETDURATION|SERVER-CONTROL|PART-INF|MEDIA-SEQUENCE'
   + '|DISCONTINUITY-SEQUENCE|INDEPENDENT-SEGMENTS))\\b');
 
-/** The numbers of a media playlist's first and last complete segment. */
+/**
+ * The sequence numbers of a media playlist's first and last complete segments.
+ * @param {string} text
+ */
 export function span(text) {
+  /** @param {RegExp} pattern */
   const number = (pattern) => Number(text.match(pattern)?.[1] ?? 0);
   const first = number(SEQUENCE);
   const skipped = number(SKIP);
@@ -44,9 +54,11 @@ export function span(text) {
 }
 
 /**
- * A media playlist without its segments before number `from`. Another node may list older ones than the
- * one before, and hls.js (1.7) then takes the oldest for the oldest that it knew: its timeline is whole
- * segments off, and the picture may stand for long.
+ * Removes the segments before sequence number `from` from a media playlist. A new node may list
+ * older segments than the previous one did. hls.js 1.7 then mistakes the oldest for the oldest that
+ * it knew, shifts its timeline by whole segments, and may stall for a long time.
+ * @param {string} text
+ * @param {number} from
  */
 export function since(text, from) {
   const { first, last } = span(text);
@@ -68,7 +80,7 @@ export function since(text, from) {
       init = line;
     } else if (!line.startsWith('#')) {
       surplus -= 1;
-      // It holds until there is another.
+      // An EXT-X-MAP applies until the next one.
       if (surplus === 0 && init) rest.push(init);
     }
   }
@@ -77,14 +89,24 @@ export function since(text, from) {
       `#EXT-X-DISCONTINUITY-SEQUENCE:${Number(before) + discontinuities}`));
 }
 
-/** Makes hls.js's own loader `Base` follow `route`. */
+/**
+ * Wraps hls.js's default loader so that it follows `route`.
+ * @param {new (config: Partial<HlsConfig>) => Loader<LoaderContext>} Base
+ * @param {Route} route
+ */
 export function following(Base, route) {
-  /** The first and last complete segment that hls.js knows of each rendition, by the playlist's path. */
+  /**
+   * The segment range that hls.js knows of each rendition, by playlist path.
+   * @type {Map<string, {first: number, last: number}>}
+   */
   const known = new Map();
 
   /**
-   * A playlist as hls.js can go on with it, or null: it needs a complete segment, and one that it knows,
-   * to see where on its timeline the others are.
+   * Trims a playlist so that it continues the one that hls.js knows. To align its timeline, hls.js
+   * needs a complete segment that it has seen before.
+   * @param {string} url
+   * @param {string} text
+   * @param {boolean} strict return null if there is no such segment
    */
   const joined = (url, text, strictly) => {
     if (/^#EXT-X-STREAM-INF:/m.test(text)) return text;
@@ -97,18 +119,31 @@ export function following(Base, route) {
   };
 
   return class Loader {
+    /** @type {LoaderContext | null} */
     context = null;
     stats = new Base({}).stats;
+    /** @type {LoaderConfiguration | null} */
     #config;
+    /** @type {LoaderCallbacks<LoaderContext> | null} */
     #callbacks = null;
+    /** @type {Loader<LoaderContext> | null} */
     #inner = null;
     #tries = 0;
     #rounds = 0;
-    /** Nodes that lacked it in this round. */
+    /**
+     * Nodes that lacked the resource in this pass.
+     * @type {Set<Server>}
+     */
     #lacking = new Set();
     #over = new AbortController();
+    /** @type {(() => void) | null} */
     #done = null;
 
+    /**
+     * @param {LoaderContext} context
+     * @param {LoaderConfiguration} config
+     * @param {LoaderCallbacks<LoaderContext>} callbacks
+     */
     load(context, config, callbacks) {
       this.context = context;
       this.#config = config;
@@ -117,6 +152,7 @@ export function following(Base, route) {
       this.#send(route.server);
     }
 
+    /** @param {Server} server */
     #send(server) {
       const { context, stats } = this;
       Object.assign(stats, { aborted: false, loaded: 0, total: 0 });
@@ -144,14 +180,17 @@ export function following(Base, route) {
         },
         onError: (error, _, details) => this.#failed(error, details, server),
         onTimeout: (_, __, details) => {
-          // It says that it lives and lets a request lie: the next try is another node's.
+          // The node passes probes but leaves requests unanswered: retry on another one.
           if (route.several) route.look(route.server);
           this.#finish()?.onTimeout(stats, context, details);
         },
       });
     }
 
-    /** Sends it again, where the player leaves the node before it has answered. */
+    /**
+     * Resends the request if the player fails over before the response arrives.
+     * @param {Loader<LoaderContext>} inner
+     */
     #whenMoved(inner) {
       route.leaving.addEventListener('abort', () => {
         if (this.#inner !== inner) return;
@@ -161,7 +200,10 @@ export function following(Base, route) {
       }, { once: true, signal: this.#over.signal });
     }
 
-    /** Gives another node a short time. */
+    /**
+     * @param {Loader<LoaderContext>} inner
+     * @param {Server} server
+     */
     #limit(inner, server) {
       const timer = setTimeout(() => {
         if (this.#inner !== inner) return;
@@ -171,13 +213,16 @@ export function following(Base, route) {
       this.#over.signal.addEventListener('abort', () => clearTimeout(timer), { once: true });
     }
 
-    /** Whether the node may lack what others have, as we have just come to it. */
+    /** Whether the failover is so recent that the node may lack segments that others have. */
     get #arriving() {
       return route.moved !== null && this.#rounds < ROUNDS_MAX
         && performance.now() - route.moved.at < ARRIVING_MS;
     }
 
-    /** Asks the next node for what `server` lacks; after all, the one in use again. */
+    /**
+     * Tries the next node for what `server` lacks; after the last one, the current node again.
+     * @param {Server} server
+     */
     async #ask(server) {
       this.#inner = null;
       this.#lacking.add(server);
@@ -190,6 +235,11 @@ export function following(Base, route) {
       if (!this.#over.signal.aborted) this.#send(other ?? route.server);
     }
 
+    /**
+     * @param {{code: number, text: string}} error
+     * @param {Parameters<LoaderCallbacks<LoaderContext>['onError']>[2]} details
+     * @param {Server} server
+     */
     async #failed(error, details, server) {
       const unreachable = error.code === 0 || GATEWAY.includes(error.code)
         || (error.code === 503 && GOES.includes(slugOf(details)));
@@ -204,13 +254,13 @@ export function following(Base, route) {
       }
       this.#inner = null;
       this.#tries += 1;
-      // Twice by the same node may be an accident, thrice is not.
+      // Two network errors on one node may be transient; a third forces a failover.
       await route.look(error.code !== 0 || this.#tries > 2 ? server : null);
       if (this.#tries > 1) await pause(backOff(this.#tries - 2), this.#over.signal);
       if (!this.#over.signal.aborted) this.#send(route.server);
     }
 
-    /** Nothing is awaited any more; gives whom to tell. */
+    /** Ends the request and returns the callbacks to notify. */
     #finish() {
       this.#done?.();
       this.#done = null;
@@ -239,6 +289,7 @@ export function following(Base, route) {
       return this.#inner?.getCacheAge() ?? null;
     }
 
+    /** @param {string} name */
     getResponseHeader(name) {
       return this.#inner?.getResponseHeader(name) ?? null;
     }

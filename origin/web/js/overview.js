@@ -1,8 +1,10 @@
-// The overview: what is live on this node, and where to publish.
-// Not here: the formats of the API (`/api/v1/openapi.json`).
+// The overview page: the node's live streams and its publishing URLs.
 import { json, validName } from './api.js';
 import { treePicture } from './tree.js';
 import { bitrate, copy, element, lasted, milliseconds, showNote, showPill } from './ui.js';
+
+/** @import { NodeInfo, Stream, Tree } from './types.js' */
+/** @import { Tone } from './ui.js' */
 
 const REFRESH_MS = 2000;
 const list = document.querySelector('#streams');
@@ -15,19 +17,31 @@ const spread = {
   title: document.querySelector('#tree-title'),
   picture: document.querySelector('#tree-picture'),
   note: document.querySelector('#tree-note'),
-  /** The stream whose tree is shown. */
+  /**
+   * The stream whose tree is shown.
+   * @type {string | null}
+   */
   stream: null,
-  /** When the nodes were asked last, and what had come to them by then. */
+  /**
+   * The previous poll: its time, and the bytes received by each node.
+   * @type {{at: number, bytes: Map<number, number>} | null}
+   */
   before: null,
 };
 
 window.headwater = { page: 'overview', streams: [], node: null, tree: null };
 
+/** @type {Partial<Record<string, string>>} */
 const CODECS = { h264: 'H.264', h265: 'H.265', opus: 'Opus' };
+/** @type {Partial<Record<string, [string, Tone]>>} */
 const STATES = { live: ['Live', 'bad'], waiting: ['Publisher away', 'busy'], ended: ['Ended', ''] };
+/** @type {Partial<Record<string, string>>} */
 const PROTOCOLS = { demo: 'Demo' };
 
-/** What a stream is made of, in a few words each; tracks that the node derives are left out. */
+/**
+ * Labels for a stream's protocol and tracks, without the tracks that the node derives.
+ * @param {Stream} stream
+ */
 function tagsOf(stream) {
   const tags = [];
   const protocol = stream.publisher?.protocol;
@@ -43,11 +57,13 @@ function tagsOf(stream) {
   return tags;
 }
 
+/** @param {Stream} stream */
 function sinceOf(stream) {
   const since = Date.parse(stream.since ?? '');
   return Number.isFinite(since) ? (Date.now() - since) / 1000 : null;
 }
 
+/** @param {Stream} stream */
 function card(stream) {
   const play = `/play/${stream.name}`;
   const facts = [];
@@ -73,13 +89,18 @@ function card(stream) {
       element('button', { class: 'small', type: 'button', 'data-tree': stream.name }, 'Tree')));
 }
 
-/** How the stream comes to each node, in words: its rate, and its delay from camera to there. */
+/**
+ * Labels for each node's incoming bitrate and latency, by node id.
+ * @param {Tree} tree
+ */
 function figuresOf(tree) {
   const now = performance.now();
   const seconds = (now - spread.before?.at) / 1000;
   const names = new Map(tree.nodes.map((node) => [node.id, node.name]));
   const delays = new Map(tree.nodes.map((node) => [node.id, node.coming?.delay_ms ?? null]));
+  /** @type {Map<number | null, string>} */
   const figures = new Map();
+  /** @type {Map<number | null, number | null>} */
   for (const { id, parent, coming } of tree.nodes) {
     if (!coming) continue;
     const words = [];
@@ -88,7 +109,7 @@ function figuresOf(tree) {
     if (coming.delay_ms !== null) {
       const before = delays.get(coming.parent) ?? null;
       if (before !== null) words.push(`${milliseconds(Math.max(0, coming.delay_ms - before))} by this hop`);
-      // Of an SRT or RTMP publisher its owner does not know when frames were captured.
+      // The owner does not know the capture time of frames from SRT or RTMP.
       if (parent !== null || coming.delay_ms > 0) {
         words.push(`${milliseconds(coming.delay_ms)} behind the camera`);
       }
@@ -121,6 +142,7 @@ async function showTree() {
   }
 }
 
+/** @param {string} stream */
 function openTree(stream) {
   spread.stream = stream;
   spread.before = null;
@@ -145,22 +167,23 @@ document.querySelector('#tree-close').addEventListener('click', () => {
 });
 
 let shown = '';
-/** The names of what is listed, in order. */
+/** The names of the listed streams, in order. */
 let listed = '';
 
-/** A button is held down in the list. */
+/** Whether the primary pointer button is down in the list. */
 let pressed = false;
 list.addEventListener('pointerdown', ({ button }) => { pressed = button === 0; });
 for (const over of ['pointerup', 'pointercancel']) {
-  // The click comes after it.
+  // Deferred, because `click` fires after `pointerup`.
   window.addEventListener(over, () => setTimeout(() => { pressed = false; }));
 }
 
-/** For so long the list may stay as it is for whoever uses it. */
+/** Maximum time for which user interaction postpones an update of the list. */
 const IN_USE_MAX_MS = 10_000;
+/** @type {number | null} */
 let usedSince = null;
 
-/** Whether a click or a marked text would be lost with the cards. */
+/** Whether replacing the cards would lose a click or a text selection. */
 function inUse() {
   const marked = document.getSelection();
   const used = pressed || (!marked.isCollapsed && list.contains(marked.anchorNode));
@@ -168,7 +191,11 @@ function inUse() {
   return used && performance.now() - usedSince < IN_USE_MAX_MS;
 }
 
-/** Makes `old` like `fresh`, touching no more than differs: a screen reader stays where it reads. */
+/**
+ * Updates `old` to match `fresh` with minimal changes, so a screen reader keeps its position.
+ * @param {ChildNode} old
+ * @param {ChildNode} fresh
+ */
 function renew(old, fresh) {
   if (old.isEqualNode(fresh)) return;
   const [was, is] = [[...old.childNodes], [...fresh.childNodes]];
@@ -177,7 +204,10 @@ function renew(old, fresh) {
   else was.forEach((one, at) => renew(one, is[at]));
 }
 
-/** Rebuilds the cards where something changed, and keeps the focus where it was. */
+/**
+ * Updates the cards that changed, and preserves the focus.
+ * @param {Stream[]} streams
+ */
 function show(streams) {
   window.headwater.streams = streams;
   empty.hidden = streams.length > 0;
@@ -186,8 +216,9 @@ function show(streams) {
   if (html === shown || inUse()) return;
   shown = html;
   const names = streams.map(({ name }) => name).join(' ');
-  // A card has two links to the same page: the focus goes back to the one of the same words.
+  // A card has two links to the same page, so the text is compared too.
   const focused = document.activeElement?.closest?.('#streams :is(a, button)');
+  /** @param {Element} link */
   const same = (link) => link.getAttribute('href') === focused.getAttribute('href')
     && link.dataset.tree === focused.dataset.tree
     && link.textContent === focused.textContent;
@@ -208,7 +239,7 @@ async function refresh() {
       if (spread.stream !== null) await showTree();
     } catch (error) {
       showPill(state, error.status ? 'Refused' : 'Out of reach', 'bad');
-      // The list as it was stays when the node is out of reach for a moment.
+      // Keep the last list while the node is unreachable.
       if (error.status) show([]);
       empty.hidden = true;
       showNote(trouble, error.message);
@@ -222,12 +253,17 @@ function addresses() {
   const host = window.location.hostname;
   const shownHost = host.includes(':') ? `[${host.replace(/[[\]]/g, '')}]` : host;
   const listeners = window.headwater.node?.listeners ?? {};
+  /**
+   * @param {string} name
+   * @param {number} fallback
+   */
   const portOf = (name, usual) => listeners[name]?.split(':').pop() ?? usual;
-  // The node says null, or an empty list, of a listener that is switched off.
+  // The API reports a disabled listener as null or an empty list.
+  /** @param {string} name */
   const off = (name) => listeners[name] === null || listeners[name]?.length === 0;
   const wanted = document.querySelector('#name').value.trim();
   const name = validName(wanted) ? wanted : 'studio';
-  // Encoders want an application and a key for RTMP, which both are of the name.
+  // RTMP encoders take an application and a stream key; together they form the stream name.
   const [application, key] = name.includes('/')
     ? [name.slice(0, name.lastIndexOf('/')), name.slice(name.lastIndexOf('/') + 1)] : ['live', name];
   const rows = [
@@ -253,7 +289,7 @@ async function node() {
     document.querySelector('#version').textContent = `Headwater ${answer.version ?? ''}`.trim();
     addresses();
   } catch {
-    // The list of streams says that the node cannot be reached.
+    // `refresh` reports an unreachable node.
   }
 }
 

@@ -1,24 +1,43 @@
-// The test pattern: bars, movement, a clock to read and its bar code, and a beep each second.
-// Not here: the bar code's layout (`clockcode.js`), sending it (`publish.js`).
+// The test pattern: colour bars, motion, a clock with its barcode, and a beep every second.
 import { nodeTime } from './clock.js';
 import { draw as drawCode } from './clockcode.js';
+
+/** @import { Source } from './types.js' */
+
+/**
+ * @typedef {object} PatternOptions
+ * @property {number} width
+ * @property {number} height
+ * @property {number} fps
+ * @property {string} label
+ * @property {boolean} withCode whether to draw the barcode
+ * @property {boolean} withAudio
+ */
 
 const BARS = ['#c0c0c0', '#c0c000', '#00c0c0', '#00c000', '#c000c0', '#c00000', '#0000c0'];
 const TONE_HZ = 440;
 const BEEP_HZ = 880;
 
+/** @param {number} now */
 function clock(now) {
   const date = new Date(now);
+  /** @param {number} value */
   const two = (value) => String(value).padStart(2, '0');
   return `${two(date.getHours())}:${two(date.getMinutes())}:${two(date.getSeconds())}.${
     String(date.getMilliseconds()).padStart(3, '0')}`;
 }
 
-/** Draws one frame. */
+/**
+ * @param {CanvasRenderingContext2D} context
+ * @param {PatternOptions} options
+ * @param {OffscreenCanvas} background
+ * @param {number} frame
+ * @param {number} now
+ */
 function drawFrame(context, { width, height, label, withCode }, background, frame, now) {
   context.drawImage(background, 0, 0);
 
-  // A ball that crosses the picture every four seconds, so that a frozen frame shows.
+  // A moving ball makes a frozen frame obvious.
   const phase = (now % 4000) / 4000;
   const radius = height / 14;
   const x = radius + (width - 2 * radius) * (phase < 0.5 ? phase * 2 : 2 - phase * 2);
@@ -28,7 +47,7 @@ function drawFrame(context, { width, height, label, withCode }, background, fram
   context.arc(x, height * (0.52 - 0.2 * bounce), radius, 0, Math.PI * 2);
   context.fill();
 
-  // A second's hand, as a bar.
+  // A bar that fills once a second.
   context.fillStyle = '#46bdd2';
   context.fillRect(0, Math.floor(height * 0.94), (width * (now % 1000)) / 1000, Math.ceil(height * 0.06));
 
@@ -44,6 +63,10 @@ function drawFrame(context, { width, height, label, withCode }, background, fram
   if (withCode) drawCode(context, width, height, now);
 }
 
+/**
+ * @param {number} width
+ * @param {number} height
+ */
 function drawBackground(width, height) {
   const canvas = new OffscreenCanvas(width, height);
   const context = canvas.getContext('2d', { alpha: false });
@@ -57,7 +80,7 @@ function drawBackground(width, height) {
   return canvas;
 }
 
-/** A tone with a beep at each full second, both soft. */
+/** A quiet tone, with a beep on every full second. */
 function startTone() {
   const context = new AudioContext({ latencyHint: 'interactive' });
   const output = context.createMediaStreamDestination();
@@ -77,7 +100,7 @@ function startTone() {
   schedule();
   const timer = setInterval(schedule, 1000);
   context.resume();
-  // A page that began by itself is silent until somebody touches it.
+  // After an autostart, the browser keeps audio suspended until a user gesture.
   for (const name of ['pointerdown', 'keydown']) {
     window.addEventListener(name, () => context.resume(), { once: true });
   }
@@ -91,9 +114,9 @@ function startTone() {
 }
 
 /**
- * Starts the pattern; returns its stream and how to stop it.
- * @param {{width: number, height: number, fps: number, label: string, withCode: boolean,
- *   withAudio: boolean}} options
+ * Starts the pattern.
+ * @param {PatternOptions} options
+ * @returns {Source}
  */
 export function startPattern(options) {
   const canvas = document.createElement('canvas');
@@ -109,7 +132,7 @@ export function startPattern(options) {
   ticker.onmessage = () => {
     drawFrame(context, options, background, frame, nodeTime());
     frame += 1;
-    // Firefox has it at the stream.
+    // Firefox has `requestFrame` on the stream, not the track.
     (video.requestFrame ? video : stream).requestFrame();
   };
   ticker.postMessage(options.fps);

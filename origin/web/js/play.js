@@ -1,8 +1,8 @@
-// The player's page: WHEP and LL-HLS side by side.
-// Not here: how each plays (`whep.js`, `hls.js`).
-// In the address: `whep=0|1`, `hls=0|1` (start by itself; both do by default), `muted=0|1`,
-// `hlsjs=defaults` (hls.js as it comes), `log=1` (keep every sample of the delay), `token=…`,
-// `servers=URL,URL` (nodes to play from; by itself the page asks its own for the others).
+// The player page: WHEP and LL-HLS side by side.
+//
+// Query parameters: `whep=0|1` and `hls=0|1` (autostart, on by default), `muted=0|1`,
+// `hlsjs=defaults` (no catch-up or seek to live), `log=1` (keep every latency sample), `token=…`,
+// `servers=URL,URL` (nodes to play from; by default, the cluster of the page's node).
 import { keepScreenOn } from './awake.js';
 import { playPicture } from './autoplay.js';
 import { streamOfPage, validName } from './api.js';
@@ -13,22 +13,35 @@ import { Servers } from './servers.js';
 import { Spark, bitrate, copy, milliseconds, number, showNote, showPill, showStats } from './ui.js';
 import { WhepPlayer } from './whep.js';
 
+/** @import { PlayerPhase, PlayerStats } from './types.js' */
+/** @import { Tone } from './ui.js' */
+
 const MEASURE_MS = 500;
-/** How long a panel tells of a move. */
+/** How long a panel shows a failover notice. */
 const MOVED_NOTE_MS = 15_000;
 const STILL = 'No moving picture comes: your line loses too much for one, or the publisher sends none.';
+/** @type {[string, Tone]} */
 const STILL_MOOD = ['Still pictures', 'busy'];
 const stream = streamOfPage('play');
 const query = new URLSearchParams(window.location.search);
 const servers = new Servers();
+/** @type {Record<PlayerPhase, [string, Tone]>} */
 const MOODS = {
   idle: ['Stopped', ''], connecting: ['Connecting', 'busy'], waiting: ['Waiting', 'busy'],
   playing: ['Playing', 'good'], away: ['Publisher away', 'busy'], stalled: ['Buffering', 'busy'],
   retrying: ['Reconnecting', 'busy'], ended: ['Ended', ''], failed: ['Failed', 'bad'],
 };
 
-/** One player with its picture, figures and buttons. */
+/**
+ * One player with its video, stats and controls.
+ * @template {WhepPlayer | HlsPlayer} P
+ */
 class Panel {
+  /**
+   * @param {string} title
+   * @param {new (...args: ConstructorParameters<typeof HlsPlayer>) => P} Player
+   * @param {(stats: PlayerStats, player: P) => [string, string][]} extraStats
+   */
   constructor(title, Player, figures) {
     const template = document.querySelector('#player');
     this.root = template.content.cloneNode(true).firstElementChild;
@@ -46,13 +59,14 @@ class Panel {
     this.find('.sound').addEventListener('click', () => this.sound());
     this.find('.full').addEventListener('click', () => this.full());
     this.video.addEventListener('volumechange', () => this.show());
+    /** @param {string} reason */
     const waits = (why) => () => {
       this.waits = why;
       this.show();
     };
     this.video.addEventListener('refused', waits('This browser plays only what you ask for.'));
     for (const name of ['playing', 'emptied']) this.video.addEventListener(name, waits(''));
-    // By a key of the keyboard or headset, or when a small window or the full screen is left.
+    // Media keys pause the video, and so may leaving picture-in-picture or full screen.
     this.video.addEventListener('pause', () => { if (!this.video.ended) waits('Paused')(); });
     this.video.addEventListener('webkitendfullscreen', () => { if (this.player.running) playPicture(this.video); });
     this.find('.ask').addEventListener('click', () => playPicture(this.video));
@@ -82,11 +96,11 @@ class Panel {
   }
 
   show() {
-    // A player may report while it is being made.
+    // A player may call back from its constructor.
     if (!this.player) return;
     const { running, route } = this.player;
     let { phase, message } = this.player;
-    // What a player takes for an absent publisher or a slow line may be the nodes' silence.
+    // To a player, an outage of all nodes looks like an absent publisher or a slow link.
     if (route.stranded && ['away', 'stalled'].includes(phase)) [phase, message] = ['retrying', 'No node answers'];
     if (this.waits && running) message = this.waits;
     this.find('.ask').hidden = !this.waits || !running;
@@ -108,7 +122,7 @@ class Panel {
     sound.classList.toggle('on', !this.video.muted);
   }
 
-  /** Which of several nodes it plays from. */
+  /** Shows the current node, if there are several. */
   showNode() {
     const { server, several } = this.player.route;
     const tag = this.find('.node');
@@ -117,7 +131,7 @@ class Panel {
     tag.title = `Plays from ${server.url}`;
   }
 
-  /** Why it failed, or where it has moved. */
+  /** Shows an error, a failover or a warning. */
   showNote() {
     const { phase, message, running, route, still } = this.player;
     const { server, moved, stranded } = route;
@@ -155,7 +169,9 @@ class Panel {
   }
 }
 
+/** @param {PlayerStats} stats */
 const loss = ({ lost, received }) => (received > 0 ? number((Math.max(lost, 0) * 100) / (lost + received), 1, ' %') : '–');
+/** @param {PlayerStats} stats */
 const codecs = ({ codec, audioCodec }) => [codec, audioCodec].filter(Boolean).join(' + ') || '–';
 
 const panels = {};
@@ -181,7 +197,7 @@ function begin() {
     ['Codecs', codecs(stats)],
   ]);
   offerQuality(panels.whep);
-  // For the tests, and for the curious at the console.
+  // For tests and for debugging in the console.
   window.headwater = {
     page: 'play', stream, panels, servers, whep: panels.whep.player, hls: panels.hls.player,
   };
@@ -224,7 +240,7 @@ function begin() {
     left = Object.values(panels).filter(({ player }) => player.running);
     for (const { player } of left) player.stop();
   });
-  // Browsers keep pages for a while and show them as they were.
+  // Resume when the page is restored from the back/forward cache.
   window.addEventListener('pageshow', ({ persisted }) => {
     if (persisted) for (const { player } of left) player.start();
   });

@@ -1,7 +1,8 @@
-// The publisher's page: picks a source and settings, previews, goes live.
-// Not here: the connection (`publisher.js`), the pattern's picture (`pattern.js`).
-// In the address: `source=camera|screen|pattern`, `camera=front|back`, `codec`, `width`, `height`, `fps`, `bitrate`,
-// `layers=1|2|3` (simulcast), `audio=0|1`, `clock=0|1` (the bar code in the pattern), `autostart=1`, `token=…`.
+// The publisher page: source, settings and preview. The WHIP client is in `publisher.js`.
+//
+// Query parameters: `source=camera|screen|pattern`, `camera=front|back`, `codec`, `width`,
+// `height`, `fps`, `bitrate`, `layers=1|2|3` (simulcast), `audio=0|1`, `clock=0|1` (the pattern's
+// barcode), `autostart=1`, `token=…`.
 import { streamOfPage, validName } from './api.js';
 import { keepScreenOn } from './awake.js';
 import { followClock } from './clock.js';
@@ -9,6 +10,9 @@ import { startPattern } from './pattern.js';
 import { Publisher, sendableCodecs } from './publisher.js';
 import { Servers } from './servers.js';
 import { Spark, bitrate, lasted, milliseconds, number, showNote, showPill, showStats } from './ui.js';
+
+/** @import { PublisherPhase, Source } from './types.js' */
+/** @import { Tone } from './ui.js' */
 
 const MEASURE_MS = 1000;
 const stream = streamOfPage('publish');
@@ -18,37 +22,55 @@ const form = find('#settings');
 const preview = find('#preview');
 const note = find('#note');
 const spark = new Spark(find('#spark'));
+/** @type {Record<PublisherPhase, [string, Tone]>} */
 const MOODS = {
   idle: ['Off air', ''], connecting: ['Connecting', 'busy'], live: ['Live', 'bad'],
   retrying: ['Reconnecting', 'busy'], failed: ['Failed', 'bad'],
 };
+/** @type {Partial<Record<string, string>>} */
 const LIMITS = { none: 'Nothing', cpu: 'Processor', bandwidth: 'Network', other: 'Other' };
 
+/** @type {Source | null} */
 let source = null;
-/** The browser asks for its devices, or they start. */
+/** True during the permission prompt and while the devices start. */
 let opening = false;
-/** The button that had the focus before. */
+/**
+ * The button that had the focus before the permission prompt.
+ * @type {Element | null}
+ */
 let awaited = null;
-/** What is wrong with the source, for as long as it is. */
+/** The current problem with the source, if any. */
 let trouble = '';
+/** @type {number | null} */
 let liveSince = null;
-// Of the page's own cluster alone: a link must not send anybody's camera elsewhere. Relays take no publishers.
+// `?servers=` is ignored: a link must not send a user's camera elsewhere. Relays have no ingest.
 const servers = new Servers('', ({ role }) => role !== 'relay');
 const publisher = new Publisher(stream, show, servers);
 window.headwater = { page: 'publish', stream, publisher, start, stop };
 
-/** Chooses an option, adding it where the address asks for one that is not listed. */
+/**
+ * Selects an option, adding it if it is not listed.
+ * @param {HTMLSelectElement} select
+ * @param {string} value
+ * @param {string} label
+ */
 function choose(select, value, label = value) {
   if (![...select.options].some((option) => option.value === value)) select.add(new Option(label, value));
   select.value = value;
 }
 
+/**
+ * An integer query parameter; null if it is missing or out of range.
+ * @param {string} name
+ * @param {number} low
+ * @param {number} high
+ */
 function numberOf(name, low, high) {
   const value = Number.parseInt(query.get(name) ?? '', 10);
   return value >= low && value <= high ? value : null;
 }
 
-/** Phones share no screen. */
+/** Phones have no screen capture. */
 const noScreen = navigator.mediaDevices && !navigator.mediaDevices.getDisplayMedia;
 
 function fromAddress() {
@@ -88,6 +110,7 @@ function settings() {
   };
 }
 
+/** @type {Partial<Record<string, string>>} */
 const REFUSED = {
   NotAllowedError: 'The browser did not allow it.',
   NotFoundError: 'There is no camera or no microphone. Without a microphone, switch the audio off.',
@@ -95,7 +118,11 @@ const REFUSED = {
   OverconstrainedError: 'The device cannot give this resolution or rate.',
 };
 
-/** Opens the chosen source; returns its media and how to stop it. */
+/**
+ * Opens the chosen source.
+ * @param {ReturnType<typeof settings>} settings
+ * @returns {Promise<Source>}
+ */
 async function open({ source: kind, facing, width, height, fps, audio }) {
   if (kind === 'pattern') {
     return startPattern({
@@ -104,8 +131,9 @@ async function open({ source: kind, facing, width, height, fps, audio }) {
   }
   const devices = navigator.mediaDevices;
   if (!devices) throw new Error('Cameras and screens need https, or an address on this machine.');
+  /** @type {MediaTrackConstraints} */
   const video = { width: { ideal: width }, height: { ideal: height }, frameRate: { ideal: fps } };
-  // A wish, which only phones know.
+  // Only a preference: most devices other than phones have one camera.
   if (kind === 'camera') video.facingMode = { ideal: facing };
   const media = kind === 'screen'
     ? await devices.getDisplayMedia({ video, audio })
@@ -134,22 +162,25 @@ async function start() {
   const opened = source;
   preview.srcObject = opened.stream;
   preview.play().catch(() => {});
-  // The browser's own "stop sharing", or a camera pulled out.
+  // The browser's "Stop sharing" button, or an unplugged camera.
   opened.stream.getVideoTracks()[0]?.addEventListener('ended', () => { if (source === opened) stop(); });
-  // A headset that is switched off takes its microphone along.
+  // For example, a headset that is switched off.
   opened.stream.getAudioTracks()[0]?.addEventListener('ended', () => {
     if (source !== opened) return;
     trouble = 'The sound has ended: its device is gone. Stop and go live again with another one.';
     show();
   });
-  // A shared screen that stands still counts as muted too.
+  // Cameras only: the track of a static shared screen is muted too.
   if (chosen.source === 'camera') watchSilence(opened);
   show();
   await publisher.start(opened.stream, chosen);
   if (publisher.phase === 'failed' && source === opened) closeSource();
 }
 
-/** The system may take a device away for a while, as a phone does for a call. */
+/**
+ * Reports when the system suspends a device, as a phone does during a call.
+ * @param {Source} opened
+ */
 function watchSilence(opened) {
   const tracks = opened.stream.getTracks();
   const tell = () => {
@@ -184,16 +215,16 @@ function show() {
   if (phase !== 'live') liveSince = null;
   else liveSince ??= Date.now();
   find('#over').hidden = source !== null;
-  // Off air there are no figures: on a phone they would push the settings off the screen.
+  // Hide the stats when off air: on a phone they would push the settings off the screen.
   find('#stats').hidden = source === null;
   find('#figures').hidden = source === null && note.hidden;
   find('#spark').toggleAttribute('hidden', phase !== 'live');
   const [on, off] = [find('#start'), find('#stop')];
-  // While the browser asks for its devices neither can have the focus.
+  // Both buttons are disabled during the permission prompt, so neither has the focus.
   const focused = awaited ?? document.activeElement;
   on.disabled = source !== null || opening;
   off.disabled = source === null;
-  // A button that is switched off loses the focus: the other one is what comes next.
+  // A disabled button loses the focus: pass it to the other one.
   if (focused === on && on.disabled) off.focus();
   if (focused === off && off.disabled) on.focus();
   if (focused === on && !on.disabled) on.focus();
@@ -235,7 +266,7 @@ form.addEventListener('submit', (event) => {
 });
 find('#stop').addEventListener('click', stop);
 window.addEventListener('pagehide', () => publisher.stop());
-// A link or a reload by mistake would end the broadcast.
+// An accidental navigation or reload would end the broadcast.
 window.addEventListener('beforeunload', (event) => { if (source) event.preventDefault(); });
 const lacks = window.RTCPeerConnection ? '' : 'This browser has no WebRTC, or it is switched off.';
 if (!lacks) fromAddress();
@@ -248,6 +279,6 @@ if (lacks || !validName(stream)) {
   find('#figures').hidden = false;
   find('#start').disabled = true;
 } else if (query.get('autostart') === '1' && settings().source === 'pattern') {
-  // A link must not put anybody's camera on air: that takes a click.
+  // A link must not put a user's camera on air; that needs a click.
   start();
 }

@@ -1,27 +1,32 @@
-// Publishes media to the node by WHIP: connects, comes back after a failure, ends the session,
-// and tells how it goes.
-// Not here: signalling (`webrtc.js`), where the media comes from (`publish.js`).
+// WHIP client: publishes, reconnects, fails over to other nodes, and collects stats.
 import { json, withToken } from './api.js';
 import { KICKED, Session, UNREACHED, codecOf, lost, pathOf, retryDelay } from './webrtc.js';
 import { PROBE_MS, lives, pause } from './servers.js';
 
+/** @import { Servers } from './servers.js' */
+/** @import { Encoding, PublisherPhase, PublisherStats, StreamStatus } from './types.js' */
+
 const TAKEN = 'Someone else has taken the stream over.';
-/** Time for the node to say who publishes. */
+/** Timeout of the request for the stream's current publisher. */
 const ASK_MS = 3000;
-/** How often, and how many times, to ask who takes a stream that was taken away: a cluster has to agree first. */
+/** Polling for the new publisher after a takeover: the cluster has to agree on it first. */
 const TAKING_MS = 250;
 const TAKING_TRIES = 20;
-/** No answer, or that of a node that cannot take a publisher now: another one may. */
 const ELSEWHERE = [0, 502, 503, 504];
-/** After no answer, or a proxy's, the node may hold a session that we know nothing of, for so long. */
+/** Statuses after which the node may have created a session whose answer was lost. */
 const UNANSWERED = [0, 502, 504];
+/** How long such an orphaned session may last. */
 const HELD_MS = 20_000;
 
-/** Puts one codec first and leaves repair formats in; others are not offered. */
+/**
+ * The browser's formats of one video codec, best first, and its repair formats.
+ * @param {string} name
+ */
 function codecsFor(name) {
   const all = RTCRtpSender.getCapabilities('video').codecs;
   const wanted = all.filter(({ mimeType }) => mimeType.toLowerCase() === `video/${name.toLowerCase()}`);
-  // H.264 as most things decode it: constrained baseline, packets of more than one NAL unit.
+  // Prefer the most widely decoded H.264: constrained baseline, non-interleaved packetization.
+  /** @param {RTCRtpCodec} codec */
   const score = ({ sdpFmtpLine = '' }) =>
     (sdpFmtpLine.includes('packetization-mode=1') ? 2 : 0) + (sdpFmtpLine.includes('42e01f') ? 1 : 0);
   wanted.sort((a, b) => score(b) - score(a));
@@ -29,47 +34,64 @@ function codecsFor(name) {
   return [wanted, repair];
 }
 
-/** Codec names that this browser can send. */
+/**
+ * Those of the named video codecs that this browser can send.
+ * @param {string[]} names
+ */
 export function sendableCodecs(names) {
   return names.filter((name) => codecsFor(name)[0].length > 0);
 }
 
 /**
- * What the encoder is to make: one picture, or several (simulcast), each of half the size of the one
- * before. The first is the one that counts (RFC 8853 §5.1), and Chromium sends it sooner in this order.
+ * One encoding, or simulcast layers that each halve the resolution. The largest comes first: the
+ * first is the preferred one (RFC 8853 §5.1), and Chromium starts it sooner in this order.
+ * @param {Encoding} options
+ * @returns {RTCRtpEncodingParameters[]}
  */
 function encodingsOf({ codec, bitrate, fps, layers = 1 }) {
   if (layers < 2) return [{ maxBitrate: bitrate, maxFramerate: fps }];
-  // Without a mode, these two would send layers that need each other.
+  // Without a scalability mode, VP9 and AV1 send SVC instead of independent layers.
   const mode = /VP9|AV1/i.test(codec) ? { scalabilityMode: 'L1T1' } : {};
   return Array.from({ length: layers }, (_, place) => {
     const scale = 2 ** place;
-    // A quarter of the pixels, but rather more than a quarter of the bits.
+    // A quarter of the pixels needs more than a quarter of the bitrate.
     const maxBitrate = Math.round(bitrate / scale ** 1.5);
     return { rid: `l${place}`, scaleResolutionDownBy: scale, maxBitrate, maxFramerate: fps, ...mode };
   });
 }
 
 export class Publisher {
-  /** idle, connecting, live, retrying, failed */
+  /** @type {PublisherPhase} */
   phase = 'idle';
   message = '';
+  /** @type {PublisherStats} */
   stats = {};
   reconnects = 0;
   #stream;
   #onChange;
   #servers;
   #server;
+  /** @type {AbortController | null} */
   #run = null;
+  /** @type {Session | null} */
   #session = null;
+  /** @type {RTCPeerConnection | null} */
   #pc = null;
+  /** @type {{at: number, bytes: number, frames: number, encodeTime: number} | null} */
   #before = null;
-  /** The ids of its sessions since it was started. */
+  /**
+   * The ids of this publisher's sessions since `start`.
+   * @type {string[]}
+   */
   #ids = [];
-  /** Until when a session that sends nothing may be one of its own, whose answer got lost. */
+  /** Until this time, a session that sends nothing may be our own orphaned one. */
   #heldUntil = 0;
 
-  /** @param {Servers} servers where it may publish: at the first one, until that cannot take it */
+  /**
+   * @param {string} stream
+   * @param {() => void} onChange
+   * @param {Servers} servers the nodes to publish to, in order of preference
+   */
   constructor(stream, onChange, servers) {
     this.#stream = stream;
     this.#onChange = onChange;
@@ -88,7 +110,7 @@ export class Publisher {
   /**
    * Publishes until stopped or refused.
    * @param {MediaStream} media
-   * @param {{codec: string, bitrate: number, fps: number, layers: number}} options
+   * @param {Encoding} options
    */
   async start(media, options) {
     if (this.#run) return;
@@ -100,7 +122,7 @@ export class Publisher {
     let published = false;
     while (!run.signal.aborted) {
       this.#show(tries === 0 ? 'connecting' : 'retrying', this.message);
-      // Somebody may have stepped in while this machine was cut off.
+      // Another publisher may have taken over while this one was disconnected.
       if (published && tries > 0 && await this.#replaced(run.signal)) {
         if (!run.signal.aborted) this.#fail(TAKEN);
         return;
@@ -112,7 +134,7 @@ export class Publisher {
         const { reached } = this.#session;
         this.#show('retrying', reached ? 'Connection lost, connecting again' : UNREACHED);
         published ||= reached;
-        // Who never had the stream has lost it to nobody.
+        // A publisher that never had the stream cannot have been replaced.
         const first = published && this.#replaced(run.signal);
         const farewell = await this.#session.farewell();
         let replaced = await first;
@@ -128,14 +150,14 @@ export class Publisher {
           this.#fail(kicked ? KICKED : TAKEN);
           return;
         }
-        // A machine that is gone would keep the next offer waiting for its whole time.
+        // Probe first: an offer to a dead host would wait for its full timeout.
         if (!reached || !await lives(this.#server, PROBE_MS * 2)) this.#moveOn();
         if (run.signal.aborted) break;
         tries = 0;
         this.reconnects += 1;
       } catch (error) {
         if (run.signal.aborted) break;
-        // After a failure the node may still hold our own last session: that passes.
+        // A 409 on a retry is temporary: the node may still have our previous session.
         const refused = [400, 401, 403, 415, 422].includes(error.status)
           || (error.status === 409 && this.reconnects === 0 && tries === 0);
         this.#show(refused ? 'failed' : 'retrying', error.message);
@@ -145,20 +167,23 @@ export class Publisher {
         }
         if (UNANSWERED.includes(error.status)) this.#heldUntil = performance.now() + HELD_MS;
         const server = this.#server;
-        // Where one answer got lost the next may not, and the node knows its own sessions best.
+        // After one lost answer, retry on the same node: it knows best about its own sessions.
         const stays = error.status === 0 && tries === 0 && await lives(server, PROBE_MS * 2);
         if (ELSEWHERE.includes(error.status) && !stays) this.#moveOn();
-        // What one node asks for is nothing to the next.
+        // One node's `Retry-After` does not apply to the next.
         await pause(retryDelay(tries, this.#server === server ? error : null), run.signal);
         tries += 1;
       } finally {
-        // Who stopped it has closed already, and may have begun anew.
+        // After an abort, `stop()` has cleaned up and a new run may have started.
         if (!run.signal.aborted) this.#close();
       }
     }
   }
 
-  /** Ends for good, until it is started again. */
+  /**
+   * Gives up until the next `start`.
+   * @param {string} message
+   */
   #fail(message) {
     this.#show('failed', message);
     this.#run = null;
@@ -172,15 +197,16 @@ export class Publisher {
     this.#show('idle', '');
   }
 
-  /** The node is gone, full or about to stop: the next try is the next one's. */
+  /** Switches to the next node, because the current one is down, full or draining. */
   #moveOn() {
     const all = this.#servers.list;
     this.#server = all[(all.indexOf(this.#server) + 1) % all.length] ?? this.#server;
   }
 
   /**
-   * Whether another publisher has the stream now: where the node lets a second one replace the
-   * first, two pages would take it from each other for ever. Null where the node does not tell.
+   * Whether another publisher has the stream now. Without this check, two pages would replace each
+   * other forever on a node that allows takeovers. Null if the node does not say.
+   * @param {AbortSignal} signal
    */
   async #replaced(signal) {
     while (!signal.aborted) {
@@ -188,17 +214,23 @@ export class Publisher {
       const told = await json(`${this.#server.url}/api/v1/streams/${this.#stream}`, asked)
         .catch((error) => (error.slug === 'stream-not-found' ? error.members : null));
       if (!told) return null;
-      // To a caller from elsewhere the node shows the beginning of an id alone.
+      // Remote callers see only a prefix of the id.
       const other = told.publisher?.id ?? told.publisher_elsewhere;
       if (!other || this.#ids.some((own) => own.startsWith(other))) return false;
       if (performance.now() > this.#heldUntil || told.publisher?.frames_in > 0) return true;
       if (told.publisher) return false;
-      // Only the node that has it knows whether it sends.
+      // Only the node that has the session knows whether it is sending.
       await pause(4 * TAKING_MS, signal);
     }
     return null;
   }
 
+  /**
+   * Runs one session until its connection is lost.
+   * @param {MediaStream} media
+   * @param {Encoding} options
+   * @param {AbortSignal} signal
+   */
   async #once(media, options, signal) {
     const { codec } = options;
     const pc = new RTCPeerConnection({ bundlePolicy: 'max-bundle' });
@@ -215,7 +247,7 @@ export class Publisher {
       }
       transceiver.setCodecPreferences([...wanted, ...repair]);
     }
-    // Before the answer: a quick node is connected while the page is still busy with it.
+    // Listen before the offer: the connection may come up while the answer is being applied.
     pc.addEventListener('connectionstatechange', () => {
       if (pc.connectionState === 'connected' && !signal.aborted) this.#show('live', '');
     });
@@ -226,7 +258,10 @@ export class Publisher {
     await Promise.race([lost(pc), aborted]);
   }
 
-  /** Under pressure let the rate of frames fall, not the size of the picture. */
+  /**
+   * Under load, drop the frame rate rather than the resolution.
+   * @param {RTCPeerConnection} pc
+   */
   async #keepResolution(pc) {
     for (const sender of pc.getSenders()) {
       if (sender.track?.kind !== 'video') continue;
@@ -242,13 +277,17 @@ export class Publisher {
     this.#pc = null;
   }
 
+  /**
+   * @param {PublisherPhase} phase
+   * @param {string} message
+   */
   #show(phase, message) {
     this.phase = phase;
     this.message = message;
     this.#onChange();
   }
 
-  /** Reads the browser's figures; call about once a second. */
+  /** Updates `stats`; call about once a second. */
   async measure() {
     const pc = this.#pc;
     if (!pc || pc.connectionState !== 'connected') {
@@ -258,7 +297,7 @@ export class Publisher {
     const report = await pc.getStats();
     const all = [...report.values()];
     const sent = all.filter((one) => one.type === 'outbound-rtp');
-    // Of several layers the largest.
+    // The largest simulcast layer.
     const video = sent.filter((one) => one.kind === 'video')
       .sort((one, other) => (other.frameWidth ?? 0) - (one.frameWidth ?? 0))[0];
     const audio = sent.find((one) => one.kind === 'audio');

@@ -1,11 +1,15 @@
-// The choice among the layers of a picture, where a publisher sends several.
-// Not here: how a layer is asked for (`whep.js`).
+// The quality menu, for streams with simulcast layers.
 import { bitrate, element } from './ui.js';
 
-/** How often it may be looked what there is, while somebody is at the player. */
+/** @import { WhepPlayer } from './whep.js' */
+
+/** Minimum interval between requests for the list of layers. */
 const LOOK_MS = 2000;
 
-/** Adds the choice to a player's panel; it shows where there is something to choose. */
+/**
+ * Adds the menu to a player's panel. It is hidden unless there is a choice.
+ * @param {{root: Element, player: WhepPlayer, video: HTMLVideoElement}} panel
+ */
 export function offerQuality({ root, player, video }) {
   const select = element('select', { 'aria-label': 'Quality' });
   select.hidden = true;
@@ -21,7 +25,7 @@ export function offerQuality({ root, player, video }) {
     select.hidden = layers.length < 2 && !player.layer;
     const options = layers.map(({ rid, width, height, bitrate: rate }) =>
       [`${width} × ${height}${rate ? `, ${bitrate(rate)}` : ''}`, rid]);
-    // A list that somebody has open is not changed for a bit rate.
+    // A change of bitrate alone does not rebuild the menu: the user may have it open.
     const now = layers.map(({ rid, width, height }) => `${rid} ${width} ${height}`).join();
     if (now !== shape) {
       shape = now;

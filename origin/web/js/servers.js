@@ -1,42 +1,58 @@
-// Which of several nodes a player plays from. Every node of a cluster serves the same streams under
-// the same names, so that a player may move between them at any time.
-// Not here: what is played (`hls.js`, `whep.js`), how hls.js follows a move (`loader.js`).
+// Node selection and failover. Every node of a cluster serves the same streams under the same URLs,
+// so a player can switch nodes at any time.
 import { firstOf, json, request, withToken } from './api.js';
 
-/** How often a player looks whether its node is still there. */
+/** @import { Cluster, ClusterNode } from './types.js' */
+
+/**
+ * @typedef {object} Server
+ * @property {string} url base URL without a trailing slash
+ * @property {string} name
+ * @property {number} failedAt when a probe last failed
+ * @property {number} refusedAt when it last refused or failed a request
+ * @property {boolean} [inOtherRegion]
+ * @property {Promise<boolean> | null} [probe] the probe in flight
+ */
+
 const TICK_MS = 100;
 /**
- * Nothing heard for this long: ask the node whether it lives. Two parts of LL-HLS by default, twelve
- * frames of WebRTC. With the time that a probe may take, death is known within a second.
+ * A node that is silent for this long is probed. It equals two default LL-HLS parts or twelve
+ * WebRTC frames; with the probe's timeout, a dead node is detected within a second.
  */
 const SILENCE_MS = 400;
-/** The same while somebody on this page has just found that node dead. */
+/** The same, if a probe of that node from this page has just failed. */
 const DOUBT_MS = 150;
-/** A node that lives but has nothing to send, as while a publisher is away, is asked more rarely. */
+/** A reachable node with nothing to send, as when the publisher is away, is probed less often. */
 const SILENCE_MAX_MS = 2000;
-/** Time for the answer to a probe. Doubled while nobody answers: then the viewer's line is slow. */
+/** Probe timeout. It doubles while no node answers, since the viewer's link may be slow. */
 export const PROBE_MS = 500;
 const PROBE_MAX_MS = 4000;
-/** Lead of each node over the next in the list when all are asked at once. */
+/** Head start of each node over the next when all are probed. */
 const STAGGER_MS = 100;
-/** A node that failed or was full is not the first choice for so long. */
+/** How long a node that failed or was full is avoided. */
 const FAILED_MS = 10_000;
-/** Wait between rounds in which nobody answered. */
+/** Backoff between rounds in which no node answered. */
 const BACK_OFF_FIRST_MS = 250;
 const BACK_OFF_MAX_MS = 5000;
-/** How often the page asks which nodes there are. */
+/** Refresh interval of the node list. */
 const REFRESH_MS = 30_000;
-/** Nodes beyond this are not kept. */
 const SERVERS_MAX = 32;
-/** Answers of proxies and full nodes: another node may do better. */
 const ELSEWHERE = [502, 503, 504];
 
-/** Half to all of the back-off after so many tries, by chance: viewers must not come in step. */
+/**
+ * Exponential backoff in milliseconds, jittered so that viewers do not retry in lockstep.
+ * @param {number} tries
+ * @param {number} random from 0 to 1
+ */
 export function backOff(tries, chance = Math.random()) {
   return Math.min(BACK_OFF_FIRST_MS * 2 ** tries, BACK_OFF_MAX_MS) * (0.5 + chance / 2);
 }
 
-/** A base URL without its last slash; null where a player on this page could not use it. */
+/**
+ * A base URL without a trailing slash; null if the page cannot use it.
+ * @param {string} text
+ * @param {string} page
+ */
 export function baseOf(text, page = window.location.href) {
   let url;
   try {
@@ -45,19 +61,21 @@ export function baseOf(text, page = window.location.href) {
     return null;
   }
   if (!['http:', 'https:'].includes(url.protocol) || url.username || url.search || url.hash) return null;
-  // Browsers let no page that came by https load from http.
+  // Browsers block mixed content.
   if (new URL(page).protocol === 'https:' && url.protocol === 'http:') return null;
   return `${url.origin}${url.pathname}`.replace(/\/+$/, '');
 }
 
-/** Addresses, and names that mean something within one network alone. */
+/** IP addresses and names that are local to one network. */
 const PRIVATE = /^\[|^[\d.]+$|^[^.]+$|\.(home|lan|local|internal|localhost|home\.arpa)$/;
-/** Under these anybody may have a name: `co.uk`, `com.au`. */
+/** Public suffixes such as `co.uk` and `com.au`. */
 const SHARED = /^(ac|co|com|edu|gov|net|org)\.[a-z]{2}$/;
 
 /**
- * Whether a link may have the page at `page` play from there: a node under the same domain, or any where the
- * page has no public name. Else a link to the real site could show somebody else's picture.
+ * Whether a link may make `page` play from `base`: only within the same domain, unless the page has
+ * no public name. Otherwise a link to the real site could show a third party's video.
+ * @param {string} base
+ * @param {string} page
  */
 export function isRelated(base, page = window.location.href) {
   const [own, other] = [page, base].map((url) => new URL(url).hostname);
@@ -67,15 +85,30 @@ export function isRelated(base, page = window.location.href) {
   return other === domain || other.endsWith(`.${domain}`);
 }
 
+/**
+ * @param {string} url
+ * @param {string} name
+ * @returns {Server}
+ */
 function nodeAt(url, name) {
   return { url, name, failedAt: -Infinity, refusedAt: -Infinity };
 }
 
+/**
+ * @template T
+ * @param {T[]} list
+ */
 function shuffled(list) {
   const keys = new Map(list.map((one) => [one, Math.random()]));
   return list.toSorted((a, b) => keys.get(a) - keys.get(b));
 }
 
+/**
+ * Resolves after the delay, or as soon as `signal` aborts.
+ * @param {number} milliseconds
+ * @param {AbortSignal | null} [signal]
+ * @returns {Promise<void>}
+ */
 export function pause(milliseconds, signal) {
   return new Promise((resolve) => {
     let timer = null;
@@ -90,22 +123,22 @@ export function pause(milliseconds, signal) {
   });
 }
 
-/** The nodes that the page knows: those of `?servers=`, else its own and the rest of its cluster. */
+/** The known nodes: those in `?servers=`, or else the page's own node and its cluster. */
 export class Servers {
   list;
   #given;
   #fits;
 
   /**
-   * @param {string} text the nodes to use, instead of the cluster's
-   * @param {(node: {role: string}) => boolean} fits which of the cluster's may be used
+   * @param {string} text comma-separated base URLs to use instead of the cluster's
+   * @param {(node: ClusterNode) => boolean} filter which of the cluster's nodes may be used
    */
   constructor(text = new URLSearchParams(window.location.search).get('servers') ?? '', fits = () => true) {
     this.#fits = fits;
     const asked = [...new Set(text.split(',').map((one) => baseOf(one)).filter(Boolean))];
     const bases = asked.filter((base) => isRelated(base));
     if (bases.length < asked.length) console.warn('not of this site’s domain:', asked.filter((one) => !bases.includes(one)));
-    // Where some are left out, the cluster's own take their places.
+    // If any were rejected, the cluster's own nodes are added.
     this.#given = bases.length > 0 && bases.length === asked.length;
     if (!this.#given && !bases.includes(window.location.origin)) bases.push(window.location.origin);
     this.list = bases.slice(0, SERVERS_MAX).map((url) => nodeAt(url, new URL(url).host));
@@ -115,21 +148,22 @@ export class Servers {
     return this.list.length > 1;
   }
 
-  /** Asks this page's own node for the others and their names, now and for as long as it answers. */
+  /** Polls the page's own node for the cluster's nodes and their names. */
   async follow() {
     for (;;) {
       try {
         this.#take(await json('/api/v1/cluster'));
       } catch {
-        // The route is for operators only, or the node is gone: what is known stays.
+        // The route is restricted to operators, or the node is down: keep the list.
       }
       await pause(REFRESH_MS);
     }
   }
 
   /**
-   * Nodes come in an order of this viewer's own, so that they share its fellows; those of its node's region
-   * first.
+   * Adds new nodes in random order, so that a failed node's viewers spread over the others. Nodes
+   * in the region of the page's node come first.
+   * @param {Cluster} cluster
    */
   #take({ this: own, nodes }) {
     const region = nodes?.find((node) => node.id === own)?.region;
@@ -143,17 +177,25 @@ export class Servers {
         this.list.push({ ...nodeAt(bases[0], node.name), isFar: node.region !== region });
       }
     }
-    // Whoever came back later is no worse for that; the page's own node stays the first.
+    // Region outranks the time of discovery. The sort is stable, so the page's node stays first.
     this.list.sort((a, b) => Number(a.isFar ?? false) - Number(b.isFar ?? false));
   }
 }
 
-/** Whether a node answers at all, in time: `/healthz` costs it nothing. One probe does for all. */
+/**
+ * Whether the node answers `/healthz` in time. Concurrent callers share one probe.
+ * @param {Server} server
+ * @param {number} timeoutMs
+ */
 export function lives(server, limitMs) {
   server.probe ??= probe(server, limitMs).finally(() => { server.probe = null; });
   return server.probe;
 }
 
+/**
+ * @param {Server} server
+ * @param {number} timeoutMs
+ */
 async function probe(server, limitMs) {
   try {
     await fetch(`${server.url}/healthz`, {
@@ -167,7 +209,11 @@ async function probe(server, limitMs) {
   }
 }
 
-/** What a node says of itself: `ok`, `draining`, or something else; null where it does not answer. */
+/**
+ * The node's `/readyz` status, such as `ok` or `draining`; null if it does not answer.
+ * @param {Server} server
+ * @returns {Promise<string | null>}
+ */
 async function standing(server) {
   try {
     const signal = AbortSignal.timeout(PROBE_MS);
@@ -178,27 +224,39 @@ async function standing(server) {
   }
 }
 
-/** One player's way to a node. */
+/** One player's current node. Watches it, and fails over when it dies. */
 export class Route {
-  /** How often it moved. */
+  /** Number of node switches. */
   moves = 0;
-  /** The last move, for people: `{ from, at, inOrder }`; in order if the node before still served. */
+  /**
+   * The last switch. `inOrder` is true if the old node was draining and still serving.
+   * @type {{from: Server, at: number, inOrder: boolean} | null}
+   */
   moved = null;
-  /** No node answered when last asked. */
+  /** True if no node answered in the last round of probes. */
   stranded = false;
-  /** Tells, where it is set, of signs of life that nobody reports to `heard`. */
+  /**
+   * If set, polled for activity that is not reported through `noteActivity`.
+   * @type {(() => boolean) | null}
+   */
   evidence = null;
   #servers;
   #server;
   #home;
   #onChange;
+  /** @type {number | null} */
   #timer = null;
   #heardAt = 0;
   #patience = SILENCE_MS;
   #pending = 0;
+  /** @type {Promise<Server | null> | null} */
   #looking = null;
   #leaving = new AbortController();
 
+  /**
+   * @param {Servers} servers
+   * @param {() => void} onChange
+   */
   constructor(servers, onChange = () => {}) {
     this.#servers = servers;
     [this.#server] = servers.list;
@@ -214,38 +272,57 @@ export class Route {
     return this.#servers.several;
   }
 
-  /** Aborted when the player leaves the node that it plays from now. */
+  /** Aborted when the player leaves the current node. */
   get leaving() {
     return this.#leaving.signal;
   }
 
-  /** A route of the node in use, or of another, with the page's token. */
+  /**
+   * The URL of `path` on a node, with the page's token.
+   * @param {string} path
+   * @param {Record<string, string>} [query]
+   * @param {Server} server
+   */
   url(path, query, server = this.#server) {
     return withToken(`${server.url}${path}`, query);
   }
 
-  /** The URL by which things are called, whatever node they come from. */
+  /**
+   * The URL of `path` that stays the same across failovers.
+   * @param {string} path
+   */
   lasting(path) {
     return withToken(`${this.#home}${path}`);
   }
 
-  /** Where `server` has what has a lasting URL. */
+  /**
+   * Maps a canonical URL to `server`.
+   * @param {string} url
+   * @param {Server} server
+   */
   at(url, server) {
     return swap(url, this.#home, server.url);
   }
 
-  /** The lasting URL of what came from `server`. */
+  /**
+   * Maps a URL on `server` to its canonical form.
+   * @param {string} url
+   * @param {Server} server
+   */
   from(url, server) {
     return swap(url, server.url, this.#home);
   }
 
-  /** All other nodes but those that have just failed. */
+  /** The other nodes, except those that failed recently. */
   others() {
     const now = performance.now();
     return this.#servers.list.filter((one) => one !== this.#server && now - one.failedAt >= FAILED_MS);
   }
 
-  /** Another node that is ready for viewers and not `tried`, if the one in use is about to go; else null. */
+  /**
+   * If the current node is draining, a ready node that is not in `tried`; otherwise null.
+   * @param {Set<Server>} tried
+   */
   async successor(tried) {
     const others = this.others();
     if (others.length === 0 || await standing(this.#server) !== 'draining') return null;
@@ -258,7 +335,10 @@ export class Route {
     return Promise.any(asked).catch(() => null);
   }
 
-  /** The player goes on from `server`, from which it has the stream already. */
+  /**
+   * Switches to `server`, from which the player already receives the stream.
+   * @param {Server} server
+   */
   go(server) {
     this.#settle(server, true);
   }
@@ -275,13 +355,13 @@ export class Route {
     this.evidence = null;
   }
 
-  /** The node has sent something. */
+  /** Records that the node has sent something. */
   heard() {
     this.#heardAt = performance.now();
     this.#patience = SILENCE_MS;
   }
 
-  /** Something is awaited from the node until the function that this returns is called. */
+  /** Marks a request as pending until the returned function is called. */
   awaiting() {
     if (this.#pending === 0) this.heard();
     this.#pending += 1;
@@ -301,14 +381,15 @@ export class Route {
     if (now - this.#heardAt < (doubted ? DOUBT_MS : this.#patience)) return;
     const [server, patience] = [this.#server, this.#patience];
     this.look().then((found) => {
-      // It lives: what is awaited from it takes its time.
+      // The node is up and merely slow: wait longer next time.
       if (found === server) this.#patience = Math.min(patience * 2, SILENCE_MAX_MS);
     });
   }
 
   /**
-   * Resolves with a node that has just answered, where the player is then: the one in use if it
-   * lives and is not `unwanted`, else the next. Null when the player stops meanwhile.
+   * Finds a node that answers and switches to it: the current one if it is up and not `unwanted`,
+   * otherwise the next. Resolves with null if the player stops meanwhile.
+   * @param {Server | null} unwanted
    */
   look(unwanted = null) {
     if (unwanted) unwanted.refusedAt = performance.now();
@@ -316,12 +397,13 @@ export class Route {
     return this.#looking;
   }
 
+  /** @param {Server | null} unwanted */
   async #find(unwanted) {
     for (let tries = 0; this.#timer !== null; tries += 1) {
       const before = this.#server;
       const found = await this.#ask(Math.min(PROBE_MS * 2 ** tries, PROBE_MAX_MS), unwanted);
       if (this.#timer === null) return null;
-      // The player has gone elsewhere meanwhile, by itself.
+      // The player has switched nodes meanwhile.
       if (this.#server !== before) return this.#server;
       if (found) {
         this.#settle(found);
@@ -334,14 +416,21 @@ export class Route {
     return null;
   }
 
-  /** The first node to answer: the one in use before all others, and once more after them. */
+  /**
+   * The first node to answer. The current one is probed before the others and again after them.
+   * @param {number} timeoutMs
+   * @param {Server | null} unwanted
+   */
   async #ask(limitMs, unwanted) {
     const current = this.#server;
     if (current !== unwanted && await lives(current, limitMs)) return current;
     const now = performance.now();
+    /** @param {Server} server */
     const recent = ({ failedAt }) => Number(now - failedAt < FAILED_MS);
-    // Whoever refused lives, and would be the first to answer: the others have more time.
+    // A node that refused is up and would answer first, so the others get a head start.
+    /** @param {Server} server */
     const full = ({ refusedAt }) => Number(now - refusedAt < FAILED_MS);
+    /** @param {Server} one */
     const rank = (one) => 2 * full(one) + recent(one);
     const all = this.#servers.list.filter((one) => one !== current).toSorted((a, b) => rank(a) - rank(b));
     const over = new AbortController();
@@ -353,6 +442,7 @@ export class Route {
     return Promise.any(asked).catch(() => null).finally(() => over.abort());
   }
 
+  /** @param {Server} server */
   #settle(server, inOrder = false) {
     const left = this.#server;
     this.stranded = false;
@@ -368,7 +458,11 @@ export class Route {
     this.#onChange();
   }
 
-  /** `fetch` of a route from a node that answers. */
+  /**
+   * Fetches `path` from the current node, with failover.
+   * @param {string} path
+   * @param {RequestInit} options
+   */
   async request(path, options = {}) {
     for (let tries = 0; ; tries += 1) {
       const server = this.#server;
@@ -392,6 +486,11 @@ export class Route {
   }
 }
 
+/**
+ * @param {string} url
+ * @param {string} from
+ * @param {string} to
+ */
 function swap(url, from, to) {
   return from !== to && url.startsWith(`${from}/`) ? to + url.slice(from.length) : url;
 }

@@ -1,7 +1,7 @@
-// A worker that ticks at a frame rate: a page's own timers slow down in a background tab.
-// Not here: what is drawn at each tick (`pattern.js`).
+// A worker that ticks at a frame rate: a page's own timers are throttled in a background tab.
 let timer = null;
 
+/** @param {MessageEvent<number>} event */
 self.onmessage = ({ data: fps }) => {
   clearTimeout(timer);
   if (!fps) return;
@@ -9,7 +9,7 @@ self.onmessage = ({ data: fps }) => {
   let tick = 0;
   const next = () => {
     self.postMessage(tick);
-    // From the beginning, not from the last tick, so that lateness does not add up.
+    // Schedule from the start time, not from the last tick, so that delays do not accumulate.
     const now = performance.now();
     tick = Math.max(tick + 1, Math.floor(((now - began) * fps) / 1000));
     timer = setTimeout(next, began + (tick * 1000) / fps - now);

@@ -1,14 +1,19 @@
-// Draws the tree in which a stream goes to all nodes: a row a node, under the node that it takes
-// the stream from.
-// Not here: planning it (the node does), asking for it (`overview.js`).
+// Draws a stream's distribution tree as SVG: one row per node, indented under its parent.
+
+/** @import { Tree, TreeNode } from './types.js' */
 
 const SPACE = 'http://www.w3.org/2000/svg';
 const ROW = 30;
 const INDENT = 18;
 const DOT = 5;
-/** Of more children without children of their own, some stand for all. */
+/** Leaf children beyond this number are collapsed into one row. */
 const CHILDREN_SHOWN = 6;
 
+/**
+ * @param {string} name
+ * @param {Record<string, string | number>} attributes
+ * @param {string} [text]
+ */
 function shape(name, attributes, text) {
   const made = document.createElementNS(SPACE, name);
   for (const [key, value] of Object.entries(attributes)) made.setAttribute(key, value);
@@ -16,21 +21,32 @@ function shape(name, attributes, text) {
   return made;
 }
 
-/** The rows of the picture, from top to bottom: nodes, and how many are left out. */
+/**
+ * The rows from top to bottom. Each has a node, or the number of nodes omitted.
+ * @param {Tree} tree
+ */
 export function rowsOf(tree) {
+  /** @type {Map<number, TreeNode[]>} */
   const children = new Map();
   for (const node of tree.nodes) {
     if (node.parent === null) continue;
     if (!children.has(node.parent)) children.set(node.parent, []);
     children.get(node.parent).push(node);
   }
+  /** @type {{node?: TreeNode, omitted?: number, parentRow: number | null, level: number}[]} */
   const rows = [];
+  /**
+   * @param {TreeNode} node
+   * @param {number | null} parentRow
+   * @param {number} level
+   */
   const add = (node, parentRow, level) => {
     const row = rows.length;
     rows.push({ node, parentRow, level });
     const below = children.get(node.id) ?? [];
     children.delete(node.id);
-    // The node that answers is always shown: it is the one that is looked at.
+    // The node that serves the page is never collapsed.
+    /** @param {TreeNode} one */
     const shown = (one) => one.children > 0 || one.id === tree.this;
     const idle = below.filter((one) => !shown(one));
     const some = idle.length > CHILDREN_SHOWN + 1 ? idle.slice(0, CHILDREN_SHOWN) : idle;
@@ -44,19 +60,29 @@ export function rowsOf(tree) {
   return rows;
 }
 
+/**
+ * @param {TreeNode} node
+ * @param {Map<number, string>} names
+ */
 function noteOf(node, names) {
   const words = [node.reason];
   if (node.second !== null) words.push(`else from ${names.get(node.second) ?? node.second}`);
   return words.join('; ');
 }
 
-/** How the stream comes to a node, in few words. */
+/**
+ * @param {TreeNode} node
+ * @param {Map<number, string[]>} [labels]
+ */
 function measuredOf(node, figures) {
   return (figures?.get(node.id) ?? []).join(' · ');
 }
 
 /**
- * The picture, `width` CSS pixels wide. `figures` has by node how the stream comes there, in words.
+ * Draws the tree.
+ * @param {Tree} tree
+ * @param {number} width in CSS pixels
+ * @param {Map<number, string[]>} [labels] measurements to show, by node id
  */
 export function treePicture(tree, width, figures) {
   const rows = rowsOf(tree);
@@ -66,7 +92,9 @@ export function treePicture(tree, width, figures) {
     class: 'tree', viewBox: `0 0 ${width} ${height}`, width, height, role: 'img',
     'aria-label': `${tree.nodes.length} nodes take ${tree.stream}, over ${tree.depth} hops at most`,
   });
+  /** @param {number} row */
   const middle = (row) => row * ROW + ROW / 2;
+  /** @param {number} level */
   const left = (level) => DOT + 2 + level * INDENT;
   rows.forEach(({ node, parentRow, level, left: more }, row) => {
     const [x, y] = [left(level), middle(row)];

@@ -1,8 +1,12 @@
-// Small pieces of interface that pages share: elements, numbers in words, spark lines, lists of
-// figures.
-// Not here: anything about streams.
+// UI helpers shared by the pages: elements, number formats, stats lists and sparklines.
 
-/** Makes an element: attributes by name, text or further elements inside. */
+/**
+ * Creates an element.
+ * @template {keyof HTMLElementTagNameMap} K
+ * @param {K} name
+ * @param {Record<string, string | number | null | undefined>} attributes
+ * @param {(Node | string)[]} children
+ */
 export function element(name, attributes = {}, ...children) {
   const made = document.createElement(name);
   for (const [key, value] of Object.entries(attributes)) {
@@ -12,22 +16,28 @@ export function element(name, attributes = {}, ...children) {
   return made;
 }
 
+/** @param {number | null} [bits] per second */
 export function bitrate(bits) {
   if (!Number.isFinite(bits)) return '–';
   if (bits >= 999_500) return `${(bits / 1e6).toFixed(2)} Mb/s`;
   return `${Math.round(bits / 1000)} kb/s`;
 }
 
+/** @param {number | null} [value] */
 export function milliseconds(value) {
   if (!Number.isFinite(value)) return '–';
   return Math.abs(value) >= 9999.5 ? `${(value / 1000).toFixed(1)} s` : `${Math.round(value)} ms`;
 }
 
+/** @param {number | null} [value] */
 export function number(value, digits = 0, unit = '') {
   return Number.isFinite(value) ? `${value.toFixed(digits)}${unit}` : '–';
 }
 
-/** How long something has lasted: `4 s`, `12 min`, `3 h 05 min`. */
+/**
+ * Formats a duration: `4 s`, `12 min`, `3 h 05 min`.
+ * @param {number} seconds
+ */
 export function lasted(seconds) {
   if (!Number.isFinite(seconds) || seconds < 0) return '–';
   if (seconds < 60) return `${Math.floor(seconds)} s`;
@@ -36,7 +46,11 @@ export function lasted(seconds) {
   return `${Math.floor(minutes / 60)} h ${String(minutes % 60).padStart(2, '0')} min`;
 }
 
-/** Shows pairs of [name, value] in a `dl`, touching only what changed. */
+/**
+ * Shows name-value pairs in a `dl`, updating only what changed.
+ * @param {HTMLElement} list
+ * @param {[string, string][]} pairs
+ */
 export function showStats(list, pairs) {
   const shape = pairs.map(([name]) => name).join('\n');
   if (list.dataset.shape !== shape) {
@@ -50,13 +64,23 @@ export function showStats(list, pairs) {
   });
 }
 
-/** A pill's text and mood: '', 'good', 'busy' or 'bad'. */
+/**
+ * Sets a status pill.
+ * @param {Element} pill
+ * @param {string} text
+ * @param {Tone} tone
+ */
 export function showPill(pill, text, mood = '') {
   if (pill.textContent !== text) pill.textContent = text;
   pill.className = `pill ${mood}`.trim();
 }
 
-/** Shows a note, or hides it where there is nothing to say. */
+/**
+ * Shows a note, or hides it if `text` is empty.
+ * @param {HTMLElement} note
+ * @param {string} text
+ * @param {Tone} tone
+ */
 export function showNote(note, text, mood = 'bad') {
   note.hidden = !text;
   if (note.textContent !== (text ?? '')) note.textContent = text ?? '';
@@ -65,9 +89,11 @@ export function showNote(note, text, mood = 'bad') {
 
 const SPARK_POINTS = 120;
 
-/** A line over the newest values, scaled from zero to a little above the largest. */
+/** A sparkline of the latest values, scaled from zero to slightly above the maximum. */
 export class Spark {
+  /** @param {SVGElement} svg */
   constructor(svg) {
+    /** @type {(number | null)[]} */
     this.values = [];
     const space = 'http://www.w3.org/2000/svg';
     this.area = document.createElementNS(space, 'path');
@@ -77,6 +103,7 @@ export class Spark {
     svg.replaceChildren(this.area, this.line);
   }
 
+  /** @param {number | null} [value] */
   add(value) {
     this.values.push(Number.isFinite(value) ? Math.max(value, 0) : null);
     if (this.values.length > SPARK_POINTS) this.values.shift();
@@ -103,7 +130,10 @@ export class Spark {
   }
 }
 
-/** Copies by way of a field: pages that are neither https nor of this machine have no clipboard. */
+/**
+ * Copies through a text field: the Clipboard API needs HTTPS or localhost.
+ * @param {string} text
+ */
 function copyFromField(text) {
   const field = element('textarea', { readonly: '', 'aria-hidden': 'true', class: 'skip' });
   field.value = text;
@@ -114,7 +144,11 @@ function copyFromField(text) {
   return copied;
 }
 
-/** Puts text on the clipboard and says so on the button for a moment. */
+/**
+ * Copies text to the clipboard and briefly shows the result on the button.
+ * @param {string} text
+ * @param {HTMLElement} button
+ */
 export async function copy(text, button) {
   const label = button.dataset.label ??= button.textContent;
   let copied;

@@ -1,32 +1,42 @@
-// WHIP and WHEP signalling, which are the same but for the direction of the media: one offer, one
-// answer, candidates as they are found, and an end.
-// Not here: what is sent or shown (`publish.js`, `whep.js`).
+// WHIP and WHEP signalling: offer and answer, trickle ICE, and teardown.
 import { NodeError, firstOf, problem, request } from './api.js';
 
 const ANSWER_TIMEOUT_MS = 20_000;
-/** Time for the node to say how a session ended. */
+/** Timeout of the request that asks why a session ended. */
 const ASK_MS = 3000;
-/** What a page says of a session that an operator has ended, and which it must not begin anew. */
+/** Message for a session that an operator has ended; the page must not reconnect. */
 export const KICKED = 'An operator has ended this session.';
-/** What a page says where media has never had a way to the node, though the node answers. */
+/** Message for a session whose signalling succeeded but whose media never connected. */
 export const UNREACHED = 'The node answers, but no media gets through to its WebRTC port. Trying again';
-/** The relation of the link to a session's layers (WHEP core extensions). */
+/** Link relation of a session's layer resource (WHEP core extensions). */
 const LAYERS = 'urn:ietf:params:whep:ext:core:layer';
 
-/** STUN and TURN servers that a node has named, for all sessions after the first. */
+/**
+ * STUN and TURN servers from the last answer, reused by later sessions.
+ * @type {RTCIceServer[]}
+ */
 let iceServers = [];
 
-/** The links of one relation in a `Link` header: each its URL, and what gives its parameters by name. */
+/**
+ * The links of one relation in a `Link` header: each a URL and a getter for its parameters.
+ * @param {string | null} link
+ * @param {string} relation
+ */
 function linksOf(link, relation) {
   return (link ?? '').split(/,(?=\s*<)/).flatMap((one) => {
     const [, url, rest] = one.match(/^\s*<([^>]+)>(.*)$/s) ?? [];
+    /** @param {string} name */
     const value = (name) => rest.match(new RegExp(`;\\s*${name}\\s*=\\s*(?:"([^"]*)"|([^;\\s]*))`, 'i'))
       ?.slice(1).find((part) => part !== undefined);
     return url && value('rel') === relation ? [{ url, value }] : [];
   });
 }
 
-/** The ICE servers in a `Link` header (RFC 9725 §4.6). */
+/**
+ * The ICE servers in a `Link` header (RFC 9725 §4.6).
+ * @param {string | null} link
+ * @returns {RTCIceServer[]}
+ */
 export function iceServersOf(link) {
   return linksOf(link, 'ice-server').map(({ url, value }) => {
     const [username, credential] = [value('username'), value('credential')];
@@ -34,19 +44,29 @@ export function iceServersOf(link) {
   });
 }
 
-/** One session on the node, made from a peer connection whose tracks are in place. */
+/** One WHIP or WHEP session. */
 export class Session {
   #pc;
-  /** Whether media has had a way to the node. */
+  /** Whether the peer connection has ever connected. */
   reached = false;
-  /** Where the layers of the picture are chosen, on a node that offers it. */
+  /**
+   * URL of the layer resource, if the node offers one.
+   * @type {string | null}
+   */
   layers = null;
+  /** @type {string | null} */
   #location = null;
+  /** @type {string | null} */
   #etag = null;
+  /**
+   * Candidates not sent yet; null marks the end.
+   * @type {(RTCIceCandidate | null)[]}
+   */
   #found = [];
   #sending = false;
   #ended = false;
 
+  /** @param {RTCPeerConnection} pc with its transceivers added before `open` */
   constructor(pc) {
     this.#pc = pc;
     if (iceServers.length > 0) pc.setConfiguration({ ...pc.getConfiguration(), iceServers });
@@ -58,13 +78,18 @@ export class Session {
     });
   }
 
-  /** Offers, and takes the answer, which the node may hold back for `waitMs`. */
+  /**
+   * Sends the offer and applies the answer.
+   * @param {string} endpoint
+   * @param {AbortSignal} signal
+   * @param {number} waitMs how long the node may delay the answer
+   */
   async open(endpoint, signal, waitMs = 0) {
     const pc = this.#pc;
     let response = await this.#offer(endpoint, signal, waitMs);
     const named = iceServersOf(response.headers.get('link'));
     if (JSON.stringify(named) !== JSON.stringify(iceServers) && !this.#ended) {
-      // They come with the answer alone, and are of use to another offer only.
+      // ICE servers arrive only with an answer, so using them takes a second offer.
       iceServers = named;
       pc.setConfiguration({ ...pc.getConfiguration(), iceServers });
       await this.#delete();
@@ -80,10 +105,16 @@ export class Session {
     this.#trickle();
   }
 
+  /**
+   * @param {string} endpoint
+   * @param {AbortSignal} signal
+   * @param {number} waitMs
+   * @param {RTCOfferOptions} options
+   */
   async #offer(endpoint, signal, waitMs, options = {}) {
     const pc = this.#pc;
     const { type, sdp } = await pc.createOffer(options);
-    // Chromium plays Opus in mono unless its own description says otherwise.
+    // Chromium plays Opus in mono unless its local description asks for stereo.
     await pc.setLocalDescription({ type, sdp: sdp.replaceAll('useinbandfec=1', 'useinbandfec=1;stereo=1') });
     const limit = AbortSignal.timeout(ANSWER_TIMEOUT_MS + waitMs);
     const response = await request(endpoint, {
@@ -94,8 +125,9 @@ export class Session {
     });
     const location = response.headers.get('location');
     if (!location) throw new NodeError(response.status, 'no-location', 'The node named no session.', null);
-    // A proxy may have the node's own paths below one of its own.
+    // A proxy may serve the node under a path prefix.
     const below = endpoint.slice(0, endpoint.search(/\/wh[ie]p\//));
+    /** @param {string} path */
     const at = (path) => (path.startsWith('/') ? below + path : new URL(path, endpoint).href);
     this.#location = at(location);
     this.#etag = response.headers.get('etag');
@@ -104,10 +136,11 @@ export class Session {
     return response;
   }
 
-  /** Sends what candidates there are, one request at a time. */
+  /** Sends pending candidates, one request at a time. */
   async #trickle() {
     if (!this.#location || !this.#etag || this.#sending || this.#found.length === 0) return;
     const sdp = this.#pc.localDescription?.sdp ?? '';
+    /** @param {string} name */
     const line = (name) => sdp.match(new RegExp(`^a=${name}:.*$`, 'm'))?.[0]?.trim();
     const found = this.#found.splice(0);
     const lines = [line('ice-ufrag'), line('ice-pwd')];
@@ -124,7 +157,7 @@ export class Session {
         headers: { 'content-type': 'application/trickle-ice-sdpfrag', 'if-match': this.#etag },
         body: `${lines.join('\r\n')}\r\n`,
       });
-      // The node learns this side's addresses from its checks too, so that a refusal costs nothing.
+      // Harmless: the node also learns our addresses from the connectivity checks.
       if (!response.ok) console.info('candidates refused:', (await problem(response)).message);
     } catch (error) {
       console.info('candidates not sent:', error.message);
@@ -133,12 +166,12 @@ export class Session {
     this.#trickle();
   }
 
-  /** The session's URL on the node, once there is one. */
+  /** The session's URL on the node, once it exists. */
   get location() {
     return this.#location;
   }
 
-  /** Ends the session here and on the node. Safe to call twice, and while the page goes away. */
+  /** Ends the session locally and on the node. Safe to call twice, and during page unload. */
   end() {
     if (this.#ended) return;
     this.#ended = true;
@@ -147,8 +180,8 @@ export class Session {
   }
 
   /**
-   * Ends it. Where the node has sent it away before, it says why: `session-kicked` by an operator,
-   * `session-replaced` by another publisher.
+   * Deletes the session on the node. If the node had already ended it, returns why:
+   * `session-kicked` (by an operator) or `session-replaced` (by another publisher).
    */
   async farewell() {
     if (!this.#location) return null;
@@ -164,12 +197,14 @@ export class Session {
   }
 }
 
-/** The node has given up a session that has not connected by then; browsers try for minutes. */
+/** The node drops a session that has not connected by then; browsers would try for minutes. */
 const CONNECTS_MS = 15_000;
 
 /**
- * Resolves when the connection is lost: failed or closed at once, disconnected after a while
- * (it may come back by itself), and one that never was after the time that the node gives it.
+ * Resolves when the connection fails, closes, stays disconnected, or does not come up in time.
+ * @param {RTCPeerConnection} pc
+ * @param {number} graceMs time for a disconnected connection to recover
+ * @returns {Promise<string>} the reason
  */
 export function lost(pc, graceMs = 3000) {
   return new Promise((resolve) => {
@@ -181,7 +216,7 @@ export function lost(pc, graceMs = 3000) {
       if (pc.connectionState === 'disconnected') timer = setTimeout(() => resolve('disconnected'), graceMs);
     };
     pc.addEventListener('connectionstatechange', look);
-    // The node's goodbye closes this alone; the connection's own state follows after seconds.
+    // The node's DTLS close affects only the transport; the connection state follows seconds later.
     const [{ sender: { transport } = {} } = {}] = pc.getTransceivers();
     const isOver = () => { if (transport?.state === 'closed') resolve('closed'); };
     transport?.addEventListener('statechange', isOver);
@@ -190,12 +225,22 @@ export function lost(pc, graceMs = 3000) {
   });
 }
 
-/** The chosen candidate pair's figures and the codec of a stream, out of a stats report. */
+/**
+ * The stats of the selected candidate pair.
+ * @param {RTCStatsReport} report
+ * @returns {Partial<RTCIceCandidatePairStats>}
+ */
 export function pathOf(report) {
   const transport = [...report.values()].find((one) => one.type === 'transport');
   return report.get(transport?.selectedCandidatePairId) ?? {};
 }
 
+/**
+ * The codec name of an RTP stream.
+ * @param {RTCStatsReport} report
+ * @param {RTCRtpStreamStats} [stream]
+ * @returns {string | null}
+ */
 export function codecOf(report, stream) {
   return report.get(stream?.codecId)?.mimeType?.split('/')[1] ?? null;
 }
@@ -203,9 +248,13 @@ export function codecOf(report, stream) {
 const RETRY_FIRST_MS = 500;
 const RETRY_MAX_MS = 8000;
 
-/** How long to wait before the next try: what the node asked for, else longer each time. */
+/**
+ * Milliseconds before the next retry: the node's `Retry-After`, or else exponential backoff.
+ * @param {number} tries
+ * @param {unknown} error
+ */
 export function retryDelay(tries, error) {
-  // A crowd that was turned away together shall not come back so.
+  // Jitter, so that clients refused together do not return together.
   if (Number.isFinite(error?.retryAfter)) return Math.max(error.retryAfter * 1000, 250) * (1 + Math.random() / 2);
   return Math.min(RETRY_FIRST_MS * 2 ** tries, RETRY_MAX_MS) * (0.5 + Math.random() / 2);
 }

@@ -1,7 +1,5 @@
-// Plays a stream by WHEP: connects, waits while the stream is not live, comes back after a
-// failure, moves to another node when its own dies or is about to go, and tells how it goes.
-// Not here: signalling (`webrtc.js`), which node it is (`servers.js`), the page around it
-// (`play.js`).
+// WHEP player: waits for the stream, reconnects, switches nodes when its own dies or drains, and
+// collects stats.
 import { firstOf, request, withToken } from './api.js';
 import { playPicture } from './autoplay.js';
 import { nodeTime } from './clock.js';
@@ -10,35 +8,37 @@ import { PictureClock, percentile } from './latency.js';
 import { Route, backOff, pause } from './servers.js';
 import { KICKED, Session, UNREACHED, codecOf, lost, pathOf, retryDelay } from './webrtc.js';
 
-/** Seconds that the node may hold an offer until the stream is live. */
+/** @import { Server, Servers } from './servers.js' */
+/** @import { Latency, Layer, PlayerPhase, PlayerStats } from './types.js' */
+
+/** How long the node may delay its answer until the stream is live. */
 const WAIT_SECONDS = 20;
 /** Milliseconds from the NTP epoch to the Unix epoch. */
 const NTP_OFFSET_MS = 2_208_988_800_000;
-/** Nothing comes for this long, not even the keyframes that come on a bad line: the publisher is away. */
+/** Without any packets for this long, not even keyframes, the publisher counts as away. */
 const SILENCE_MS = 2500;
-/** Keyframes this far apart do not move. */
+/** Frames further apart than this do not count as motion. */
 const APART_MS = 700;
-/** No moving picture for this long, though something comes: the line is bad, and keyframes alone come. */
+/** Packets without motion for this long mean that a lossy link delivers only keyframes. */
 const STILL_MS = 3000;
-/** How often, about, the node is asked whether it is about to go; one that goes waits for longer. */
+/** Average interval of the check for a draining node. A draining node waits longer than this. */
 const LEAVES_MS = 2000;
-/** The first tries to go follow each other; then, as a node may stay for hours, they come more rarely. */
+/** The first handover attempts come quickly, later ones rarely: a node may drain for hours. */
 const TRIES_AT_ONCE = 4;
 const TRY_AGAIN_MS = 10_000;
-/** Time for the first picture by a connection that is to replace one: there may be sound alone. */
+/** How long a handover waits for the first frame; the stream may be audio only. */
 const FIRST_PICTURE_MS = 3000;
-/** How often a new connection is asked for the layer that was chosen. */
+/** Attempts to select the chosen layer on a new connection. */
 const LAYER_TRIES = 6;
-/** Answers that another node may better: it is out of reach, full, or goes away. */
 const ELSEWHERE = [0, 502, 503, 504];
-/** Some two seconds of it. */
+/** About two seconds of audio. */
 const SOUND_PACKETS = 100;
 const AWAY = 'No picture: the publisher is away';
-/** Without sound it cannot be told. */
+/** Without audio, the two causes look the same. */
 const AWAY_OR_LOST = 'No picture: the publisher is away, or your line loses too much';
 const SOUND_ALONE = 'Sound alone: the stream has no picture that WebRTC can carry.';
 
-/** A way by which a stream comes. */
+/** A receive-only peer connection with its session and media. */
 class Connection {
   pc = new RTCPeerConnection({ bundlePolicy: 'max-bundle' });
   media = new MediaStream();
@@ -50,7 +50,10 @@ class Connection {
     this.pc.addEventListener('track', ({ track }) => this.media.addTrack(track));
   }
 
-  /** Resolves once it has something to show. */
+  /**
+   * Waits for the first frame; throws if no packets arrive.
+   * @param {AbortSignal} signal
+   */
   async shows(signal) {
     const unseen = document.createElement('video');
     unseen.muted = true;
@@ -67,31 +70,50 @@ class Connection {
 }
 
 export class WhepPlayer {
-  /** idle, connecting, waiting, playing, away, retrying, failed */
+  /** @type {PlayerPhase} */
   phase = 'idle';
   message = '';
+  /** @type {PlayerStats} */
   stats = {};
+  /** @type {number | null} */
   startupMs = null;
   reconnects = 0;
   #path;
   #video;
   #hold;
   #onChange;
+  /** @type {AbortController | null} */
   #run = null;
+  /** @type {Connection | null} */
   #connection = null;
-  /** Of a node that the player goes to, which brings the stream already. */
+  /**
+   * During a handover: the connection to the new node, already receiving.
+   * @type {Connection | null}
+   */
   #next = null;
-  /** The layer that was chosen, by a name that all nodes know; none for the largest. */
+  /**
+   * The chosen layer's RID, the same on all nodes; null for the largest.
+   * @type {string | null}
+   */
   #layer = null;
+  /**
+   * @type {Record<'at' | 'bytes' | 'frames' | 'keyframes' | 'buffered' | 'emitted' | 'packets',
+   *   number> | null}
+   */
   #before = null;
   #lastFrame = 0;
   #lastMove = 0;
-  /** When packets were last seen to have come. */
   #lastPacket = 0;
-  /** Something comes, and a picture at most now and then. */
+  /** True while packets arrive but the video shows only occasional keyframes. */
   still = false;
   #attachedAt = Infinity;
 
+  /**
+   * @param {string} stream
+   * @param {HTMLVideoElement} video
+   * @param {() => void} onChange
+   * @param {Servers} servers
+   */
   constructor(stream, video, onChange, servers) {
     this.#path = `/whep/${stream}`;
     this.#video = video;
@@ -105,14 +127,15 @@ export class WhepPlayer {
     return this.#run !== null;
   }
 
-  /** Whether a picture is in sight that does not move. */
+  /** Whether a freeze frame is shown. */
   get held() {
     return this.#hold.held;
   }
 
-  /** The layers of the picture, the largest first, as `{rid, width, height, bitrate}`. */
+  /** The video layers, largest first. */
   async layers() {
     const url = this.#connection?.session.layers;
+    /** @type {Record<string, Layer[]>} */
     const lines = url ? await (await request(withToken(url))).json() : {};
     return Object.values(lines).flat();
   }
@@ -121,13 +144,19 @@ export class WhepPlayer {
     return this.#layer;
   }
 
-  /** Asks for one of the layers, here and on whatever node comes next; without a name, for the largest. */
+  /**
+   * Selects a layer, on this node and after any failover.
+   * @param {string} rid empty for the largest layer
+   */
   async choose(rid) {
     this.#layer = rid || null;
     await this.#askFor(this.#connection);
   }
 
-  /** Asks a new connection for the layer that was chosen, which may begin after others. */
+  /**
+   * Selects the chosen layer on a new connection. Retries, since that layer may start late.
+   * @param {Connection} connection
+   */
   async #askAgain(connection) {
     for (let tries = 0; tries < LAYER_TRIES && connection === this.#connection; tries += 1) {
       try {
@@ -140,6 +169,7 @@ export class WhepPlayer {
     }
   }
 
+  /** @param {Connection | null} connection */
   async #askFor(connection) {
     const url = connection?.session.layers;
     if (!url) return;
@@ -183,7 +213,7 @@ export class WhepPlayer {
         if (run.signal.aborted) break;
       } catch (error) {
         if (run.signal.aborted) break;
-        // It has moved already, away from the node that did not answer.
+        // The route has already failed over from the node that did not answer.
         if (leaving.aborted) {
           this.#show('retrying', `Moving to ${this.route.server.name}`);
           continue;
@@ -193,7 +223,7 @@ export class WhepPlayer {
           const found = await this.route.look(error.status === 0 ? null : server);
           if (run.signal.aborted) break;
           if (found !== server) {
-            // The first move is made at once; nodes that are full or go away are not asked without pause.
+            // The first failover is immediate; later ones back off to spare full or draining nodes.
             if (moves > 0) await pause(backOff(moves - 1), run.signal);
             moves += 1;
             continue;
@@ -201,7 +231,7 @@ export class WhepPlayer {
         }
         moves = 0;
         if (error.slug === 'stream-not-found' || error.status === 404) {
-          // The next offer waits on the node: it is answered when the stream starts.
+          // The next offer waits on the node, which answers when the stream starts.
           this.#show('waiting', 'Waiting for the stream to start');
           if (!wait) {
             wait = true;
@@ -219,7 +249,7 @@ export class WhepPlayer {
         await pause(retryDelay(tries, error), run.signal);
         tries += 1;
       } finally {
-        // Who stopped it has closed already, and may have begun anew.
+        // After an abort, `stop()` has cleaned up and a new run may have started.
         if (!run.signal.aborted) this.#close();
       }
       if (connected) this.reconnects += 1;
@@ -239,21 +269,32 @@ export class WhepPlayer {
     this.#show('idle', '');
   }
 
-  /** Who was sent away does not come back by itself. Others do not wait for the answer. */
+  /**
+   * Stops the player if an operator ended the session. Reconnecting does not wait for this.
+   * @param {AbortController} run
+   */
   async #endIfKicked(run) {
     if (await this.#connection.session.farewell() !== 'session-kicked' || run.signal.aborted) return;
     this.stop();
     this.#show('failed', KICKED);
   }
 
-  /** The connection broke while nothing said that the node is dead: is it? */
+  /**
+   * After a lost connection, checks whether the node is still up.
+   * @param {string} message
+   * @param {Server} server
+   */
   async #lost(message, server) {
     this.#show('retrying', message);
-    // A node that answers and never showed a picture may be out of reach for media alone.
+    // If the node answers but never delivered a frame, its media port may be unreachable.
     if (this.route.several) await this.route.look(this.startupMs === null ? server : null);
   }
 
-  /** One connection, until it is lost or its node is left. */
+  /**
+   * Runs one connection until it is lost or the route leaves its node.
+   * @param {AbortSignal} signal
+   * @param {boolean} wait whether the node should wait for the stream to start
+   */
   async #once(signal, wait) {
     const { leaving } = this.route;
     const next = this.#next;
@@ -270,6 +311,11 @@ export class WhepPlayer {
     playPicture(this.#video);
     const over = new AbortController();
     this.#follow(firstOf([signal, leaving, over.signal]));
+    /**
+     * @param {AbortSignal} by
+     * @param {string} reason
+     * @returns {Promise<string>}
+     */
     const aborted = (by, why) => new Promise((resolve) => {
       if (by.aborted) resolve(why);
       by.addEventListener('abort', () => resolve(why), { once: true });
@@ -281,6 +327,11 @@ export class WhepPlayer {
     }
   }
 
+  /**
+   * @param {Connection} connection
+   * @param {AbortSignal} signal
+   * @param {boolean} wait
+   */
   async #open(signal, wait) {
     this.startupMs = null;
     this.picture.clear();
@@ -295,8 +346,12 @@ export class WhepPlayer {
     if (wait) this.began = performance.now();
   }
 
-  /** Moves to another node before this one ends: the connection is kept until the next one shows something. */
+  /**
+   * Hands over when the node drains, keeping the old connection until the new one has media.
+   * @param {AbortSignal} signal
+   */
   async #follow(signal) {
+    /** @type {Set<Server>} */
     const tried = new Set();
     let failed = 0;
     while (!signal.aborted) {
@@ -322,11 +377,12 @@ export class WhepPlayer {
     }
   }
 
+  /** @param {number} presentationTime */
   #framed(metadata) {
-    // Frames of the last connection may still come to the screen.
+    // Frames of the previous connection may still be presented.
     if (!this.#connection || metadata.presentationTime < this.#attachedAt) return;
     this.route.heard();
-    // The first frame may be told of a moment before the element shows it.
+    // The first frame's callback may fire just before the element shows it.
     if (this.#video.readyState >= HTMLMediaElement.HAVE_CURRENT_DATA) this.#hold.drop();
     const now = performance.now();
     if (now - this.#lastFrame < APART_MS) this.#lastMove = now;
@@ -339,24 +395,29 @@ export class WhepPlayer {
   #close() {
     this.route.evidence = null;
     this.still = false;
-    // The picture goes with the connection.
+    // Closing the connection blanks the video.
     if (this.#run && this.startupMs !== null) this.#hold.take();
     this.#connection?.session.end();
     this.#connection = null;
   }
 
+  /** @param {boolean} still */
   #stands(still) {
     this.still = still;
     this.#onChange();
   }
 
+  /**
+   * @param {PlayerPhase} phase
+   * @param {string} message
+   */
   #show(phase, message) {
     this.phase = phase;
     this.message = message;
     this.#onChange();
   }
 
-  /** Reads the browser's figures; call about once a second. */
+  /** Updates `stats` and detects missing video; call about once a second. */
   async measure() {
     const pc = this.#connection?.pc;
     if (!pc || pc.connectionState !== 'connected') {
@@ -401,10 +462,10 @@ export class WhepPlayer {
       bufferMs: buffer,
       ...this.#latency(video, path, buffer),
     };
-    // A picture that its viewer holds says nothing of the publisher.
+    // A paused video says nothing about the publisher.
     if (this.#video.paused) this.#lastFrame = this.#lastMove = now.at;
     if (now.packets !== before.packets) this.#lastPacket = now.at;
-    // Slow cameras have pictures far apart on good lines too: not keyframes alone.
+    // A low frame rate also spaces frames widely, but then there are delta frames.
     if (now.frames - now.keyframes > before.frames - before.keyframes) this.#lastMove = now.at;
     const hasVideo = (video?.packetsReceived ?? 0) > 0;
     const silent = now.at - Math.max(this.#lastPacket, this.#lastFrame) > SILENCE_MS;
@@ -412,7 +473,7 @@ export class WhepPlayer {
     if (still !== this.still) this.#stands(still);
     if (silent && this.phase === 'playing' && hasVideo) this.#show('away', now.sound > 0 ? AWAY : AWAY_OR_LOST);
     const begins = ['connecting', 'waiting'].includes(this.phase);
-    // After a new start the picture may come a little later than the sound.
+    // After a reconnect, video may start slightly later than audio.
     const back = this.phase === 'retrying' && (audio?.packetsReceived ?? 0) > SOUND_PACKETS;
     if (!hasVideo && (audio?.packetsReceived ?? 0) > 0 && (begins || back)) {
       this.#hold.drop();
@@ -420,7 +481,13 @@ export class WhepPlayer {
     }
   }
 
-  /** The best estimate of the delay that there is, and where it comes from. */
+  /**
+   * The best available latency estimate.
+   * @param {RTCInboundRtpStreamStats | undefined} video
+   * @param {number | null} rttMs
+   * @param {number | null} buffer jitter buffer delay in milliseconds
+   * @returns {Latency}
+   */
   #latency(video, path, buffer) {
     if (this.picture.visible) {
       return { latencyMs: this.picture.latest, latencyFrom: 'read from the picture',
@@ -440,8 +507,13 @@ export class WhepPlayer {
   }
 }
 
-/** Tells at each call whether packets have come since the last: of sound too, in hidden tabs too. */
+/**
+ * Returns a function that reports whether audio or video packets have arrived since its last call.
+ * Works in hidden tabs too.
+ * @param {RTCPeerConnection} pc
+ */
 function flowing(pc) {
+  /** @type {number | null} */
   let before = null;
   return () => {
     const newest = pc.getReceivers().flatMap((one) => one.getSynchronizationSources())
