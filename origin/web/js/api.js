@@ -28,13 +28,13 @@ export function streamOfPage(page) {
  */
 export function firstOf(signals) {
   if (AbortSignal.any) return AbortSignal.any(signals);
-  const all = new AbortController();
+  const combined = new AbortController();
   for (const signal of signals) {
-    const abort = () => all.abort(signal.reason);
-    signal.addEventListener('abort', abort, { once: true, signal: all.signal });
+    const abort = () => combined.abort(signal.reason);
+    signal.addEventListener('abort', abort, { once: true, signal: combined.signal });
     if (signal.aborted) abort();
   }
-  return all.signal;
+  return combined.signal;
 }
 
 /** A failed request to the node. */
@@ -55,22 +55,39 @@ export class NodeError extends Error {
   }
 }
 
+/** Statuses of an unreachable, full or draining node: another node may succeed. */
+export const UNAVAILABLE = [0, 502, 503, 504];
+
+/**
+ * Whether `error` is a failed request with one of `statuses`.
+ * @param {unknown} error
+ * @param {...number} statuses
+ */
+export function hasStatus(error, ...statuses) {
+  return error instanceof NodeError && statuses.includes(error.status);
+}
+
+/** @param {unknown} error */
+export function messageOf(error) {
+  return error instanceof Error ? error.message : String(error);
+}
+
 /** @type {Partial<Record<string, string>>} */
-const WORDS = {
+const BY_PROBLEM_TYPE = {
   'stream-not-found': 'The stream is not live.',
   'invalid-stream-name': 'That is not a valid stream name.',
-  'stream-busy': 'Someone else is publishing under this name.',
+  'stream-busy': 'Another publisher is using this stream name.',
 };
 
 /** @type {Partial<Record<number, string>>} */
 const BY_STATUS = {
-  401: 'This stream asks for a token.',
-  403: 'This is not allowed from here.',
+  401: 'This stream requires a token.',
+  403: 'Access denied.',
   404: 'The stream is not live.',
-  409: 'Someone else is publishing under this name.',
-  415: 'The node does not take this kind of request.',
+  409: 'Another publisher is using this stream name.',
+  415: 'The node does not support this content type.',
   429: 'Too many requests: try again in a moment.',
-  503: 'The node cannot take more at the moment.',
+  503: 'The node is at capacity: try again later.',
 };
 
 /**
@@ -83,13 +100,13 @@ export async function problem(response) {
   if ((response.headers.get('content-type') ?? '').includes('json')) {
     body = await response.json().catch(() => ({}));
   }
-  const slug = String(body.type ?? '').split(/[/:#]/).pop();
-  const words = WORDS[slug] ?? body.title ?? BY_STATUS[response.status]
-    ?? `The node answered ${response.status}.`;
-  const detail = body.detail && body.detail !== words ? ` ${body.detail}` : '';
+  const slug = String(body.type ?? '').split(/[/:#]/).pop() ?? '';
+  const summary = BY_PROBLEM_TYPE[slug] ?? body.title ?? BY_STATUS[response.status]
+    ?? `The node responded with status ${response.status}.`;
+  const detail = body.detail && body.detail !== summary ? ` ${body.detail}` : '';
   const after = Number.parseFloat(response.headers.get('retry-after') ?? '');
   const retryAfter = Number.isFinite(after) ? Math.min(Math.max(after, 0), 60) : null;
-  return new NodeError(response.status, slug, `${words}${detail}`, retryAfter, body);
+  return new NodeError(response.status, slug, `${summary}${detail}`, retryAfter, body);
 }
 
 /**
@@ -109,7 +126,7 @@ export async function request(url, options = {}) {
 }
 
 /** A node that has crashed or is cut off may never respond. */
-const ANSWER_MS = 5000;
+const API_TIMEOUT_MS = 5000;
 
 /**
  * Fetches a JSON document; the caller states its type.
@@ -118,7 +135,7 @@ const ANSWER_MS = 5000;
  * @returns {Promise<unknown>}
  */
 export async function json(path, options = {}) {
-  const signal = AbortSignal.timeout(ANSWER_MS);
+  const signal = AbortSignal.timeout(API_TIMEOUT_MS);
   const headers = { accept: 'application/json' };
   const response = await request(path, { headers, cache: 'no-store', signal, ...options });
   return response.json();

@@ -10,7 +10,7 @@ export async function playPicture(video) {
     await video.play();
   } catch (error) {
     // `play()` also rejects when the video is paused or its source changes meanwhile.
-    if (error.name !== 'NotAllowedError') return;
+    if (!(error instanceof DOMException) || error.name !== 'NotAllowedError') return;
     if (video.muted) {
       video.dispatchEvent(new Event('refused'));
       return;

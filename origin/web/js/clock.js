@@ -2,22 +2,23 @@
 // own clock may be off by seconds.
 import { pause } from './servers.js';
 
-const TRIES = 3;
-const AGAIN_MS = 60_000;
+const SAMPLES = 3;
+const SYNC_INTERVAL_MS = 60_000;
 /** Offsets below this, or below half the round-trip time, are measurement noise. */
-const OFF_MS = 200;
-let aheadMs = 0;
+const TOLERANCE_MS = 200;
+let offsetMs = 0;
 
 /** Unix time in milliseconds by the node's clock; by the local clock until the first sync. */
-export const nodeTime = () => Date.now() + aheadMs;
+export const nodeTime = () => Date.now() + offsetMs;
 
 /** @param {string} url the node's base URL */
-async function ask(url) {
+async function measureOffset(url) {
   const sent = Date.now();
   const response = await fetch(`${url}/readyz`, { cache: 'no-store', credentials: 'omit' });
-  const came = Date.now();
+  const received = Date.now();
+  /** @type {{time: string}} */
   const { time } = await response.json();
-  return { tookMs: came - sent, aheadMs: Date.parse(time) - (sent + came) / 2 };
+  return { rttMs: received - sent, offsetMs: Date.parse(time) - (sent + received) / 2 };
 }
 
 /**
@@ -26,17 +27,17 @@ async function ask(url) {
  */
 export async function followClock(url) {
   for (;;) {
-    const answers = [];
-    for (let i = 0; i < TRIES; i += 1) {
-      const answer = await ask(url).catch(() => null);
-      if (Number.isFinite(answer?.aheadMs)) answers.push(answer);
+    const samples = [];
+    for (let i = 0; i < SAMPLES; i += 1) {
+      const sample = await measureOffset(url).catch(() => null);
+      if (sample && Number.isFinite(sample.offsetMs)) samples.push(sample);
     }
-    answers.sort((a, b) => a.tookMs - b.tookMs);
-    const [best] = answers;
-    const slackMs = Math.max(OFF_MS, (best?.tookMs ?? 0) / 2);
-    if (best && Math.abs(best.aheadMs - aheadMs) > slackMs) {
-      aheadMs = Math.abs(best.aheadMs) > slackMs ? best.aheadMs : 0;
+    samples.sort((a, b) => a.rttMs - b.rttMs);
+    const [best] = samples;
+    const toleranceMs = Math.max(TOLERANCE_MS, (best?.rttMs ?? 0) / 2);
+    if (best && Math.abs(best.offsetMs - offsetMs) > toleranceMs) {
+      offsetMs = Math.abs(best.offsetMs) > toleranceMs ? best.offsetMs : 0;
     }
-    await pause(AGAIN_MS);
+    await pause(SYNC_INTERVAL_MS);
   }
 }

@@ -89,6 +89,7 @@ export function rowsToRead(height) {
  * @returns {number | null} the 24-bit value, or null if there is no valid code
  */
 export function read(luma, width, rows, stride, step = 1) {
+  /** @type {number[]} */
   const means = [];
   for (let i = 0; i < COLUMNS; i += 1) {
     const left = Math.floor((i * width) / COLUMNS);

@@ -1,7 +1,7 @@
 // LL-HLS player: uses hls.js if the browser has Media Source Extensions, native HLS otherwise.
 // Failover between nodes is in `loader.js`.
 import { playPicture } from './autoplay.js';
-import { firstOf, json } from './api.js';
+import { NodeError, firstOf, json, messageOf } from './api.js';
 import { nodeTime } from './clock.js';
 import { PictureClock, percentile } from './latency.js';
 import { following } from './loader.js';
@@ -10,27 +10,27 @@ import { retryDelay } from './webrtc.js';
 
 /** @import Hls from 'hls.js' */
 /** @import { Servers } from './servers.js' */
-/** @import { Latency, PlayerPhase, PlayerStats } from './types.js' */
+/** @import { Latency, PlayerPhase, PlayerStats, Stream } from './types.js' */
 
-const MISSING = 'This build has no hls.js, which this browser needs: install Node.js, run '
-  + '“npm ci” in origin/web, and build again.';
+const NO_LIBRARY = 'This browser needs hls.js, which this build lacks: install Node.js, run '
+  + '“npm ci” in origin/web, and rebuild.';
 const ENDED_POLL_MS = 2000;
 /** hls.js 1.7 may append to a buffer that is still updating. A slow machine needs many retries. */
 const APPEND_TRIES = 20;
 /** When a failed rendition is tried again: its publisher may only have paused it. */
-const SIZE_AGAIN_MS = 30_000;
+const RENDITION_RETRY_MS = 30_000;
 /** Poll interval for tracks that start late: hls.js loads the multivariant playlist only once. */
-const MORE_POLL_MS = 10_000;
-const MORE_POLL_MAX_MS = 300_000;
+const TRACK_POLL_MS = 10_000;
+const TRACK_POLL_MAX_MS = 300_000;
 /** Track kinds in a multivariant playlist, and the message shown when one starts late. */
-const KINDS = [
-  { sign: /mp4a|opus/i, news: 'There is sound now' },
-  { sign: /RESOLUTION=/, news: 'There is a picture now' },
+const TRACK_KINDS = [
+  { pattern: /mp4a|opus/i, notice: 'Audio has started' },
+  { pattern: /RESOLUTION=/, notice: 'Video has started' },
 ];
 
 /** @param {string} playlist */
 function kindsIn(playlist) {
-  return KINDS.filter(({ sign }) => sign.test(playlist));
+  return TRACK_KINDS.filter(({ pattern }) => pattern.test(playlist));
 }
 
 /**
@@ -47,7 +47,7 @@ const JUMP_FROM_MS = 3000;
 let loading = null;
 
 /** Loads hls.js once; null if the build does not include it. */
-function library() {
+function loadLibrary() {
   loading ??= new Promise((resolve) => {
     const script = document.createElement('script');
     script.src = '/assets/vendor/hls.js';
@@ -83,10 +83,11 @@ export class HlsPlayer {
   #hls = null;
   #bytes = 0;
   /** @type {{at: number, bytes: number, frames: number} | null} */
-  #before = null;
-  #isLive = false;
-  #morePollMs = MORE_POLL_MS;
-  #plain = new URLSearchParams(window.location.search).get('hlsjs') === 'defaults';
+  #previous = null;
+  #startedAt = 0;
+  #reachedLiveEdge = false;
+  #trackPollMs = TRACK_POLL_MS;
+  #useDefaults = new URLSearchParams(window.location.search).get('hlsjs') === 'defaults';
 
   /**
    * @param {string} stream
@@ -100,12 +101,12 @@ export class HlsPlayer {
     this.#video = video;
     this.#onChange = onChange;
     this.route = new Route(servers, onChange);
-    this.picture = new PictureClock(video, () => this.#framed());
-    video.addEventListener('playing', () => { if (this.#run) this.#show('playing', ''); });
+    this.picture = new PictureClock(video, () => this.#onFrame());
+    video.addEventListener('playing', () => { if (this.#run) this.#setPhase('playing', ''); });
     video.addEventListener('waiting', () => {
       if (this.#run && this.phase === 'playing' && !video.seeking) {
         this.stalls += 1;
-        this.#show('stalled', 'Waiting for data');
+        this.#setPhase('stalled', 'Waiting for data');
       }
     });
   }
@@ -123,48 +124,50 @@ export class HlsPlayer {
     if (this.#run) return;
     const run = new AbortController();
     this.#run = run;
-    this.#morePollMs = MORE_POLL_MS;
-    const Hls = await library();
+    this.#trackPollMs = TRACK_POLL_MS;
+    const Library = await loadLibrary();
     if (run.signal.aborted) return;
-    const byLibrary = Hls?.isSupported() ?? false;
-    if (!byLibrary && !this.#video.canPlayType('application/vnd.apple.mpegurl')) {
+    const useLibrary = Library?.isSupported();
+    if (!useLibrary && !this.#video.canPlayType('application/vnd.apple.mpegurl')) {
       this.#run = null;
-      this.#show('failed', Hls ? 'This browser cannot play HLS.' : MISSING);
+      this.#setPhase('failed', Library ? 'This browser cannot play HLS.' : NO_LIBRARY);
       return;
     }
     let tries = 0;
     let played = false;
     this.route.start();
-    this.#show('connecting', '');
+    this.#setPhase('connecting', '');
     while (!run.signal.aborted) {
       try {
-        this.began = performance.now();
-        const first = await this.route.request(this.#path, { signal: run.signal });
-        const had = kindsIn(await first.text());
-        if (this.phase === 'waiting') this.#show('connecting', '');
+        this.#startedAt = performance.now();
+        const multivariant = await this.route.request(this.#path, { signal: run.signal });
+        const kinds = kindsIn(await multivariant.text());
+        if (this.phase === 'waiting') this.#setPhase('connecting', '');
         this.startupMs = null;
         this.picture.clear();
         if (played) this.reconnects += 1;
-        const end = byLibrary ? this.#byLibrary(Hls, run.signal) : this.#byBrowser(run.signal);
-        const over = new AbortController();
-        const until = firstOf([run.signal, over.signal]);
-        const why = await Promise.race([end, ...(had.length < KINDS.length ? [this.#moreComes(had, until)] : [])])
-          .finally(() => over.abort());
+        const end = Library && useLibrary
+          ? this.#playWithLibrary(Library, run.signal) : this.#playNatively(run.signal);
+        const attempt = new AbortController();
+        const until = firstOf([run.signal, attempt.signal]);
+        const newTrack = kinds.length < TRACK_KINDS.length ? [this.#waitForNewTrack(kinds, until)] : [];
+        const reason = await Promise.race([end, ...newTrack]).finally(() => attempt.abort());
         played = this.startupMs !== null;
         if (run.signal.aborted) break;
-        if (why === 'ended') {
-          this.#show('ended', 'The stream has ended');
-          await this.#liveAgain(run.signal);
+        if (reason === 'ended') {
+          this.#setPhase('ended', 'The stream has ended');
+          await this.#waitUntilLive(run.signal);
         } else {
-          this.#show('retrying', why);
+          this.#setPhase('retrying', reason);
           await pause(retryDelay(tries, null), run.signal);
           tries = this.startupMs === null ? tries + 1 : 0;
         }
       } catch (error) {
         if (run.signal.aborted) break;
-        const waiting = error.status === 404 && error.slug !== 'codec-not-in-hls';
-        this.#show(waiting ? 'waiting' : 'retrying',
-          waiting ? 'Waiting for the stream to start' : error.message);
+        const waiting = error instanceof NodeError
+          && error.status === 404 && error.slug !== 'codec-not-in-hls';
+        this.#setPhase(waiting ? 'waiting' : 'retrying',
+          waiting ? 'Waiting for the stream to start' : messageOf(error));
         await pause(retryDelay(waiting ? 1 : tries, error), run.signal);
         tries += 1;
       } finally {
@@ -181,7 +184,7 @@ export class HlsPlayer {
     this.#close();
     this.#video.removeAttribute('src');
     this.#video.load();
-    this.#show('idle', '');
+    this.#setPhase('idle', '');
   }
 
   /**
@@ -190,40 +193,40 @@ export class HlsPlayer {
    * @param {AbortSignal} signal
    * @returns {Promise<string>} the reason
    */
-  #byLibrary(Hls, signal) {
+  #playWithLibrary(Library, signal) {
     return new Promise((resolve) => {
       signal.addEventListener('abort', () => resolve('stopped'), { once: true });
-      const hls = new Hls({
-        loader: following(Hls.DefaultConfig.loader, this.route),
+      const hls = new Library({
+        loader: following(Library.DefaultConfig.loader, this.route),
         appendErrorMaxRetry: APPEND_TRIES,
-        errorPenaltyExpireMs: SIZE_AGAIN_MS,
+        errorPenaltyExpireMs: RENDITION_RETRY_MS,
       });
       this.#hls = hls;
       this.#bytes = 0;
-      this.#before = null;
-      this.#isLive = false;
-      hls.on(Hls.Events.FRAG_BUFFERED, (_, { stats }) => {
+      this.#previous = null;
+      this.#reachedLiveEdge = false;
+      hls.on(Library.Events.FRAG_BUFFERED, (_, { stats }) => {
         this.#bytes += stats?.loaded ?? 0;
-        if (!this.#plain) this.#toLive(hls);
+        if (!this.#useDefaults) this.#seekToLiveEdge(hls);
       });
-      hls.on(Hls.Events.ERROR, (_, { fatal, details, response }) => {
-        if (details === Hls.ErrorDetails.AUDIO_TRACK_LOAD_ERROR && response?.code === 404) {
+      hls.on(Library.Events.ERROR, (_, { fatal, details, response }) => {
+        if (details === Library.ErrorDetails.AUDIO_TRACK_LOAD_ERROR && response?.code === 404) {
           // hls.js would retry forever, and video stalls without its audio track.
-          resolve('The sound has changed');
+          resolve('The audio track has changed');
           return;
         }
         if (!fatal) return;
-        if (details === Hls.ErrorDetails.MANIFEST_INCOMPATIBLE_CODECS_ERROR) {
-          resolve('Nothing in this stream can be played by LL-HLS in this browser.');
+        if (details === Library.ErrorDetails.MANIFEST_INCOMPATIBLE_CODECS_ERROR) {
+          resolve('This browser cannot play any of the stream’s codecs over LL-HLS.');
           return;
         }
         resolve(response?.code ? `LL-HLS stopped: ${details} (${response.code})` : `LL-HLS stopped: ${details}`);
       });
       this.#video.addEventListener('ended', () => resolve('ended'), { once: true, signal });
-      hls.on(Hls.Events.MANIFEST_PARSED, () => playPicture(this.#video));
+      hls.on(Library.Events.MANIFEST_PARSED, () => playPicture(this.#video));
       // hls.js may reattach by itself to recover, which pauses the video.
-      hls.on(Hls.Events.MEDIA_ATTACHED, () => { if (this.startupMs !== null) playPicture(this.#video); });
-      hls.loadSource(this.route.lasting(this.#path));
+      hls.on(Library.Events.MEDIA_ATTACHED, () => { if (this.startupMs !== null) playPicture(this.#video); });
+      hls.loadSource(this.route.canonicalUrl(this.#path));
       hls.attachMedia(this.#video);
     });
   }
@@ -233,12 +236,12 @@ export class HlsPlayer {
    * @param {AbortSignal} signal
    * @returns {Promise<string>} the reason why playback ended
    */
-  #byBrowser(signal) {
+  #playNatively(signal) {
     return new Promise((resolve) => {
       const options = { once: true, signal };
       signal.addEventListener('abort', () => resolve('stopped'), { once: true });
       this.#video.addEventListener('ended', () => resolve('ended'), options);
-      this.#video.addEventListener('error', () => resolve('The browser’s player gave up'), options);
+      this.#video.addEventListener('error', () => resolve('Native HLS playback failed'), options);
       this.#video.src = this.route.url(this.#path);
       playPicture(this.#video);
     });
@@ -249,17 +252,17 @@ export class HlsPlayer {
    * @param {typeof TRACK_KINDS} kinds those that it has
    * @param {AbortSignal} signal
    */
-  async #moreComes(had, signal) {
+  async #waitForNewTrack(kinds, signal) {
     for (;;) {
-      await pause(this.#morePollMs, signal);
+      await pause(this.#trackPollMs, signal);
       if (signal.aborted) return 'stopped';
       try {
         const now = await this.route.request(this.#path, { signal, cache: 'no-store' });
-        const more = kindsIn(await now.text()).find((kind) => !had.includes(kind));
-        if (more) {
+        const added = kindsIn(await now.text()).find((kind) => !kinds.includes(kind));
+        if (added) {
           // Back off, so that a flapping track does not keep restarting playback.
-          this.#morePollMs = Math.min(this.#morePollMs * 2, MORE_POLL_MAX_MS);
-          return more.news;
+          this.#trackPollMs = Math.min(this.#trackPollMs * 2, TRACK_POLL_MAX_MS);
+          return added.notice;
         }
       } catch {
         // The player reports stream errors itself.
@@ -268,11 +271,11 @@ export class HlsPlayer {
   }
 
   /** @param {AbortSignal} signal */
-  async #liveAgain(signal) {
+  async #waitUntilLive(signal) {
     while (!signal.aborted) {
       await pause(ENDED_POLL_MS, signal);
       try {
-        if (await this.#live(signal)) return;
+        if (await this.#isStreamLive(signal)) return;
       } catch {
         // Not live yet, or unreachable: poll again.
       }
@@ -284,21 +287,21 @@ export class HlsPlayer {
    * current node: requesting them makes it pull the stream from its owner.
    * @param {AbortSignal} signal
    */
-  async #live(signal) {
-    const told = await json(this.#api).catch(() => null);
-    if (told) return told.state === 'live';
-    const first = await this.route.request(this.#path, { signal, cache: 'no-store' });
-    const [name] = (await first.text()).match(/^[^#\s].*$/m) ?? [];
+  async #isStreamLive(signal) {
+    const status = /** @type {Stream | null} */ (await json(this.#api).catch(() => null));
+    if (status) return status.state === 'live';
+    const multivariant = await this.route.request(this.#path, { signal, cache: 'no-store' });
+    const [name] = (await multivariant.text()).match(/^[^#\s].*$/m) ?? [];
     if (!name) return false;
     const base = this.#path.slice(0, this.#path.lastIndexOf('/') + 1);
     const media = await this.route.request(base + name, { signal, cache: 'no-store' });
     return !(await media.text()).includes('#EXT-X-ENDLIST');
   }
 
-  #framed() {
+  #onFrame() {
     if (!this.#run) return;
-    if (this.startupMs === null) this.startupMs = performance.now() - this.began;
-    if (['connecting', 'waiting', 'retrying'].includes(this.phase)) this.#show('playing', '');
+    if (this.startupMs === null) this.startupMs = performance.now() - this.#startedAt;
+    if (['connecting', 'waiting', 'retrying'].includes(this.phase)) this.#setPhase('playing', '');
   }
 
   #close() {
@@ -310,7 +313,7 @@ export class HlsPlayer {
    * @param {PlayerPhase} phase
    * @param {string} message
    */
-  #show(phase, message) {
+  #setPhase(phase, message) {
     this.phase = phase;
     this.message = message;
     this.#onChange();
@@ -324,33 +327,33 @@ export class HlsPlayer {
       return;
     }
     const hls = this.#hls;
-    if (hls && !this.#plain) this.#catchUp(hls);
+    if (hls && !this.#useDefaults) this.#catchUp(hls);
     const quality = video.getVideoPlaybackQuality();
     const now = { at: performance.now(), bytes: this.#bytes, frames: quality.totalVideoFrames };
-    const before = this.#before ?? now;
-    this.#before = now;
-    const seconds = (now.at - before.at) / 1000;
+    const previous = this.#previous ?? now;
+    this.#previous = now;
+    const seconds = (now.at - previous.at) / 1000;
     const level = hls?.levels?.[Math.max(hls.currentLevel, 0)];
-    const ahead = this.#ahead();
+    const targetLatency = hls?.targetLatency ?? NaN;
     this.stats = {
-      bitrate: hls && seconds > 0 ? ((now.bytes - before.bytes) * 8) / seconds : null,
-      fps: seconds > 0 ? (now.frames - before.frames) / seconds : null,
+      bitrate: hls && seconds > 0 ? ((now.bytes - previous.bytes) * 8) / seconds : null,
+      fps: seconds > 0 ? (now.frames - previous.frames) / seconds : null,
       width: video.videoWidth || null,
       height: video.videoHeight || null,
       codec: level?.videoCodec ?? null,
       audioCodec: level?.audioCodec ?? hls?.audioTracks?.[hls.audioTrack]?.audioCodec ?? null,
       frames: now.frames,
       dropped: quality.droppedVideoFrames,
-      bufferMs: ahead,
+      bufferMs: this.#bufferedMs(),
       playerLatencyMs: hls ? hls.latency * 1000 : null,
-      targetMs: Number.isFinite(hls?.targetLatency) ? hls.targetLatency * 1000 : null,
+      targetMs: Number.isFinite(targetLatency) ? targetLatency * 1000 : null,
       rate: video.playbackRate,
       ...this.#latency(hls),
     };
   }
 
   /** Media buffered ahead of the playhead. */
-  #ahead() {
+  #bufferedMs() {
     const { buffered, currentTime } = this.#video;
     return buffered.length > 0 ? Math.max(buffered.end(buffered.length - 1) - currentTime, 0) * 1000 : null;
   }
@@ -359,14 +362,14 @@ export class HlsPlayer {
    * Recovers the startup time: seeks once, as soon as the live position is buffered.
    * @param {Hls} hls
    */
-  #toLive(hls) {
+  #seekToLiveEdge(hls) {
     const video = this.#video;
-    if (this.#isLive || video.readyState < video.HAVE_CURRENT_DATA) return;
+    if (this.#reachedLiveEdge || video.readyState < video.HAVE_CURRENT_DATA) return;
     const { buffered, currentTime } = video;
-    const live = hls.liveSyncPosition;
+    const live = hls.liveSyncPosition ?? 0;
     const isLoaded = buffered.length > 0 && buffered.end(buffered.length - 1) > live + SEEK_MARGIN_S;
     if (!isLoaded) return;
-    this.#isLive = true;
+    this.#reachedLiveEdge = true;
     if (live > currentTime + SEEK_MARGIN_S && !video.paused) video.currentTime = live;
   }
 
@@ -375,14 +378,14 @@ export class HlsPlayer {
    * @param {Hls} hls
    */
   #catchUp(hls) {
-    const above = (hls.latency - hls.targetLatency) * 1000;
-    const live = hls.liveSyncPosition;
-    if (above > JUMP_FROM_MS && live > this.#video.currentTime && !this.#video.paused && !this.#video.seeking) {
+    const excessMs = (hls.latency - (hls.targetLatency ?? 0)) * 1000;
+    const live = hls.liveSyncPosition ?? 0;
+    if (excessMs > JUMP_FROM_MS && live > this.#video.currentTime && !this.#video.paused && !this.#video.seeking) {
       this.#video.currentTime = live;
       return;
     }
-    const from = this.#video.playbackRate > 1 ? CATCH_UP.untilMs : CATCH_UP.fromMs;
-    const faster = above > from && this.#ahead() > CATCH_UP.bufferMinMs;
+    const thresholdMs = this.#video.playbackRate > 1 ? CATCH_UP.untilMs : CATCH_UP.fromMs;
+    const faster = excessMs > thresholdMs && (this.#bufferedMs() ?? 0) > CATCH_UP.bufferMinMs;
     this.#video.playbackRate = faster ? CATCH_UP.rate : 1;
   }
 
@@ -393,12 +396,12 @@ export class HlsPlayer {
    */
   #latency(hls) {
     if (this.picture.visible) {
-      return { latencyMs: this.picture.latest, latencyFrom: 'read from the picture',
+      return { latencyMs: this.picture.latest, latencyFrom: 'from the burnt-in clock',
         p95Ms: percentile(this.picture.samples, 0.95) };
     }
     const date = hls?.playingDate ?? startDate(this.#video);
-    if (date) return { latencyMs: nodeTime() - date.getTime(), latencyFrom: 'by PROGRAM-DATE-TIME' };
-    if (hls) return { latencyMs: hls.latency * 1000, latencyFrom: 'behind the playlist’s edge' };
+    if (date) return { latencyMs: nodeTime() - date.getTime(), latencyFrom: 'from PROGRAM-DATE-TIME' };
+    if (hls) return { latencyMs: hls.latency * 1000, latencyFrom: 'behind the live edge' };
     return { latencyMs: null, latencyFrom: '' };
   }
 }

@@ -13,7 +13,7 @@ export class Hold {
     video.after(this.#canvas);
   }
 
-  get held() {
+  get visible() {
     return !this.#canvas.hidden;
   }
 
@@ -23,7 +23,7 @@ export class Hold {
     if (width === 0 || readyState < HTMLMediaElement.HAVE_CURRENT_DATA) return;
     this.#canvas.width = width;
     this.#canvas.height = height;
-    this.#canvas.getContext('2d').drawImage(this.#video, 0, 0, width, height);
+    this.#canvas.getContext('2d')?.drawImage(this.#video, 0, 0, width, height);
     this.#canvas.hidden = false;
   }
 

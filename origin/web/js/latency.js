@@ -24,9 +24,7 @@ export class PictureClock {
   #video;
   #buffer = new Uint8Array(0);
   #misses = 0;
-  #handle = null;
   #reading = false;
-  #onFrame;
   /**
    * The latest latencies in milliseconds.
    * @type {number[]}
@@ -44,25 +42,19 @@ export class PictureClock {
    */
   constructor(video, onFrame = () => {}) {
     this.#video = video;
-    this.#onFrame = onFrame;
-    if (!('requestVideoFrameCallback' in video)) {
+    if (!video.requestVideoFrameCallback) {
       // Older Firefox: only playback progress can be observed.
-      video.addEventListener('timeupdate', () => onFrame({ presentationTime: performance.now() }));
+      video.addEventListener('timeupdate', () => onFrame(performance.now()));
       return;
     }
     /** @type {VideoFrameRequestCallback} */
-    const each = (at, metadata) => {
-      this.#handle = video.requestVideoFrameCallback(each);
-      this.#onFrame(metadata);
+    const onPresented = (_, metadata) => {
+      video.requestVideoFrameCallback(onPresented);
+      onFrame(metadata.presentationTime);
       const idle = this.#misses > MISSES_MAX && metadata.presentedFrames % IDLE_EVERY !== 0;
       if (!idle && !this.#reading) this.#read(nodeTime());
     };
-    this.#handle = video.requestVideoFrameCallback(each);
-  }
-
-  stop() {
-    if (this.#handle !== null) this.#video.cancelVideoFrameCallback(this.#handle);
-    this.#handle = null;
+    video.requestVideoFrameCallback(onPresented);
   }
 
   clear() {
@@ -94,19 +86,20 @@ export class PictureClock {
       frame?.close();
       this.#reading = false;
     }
-    const delay = value === null ? null : age(value, now);
-    if (delay === null || Math.abs(delay) > PLAUSIBLE_MS) {
+    const latency = value === null ? null : age(value, now);
+    if (latency === null || Math.abs(latency) > PLAUSIBLE_MS) {
       this.#misses += 1;
       return;
     }
     this.#misses = 0;
-    this.samples.push(delay);
+    this.samples.push(latency);
     if (this.samples.length > WINDOW) this.samples.shift();
-    this.log?.push([now, delay]);
+    this.log?.push([now, latency]);
   }
 
   /** @param {VideoFrame} frame */
   async #decode(frame) {
+    if (!frame.visibleRect) return null;
     const { x, y, width, height } = frame.visibleRect;
     const { first, count } = rowsToRead(height);
     const rect = { x, y: y + first, width: width & ~1, height: count };

@@ -2,33 +2,34 @@
 // it dies. hls.js sees a single server, since URLs and bytes are the same on every node.
 import { backOff, pause } from './servers.js';
 
-/** @import { HlsConfig, Loader, LoaderCallbacks, LoaderConfiguration, LoaderContext } from 'hls.js' */
+/** @import { HlsConfig, Loader, LoaderCallbacks, LoaderConfiguration } from 'hls.js' */
+/** @import { LoaderContext, NullableNetworkDetails } from 'hls.js' */
 /** @import { Route, Server } from './servers.js' */
 
 /**
  * Warm-up after a failover. The new node may only now start pulling the stream from its owner, so
  * it has the current segment and no earlier ones. Those are requested from other nodes.
  */
-const ARRIVING_MS = 10_000;
+const WARM_UP_MS = 10_000;
 /** Limit of passes over all nodes for a missing resource, and the pause between passes. */
 const ROUNDS_MAX = 8;
 const ROUND_MS = 150;
 /** Timeout of a request to a node other than the current one. */
-const OTHER_MS = 1000;
+const FALLBACK_TIMEOUT_MS = 1000;
 /** Retries of a request that reachable nodes keep failing; then hls.js handles the error. */
 const TRIES_MAX = 4;
 /** Statuses with which a proxy reports that its upstream is down. */
 const GATEWAY = [502, 504];
 /** Problem types of a 503 that trigger a failover: the node is draining or full. */
-const GOES = ['shutting-down', 'too-many-waiting'];
+const FAILOVER_PROBLEMS = ['shutting-down', 'too-many-waiting'];
 
 /**
- * @param {unknown} xhr the request of hls.js's loader
+ * @param {NullableNetworkDetails} xhr
  * @returns {string}
  */
 function slugOf(xhr) {
   try {
-    return JSON.parse(xhr.responseText).type;
+    return xhr instanceof XMLHttpRequest ? JSON.parse(xhr.responseText).type : '';
   } catch {
     return '';
   }
@@ -91,7 +92,7 @@ export function since(text, from) {
 
 /**
  * Wraps hls.js's default loader so that it follows `route`.
- * @param {new (config: Partial<HlsConfig>) => Loader<LoaderContext>} Base
+ * @param {HlsConfig['loader']} Base
  * @param {Route} route
  */
 export function following(Base, route) {
@@ -108,22 +109,25 @@ export function following(Base, route) {
    * @param {string} text
    * @param {boolean} strict return null if there is no such segment
    */
-  const joined = (url, text, strictly) => {
+  const align = (url, text, strict) => {
     if (/^#EXT-X-STREAM-INF:/m.test(text)) return text;
     const [name] = url.split('?');
     const { first, last } = span(text);
     const before = known.get(name) ?? { first, last: first };
-    if (strictly && (last < first || first > before.last)) return null;
+    if (strict && (last < first || first > before.last)) return null;
     known.set(name, { first: Math.max(first, before.first), last });
     return since(text, before.first);
   };
 
-  return class Loader {
+  /** @param {Partial<HlsConfig>} config the default loader reads only `xhrSetup` */
+  const newLoader = (config) => new Base(/** @type {HlsConfig} */ (config));
+
+  return class FailoverLoader {
     /** @type {LoaderContext | null} */
     context = null;
-    stats = new Base({}).stats;
+    stats = newLoader({}).stats;
     /** @type {LoaderConfiguration | null} */
-    #config;
+    #config = null;
     /** @type {LoaderCallbacks<LoaderContext> | null} */
     #callbacks = null;
     /** @type {Loader<LoaderContext> | null} */
@@ -135,7 +139,7 @@ export function following(Base, route) {
      * @type {Set<Server>}
      */
     #lacking = new Set();
-    #over = new AbortController();
+    #finished = new AbortController();
     /** @type {(() => void) | null} */
     #done = null;
 
@@ -148,40 +152,41 @@ export function following(Base, route) {
       this.context = context;
       this.#config = config;
       this.#callbacks = callbacks;
-      this.#done = route.awaiting();
+      this.#done = route.trackRequest();
       this.#send(route.server);
     }
 
     /** @param {Server} server */
     #send(server) {
       const { context, stats } = this;
+      if (!context || !this.#config) return;
       Object.assign(stats, { aborted: false, loaded: 0, total: 0 });
       Object.assign(stats.loading, { start: 0, first: 0, end: 0 });
-      const heard = () => { if (server === route.server) route.heard(); };
-      const inner = new Base({ xhrSetup: (xhr) => xhr.addEventListener('progress', heard) });
+      const onActivity = () => { if (server === route.server) route.noteActivity(); };
+      const inner = newLoader({ xhrSetup: (xhr) => xhr.addEventListener('progress', onActivity) });
       inner.stats = stats;
       this.#inner = inner;
-      if (server === route.server) this.#whenMoved(inner);
-      else this.#limit(inner, server);
-      inner.load({ ...context, url: route.at(context.url, server) }, { ...this.#config }, {
+      if (server === route.server) this.#resendOnFailover(inner);
+      else this.#limitFallback(inner, server);
+      inner.load({ ...context, url: route.toServerUrl(context.url, server) }, { ...this.#config }, {
         onSuccess: (response, _, __, details) => {
-          heard();
-          const isText = typeof response.data === 'string';
-          const data = isText ? joined(context.url, response.data, this.#arriving) : response.data;
+          onActivity();
+          const data = typeof response.data === 'string'
+            ? align(context.url, response.data, this.#warmingUp) : response.data;
           if (data === null) {
-            this.#ask(server);
+            this.#tryNextServer(server);
             return;
           }
-          const url = response.url ? route.from(response.url, server) : context.url;
+          const url = response.url ? route.toCanonicalUrl(response.url, server) : context.url;
           this.#finish()?.onSuccess({ ...response, data, url }, stats, context, details);
         },
         onProgress: (_, __, data, details) => {
           this.#callbacks?.onProgress?.(stats, context, data, details);
         },
-        onError: (error, _, details) => this.#failed(error, details, server),
+        onError: (error, _, details) => this.#onError(error, details, server),
         onTimeout: (_, __, details) => {
           // The node passes probes but leaves requests unanswered: retry on another one.
-          if (route.several) route.look(route.server);
+          if (route.several) route.findServer(route.server);
           this.#finish()?.onTimeout(stats, context, details);
         },
       });
@@ -191,80 +196,81 @@ export function following(Base, route) {
      * Resends the request if the player fails over before the response arrives.
      * @param {Loader<LoaderContext>} inner
      */
-    #whenMoved(inner) {
+    #resendOnFailover(inner) {
       route.leaving.addEventListener('abort', () => {
         if (this.#inner !== inner) return;
         inner.destroy();
         this.#lacking.clear();
         this.#send(route.server);
-      }, { once: true, signal: this.#over.signal });
+      }, { once: true, signal: this.#finished.signal });
     }
 
     /**
      * @param {Loader<LoaderContext>} inner
      * @param {Server} server
      */
-    #limit(inner, server) {
+    #limitFallback(inner, server) {
       const timer = setTimeout(() => {
         if (this.#inner !== inner) return;
         inner.destroy();
-        this.#ask(server);
-      }, OTHER_MS);
-      this.#over.signal.addEventListener('abort', () => clearTimeout(timer), { once: true });
+        this.#tryNextServer(server);
+      }, FALLBACK_TIMEOUT_MS);
+      this.#finished.signal.addEventListener('abort', () => clearTimeout(timer), { once: true });
     }
 
     /** Whether the failover is so recent that the node may lack segments that others have. */
-    get #arriving() {
+    get #warmingUp() {
       return route.moved !== null && this.#rounds < ROUNDS_MAX
-        && performance.now() - route.moved.at < ARRIVING_MS;
+        && performance.now() - route.moved.at < WARM_UP_MS;
     }
 
     /**
      * Tries the next node for what `server` lacks; after the last one, the current node again.
      * @param {Server} server
      */
-    async #ask(server) {
+    async #tryNextServer(server) {
       this.#inner = null;
       this.#lacking.add(server);
-      const other = route.others().find((one) => !this.#lacking.has(one));
+      const other = route.otherServers().find((one) => !this.#lacking.has(one));
       if (!other) {
         this.#rounds += 1;
         this.#lacking.clear();
-        await pause(ROUND_MS, this.#over.signal);
+        await pause(ROUND_MS, this.#finished.signal);
       }
-      if (!this.#over.signal.aborted) this.#send(other ?? route.server);
+      if (!this.#finished.signal.aborted) this.#send(other ?? route.server);
     }
 
     /**
      * @param {{code: number, text: string}} error
-     * @param {Parameters<LoaderCallbacks<LoaderContext>['onError']>[2]} details
+     * @param {NullableNetworkDetails} details
      * @param {Server} server
      */
-    async #failed(error, details, server) {
+    async #onError(error, details, server) {
       const unreachable = error.code === 0 || GATEWAY.includes(error.code)
-        || (error.code === 503 && GOES.includes(slugOf(details)));
-      if (server !== route.server || (error.code === 404 && this.#arriving)) {
-        this.#ask(server);
+        || (error.code === 503 && FAILOVER_PROBLEMS.includes(slugOf(details)));
+      if (server !== route.server || (error.code === 404 && this.#warmingUp)) {
+        this.#tryNextServer(server);
         return;
       }
-      if (!unreachable) route.heard();
+      if (!unreachable) route.noteActivity();
       if (!route.several || !unreachable || this.#tries >= TRIES_MAX) {
-        this.#finish()?.onError(error, this.context, details, this.stats);
+        const callbacks = this.#finish();
+        if (this.context) callbacks?.onError(error, this.context, details, this.stats);
         return;
       }
       this.#inner = null;
       this.#tries += 1;
       // Two network errors on one node may be transient; a third forces a failover.
-      await route.look(error.code !== 0 || this.#tries > 2 ? server : null);
-      if (this.#tries > 1) await pause(backOff(this.#tries - 2), this.#over.signal);
-      if (!this.#over.signal.aborted) this.#send(route.server);
+      await route.findServer(error.code !== 0 || this.#tries > 2 ? server : null);
+      if (this.#tries > 1) await pause(backOff(this.#tries - 2), this.#finished.signal);
+      if (!this.#finished.signal.aborted) this.#send(route.server);
     }
 
     /** Ends the request and returns the callbacks to notify. */
     #finish() {
       this.#done?.();
       this.#done = null;
-      this.#over.abort();
+      this.#finished.abort();
       return this.#callbacks;
     }
 
@@ -274,7 +280,7 @@ export function following(Base, route) {
       this.#inner?.destroy();
       this.#inner = null;
       stats.aborted = true;
-      callbacks?.onAbort?.(stats, context, null);
+      if (context) callbacks?.onAbort?.(stats, context, null);
     }
 
     destroy() {
@@ -286,12 +292,12 @@ export function following(Base, route) {
     }
 
     getCacheAge() {
-      return this.#inner?.getCacheAge() ?? null;
+      return this.#inner?.getCacheAge?.() ?? null;
     }
 
     /** @param {string} name */
     getResponseHeader(name) {
-      return this.#inner?.getResponseHeader(name) ?? null;
+      return this.#inner?.getResponseHeader?.(name) ?? null;
     }
   };
 }

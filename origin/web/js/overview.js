@@ -1,22 +1,23 @@
 // The overview page: the node's live streams and its publishing URLs.
-import { json, validName } from './api.js';
+import { NodeError, json, messageOf, validName } from './api.js';
 import { treePicture } from './tree.js';
-import { bitrate, copy, element, lasted, milliseconds, showNote, showPill } from './ui.js';
+import { bitrate, copy, element, find, lasted, milliseconds, showNote, showPill } from './ui.js';
 
 /** @import { NodeInfo, Stream, Tree } from './types.js' */
 /** @import { Tone } from './ui.js' */
 
 const REFRESH_MS = 2000;
-const list = document.querySelector('#streams');
-const empty = document.querySelector('#empty');
-const state = document.querySelector('#state');
-const trouble = document.querySelector('#trouble');
+const list = find('#streams');
+const empty = find('#empty');
+const state = find('#state');
+const errorNote = find('#trouble');
+const nameInput = find('#name', HTMLInputElement);
 
-const spread = {
-  section: document.querySelector('#tree'),
-  title: document.querySelector('#tree-title'),
-  picture: document.querySelector('#tree-picture'),
-  note: document.querySelector('#tree-note'),
+const treeView = {
+  section: find('#tree'),
+  title: find('#tree-title'),
+  drawing: find('#tree-picture'),
+  note: find('#tree-note'),
   /**
    * The stream whose tree is shown.
    * @type {string | null}
@@ -26,10 +27,12 @@ const spread = {
    * The previous poll: its time, and the bytes received by each node.
    * @type {{at: number, bytes: Map<number, number>} | null}
    */
-  before: null,
+  previous: null,
 };
 
-window.headwater = { page: 'overview', streams: [], node: null, tree: null };
+/** @type {{page: string, streams: Stream[], node: NodeInfo | null, tree: Tree | null}} */
+const model = { page: 'overview', streams: [], node: null, tree: null };
+window.headwater = model;
 
 /** @type {Partial<Record<string, string>>} */
 const CODECS = { h264: 'H.264', h265: 'H.265', opus: 'Opus' };
@@ -49,16 +52,16 @@ function tagsOf(stream) {
   for (const track of stream.tracks ?? []) {
     if (track.name !== track.kind || !track.codec) continue;
     const codec = track.codec.toLowerCase();
-    const words = [CODECS[codec] ?? codec.toUpperCase()];
-    if (track.resolution) words.push(`${track.resolution.width}×${track.resolution.height}`);
-    if (track.kind === 'video' && track.bitrate > 0) words.push(bitrate(track.bitrate));
-    tags.push(words.join(' '));
+    const parts = [CODECS[codec] ?? codec.toUpperCase()];
+    if (track.resolution) parts.push(`${track.resolution.width}×${track.resolution.height}`);
+    if (track.kind === 'video' && track.bitrate > 0) parts.push(bitrate(track.bitrate));
+    tags.push(parts.join(' '));
   }
   return tags;
 }
 
 /** @param {Stream} stream */
-function sinceOf(stream) {
+function secondsLive(stream) {
   const since = Date.parse(stream.since ?? '');
   return Number.isFinite(since) ? (Date.now() - since) / 1000 : null;
 }
@@ -67,19 +70,19 @@ function sinceOf(stream) {
 function card(stream) {
   const play = `/play/${stream.name}`;
   const facts = [];
-  const since = sinceOf(stream);
+  const since = secondsLive(stream);
   if (since !== null) facts.push(`live for ${lasted(since)}`);
   if (Number.isFinite(stream.viewers)) {
     const viewers = stream.viewers + (stream.hls_viewers ?? 0);
     facts.push(viewers === 1 ? '1 viewer' : `${viewers} viewers`);
   }
-  const [text, mood] = STATES[stream.state] ?? [stream.state, ''];
+  const [text, tone] = STATES[stream.state] ?? [stream.state, ''];
   return element('li', { class: 'card pad stream' },
     element('div', { class: 'row' },
       element('div', {},
         element('div', { class: 'name' }, element('a', { href: play }, stream.name)),
         element('div', { class: 'note' }, facts.join(' · '))),
-      element('span', { class: `pill ${mood}`.trim() }, text)),
+      element('span', { class: `pill ${tone}`.trim() }, text)),
     element('div', { class: 'tags' },
       ...tagsOf(stream).map((tag) => element('span', { class: 'tag' }, tag))),
     ...(stream.warnings ?? []).map((warning) => element('p', { class: 'note warn' }, warning)),
@@ -93,89 +96,95 @@ function card(stream) {
  * Labels for each node's incoming bitrate and latency, by node id.
  * @param {Tree} tree
  */
-function figuresOf(tree) {
+function labelsOf(tree) {
   const now = performance.now();
-  const seconds = (now - spread.before?.at) / 1000;
-  const names = new Map(tree.nodes.map((node) => [node.id, node.name]));
-  const delays = new Map(tree.nodes.map((node) => [node.id, node.coming?.delay_ms ?? null]));
+  const seconds = (now - (treeView.previous?.at ?? now)) / 1000;
   /** @type {Map<number | null, string>} */
-  const figures = new Map();
+  const names = new Map(tree.nodes.map((node) => [node.id, node.name]));
   /** @type {Map<number | null, number | null>} */
+  const delays = new Map(tree.nodes.map((node) => [node.id, node.coming?.delay_ms ?? null]));
+  /** @type {Map<number, string[]>} */
+  const labels = new Map();
+  /** @type {Map<number, number>} */
+  const bytes = new Map();
   for (const { id, parent, coming } of tree.nodes) {
     if (!coming) continue;
-    const words = [];
-    const earlier = spread.before?.bytes.get(id);
-    if (earlier <= coming.bytes && seconds > 0) words.push(bitrate(((coming.bytes - earlier) * 8) / seconds));
+    const parts = [];
+    const earlier = treeView.previous?.bytes.get(id);
+    if (earlier !== undefined && earlier <= coming.bytes && seconds > 0) {
+      parts.push(bitrate(((coming.bytes - earlier) * 8) / seconds));
+    }
     if (coming.delay_ms !== null) {
-      const before = delays.get(coming.parent) ?? null;
-      if (before !== null) words.push(`${milliseconds(Math.max(0, coming.delay_ms - before))} by this hop`);
+      const upstream = delays.get(coming.parent) ?? null;
+      if (upstream !== null) parts.push(`${milliseconds(Math.max(0, coming.delay_ms - upstream))} on this hop`);
       // The owner does not know the capture time of frames from SRT or RTMP.
       if (parent !== null || coming.delay_ms > 0) {
-        words.push(`${milliseconds(coming.delay_ms)} behind the camera`);
+        parts.push(`${milliseconds(coming.delay_ms)} behind the camera`);
       }
     }
     if (coming.parent !== parent) {
       const from = names.get(coming.parent) ?? coming.parent;
-      words.push(from === null ? 'looks for a node to take it from' : `now from ${from}`);
+      parts.push(from === null ? 'looking for a parent' : `now from ${from}`);
     }
-    figures.set(id, words);
+    labels.set(id, parts);
+    bytes.set(id, coming.bytes);
   }
-  const bytes = tree.nodes.filter(({ coming }) => coming).map(({ id, coming }) => [id, coming.bytes]);
-  spread.before = { at: now, bytes: new Map(bytes) };
-  return figures;
+  treeView.previous = { at: now, bytes };
+  return labels;
 }
 
 async function showTree() {
-  const stream = spread.stream;
-  spread.section.hidden = stream === null;
+  const stream = treeView.stream;
+  treeView.section.hidden = stream === null;
   if (stream === null) return;
   try {
-    const tree = await json(`/api/v1/cluster/tree/${stream}?coming=all`);
-    if (spread.stream !== stream) return;
-    window.headwater.tree = tree;
+    const tree = /** @type {Tree} */ (await json(`/api/v1/cluster/tree/${stream}?coming=all`));
+    if (treeView.stream !== stream) return;
+    model.tree = tree;
     const hops = tree.depth === 1 ? 'one hop' : `${tree.depth} hops`;
-    showNote(spread.note, tree.nodes.length === 1 ? 'The cluster has no other node.'
+    showNote(treeView.note, tree.nodes.length === 1 ? 'The cluster has no other node.'
       : `${tree.nodes.length} nodes, ${hops} at most.`, '');
-    spread.picture.replaceChildren(treePicture(tree, spread.picture.clientWidth || 320, figuresOf(tree)));
+    treeView.drawing.replaceChildren(treePicture(tree, treeView.drawing.clientWidth || 320, labelsOf(tree)));
   } catch (error) {
-    showNote(spread.note, error.message);
+    showNote(treeView.note, messageOf(error));
   }
 }
 
 /** @param {string} stream */
 function openTree(stream) {
-  spread.stream = stream;
-  spread.before = null;
-  spread.title.textContent = `How ${stream} spreads`;
-  spread.picture.replaceChildren();
-  showNote(spread.note, '');
+  treeView.stream = stream;
+  treeView.previous = null;
+  treeView.title.textContent = `Distribution tree of ${stream}`;
+  treeView.drawing.replaceChildren();
+  showNote(treeView.note, '');
   showTree();
-  spread.section.scrollIntoView({ block: 'nearest' });
+  treeView.section.scrollIntoView({ block: 'nearest' });
 }
 
-list.addEventListener('click', (event) => {
-  const stream = event.target.closest?.('[data-tree]')?.dataset.tree;
-  if (stream !== undefined) openTree(stream);
+list.addEventListener('click', ({ target }) => {
+  const stream = target instanceof Element && target.closest('[data-tree]')?.getAttribute('data-tree');
+  if (stream) openTree(stream);
 });
 
-document.querySelector('#tree-close').addEventListener('click', () => {
-  const opener = list.querySelector(`[data-tree="${CSS.escape(spread.stream ?? '')}"]`);
-  spread.stream = null;
-  window.headwater.tree = null;
+find('#tree-close').addEventListener('click', () => {
+  /** @type {HTMLElement | null} */
+  const opener = list.querySelector(`[data-tree="${CSS.escape(treeView.stream ?? '')}"]`);
+  treeView.stream = null;
+  model.tree = null;
   showTree();
   opener?.focus();
 });
 
-let shown = '';
+let shownHtml = '';
 /** The names of the listed streams, in order. */
-let listed = '';
+let shownNames = '';
 
 /** Whether the primary pointer button is down in the list. */
 let pressed = false;
 list.addEventListener('pointerdown', ({ button }) => { pressed = button === 0; });
-for (const over of ['pointerup', 'pointercancel']) {
+for (const type of ['pointerup', 'pointercancel']) {
   // Deferred, because `click` fires after `pointerup`.
-  window.addEventListener(over, () => setTimeout(() => { pressed = false; }));
+  window.addEventListener(type, () => setTimeout(() => { pressed = false; }));
 }
 
 /** Maximum time for which user interaction postpones an update of the list. */
@@ -185,10 +194,10 @@ let usedSince = null;
 
 /** Whether replacing the cards would lose a click or a text selection. */
 function inUse() {
-  const marked = document.getSelection();
-  const used = pressed || (!marked.isCollapsed && list.contains(marked.anchorNode));
+  const selection = document.getSelection();
+  const used = pressed || (selection !== null && !selection.isCollapsed && list.contains(selection.anchorNode));
   usedSince = used ? usedSince ?? performance.now() : null;
-  return used && performance.now() - usedSince < IN_USE_MAX_MS;
+  return usedSince !== null && performance.now() - usedSince < IN_USE_MAX_MS;
 }
 
 /**
@@ -196,12 +205,14 @@ function inUse() {
  * @param {ChildNode} old
  * @param {ChildNode} fresh
  */
-function renew(old, fresh) {
+function patch(old, fresh) {
   if (old.isEqualNode(fresh)) return;
-  const [was, is] = [[...old.childNodes], [...fresh.childNodes]];
-  if (old.nodeType === Node.TEXT_NODE && fresh.nodeType === Node.TEXT_NODE) old.data = fresh.data;
-  else if (was.length !== is.length || !old.cloneNode().isEqualNode(fresh.cloneNode())) old.replaceWith(fresh);
-  else was.forEach((one, at) => renew(one, is[at]));
+  const [oldChildren, newChildren] = [[...old.childNodes], [...fresh.childNodes]];
+  const sameShape = oldChildren.length === newChildren.length
+    && old.cloneNode().isEqualNode(fresh.cloneNode());
+  if (old instanceof Text && fresh instanceof Text) old.data = fresh.data;
+  else if (!sameShape) old.replaceWith(fresh);
+  else oldChildren.forEach((one, at) => patch(one, newChildren[at]));
 }
 
 /**
@@ -209,59 +220,58 @@ function renew(old, fresh) {
  * @param {Stream[]} streams
  */
 function show(streams) {
-  window.headwater.streams = streams;
+  model.streams = streams;
   empty.hidden = streams.length > 0;
   const fresh = streams.map(card);
   const html = fresh.map((one) => one.outerHTML).join('');
-  if (html === shown || inUse()) return;
-  shown = html;
+  if (html === shownHtml || inUse()) return;
+  shownHtml = html;
   const names = streams.map(({ name }) => name).join(' ');
-  // A card has two links to the same page, so the text is compared too.
-  const focused = document.activeElement?.closest?.('#streams :is(a, button)');
-  /** @param {Element} link */
-  const same = (link) => link.getAttribute('href') === focused.getAttribute('href')
-    && link.dataset.tree === focused.dataset.tree
-    && link.textContent === focused.textContent;
-  if (names === listed) fresh.forEach((one, at) => renew(list.children[at], one));
+  const focused = document.activeElement?.closest('#streams :is(a, button)');
+  if (names === shownNames) fresh.forEach((one, at) => patch(list.children[at], one));
   else list.replaceChildren(...fresh);
-  listed = names;
-  if (focused && !focused.isConnected) [...list.querySelectorAll('a, button')].find(same)?.focus({ preventScroll: true });
+  shownNames = names;
+  if (!focused || focused.isConnected) return;
+  /** @type {NodeListOf<HTMLElement>} */
+  const controls = list.querySelectorAll('a, button');
+  [...controls].find((control) => control.isEqualNode(focused))?.focus({ preventScroll: true });
 }
 
 async function refresh() {
   if (!document.hidden) {
     try {
-      const { streams } = await json('/api/v1/streams');
+      const { streams } = /** @type {{streams: Stream[]}} */ (await json('/api/v1/streams'));
       const live = streams.filter(({ state: phase }) => phase === 'live').length;
       show(streams.slice().sort((a, b) => a.name.localeCompare(b.name)));
       showPill(state, live === 0 ? 'Ready' : `${live} live`, 'good');
-      showNote(trouble, '');
-      if (spread.stream !== null) await showTree();
+      showNote(errorNote, '');
+      if (treeView.stream !== null) await showTree();
     } catch (error) {
-      showPill(state, error.status ? 'Refused' : 'Out of reach', 'bad');
+      const refused = error instanceof NodeError && error.status !== 0;
+      showPill(state, refused ? 'Refused' : 'Unreachable', 'bad');
       // Keep the last list while the node is unreachable.
-      if (error.status) show([]);
+      if (refused) show([]);
       empty.hidden = true;
-      showNote(trouble, error.message);
+      showNote(errorNote, messageOf(error));
     }
-    trouble.parentElement.hidden = trouble.hidden;
+    if (errorNote.parentElement) errorNote.parentElement.hidden = errorNote.hidden;
   }
   setTimeout(refresh, REFRESH_MS);
 }
 
-function addresses() {
+function showAddresses() {
   const host = window.location.hostname;
   const shownHost = host.includes(':') ? `[${host.replace(/[[\]]/g, '')}]` : host;
-  const listeners = window.headwater.node?.listeners ?? {};
+  const listeners = model.node?.listeners ?? {};
   /**
    * @param {string} name
    * @param {number} fallback
    */
-  const portOf = (name, usual) => listeners[name]?.split(':').pop() ?? usual;
+  const portOf = (name, fallback) => listeners[name]?.toString().split(':').pop() ?? fallback;
   // The API reports a disabled listener as null or an empty list.
   /** @param {string} name */
-  const off = (name) => listeners[name] === null || listeners[name]?.length === 0;
-  const wanted = document.querySelector('#name').value.trim();
+  const isDisabled = (name) => listeners[name] === null || listeners[name]?.length === 0;
+  const wanted = nameInput.value.trim();
   const name = validName(wanted) ? wanted : 'studio';
   // RTMP encoders take an application and a stream key; together they form the stream name.
   const [application, key] = name.includes('/')
@@ -271,8 +281,8 @@ function addresses() {
     ['rtmp', 'RTMP: server', `rtmp://${shownHost}:${portOf('rtmp', 1935)}/${application}`],
     ['rtmp', name.includes('/') ? 'RTMP: stream key' : `RTMP: stream key (plays as live/${name})`, key],
     ['webrtc', 'WHIP', `${window.location.origin}/whip/${name}`],
-  ].filter(([name]) => !off(name)).map(([, ...row]) => row);
-  document.querySelector('#addresses').replaceChildren(...rows.map(([what, address]) => {
+  ].filter(([name]) => !isDisabled(name)).map(([, ...row]) => row);
+  find('#addresses').replaceChildren(...rows.map(([what, address]) => {
     const button = element('button', { class: 'small', type: 'button', 'aria-label': `Copy ${what}` }, 'Copy');
     button.addEventListener('click', () => copy(address, button));
     return element('div', { class: 'copy' },
@@ -280,32 +290,32 @@ function addresses() {
   }));
 }
 
-async function node() {
+async function showNodeInfo() {
   try {
-    const answer = await json('/api/v1/node');
-    window.headwater.node = answer;
-    const name = answer.name ?? answer.id ?? '';
-    document.querySelector('#node').textContent = `${answer.role ?? 'node'} ${name}`.trim();
-    document.querySelector('#version').textContent = `Headwater ${answer.version ?? ''}`.trim();
-    addresses();
+    const info = /** @type {NodeInfo} */ (await json('/api/v1/node'));
+    model.node = info;
+    const name = info.name ?? info.id ?? '';
+    find('#node').textContent = `${info.role ?? 'node'} ${name}`.trim();
+    find('#version').textContent = `Headwater ${info.version ?? ''}`.trim();
+    showAddresses();
   } catch {
     // `refresh` reports an unreachable node.
   }
 }
 
-document.querySelector('#publish').addEventListener('submit', (event) => {
+find('#publish').addEventListener('submit', (event) => {
   event.preventDefault();
-  const name = document.querySelector('#name').value.trim();
-  const note = document.querySelector('#name-note');
+  const name = nameInput.value.trim();
+  const note = find('#name-note');
   if (validName(name)) {
     window.location.href = `/publish/${name}`;
   } else {
-    showNote(note, 'Letters, digits and . _ ~ - in up to 8 parts, with / between them.');
-    document.querySelector('#name').focus();
+    showNote(note, 'Letters, digits and . _ ~ - only, in up to 8 segments separated by /.');
+    nameInput.focus();
   }
 });
-document.querySelector('#name').addEventListener('input', addresses);
-document.addEventListener('visibilitychange', () => { if (!document.hidden) node(); });
-addresses();
-node();
+nameInput.addEventListener('input', showAddresses);
+document.addEventListener('visibilitychange', () => { if (!document.hidden) showNodeInfo(); });
+showAddresses();
+showNodeInfo();
 refresh();

@@ -22,8 +22,8 @@ const BEEP_HZ = 880;
 function clock(now) {
   const date = new Date(now);
   /** @param {number} value */
-  const two = (value) => String(value).padStart(2, '0');
-  return `${two(date.getHours())}:${two(date.getMinutes())}:${two(date.getSeconds())}.${
+  const pad = (value) => String(value).padStart(2, '0');
+  return `${pad(date.getHours())}:${pad(date.getMinutes())}:${pad(date.getSeconds())}.${
     String(date.getMilliseconds()).padStart(3, '0')}`;
 }
 
@@ -70,12 +70,13 @@ function drawFrame(context, { width, height, label, withCode }, background, fram
 function drawBackground(width, height) {
   const canvas = new OffscreenCanvas(width, height);
   const context = canvas.getContext('2d', { alpha: false });
+  if (!context) throw new Error('This browser has no 2D canvas.');
   context.fillStyle = '#10181f';
   context.fillRect(0, 0, width, height);
-  const each = width / BARS.length;
+  const barWidth = width / BARS.length;
   BARS.forEach((colour, i) => {
     context.fillStyle = colour;
-    context.fillRect(Math.floor(i * each), 0, Math.ceil(each), Math.floor(height * 0.6));
+    context.fillRect(Math.floor(i * barWidth), 0, Math.ceil(barWidth), Math.floor(height * 0.6));
   });
   return canvas;
 }
@@ -123,6 +124,7 @@ export function startPattern(options) {
   canvas.width = options.width;
   canvas.height = options.height;
   const context = canvas.getContext('2d', { alpha: false });
+  if (!context) throw new Error('This browser has no 2D canvas.');
   const background = drawBackground(options.width, options.height);
   const stream = canvas.captureStream(0);
   const [video] = stream.getVideoTracks();
@@ -133,7 +135,7 @@ export function startPattern(options) {
     drawFrame(context, options, background, frame, nodeTime());
     frame += 1;
     // Firefox has `requestFrame` on the stream, not the track.
-    (video.requestFrame ? video : stream).requestFrame();
+    (video.requestFrame ? video : stream).requestFrame?.();
   };
   ticker.postMessage(options.fps);
   const tone = options.withAudio ? startTone() : null;

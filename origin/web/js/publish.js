@@ -9,26 +9,28 @@ import { followClock } from './clock.js';
 import { startPattern } from './pattern.js';
 import { Publisher, sendableCodecs } from './publisher.js';
 import { Servers } from './servers.js';
-import { Spark, bitrate, lasted, milliseconds, number, showNote, showPill, showStats } from './ui.js';
+import { Spark, bitrate, find, lasted, milliseconds, number, showNote, showPill, showStats } from './ui.js';
 
-/** @import { PublisherPhase, Source } from './types.js' */
+/** @import { PublisherPhase, SettingsFields, Source } from './types.js' */
 /** @import { Tone } from './ui.js' */
 
 const MEASURE_MS = 1000;
 const stream = streamOfPage('publish');
 const query = new URLSearchParams(window.location.search);
-const find = (selector) => document.querySelector(selector);
-const form = find('#settings');
-const preview = find('#preview');
+const form = find('#settings', HTMLFormElement);
+const fields = /** @type {SettingsFields} */ (form.elements);
+const startButton = find('#start', HTMLButtonElement);
+const stopButton = find('#stop', HTMLButtonElement);
+const preview = find('#preview', HTMLVideoElement);
 const note = find('#note');
-const spark = new Spark(find('#spark'));
+const spark = new Spark(find('#spark', SVGElement));
 /** @type {Record<PublisherPhase, [string, Tone]>} */
-const MOODS = {
+const STATUS = {
   idle: ['Off air', ''], connecting: ['Connecting', 'busy'], live: ['Live', 'bad'],
   retrying: ['Reconnecting', 'busy'], failed: ['Failed', 'bad'],
 };
 /** @type {Partial<Record<string, string>>} */
-const LIMITS = { none: 'Nothing', cpu: 'Processor', bandwidth: 'Network', other: 'Other' };
+const LIMITS = { none: 'Nothing', cpu: 'CPU', bandwidth: 'Network', other: 'Other' };
 
 /** @type {Source | null} */
 let source = null;
@@ -38,9 +40,9 @@ let opening = false;
  * The button that had the focus before the permission prompt.
  * @type {Element | null}
  */
-let awaited = null;
+let focusedBefore = null;
 /** The current problem with the source, if any. */
-let trouble = '';
+let sourceProblem = '';
 /** @type {number | null} */
 let liveSince = null;
 // `?servers=` is ignored: a link must not send a user's camera elsewhere. Relays have no ingest.
@@ -73,49 +75,49 @@ function numberOf(name, low, high) {
 /** Phones have no screen capture. */
 const noScreen = navigator.mediaDevices && !navigator.mediaDevices.getDisplayMedia;
 
-function fromAddress() {
+function applyQuery() {
   const wanted = query.get('source');
-  const radio = [...form.elements.source].find(({ value }) => value === wanted);
+  const radio = [...fields.source].find(({ value }) => value === wanted);
   if (radio && !(noScreen && wanted === 'screen')) radio.checked = true;
   const width = numberOf('width', 64, 4096);
   const height = numberOf('height', 64, 4096);
-  if (width && height) choose(form.elements.size, `${width}x${height}`, `${width} × ${height}`);
+  if (width && height) choose(fields.size, `${width}x${height}`, `${width} × ${height}`);
   const fps = numberOf('fps', 1, 120);
-  if (fps) choose(form.elements.fps, String(fps));
+  if (fps) choose(fields.fps, String(fps));
   const rate = numberOf('bitrate', 50_000, 50_000_000);
-  if (rate) choose(form.elements.bitrate, String(rate), bitrate(rate));
-  form.elements.layers.value = String(numberOf('layers', 1, 3) ?? 1);
-  if (query.get('camera') === 'back') form.elements.facing.value = 'environment';
-  if (query.get('audio') === '0') form.elements.audio.value = 'off';
-  const able = sendableCodecs(['H264', 'VP8', 'VP9', 'AV1']);
-  for (const option of form.elements.codec.options) {
-    if (!able.includes(option.value)) option.disabled = true;
+  if (rate) choose(fields.bitrate, String(rate), bitrate(rate));
+  fields.layers.value = String(numberOf('layers', 1, 3) ?? 1);
+  if (query.get('camera') === 'back') fields.facing.value = 'environment';
+  if (query.get('audio') === '0') fields.audio.value = 'off';
+  const sendable = sendableCodecs(['H264', 'VP8', 'VP9', 'AV1']);
+  for (const option of fields.codec.options) {
+    if (!sendable.includes(option.value)) option.disabled = true;
   }
   const codec = (query.get('codec') ?? '').toUpperCase().replace('.', '');
-  form.elements.codec.value = able.includes(codec) ? codec : able[0] ?? 'VP8';
+  fields.codec.value = sendable.includes(codec) ? codec : sendable[0] ?? 'VP8';
 }
 
 function settings() {
-  const [width, height] = form.elements.size.value.split('x').map(Number);
+  const [width, height] = fields.size.value.split('x').map(Number);
   return {
-    source: form.elements.source.value,
-    facing: form.elements.facing.value,
-    codec: form.elements.codec.value,
+    source: fields.source.value,
+    facing: fields.facing.value,
+    codec: fields.codec.value,
     width,
     height,
-    fps: Number(form.elements.fps.value),
-    bitrate: Number(form.elements.bitrate.value),
-    layers: Number(form.elements.layers.value),
-    audio: form.elements.audio.value === 'on',
+    fps: Number(fields.fps.value),
+    bitrate: Number(fields.bitrate.value),
+    layers: Number(fields.layers.value),
+    audio: fields.audio.value === 'on',
   };
 }
 
 /** @type {Partial<Record<string, string>>} */
-const REFUSED = {
-  NotAllowedError: 'The browser did not allow it.',
-  NotFoundError: 'There is no camera or no microphone. Without a microphone, switch the audio off.',
-  NotReadableError: 'The device is in use by something else.',
-  OverconstrainedError: 'The device cannot give this resolution or rate.',
+const CAPTURE_ERRORS = {
+  NotAllowedError: 'Permission was denied.',
+  NotFoundError: 'No camera or microphone was found. If you have no microphone, turn audio off.',
+  NotReadableError: 'The device is in use by another application.',
+  OverconstrainedError: 'The device does not support this resolution or frame rate.',
 };
 
 /**
@@ -130,7 +132,7 @@ async function open({ source: kind, facing, width, height, fps, audio }) {
     });
   }
   const devices = navigator.mediaDevices;
-  if (!devices) throw new Error('Cameras and screens need https, or an address on this machine.');
+  if (!devices) throw new Error('Camera and screen capture need HTTPS or localhost.');
   /** @type {MediaTrackConstraints} */
   const video = { width: { ideal: width }, height: { ideal: height }, frameRate: { ideal: fps } };
   // Only a preference: most devices other than phones have one camera.
@@ -147,14 +149,15 @@ async function start() {
   const chosen = settings();
   showNote(note, '');
   opening = true;
-  trouble = '';
+  sourceProblem = '';
   show();
   try {
     source = await open(chosen);
   } catch (error) {
     opening = false;
     show();
-    showNote(note, `The source did not open. ${REFUSED[error.name] ?? error.message}`);
+    const { name, message } = /** @type {Error} */ (error);
+    showNote(note, `Cannot open the source. ${CAPTURE_ERRORS[name] ?? message}`);
     find('#figures').hidden = false;
     return;
   }
@@ -167,11 +170,11 @@ async function start() {
   // For example, a headset that is switched off.
   opened.stream.getAudioTracks()[0]?.addEventListener('ended', () => {
     if (source !== opened) return;
-    trouble = 'The sound has ended: its device is gone. Stop and go live again with another one.';
+    sourceProblem = 'The audio device was disconnected. Stop, then go live with another one.';
     show();
   });
   // Cameras only: the track of a static shared screen is muted too.
-  if (chosen.source === 'camera') watchSilence(opened);
+  if (chosen.source === 'camera') watchMuting(opened);
   show();
   await publisher.start(opened.stream, chosen);
   if (publisher.phase === 'failed' && source === opened) closeSource();
@@ -181,17 +184,17 @@ async function start() {
  * Reports when the system suspends a device, as a phone does during a call.
  * @param {Source} opened
  */
-function watchSilence(opened) {
+function watchMuting(opened) {
   const tracks = opened.stream.getTracks();
-  const tell = () => {
+  const report = () => {
     if (source !== opened || tracks.some(({ readyState }) => readyState === 'ended')) return;
-    const kinds = tracks.filter(({ muted }) => muted).map(({ kind }) => (kind === 'audio' ? 'sound' : 'picture'));
-    trouble = kinds.length ? `There is no ${kinds.join(' and no ')} now: the system has taken the device away.` : '';
+    const kinds = tracks.filter(({ muted }) => muted).map(({ kind }) => kind);
+    sourceProblem = kinds.length ? `No ${kinds.join(' or ')}: the system has suspended the device.` : '';
     show();
   };
   for (const track of tracks) {
-    track.addEventListener('mute', tell);
-    track.addEventListener('unmute', tell);
+    track.addEventListener('mute', report);
+    track.addEventListener('unmute', report);
   }
 }
 
@@ -210,48 +213,47 @@ function stop() {
 
 function show() {
   const { phase, message } = publisher;
-  showPill(find('#state'), ...MOODS[phase]);
-  showNote(note, message || (source ? trouble : ''), phase === 'failed' ? 'bad' : 'warn');
+  showPill(find('#state'), ...STATUS[phase]);
+  showNote(note, message || (source ? sourceProblem : ''), phase === 'failed' ? 'bad' : 'warn');
   if (phase !== 'live') liveSince = null;
   else liveSince ??= Date.now();
   find('#over').hidden = source !== null;
   // Hide the stats when off air: on a phone they would push the settings off the screen.
   find('#stats').hidden = source === null;
   find('#figures').hidden = source === null && note.hidden;
-  find('#spark').toggleAttribute('hidden', phase !== 'live');
-  const [on, off] = [find('#start'), find('#stop')];
+  find('#spark', SVGElement).toggleAttribute('hidden', phase !== 'live');
   // Both buttons are disabled during the permission prompt, so neither has the focus.
-  const focused = awaited ?? document.activeElement;
-  on.disabled = source !== null || opening;
-  off.disabled = source === null;
+  const focused = focusedBefore ?? document.activeElement;
+  startButton.disabled = source !== null || opening;
+  stopButton.disabled = source === null;
   // A disabled button loses the focus: pass it to the other one.
-  if (focused === on && on.disabled) off.focus();
-  if (focused === off && off.disabled) on.focus();
-  if (focused === on && !on.disabled) on.focus();
-  awaited = opening && focused === on ? on : null;
-  for (const field of form.querySelectorAll('input, select')) {
+  if (focused === startButton && startButton.disabled) stopButton.focus();
+  if (focused === stopButton && stopButton.disabled) startButton.focus();
+  if (focused === startButton && !startButton.disabled) startButton.focus();
+  focusedBefore = opening && focused === startButton ? startButton : null;
+  for (const field of [...form.querySelectorAll('input'), ...form.querySelectorAll('select')]) {
     field.disabled = source !== null || opening || (noScreen && field.value === 'screen');
   }
 }
 
-function showFigures() {
+function updateStats() {
   const { stats } = publisher;
   showStats(find('#stats'), [
     ['On air', liveSince ? lasted((Date.now() - liveSince) / 1000) : '–'],
-    ['Bit rate', bitrate(stats.bitrate)],
-    ['Frames a second', number(stats.fps)],
-    ['Picture', stats.width ? `${stats.width} × ${stats.height}` : '–'],
+    ['Bitrate', bitrate(stats.bitrate)],
+    ['Frame rate', number(stats.fps, 0, ' fps')],
+    ['Resolution', stats.width ? `${stats.width} × ${stats.height}` : '–'],
     ['Round trip', milliseconds(stats.rttMs)],
-    ['Packets lost', number(stats.lossPercent, 1, ' %')],
-    ['Encoding a frame', number(stats.encodeMs, 1, ' ms')],
-    ['Held back by', LIMITS[stats.limited] ?? '–'],
+    ['Packet loss', number(stats.lossPercent, 1, ' %')],
+    ['Encode time', number(stats.encodeMs, 1, ' ms')],
+    ['Limited by', LIMITS[stats.limited ?? ''] ?? '–'],
     ['Codecs', [stats.codec, stats.audioCodec].filter(Boolean).join(' + ') || '–'],
   ]);
 }
 
 async function measure() {
   await publisher.measure().catch(console.error);
-  showFigures();
+  updateStats();
   keepScreenOn(source !== null && !document.hidden);
   if (publisher.phase === 'live') spark.add(publisher.stats.bitrate);
   setTimeout(measure, MEASURE_MS);
@@ -259,25 +261,25 @@ async function measure() {
 
 document.title = `Publish ${stream} · Headwater`;
 find('#stream').textContent = stream;
-find('#watch').href = `/play/${stream}`;
+find('#watch', HTMLAnchorElement).href = `/play/${stream}`;
 form.addEventListener('submit', (event) => {
   event.preventDefault();
   start();
 });
-find('#stop').addEventListener('click', stop);
+stopButton.addEventListener('click', stop);
 window.addEventListener('pagehide', () => publisher.stop());
 // An accidental navigation or reload would end the broadcast.
 window.addEventListener('beforeunload', (event) => { if (source) event.preventDefault(); });
-const lacks = window.RTCPeerConnection ? '' : 'This browser has no WebRTC, or it is switched off.';
-if (!lacks) fromAddress();
+const unsupported = window.RTCPeerConnection ? '' : 'WebRTC is missing or disabled in this browser.';
+if (!unsupported) applyQuery();
 show();
 measure();
 followClock(window.location.origin);
 servers.follow();
-if (lacks || !validName(stream)) {
-  showNote(note, lacks || 'That is not a valid stream name.');
+if (unsupported || !validName(stream)) {
+  showNote(note, unsupported || 'That is not a valid stream name.');
   find('#figures').hidden = false;
-  find('#start').disabled = true;
+  startButton.disabled = true;
 } else if (query.get('autostart') === '1' && settings().source === 'pattern') {
   // A link must not put a user's camera on air; that needs a click.
   start();

@@ -1,32 +1,33 @@
 // WHIP client: publishes, reconnects, fails over to other nodes, and collects stats.
-import { json, withToken } from './api.js';
+import { NodeError, UNAVAILABLE, hasStatus, json, messageOf, withToken } from './api.js';
 import { KICKED, Session, UNREACHED, codecOf, lost, pathOf, retryDelay } from './webrtc.js';
 import { PROBE_MS, lives, pause } from './servers.js';
 
 /** @import { Servers } from './servers.js' */
 /** @import { Encoding, PublisherPhase, PublisherStats, StreamStatus } from './types.js' */
 
-const TAKEN = 'Someone else has taken the stream over.';
+const TAKEN_OVER = 'Someone else has taken the stream over.';
 /** Timeout of the request for the stream's current publisher. */
-const ASK_MS = 3000;
+const QUERY_TIMEOUT_MS = 3000;
 /** Polling for the new publisher after a takeover: the cluster has to agree on it first. */
-const TAKING_MS = 250;
-const TAKING_TRIES = 20;
-const ELSEWHERE = [0, 502, 503, 504];
+const TAKEOVER_POLL_MS = 250;
+const TAKEOVER_POLLS = 20;
 /** Statuses after which the node may have created a session whose answer was lost. */
 const UNANSWERED = [0, 502, 504];
 /** How long such an orphaned session may last. */
-const HELD_MS = 20_000;
+const ORPHAN_MS = 20_000;
 
 /**
  * The browser's formats of one video codec, best first, and its repair formats.
  * @param {string} name
  */
 function codecsFor(name) {
-  const all = RTCRtpSender.getCapabilities('video').codecs;
+  const all = RTCRtpSender.getCapabilities('video')?.codecs ?? [];
   const wanted = all.filter(({ mimeType }) => mimeType.toLowerCase() === `video/${name.toLowerCase()}`);
-  // Prefer the most widely decoded H.264: constrained baseline, non-interleaved packetization.
-  /** @param {RTCRtpCodec} codec */
+  /**
+   * Prefers the most widely decoded H.264: constrained baseline, non-interleaved packetization.
+   * @param {RTCRtpCodec} codec
+   */
   const score = ({ sdpFmtpLine = '' }) =>
     (sdpFmtpLine.includes('packetization-mode=1') ? 2 : 0) + (sdpFmtpLine.includes('42e01f') ? 1 : 0);
   wanted.sort((a, b) => score(b) - score(a));
@@ -52,11 +53,11 @@ function encodingsOf({ codec, bitrate, fps, layers = 1 }) {
   if (layers < 2) return [{ maxBitrate: bitrate, maxFramerate: fps }];
   // Without a scalability mode, VP9 and AV1 send SVC instead of independent layers.
   const mode = /VP9|AV1/i.test(codec) ? { scalabilityMode: 'L1T1' } : {};
-  return Array.from({ length: layers }, (_, place) => {
-    const scale = 2 ** place;
+  return Array.from({ length: layers }, (_, index) => {
+    const scale = 2 ** index;
     // A quarter of the pixels needs more than a quarter of the bitrate.
     const maxBitrate = Math.round(bitrate / scale ** 1.5);
-    return { rid: `l${place}`, scaleResolutionDownBy: scale, maxBitrate, maxFramerate: fps, ...mode };
+    return { rid: `l${index}`, scaleResolutionDownBy: scale, maxBitrate, maxFramerate: fps, ...mode };
   });
 }
 
@@ -78,14 +79,14 @@ export class Publisher {
   /** @type {RTCPeerConnection | null} */
   #pc = null;
   /** @type {{at: number, bytes: number, frames: number, encodeTime: number} | null} */
-  #before = null;
+  #previous = null;
   /**
    * The ids of this publisher's sessions since `start`.
    * @type {string[]}
    */
   #ids = [];
   /** Until this time, a session that sends nothing may be our own orphaned one. */
-  #heldUntil = 0;
+  #orphanUntil = 0;
 
   /**
    * @param {string} stream
@@ -121,55 +122,55 @@ export class Publisher {
     let tries = 0;
     let published = false;
     while (!run.signal.aborted) {
-      this.#show(tries === 0 ? 'connecting' : 'retrying', this.message);
+      this.#setPhase(tries === 0 ? 'connecting' : 'retrying', this.message);
       // Another publisher may have taken over while this one was disconnected.
-      if (published && tries > 0 && await this.#replaced(run.signal)) {
-        if (!run.signal.aborted) this.#fail(TAKEN);
+      if (published && tries > 0 && await this.#isReplaced(run.signal)) {
+        if (!run.signal.aborted) this.#fail(TAKEN_OVER);
         return;
       }
       if (run.signal.aborted) break;
       try {
-        await this.#once(media, options, run.signal);
+        const session = await this.#runSession(media, options, run.signal);
         if (run.signal.aborted) break;
-        const { reached } = this.#session;
-        this.#show('retrying', reached ? 'Connection lost, connecting again' : UNREACHED);
+        const { reached } = session;
+        this.#setPhase('retrying', reached ? 'Connection lost, reconnecting' : UNREACHED);
         published ||= reached;
         // A publisher that never had the stream cannot have been replaced.
-        const first = published && this.#replaced(run.signal);
-        const farewell = await this.#session.farewell();
-        let replaced = await first;
-        const kicked = farewell === 'session-kicked';
-        const mustGo = farewell === 'session-replaced';
-        for (let asked = 0; mustGo && replaced === false && asked < TAKING_TRIES; asked += 1) {
-          await pause(TAKING_MS, run.signal);
+        const firstCheck = published && this.#isReplaced(run.signal);
+        const endReason = await session.fetchEndReason();
+        let replaced = await firstCheck;
+        const kicked = endReason === 'session-kicked';
+        const takenOver = endReason === 'session-replaced';
+        for (let polls = 0; takenOver && replaced === false && polls < TAKEOVER_POLLS; polls += 1) {
+          await pause(TAKEOVER_POLL_MS, run.signal);
           if (run.signal.aborted) break;
-          replaced = await this.#replaced(run.signal);
+          replaced = await this.#isReplaced(run.signal);
         }
         if (run.signal.aborted) break;
-        if (kicked || (replaced ?? mustGo)) {
-          this.#fail(kicked ? KICKED : TAKEN);
+        if (kicked || (replaced ?? takenOver)) {
+          this.#fail(kicked ? KICKED : TAKEN_OVER);
           return;
         }
         // Probe first: an offer to a dead host would wait for its full timeout.
-        if (!reached || !await lives(this.#server, PROBE_MS * 2)) this.#moveOn();
+        if (!reached || !await lives(this.#server, PROBE_MS * 2)) this.#nextServer();
         if (run.signal.aborted) break;
         tries = 0;
         this.reconnects += 1;
       } catch (error) {
         if (run.signal.aborted) break;
         // A 409 on a retry is temporary: the node may still have our previous session.
-        const refused = [400, 401, 403, 415, 422].includes(error.status)
-          || (error.status === 409 && this.reconnects === 0 && tries === 0);
-        this.#show(refused ? 'failed' : 'retrying', error.message);
+        const refused = hasStatus(error, 400, 401, 403, 415, 422)
+          || (hasStatus(error, 409) && this.reconnects === 0 && tries === 0);
+        this.#setPhase(refused ? 'failed' : 'retrying', messageOf(error));
         if (refused) {
           this.#run = null;
           return;
         }
-        if (UNANSWERED.includes(error.status)) this.#heldUntil = performance.now() + HELD_MS;
+        if (hasStatus(error, ...UNANSWERED)) this.#orphanUntil = performance.now() + ORPHAN_MS;
         const server = this.#server;
         // After one lost answer, retry on the same node: it knows best about its own sessions.
-        const stays = error.status === 0 && tries === 0 && await lives(server, PROBE_MS * 2);
-        if (ELSEWHERE.includes(error.status) && !stays) this.#moveOn();
+        const retryHere = hasStatus(error, 0) && tries === 0 && await lives(server, PROBE_MS * 2);
+        if (hasStatus(error, ...UNAVAILABLE) && !retryHere) this.#nextServer();
         // One node's `Retry-After` does not apply to the next.
         await pause(retryDelay(tries, this.#server === server ? error : null), run.signal);
         tries += 1;
@@ -185,7 +186,7 @@ export class Publisher {
    * @param {string} message
    */
   #fail(message) {
-    this.#show('failed', message);
+    this.#setPhase('failed', message);
     this.#run = null;
   }
 
@@ -194,11 +195,11 @@ export class Publisher {
     this.#run = null;
     this.#close();
     this.stats = {};
-    this.#show('idle', '');
+    this.#setPhase('idle', '');
   }
 
   /** Switches to the next node, because the current one is down, full or draining. */
-  #moveOn() {
+  #nextServer() {
     const all = this.#servers.list;
     this.#server = all[(all.indexOf(this.#server) + 1) % all.length] ?? this.#server;
   }
@@ -208,19 +209,20 @@ export class Publisher {
    * other forever on a node that allows takeovers. Null if the node does not say.
    * @param {AbortSignal} signal
    */
-  async #replaced(signal) {
+  async #isReplaced(signal) {
     while (!signal.aborted) {
-      const asked = { signal: AbortSignal.timeout(ASK_MS) };
-      const told = await json(`${this.#server.url}/api/v1/streams/${this.#stream}`, asked)
-        .catch((error) => (error.slug === 'stream-not-found' ? error.members : null));
-      if (!told) return null;
+      const url = `${this.#server.url}/api/v1/streams/${this.#stream}`;
+      const status = /** @type {StreamStatus | null} */ (
+        await json(url, { signal: AbortSignal.timeout(QUERY_TIMEOUT_MS) })
+          .catch((error) => (error.slug === 'stream-not-found' ? error.members : null)));
+      if (!status) return null;
       // Remote callers see only a prefix of the id.
-      const other = told.publisher?.id ?? told.publisher_elsewhere;
+      const other = status.publisher?.id ?? status.publisher_elsewhere;
       if (!other || this.#ids.some((own) => own.startsWith(other))) return false;
-      if (performance.now() > this.#heldUntil || told.publisher?.frames_in > 0) return true;
-      if (told.publisher) return false;
+      if (performance.now() > this.#orphanUntil || (status.publisher?.frames_in ?? 0) > 0) return true;
+      if (status.publisher) return false;
       // Only the node that has the session knows whether it is sending.
-      await pause(4 * TAKING_MS, signal);
+      await pause(4 * TAKEOVER_POLL_MS, signal);
     }
     return null;
   }
@@ -231,31 +233,33 @@ export class Publisher {
    * @param {Encoding} options
    * @param {AbortSignal} signal
    */
-  async #once(media, options, signal) {
+  async #runSession(media, options, signal) {
     const { codec } = options;
     const pc = new RTCPeerConnection({ bundlePolicy: 'max-bundle' });
     this.#pc = pc;
-    this.#session = new Session(pc);
-    this.#before = null;
+    const session = new Session(pc);
+    this.#session = session;
+    this.#previous = null;
     for (const track of media.getTracks()) {
       const sendEncodings = track.kind === 'video' ? encodingsOf(options) : [{}];
       const transceiver = pc.addTransceiver(track, { direction: 'sendonly', streams: [media], sendEncodings });
       if (track.kind !== 'video') continue;
       const [wanted, repair] = codecsFor(codec);
       if (wanted.length === 0) {
-        throw Object.assign(new Error(`This browser cannot send ${codec}.`), { status: 422 });
+        throw new NodeError(422, 'unsupported-codec', `This browser cannot send ${codec}.`, null);
       }
       transceiver.setCodecPreferences([...wanted, ...repair]);
     }
     // Listen before the offer: the connection may come up while the answer is being applied.
     pc.addEventListener('connectionstatechange', () => {
-      if (pc.connectionState === 'connected' && !signal.aborted) this.#show('live', '');
+      if (pc.connectionState === 'connected' && !signal.aborted) this.#setPhase('live', '');
     });
-    await this.#session.open(withToken(`${this.#server.url}/whip/${this.#stream}`), signal);
-    if (this.location) this.#ids.push(this.location.split('/').pop());
+    await session.open(withToken(`${this.#server.url}/whip/${this.#stream}`), signal);
+    if (this.location) this.#ids.push(this.location.slice(this.location.lastIndexOf('/') + 1));
     await this.#keepResolution(pc);
     const aborted = new Promise((resolve) => { signal.addEventListener('abort', resolve, { once: true }); });
     await Promise.race([lost(pc), aborted]);
+    return session;
   }
 
   /**
@@ -281,7 +285,7 @@ export class Publisher {
    * @param {PublisherPhase} phase
    * @param {string} message
    */
-  #show(phase, message) {
+  #setPhase(phase, message) {
     this.phase = phase;
     this.message = message;
     this.#onChange();
@@ -296,27 +300,29 @@ export class Publisher {
     }
     const report = await pc.getStats();
     const all = [...report.values()];
+    /** @type {RTCOutboundRtpStreamStats[]} */
     const sent = all.filter((one) => one.type === 'outbound-rtp');
     // The largest simulcast layer.
     const video = sent.filter((one) => one.kind === 'video')
       .sort((one, other) => (other.frameWidth ?? 0) - (one.frameWidth ?? 0))[0];
     const audio = sent.find((one) => one.kind === 'audio');
+    /** @type {{fractionLost?: number} | undefined} */
     const remote = all.find((one) => one.type === 'remote-inbound-rtp' && one.kind === (video ? 'video' : 'audio'));
-    const path = pathOf(report);
+    const rtt = pathOf(report).currentRoundTripTime;
     const now = {
       at: performance.now(),
       bytes: sent.reduce((sum, one) => sum + (one.bytesSent ?? 0), 0),
       frames: video?.framesEncoded ?? 0,
-      busy: video?.totalEncodeTime ?? 0,
+      encodeTime: video?.totalEncodeTime ?? 0,
     };
-    const before = this.#before ?? now;
-    this.#before = now;
-    const seconds = (now.at - before.at) / 1000;
-    const frames = now.frames - before.frames;
+    const previous = this.#previous ?? now;
+    this.#previous = now;
+    const seconds = (now.at - previous.at) / 1000;
+    const frames = now.frames - previous.frames;
     this.stats = {
-      bitrate: seconds > 0 ? ((now.bytes - before.bytes) * 8) / seconds : null,
+      bitrate: seconds > 0 ? ((now.bytes - previous.bytes) * 8) / seconds : null,
       fps: seconds > 0 ? frames / seconds : null,
-      encodeMs: frames > 0 ? ((now.busy - before.busy) / frames) * 1000 : null,
+      encodeMs: frames > 0 ? ((now.encodeTime - previous.encodeTime) / frames) * 1000 : null,
       width: video?.frameWidth ?? null,
       height: video?.frameHeight ?? null,
       codec: codecOf(report, video),
@@ -324,8 +330,8 @@ export class Publisher {
       keyframes: video?.keyFramesEncoded ?? null,
       plis: video?.pliCount ?? null,
       limited: video?.qualityLimitationReason ?? null,
-      rttMs: Number.isFinite(path.currentRoundTripTime) ? path.currentRoundTripTime * 1000 : null,
-      lossPercent: Number.isFinite(remote?.fractionLost) ? remote.fractionLost * 100 : null,
+      rttMs: rtt === undefined ? null : rtt * 1000,
+      lossPercent: remote?.fractionLost === undefined ? null : remote.fractionLost * 100,
       framesSent: video?.framesSent ?? 0,
     };
   }

@@ -1,10 +1,10 @@
 // The quality menu, for streams with simulcast layers.
-import { bitrate, element } from './ui.js';
+import { bitrate, element, find } from './ui.js';
 
 /** @import { WhepPlayer } from './whep.js' */
 
 /** Minimum interval between requests for the list of layers. */
-const LOOK_MS = 2000;
+const REFRESH_MS = 2000;
 
 /**
  * Adds the menu to a player's panel. It is hidden unless there is a choice.
@@ -13,22 +13,22 @@ const LOOK_MS = 2000;
 export function offerQuality({ root, player, video }) {
   const select = element('select', { 'aria-label': 'Quality' });
   select.hidden = true;
-  root.querySelector('.body > .actions').append(select);
-  let looked = -Infinity;
-  let shape = '';
+  find('.body > .actions', HTMLElement, root).append(select);
+  let refreshedAt = -Infinity;
+  let shownKey = '';
 
-  const look = async () => {
-    if (!player.running || performance.now() - looked < LOOK_MS) return;
-    looked = performance.now();
+  const refresh = async () => {
+    if (!player.running || performance.now() - refreshedAt < REFRESH_MS) return;
+    refreshedAt = performance.now();
     const found = await player.layers().catch(() => []);
     const layers = found.filter((layer) => layer.bitrate || layer.rid === player.layer);
     select.hidden = layers.length < 2 && !player.layer;
     const options = layers.map(({ rid, width, height, bitrate: rate }) =>
       [`${width} × ${height}${rate ? `, ${bitrate(rate)}` : ''}`, rid]);
     // A change of bitrate alone does not rebuild the menu: the user may have it open.
-    const now = layers.map(({ rid, width, height }) => `${rid} ${width} ${height}`).join();
-    if (now !== shape) {
-      shape = now;
+    const key = layers.map(({ rid, width, height }) => `${rid} ${width} ${height}`).join();
+    if (key !== shownKey) {
+      shownKey = key;
       select.replaceChildren(...[['Best quality', ''], ...options].map(([text, rid]) => new Option(text, rid)));
     }
     select.value = player.layer ?? '';
@@ -37,6 +37,6 @@ export function offerQuality({ root, player, video }) {
   select.addEventListener('change', () => {
     player.choose(select.value).catch(({ message }) => console.info(message));
   });
-  for (const name of ['pointerenter', 'focusin']) root.addEventListener(name, look);
-  video.addEventListener('resize', look);
+  for (const name of ['pointerenter', 'focusin']) root.addEventListener(name, refresh);
+  video.addEventListener('resize', refresh);
 }

@@ -1,6 +1,6 @@
 // Node selection and failover. Every node of a cluster serves the same streams under the same URLs,
 // so a player can switch nodes at any time.
-import { firstOf, json, request, withToken } from './api.js';
+import { UNAVAILABLE, firstOf, hasStatus, json, request, withToken } from './api.js';
 
 /** @import { Cluster, ClusterNode } from './types.js' */
 
@@ -21,7 +21,7 @@ const TICK_MS = 100;
  */
 const SILENCE_MS = 400;
 /** The same, if a probe of that node from this page has just failed. */
-const DOUBT_MS = 150;
+const SUSPECT_SILENCE_MS = 150;
 /** A reachable node with nothing to send, as when the publisher is away, is probed less often. */
 const SILENCE_MAX_MS = 2000;
 /** Probe timeout. It doubles while no node answers, since the viewer's link may be slow. */
@@ -30,22 +30,21 @@ const PROBE_MAX_MS = 4000;
 /** Head start of each node over the next when all are probed. */
 const STAGGER_MS = 100;
 /** How long a node that failed or was full is avoided. */
-const FAILED_MS = 10_000;
+const AVOID_MS = 10_000;
 /** Backoff between rounds in which no node answered. */
 const BACK_OFF_FIRST_MS = 250;
 const BACK_OFF_MAX_MS = 5000;
 /** Refresh interval of the node list. */
 const REFRESH_MS = 30_000;
 const SERVERS_MAX = 32;
-const ELSEWHERE = [502, 503, 504];
 
 /**
  * Exponential backoff in milliseconds, jittered so that viewers do not retry in lockstep.
  * @param {number} tries
  * @param {number} random from 0 to 1
  */
-export function backOff(tries, chance = Math.random()) {
-  return Math.min(BACK_OFF_FIRST_MS * 2 ** tries, BACK_OFF_MAX_MS) * (0.5 + chance / 2);
+export function backOff(tries, random = Math.random()) {
+  return Math.min(BACK_OFF_FIRST_MS * 2 ** tries, BACK_OFF_MAX_MS) * (0.5 + random / 2);
 }
 
 /**
@@ -69,7 +68,7 @@ export function baseOf(text, page = window.location.href) {
 /** IP addresses and names that are local to one network. */
 const PRIVATE = /^\[|^[\d.]+$|^[^.]+$|\.(home|lan|local|internal|localhost|home\.arpa)$/;
 /** Public suffixes such as `co.uk` and `com.au`. */
-const SHARED = /^(ac|co|com|edu|gov|net|org)\.[a-z]{2}$/;
+const PUBLIC_SUFFIX = /^(ac|co|com|edu|gov|net|org)\.[a-z]{2}$/;
 
 /**
  * Whether a link may make `page` play from `base`: only within the same domain, unless the page has
@@ -80,8 +79,8 @@ const SHARED = /^(ac|co|com|edu|gov|net|org)\.[a-z]{2}$/;
 export function isRelated(base, page = window.location.href) {
   const [own, other] = [page, base].map((url) => new URL(url).hostname);
   if (own === other || PRIVATE.test(own)) return true;
-  const above = own.slice(own.indexOf('.') + 1);
-  const domain = above.includes('.') && !SHARED.test(above) ? above : own;
+  const parent = own.slice(own.indexOf('.') + 1);
+  const domain = parent.includes('.') && !PUBLIC_SUFFIX.test(parent) ? parent : own;
   return other === domain || other.endsWith(`.${domain}`);
 }
 
@@ -90,7 +89,7 @@ export function isRelated(base, page = window.location.href) {
  * @param {string} name
  * @returns {Server}
  */
-function nodeAt(url, name) {
+function newServer(url, name) {
   return { url, name, failedAt: -Infinity, refusedAt: -Infinity };
 }
 
@@ -99,8 +98,8 @@ function nodeAt(url, name) {
  * @param {T[]} list
  */
 function shuffled(list) {
-  const keys = new Map(list.map((one) => [one, Math.random()]));
-  return list.toSorted((a, b) => keys.get(a) - keys.get(b));
+  return list.map((item) => ({ item, key: Math.random() }))
+    .sort((a, b) => a.key - b.key).map(({ item }) => item);
 }
 
 /**
@@ -111,37 +110,39 @@ function shuffled(list) {
  */
 export function pause(milliseconds, signal) {
   return new Promise((resolve) => {
-    let timer = null;
-    const over = () => {
+    const finish = () => {
       clearTimeout(timer);
-      signal?.removeEventListener('abort', over);
+      signal?.removeEventListener('abort', finish);
       resolve();
     };
-    timer = setTimeout(over, milliseconds);
-    signal?.addEventListener('abort', over);
-    if (signal?.aborted) over();
+    const timer = setTimeout(finish, milliseconds);
+    signal?.addEventListener('abort', finish);
+    if (signal?.aborted) finish();
   });
 }
 
 /** The known nodes: those in `?servers=`, or else the page's own node and its cluster. */
 export class Servers {
   list;
-  #given;
-  #fits;
+  #explicit;
+  #filter;
 
   /**
    * @param {string} text comma-separated base URLs to use instead of the cluster's
    * @param {(node: ClusterNode) => boolean} filter which of the cluster's nodes may be used
    */
-  constructor(text = new URLSearchParams(window.location.search).get('servers') ?? '', fits = () => true) {
-    this.#fits = fits;
-    const asked = [...new Set(text.split(',').map((one) => baseOf(one)).filter(Boolean))];
-    const bases = asked.filter((base) => isRelated(base));
-    if (bases.length < asked.length) console.warn('not of this site’s domain:', asked.filter((one) => !bases.includes(one)));
+  constructor(text = new URLSearchParams(window.location.search).get('servers') ?? '', filter = () => true) {
+    this.#filter = filter;
+    const candidates = [...new Set(text.split(',').map((one) => baseOf(one)).filter((base) => base !== null))];
+    const bases = candidates.filter((base) => isRelated(base));
+    if (bases.length < candidates.length) {
+      const rejected = candidates.filter((one) => !bases.includes(one));
+      console.warn('ignoring servers outside this site’s domain:', rejected);
+    }
     // If any were rejected, the cluster's own nodes are added.
-    this.#given = bases.length > 0 && bases.length === asked.length;
-    if (!this.#given && !bases.includes(window.location.origin)) bases.push(window.location.origin);
-    this.list = bases.slice(0, SERVERS_MAX).map((url) => nodeAt(url, new URL(url).host));
+    this.#explicit = bases.length > 0 && bases.length === candidates.length;
+    if (!this.#explicit && !bases.includes(window.location.origin)) bases.push(window.location.origin);
+    this.list = bases.slice(0, SERVERS_MAX).map((url) => newServer(url, new URL(url).host));
   }
 
   get several() {
@@ -152,7 +153,7 @@ export class Servers {
   async follow() {
     for (;;) {
       try {
-        this.#take(await json('/api/v1/cluster'));
+        this.#merge(/** @type {Cluster} */ (await json('/api/v1/cluster')));
       } catch {
         // The route is restricted to operators, or the node is down: keep the list.
       }
@@ -165,20 +166,20 @@ export class Servers {
    * in the region of the page's node come first.
    * @param {Cluster} cluster
    */
-  #take({ this: own, nodes }) {
+  #merge({ this: own, nodes }) {
     const region = nodes?.find((node) => node.id === own)?.region;
-    for (const node of shuffled(nodes ?? []).filter((one) => one.id === own || this.#fits(one))) {
-      const bases = (node.http ?? []).map((one) => baseOf(one)).filter(Boolean);
+    for (const node of shuffled(nodes ?? []).filter((one) => one.id === own || this.#filter(one))) {
+      const bases = (node.http ?? []).map((one) => baseOf(one)).filter((base) => base !== null);
       if (node.id === own) bases.unshift(window.location.origin);
       const known = this.list.find(({ url }) => bases.includes(url));
       if (known) {
         known.name = node.name;
-      } else if (!this.#given && bases.length > 0 && node.state === 'up' && this.list.length < SERVERS_MAX) {
-        this.list.push({ ...nodeAt(bases[0], node.name), isFar: node.region !== region });
+      } else if (!this.#explicit && bases.length > 0 && node.state === 'up' && this.list.length < SERVERS_MAX) {
+        this.list.push({ ...newServer(bases[0], node.name), inOtherRegion: node.region !== region });
       }
     }
     // Region outranks the time of discovery. The sort is stable, so the page's node stays first.
-    this.list.sort((a, b) => Number(a.isFar ?? false) - Number(b.isFar ?? false));
+    this.list.sort((a, b) => Number(a.inOtherRegion ?? false) - Number(b.inOtherRegion ?? false));
   }
 }
 
@@ -187,8 +188,8 @@ export class Servers {
  * @param {Server} server
  * @param {number} timeoutMs
  */
-export function lives(server, limitMs) {
-  server.probe ??= probe(server, limitMs).finally(() => { server.probe = null; });
+export function lives(server, timeoutMs) {
+  server.probe ??= probe(server, timeoutMs).finally(() => { server.probe = null; });
   return server.probe;
 }
 
@@ -196,10 +197,10 @@ export function lives(server, limitMs) {
  * @param {Server} server
  * @param {number} timeoutMs
  */
-async function probe(server, limitMs) {
+async function probe(server, timeoutMs) {
   try {
     await fetch(`${server.url}/healthz`, {
-      mode: 'no-cors', cache: 'no-store', credentials: 'omit', signal: AbortSignal.timeout(limitMs),
+      mode: 'no-cors', cache: 'no-store', credentials: 'omit', signal: AbortSignal.timeout(timeoutMs),
     });
     server.failedAt = -Infinity;
     return true;
@@ -214,7 +215,7 @@ async function probe(server, limitMs) {
  * @param {Server} server
  * @returns {Promise<string | null>}
  */
-async function standing(server) {
+async function readiness(server) {
   try {
     const signal = AbortSignal.timeout(PROBE_MS);
     const response = await fetch(`${server.url}/readyz`, { cache: 'no-store', credentials: 'omit', signal });
@@ -234,23 +235,23 @@ export class Route {
    */
   moved = null;
   /** True if no node answered in the last round of probes. */
-  stranded = false;
+  allDown = false;
   /**
    * If set, polled for activity that is not reported through `noteActivity`.
    * @type {(() => boolean) | null}
    */
-  evidence = null;
+  isReceiving = null;
   #servers;
   #server;
-  #home;
+  #canonicalBase;
   #onChange;
   /** @type {number | null} */
   #timer = null;
-  #heardAt = 0;
-  #patience = SILENCE_MS;
+  #lastActivity = 0;
+  #silenceLimitMs = SILENCE_MS;
   #pending = 0;
   /** @type {Promise<Server | null> | null} */
-  #looking = null;
+  #search = null;
   #leaving = new AbortController();
 
   /**
@@ -260,7 +261,7 @@ export class Route {
   constructor(servers, onChange = () => {}) {
     this.#servers = servers;
     [this.#server] = servers.list;
-    this.#home = this.#server.url;
+    this.#canonicalBase = this.#server.url;
     this.#onChange = onChange;
   }
 
@@ -291,8 +292,8 @@ export class Route {
    * The URL of `path` that stays the same across failovers.
    * @param {string} path
    */
-  lasting(path) {
-    return withToken(`${this.#home}${path}`);
+  canonicalUrl(path) {
+    return withToken(`${this.#canonicalBase}${path}`);
   }
 
   /**
@@ -300,8 +301,8 @@ export class Route {
    * @param {string} url
    * @param {Server} server
    */
-  at(url, server) {
-    return swap(url, this.#home, server.url);
+  toServerUrl(url, server) {
+    return rebase(url, this.#canonicalBase, server.url);
   }
 
   /**
@@ -309,14 +310,14 @@ export class Route {
    * @param {string} url
    * @param {Server} server
    */
-  from(url, server) {
-    return swap(url, server.url, this.#home);
+  toCanonicalUrl(url, server) {
+    return rebase(url, server.url, this.#canonicalBase);
   }
 
   /** The other nodes, except those that failed recently. */
-  others() {
+  otherServers() {
     const now = performance.now();
-    return this.#servers.list.filter((one) => one !== this.#server && now - one.failedAt >= FAILED_MS);
+    return this.#servers.list.filter((one) => one !== this.#server && now - one.failedAt >= AVOID_MS);
   }
 
   /**
@@ -324,46 +325,46 @@ export class Route {
    * @param {Set<Server>} tried
    */
   async successor(tried) {
-    const others = this.others();
-    if (others.length === 0 || await standing(this.#server) !== 'draining') return null;
+    const others = this.otherServers();
+    if (others.length === 0 || await readiness(this.#server) !== 'draining') return null;
     if (others.every((server) => tried.has(server))) tried.clear();
-    const asked = others.filter((server) => !tried.has(server)).map(async (server, place) => {
-      await pause(place * STAGGER_MS);
-      if (await standing(server) !== 'ok') throw new Error('not ready');
+    const candidates = others.filter((server) => !tried.has(server)).map(async (server, index) => {
+      await pause(index * STAGGER_MS);
+      if (await readiness(server) !== 'ok') throw new Error('not ready');
       return server;
     });
-    return Promise.any(asked).catch(() => null);
+    return Promise.any(candidates).catch(() => null);
   }
 
   /**
    * Switches to `server`, from which the player already receives the stream.
    * @param {Server} server
    */
-  go(server) {
-    this.#settle(server, true);
+  moveTo(server) {
+    this.#use(server, true);
   }
 
   start() {
-    this.heard();
+    this.noteActivity();
     this.#timer ??= setInterval(() => this.#tick(), TICK_MS);
   }
 
   stop() {
-    clearInterval(this.#timer);
+    if (this.#timer !== null) clearInterval(this.#timer);
     this.#timer = null;
-    this.stranded = false;
-    this.evidence = null;
+    this.allDown = false;
+    this.isReceiving = null;
   }
 
   /** Records that the node has sent something. */
-  heard() {
-    this.#heardAt = performance.now();
-    this.#patience = SILENCE_MS;
+  noteActivity() {
+    this.#lastActivity = performance.now();
+    this.#silenceLimitMs = SILENCE_MS;
   }
 
   /** Marks a request as pending until the returned function is called. */
-  awaiting() {
-    if (this.#pending === 0) this.heard();
+  trackRequest() {
+    if (this.#pending === 0) this.noteActivity();
     this.#pending += 1;
     let open = true;
     return () => {
@@ -373,16 +374,16 @@ export class Route {
   }
 
   #tick() {
-    if (!this.several || this.#looking) return;
-    if (this.evidence?.()) this.heard();
-    if (this.#pending === 0 && !this.evidence) return;
+    if (!this.several || this.#search) return;
+    if (this.isReceiving?.()) this.noteActivity();
+    if (this.#pending === 0 && !this.isReceiving) return;
     const now = performance.now();
-    const doubted = now - this.#server.failedAt < FAILED_MS;
-    if (now - this.#heardAt < (doubted ? DOUBT_MS : this.#patience)) return;
-    const [server, patience] = [this.#server, this.#patience];
-    this.look().then((found) => {
+    const suspect = now - this.#server.failedAt < AVOID_MS;
+    if (now - this.#lastActivity < (suspect ? SUSPECT_SILENCE_MS : this.#silenceLimitMs)) return;
+    const [server, limitMs] = [this.#server, this.#silenceLimitMs];
+    this.findServer().then((found) => {
       // The node is up and merely slow: wait longer next time.
-      if (found === server) this.#patience = Math.min(patience * 2, SILENCE_MAX_MS);
+      if (found === server) this.#silenceLimitMs = Math.min(limitMs * 2, SILENCE_MAX_MS);
     });
   }
 
@@ -391,25 +392,25 @@ export class Route {
    * otherwise the next. Resolves with null if the player stops meanwhile.
    * @param {Server | null} unwanted
    */
-  look(unwanted = null) {
+  findServer(unwanted = null) {
     if (unwanted) unwanted.refusedAt = performance.now();
-    this.#looking ??= this.#find(unwanted).finally(() => { this.#looking = null; });
-    return this.#looking;
+    this.#search ??= this.#findWithRetry(unwanted).finally(() => { this.#search = null; });
+    return this.#search;
   }
 
   /** @param {Server | null} unwanted */
-  async #find(unwanted) {
+  async #findWithRetry(unwanted) {
     for (let tries = 0; this.#timer !== null; tries += 1) {
       const before = this.#server;
-      const found = await this.#ask(Math.min(PROBE_MS * 2 ** tries, PROBE_MAX_MS), unwanted);
+      const found = await this.#probeAll(Math.min(PROBE_MS * 2 ** tries, PROBE_MAX_MS), unwanted);
       if (this.#timer === null) return null;
       // The player has switched nodes meanwhile.
       if (this.#server !== before) return this.#server;
       if (found) {
-        this.#settle(found);
+        this.#use(found);
         return found;
       }
-      this.stranded = true;
+      this.allDown = true;
       this.#onChange();
       await pause(backOff(tries));
     }
@@ -421,36 +422,36 @@ export class Route {
    * @param {number} timeoutMs
    * @param {Server | null} unwanted
    */
-  async #ask(limitMs, unwanted) {
+  async #probeAll(timeoutMs, unwanted) {
     const current = this.#server;
-    if (current !== unwanted && await lives(current, limitMs)) return current;
+    if (current !== unwanted && await lives(current, timeoutMs)) return current;
     const now = performance.now();
     /** @param {Server} server */
-    const recent = ({ failedAt }) => Number(now - failedAt < FAILED_MS);
+    const recent = ({ failedAt }) => Number(now - failedAt < AVOID_MS);
     // A node that refused is up and would answer first, so the others get a head start.
     /** @param {Server} server */
-    const full = ({ refusedAt }) => Number(now - refusedAt < FAILED_MS);
+    const full = ({ refusedAt }) => Number(now - refusedAt < AVOID_MS);
     /** @param {Server} one */
     const rank = (one) => 2 * full(one) + recent(one);
     const all = this.#servers.list.filter((one) => one !== current).toSorted((a, b) => rank(a) - rank(b));
-    const over = new AbortController();
-    const asked = [...all, current].map(async (server, place) => {
-      await pause(place * STAGGER_MS + full(server) * PROBE_MS, over.signal);
-      if (over.signal.aborted || !await lives(server, limitMs)) throw new Error('silent');
+    const finished = new AbortController();
+    const candidates = [...all, current].map(async (server, index) => {
+      await pause(index * STAGGER_MS + full(server) * PROBE_MS, finished.signal);
+      if (finished.signal.aborted || !await lives(server, timeoutMs)) throw new Error('no answer');
       return server;
     });
-    return Promise.any(asked).catch(() => null).finally(() => over.abort());
+    return Promise.any(candidates).catch(() => null).finally(() => finished.abort());
   }
 
   /** @param {Server} server */
-  #settle(server, inOrder = false) {
-    const left = this.#server;
-    this.stranded = false;
-    this.heard();
-    if (server !== left) {
+  #use(server, inOrder = false) {
+    const previous = this.#server;
+    this.allDown = false;
+    this.noteActivity();
+    if (server !== previous) {
       this.#server = server;
       this.moves += 1;
-      this.moved = { from: left, at: performance.now(), inOrder };
+      this.moved = { from: previous, at: performance.now(), inOrder };
       const leaving = this.#leaving;
       this.#leaving = new AbortController();
       leaving.abort();
@@ -467,17 +468,17 @@ export class Route {
     for (let tries = 0; ; tries += 1) {
       const server = this.#server;
       const { leaving } = this;
-      const done = this.awaiting();
+      const done = this.trackRequest();
       try {
         const signal = firstOf([leaving, ...(options.signal ? [options.signal] : [])]);
         const response = await request(this.url(path), { ...options, signal });
-        this.heard();
+        this.noteActivity();
         return response;
       } catch (error) {
         if (options.signal?.aborted || !this.several || tries > this.#servers.list.length) throw error;
         if (leaving.aborted) continue;
-        if (error.status !== 0 && !ELSEWHERE.includes(error.status)) throw error;
-        await this.look(error.status === 0 ? null : server);
+        if (!hasStatus(error, ...UNAVAILABLE)) throw error;
+        await this.findServer(hasStatus(error, 0) ? null : server);
         if (tries > 0) await pause(backOff(tries - 1), options.signal);
       } finally {
         done();
@@ -491,6 +492,6 @@ export class Route {
  * @param {string} from
  * @param {string} to
  */
-function swap(url, from, to) {
+function rebase(url, from, to) {
   return from !== to && url.startsWith(`${from}/`) ? to + url.slice(from.length) : url;
 }

@@ -2,7 +2,7 @@
 
 /** @import { Tree, TreeNode } from './types.js' */
 
-const SPACE = 'http://www.w3.org/2000/svg';
+const SVG_NAMESPACE = 'http://www.w3.org/2000/svg';
 const ROW = 30;
 const INDENT = 18;
 const DOT = 5;
@@ -15,10 +15,10 @@ const CHILDREN_SHOWN = 6;
  * @param {string} [text]
  */
 function shape(name, attributes, text) {
-  const made = document.createElementNS(SPACE, name);
-  for (const [key, value] of Object.entries(attributes)) made.setAttribute(key, value);
-  if (text !== undefined) made.textContent = text;
-  return made;
+  const created = document.createElementNS(SVG_NAMESPACE, name);
+  for (const [key, value] of Object.entries(attributes)) created.setAttribute(key, String(value));
+  if (text !== undefined) created.textContent = text;
+  return created;
 }
 
 /**
@@ -31,7 +31,7 @@ export function rowsOf(tree) {
   for (const node of tree.nodes) {
     if (node.parent === null) continue;
     if (!children.has(node.parent)) children.set(node.parent, []);
-    children.get(node.parent).push(node);
+    children.get(node.parent)?.push(node);
   }
   /** @type {{node?: TreeNode, omitted?: number, parentRow: number | null, level: number}[]} */
   const rows = [];
@@ -47,14 +47,14 @@ export function rowsOf(tree) {
     children.delete(node.id);
     // The node that serves the page is never collapsed.
     /** @param {TreeNode} one */
-    const shown = (one) => one.children > 0 || one.id === tree.this;
-    const idle = below.filter((one) => !shown(one));
-    const some = idle.length > CHILDREN_SHOWN + 1 ? idle.slice(0, CHILDREN_SHOWN) : idle;
+    const alwaysShown = (one) => one.children > 0 || one.id === tree.this;
+    const leaves = below.filter((one) => !alwaysShown(one));
+    const listed = leaves.length > CHILDREN_SHOWN + 1 ? leaves.slice(0, CHILDREN_SHOWN) : leaves;
     for (const one of below) {
-      if (shown(one) || some.includes(one)) add(one, row, level + 1);
+      if (alwaysShown(one) || listed.includes(one)) add(one, row, level + 1);
     }
-    const left = idle.length - some.length;
-    if (left > 0) rows.push({ left, parentRow: row, level: level + 1 });
+    const omitted = leaves.length - listed.length;
+    if (omitted > 0) rows.push({ omitted, parentRow: row, level: level + 1 });
   };
   for (const node of tree.nodes) if (node.parent === null) add(node, null, 0);
   return rows;
@@ -64,18 +64,18 @@ export function rowsOf(tree) {
  * @param {TreeNode} node
  * @param {Map<number, string>} names
  */
-function noteOf(node, names) {
-  const words = [node.reason];
-  if (node.second !== null) words.push(`else from ${names.get(node.second) ?? node.second}`);
-  return words.join('; ');
+function tooltipOf(node, names) {
+  const parts = [node.reason];
+  if (node.second !== null) parts.push(`fallback: ${names.get(node.second) ?? node.second}`);
+  return parts.join('; ');
 }
 
 /**
  * @param {TreeNode} node
  * @param {Map<number, string[]>} [labels]
  */
-function measuredOf(node, figures) {
-  return (figures?.get(node.id) ?? []).join(' · ');
+function labelOf(node, labels) {
+  return (labels?.get(node.id) ?? []).join(' · ');
 }
 
 /**
@@ -84,19 +84,19 @@ function measuredOf(node, figures) {
  * @param {number} width in CSS pixels
  * @param {Map<number, string[]>} [labels] measurements to show, by node id
  */
-export function treePicture(tree, width, figures) {
+export function treePicture(tree, width, labels) {
   const rows = rowsOf(tree);
   const names = new Map(tree.nodes.map((node) => [node.id, node.name]));
   const height = rows.length * ROW;
   const svg = shape('svg', {
     class: 'tree', viewBox: `0 0 ${width} ${height}`, width, height, role: 'img',
-    'aria-label': `${tree.nodes.length} nodes take ${tree.stream}, over ${tree.depth} hops at most`,
+    'aria-label': `${tree.nodes.length} nodes receive ${tree.stream} in at most ${tree.depth} hops`,
   });
   /** @param {number} row */
   const middle = (row) => row * ROW + ROW / 2;
   /** @param {number} level */
   const left = (level) => DOT + 2 + level * INDENT;
-  rows.forEach(({ node, parentRow, level, left: more }, row) => {
+  rows.forEach(({ node, parentRow, level, omitted }, row) => {
     const [x, y] = [left(level), middle(row)];
     if (parentRow !== null) {
       const from = left(level - 1);
@@ -104,17 +104,17 @@ export function treePicture(tree, width, figures) {
     }
     const group = shape('g', { class: `node ${node?.place ?? 'more'} ${node?.state ?? ''}`.trim() });
     if (node) {
-      group.append(shape('title', {}, noteOf(node, names)));
+      group.append(shape('title', {}, tooltipOf(node, names)));
       if (node.id === tree.this) group.append(shape('circle', { class: 'this', cx: x, cy: y, r: DOT + 3 }));
       group.append(shape('circle', { cx: x, cy: y, r: DOT }));
       const text = shape('text', { x: x + 14, y: y + 4 }, node.name);
       text.append(shape('tspan', { class: 'muted', dx: 6 }, node.region));
       if (node.state !== 'up') text.append(shape('tspan', { class: 'warn', dx: 6 }, node.state));
-      const measured = measuredOf(node, figures);
-      if (measured) text.append(shape('tspan', { class: 'muted', dx: 6 }, measured));
+      const label = labelOf(node, labels);
+      if (label) text.append(shape('tspan', { class: 'muted', dx: 6 }, label));
       group.append(text);
     } else {
-      group.append(shape('text', { class: 'muted', x, y: y + 4 }, `and ${more} more`));
+      group.append(shape('text', { class: 'muted', x, y: y + 4 }, `and ${omitted} more`));
     }
     svg.append(group);
   });

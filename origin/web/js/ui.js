@@ -1,5 +1,27 @@
 // UI helpers shared by the pages: elements, number formats, stats lists and sparklines.
 
+/** @typedef {'' | 'good' | 'busy' | 'warn' | 'bad'} Tone the CSS class that colours a status */
+
+/**
+ * The first element that matches `selector`. Throws if it is missing or not of `type`.
+ * @template {Element} [T=HTMLElement]
+ * @param {string} selector
+ * @param {new () => T} [type]
+ * @param {ParentNode} root
+ * @returns {T}
+ */
+export function find(selector, type, root = document) {
+  const found = root.querySelector(selector);
+  if (!(found instanceof (type ?? HTMLElement))) throw new Error(`the page has no ${selector}`);
+  return /** @type {T} */ (found);
+}
+
+/**
+ * @param {unknown} value
+ * @returns {value is number}
+ */
+const isNumber = (value) => Number.isFinite(value);
+
 /**
  * Creates an element.
  * @template {keyof HTMLElementTagNameMap} K
@@ -8,30 +30,30 @@
  * @param {(Node | string)[]} children
  */
 export function element(name, attributes = {}, ...children) {
-  const made = document.createElement(name);
+  const created = document.createElement(name);
   for (const [key, value] of Object.entries(attributes)) {
-    if (value !== undefined && value !== null) made.setAttribute(key, value);
+    if (value !== undefined && value !== null) created.setAttribute(key, String(value));
   }
-  made.append(...children);
-  return made;
+  created.append(...children);
+  return created;
 }
 
 /** @param {number | null} [bits] per second */
 export function bitrate(bits) {
-  if (!Number.isFinite(bits)) return '–';
+  if (!isNumber(bits)) return '–';
   if (bits >= 999_500) return `${(bits / 1e6).toFixed(2)} Mb/s`;
   return `${Math.round(bits / 1000)} kb/s`;
 }
 
 /** @param {number | null} [value] */
 export function milliseconds(value) {
-  if (!Number.isFinite(value)) return '–';
+  if (!isNumber(value)) return '–';
   return Math.abs(value) >= 9999.5 ? `${(value / 1000).toFixed(1)} s` : `${Math.round(value)} ms`;
 }
 
 /** @param {number | null} [value] */
 export function number(value, digits = 0, unit = '') {
-  return Number.isFinite(value) ? `${value.toFixed(digits)}${unit}` : '–';
+  return isNumber(value) ? `${value.toFixed(digits)}${unit}` : '–';
 }
 
 /**
@@ -39,7 +61,7 @@ export function number(value, digits = 0, unit = '') {
  * @param {number} seconds
  */
 export function lasted(seconds) {
-  if (!Number.isFinite(seconds) || seconds < 0) return '–';
+  if (!isNumber(seconds) || seconds < 0) return '–';
   if (seconds < 60) return `${Math.floor(seconds)} s`;
   const minutes = Math.floor(seconds / 60);
   if (minutes < 60) return `${minutes} min`;
@@ -70,9 +92,9 @@ export function showStats(list, pairs) {
  * @param {string} text
  * @param {Tone} tone
  */
-export function showPill(pill, text, mood = '') {
+export function showPill(pill, text, tone = '') {
   if (pill.textContent !== text) pill.textContent = text;
-  pill.className = `pill ${mood}`.trim();
+  pill.className = `pill ${tone}`.trim();
 }
 
 /**
@@ -81,10 +103,10 @@ export function showPill(pill, text, mood = '') {
  * @param {string} text
  * @param {Tone} tone
  */
-export function showNote(note, text, mood = 'bad') {
+export function showNote(note, text, tone = 'bad') {
   note.hidden = !text;
-  if (note.textContent !== (text ?? '')) note.textContent = text ?? '';
-  note.className = `note ${mood}`;
+  if (note.textContent !== text) note.textContent = text;
+  note.className = `note ${tone}`;
 }
 
 const SPARK_POINTS = 120;
@@ -95,9 +117,9 @@ export class Spark {
   constructor(svg) {
     /** @type {(number | null)[]} */
     this.values = [];
-    const space = 'http://www.w3.org/2000/svg';
-    this.area = document.createElementNS(space, 'path');
-    this.line = document.createElementNS(space, 'path');
+    const namespace = 'http://www.w3.org/2000/svg';
+    this.area = document.createElementNS(namespace, 'path');
+    this.line = document.createElementNS(namespace, 'path');
     this.area.setAttribute('class', 'area');
     svg.setAttribute('viewBox', `0 0 ${SPARK_POINTS - 1} 100`);
     svg.replaceChildren(this.area, this.line);
@@ -105,7 +127,7 @@ export class Spark {
 
   /** @param {number | null} [value] */
   add(value) {
-    this.values.push(Number.isFinite(value) ? Math.max(value, 0) : null);
+    this.values.push(isNumber(value) ? Math.max(value, 0) : null);
     if (this.values.length > SPARK_POINTS) this.values.shift();
     const top = Math.max(...this.values.map((one) => one ?? 0)) * 1.15 || 1;
     const offset = SPARK_POINTS - this.values.length;
@@ -159,6 +181,6 @@ export async function copy(text, button) {
     copied = copyFromField(text);
     button.focus();
   }
-  button.textContent = copied ? 'Copied' : 'Not allowed';
+  button.textContent = copied ? 'Copied' : 'Copy failed';
   setTimeout(() => { button.textContent = label; }, 1500);
 }

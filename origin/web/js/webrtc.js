@@ -1,13 +1,13 @@
 // WHIP and WHEP signalling: offer and answer, trickle ICE, and teardown.
-import { NodeError, firstOf, problem, request } from './api.js';
+import { NodeError, firstOf, messageOf, problem, request } from './api.js';
 
 const ANSWER_TIMEOUT_MS = 20_000;
 /** Timeout of the request that asks why a session ended. */
-const ASK_MS = 3000;
+const QUERY_TIMEOUT_MS = 3000;
 /** Message for a session that an operator has ended; the page must not reconnect. */
 export const KICKED = 'An operator has ended this session.';
 /** Message for a session whose signalling succeeded but whose media never connected. */
-export const UNREACHED = 'The node answers, but no media gets through to its WebRTC port. Trying again';
+export const UNREACHED = 'The node answers, but no media gets through to its WebRTC port. Retrying';
 /** Link relation of a session's layer resource (WHEP core extensions). */
 const LAYERS = 'urn:ietf:params:whep:ext:core:layer';
 
@@ -62,7 +62,7 @@ export class Session {
    * Candidates not sent yet; null marks the end.
    * @type {(RTCIceCandidate | null)[]}
    */
-  #found = [];
+  #candidates = [];
   #sending = false;
   #ended = false;
 
@@ -73,7 +73,7 @@ export class Session {
     pc.addEventListener('connectionstatechange', () => { this.reached ||= pc.connectionState === 'connected'; });
     pc.addEventListener('icecandidate', ({ candidate }) => {
       if (this.#ended) return;
-      this.#found.push(candidate);
+      this.#candidates.push(candidate);
       this.#trickle();
     });
   }
@@ -87,13 +87,13 @@ export class Session {
   async open(endpoint, signal, waitMs = 0) {
     const pc = this.#pc;
     let response = await this.#offer(endpoint, signal, waitMs);
-    const named = iceServersOf(response.headers.get('link'));
-    if (JSON.stringify(named) !== JSON.stringify(iceServers) && !this.#ended) {
+    const offered = iceServersOf(response.headers.get('link'));
+    if (JSON.stringify(offered) !== JSON.stringify(iceServers) && !this.#ended) {
       // ICE servers arrive only with an answer, so using them takes a second offer.
-      iceServers = named;
+      iceServers = offered;
       pc.setConfiguration({ ...pc.getConfiguration(), iceServers });
       await this.#delete();
-      this.#found = [];
+      this.#candidates = [];
       response = await this.#offer(endpoint, signal, waitMs, { iceRestart: true });
     }
     const sdp = await response.text();
@@ -115,39 +115,41 @@ export class Session {
     const pc = this.#pc;
     const { type, sdp } = await pc.createOffer(options);
     // Chromium plays Opus in mono unless its local description asks for stereo.
-    await pc.setLocalDescription({ type, sdp: sdp.replaceAll('useinbandfec=1', 'useinbandfec=1;stereo=1') });
+    await pc.setLocalDescription({ type, sdp: sdp?.replaceAll('useinbandfec=1', 'useinbandfec=1;stereo=1') });
     const limit = AbortSignal.timeout(ANSWER_TIMEOUT_MS + waitMs);
     const response = await request(endpoint, {
       method: 'POST',
       headers: { 'content-type': 'application/sdp', accept: 'application/sdp' },
-      body: pc.localDescription.sdp,
+      body: pc.localDescription?.sdp,
       signal: signal ? firstOf([signal, limit]) : limit,
     });
     const location = response.headers.get('location');
-    if (!location) throw new NodeError(response.status, 'no-location', 'The node named no session.', null);
+    if (!location) {
+      throw new NodeError(response.status, 'no-location', 'The node’s answer has no Location header.', null);
+    }
     // A proxy may serve the node under a path prefix.
-    const below = endpoint.slice(0, endpoint.search(/\/wh[ie]p\//));
+    const prefix = endpoint.slice(0, endpoint.search(/\/wh[ie]p\//));
     /** @param {string} path */
-    const at = (path) => (path.startsWith('/') ? below + path : new URL(path, endpoint).href);
-    this.#location = at(location);
+    const resolveUrl = (path) => (path.startsWith('/') ? prefix + path : new URL(path, endpoint).href);
+    this.#location = resolveUrl(location);
     this.#etag = response.headers.get('etag');
     const [layers] = linksOf(response.headers.get('link'), LAYERS);
-    this.layers = layers ? at(layers.url) : null;
+    this.layers = layers ? resolveUrl(layers.url) : null;
     return response;
   }
 
   /** Sends pending candidates, one request at a time. */
   async #trickle() {
-    if (!this.#location || !this.#etag || this.#sending || this.#found.length === 0) return;
+    if (!this.#location || !this.#etag || this.#sending || this.#candidates.length === 0) return;
     const sdp = this.#pc.localDescription?.sdp ?? '';
     /** @param {string} name */
     const line = (name) => sdp.match(new RegExp(`^a=${name}:.*$`, 'm'))?.[0]?.trim();
-    const found = this.#found.splice(0);
+    const candidates = this.#candidates.splice(0);
     const lines = [line('ice-ufrag'), line('ice-pwd')];
     const first = sdp.match(/^m=.*$/m)?.[0]?.trim();
     if (!lines[0] || !lines[1] || !first) return;
     lines.push(first, line('mid') ?? 'a=mid:0');
-    for (const candidate of found) {
+    for (const candidate of candidates) {
       lines.push(candidate?.candidate ? `a=${candidate.candidate}` : 'a=end-of-candidates');
     }
     this.#sending = true;
@@ -160,7 +162,7 @@ export class Session {
       // Harmless: the node also learns our addresses from the connectivity checks.
       if (!response.ok) console.info('candidates refused:', (await problem(response)).message);
     } catch (error) {
-      console.info('candidates not sent:', error.message);
+      console.info('candidates not sent:', messageOf(error));
     }
     this.#sending = false;
     this.#trickle();
@@ -183,9 +185,9 @@ export class Session {
    * Deletes the session on the node. If the node had already ended it, returns why:
    * `session-kicked` (by an operator) or `session-replaced` (by another publisher).
    */
-  async farewell() {
+  async fetchEndReason() {
     if (!this.#location) return null;
-    const options = { method: 'DELETE', signal: AbortSignal.timeout(ASK_MS) };
+    const options = { method: 'DELETE', signal: AbortSignal.timeout(QUERY_TIMEOUT_MS) };
     const answer = await fetch(this.#location, options).catch(() => null);
     return answer && !answer.ok ? (await problem(answer)).slug : null;
   }
@@ -198,7 +200,7 @@ export class Session {
 }
 
 /** The node drops a session that has not connected by then; browsers would try for minutes. */
-const CONNECTS_MS = 15_000;
+const CONNECT_TIMEOUT_MS = 15_000;
 
 /**
  * Resolves when the connection fails, closes, stays disconnected, or does not come up in time.
@@ -208,20 +210,22 @@ const CONNECTS_MS = 15_000;
  */
 export function lost(pc, graceMs = 3000) {
   return new Promise((resolve) => {
-    let timer = null;
-    setTimeout(() => { if (['new', 'connecting'].includes(pc.connectionState)) resolve('unreached'); }, CONNECTS_MS);
-    const look = () => {
+    let timer = 0;
+    setTimeout(() => {
+      if (['new', 'connecting'].includes(pc.connectionState)) resolve('unreached');
+    }, CONNECT_TIMEOUT_MS);
+    const checkState = () => {
       clearTimeout(timer);
       if (pc.connectionState === 'failed' || pc.connectionState === 'closed') resolve(pc.connectionState);
       if (pc.connectionState === 'disconnected') timer = setTimeout(() => resolve('disconnected'), graceMs);
     };
-    pc.addEventListener('connectionstatechange', look);
+    pc.addEventListener('connectionstatechange', checkState);
     // The node's DTLS close affects only the transport; the connection state follows seconds later.
-    const [{ sender: { transport } = {} } = {}] = pc.getTransceivers();
-    const isOver = () => { if (transport?.state === 'closed') resolve('closed'); };
-    transport?.addEventListener('statechange', isOver);
-    isOver();
-    look();
+    const transport = pc.getTransceivers()[0]?.sender.transport;
+    const checkTransport = () => { if (transport?.state === 'closed') resolve('closed'); };
+    transport?.addEventListener('statechange', checkTransport);
+    checkTransport();
+    checkState();
   });
 }
 
@@ -242,7 +246,7 @@ export function pathOf(report) {
  * @returns {string | null}
  */
 export function codecOf(report, stream) {
-  return report.get(stream?.codecId)?.mimeType?.split('/')[1] ?? null;
+  return report.get(stream?.codecId ?? '')?.mimeType?.split('/')[1] ?? null;
 }
 
 const RETRY_FIRST_MS = 500;
@@ -255,6 +259,8 @@ const RETRY_MAX_MS = 8000;
  */
 export function retryDelay(tries, error) {
   // Jitter, so that clients refused together do not return together.
-  if (Number.isFinite(error?.retryAfter)) return Math.max(error.retryAfter * 1000, 250) * (1 + Math.random() / 2);
+  if (error instanceof NodeError && error.retryAfter !== null) {
+    return Math.max(error.retryAfter * 1000, 250) * (1 + Math.random() / 2);
+  }
   return Math.min(RETRY_FIRST_MS * 2 ** tries, RETRY_MAX_MS) * (0.5 + Math.random() / 2);
 }

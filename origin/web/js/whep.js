@@ -1,6 +1,6 @@
 // WHEP player: waits for the stream, reconnects, switches nodes when its own dies or drains, and
 // collects stats.
-import { firstOf, request, withToken } from './api.js';
+import { NodeError, UNAVAILABLE, firstOf, hasStatus, messageOf, request, withToken } from './api.js';
 import { playPicture } from './autoplay.js';
 import { nodeTime } from './clock.js';
 import { Hold } from './hold.js';
@@ -18,25 +18,24 @@ const NTP_OFFSET_MS = 2_208_988_800_000;
 /** Without any packets for this long, not even keyframes, the publisher counts as away. */
 const SILENCE_MS = 2500;
 /** Frames further apart than this do not count as motion. */
-const APART_MS = 700;
+const MOTION_GAP_MS = 700;
 /** Packets without motion for this long mean that a lossy link delivers only keyframes. */
 const STILL_MS = 3000;
 /** Average interval of the check for a draining node. A draining node waits longer than this. */
-const LEAVES_MS = 2000;
+const DRAIN_POLL_MS = 2000;
 /** The first handover attempts come quickly, later ones rarely: a node may drain for hours. */
-const TRIES_AT_ONCE = 4;
-const TRY_AGAIN_MS = 10_000;
+const QUICK_HANDOVERS = 4;
+const HANDOVER_RETRY_MS = 10_000;
 /** How long a handover waits for the first frame; the stream may be audio only. */
-const FIRST_PICTURE_MS = 3000;
+const FIRST_FRAME_MS = 3000;
 /** Attempts to select the chosen layer on a new connection. */
 const LAYER_TRIES = 6;
-const ELSEWHERE = [0, 502, 503, 504];
 /** About two seconds of audio. */
-const SOUND_PACKETS = 100;
-const AWAY = 'No picture: the publisher is away';
+const AUDIO_ONLY_PACKETS = 100;
+const AWAY = 'No video: the publisher is away';
 /** Without audio, the two causes look the same. */
-const AWAY_OR_LOST = 'No picture: the publisher is away, or your line loses too much';
-const SOUND_ALONE = 'Sound alone: the stream has no picture that WebRTC can carry.';
+const AWAY_OR_LOST = 'No video: the publisher is away, or your connection loses too many packets';
+const AUDIO_ONLY = 'Audio only: the stream has no video that WebRTC can carry.';
 
 /** A receive-only peer connection with its session and media. */
 class Connection {
@@ -54,18 +53,18 @@ class Connection {
    * Waits for the first frame; throws if no packets arrive.
    * @param {AbortSignal} signal
    */
-  async shows(signal) {
-    const unseen = document.createElement('video');
-    unseen.muted = true;
-    const picture = new Promise((resolve) => {
-      unseen.addEventListener('loadeddata', resolve, { once: true });
+  async waitForMedia(signal) {
+    const offscreen = document.createElement('video');
+    offscreen.muted = true;
+    const firstFrame = new Promise((resolve) => {
+      offscreen.addEventListener('loadeddata', resolve, { once: true });
     });
-    unseen.srcObject = this.media;
-    unseen.play().catch(() => {});
-    await Promise.race([picture, pause(FIRST_PICTURE_MS, signal)]);
-    unseen.srcObject = null;
+    offscreen.srcObject = this.media;
+    offscreen.play().catch(() => {});
+    await Promise.race([firstFrame, pause(FIRST_FRAME_MS, signal)]);
+    offscreen.srcObject = null;
     signal.throwIfAborted();
-    if (!flowing(this.pc)()) throw new Error('nothing comes from there');
+    if (!packetDetector(this.pc)()) throw new Error('no media from that node');
   }
 }
 
@@ -100,9 +99,10 @@ export class WhepPlayer {
    * @type {Record<'at' | 'bytes' | 'frames' | 'keyframes' | 'buffered' | 'emitted' | 'packets',
    *   number> | null}
    */
-  #before = null;
+  #previous = null;
+  #startedAt = 0;
   #lastFrame = 0;
-  #lastMove = 0;
+  #lastMotion = 0;
   #lastPacket = 0;
   /** True while packets arrive but the video shows only occasional keyframes. */
   still = false;
@@ -120,7 +120,7 @@ export class WhepPlayer {
     this.#hold = new Hold(video);
     this.#onChange = onChange;
     this.route = new Route(servers, onChange);
-    this.picture = new PictureClock(video, (metadata) => this.#framed(metadata));
+    this.picture = new PictureClock(video, (time) => this.#onFrame(time));
   }
 
   get running() {
@@ -128,16 +128,16 @@ export class WhepPlayer {
   }
 
   /** Whether a freeze frame is shown. */
-  get held() {
-    return this.#hold.held;
+  get frozen() {
+    return this.#hold.visible;
   }
 
   /** The video layers, largest first. */
   async layers() {
     const url = this.#connection?.session.layers;
     /** @type {Record<string, Layer[]>} */
-    const lines = url ? await (await request(withToken(url))).json() : {};
-    return Object.values(lines).flat();
+    const byMid = url ? await (await request(withToken(url))).json() : {};
+    return Object.values(byMid).flat();
   }
 
   get layer() {
@@ -150,27 +150,27 @@ export class WhepPlayer {
    */
   async choose(rid) {
     this.#layer = rid || null;
-    await this.#askFor(this.#connection);
+    await this.#requestLayer(this.#connection);
   }
 
   /**
    * Selects the chosen layer on a new connection. Retries, since that layer may start late.
    * @param {Connection} connection
    */
-  async #askAgain(connection) {
+  async #restoreLayer(connection) {
     for (let tries = 0; tries < LAYER_TRIES && connection === this.#connection; tries += 1) {
       try {
-        await this.#askFor(connection);
+        await this.#requestLayer(connection);
         return;
       } catch (error) {
-        console.info(error.message);
+        console.info(messageOf(error));
         await pause(backOff(tries));
       }
     }
   }
 
   /** @param {Connection | null} connection */
-  async #askFor(connection) {
+  async #requestLayer(connection) {
     const url = connection?.session.layers;
     if (!url) return;
     const body = JSON.stringify(this.#layer ? { rid: this.#layer } : {});
@@ -180,7 +180,7 @@ export class WhepPlayer {
   async start() {
     if (this.#run) return;
     if (!window.RTCPeerConnection) {
-      this.#show('failed', 'This browser has no WebRTC, or it is switched off: play by LL-HLS.');
+      this.#setPhase('failed', 'WebRTC is missing or disabled in this browser: use LL-HLS.');
       return;
     }
     const run = new AbortController();
@@ -192,35 +192,37 @@ export class WhepPlayer {
     let connected = false;
     let unreached = '';
     while (!run.signal.aborted) {
-      if (wait) this.#show('waiting', 'Waiting for the stream to start');
-      else if (!this.#hold.held) this.#show('connecting', unreached);
+      if (wait) this.#setPhase('waiting', 'Waiting for the stream to start');
+      else if (!this.#hold.visible) this.#setPhase('connecting', unreached);
       const { server, leaving } = this.route;
       try {
-        const why = await this.#once(run.signal, wait);
+        const reason = await this.#runConnection(run.signal, wait);
         if (run.signal.aborted) break;
         tries = 0;
         moves = 0;
         wait = false;
         connected = true;
-        if (this.#next) connected = false;
-        else if (why !== 'moved') {
+        if (this.#next) {
+          connected = false;
+        } else if (reason !== 'moved') {
           this.#endIfKicked(run);
-          unreached = this.#connection.session.reached ? '' : UNREACHED;
-          const lostIt = why === 'failed' ? 'Connection lost, connecting again' : 'Connecting again';
-          await this.#lost(unreached || lostIt, server);
+          unreached = this.#connection?.session.reached ? '' : UNREACHED;
+          const notice = reason === 'failed' ? 'Connection lost, reconnecting' : 'Reconnecting';
+          await this.#onLost(unreached || notice, server);
+        } else {
+          this.#setPhase('retrying', `Switching to ${this.route.server.name}`);
         }
-        else this.#show('retrying', `Moving to ${this.route.server.name}`);
         if (run.signal.aborted) break;
       } catch (error) {
         if (run.signal.aborted) break;
         // The route has already failed over from the node that did not answer.
         if (leaving.aborted) {
-          this.#show('retrying', `Moving to ${this.route.server.name}`);
+          this.#setPhase('retrying', `Switching to ${this.route.server.name}`);
           continue;
         }
-        if (this.route.several && ELSEWHERE.includes(error.status)) {
-          this.#show('retrying', error.message);
-          const found = await this.route.look(error.status === 0 ? null : server);
+        if (this.route.several && hasStatus(error, ...UNAVAILABLE)) {
+          this.#setPhase('retrying', messageOf(error));
+          const found = await this.route.findServer(hasStatus(error, 0) ? null : server);
           if (run.signal.aborted) break;
           if (found !== server) {
             // The first failover is immediate; later ones back off to spare full or draining nodes.
@@ -230,21 +232,21 @@ export class WhepPlayer {
           }
         }
         moves = 0;
-        if (error.slug === 'stream-not-found' || error.status === 404) {
+        if (error instanceof NodeError && (error.slug === 'stream-not-found' || error.status === 404)) {
           // The next offer waits on the node, which answers when the stream starts.
-          this.#show('waiting', 'Waiting for the stream to start');
+          this.#setPhase('waiting', 'Waiting for the stream to start');
           if (!wait) {
             wait = true;
             continue;
           }
-        } else if ([400, 401, 403, 415].includes(error.status)) {
-          this.#show('failed', error.message);
+        } else if (hasStatus(error, 400, 401, 403, 415)) {
+          this.#setPhase('failed', messageOf(error));
           this.#run = null;
           this.route.stop();
           this.#close();
           return;
         } else {
-          this.#show('retrying', error.message);
+          this.#setPhase('retrying', messageOf(error));
         }
         await pause(retryDelay(tries, error), run.signal);
         tries += 1;
@@ -266,7 +268,7 @@ export class WhepPlayer {
     this.#next = null;
     this.#video.srcObject = null;
     this.#hold.drop();
-    this.#show('idle', '');
+    this.#setPhase('idle', '');
   }
 
   /**
@@ -274,9 +276,9 @@ export class WhepPlayer {
    * @param {AbortController} run
    */
   async #endIfKicked(run) {
-    if (await this.#connection.session.farewell() !== 'session-kicked' || run.signal.aborted) return;
+    if (await this.#connection?.session.fetchEndReason() !== 'session-kicked' || run.signal.aborted) return;
     this.stop();
-    this.#show('failed', KICKED);
+    this.#setPhase('failed', KICKED);
   }
 
   /**
@@ -284,10 +286,10 @@ export class WhepPlayer {
    * @param {string} message
    * @param {Server} server
    */
-  async #lost(message, server) {
-    this.#show('retrying', message);
+  async #onLost(message, server) {
+    this.#setPhase('retrying', message);
     // If the node answers but never delivered a frame, its media port may be unreachable.
-    if (this.route.several) await this.route.look(this.startupMs === null ? server : null);
+    if (this.route.several) await this.route.findServer(this.startupMs === null ? server : null);
   }
 
   /**
@@ -295,35 +297,35 @@ export class WhepPlayer {
    * @param {AbortSignal} signal
    * @param {boolean} wait whether the node should wait for the stream to start
    */
-  async #once(signal, wait) {
+  async #runConnection(signal, wait) {
     const { leaving } = this.route;
     const next = this.#next;
     this.#next = null;
     this.#connection = next ?? new Connection();
     this.#attachedAt = Infinity;
-    this.#before = null;
-    if (!next) await this.#open(firstOf([signal, leaving]), wait);
+    this.#previous = null;
+    if (!next) await this.#open(this.#connection, firstOf([signal, leaving]), wait);
     const { pc, media } = this.#connection;
-    if (this.#layer) this.#askAgain(this.#connection);
-    this.#lastFrame = this.#lastMove = this.#attachedAt = performance.now();
-    this.route.evidence = flowing(pc);
+    if (this.#layer) this.#restoreLayer(this.#connection);
+    this.#lastFrame = this.#lastMotion = this.#attachedAt = performance.now();
+    this.route.isReceiving = packetDetector(pc);
     this.#video.srcObject = media;
     playPicture(this.#video);
-    const over = new AbortController();
-    this.#follow(firstOf([signal, leaving, over.signal]));
+    const finished = new AbortController();
+    this.#watchDrain(firstOf([signal, leaving, finished.signal]));
     /**
      * @param {AbortSignal} by
      * @param {string} reason
      * @returns {Promise<string>}
      */
-    const aborted = (by, why) => new Promise((resolve) => {
-      if (by.aborted) resolve(why);
-      by.addEventListener('abort', () => resolve(why), { once: true });
+    const aborted = (by, reason) => new Promise((resolve) => {
+      if (by.aborted) resolve(reason);
+      by.addEventListener('abort', () => resolve(reason), { once: true });
     });
     try {
       return await Promise.race([lost(pc), aborted(signal, 'stopped'), aborted(leaving, 'moved')]);
     } finally {
-      over.abort();
+      finished.abort();
     }
   }
 
@@ -332,30 +334,30 @@ export class WhepPlayer {
    * @param {AbortSignal} signal
    * @param {boolean} wait
    */
-  async #open(signal, wait) {
+  async #open(connection, signal, wait) {
     this.startupMs = null;
     this.picture.clear();
-    this.began = performance.now();
-    const done = this.route.awaiting();
+    this.#startedAt = performance.now();
+    const done = this.route.trackRequest();
     try {
-      const endpoint = this.route.url(this.#path, wait ? { wait: WAIT_SECONDS } : {});
-      await this.#connection.session.open(endpoint, signal, wait ? WAIT_SECONDS * 1000 : 0);
+      const endpoint = this.route.url(this.#path, wait ? { wait: String(WAIT_SECONDS) } : {});
+      await connection.session.open(endpoint, signal, wait ? WAIT_SECONDS * 1000 : 0);
     } finally {
       done();
     }
-    if (wait) this.began = performance.now();
+    if (wait) this.#startedAt = performance.now();
   }
 
   /**
    * Hands over when the node drains, keeping the old connection until the new one has media.
    * @param {AbortSignal} signal
    */
-  async #follow(signal) {
+  async #watchDrain(signal) {
     /** @type {Set<Server>} */
     const tried = new Set();
     let failed = 0;
     while (!signal.aborted) {
-      await pause((failed < TRIES_AT_ONCE ? LEAVES_MS : TRY_AGAIN_MS) * (0.75 + Math.random() / 2), signal);
+      await pause((failed < QUICK_HANDOVERS ? DRAIN_POLL_MS : HANDOVER_RETRY_MS) * (0.75 + Math.random() / 2), signal);
       const server = signal.aborted ? null : await this.route.successor(tried);
       if (signal.aborted) return;
       if (!server) {
@@ -367,33 +369,32 @@ export class WhepPlayer {
       const next = new Connection();
       try {
         await next.session.open(this.route.url(this.#path, {}, server), signal);
-        await next.shows(signal);
+        await next.waitForMedia(signal);
         this.#next = next;
-        this.route.go(server);
+        this.route.moveTo(server);
       } catch (error) {
         next.session.end();
-        if (!signal.aborted) console.info(`not moved to ${server.name}:`, error.message);
+        if (!signal.aborted) console.info(`handover to ${server.name} failed:`, messageOf(error));
       }
     }
   }
 
   /** @param {number} presentationTime */
-  #framed(metadata) {
+  #onFrame(presentationTime) {
     // Frames of the previous connection may still be presented.
-    if (!this.#connection || metadata.presentationTime < this.#attachedAt) return;
-    this.route.heard();
+    if (!this.#connection || presentationTime < this.#attachedAt) return;
+    this.route.noteActivity();
     // The first frame's callback may fire just before the element shows it.
     if (this.#video.readyState >= HTMLMediaElement.HAVE_CURRENT_DATA) this.#hold.drop();
     const now = performance.now();
-    if (now - this.#lastFrame < APART_MS) this.#lastMove = now;
+    if (now - this.#lastFrame < MOTION_GAP_MS) this.#lastMotion = now;
     this.#lastFrame = now;
-    this.captureTime = metadata.captureTime ?? null;
-    if (this.startupMs === null) this.startupMs = performance.now() - this.began;
-    if (this.phase !== 'playing' || this.message) this.#show('playing', '');
+    if (this.startupMs === null) this.startupMs = performance.now() - this.#startedAt;
+    if (this.phase !== 'playing' || this.message) this.#setPhase('playing', '');
   }
 
   #close() {
-    this.route.evidence = null;
+    this.route.isReceiving = null;
     this.still = false;
     // Closing the connection blanks the video.
     if (this.#run && this.startupMs !== null) this.#hold.take();
@@ -402,7 +403,7 @@ export class WhepPlayer {
   }
 
   /** @param {boolean} still */
-  #stands(still) {
+  #setStill(still) {
     this.still = still;
     this.#onChange();
   }
@@ -411,7 +412,7 @@ export class WhepPlayer {
    * @param {PlayerPhase} phase
    * @param {string} message
    */
-  #show(phase, message) {
+  #setPhase(phase, message) {
     this.phase = phase;
     this.message = message;
     this.#onChange();
@@ -425,10 +426,13 @@ export class WhepPlayer {
       return;
     }
     const report = await pc.getStats();
-    const all = [...report.values()];
-    const video = all.find((one) => one.type === 'inbound-rtp' && one.kind === 'video');
-    const audio = all.find((one) => one.type === 'inbound-rtp' && one.kind === 'audio');
-    const path = pathOf(report);
+    /** @type {RTCInboundRtpStreamStats[]} */
+    const inbound = [...report.values()].filter((one) => one.type === 'inbound-rtp');
+    const video = inbound.find((one) => one.kind === 'video');
+    const audio = inbound.find((one) => one.kind === 'audio');
+    const rtt = pathOf(report).currentRoundTripTime;
+    const rttMs = rtt === undefined ? null : rtt * 1000;
+    const audioPackets = audio?.packetsReceived ?? 0;
     const now = {
       at: performance.now(),
       bytes: (video?.bytesReceived ?? 0) + (audio?.bytesReceived ?? 0),
@@ -436,17 +440,16 @@ export class WhepPlayer {
       keyframes: video?.keyFramesDecoded ?? video?.framesDecoded ?? 0,
       buffered: video?.jitterBufferDelay ?? 0,
       emitted: video?.jitterBufferEmittedCount ?? 0,
-      packets: (video?.packetsReceived ?? 0) + (audio?.packetsReceived ?? 0),
-      sound: audio?.packetsReceived ?? 0,
+      packets: (video?.packetsReceived ?? 0) + audioPackets,
     };
-    const before = this.#before ?? now;
-    this.#before = now;
-    const seconds = (now.at - before.at) / 1000;
-    const emitted = now.emitted - before.emitted;
-    const buffer = emitted > 0 ? ((now.buffered - before.buffered) / emitted) * 1000 : null;
+    const previous = this.#previous ?? now;
+    this.#previous = now;
+    const seconds = (now.at - previous.at) / 1000;
+    const emitted = now.emitted - previous.emitted;
+    const buffer = emitted > 0 ? ((now.buffered - previous.buffered) / emitted) * 1000 : null;
     this.stats = {
-      bitrate: seconds > 0 ? ((now.bytes - before.bytes) * 8) / seconds : null,
-      fps: seconds > 0 ? (now.frames - before.frames) / seconds : null,
+      bitrate: seconds > 0 ? ((now.bytes - previous.bytes) * 8) / seconds : null,
+      fps: seconds > 0 ? (now.frames - previous.frames) / seconds : null,
       width: video?.frameWidth ?? null,
       height: video?.frameHeight ?? null,
       codec: codecOf(report, video),
@@ -458,26 +461,26 @@ export class WhepPlayer {
       lost: (video?.packetsLost ?? 0) + (audio?.packetsLost ?? 0),
       received: now.packets,
       nacks: video?.nackCount ?? null,
-      rttMs: Number.isFinite(path.currentRoundTripTime) ? path.currentRoundTripTime * 1000 : null,
+      rttMs,
       bufferMs: buffer,
-      ...this.#latency(video, path, buffer),
+      ...this.#latency(video, rttMs, buffer),
     };
     // A paused video says nothing about the publisher.
-    if (this.#video.paused) this.#lastFrame = this.#lastMove = now.at;
-    if (now.packets !== before.packets) this.#lastPacket = now.at;
+    if (this.#video.paused) this.#lastFrame = this.#lastMotion = now.at;
+    if (now.packets !== previous.packets) this.#lastPacket = now.at;
     // A low frame rate also spaces frames widely, but then there are delta frames.
-    if (now.frames - now.keyframes > before.frames - before.keyframes) this.#lastMove = now.at;
+    if (now.frames - now.keyframes > previous.frames - previous.keyframes) this.#lastMotion = now.at;
     const hasVideo = (video?.packetsReceived ?? 0) > 0;
     const silent = now.at - Math.max(this.#lastPacket, this.#lastFrame) > SILENCE_MS;
-    const still = hasVideo && !silent && now.at - this.#lastMove > STILL_MS;
-    if (still !== this.still) this.#stands(still);
-    if (silent && this.phase === 'playing' && hasVideo) this.#show('away', now.sound > 0 ? AWAY : AWAY_OR_LOST);
-    const begins = ['connecting', 'waiting'].includes(this.phase);
+    const still = hasVideo && !silent && now.at - this.#lastMotion > STILL_MS;
+    if (still !== this.still) this.#setStill(still);
+    if (silent && this.phase === 'playing' && hasVideo) this.#setPhase('away', audioPackets > 0 ? AWAY : AWAY_OR_LOST);
+    const starting = ['connecting', 'waiting'].includes(this.phase);
     // After a reconnect, video may start slightly later than audio.
-    const back = this.phase === 'retrying' && (audio?.packetsReceived ?? 0) > SOUND_PACKETS;
-    if (!hasVideo && (audio?.packetsReceived ?? 0) > 0 && (begins || back)) {
+    const resumed = this.phase === 'retrying' && audioPackets > AUDIO_ONLY_PACKETS;
+    if (!hasVideo && audioPackets > 0 && (starting || resumed)) {
       this.#hold.drop();
-      this.#show('playing', SOUND_ALONE);
+      this.#setPhase('playing', AUDIO_ONLY);
     }
   }
 
@@ -488,20 +491,20 @@ export class WhepPlayer {
    * @param {number | null} buffer jitter buffer delay in milliseconds
    * @returns {Latency}
    */
-  #latency(video, path, buffer) {
+  #latency(video, rttMs, buffer) {
     if (this.picture.visible) {
-      return { latencyMs: this.picture.latest, latencyFrom: 'read from the picture',
+      return { latencyMs: this.picture.latest, latencyFrom: 'from the burnt-in clock',
         p95Ms: percentile(this.picture.samples, 0.95) };
     }
-    const estimated = video?.estimatedPlayoutTimestamp;
-    if (Number.isFinite(estimated) && estimated > 0) {
+    const estimated = video?.estimatedPlayoutTimestamp ?? 0;
+    if (estimated > 0) {
       const delay = nodeTime() - (estimated > NTP_OFFSET_MS ? estimated - NTP_OFFSET_MS : estimated);
       if (delay > -1000 && delay < 60_000) {
-        return { latencyMs: Math.max(delay, 0), latencyFrom: 'by the sender’s clock (RTCP)' };
+        return { latencyMs: Math.max(delay, 0), latencyFrom: 'from the sender’s clock (RTCP)' };
       }
     }
-    if (Number.isFinite(path.currentRoundTripTime) && Number.isFinite(buffer)) {
-      return { latencyMs: path.currentRoundTripTime * 500 + buffer, latencyFrom: 'network and buffer only' };
+    if (rttMs !== null && buffer !== null) {
+      return { latencyMs: rttMs / 2 + buffer, latencyFrom: 'network and buffer only' };
     }
     return { latencyMs: null, latencyFrom: '' };
   }
@@ -512,15 +515,15 @@ export class WhepPlayer {
  * Works in hidden tabs too.
  * @param {RTCPeerConnection} pc
  */
-function flowing(pc) {
+function packetDetector(pc) {
   /** @type {number | null} */
-  let before = null;
+  let previous = null;
   return () => {
     const newest = pc.getReceivers().flatMap((one) => one.getSynchronizationSources())
       .map(({ timestamp }) => timestamp);
     const now = newest.length > 0 ? Math.max(...newest) : null;
-    const flows = now !== null && now !== before;
-    before = now;
-    return flows;
+    const arrived = now !== null && now !== previous;
+    previous = now;
+    return arrived;
   };
 }
