@@ -1,77 +1,119 @@
-// Talks to the node: the JSON API, errors in words, stream names.
-// Not here: WebRTC signalling (`webrtc.js`).
+// Client for the node's JSON API: requests, readable errors and stream names.
+
+/** @import { Problem } from './types.js' */
 
 const SEGMENT = /^[A-Za-z0-9._~-]{1,64}$/;
 
-/** Whether the node would take this as a stream's name. */
+/**
+ * Whether the node accepts `name` as a stream name.
+ * @param {string} name
+ */
 export function validName(name) {
   const segments = name.split('/');
   return segments.length <= 8
     && segments.every((segment) => SEGMENT.test(segment) && !['.', '..', '-'].includes(segment));
 }
 
-/** The stream that a page's path names, as in `/play/auction/lot-7`. */
+/**
+ * The stream name in the page's path, as in `/play/auction/lot-7`.
+ * @param {'play' | 'publish'} page
+ */
 export function streamOfPage(page) {
   return decodeURI(window.location.pathname).slice(`/${page}/`.length).replace(/\/$/, '');
 }
 
-/** Aborted when one of `signals` is: `AbortSignal.any`, which browsers have since 2024 only. */
+/**
+ * `AbortSignal.any`, with a fallback for browsers older than 2024.
+ * @param {AbortSignal[]} signals
+ */
 export function firstOf(signals) {
   if (AbortSignal.any) return AbortSignal.any(signals);
-  const all = new AbortController();
+  const combined = new AbortController();
   for (const signal of signals) {
-    const abort = () => all.abort(signal.reason);
-    signal.addEventListener('abort', abort, { once: true, signal: all.signal });
+    const abort = () => combined.abort(signal.reason);
+    signal.addEventListener('abort', abort, { once: true, signal: combined.signal });
     if (signal.aborted) abort();
   }
-  return all.signal;
+  return combined.signal;
 }
 
-/** An answer of the node that is not a success. */
+/** A failed request to the node. */
 export class NodeError extends Error {
+  /**
+   * @param {number} status HTTP status; 0 if there was no response
+   * @param {string} slug last segment of the problem type, such as `stream-not-found`
+   * @param {string} message
+   * @param {number | null} retryAfter seconds to wait before a retry, from `Retry-After`
+   * @param {Problem} members the problem document (RFC 9457)
+   */
   constructor(status, slug, message, retryAfter, members = {}) {
     super(message);
     this.status = status;
     this.slug = slug;
-    /** All that the node said, by name. */
     this.members = members;
-    /** Seconds to wait before another try, where the node said so. */
     this.retryAfter = retryAfter;
   }
 }
 
-const WORDS = {
+/** Statuses of an unreachable, full or draining node: another node may succeed. */
+export const UNAVAILABLE = [0, 502, 503, 504];
+
+/**
+ * Whether `error` is a failed request with one of `statuses`.
+ * @param {unknown} error
+ * @param {...number} statuses
+ */
+export function hasStatus(error, ...statuses) {
+  return error instanceof NodeError && statuses.includes(error.status);
+}
+
+/** @param {unknown} error */
+export function messageOf(error) {
+  return error instanceof Error ? error.message : String(error);
+}
+
+/** @type {Partial<Record<string, string>>} */
+const BY_PROBLEM_TYPE = {
   'stream-not-found': 'The stream is not live.',
   'invalid-stream-name': 'That is not a valid stream name.',
-  'stream-busy': 'Someone else is publishing under this name.',
+  'stream-busy': 'Another publisher is using this stream name.',
 };
 
+/** @type {Partial<Record<number, string>>} */
 const BY_STATUS = {
-  401: 'This stream asks for a token.',
-  403: 'This is not allowed from here.',
+  401: 'This stream requires a token.',
+  403: 'Access denied.',
   404: 'The stream is not live.',
-  409: 'Someone else is publishing under this name.',
-  415: 'The node does not take this kind of request.',
+  409: 'Another publisher is using this stream name.',
+  415: 'The node does not support this content type.',
   429: 'Too many requests: try again in a moment.',
-  503: 'The node cannot take more at the moment.',
+  503: 'The node is at capacity: try again later.',
 };
 
-/** Turns a failed response into an error that a person understands. */
+/**
+ * Converts an error response to an error with a message for the user.
+ * @param {Response} response
+ */
 export async function problem(response) {
+  /** @type {Problem} */
   let body = {};
   if ((response.headers.get('content-type') ?? '').includes('json')) {
     body = await response.json().catch(() => ({}));
   }
-  const slug = String(body.type ?? '').split(/[/:#]/).pop();
-  const words = WORDS[slug] ?? body.title ?? BY_STATUS[response.status]
-    ?? `The node answered ${response.status}.`;
-  const detail = body.detail && body.detail !== words ? ` ${body.detail}` : '';
+  const slug = String(body.type ?? '').split(/[/:#]/).pop() ?? '';
+  const summary = BY_PROBLEM_TYPE[slug] ?? body.title ?? BY_STATUS[response.status]
+    ?? `The node responded with status ${response.status}.`;
+  const detail = body.detail && body.detail !== summary ? ` ${body.detail}` : '';
   const after = Number.parseFloat(response.headers.get('retry-after') ?? '');
   const retryAfter = Number.isFinite(after) ? Math.min(Math.max(after, 0), 60) : null;
-  return new NodeError(response.status, slug, `${words}${detail}`, retryAfter, body);
+  return new NodeError(response.status, slug, `${summary}${detail}`, retryAfter, body);
 }
 
-/** `fetch` whose failures read well: the node's problem, or that it cannot be reached. */
+/**
+ * `fetch` that throws a `NodeError` on an error status or a network failure.
+ * @param {string} url
+ * @param {RequestInit} options
+ */
 export async function request(url, options = {}) {
   let response;
   try {
@@ -83,18 +125,27 @@ export async function request(url, options = {}) {
   return response;
 }
 
-/** No answer of the API takes so long; a node that has fallen silent gives none. */
-const ANSWER_MS = 5000;
+/** A node that has crashed or is cut off may never respond. */
+const API_TIMEOUT_MS = 5000;
 
-/** GETs JSON. */
+/**
+ * Fetches a JSON document; the caller states its type.
+ * @param {string} path
+ * @param {RequestInit} options
+ * @returns {Promise<unknown>}
+ */
 export async function json(path, options = {}) {
-  const signal = AbortSignal.timeout(ANSWER_MS);
+  const signal = AbortSignal.timeout(API_TIMEOUT_MS);
   const headers = { accept: 'application/json' };
   const response = await request(path, { headers, cache: 'no-store', signal, ...options });
   return response.json();
 }
 
-/** Carries a page's `?token=` on to the node's routes. */
+/**
+ * The absolute URL of `path`, with the page's `?token=` and `query` added.
+ * @param {string} path
+ * @param {Record<string, string>} query
+ */
 export function withToken(path, query = {}) {
   const url = new URL(path, window.location.href);
   const token = new URLSearchParams(window.location.search).get('token');

@@ -1,28 +1,35 @@
-// The way by which hls.js loads: every request goes to the node in use, and again to the next one
-// where that one dies. hls.js sees one server, whose names and bytes are the same on every node.
-// Not here: which node that is (`servers.js`).
+// An hls.js loader with failover: requests go to the current node and are resent to the next one if
+// it dies. hls.js sees a single server, since URLs and bytes are the same on every node.
 import { backOff, pause } from './servers.js';
 
+/** @import { HlsConfig, Loader, LoaderCallbacks, LoaderConfiguration } from 'hls.js' */
+/** @import { LoaderContext, NullableNetworkDetails } from 'hls.js' */
+/** @import { Route, Server } from './servers.js' */
+
 /**
- * For so long after a move, the node may have begun to take the stream from its owner just for us:
- * it has the segment in the making and none before. Other nodes are asked for what it lacks.
+ * Warm-up after a failover. The new node may only now start pulling the stream from its owner, so
+ * it has the current segment and no earlier ones. Those are requested from other nodes.
  */
-const ARRIVING_MS = 10_000;
-/** Rounds through all nodes for something that none has, and the wait between them. */
+const WARM_UP_MS = 10_000;
+/** Limit of passes over all nodes for a missing resource, and the pause between passes. */
 const ROUNDS_MAX = 8;
 const ROUND_MS = 150;
-/** Time for another node to give what the one in use lacks. */
-const OTHER_MS = 1000;
-/** Tries of one request at nodes that live and yet fail it; hls.js decides after that. */
+/** Timeout of a request to a node other than the current one. */
+const FALLBACK_TIMEOUT_MS = 1000;
+/** Retries of a request that reachable nodes keep failing; then hls.js handles the error. */
 const TRIES_MAX = 4;
-/** A proxy's word that what stands behind it is gone. */
+/** Statuses with which a proxy reports that its upstream is down. */
 const GATEWAY = [502, 504];
-/** A node that says this with 503 is to be left: it goes away, or is full. */
-const GOES = ['shutting-down', 'too-many-waiting'];
+/** Problem types of a 503 that trigger a failover: the node is draining or full. */
+const FAILOVER_PROBLEMS = ['shutting-down', 'too-many-waiting'];
 
+/**
+ * @param {NullableNetworkDetails} xhr
+ * @returns {string}
+ */
 function slugOf(xhr) {
   try {
-    return JSON.parse(xhr.responseText).type;
+    return xhr instanceof XMLHttpRequest ? JSON.parse(xhr.responseText).type : '';
   } catch {
     return '';
   }
@@ -30,12 +37,16 @@ function slugOf(xhr) {
 
 const SEQUENCE = /^#EXT-X-MEDIA-SEQUENCE:(\d+)/m;
 const SKIP = /^#EXT-X-SKIP:.*SKIPPED-SEGMENTS=(\d+)/m;
-/** Tags of a media playlist as a whole. */
+/** Tags that apply to the whole media playlist. */
 const HEADER = new RegExp('^#(EXTM3U|EXT-X-(VERSION|TARGETDURATION|SERVER-CONTROL|PART-INF|MEDIA-SEQUENCE'
   + '|DISCONTINUITY-SEQUENCE|INDEPENDENT-SEGMENTS))\\b');
 
-/** The numbers of a media playlist's first and last complete segment. */
+/**
+ * The sequence numbers of a media playlist's first and last complete segments.
+ * @param {string} text
+ */
 export function span(text) {
+  /** @param {RegExp} pattern */
   const number = (pattern) => Number(text.match(pattern)?.[1] ?? 0);
   const first = number(SEQUENCE);
   const skipped = number(SKIP);
@@ -44,9 +55,11 @@ export function span(text) {
 }
 
 /**
- * A media playlist without its segments before number `from`. Another node may list older ones than the
- * one before, and hls.js (1.7) then takes the oldest for the oldest that it knew: its timeline is whole
- * segments off, and the picture may stand for long.
+ * Removes the segments before sequence number `from` from a media playlist. A new node may list
+ * older segments than the previous one did. hls.js 1.7 then mistakes the oldest for the oldest that
+ * it knew, shifts its timeline by whole segments, and may stall for a long time.
+ * @param {string} text
+ * @param {number} from
  */
 export function since(text, from) {
   const { first, last } = span(text);
@@ -68,7 +81,7 @@ export function since(text, from) {
       init = line;
     } else if (!line.startsWith('#')) {
       surplus -= 1;
-      // It holds until there is another.
+      // An EXT-X-MAP applies until the next one.
       if (surplus === 0 && init) rest.push(init);
     }
   }
@@ -77,144 +90,187 @@ export function since(text, from) {
       `#EXT-X-DISCONTINUITY-SEQUENCE:${Number(before) + discontinuities}`));
 }
 
-/** Makes hls.js's own loader `Base` follow `route`. */
+/**
+ * Wraps hls.js's default loader so that it follows `route`.
+ * @param {HlsConfig['loader']} Base
+ * @param {Route} route
+ */
 export function following(Base, route) {
-  /** The first and last complete segment that hls.js knows of each rendition, by the playlist's path. */
+  /**
+   * The segment range that hls.js knows of each rendition, by playlist path.
+   * @type {Map<string, {first: number, last: number}>}
+   */
   const known = new Map();
 
   /**
-   * A playlist as hls.js can go on with it, or null: it needs a complete segment, and one that it knows,
-   * to see where on its timeline the others are.
+   * Trims a playlist so that it continues the one that hls.js knows. To align its timeline, hls.js
+   * needs a complete segment that it has seen before.
+   * @param {string} url
+   * @param {string} text
+   * @param {boolean} strict return null if there is no such segment
    */
-  const joined = (url, text, strictly) => {
+  const align = (url, text, strict) => {
     if (/^#EXT-X-STREAM-INF:/m.test(text)) return text;
     const [name] = url.split('?');
     const { first, last } = span(text);
     const before = known.get(name) ?? { first, last: first };
-    if (strictly && (last < first || first > before.last)) return null;
+    if (strict && (last < first || first > before.last)) return null;
     known.set(name, { first: Math.max(first, before.first), last });
     return since(text, before.first);
   };
 
-  return class Loader {
+  /** @param {Partial<HlsConfig>} config the default loader reads only `xhrSetup` */
+  const newLoader = (config) => new Base(/** @type {HlsConfig} */ (config));
+
+  return class FailoverLoader {
+    /** @type {LoaderContext | null} */
     context = null;
-    stats = new Base({}).stats;
-    #config;
+    stats = newLoader({}).stats;
+    /** @type {LoaderConfiguration | null} */
+    #config = null;
+    /** @type {LoaderCallbacks<LoaderContext> | null} */
     #callbacks = null;
+    /** @type {Loader<LoaderContext> | null} */
     #inner = null;
     #tries = 0;
     #rounds = 0;
-    /** Nodes that lacked it in this round. */
+    /**
+     * Nodes that lacked the resource in this pass.
+     * @type {Set<Server>}
+     */
     #lacking = new Set();
-    #over = new AbortController();
+    #finished = new AbortController();
+    /** @type {(() => void) | null} */
     #done = null;
 
+    /**
+     * @param {LoaderContext} context
+     * @param {LoaderConfiguration} config
+     * @param {LoaderCallbacks<LoaderContext>} callbacks
+     */
     load(context, config, callbacks) {
       this.context = context;
       this.#config = config;
       this.#callbacks = callbacks;
-      this.#done = route.awaiting();
+      this.#done = route.trackRequest();
       this.#send(route.server);
     }
 
+    /** @param {Server} server */
     #send(server) {
       const { context, stats } = this;
+      if (!context || !this.#config) return;
       Object.assign(stats, { aborted: false, loaded: 0, total: 0 });
       Object.assign(stats.loading, { start: 0, first: 0, end: 0 });
-      const heard = () => { if (server === route.server) route.heard(); };
-      const inner = new Base({ xhrSetup: (xhr) => xhr.addEventListener('progress', heard) });
+      const onActivity = () => { if (server === route.server) route.noteActivity(); };
+      const inner = newLoader({ xhrSetup: (xhr) => xhr.addEventListener('progress', onActivity) });
       inner.stats = stats;
       this.#inner = inner;
-      if (server === route.server) this.#whenMoved(inner);
-      else this.#limit(inner, server);
-      inner.load({ ...context, url: route.at(context.url, server) }, { ...this.#config }, {
+      if (server === route.server) this.#resendOnFailover(inner);
+      else this.#limitFallback(inner, server);
+      inner.load({ ...context, url: route.toServerUrl(context.url, server) }, { ...this.#config }, {
         onSuccess: (response, _, __, details) => {
-          heard();
-          const isText = typeof response.data === 'string';
-          const data = isText ? joined(context.url, response.data, this.#arriving) : response.data;
+          onActivity();
+          const data = typeof response.data === 'string'
+            ? align(context.url, response.data, this.#warmingUp) : response.data;
           if (data === null) {
-            this.#ask(server);
+            this.#tryNextServer(server);
             return;
           }
-          const url = response.url ? route.from(response.url, server) : context.url;
+          const url = response.url ? route.toCanonicalUrl(response.url, server) : context.url;
           this.#finish()?.onSuccess({ ...response, data, url }, stats, context, details);
         },
         onProgress: (_, __, data, details) => {
           this.#callbacks?.onProgress?.(stats, context, data, details);
         },
-        onError: (error, _, details) => this.#failed(error, details, server),
+        onError: (error, _, details) => this.#onError(error, details, server),
         onTimeout: (_, __, details) => {
-          // It says that it lives and lets a request lie: the next try is another node's.
-          if (route.several) route.look(route.server);
+          // The node passes probes but leaves requests unanswered: retry on another one.
+          if (route.several) route.findServer(route.server);
           this.#finish()?.onTimeout(stats, context, details);
         },
       });
     }
 
-    /** Sends it again, where the player leaves the node before it has answered. */
-    #whenMoved(inner) {
+    /**
+     * Resends the request if the player fails over before the response arrives.
+     * @param {Loader<LoaderContext>} inner
+     */
+    #resendOnFailover(inner) {
       route.leaving.addEventListener('abort', () => {
         if (this.#inner !== inner) return;
         inner.destroy();
         this.#lacking.clear();
         this.#send(route.server);
-      }, { once: true, signal: this.#over.signal });
+      }, { once: true, signal: this.#finished.signal });
     }
 
-    /** Gives another node a short time. */
-    #limit(inner, server) {
+    /**
+     * @param {Loader<LoaderContext>} inner
+     * @param {Server} server
+     */
+    #limitFallback(inner, server) {
       const timer = setTimeout(() => {
         if (this.#inner !== inner) return;
         inner.destroy();
-        this.#ask(server);
-      }, OTHER_MS);
-      this.#over.signal.addEventListener('abort', () => clearTimeout(timer), { once: true });
+        this.#tryNextServer(server);
+      }, FALLBACK_TIMEOUT_MS);
+      this.#finished.signal.addEventListener('abort', () => clearTimeout(timer), { once: true });
     }
 
-    /** Whether the node may lack what others have, as we have just come to it. */
-    get #arriving() {
+    /** Whether the failover is so recent that the node may lack segments that others have. */
+    get #warmingUp() {
       return route.moved !== null && this.#rounds < ROUNDS_MAX
-        && performance.now() - route.moved.at < ARRIVING_MS;
+        && performance.now() - route.moved.at < WARM_UP_MS;
     }
 
-    /** Asks the next node for what `server` lacks; after all, the one in use again. */
-    async #ask(server) {
+    /**
+     * Tries the next node for what `server` lacks; after the last one, the current node again.
+     * @param {Server} server
+     */
+    async #tryNextServer(server) {
       this.#inner = null;
       this.#lacking.add(server);
-      const other = route.others().find((one) => !this.#lacking.has(one));
+      const other = route.otherServers().find((one) => !this.#lacking.has(one));
       if (!other) {
         this.#rounds += 1;
         this.#lacking.clear();
-        await pause(ROUND_MS, this.#over.signal);
+        await pause(ROUND_MS, this.#finished.signal);
       }
-      if (!this.#over.signal.aborted) this.#send(other ?? route.server);
+      if (!this.#finished.signal.aborted) this.#send(other ?? route.server);
     }
 
-    async #failed(error, details, server) {
+    /**
+     * @param {{code: number, text: string}} error
+     * @param {NullableNetworkDetails} details
+     * @param {Server} server
+     */
+    async #onError(error, details, server) {
       const unreachable = error.code === 0 || GATEWAY.includes(error.code)
-        || (error.code === 503 && GOES.includes(slugOf(details)));
-      if (server !== route.server || (error.code === 404 && this.#arriving)) {
-        this.#ask(server);
+        || (error.code === 503 && FAILOVER_PROBLEMS.includes(slugOf(details)));
+      if (server !== route.server || (error.code === 404 && this.#warmingUp)) {
+        this.#tryNextServer(server);
         return;
       }
-      if (!unreachable) route.heard();
+      if (!unreachable) route.noteActivity();
       if (!route.several || !unreachable || this.#tries >= TRIES_MAX) {
-        this.#finish()?.onError(error, this.context, details, this.stats);
+        const callbacks = this.#finish();
+        if (this.context) callbacks?.onError(error, this.context, details, this.stats);
         return;
       }
       this.#inner = null;
       this.#tries += 1;
-      // Twice by the same node may be an accident, thrice is not.
-      await route.look(error.code !== 0 || this.#tries > 2 ? server : null);
-      if (this.#tries > 1) await pause(backOff(this.#tries - 2), this.#over.signal);
-      if (!this.#over.signal.aborted) this.#send(route.server);
+      // Two network errors on one node may be transient; a third forces a failover.
+      await route.findServer(error.code !== 0 || this.#tries > 2 ? server : null);
+      if (this.#tries > 1) await pause(backOff(this.#tries - 2), this.#finished.signal);
+      if (!this.#finished.signal.aborted) this.#send(route.server);
     }
 
-    /** Nothing is awaited any more; gives whom to tell. */
+    /** Ends the request and returns the callbacks to notify. */
     #finish() {
       this.#done?.();
       this.#done = null;
-      this.#over.abort();
+      this.#finished.abort();
       return this.#callbacks;
     }
 
@@ -224,7 +280,7 @@ export function following(Base, route) {
       this.#inner?.destroy();
       this.#inner = null;
       stats.aborted = true;
-      callbacks?.onAbort?.(stats, context, null);
+      if (context) callbacks?.onAbort?.(stats, context, null);
     }
 
     destroy() {
@@ -236,11 +292,12 @@ export function following(Base, route) {
     }
 
     getCacheAge() {
-      return this.#inner?.getCacheAge() ?? null;
+      return this.#inner?.getCacheAge?.() ?? null;
     }
 
+    /** @param {string} name */
     getResponseHeader(name) {
-      return this.#inner?.getResponseHeader(name) ?? null;
+      return this.#inner?.getResponseHeader?.(name) ?? null;
     }
   };
 }

@@ -1,27 +1,33 @@
-// Publishes media to the node by WHIP: connects, comes back after a failure, ends the session,
-// and tells how it goes.
-// Not here: signalling (`webrtc.js`), where the media comes from (`publish.js`).
-import { json, withToken } from './api.js';
+// WHIP client: publishes, reconnects, fails over to other nodes, and collects stats.
+import { NodeError, UNAVAILABLE, hasStatus, json, messageOf, withToken } from './api.js';
 import { KICKED, Session, UNREACHED, codecOf, lost, pathOf, retryDelay } from './webrtc.js';
 import { PROBE_MS, lives, pause } from './servers.js';
 
-const TAKEN = 'Someone else has taken the stream over.';
-/** Time for the node to say who publishes. */
-const ASK_MS = 3000;
-/** How often, and how many times, to ask who takes a stream that was taken away: a cluster has to agree first. */
-const TAKING_MS = 250;
-const TAKING_TRIES = 20;
-/** No answer, or that of a node that cannot take a publisher now: another one may. */
-const ELSEWHERE = [0, 502, 503, 504];
-/** After no answer, or a proxy's, the node may hold a session that we know nothing of, for so long. */
-const UNANSWERED = [0, 502, 504];
-const HELD_MS = 20_000;
+/** @import { Servers } from './servers.js' */
+/** @import { Encoding, PublisherPhase, PublisherStats, StreamStatus } from './types.js' */
 
-/** Puts one codec first and leaves repair formats in; others are not offered. */
+const TAKEN_OVER = 'Someone else has taken the stream over.';
+/** Timeout of the request for the stream's current publisher. */
+const QUERY_TIMEOUT_MS = 3000;
+/** Polling for the new publisher after a takeover: the cluster has to agree on it first. */
+const TAKEOVER_POLL_MS = 250;
+const TAKEOVER_POLLS = 20;
+/** Statuses after which the node may have created a session whose answer was lost. */
+const UNANSWERED = [0, 502, 504];
+/** How long such an orphaned session may last. */
+const ORPHAN_MS = 20_000;
+
+/**
+ * The browser's formats of one video codec, best first, and its repair formats.
+ * @param {string} name
+ */
 function codecsFor(name) {
-  const all = RTCRtpSender.getCapabilities('video').codecs;
+  const all = RTCRtpSender.getCapabilities('video')?.codecs ?? [];
   const wanted = all.filter(({ mimeType }) => mimeType.toLowerCase() === `video/${name.toLowerCase()}`);
-  // H.264 as most things decode it: constrained baseline, packets of more than one NAL unit.
+  /**
+   * Prefers the most widely decoded H.264: constrained baseline, non-interleaved packetization.
+   * @param {RTCRtpCodec} codec
+   */
   const score = ({ sdpFmtpLine = '' }) =>
     (sdpFmtpLine.includes('packetization-mode=1') ? 2 : 0) + (sdpFmtpLine.includes('42e01f') ? 1 : 0);
   wanted.sort((a, b) => score(b) - score(a));
@@ -29,47 +35,64 @@ function codecsFor(name) {
   return [wanted, repair];
 }
 
-/** Codec names that this browser can send. */
+/**
+ * Those of the named video codecs that this browser can send.
+ * @param {string[]} names
+ */
 export function sendableCodecs(names) {
   return names.filter((name) => codecsFor(name)[0].length > 0);
 }
 
 /**
- * What the encoder is to make: one picture, or several (simulcast), each of half the size of the one
- * before. The first is the one that counts (RFC 8853 §5.1), and Chromium sends it sooner in this order.
+ * One encoding, or simulcast layers that each halve the resolution. The largest comes first: the
+ * first is the preferred one (RFC 8853 §5.1), and Chromium starts it sooner in this order.
+ * @param {Encoding} options
+ * @returns {RTCRtpEncodingParameters[]}
  */
 function encodingsOf({ codec, bitrate, fps, layers = 1 }) {
   if (layers < 2) return [{ maxBitrate: bitrate, maxFramerate: fps }];
-  // Without a mode, these two would send layers that need each other.
+  // Without a scalability mode, VP9 and AV1 send SVC instead of independent layers.
   const mode = /VP9|AV1/i.test(codec) ? { scalabilityMode: 'L1T1' } : {};
-  return Array.from({ length: layers }, (_, place) => {
-    const scale = 2 ** place;
-    // A quarter of the pixels, but rather more than a quarter of the bits.
+  return Array.from({ length: layers }, (_, index) => {
+    const scale = 2 ** index;
+    // A quarter of the pixels needs more than a quarter of the bitrate.
     const maxBitrate = Math.round(bitrate / scale ** 1.5);
-    return { rid: `l${place}`, scaleResolutionDownBy: scale, maxBitrate, maxFramerate: fps, ...mode };
+    return { rid: `l${index}`, scaleResolutionDownBy: scale, maxBitrate, maxFramerate: fps, ...mode };
   });
 }
 
 export class Publisher {
-  /** idle, connecting, live, retrying, failed */
+  /** @type {PublisherPhase} */
   phase = 'idle';
   message = '';
+  /** @type {PublisherStats} */
   stats = {};
   reconnects = 0;
   #stream;
   #onChange;
   #servers;
   #server;
+  /** @type {AbortController | null} */
   #run = null;
+  /** @type {Session | null} */
   #session = null;
+  /** @type {RTCPeerConnection | null} */
   #pc = null;
-  #before = null;
-  /** The ids of its sessions since it was started. */
+  /** @type {{at: number, bytes: number, frames: number, encodeTime: number} | null} */
+  #previous = null;
+  /**
+   * The ids of this publisher's sessions since `start`.
+   * @type {string[]}
+   */
   #ids = [];
-  /** Until when a session that sends nothing may be one of its own, whose answer got lost. */
-  #heldUntil = 0;
+  /** Until this time, a session that sends nothing may be our own orphaned one. */
+  #orphanUntil = 0;
 
-  /** @param {Servers} servers where it may publish: at the first one, until that cannot take it */
+  /**
+   * @param {string} stream
+   * @param {() => void} onChange
+   * @param {Servers} servers the nodes to publish to, in order of preference
+   */
   constructor(stream, onChange, servers) {
     this.#stream = stream;
     this.#onChange = onChange;
@@ -88,7 +111,7 @@ export class Publisher {
   /**
    * Publishes until stopped or refused.
    * @param {MediaStream} media
-   * @param {{codec: string, bitrate: number, fps: number, layers: number}} options
+   * @param {Encoding} options
    */
   async start(media, options) {
     if (this.#run) return;
@@ -99,68 +122,71 @@ export class Publisher {
     let tries = 0;
     let published = false;
     while (!run.signal.aborted) {
-      this.#show(tries === 0 ? 'connecting' : 'retrying', this.message);
-      // Somebody may have stepped in while this machine was cut off.
-      if (published && tries > 0 && await this.#replaced(run.signal)) {
-        if (!run.signal.aborted) this.#fail(TAKEN);
+      this.#setPhase(tries === 0 ? 'connecting' : 'retrying', this.message);
+      // Another publisher may have taken over while this one was disconnected.
+      if (published && tries > 0 && await this.#isReplaced(run.signal)) {
+        if (!run.signal.aborted) this.#fail(TAKEN_OVER);
         return;
       }
       if (run.signal.aborted) break;
       try {
-        await this.#once(media, options, run.signal);
+        const session = await this.#runSession(media, options, run.signal);
         if (run.signal.aborted) break;
-        const { reached } = this.#session;
-        this.#show('retrying', reached ? 'Connection lost, connecting again' : UNREACHED);
+        const { reached } = session;
+        this.#setPhase('retrying', reached ? 'Connection lost, reconnecting' : UNREACHED);
         published ||= reached;
-        // Who never had the stream has lost it to nobody.
-        const first = published && this.#replaced(run.signal);
-        const farewell = await this.#session.farewell();
-        let replaced = await first;
-        const kicked = farewell === 'session-kicked';
-        const mustGo = farewell === 'session-replaced';
-        for (let asked = 0; mustGo && replaced === false && asked < TAKING_TRIES; asked += 1) {
-          await pause(TAKING_MS, run.signal);
+        // A publisher that never had the stream cannot have been replaced.
+        const firstCheck = published && this.#isReplaced(run.signal);
+        const endReason = await session.fetchEndReason();
+        let replaced = await firstCheck;
+        const kicked = endReason === 'session-kicked';
+        const takenOver = endReason === 'session-replaced';
+        for (let polls = 0; takenOver && replaced === false && polls < TAKEOVER_POLLS; polls += 1) {
+          await pause(TAKEOVER_POLL_MS, run.signal);
           if (run.signal.aborted) break;
-          replaced = await this.#replaced(run.signal);
+          replaced = await this.#isReplaced(run.signal);
         }
         if (run.signal.aborted) break;
-        if (kicked || (replaced ?? mustGo)) {
-          this.#fail(kicked ? KICKED : TAKEN);
+        if (kicked || (replaced ?? takenOver)) {
+          this.#fail(kicked ? KICKED : TAKEN_OVER);
           return;
         }
-        // A machine that is gone would keep the next offer waiting for its whole time.
-        if (!reached || !await lives(this.#server, PROBE_MS * 2)) this.#moveOn();
+        // Probe first: an offer to a dead host would wait for its full timeout.
+        if (!reached || !await lives(this.#server, PROBE_MS * 2)) this.#nextServer();
         if (run.signal.aborted) break;
         tries = 0;
         this.reconnects += 1;
       } catch (error) {
         if (run.signal.aborted) break;
-        // After a failure the node may still hold our own last session: that passes.
-        const refused = [400, 401, 403, 415, 422].includes(error.status)
-          || (error.status === 409 && this.reconnects === 0 && tries === 0);
-        this.#show(refused ? 'failed' : 'retrying', error.message);
+        // A 409 on a retry is temporary: the node may still have our previous session.
+        const refused = hasStatus(error, 400, 401, 403, 415, 422)
+          || (hasStatus(error, 409) && this.reconnects === 0 && tries === 0);
+        this.#setPhase(refused ? 'failed' : 'retrying', messageOf(error));
         if (refused) {
           this.#run = null;
           return;
         }
-        if (UNANSWERED.includes(error.status)) this.#heldUntil = performance.now() + HELD_MS;
+        if (hasStatus(error, ...UNANSWERED)) this.#orphanUntil = performance.now() + ORPHAN_MS;
         const server = this.#server;
-        // Where one answer got lost the next may not, and the node knows its own sessions best.
-        const stays = error.status === 0 && tries === 0 && await lives(server, PROBE_MS * 2);
-        if (ELSEWHERE.includes(error.status) && !stays) this.#moveOn();
-        // What one node asks for is nothing to the next.
+        // After one lost answer, retry on the same node: it knows best about its own sessions.
+        const retryHere = hasStatus(error, 0) && tries === 0 && await lives(server, PROBE_MS * 2);
+        if (hasStatus(error, ...UNAVAILABLE) && !retryHere) this.#nextServer();
+        // One node's `Retry-After` does not apply to the next.
         await pause(retryDelay(tries, this.#server === server ? error : null), run.signal);
         tries += 1;
       } finally {
-        // Who stopped it has closed already, and may have begun anew.
+        // After an abort, `stop()` has cleaned up and a new run may have started.
         if (!run.signal.aborted) this.#close();
       }
     }
   }
 
-  /** Ends for good, until it is started again. */
+  /**
+   * Gives up until the next `start`.
+   * @param {string} message
+   */
   #fail(message) {
-    this.#show('failed', message);
+    this.#setPhase('failed', message);
     this.#run = null;
   }
 
@@ -169,64 +195,77 @@ export class Publisher {
     this.#run = null;
     this.#close();
     this.stats = {};
-    this.#show('idle', '');
+    this.#setPhase('idle', '');
   }
 
-  /** The node is gone, full or about to stop: the next try is the next one's. */
-  #moveOn() {
+  /** Switches to the next node, because the current one is down, full or draining. */
+  #nextServer() {
     const all = this.#servers.list;
     this.#server = all[(all.indexOf(this.#server) + 1) % all.length] ?? this.#server;
   }
 
   /**
-   * Whether another publisher has the stream now: where the node lets a second one replace the
-   * first, two pages would take it from each other for ever. Null where the node does not tell.
+   * Whether another publisher has the stream now. Without this check, two pages would replace each
+   * other forever on a node that allows takeovers. Null if the node does not say.
+   * @param {AbortSignal} signal
    */
-  async #replaced(signal) {
+  async #isReplaced(signal) {
     while (!signal.aborted) {
-      const asked = { signal: AbortSignal.timeout(ASK_MS) };
-      const told = await json(`${this.#server.url}/api/v1/streams/${this.#stream}`, asked)
-        .catch((error) => (error.slug === 'stream-not-found' ? error.members : null));
-      if (!told) return null;
-      // To a caller from elsewhere the node shows the beginning of an id alone.
-      const other = told.publisher?.id ?? told.publisher_elsewhere;
+      const url = `${this.#server.url}/api/v1/streams/${this.#stream}`;
+      const status = /** @type {StreamStatus | null} */ (
+        await json(url, { signal: AbortSignal.timeout(QUERY_TIMEOUT_MS) })
+          .catch((error) => (error.slug === 'stream-not-found' ? error.members : null)));
+      if (!status) return null;
+      // Remote callers see only a prefix of the id.
+      const other = status.publisher?.id ?? status.publisher_elsewhere;
       if (!other || this.#ids.some((own) => own.startsWith(other))) return false;
-      if (performance.now() > this.#heldUntil || told.publisher?.frames_in > 0) return true;
-      if (told.publisher) return false;
-      // Only the node that has it knows whether it sends.
-      await pause(4 * TAKING_MS, signal);
+      if (performance.now() > this.#orphanUntil || (status.publisher?.frames_in ?? 0) > 0) return true;
+      if (status.publisher) return false;
+      // Only the node that has the session knows whether it is sending.
+      await pause(4 * TAKEOVER_POLL_MS, signal);
     }
     return null;
   }
 
-  async #once(media, options, signal) {
+  /**
+   * Runs one session until its connection is lost.
+   * @param {MediaStream} media
+   * @param {Encoding} options
+   * @param {AbortSignal} signal
+   */
+  async #runSession(media, options, signal) {
     const { codec } = options;
     const pc = new RTCPeerConnection({ bundlePolicy: 'max-bundle' });
     this.#pc = pc;
-    this.#session = new Session(pc);
-    this.#before = null;
+    const session = new Session(pc);
+    this.#session = session;
+    this.#previous = null;
     for (const track of media.getTracks()) {
       const sendEncodings = track.kind === 'video' ? encodingsOf(options) : [{}];
       const transceiver = pc.addTransceiver(track, { direction: 'sendonly', streams: [media], sendEncodings });
       if (track.kind !== 'video') continue;
       const [wanted, repair] = codecsFor(codec);
       if (wanted.length === 0) {
-        throw Object.assign(new Error(`This browser cannot send ${codec}.`), { status: 422 });
+        throw new NodeError(422, 'unsupported-codec', `This browser cannot send ${codec}.`, null);
       }
       transceiver.setCodecPreferences([...wanted, ...repair]);
     }
-    // Before the answer: a quick node is connected while the page is still busy with it.
+    // Listen before the offer: the connection may come up while the answer is being applied.
     pc.addEventListener('connectionstatechange', () => {
-      if (pc.connectionState === 'connected' && !signal.aborted) this.#show('live', '');
+      if (pc.connectionState === 'connected' && !signal.aborted) this.#setPhase('live', '');
     });
-    await this.#session.open(withToken(`${this.#server.url}/whip/${this.#stream}`), signal);
-    if (this.location) this.#ids.push(this.location.split('/').pop());
+    await session.open(withToken(`${this.#server.url}/whip/${this.#stream}`), signal);
+    if (this.location) this.#ids.push(this.location.slice(this.location.lastIndexOf('/') + 1));
     await this.#keepResolution(pc);
     const aborted = new Promise((resolve) => { signal.addEventListener('abort', resolve, { once: true }); });
     await Promise.race([lost(pc), aborted]);
+    return session;
   }
 
-  /** Under pressure let the rate of frames fall, not the size of the picture. */
+  /**
+   * Under load, drop the frame rate rather than the resolution.
+   * @param {RTCPeerConnection} pc
+   */
   async #keepResolution(pc) {
     for (const sender of pc.getSenders()) {
       if (sender.track?.kind !== 'video') continue;
@@ -242,13 +281,17 @@ export class Publisher {
     this.#pc = null;
   }
 
-  #show(phase, message) {
+  /**
+   * @param {PublisherPhase} phase
+   * @param {string} message
+   */
+  #setPhase(phase, message) {
     this.phase = phase;
     this.message = message;
     this.#onChange();
   }
 
-  /** Reads the browser's figures; call about once a second. */
+  /** Updates `stats`; call about once a second. */
   async measure() {
     const pc = this.#pc;
     if (!pc || pc.connectionState !== 'connected') {
@@ -257,27 +300,29 @@ export class Publisher {
     }
     const report = await pc.getStats();
     const all = [...report.values()];
+    /** @type {RTCOutboundRtpStreamStats[]} */
     const sent = all.filter((one) => one.type === 'outbound-rtp');
-    // Of several layers the largest.
+    // The largest simulcast layer.
     const video = sent.filter((one) => one.kind === 'video')
       .sort((one, other) => (other.frameWidth ?? 0) - (one.frameWidth ?? 0))[0];
     const audio = sent.find((one) => one.kind === 'audio');
+    /** @type {{fractionLost?: number} | undefined} */
     const remote = all.find((one) => one.type === 'remote-inbound-rtp' && one.kind === (video ? 'video' : 'audio'));
-    const path = pathOf(report);
+    const rtt = pathOf(report).currentRoundTripTime;
     const now = {
       at: performance.now(),
       bytes: sent.reduce((sum, one) => sum + (one.bytesSent ?? 0), 0),
       frames: video?.framesEncoded ?? 0,
-      busy: video?.totalEncodeTime ?? 0,
+      encodeTime: video?.totalEncodeTime ?? 0,
     };
-    const before = this.#before ?? now;
-    this.#before = now;
-    const seconds = (now.at - before.at) / 1000;
-    const frames = now.frames - before.frames;
+    const previous = this.#previous ?? now;
+    this.#previous = now;
+    const seconds = (now.at - previous.at) / 1000;
+    const frames = now.frames - previous.frames;
     this.stats = {
-      bitrate: seconds > 0 ? ((now.bytes - before.bytes) * 8) / seconds : null,
+      bitrate: seconds > 0 ? ((now.bytes - previous.bytes) * 8) / seconds : null,
       fps: seconds > 0 ? frames / seconds : null,
-      encodeMs: frames > 0 ? ((now.busy - before.busy) / frames) * 1000 : null,
+      encodeMs: frames > 0 ? ((now.encodeTime - previous.encodeTime) / frames) * 1000 : null,
       width: video?.frameWidth ?? null,
       height: video?.frameHeight ?? null,
       codec: codecOf(report, video),
@@ -285,8 +330,8 @@ export class Publisher {
       keyframes: video?.keyFramesEncoded ?? null,
       plis: video?.pliCount ?? null,
       limited: video?.qualityLimitationReason ?? null,
-      rttMs: Number.isFinite(path.currentRoundTripTime) ? path.currentRoundTripTime * 1000 : null,
-      lossPercent: Number.isFinite(remote?.fractionLost) ? remote.fractionLost * 100 : null,
+      rttMs: rtt === undefined ? null : rtt * 1000,
+      lossPercent: remote?.fractionLost === undefined ? null : remote.fractionLost * 100,
       framesSent: video?.framesSent ?? 0,
     };
   }

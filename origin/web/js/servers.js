@@ -1,42 +1,57 @@
-// Which of several nodes a player plays from. Every node of a cluster serves the same streams under
-// the same names, so that a player may move between them at any time.
-// Not here: what is played (`hls.js`, `whep.js`), how hls.js follows a move (`loader.js`).
-import { firstOf, json, request, withToken } from './api.js';
+// Node selection and failover. Every node of a cluster serves the same streams under the same URLs,
+// so a player can switch nodes at any time.
+import { UNAVAILABLE, firstOf, hasStatus, json, request, withToken } from './api.js';
 
-/** How often a player looks whether its node is still there. */
+/** @import { Cluster, ClusterNode } from './types.js' */
+
+/**
+ * @typedef {object} Server
+ * @property {string} url base URL without a trailing slash
+ * @property {string} name
+ * @property {number} failedAt when a probe last failed
+ * @property {number} refusedAt when it last refused or failed a request
+ * @property {boolean} [inOtherRegion]
+ * @property {Promise<boolean> | null} [probe] the probe in flight
+ */
+
 const TICK_MS = 100;
 /**
- * Nothing heard for this long: ask the node whether it lives. Two parts of LL-HLS by default, twelve
- * frames of WebRTC. With the time that a probe may take, death is known within a second.
+ * A node that is silent for this long is probed. It equals two default LL-HLS parts or twelve
+ * WebRTC frames; with the probe's timeout, a dead node is detected within a second.
  */
 const SILENCE_MS = 400;
-/** The same while somebody on this page has just found that node dead. */
-const DOUBT_MS = 150;
-/** A node that lives but has nothing to send, as while a publisher is away, is asked more rarely. */
+/** The same, if a probe of that node from this page has just failed. */
+const SUSPECT_SILENCE_MS = 150;
+/** A reachable node with nothing to send, as when the publisher is away, is probed less often. */
 const SILENCE_MAX_MS = 2000;
-/** Time for the answer to a probe. Doubled while nobody answers: then the viewer's line is slow. */
+/** Probe timeout. It doubles while no node answers, since the viewer's link may be slow. */
 export const PROBE_MS = 500;
 const PROBE_MAX_MS = 4000;
-/** Lead of each node over the next in the list when all are asked at once. */
+/** Head start of each node over the next when all are probed. */
 const STAGGER_MS = 100;
-/** A node that failed or was full is not the first choice for so long. */
-const FAILED_MS = 10_000;
-/** Wait between rounds in which nobody answered. */
+/** How long a node that failed or was full is avoided. */
+const AVOID_MS = 10_000;
+/** Backoff between rounds in which no node answered. */
 const BACK_OFF_FIRST_MS = 250;
 const BACK_OFF_MAX_MS = 5000;
-/** How often the page asks which nodes there are. */
+/** Refresh interval of the node list. */
 const REFRESH_MS = 30_000;
-/** Nodes beyond this are not kept. */
 const SERVERS_MAX = 32;
-/** Answers of proxies and full nodes: another node may do better. */
-const ELSEWHERE = [502, 503, 504];
 
-/** Half to all of the back-off after so many tries, by chance: viewers must not come in step. */
-export function backOff(tries, chance = Math.random()) {
-  return Math.min(BACK_OFF_FIRST_MS * 2 ** tries, BACK_OFF_MAX_MS) * (0.5 + chance / 2);
+/**
+ * Exponential backoff in milliseconds, jittered so that viewers do not retry in lockstep.
+ * @param {number} tries
+ * @param {number} random from 0 to 1
+ */
+export function backOff(tries, random = Math.random()) {
+  return Math.min(BACK_OFF_FIRST_MS * 2 ** tries, BACK_OFF_MAX_MS) * (0.5 + random / 2);
 }
 
-/** A base URL without its last slash; null where a player on this page could not use it. */
+/**
+ * A base URL without a trailing slash; null if the page cannot use it.
+ * @param {string} text
+ * @param {string} page
+ */
 export function baseOf(text, page = window.location.href) {
   let url;
   try {
@@ -45,119 +60,147 @@ export function baseOf(text, page = window.location.href) {
     return null;
   }
   if (!['http:', 'https:'].includes(url.protocol) || url.username || url.search || url.hash) return null;
-  // Browsers let no page that came by https load from http.
+  // Browsers block mixed content.
   if (new URL(page).protocol === 'https:' && url.protocol === 'http:') return null;
   return `${url.origin}${url.pathname}`.replace(/\/+$/, '');
 }
 
-/** Addresses, and names that mean something within one network alone. */
+/** IP addresses and names that are local to one network. */
 const PRIVATE = /^\[|^[\d.]+$|^[^.]+$|\.(home|lan|local|internal|localhost|home\.arpa)$/;
-/** Under these anybody may have a name: `co.uk`, `com.au`. */
-const SHARED = /^(ac|co|com|edu|gov|net|org)\.[a-z]{2}$/;
+/** Public suffixes such as `co.uk` and `com.au`. */
+const PUBLIC_SUFFIX = /^(ac|co|com|edu|gov|net|org)\.[a-z]{2}$/;
 
 /**
- * Whether a link may have the page at `page` play from there: a node under the same domain, or any where the
- * page has no public name. Else a link to the real site could show somebody else's picture.
+ * Whether a link may make `page` play from `base`: only within the same domain, unless the page has
+ * no public name. Otherwise a link to the real site could show a third party's video.
+ * @param {string} base
+ * @param {string} page
  */
 export function isRelated(base, page = window.location.href) {
   const [own, other] = [page, base].map((url) => new URL(url).hostname);
   if (own === other || PRIVATE.test(own)) return true;
-  const above = own.slice(own.indexOf('.') + 1);
-  const domain = above.includes('.') && !SHARED.test(above) ? above : own;
+  const parent = own.slice(own.indexOf('.') + 1);
+  const domain = parent.includes('.') && !PUBLIC_SUFFIX.test(parent) ? parent : own;
   return other === domain || other.endsWith(`.${domain}`);
 }
 
-function nodeAt(url, name) {
+/**
+ * @param {string} url
+ * @param {string} name
+ * @returns {Server}
+ */
+function newServer(url, name) {
   return { url, name, failedAt: -Infinity, refusedAt: -Infinity };
 }
 
+/**
+ * @template T
+ * @param {T[]} list
+ */
 function shuffled(list) {
-  const keys = new Map(list.map((one) => [one, Math.random()]));
-  return list.toSorted((a, b) => keys.get(a) - keys.get(b));
+  return list.map((item) => ({ item, key: Math.random() }))
+    .sort((a, b) => a.key - b.key).map(({ item }) => item);
 }
 
+/**
+ * Resolves after the delay, or as soon as `signal` aborts.
+ * @param {number} milliseconds
+ * @param {AbortSignal | null} [signal]
+ * @returns {Promise<void>}
+ */
 export function pause(milliseconds, signal) {
   return new Promise((resolve) => {
-    let timer = null;
-    const over = () => {
+    const finish = () => {
       clearTimeout(timer);
-      signal?.removeEventListener('abort', over);
+      signal?.removeEventListener('abort', finish);
       resolve();
     };
-    timer = setTimeout(over, milliseconds);
-    signal?.addEventListener('abort', over);
-    if (signal?.aborted) over();
+    const timer = setTimeout(finish, milliseconds);
+    signal?.addEventListener('abort', finish);
+    if (signal?.aborted) finish();
   });
 }
 
-/** The nodes that the page knows: those of `?servers=`, else its own and the rest of its cluster. */
+/** The known nodes: those in `?servers=`, or else the page's own node and its cluster. */
 export class Servers {
   list;
-  #given;
-  #fits;
+  #explicit;
+  #filter;
 
   /**
-   * @param {string} text the nodes to use, instead of the cluster's
-   * @param {(node: {role: string}) => boolean} fits which of the cluster's may be used
+   * @param {string} text comma-separated base URLs to use instead of the cluster's
+   * @param {(node: ClusterNode) => boolean} filter which of the cluster's nodes may be used
    */
-  constructor(text = new URLSearchParams(window.location.search).get('servers') ?? '', fits = () => true) {
-    this.#fits = fits;
-    const asked = [...new Set(text.split(',').map((one) => baseOf(one)).filter(Boolean))];
-    const bases = asked.filter((base) => isRelated(base));
-    if (bases.length < asked.length) console.warn('not of this site’s domain:', asked.filter((one) => !bases.includes(one)));
-    // Where some are left out, the cluster's own take their places.
-    this.#given = bases.length > 0 && bases.length === asked.length;
-    if (!this.#given && !bases.includes(window.location.origin)) bases.push(window.location.origin);
-    this.list = bases.slice(0, SERVERS_MAX).map((url) => nodeAt(url, new URL(url).host));
+  constructor(text = new URLSearchParams(window.location.search).get('servers') ?? '', filter = () => true) {
+    this.#filter = filter;
+    const candidates = [...new Set(text.split(',').map((one) => baseOf(one)).filter((base) => base !== null))];
+    const bases = candidates.filter((base) => isRelated(base));
+    if (bases.length < candidates.length) {
+      const rejected = candidates.filter((one) => !bases.includes(one));
+      console.warn('ignoring servers outside this site’s domain:', rejected);
+    }
+    // If any were rejected, the cluster's own nodes are added.
+    this.#explicit = bases.length > 0 && bases.length === candidates.length;
+    if (!this.#explicit && !bases.includes(window.location.origin)) bases.push(window.location.origin);
+    this.list = bases.slice(0, SERVERS_MAX).map((url) => newServer(url, new URL(url).host));
   }
 
   get several() {
     return this.list.length > 1;
   }
 
-  /** Asks this page's own node for the others and their names, now and for as long as it answers. */
+  /** Polls the page's own node for the cluster's nodes and their names. */
   async follow() {
     for (;;) {
       try {
-        this.#take(await json('/api/v1/cluster'));
+        this.#merge(/** @type {Cluster} */ (await json('/api/v1/cluster')));
       } catch {
-        // The route is for operators only, or the node is gone: what is known stays.
+        // The route is restricted to operators, or the node is down: keep the list.
       }
       await pause(REFRESH_MS);
     }
   }
 
   /**
-   * Nodes come in an order of this viewer's own, so that they share its fellows; those of its node's region
-   * first.
+   * Adds new nodes in random order, so that a failed node's viewers spread over the others. Nodes
+   * in the region of the page's node come first.
+   * @param {Cluster} cluster
    */
-  #take({ this: own, nodes }) {
+  #merge({ this: own, nodes }) {
     const region = nodes?.find((node) => node.id === own)?.region;
-    for (const node of shuffled(nodes ?? []).filter((one) => one.id === own || this.#fits(one))) {
-      const bases = (node.http ?? []).map((one) => baseOf(one)).filter(Boolean);
+    for (const node of shuffled(nodes ?? []).filter((one) => one.id === own || this.#filter(one))) {
+      const bases = (node.http ?? []).map((one) => baseOf(one)).filter((base) => base !== null);
       if (node.id === own) bases.unshift(window.location.origin);
       const known = this.list.find(({ url }) => bases.includes(url));
       if (known) {
         known.name = node.name;
-      } else if (!this.#given && bases.length > 0 && node.state === 'up' && this.list.length < SERVERS_MAX) {
-        this.list.push({ ...nodeAt(bases[0], node.name), isFar: node.region !== region });
+      } else if (!this.#explicit && bases.length > 0 && node.state === 'up' && this.list.length < SERVERS_MAX) {
+        this.list.push({ ...newServer(bases[0], node.name), inOtherRegion: node.region !== region });
       }
     }
-    // Whoever came back later is no worse for that; the page's own node stays the first.
-    this.list.sort((a, b) => Number(a.isFar ?? false) - Number(b.isFar ?? false));
+    // Region outranks the time of discovery. The sort is stable, so the page's node stays first.
+    this.list.sort((a, b) => Number(a.inOtherRegion ?? false) - Number(b.inOtherRegion ?? false));
   }
 }
 
-/** Whether a node answers at all, in time: `/healthz` costs it nothing. One probe does for all. */
-export function lives(server, limitMs) {
-  server.probe ??= probe(server, limitMs).finally(() => { server.probe = null; });
+/**
+ * Whether the node answers `/healthz` in time. Concurrent callers share one probe.
+ * @param {Server} server
+ * @param {number} timeoutMs
+ */
+export function lives(server, timeoutMs) {
+  server.probe ??= probe(server, timeoutMs).finally(() => { server.probe = null; });
   return server.probe;
 }
 
-async function probe(server, limitMs) {
+/**
+ * @param {Server} server
+ * @param {number} timeoutMs
+ */
+async function probe(server, timeoutMs) {
   try {
     await fetch(`${server.url}/healthz`, {
-      mode: 'no-cors', cache: 'no-store', credentials: 'omit', signal: AbortSignal.timeout(limitMs),
+      mode: 'no-cors', cache: 'no-store', credentials: 'omit', signal: AbortSignal.timeout(timeoutMs),
     });
     server.failedAt = -Infinity;
     return true;
@@ -167,8 +210,12 @@ async function probe(server, limitMs) {
   }
 }
 
-/** What a node says of itself: `ok`, `draining`, or something else; null where it does not answer. */
-async function standing(server) {
+/**
+ * The node's `/readyz` status, such as `ok` or `draining`; null if it does not answer.
+ * @param {Server} server
+ * @returns {Promise<string | null>}
+ */
+async function readiness(server) {
   try {
     const signal = AbortSignal.timeout(PROBE_MS);
     const response = await fetch(`${server.url}/readyz`, { cache: 'no-store', credentials: 'omit', signal });
@@ -178,31 +225,43 @@ async function standing(server) {
   }
 }
 
-/** One player's way to a node. */
+/** One player's current node. Watches it, and fails over when it dies. */
 export class Route {
-  /** How often it moved. */
+  /** Number of node switches. */
   moves = 0;
-  /** The last move, for people: `{ from, at, inOrder }`; in order if the node before still served. */
+  /**
+   * The last switch. `inOrder` is true if the old node was draining and still serving.
+   * @type {{from: Server, at: number, inOrder: boolean} | null}
+   */
   moved = null;
-  /** No node answered when last asked. */
-  stranded = false;
-  /** Tells, where it is set, of signs of life that nobody reports to `heard`. */
-  evidence = null;
+  /** True if no node answered in the last round of probes. */
+  allDown = false;
+  /**
+   * If set, polled for activity that is not reported through `noteActivity`.
+   * @type {(() => boolean) | null}
+   */
+  isReceiving = null;
   #servers;
   #server;
-  #home;
+  #canonicalBase;
   #onChange;
+  /** @type {number | null} */
   #timer = null;
-  #heardAt = 0;
-  #patience = SILENCE_MS;
+  #lastActivity = 0;
+  #silenceLimitMs = SILENCE_MS;
   #pending = 0;
-  #looking = null;
+  /** @type {Promise<Server | null> | null} */
+  #search = null;
   #leaving = new AbortController();
 
+  /**
+   * @param {Servers} servers
+   * @param {() => void} onChange
+   */
   constructor(servers, onChange = () => {}) {
     this.#servers = servers;
     [this.#server] = servers.list;
-    this.#home = this.#server.url;
+    this.#canonicalBase = this.#server.url;
     this.#onChange = onChange;
   }
 
@@ -214,76 +273,98 @@ export class Route {
     return this.#servers.several;
   }
 
-  /** Aborted when the player leaves the node that it plays from now. */
+  /** Aborted when the player leaves the current node. */
   get leaving() {
     return this.#leaving.signal;
   }
 
-  /** A route of the node in use, or of another, with the page's token. */
+  /**
+   * The URL of `path` on a node, with the page's token.
+   * @param {string} path
+   * @param {Record<string, string>} [query]
+   * @param {Server} server
+   */
   url(path, query, server = this.#server) {
     return withToken(`${server.url}${path}`, query);
   }
 
-  /** The URL by which things are called, whatever node they come from. */
-  lasting(path) {
-    return withToken(`${this.#home}${path}`);
+  /**
+   * The URL of `path` that stays the same across failovers.
+   * @param {string} path
+   */
+  canonicalUrl(path) {
+    return withToken(`${this.#canonicalBase}${path}`);
   }
 
-  /** Where `server` has what has a lasting URL. */
-  at(url, server) {
-    return swap(url, this.#home, server.url);
+  /**
+   * Maps a canonical URL to `server`.
+   * @param {string} url
+   * @param {Server} server
+   */
+  toServerUrl(url, server) {
+    return rebase(url, this.#canonicalBase, server.url);
   }
 
-  /** The lasting URL of what came from `server`. */
-  from(url, server) {
-    return swap(url, server.url, this.#home);
+  /**
+   * Maps a URL on `server` to its canonical form.
+   * @param {string} url
+   * @param {Server} server
+   */
+  toCanonicalUrl(url, server) {
+    return rebase(url, server.url, this.#canonicalBase);
   }
 
-  /** All other nodes but those that have just failed. */
-  others() {
+  /** The other nodes, except those that failed recently. */
+  otherServers() {
     const now = performance.now();
-    return this.#servers.list.filter((one) => one !== this.#server && now - one.failedAt >= FAILED_MS);
+    return this.#servers.list.filter((one) => one !== this.#server && now - one.failedAt >= AVOID_MS);
   }
 
-  /** Another node that is ready for viewers and not `tried`, if the one in use is about to go; else null. */
+  /**
+   * If the current node is draining, a ready node that is not in `tried`; otherwise null.
+   * @param {Set<Server>} tried
+   */
   async successor(tried) {
-    const others = this.others();
-    if (others.length === 0 || await standing(this.#server) !== 'draining') return null;
+    const others = this.otherServers();
+    if (others.length === 0 || await readiness(this.#server) !== 'draining') return null;
     if (others.every((server) => tried.has(server))) tried.clear();
-    const asked = others.filter((server) => !tried.has(server)).map(async (server, place) => {
-      await pause(place * STAGGER_MS);
-      if (await standing(server) !== 'ok') throw new Error('not ready');
+    const candidates = others.filter((server) => !tried.has(server)).map(async (server, index) => {
+      await pause(index * STAGGER_MS);
+      if (await readiness(server) !== 'ok') throw new Error('not ready');
       return server;
     });
-    return Promise.any(asked).catch(() => null);
+    return Promise.any(candidates).catch(() => null);
   }
 
-  /** The player goes on from `server`, from which it has the stream already. */
-  go(server) {
-    this.#settle(server, true);
+  /**
+   * Switches to `server`, from which the player already receives the stream.
+   * @param {Server} server
+   */
+  moveTo(server) {
+    this.#use(server, true);
   }
 
   start() {
-    this.heard();
+    this.noteActivity();
     this.#timer ??= setInterval(() => this.#tick(), TICK_MS);
   }
 
   stop() {
-    clearInterval(this.#timer);
+    if (this.#timer !== null) clearInterval(this.#timer);
     this.#timer = null;
-    this.stranded = false;
-    this.evidence = null;
+    this.allDown = false;
+    this.isReceiving = null;
   }
 
-  /** The node has sent something. */
-  heard() {
-    this.#heardAt = performance.now();
-    this.#patience = SILENCE_MS;
+  /** Records that the node has sent something. */
+  noteActivity() {
+    this.#lastActivity = performance.now();
+    this.#silenceLimitMs = SILENCE_MS;
   }
 
-  /** Something is awaited from the node until the function that this returns is called. */
-  awaiting() {
-    if (this.#pending === 0) this.heard();
+  /** Marks a request as pending until the returned function is called. */
+  trackRequest() {
+    if (this.#pending === 0) this.noteActivity();
     this.#pending += 1;
     let open = true;
     return () => {
@@ -293,74 +374,84 @@ export class Route {
   }
 
   #tick() {
-    if (!this.several || this.#looking) return;
-    if (this.evidence?.()) this.heard();
-    if (this.#pending === 0 && !this.evidence) return;
+    if (!this.several || this.#search) return;
+    if (this.isReceiving?.()) this.noteActivity();
+    if (this.#pending === 0 && !this.isReceiving) return;
     const now = performance.now();
-    const doubted = now - this.#server.failedAt < FAILED_MS;
-    if (now - this.#heardAt < (doubted ? DOUBT_MS : this.#patience)) return;
-    const [server, patience] = [this.#server, this.#patience];
-    this.look().then((found) => {
-      // It lives: what is awaited from it takes its time.
-      if (found === server) this.#patience = Math.min(patience * 2, SILENCE_MAX_MS);
+    const suspect = now - this.#server.failedAt < AVOID_MS;
+    if (now - this.#lastActivity < (suspect ? SUSPECT_SILENCE_MS : this.#silenceLimitMs)) return;
+    const [server, limitMs] = [this.#server, this.#silenceLimitMs];
+    this.findServer().then((found) => {
+      // The node is up and merely slow: wait longer next time.
+      if (found === server) this.#silenceLimitMs = Math.min(limitMs * 2, SILENCE_MAX_MS);
     });
   }
 
   /**
-   * Resolves with a node that has just answered, where the player is then: the one in use if it
-   * lives and is not `unwanted`, else the next. Null when the player stops meanwhile.
+   * Finds a node that answers and switches to it: the current one if it is up and not `unwanted`,
+   * otherwise the next. Resolves with null if the player stops meanwhile.
+   * @param {Server | null} unwanted
    */
-  look(unwanted = null) {
+  findServer(unwanted = null) {
     if (unwanted) unwanted.refusedAt = performance.now();
-    this.#looking ??= this.#find(unwanted).finally(() => { this.#looking = null; });
-    return this.#looking;
+    this.#search ??= this.#findWithRetry(unwanted).finally(() => { this.#search = null; });
+    return this.#search;
   }
 
-  async #find(unwanted) {
+  /** @param {Server | null} unwanted */
+  async #findWithRetry(unwanted) {
     for (let tries = 0; this.#timer !== null; tries += 1) {
       const before = this.#server;
-      const found = await this.#ask(Math.min(PROBE_MS * 2 ** tries, PROBE_MAX_MS), unwanted);
+      const found = await this.#probeAll(Math.min(PROBE_MS * 2 ** tries, PROBE_MAX_MS), unwanted);
       if (this.#timer === null) return null;
-      // The player has gone elsewhere meanwhile, by itself.
+      // The player has switched nodes meanwhile.
       if (this.#server !== before) return this.#server;
       if (found) {
-        this.#settle(found);
+        this.#use(found);
         return found;
       }
-      this.stranded = true;
+      this.allDown = true;
       this.#onChange();
       await pause(backOff(tries));
     }
     return null;
   }
 
-  /** The first node to answer: the one in use before all others, and once more after them. */
-  async #ask(limitMs, unwanted) {
+  /**
+   * The first node to answer. The current one is probed before the others and again after them.
+   * @param {number} timeoutMs
+   * @param {Server | null} unwanted
+   */
+  async #probeAll(timeoutMs, unwanted) {
     const current = this.#server;
-    if (current !== unwanted && await lives(current, limitMs)) return current;
+    if (current !== unwanted && await lives(current, timeoutMs)) return current;
     const now = performance.now();
-    const recent = ({ failedAt }) => Number(now - failedAt < FAILED_MS);
-    // Whoever refused lives, and would be the first to answer: the others have more time.
-    const full = ({ refusedAt }) => Number(now - refusedAt < FAILED_MS);
+    /** @param {Server} server */
+    const recent = ({ failedAt }) => Number(now - failedAt < AVOID_MS);
+    // A node that refused is up and would answer first, so the others get a head start.
+    /** @param {Server} server */
+    const full = ({ refusedAt }) => Number(now - refusedAt < AVOID_MS);
+    /** @param {Server} one */
     const rank = (one) => 2 * full(one) + recent(one);
     const all = this.#servers.list.filter((one) => one !== current).toSorted((a, b) => rank(a) - rank(b));
-    const over = new AbortController();
-    const asked = [...all, current].map(async (server, place) => {
-      await pause(place * STAGGER_MS + full(server) * PROBE_MS, over.signal);
-      if (over.signal.aborted || !await lives(server, limitMs)) throw new Error('silent');
+    const finished = new AbortController();
+    const candidates = [...all, current].map(async (server, index) => {
+      await pause(index * STAGGER_MS + full(server) * PROBE_MS, finished.signal);
+      if (finished.signal.aborted || !await lives(server, timeoutMs)) throw new Error('no answer');
       return server;
     });
-    return Promise.any(asked).catch(() => null).finally(() => over.abort());
+    return Promise.any(candidates).catch(() => null).finally(() => finished.abort());
   }
 
-  #settle(server, inOrder = false) {
-    const left = this.#server;
-    this.stranded = false;
-    this.heard();
-    if (server !== left) {
+  /** @param {Server} server */
+  #use(server, inOrder = false) {
+    const previous = this.#server;
+    this.allDown = false;
+    this.noteActivity();
+    if (server !== previous) {
       this.#server = server;
       this.moves += 1;
-      this.moved = { from: left, at: performance.now(), inOrder };
+      this.moved = { from: previous, at: performance.now(), inOrder };
       const leaving = this.#leaving;
       this.#leaving = new AbortController();
       leaving.abort();
@@ -368,22 +459,26 @@ export class Route {
     this.#onChange();
   }
 
-  /** `fetch` of a route from a node that answers. */
+  /**
+   * Fetches `path` from the current node, with failover.
+   * @param {string} path
+   * @param {RequestInit} options
+   */
   async request(path, options = {}) {
     for (let tries = 0; ; tries += 1) {
       const server = this.#server;
       const { leaving } = this;
-      const done = this.awaiting();
+      const done = this.trackRequest();
       try {
         const signal = firstOf([leaving, ...(options.signal ? [options.signal] : [])]);
         const response = await request(this.url(path), { ...options, signal });
-        this.heard();
+        this.noteActivity();
         return response;
       } catch (error) {
         if (options.signal?.aborted || !this.several || tries > this.#servers.list.length) throw error;
         if (leaving.aborted) continue;
-        if (error.status !== 0 && !ELSEWHERE.includes(error.status)) throw error;
-        await this.look(error.status === 0 ? null : server);
+        if (!hasStatus(error, ...UNAVAILABLE)) throw error;
+        await this.findServer(hasStatus(error, 0) ? null : server);
         if (tries > 0) await pause(backOff(tries - 1), options.signal);
       } finally {
         done();
@@ -392,6 +487,11 @@ export class Route {
   }
 }
 
-function swap(url, from, to) {
+/**
+ * @param {string} url
+ * @param {string} from
+ * @param {string} to
+ */
+function rebase(url, from, to) {
   return from !== to && url.startsWith(`${from}/`) ? to + url.slice(from.length) : url;
 }

@@ -1,8 +1,6 @@
-// Plays a stream by WHEP: connects, waits while the stream is not live, comes back after a
-// failure, moves to another node when its own dies or is about to go, and tells how it goes.
-// Not here: signalling (`webrtc.js`), which node it is (`servers.js`), the page around it
-// (`play.js`).
-import { firstOf, request, withToken } from './api.js';
+// WHEP player: waits for the stream, reconnects, switches nodes when its own dies or drains, and
+// collects stats.
+import { NodeError, UNAVAILABLE, firstOf, hasStatus, messageOf, request, withToken } from './api.js';
 import { playPicture } from './autoplay.js';
 import { nodeTime } from './clock.js';
 import { Hold } from './hold.js';
@@ -10,35 +8,36 @@ import { PictureClock, percentile } from './latency.js';
 import { Route, backOff, pause } from './servers.js';
 import { KICKED, Session, UNREACHED, codecOf, lost, pathOf, retryDelay } from './webrtc.js';
 
-/** Seconds that the node may hold an offer until the stream is live. */
+/** @import { Server, Servers } from './servers.js' */
+/** @import { Latency, Layer, PlayerPhase, PlayerStats } from './types.js' */
+
+/** How long the node may delay its answer until the stream is live. */
 const WAIT_SECONDS = 20;
 /** Milliseconds from the NTP epoch to the Unix epoch. */
 const NTP_OFFSET_MS = 2_208_988_800_000;
-/** Nothing comes for this long, not even the keyframes that come on a bad line: the publisher is away. */
+/** Without any packets for this long, not even keyframes, the publisher counts as away. */
 const SILENCE_MS = 2500;
-/** Keyframes this far apart do not move. */
-const APART_MS = 700;
-/** No moving picture for this long, though something comes: the line is bad, and keyframes alone come. */
+/** Frames further apart than this do not count as motion. */
+const MOTION_GAP_MS = 700;
+/** Packets without motion for this long mean that a lossy link delivers only keyframes. */
 const STILL_MS = 3000;
-/** How often, about, the node is asked whether it is about to go; one that goes waits for longer. */
-const LEAVES_MS = 2000;
-/** The first tries to go follow each other; then, as a node may stay for hours, they come more rarely. */
-const TRIES_AT_ONCE = 4;
-const TRY_AGAIN_MS = 10_000;
-/** Time for the first picture by a connection that is to replace one: there may be sound alone. */
-const FIRST_PICTURE_MS = 3000;
-/** How often a new connection is asked for the layer that was chosen. */
+/** Average interval of the check for a draining node. A draining node waits longer than this. */
+const DRAIN_POLL_MS = 2000;
+/** The first handover attempts come quickly, later ones rarely: a node may drain for hours. */
+const QUICK_HANDOVERS = 4;
+const HANDOVER_RETRY_MS = 10_000;
+/** How long a handover waits for the first frame; the stream may be audio only. */
+const FIRST_FRAME_MS = 3000;
+/** Attempts to select the chosen layer on a new connection. */
 const LAYER_TRIES = 6;
-/** Answers that another node may better: it is out of reach, full, or goes away. */
-const ELSEWHERE = [0, 502, 503, 504];
-/** Some two seconds of it. */
-const SOUND_PACKETS = 100;
-const AWAY = 'No picture: the publisher is away';
-/** Without sound it cannot be told. */
-const AWAY_OR_LOST = 'No picture: the publisher is away, or your line loses too much';
-const SOUND_ALONE = 'Sound alone: the stream has no picture that WebRTC can carry.';
+/** About two seconds of audio. */
+const AUDIO_ONLY_PACKETS = 100;
+const AWAY = 'No video: the publisher is away';
+/** Without audio, the two causes look the same. */
+const AWAY_OR_LOST = 'No video: the publisher is away, or your connection loses too many packets';
+const AUDIO_ONLY = 'Audio only: the stream has no video that WebRTC can carry.';
 
-/** A way by which a stream comes. */
+/** A receive-only peer connection with its session and media. */
 class Connection {
   pc = new RTCPeerConnection({ bundlePolicy: 'max-bundle' });
   media = new MediaStream();
@@ -50,97 +49,128 @@ class Connection {
     this.pc.addEventListener('track', ({ track }) => this.media.addTrack(track));
   }
 
-  /** Resolves once it has something to show. */
-  async shows(signal) {
-    const unseen = document.createElement('video');
-    unseen.muted = true;
-    const picture = new Promise((resolve) => {
-      unseen.addEventListener('loadeddata', resolve, { once: true });
+  /**
+   * Waits for the first frame; throws if no packets arrive.
+   * @param {AbortSignal} signal
+   */
+  async waitForMedia(signal) {
+    const offscreen = document.createElement('video');
+    offscreen.muted = true;
+    const firstFrame = new Promise((resolve) => {
+      offscreen.addEventListener('loadeddata', resolve, { once: true });
     });
-    unseen.srcObject = this.media;
-    unseen.play().catch(() => {});
-    await Promise.race([picture, pause(FIRST_PICTURE_MS, signal)]);
-    unseen.srcObject = null;
+    offscreen.srcObject = this.media;
+    offscreen.play().catch(() => {});
+    await Promise.race([firstFrame, pause(FIRST_FRAME_MS, signal)]);
+    offscreen.srcObject = null;
     signal.throwIfAborted();
-    if (!flowing(this.pc)()) throw new Error('nothing comes from there');
+    if (!packetDetector(this.pc)()) throw new Error('no media from that node');
   }
 }
 
 export class WhepPlayer {
-  /** idle, connecting, waiting, playing, away, retrying, failed */
+  /** @type {PlayerPhase} */
   phase = 'idle';
   message = '';
+  /** @type {PlayerStats} */
   stats = {};
+  /** @type {number | null} */
   startupMs = null;
   reconnects = 0;
   #path;
   #video;
   #hold;
   #onChange;
+  /** @type {AbortController | null} */
   #run = null;
+  /** @type {Connection | null} */
   #connection = null;
-  /** Of a node that the player goes to, which brings the stream already. */
+  /**
+   * During a handover: the connection to the new node, already receiving.
+   * @type {Connection | null}
+   */
   #next = null;
-  /** The layer that was chosen, by a name that all nodes know; none for the largest. */
+  /**
+   * The chosen layer's RID, the same on all nodes; null for the largest.
+   * @type {string | null}
+   */
   #layer = null;
-  #before = null;
+  /**
+   * @type {Record<'at' | 'bytes' | 'frames' | 'keyframes' | 'buffered' | 'emitted' | 'packets',
+   *   number> | null}
+   */
+  #previous = null;
+  #startedAt = 0;
   #lastFrame = 0;
-  #lastMove = 0;
-  /** When packets were last seen to have come. */
+  #lastMotion = 0;
   #lastPacket = 0;
-  /** Something comes, and a picture at most now and then. */
+  /** True while packets arrive but the video shows only occasional keyframes. */
   still = false;
   #attachedAt = Infinity;
 
+  /**
+   * @param {string} stream
+   * @param {HTMLVideoElement} video
+   * @param {() => void} onChange
+   * @param {Servers} servers
+   */
   constructor(stream, video, onChange, servers) {
     this.#path = `/whep/${stream}`;
     this.#video = video;
     this.#hold = new Hold(video);
     this.#onChange = onChange;
     this.route = new Route(servers, onChange);
-    this.picture = new PictureClock(video, (metadata) => this.#framed(metadata));
+    this.picture = new PictureClock(video, (time) => this.#onFrame(time));
   }
 
   get running() {
     return this.#run !== null;
   }
 
-  /** Whether a picture is in sight that does not move. */
-  get held() {
-    return this.#hold.held;
+  /** Whether a freeze frame is shown. */
+  get frozen() {
+    return this.#hold.visible;
   }
 
-  /** The layers of the picture, the largest first, as `{rid, width, height, bitrate}`. */
+  /** The video layers, largest first. */
   async layers() {
     const url = this.#connection?.session.layers;
-    const lines = url ? await (await request(withToken(url))).json() : {};
-    return Object.values(lines).flat();
+    /** @type {Record<string, Layer[]>} */
+    const byMid = url ? await (await request(withToken(url))).json() : {};
+    return Object.values(byMid).flat();
   }
 
   get layer() {
     return this.#layer;
   }
 
-  /** Asks for one of the layers, here and on whatever node comes next; without a name, for the largest. */
+  /**
+   * Selects a layer, on this node and after any failover.
+   * @param {string} rid empty for the largest layer
+   */
   async choose(rid) {
     this.#layer = rid || null;
-    await this.#askFor(this.#connection);
+    await this.#requestLayer(this.#connection);
   }
 
-  /** Asks a new connection for the layer that was chosen, which may begin after others. */
-  async #askAgain(connection) {
+  /**
+   * Selects the chosen layer on a new connection. Retries, since that layer may start late.
+   * @param {Connection} connection
+   */
+  async #restoreLayer(connection) {
     for (let tries = 0; tries < LAYER_TRIES && connection === this.#connection; tries += 1) {
       try {
-        await this.#askFor(connection);
+        await this.#requestLayer(connection);
         return;
       } catch (error) {
-        console.info(error.message);
+        console.info(messageOf(error));
         await pause(backOff(tries));
       }
     }
   }
 
-  async #askFor(connection) {
+  /** @param {Connection | null} connection */
+  async #requestLayer(connection) {
     const url = connection?.session.layers;
     if (!url) return;
     const body = JSON.stringify(this.#layer ? { rid: this.#layer } : {});
@@ -150,7 +180,7 @@ export class WhepPlayer {
   async start() {
     if (this.#run) return;
     if (!window.RTCPeerConnection) {
-      this.#show('failed', 'This browser has no WebRTC, or it is switched off: play by LL-HLS.');
+      this.#setPhase('failed', 'WebRTC is missing or disabled in this browser: use LL-HLS.');
       return;
     }
     const run = new AbortController();
@@ -162,64 +192,66 @@ export class WhepPlayer {
     let connected = false;
     let unreached = '';
     while (!run.signal.aborted) {
-      if (wait) this.#show('waiting', 'Waiting for the stream to start');
-      else if (!this.#hold.held) this.#show('connecting', unreached);
+      if (wait) this.#setPhase('waiting', 'Waiting for the stream to start');
+      else if (!this.#hold.visible) this.#setPhase('connecting', unreached);
       const { server, leaving } = this.route;
       try {
-        const why = await this.#once(run.signal, wait);
+        const reason = await this.#runConnection(run.signal, wait);
         if (run.signal.aborted) break;
         tries = 0;
         moves = 0;
         wait = false;
         connected = true;
-        if (this.#next) connected = false;
-        else if (why !== 'moved') {
+        if (this.#next) {
+          connected = false;
+        } else if (reason !== 'moved') {
           this.#endIfKicked(run);
-          unreached = this.#connection.session.reached ? '' : UNREACHED;
-          const lostIt = why === 'failed' ? 'Connection lost, connecting again' : 'Connecting again';
-          await this.#lost(unreached || lostIt, server);
+          unreached = this.#connection?.session.reached ? '' : UNREACHED;
+          const notice = reason === 'failed' ? 'Connection lost, reconnecting' : 'Reconnecting';
+          await this.#onLost(unreached || notice, server);
+        } else {
+          this.#setPhase('retrying', `Switching to ${this.route.server.name}`);
         }
-        else this.#show('retrying', `Moving to ${this.route.server.name}`);
         if (run.signal.aborted) break;
       } catch (error) {
         if (run.signal.aborted) break;
-        // It has moved already, away from the node that did not answer.
+        // The route has already failed over from the node that did not answer.
         if (leaving.aborted) {
-          this.#show('retrying', `Moving to ${this.route.server.name}`);
+          this.#setPhase('retrying', `Switching to ${this.route.server.name}`);
           continue;
         }
-        if (this.route.several && ELSEWHERE.includes(error.status)) {
-          this.#show('retrying', error.message);
-          const found = await this.route.look(error.status === 0 ? null : server);
+        if (this.route.several && hasStatus(error, ...UNAVAILABLE)) {
+          this.#setPhase('retrying', messageOf(error));
+          const found = await this.route.findServer(hasStatus(error, 0) ? null : server);
           if (run.signal.aborted) break;
           if (found !== server) {
-            // The first move is made at once; nodes that are full or go away are not asked without pause.
+            // The first failover is immediate; later ones back off to spare full or draining nodes.
             if (moves > 0) await pause(backOff(moves - 1), run.signal);
             moves += 1;
             continue;
           }
         }
         moves = 0;
-        if (error.slug === 'stream-not-found' || error.status === 404) {
-          // The next offer waits on the node: it is answered when the stream starts.
-          this.#show('waiting', 'Waiting for the stream to start');
+        if (error instanceof NodeError && (error.slug === 'stream-not-found' || error.status === 404)) {
+          // The next offer waits on the node, which answers when the stream starts.
+          this.#setPhase('waiting', 'Waiting for the stream to start');
           if (!wait) {
             wait = true;
             continue;
           }
-        } else if ([400, 401, 403, 415].includes(error.status)) {
-          this.#show('failed', error.message);
+        } else if (hasStatus(error, 400, 401, 403, 415)) {
+          this.#setPhase('failed', messageOf(error));
           this.#run = null;
           this.route.stop();
           this.#close();
           return;
         } else {
-          this.#show('retrying', error.message);
+          this.#setPhase('retrying', messageOf(error));
         }
         await pause(retryDelay(tries, error), run.signal);
         tries += 1;
       } finally {
-        // Who stopped it has closed already, and may have begun anew.
+        // After an abort, `stop()` has cleaned up and a new run may have started.
         if (!run.signal.aborted) this.#close();
       }
       if (connected) this.reconnects += 1;
@@ -236,71 +268,96 @@ export class WhepPlayer {
     this.#next = null;
     this.#video.srcObject = null;
     this.#hold.drop();
-    this.#show('idle', '');
+    this.#setPhase('idle', '');
   }
 
-  /** Who was sent away does not come back by itself. Others do not wait for the answer. */
+  /**
+   * Stops the player if an operator ended the session. Reconnecting does not wait for this.
+   * @param {AbortController} run
+   */
   async #endIfKicked(run) {
-    if (await this.#connection.session.farewell() !== 'session-kicked' || run.signal.aborted) return;
+    if (await this.#connection?.session.fetchEndReason() !== 'session-kicked' || run.signal.aborted) return;
     this.stop();
-    this.#show('failed', KICKED);
+    this.#setPhase('failed', KICKED);
   }
 
-  /** The connection broke while nothing said that the node is dead: is it? */
-  async #lost(message, server) {
-    this.#show('retrying', message);
-    // A node that answers and never showed a picture may be out of reach for media alone.
-    if (this.route.several) await this.route.look(this.startupMs === null ? server : null);
+  /**
+   * After a lost connection, checks whether the node is still up.
+   * @param {string} message
+   * @param {Server} server
+   */
+  async #onLost(message, server) {
+    this.#setPhase('retrying', message);
+    // If the node answers but never delivered a frame, its media port may be unreachable.
+    if (this.route.several) await this.route.findServer(this.startupMs === null ? server : null);
   }
 
-  /** One connection, until it is lost or its node is left. */
-  async #once(signal, wait) {
+  /**
+   * Runs one connection until it is lost or the route leaves its node.
+   * @param {AbortSignal} signal
+   * @param {boolean} wait whether the node should wait for the stream to start
+   */
+  async #runConnection(signal, wait) {
     const { leaving } = this.route;
     const next = this.#next;
     this.#next = null;
     this.#connection = next ?? new Connection();
     this.#attachedAt = Infinity;
-    this.#before = null;
-    if (!next) await this.#open(firstOf([signal, leaving]), wait);
+    this.#previous = null;
+    if (!next) await this.#open(this.#connection, firstOf([signal, leaving]), wait);
     const { pc, media } = this.#connection;
-    if (this.#layer) this.#askAgain(this.#connection);
-    this.#lastFrame = this.#lastMove = this.#attachedAt = performance.now();
-    this.route.evidence = flowing(pc);
+    if (this.#layer) this.#restoreLayer(this.#connection);
+    this.#lastFrame = this.#lastMotion = this.#attachedAt = performance.now();
+    this.route.isReceiving = packetDetector(pc);
     this.#video.srcObject = media;
     playPicture(this.#video);
-    const over = new AbortController();
-    this.#follow(firstOf([signal, leaving, over.signal]));
-    const aborted = (by, why) => new Promise((resolve) => {
-      if (by.aborted) resolve(why);
-      by.addEventListener('abort', () => resolve(why), { once: true });
+    const finished = new AbortController();
+    this.#watchDrain(firstOf([signal, leaving, finished.signal]));
+    /**
+     * @param {AbortSignal} by
+     * @param {string} reason
+     * @returns {Promise<string>}
+     */
+    const aborted = (by, reason) => new Promise((resolve) => {
+      if (by.aborted) resolve(reason);
+      by.addEventListener('abort', () => resolve(reason), { once: true });
     });
     try {
       return await Promise.race([lost(pc), aborted(signal, 'stopped'), aborted(leaving, 'moved')]);
     } finally {
-      over.abort();
+      finished.abort();
     }
   }
 
-  async #open(signal, wait) {
+  /**
+   * @param {Connection} connection
+   * @param {AbortSignal} signal
+   * @param {boolean} wait
+   */
+  async #open(connection, signal, wait) {
     this.startupMs = null;
     this.picture.clear();
-    this.began = performance.now();
-    const done = this.route.awaiting();
+    this.#startedAt = performance.now();
+    const done = this.route.trackRequest();
     try {
-      const endpoint = this.route.url(this.#path, wait ? { wait: WAIT_SECONDS } : {});
-      await this.#connection.session.open(endpoint, signal, wait ? WAIT_SECONDS * 1000 : 0);
+      const endpoint = this.route.url(this.#path, wait ? { wait: String(WAIT_SECONDS) } : {});
+      await connection.session.open(endpoint, signal, wait ? WAIT_SECONDS * 1000 : 0);
     } finally {
       done();
     }
-    if (wait) this.began = performance.now();
+    if (wait) this.#startedAt = performance.now();
   }
 
-  /** Moves to another node before this one ends: the connection is kept until the next one shows something. */
-  async #follow(signal) {
+  /**
+   * Hands over when the node drains, keeping the old connection until the new one has media.
+   * @param {AbortSignal} signal
+   */
+  async #watchDrain(signal) {
+    /** @type {Set<Server>} */
     const tried = new Set();
     let failed = 0;
     while (!signal.aborted) {
-      await pause((failed < TRIES_AT_ONCE ? LEAVES_MS : TRY_AGAIN_MS) * (0.75 + Math.random() / 2), signal);
+      await pause((failed < QUICK_HANDOVERS ? DRAIN_POLL_MS : HANDOVER_RETRY_MS) * (0.75 + Math.random() / 2), signal);
       const server = signal.aborted ? null : await this.route.successor(tried);
       if (signal.aborted) return;
       if (!server) {
@@ -312,51 +369,56 @@ export class WhepPlayer {
       const next = new Connection();
       try {
         await next.session.open(this.route.url(this.#path, {}, server), signal);
-        await next.shows(signal);
+        await next.waitForMedia(signal);
         this.#next = next;
-        this.route.go(server);
+        this.route.moveTo(server);
       } catch (error) {
         next.session.end();
-        if (!signal.aborted) console.info(`not moved to ${server.name}:`, error.message);
+        if (!signal.aborted) console.info(`handover to ${server.name} failed:`, messageOf(error));
       }
     }
   }
 
-  #framed(metadata) {
-    // Frames of the last connection may still come to the screen.
-    if (!this.#connection || metadata.presentationTime < this.#attachedAt) return;
-    this.route.heard();
-    // The first frame may be told of a moment before the element shows it.
+  /** @param {number} presentationTime */
+  #onFrame(presentationTime) {
+    // Frames of the previous connection may still be presented.
+    if (!this.#connection || presentationTime < this.#attachedAt) return;
+    this.route.noteActivity();
+    // The first frame's callback may fire just before the element shows it.
     if (this.#video.readyState >= HTMLMediaElement.HAVE_CURRENT_DATA) this.#hold.drop();
     const now = performance.now();
-    if (now - this.#lastFrame < APART_MS) this.#lastMove = now;
+    if (now - this.#lastFrame < MOTION_GAP_MS) this.#lastMotion = now;
     this.#lastFrame = now;
-    this.captureTime = metadata.captureTime ?? null;
-    if (this.startupMs === null) this.startupMs = performance.now() - this.began;
-    if (this.phase !== 'playing' || this.message) this.#show('playing', '');
+    if (this.startupMs === null) this.startupMs = performance.now() - this.#startedAt;
+    if (this.phase !== 'playing' || this.message) this.#setPhase('playing', '');
   }
 
   #close() {
-    this.route.evidence = null;
+    this.route.isReceiving = null;
     this.still = false;
-    // The picture goes with the connection.
+    // Closing the connection blanks the video.
     if (this.#run && this.startupMs !== null) this.#hold.take();
     this.#connection?.session.end();
     this.#connection = null;
   }
 
-  #stands(still) {
+  /** @param {boolean} still */
+  #setStill(still) {
     this.still = still;
     this.#onChange();
   }
 
-  #show(phase, message) {
+  /**
+   * @param {PlayerPhase} phase
+   * @param {string} message
+   */
+  #setPhase(phase, message) {
     this.phase = phase;
     this.message = message;
     this.#onChange();
   }
 
-  /** Reads the browser's figures; call about once a second. */
+  /** Updates `stats` and detects missing video; call about once a second. */
   async measure() {
     const pc = this.#connection?.pc;
     if (!pc || pc.connectionState !== 'connected') {
@@ -364,10 +426,13 @@ export class WhepPlayer {
       return;
     }
     const report = await pc.getStats();
-    const all = [...report.values()];
-    const video = all.find((one) => one.type === 'inbound-rtp' && one.kind === 'video');
-    const audio = all.find((one) => one.type === 'inbound-rtp' && one.kind === 'audio');
-    const path = pathOf(report);
+    /** @type {RTCInboundRtpStreamStats[]} */
+    const inbound = [...report.values()].filter((one) => one.type === 'inbound-rtp');
+    const video = inbound.find((one) => one.kind === 'video');
+    const audio = inbound.find((one) => one.kind === 'audio');
+    const rtt = pathOf(report).currentRoundTripTime;
+    const rttMs = rtt === undefined ? null : rtt * 1000;
+    const audioPackets = audio?.packetsReceived ?? 0;
     const now = {
       at: performance.now(),
       bytes: (video?.bytesReceived ?? 0) + (audio?.bytesReceived ?? 0),
@@ -375,17 +440,16 @@ export class WhepPlayer {
       keyframes: video?.keyFramesDecoded ?? video?.framesDecoded ?? 0,
       buffered: video?.jitterBufferDelay ?? 0,
       emitted: video?.jitterBufferEmittedCount ?? 0,
-      packets: (video?.packetsReceived ?? 0) + (audio?.packetsReceived ?? 0),
-      sound: audio?.packetsReceived ?? 0,
+      packets: (video?.packetsReceived ?? 0) + audioPackets,
     };
-    const before = this.#before ?? now;
-    this.#before = now;
-    const seconds = (now.at - before.at) / 1000;
-    const emitted = now.emitted - before.emitted;
-    const buffer = emitted > 0 ? ((now.buffered - before.buffered) / emitted) * 1000 : null;
+    const previous = this.#previous ?? now;
+    this.#previous = now;
+    const seconds = (now.at - previous.at) / 1000;
+    const emitted = now.emitted - previous.emitted;
+    const buffer = emitted > 0 ? ((now.buffered - previous.buffered) / emitted) * 1000 : null;
     this.stats = {
-      bitrate: seconds > 0 ? ((now.bytes - before.bytes) * 8) / seconds : null,
-      fps: seconds > 0 ? (now.frames - before.frames) / seconds : null,
+      bitrate: seconds > 0 ? ((now.bytes - previous.bytes) * 8) / seconds : null,
+      fps: seconds > 0 ? (now.frames - previous.frames) / seconds : null,
       width: video?.frameWidth ?? null,
       height: video?.frameHeight ?? null,
       codec: codecOf(report, video),
@@ -397,58 +461,69 @@ export class WhepPlayer {
       lost: (video?.packetsLost ?? 0) + (audio?.packetsLost ?? 0),
       received: now.packets,
       nacks: video?.nackCount ?? null,
-      rttMs: Number.isFinite(path.currentRoundTripTime) ? path.currentRoundTripTime * 1000 : null,
+      rttMs,
       bufferMs: buffer,
-      ...this.#latency(video, path, buffer),
+      ...this.#latency(video, rttMs, buffer),
     };
-    // A picture that its viewer holds says nothing of the publisher.
-    if (this.#video.paused) this.#lastFrame = this.#lastMove = now.at;
-    if (now.packets !== before.packets) this.#lastPacket = now.at;
-    // Slow cameras have pictures far apart on good lines too: not keyframes alone.
-    if (now.frames - now.keyframes > before.frames - before.keyframes) this.#lastMove = now.at;
+    // A paused video says nothing about the publisher.
+    if (this.#video.paused) this.#lastFrame = this.#lastMotion = now.at;
+    if (now.packets !== previous.packets) this.#lastPacket = now.at;
+    // A low frame rate also spaces frames widely, but then there are delta frames.
+    if (now.frames - now.keyframes > previous.frames - previous.keyframes) this.#lastMotion = now.at;
     const hasVideo = (video?.packetsReceived ?? 0) > 0;
     const silent = now.at - Math.max(this.#lastPacket, this.#lastFrame) > SILENCE_MS;
-    const still = hasVideo && !silent && now.at - this.#lastMove > STILL_MS;
-    if (still !== this.still) this.#stands(still);
-    if (silent && this.phase === 'playing' && hasVideo) this.#show('away', now.sound > 0 ? AWAY : AWAY_OR_LOST);
-    const begins = ['connecting', 'waiting'].includes(this.phase);
-    // After a new start the picture may come a little later than the sound.
-    const back = this.phase === 'retrying' && (audio?.packetsReceived ?? 0) > SOUND_PACKETS;
-    if (!hasVideo && (audio?.packetsReceived ?? 0) > 0 && (begins || back)) {
+    const still = hasVideo && !silent && now.at - this.#lastMotion > STILL_MS;
+    if (still !== this.still) this.#setStill(still);
+    if (silent && this.phase === 'playing' && hasVideo) this.#setPhase('away', audioPackets > 0 ? AWAY : AWAY_OR_LOST);
+    const starting = ['connecting', 'waiting'].includes(this.phase);
+    // After a reconnect, video may start slightly later than audio.
+    const resumed = this.phase === 'retrying' && audioPackets > AUDIO_ONLY_PACKETS;
+    if (!hasVideo && audioPackets > 0 && (starting || resumed)) {
       this.#hold.drop();
-      this.#show('playing', SOUND_ALONE);
+      this.#setPhase('playing', AUDIO_ONLY);
     }
   }
 
-  /** The best estimate of the delay that there is, and where it comes from. */
-  #latency(video, path, buffer) {
+  /**
+   * The best available latency estimate.
+   * @param {RTCInboundRtpStreamStats | undefined} video
+   * @param {number | null} rttMs
+   * @param {number | null} buffer jitter buffer delay in milliseconds
+   * @returns {Latency}
+   */
+  #latency(video, rttMs, buffer) {
     if (this.picture.visible) {
-      return { latencyMs: this.picture.latest, latencyFrom: 'read from the picture',
+      return { latencyMs: this.picture.latest, latencyFrom: 'from the burnt-in clock',
         p95Ms: percentile(this.picture.samples, 0.95) };
     }
-    const estimated = video?.estimatedPlayoutTimestamp;
-    if (Number.isFinite(estimated) && estimated > 0) {
+    const estimated = video?.estimatedPlayoutTimestamp ?? 0;
+    if (estimated > 0) {
       const delay = nodeTime() - (estimated > NTP_OFFSET_MS ? estimated - NTP_OFFSET_MS : estimated);
       if (delay > -1000 && delay < 60_000) {
-        return { latencyMs: Math.max(delay, 0), latencyFrom: 'by the sender’s clock (RTCP)' };
+        return { latencyMs: Math.max(delay, 0), latencyFrom: 'from the sender’s clock (RTCP)' };
       }
     }
-    if (Number.isFinite(path.currentRoundTripTime) && Number.isFinite(buffer)) {
-      return { latencyMs: path.currentRoundTripTime * 500 + buffer, latencyFrom: 'network and buffer only' };
+    if (rttMs !== null && buffer !== null) {
+      return { latencyMs: rttMs / 2 + buffer, latencyFrom: 'network and buffer only' };
     }
     return { latencyMs: null, latencyFrom: '' };
   }
 }
 
-/** Tells at each call whether packets have come since the last: of sound too, in hidden tabs too. */
-function flowing(pc) {
-  let before = null;
+/**
+ * Returns a function that reports whether audio or video packets have arrived since its last call.
+ * Works in hidden tabs too.
+ * @param {RTCPeerConnection} pc
+ */
+function packetDetector(pc) {
+  /** @type {number | null} */
+  let previous = null;
   return () => {
     const newest = pc.getReceivers().flatMap((one) => one.getSynchronizationSources())
       .map(({ timestamp }) => timestamp);
     const now = newest.length > 0 ? Math.max(...newest) : null;
-    const flows = now !== null && now !== before;
-    before = now;
-    return flows;
+    const arrived = now !== null && now !== previous;
+    previous = now;
+    return arrived;
   };
 }
