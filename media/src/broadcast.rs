@@ -1,6 +1,4 @@
-//! A broadcast: one live stream under a name, as its readers see it.
-//!
-//! Not here: who publishes it and under which numbers (the node's stream directory).
+//! A broadcast: one named live stream and its tracks.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -20,9 +18,9 @@ use crate::track::{Labels, Track};
 pub enum BroadcastState {
     /// A publisher is connected.
     Live,
-    /// The publisher is gone and may come back within `reconnect_window`.
+    /// The publisher has disconnected and may reconnect within `reconnect_window`.
     Waiting,
-    /// It is over; its tracks are finished.
+    /// The broadcast is over and its tracks are finished.
     Ended,
 }
 
@@ -41,7 +39,7 @@ pub enum AddTrackError {
     Ended,
 }
 
-/// A broadcast. Cheap to clone; all clones are one.
+/// A handle on a broadcast. Cheap to clone.
 #[derive(Clone)]
 pub struct Broadcast {
     shared: Arc<Shared>,
@@ -64,7 +62,7 @@ struct Changes {
 }
 
 impl Broadcast {
-    /// A broadcast without tracks.
+    /// Creates a broadcast without tracks.
     #[must_use]
     pub fn new(name: StreamName, limits: BusLimits) -> Self {
         let changes = watch::channel(Changes { version: 0, state: BroadcastState::Waiting }).0;
@@ -75,19 +73,19 @@ impl Broadcast {
         Self { shared: Arc::new(shared) }
     }
 
-    /// Says by how many microseconds the clock of the node that publishes it is ahead of this node's. Frames
-    /// keep the times of that one: they are the same at all nodes.
+    /// Sets how far the owner's clock is ahead of this node's, in microseconds. Frames keep the
+    /// owner's wall-clock times, so they are identical on all nodes.
     pub fn set_clock_ahead(&self, micros: i64) {
         self.shared.clock_ahead_micros.store(micros, Ordering::Relaxed);
     }
 
-    /// Why something that its publisher sends is not among the tracks, and what to change.
+    /// Why a track that the publisher sends is not carried, and the remedy.
     #[must_use]
     pub fn left_out(&self) -> Option<Arc<String>> {
         self.shared.left_out.load_full()
     }
 
-    /// Sets what [`Self::left_out`] says.
+    /// Sets the message that [`Self::left_out`] returns.
     pub fn set_left_out(&self, why: Option<String>) {
         self.shared.left_out.store(why.map(Arc::new));
     }
@@ -98,13 +96,13 @@ impl Broadcast {
         &self.shared.name
     }
 
-    /// Whether both are handles on one broadcast.
+    /// Whether both handles refer to the same broadcast.
     #[must_use]
     pub fn is(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.shared, &other.shared)
     }
 
-    /// The caps its tracks were made with.
+    /// The limits that apply to its tracks.
     #[must_use]
     pub fn limits(&self) -> &BusLimits {
         &self.shared.limits
@@ -116,7 +114,7 @@ impl Broadcast {
         self.shared.tracks.load_full()
     }
 
-    /// The track of that name.
+    /// Looks up a track by name.
     #[must_use]
     pub fn track(&self, name: &TrackName) -> Option<Track> {
         self.shared.tracks.load().iter().find(|track| track.name() == name).cloned()
@@ -128,7 +126,7 @@ impl Broadcast {
         self.shared.changes.borrow().state
     }
 
-    /// Adds a track and gives its one writer.
+    /// Adds a track and returns its only writer.
     ///
     /// # Errors
     /// The name is taken, the limit is reached, or the broadcast has ended.
@@ -138,7 +136,7 @@ impl Broadcast {
         kind: MediaKind,
     ) -> Result<TrackWriter, AddTrackError> {
         let mut result = Err(AddTrackError::Ended);
-        // The watch's lock makes adding tracks one after another.
+        // The watch's lock serializes changes to the track list.
         self.shared.changes.send_if_modified(|changes| {
             let tracks = self.shared.tracks.load();
             result = if changes.state == BroadcastState::Ended {
@@ -162,7 +160,7 @@ impl Broadcast {
         result
     }
 
-    /// Takes what a track's publisher says of it. Those who watch the broadcast wake where that is new.
+    /// Sets a track's labels, and wakes watchers if they changed.
     pub fn label_track(&self, name: &TrackName, labels: Labels) {
         self.shared.changes.send_if_modified(|changes| {
             let track = self.track(name).filter(|track| *track.labels() != labels);
@@ -174,7 +172,8 @@ impl Broadcast {
         });
     }
 
-    /// Takes a track out of the list (its readers go on to its end). False when it is not there.
+    /// Removes a track from the list; its readers continue to its end. Returns false if there is no
+    /// such track.
     pub fn remove_track(&self, name: &TrackName) -> bool {
         self.shared.changes.send_if_modified(|changes| {
             let tracks = self.shared.tracks.load();
@@ -188,7 +187,8 @@ impl Broadcast {
         })
     }
 
-    /// Sets the state; [`BroadcastState::Ended`] is final. For the stream directory alone.
+    /// Sets the state; [`BroadcastState::Ended`] is final. Only the stream directory should call
+    /// this.
     pub fn set_state(&self, state: BroadcastState) {
         self.shared.changes.send_if_modified(|changes| {
             let change = changes.state != state && changes.state != BroadcastState::Ended;
@@ -199,7 +199,7 @@ impl Broadcast {
         });
     }
 
-    /// A watcher of the track list and the state.
+    /// Watches the track list and the state.
     #[must_use]
     pub fn watch(&self) -> BroadcastWatch {
         BroadcastWatch { changes: self.shared.changes.subscribe() }
@@ -222,8 +222,8 @@ pub struct BroadcastWatch {
 }
 
 impl BroadcastWatch {
-    /// Waits for a change since the last call (or since the watch was made). Cancel-safe. False
-    /// when every handle on the broadcast is gone: nothing will change any more.
+    /// Waits for a change since the last call, or since the watch was created. Cancel-safe. Returns
+    /// false once all handles on the broadcast have been dropped.
     pub async fn changed(&mut self) -> bool {
         self.changes.changed().await.is_ok()
     }

@@ -1,7 +1,5 @@
-//! Frames and groups: what a track is made of.
-//!
-//! A group is an append-only list that one writer extends while any number of readers walk it
-//! without a lock. Not here: which groups a track keeps (`bus`), what a payload means (`codec`).
+//! Frames and groups. A group is an append-only list that one writer extends while any number of
+//! readers read it without a lock.
 
 use std::any::Any;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
@@ -13,7 +11,7 @@ use crate::id::{DiscontinuitySeq, Epoch, GroupSeq};
 use crate::time::{MediaDuration, MediaTime, WallTime};
 use crate::track::TrackConfig;
 
-/// One encoded access unit with its final times.
+/// One encoded access unit with its final timestamps.
 ///
 /// Payloads by codec: H.264 and H.265 are length-prefixed NAL units (4-byte lengths) without
 /// parameter sets that equal the configuration's; AV1 is a temporal unit without temporal
@@ -21,50 +19,50 @@ use crate::track::TrackConfig;
 /// access unit without ADTS; Opus a packet.
 #[derive(Clone, Debug)]
 pub struct Frame {
-    /// When it is shown.
+    /// Presentation time.
     pub pts: MediaTime,
-    /// Its place in decoding order. The next frame's `dts` is this plus `duration`, but for
-    /// jumps, which happen at a part's start only.
+    /// Decoding time. The next frame's `dts` is this plus `duration`, except for jumps, which only
+    /// occur at the start of a part.
     pub dts: MediaTime,
-    /// How long it stands on the decoding timeline; never changes once given.
+    /// Duration on the decoding timeline; never changes once set.
     pub duration: MediaDuration,
     /// Whether decoding can start here.
     pub keyframe: bool,
-    /// When it was captured, by the owner's clock; as near as the publisher lets us know.
+    /// Capture time on the owner's clock, as accurate as the publisher allows.
     pub capture: WallTime,
     /// The access unit.
     pub payload: Bytes,
 }
 
-/// What is known of a group when it begins.
+/// The properties of a group that are known when it begins.
 #[derive(Clone, Debug)]
 pub struct GroupHeader {
     /// The group's number, and its segment's.
     pub seq: GroupSeq,
-    /// Under which ownership it was made.
+    /// The ownership epoch in which it was created.
     pub epoch: Epoch,
     /// Groups with different numbers do not share a timeline.
     pub discontinuity: DiscontinuitySeq,
     /// `dts` of the first frame.
     pub start: MediaTime,
-    /// Wall-clock time from which the first frame is shown ([`TrackConfig::shown_from`]), set by the
-    /// owner: `EXT-X-PROGRAM-DATE-TIME`.
+    /// Wall-clock time at which the first frame is displayed ([`TrackConfig::shown_from`]), set by
+    /// the owner: `EXT-X-PROGRAM-DATE-TIME`.
     pub wall: WallTime,
     /// Whether the first frame is a keyframe; false marks a continuation cut at `max_group`.
     pub independent: bool,
-    /// How many frames the owner expects the group to have, where the publisher's rhythm is
-    /// regular. A hint for `EXT-X-PRELOAD-HINT` only; the group may turn out otherwise.
+    /// The frame count that the owner expects if the keyframe interval is regular. Only a hint, for
+    /// `EXT-X-PRELOAD-HINT`.
     pub expected_frames: Option<u32>,
-    /// `EXT-X-TARGETDURATION` in whole seconds, once the owner has settled it; constant from then
-    /// on for the life of the broadcast and the same in all its tracks. The owner cuts groups so
-    /// that none rounds to more.
+    /// `EXT-X-TARGETDURATION` in whole seconds, once the owner has determined it. It then stays the
+    /// same for all tracks until the broadcast ends; the owner cuts groups so that none rounds to
+    /// more.
     pub target_duration_s: Option<u32>,
     /// The configuration of all its frames.
     pub config: Arc<TrackConfig>,
 }
 
-/// A frame in its place, with room for one value derived from it and shared by all readers (the
-/// SFU keeps the frame's RTP payloads here, so that they are made once).
+/// A stored frame, with a cache for one derived value that all readers share. The SFU keeps the
+/// frame's RTP payloads here, so that it is packetized once.
 #[derive(Debug)]
 pub struct FrameSlot {
     frame: Frame,
@@ -79,25 +77,25 @@ impl FrameSlot {
         &self.frame
     }
 
-    /// When the whole frame had come to this node, by its clock, where its writer said so: for
-    /// measuring how long the node takes. Not a time of the media, and not passed on.
+    /// When the complete frame arrived at this node, on the local clock, if the writer recorded it.
+    /// Used to measure the node's own latency; not relayed.
     #[must_use]
     pub fn arrived(&self) -> Option<WallTime> {
         self.arrived
     }
 
-    /// The value derived from this frame, made by `make` if nobody has yet, or if it was let go since. There is
-    /// one value a frame: readers that ask for different types get `None` but for the first type asked for.
+    /// The value derived from this frame, computed by `make` unless it is cached. A frame caches
+    /// one value: asking for another type than the cached one returns `None`.
     pub fn derived<T: Any + Send + Sync>(&self, make: impl FnOnce(&Frame) -> T) -> Option<Arc<T>> {
-        // Once a frame and reader, and not for each that the reader serves.
+        // Locked once per frame and reader, not once per viewer that the reader serves.
         let mut derived = self.derived.lock().unwrap_or_else(PoisonError::into_inner);
         let value = derived.get_or_insert_with(|| Arc::new(make(&self.frame)));
         Arc::clone(value).downcast().ok()
     }
 }
 
-/// Buckets double in size from 16 slots: 16, 32, 64 … so 24 buckets hold any `u32`-counted group
-/// that limits allow and an empty group costs one small array.
+/// Buckets double in size from 16 slots, so 24 of them hold any group that the limits allow, and an
+/// empty group costs one small array.
 const BUCKETS: usize = 24;
 const FIRST_BUCKET: u32 = 16;
 
@@ -131,7 +129,7 @@ impl Group {
         }
     }
 
-    /// What was known when it began.
+    /// The group's header.
     #[must_use]
     pub fn header(&self) -> &GroupHeader {
         &self.header
@@ -149,21 +147,21 @@ impl Group {
         self.len.load(Ordering::Acquire)
     }
 
-    /// Whether no frame has come yet.
+    /// Whether it has no frames yet.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The final number of frames, once it has ended. It may be below [`Self::len`]: what came beyond
-    /// an end that was agreed later can still be read by its place, and counts no more.
+    /// The final frame count, once the group has ended. It is below [`Self::len`] if the group was
+    /// shortened: the extra frames are still readable by index but no longer count.
     #[must_use]
     pub fn final_len(&self) -> Option<u32> {
         self.ended.load(Ordering::Acquire).checked_sub(1)
     }
 
-    /// Whether it has ended here without the frames that it has elsewhere: what a hop could not
-    /// bring in time. A segment made of it would have other bytes than on other nodes.
+    /// Whether the group ended incomplete on this node because a relay hop did not deliver its
+    /// frames in time. A segment built from it would differ from that on other nodes.
     #[must_use]
     pub fn is_torn(&self) -> bool {
         self.torn.load(Ordering::Acquire)
@@ -175,7 +173,7 @@ impl Group {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// The frame at `index`, if it has come.
+    /// The slot at `index`, if that frame has arrived.
     #[must_use]
     pub fn slot(&self, index: u32) -> Option<&FrameSlot> {
         if index >= self.len() {
@@ -185,7 +183,7 @@ impl Group {
         self.buckets.get(bucket)?.get()?.get(offset)?.get()
     }
 
-    /// The frame at `index`, if it has come.
+    /// The frame at `index`, if it has arrived.
     #[must_use]
     pub fn frame(&self, index: u32) -> Option<&Frame> {
         self.slot(index).map(FrameSlot::frame)
@@ -202,7 +200,7 @@ impl Group {
         last.map_or(self.header.start, |frame| frame.dts.plus(frame.duration))
     }
 
-    /// Appends; the track's one writer alone calls this, and not after [`Self::close`].
+    /// Appends a frame. Only the track's writer calls this, and never after [`Self::close`].
     pub(crate) fn push(&self, frame: Frame, arrived: Option<WallTime>) -> bool {
         let index = self.len.load(Ordering::Relaxed);
         let (bucket, offset) = place(index);
@@ -220,14 +218,14 @@ impl Group {
         true
     }
 
-    /// Lets go of what was derived from its frames: as much memory as they take themselves.
+    /// Frees the frames' derived values, which use as much memory as the frames themselves.
     pub(crate) fn forget_derived(&self) {
         for slot in (0..self.len()).filter_map(|index| self.slot(index)) {
             *slot.derived.lock().unwrap_or_else(PoisonError::into_inner) = None;
         }
     }
 
-    /// Closes it as torn; a reader that sees the end sees this too.
+    /// Closes the group as incomplete; a reader that sees the end also sees the flag.
     pub(crate) fn tear(&self) {
         self.torn.store(true, Ordering::Release);
         self.close();
@@ -237,7 +235,7 @@ impl Group {
         self.close_at(u32::MAX);
     }
 
-    /// Closes it after `frames` frames, or with what it has if that is less.
+    /// Closes the group after at most `frames` frames.
     pub(crate) fn close_at(&self, frames: u32) {
         let len = self.len.load(Ordering::Relaxed).min(frames);
         self.ended.store(len + 1, Ordering::Release);

@@ -1,6 +1,4 @@
-//! Names and numbers that identify things across the cluster, each its own type.
-//!
-//! Not here: times (`time`), who allots a number (the directory does).
+//! Typed names and numbers that identify things across the cluster.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,9 +6,9 @@ use std::sync::Arc;
 
 use thiserror::Error;
 
-/// Most segments a stream name may have.
+/// Maximum number of segments in a stream name.
 pub const STREAM_NAME_SEGMENTS_MAX: usize = 8;
-/// Most bytes one segment of a stream name may have.
+/// Maximum size of one segment of a stream name.
 pub const STREAM_NAME_SEGMENT_BYTES_MAX: usize = 64;
 
 /// The name of a broadcast: 1 to 8 segments of `[A-Za-z0-9._~-]{1,64}` joined by `/`, none of
@@ -18,11 +16,11 @@ pub const STREAM_NAME_SEGMENT_BYTES_MAX: usize = 64;
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct StreamName(Arc<str>);
 
-/// Why a text is not a stream name.
+/// Why a string is not a valid stream name.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum StreamNameError {
-    /// No characters at all.
+    /// The string is empty.
     #[error("a stream name may not be empty")]
     Empty,
     /// More than [`STREAM_NAME_SEGMENTS_MAX`] segments.
@@ -37,10 +35,10 @@ pub enum StreamNameError {
 }
 
 impl StreamName {
-    /// Checks `text` against the rules above.
+    /// Validates `text`.
     ///
     /// # Errors
-    /// Says which segment is wrong and what is allowed.
+    /// The error names the invalid segment and the allowed characters.
     pub fn parse(text: &str) -> Result<Self, StreamNameError> {
         if text.is_empty() {
             return Err(StreamNameError::Empty);
@@ -64,7 +62,7 @@ impl StreamName {
         Ok(Self(text.into()))
     }
 
-    /// The name as text.
+    /// The name as a string.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
@@ -96,7 +94,7 @@ impl fmt::Debug for StreamName {
 pub struct TrackName(Arc<str>);
 
 impl TrackName {
-    /// Checks `text`.
+    /// Validates `text`.
     ///
     /// # Errors
     /// As for one segment of a [`StreamName`].
@@ -107,7 +105,8 @@ impl TrackName {
         StreamName::parse(text).map(|name| Self(name.0))
     }
 
-    /// The picture that it is an encoding of: `video` for `video-360p` too. Another camera is `video-2`.
+    /// The name of the source track that this is a rendition of: `video` for both `video` and
+    /// `video-360p`. A second camera is `video-2`.
     #[must_use]
     pub fn picture(&self) -> &str {
         let is_size =
@@ -122,19 +121,19 @@ impl TrackName {
         &self.0
     }
 
-    /// The source's own video: `video`.
+    /// The source video track: `video`.
     #[must_use]
     pub fn video() -> Self {
         Self("video".into())
     }
 
-    /// The source's own audio: `audio`.
+    /// The source audio track: `audio`.
     #[must_use]
     pub fn audio() -> Self {
         Self("audio".into())
     }
 
-    /// The name as text.
+    /// The name as a string.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
@@ -176,22 +175,22 @@ macro_rules! number {
 }
 
 number! {
-    /// Number of a group, and of the segment made of it; counts up for the life of the stream's
-    /// name, across publishers and owners. The tracks of a broadcast share the numbering.
+    /// Number of a group and its segment. Increases for the life of the stream name, across
+    /// publishers and owners. All tracks of a broadcast share the numbering.
     GroupSeq(u64)
 }
 number! {
-    /// Fencing number of an ownership of a stream. It only rises.
+    /// Fencing token for the ownership of a stream. It only increases.
     Epoch(u64)
 }
 number! {
-    /// `EXT-X-DISCONTINUITY-SEQUENCE` of a group: rises by one with every change of publisher or
-    /// break of the timeline.
+    /// `EXT-X-DISCONTINUITY-SEQUENCE` of a group: incremented on every change of publisher or break
+    /// in the timeline.
     DiscontinuitySeq(u64)
 }
 number! {
-    /// The `n` of `init-{n}.mp4`: rises with every change of a track's configuration, for the
-    /// life of the stream's name.
+    /// The `n` of `init-{n}.mp4`: increases with every change of a track's configuration, for the
+    /// life of the stream name.
     ConfigVersion(u32)
 }
 
@@ -200,7 +199,7 @@ number! {
 pub struct SessionId(u128);
 
 impl SessionId {
-    /// Makes an id of 16 random bytes (the caller has the randomness).
+    /// Creates an id from 16 random bytes.
     #[must_use]
     pub fn from_random(bytes: [u8; 16]) -> Self {
         Self(u128::from_be_bytes(bytes))
@@ -219,7 +218,7 @@ impl fmt::Debug for SessionId {
     }
 }
 
-/// A text that is not 32 hexadecimal digits.
+/// The string is not 32 hexadecimal digits.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("a session id is 32 hexadecimal digits")]
 pub struct SessionIdError;

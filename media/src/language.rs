@@ -1,6 +1,4 @@
-//! Languages of tracks, by the codes of BCP 47, which playlists use.
-//!
-//! Not here: which language a track has (`track`).
+//! Track languages as BCP 47 tags, which playlists use.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,11 +7,11 @@ use std::sync::Arc;
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Language(Arc<str>);
 
-/// Bytes of a tag at most: the longest usual ones have 35 (RFC 5646 §4.4.1).
+/// Maximum size of a tag (RFC 5646 §4.4.1).
 const BYTES_MAX: usize = 35;
 
-/// The languages that have a code of two letters, which BCP 47 prefers to that of three (ISO 639-1; ISO 639-2 with
-/// both codes where there are two).
+/// ISO 639-1 codes, which BCP 47 prefers, with their ISO 639-2 equivalents (both, if there are
+/// two).
 const SHORT: &str = "aa:aar ab:abk ae:ave af:afr ak:aka am:amh an:arg ar:ara as:asm av:ava ay:aym az:aze ba:bak \
     be:bel bg:bul bh:bih bi:bis bm:bam bn:ben bo:bod bo:tib br:bre bs:bos ca:cat ce:che ch:cha co:cos cr:cre \
     cs:ces cs:cze cu:chu cv:chv cy:cym cy:wel da:dan de:deu de:ger dv:div dz:dzo ee:ewe el:ell el:gre en:eng \
@@ -29,11 +27,12 @@ const SHORT: &str = "aa:aar ab:abk ae:ave af:afr ak:aka am:amh an:arg ar:ara as:
     ti:tir tk:tuk tl:tgl tn:tsn to:ton tr:tur ts:tso tt:tat tw:twi ty:tah ug:uig uk:ukr ur:urd uz:uzb ve:ven \
     vi:vie vo:vol wa:wln wo:wol xh:xho yi:yid yo:yor za:zha zh:zho zh:chi zu:zul";
 
-/// Codes that name no language: undetermined, several, none, and what MPEG-TS multiplexers write for original audio.
+/// Codes that name no language: undetermined, multiple, none, uncoded, and MPEG-TS muxers' code for
+/// original audio.
 const NONE: [&str; 5] = ["und", "mul", "zxx", "mis", "qaa"];
 
 impl Language {
-    /// Reads a tag of BCP 47 or a code of ISO 639; none where it is malformed or names no language.
+    /// Parses a BCP 47 tag or an ISO 639 code; `None` if it is malformed or names no language.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let (first, rest) = text.split_once('-').map_or((text, None), |(a, b)| (a, Some(b)));

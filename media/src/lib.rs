@@ -1,8 +1,7 @@
-//! The live media model of Headwater: frames, groups, tracks, broadcasts and the in-process bus
-//! that carries them, with the codec headers and containers needed to move them between protocols.
+//! Headwater's live media model: frames, groups, tracks, broadcasts and the in-process bus that
+//! carries them, plus the codec headers and containers needed to convert between protocols.
 //!
-//! Everything is a value or a lock-free structure that takes the time as an argument.
-//! Not here: sockets, clocks, tasks, protocols between machines.
+//! The crate has no sockets, clocks or tasks: the current time is always an argument.
 
 pub mod broadcast;
 pub mod bus;

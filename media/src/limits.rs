@@ -1,24 +1,22 @@
-//! The caps of the live model. Each has a name and, in the node, a config key.
-//!
-//! Not here: limits of protocols and sessions (their own modules).
+//! Size limits of the bus. Each has a key in the node's configuration.
 
 use std::time::Duration;
 
-/// What a track may keep, and how large its parts may grow.
+/// Limits on what a broadcast and its tracks retain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BusLimits {
-    /// Media time of ended groups kept behind the newest one (`[media] window`, 30 s). Longer
-    /// lets late readers and HTTP clients reach further back and costs memory in proportion.
+    /// Duration of ended groups retained before the newest one (`[media] window`, 30 s). A longer
+    /// window lets late readers and HTTP clients go further back, at a proportional cost in memory.
     pub window: Duration,
-    /// Payload bytes a track keeps at most (`[limits] track_bytes`, 64 MiB); the oldest groups
-    /// go first, the newest always stays.
+    /// Maximum payload bytes retained per track (`[limits] track_bytes`, 64 MiB). The oldest groups
+    /// are dropped first; the newest always stays.
     pub track_bytes: usize,
-    /// Frames a group holds at most (`[limits] group_frames`, 8192): a publisher that sends
-    /// thousands of tiny frames gets its group cut, not a growing one.
+    /// Maximum frames per group (`[limits] group_frames`, 8192): the group is cut if a publisher
+    /// sends thousands of tiny frames.
     pub group_frames: u32,
-    /// Payload bytes of one frame (`[limits] frame_bytes`, 16 MiB).
+    /// Maximum payload bytes per frame (`[limits] frame_bytes`, 16 MiB).
     pub frame_bytes: usize,
-    /// Tracks of a broadcast (`[limits] tracks`, 16).
+    /// Maximum tracks per broadcast (`[limits] tracks`, 16).
     pub tracks: usize,
 }
 

@@ -1,12 +1,11 @@
-//! Times that know their unit: positions and lengths on a track's timeline, and wall-clock time.
-//!
-//! Not here: reading a clock. Cores are given the time; driver files read it.
+//! Time types that carry their unit: positions and durations on a track's timeline, and wall-clock
+//! time.
 
 use std::fmt::{self, Write as _};
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-/// Ticks a second of a track's timeline.
+/// Ticks per second of a track's timeline.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, PartialOrd, Ord)]
 pub struct ClockRate(NonZeroU32);
 
@@ -15,12 +14,12 @@ impl ClockRate {
     pub const VIDEO: Self = Self(NonZeroU32::new(90_000).unwrap());
     /// 48 kHz: Opus.
     pub const OPUS: Self = Self(NonZeroU32::new(48_000).unwrap());
-    /// 1 kHz: RTMP's time stamps.
+    /// 1 kHz: RTMP timestamps.
     pub const MILLIS: Self = Self(NonZeroU32::new(1_000).unwrap());
     /// 1 MHz.
     pub const MICROS: Self = Self(NonZeroU32::new(1_000_000).unwrap());
 
-    /// A rate of `hz` ticks a second; none when `hz` is 0.
+    /// A rate of `hz` ticks per second; `None` if `hz` is 0.
     #[must_use]
     pub const fn new(hz: u32) -> Option<Self> {
         match NonZeroU32::new(hz) {
@@ -29,7 +28,7 @@ impl ClockRate {
         }
     }
 
-    /// Ticks a second.
+    /// Ticks per second.
     #[must_use]
     pub const fn hz(self) -> u32 {
         self.0.get()
@@ -48,8 +47,8 @@ fn rescale(ticks: i64, from: ClockRate, to: ClockRate) -> i64 {
     i64::try_from(rounded).unwrap_or(if rounded < 0 { i64::MIN } else { i64::MAX })
 }
 
-/// The time whose lowest `bits` (at most 62) are `time` and that is nearest to `last`: time stamps of
-/// few bits begin anew at zero while a stream goes on. `time` itself where there is no last one.
+/// Unwraps a timestamp of `bits` bits (at most 62): returns the value nearest to `last` whose low
+/// bits are `time`, or `time` itself without `last`.
 #[must_use]
 pub fn widen(time: u64, bits: u32, last: Option<i64>) -> i64 {
     let turn = 1_i64 << bits;
@@ -86,7 +85,7 @@ impl MediaTime {
         self.rate
     }
 
-    /// The same position in other ticks, to the nearest.
+    /// Converts to another clock rate, rounding to the nearest tick.
     #[must_use]
     pub fn to_rate(self, rate: ClockRate) -> Self {
         Self { ticks: rescale(self.ticks, self.rate, rate), rate }
@@ -105,7 +104,7 @@ impl MediaTime {
         MediaDuration { ticks: self.ticks.saturating_sub(earlier.ticks), rate: self.rate }
     }
 
-    /// The position `by` later (earlier where `by` is negative), in `self`'s rate.
+    /// `self + by`, in `self`'s rate.
     #[must_use]
     pub fn plus(self, by: MediaDuration) -> Self {
         Self { ticks: self.ticks.saturating_add(by.to_rate(self.rate).ticks), rate: self.rate }
@@ -118,7 +117,7 @@ impl fmt::Debug for MediaTime {
     }
 }
 
-/// A length on a track's timeline, in ticks of `rate`; signed.
+/// A signed duration on a track's timeline, in ticks of `rate`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct MediaDuration {
     ticks: i64,
@@ -132,7 +131,7 @@ impl MediaDuration {
         Self { ticks, rate }
     }
 
-    /// `duration` in ticks of `rate`, to the nearest.
+    /// `duration` in ticks of `rate`, rounded to the nearest.
     #[must_use]
     pub fn from_std(duration: Duration, rate: ClockRate) -> Self {
         let micros = i64::try_from(duration.as_micros()).unwrap_or(i64::MAX);
@@ -151,7 +150,7 @@ impl MediaDuration {
         self.rate
     }
 
-    /// The same length in other ticks, to the nearest.
+    /// Converts to another clock rate, rounding to the nearest tick.
     #[must_use]
     pub fn to_rate(self, rate: ClockRate) -> Self {
         Self { ticks: rescale(self.ticks, self.rate, rate), rate }
@@ -187,7 +186,7 @@ impl WallTime {
         self.0
     }
 
-    /// The time `micros` later (earlier where negative).
+    /// `self` plus `micros`, which may be negative.
     #[must_use]
     pub const fn plus_micros(self, micros: i64) -> Self {
         Self(self.0.saturating_add(micros))
@@ -208,12 +207,12 @@ impl WallTime {
         text
     }
 
-    /// ISO 8601 with milliseconds and `Z`. Civil-date arithmetic on the proleptic Gregorian calendar.
+    /// ISO 8601 with milliseconds and `Z`, in the proleptic Gregorian calendar.
     #[must_use]
     pub fn to_rfc3339_millis(self) -> String {
         let millis = self.0.div_euclid(1_000);
         let (days, of_day) = (millis.div_euclid(86_400_000), millis.rem_euclid(86_400_000));
-        // Days counted from 0000-03-01, so that the leap day is a year's last.
+        // Count days from 0000-03-01, so that the leap day is the last day of a year.
         let shifted = days + 719_468;
         let (era, of_era) = (shifted.div_euclid(146_097), shifted.rem_euclid(146_097));
         let year_of_era = (of_era - of_era / 1_460 + of_era / 36_524 - of_era / 146_096) / 365;

@@ -1,6 +1,4 @@
-//! What a track is: its name, its configuration, and the rule that cuts its groups into parts.
-//!
-//! Not here: the frames themselves (`frame`), how they move (`bus`).
+//! A track's handle and configuration, and the rule that cuts its groups into parts.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,15 +10,15 @@ use crate::id::{ConfigVersion, TrackName};
 use crate::language::Language;
 use crate::time::{ClockRate, MediaDuration, MediaTime};
 
-/// How a group is cut into parts. Chosen by the owner at the stream's start and carried with the
-/// track, so that every node cuts alike; the cut depends on the frames' durations alone.
+/// How a group is cut into parts. The owner chooses it when the stream starts and it travels with
+/// the track, so every node cuts identically; the cuts depend only on frame durations.
 ///
-/// `target` stays for the life of the stream; `frame` may follow the source's cadence from group
-/// to group.
+/// `target_ticks` is fixed for the life of the stream; `frame_ticks` may follow the source's frame
+/// rate from group to group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PartPlan {
-    /// Longest part, in ticks of the track's rate: `PART-TARGET`. Only one whose picture fills a pause
-    /// is longer.
+    /// Maximum part duration, in ticks of the track's rate: `PART-TARGET`. Only a part whose video
+    /// frame fills a pause is longer.
     pub target_ticks: u32,
     /// The expected duration of a frame, rounded down to a tick.
     pub frame_ticks: u32,
@@ -47,21 +45,20 @@ impl PartPlan {
         }
     }
 
-    /// Whether a part that has come to `part_ticks` is full, that is, has no room for one more
-    /// expected frame. This is the whole rule of where parts end, but for a group's end.
+    /// Whether a part of `part_ticks` has no room for another expected frame.
     #[must_use]
     pub fn is_full(&self, part_ticks: u64) -> bool {
         part_ticks.saturating_add(u64::from(self.frame_ticks)) > u64::from(self.target_ticks)
     }
 
-    /// The longest part as a duration.
+    /// The maximum part duration.
     #[must_use]
     pub fn target(&self, rate: ClockRate) -> MediaDuration {
         MediaDuration::new(i64::from(self.target_ticks), rate)
     }
 }
 
-/// Counts the frames of a group into parts, one after another.
+/// Finds the part boundaries in a group, frame by frame.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PartCount {
     ticks: u64,
@@ -69,17 +66,17 @@ pub struct PartCount {
     end: Option<MediaTime>,
 }
 
-/// Where parts end about a frame.
+/// The part boundaries around a frame.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PartEnds {
-    /// The part before it is complete without it: the timeline jumps.
+    /// A part ends before the frame, because the timeline jumps.
     pub before: bool,
-    /// It completes its part.
+    /// A part ends with the frame.
     pub with: bool,
 }
 
 impl PartCount {
-    /// Takes the group's next frame.
+    /// Adds the group's next frame.
     pub fn add(&mut self, plan: &PartPlan, frame: &Frame) -> PartEnds {
         let before = self.end.is_some_and(|end| end != frame.dts);
         let ticks = if before { 0 } else { self.ticks };
@@ -91,31 +88,32 @@ impl PartCount {
     }
 }
 
-/// A track's configuration: everything an init section says. A change makes a new one with a
-/// higher `version`, and takes effect at a group's start.
+/// A track's configuration: the contents of an init section. A change creates a new one with a
+/// higher `version` and takes effect at the start of a group.
 #[derive(Clone, PartialEq, Debug)]
 pub struct TrackConfig {
     /// The `n` of `init-{n}.mp4`.
     pub version: ConfigVersion,
     /// The codec and its headers.
     pub codec: Codec,
-    /// Ticks a second of the frames' times: 90 kHz for video, the sample rate for audio.
+    /// Clock rate of the frames' timestamps: 90 kHz for video, the sample rate for audio.
     pub rate: ClockRate,
     /// Where parts end.
     pub parts: PartPlan,
 }
 
 impl TrackConfig {
-    /// From when on players that have segments show a frame: from its `pts`; but one that fills the pause
-    /// before it from where that began, or there would be nothing to show, and players would stop. The
-    /// owner has a picture fill a pause by giving it a duration beyond `PART-TARGET`.
+    /// When HLS players start to display a frame: at its `pts`, or at the start of the pause that
+    /// it fills, since players would otherwise stall. The owner makes a video frame fill a pause by
+    /// giving it a duration above `PART-TARGET`.
     #[must_use]
     pub fn shown_from(&self, frame: &Frame) -> MediaTime {
         let pause = self.pause_before(frame).map_or(0, MediaDuration::ticks);
         frame.pts.plus(MediaDuration::new(-pause, frame.pts.rate()))
     }
 
-    /// The pause that a frame fills, if it fills one. Without segments it is decoded after that.
+    /// The pause that a frame fills, if any. Outputs without segments decode the frame after the
+    /// pause.
     #[must_use]
     pub fn pause_before(&self, frame: &Frame) -> Option<MediaDuration> {
         let ticks = frame.duration.ticks();
@@ -127,16 +125,16 @@ impl TrackConfig {
     }
 }
 
-/// What a publisher says of a track beside its codec's headers, for playlists.
+/// Track metadata for playlists that the publisher supplies outside the codec headers.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct Labels {
-    /// The language that is spoken.
+    /// The spoken language.
     pub language: Option<Language>,
     /// The dynamic range of video.
     pub range: VideoRange,
 }
 
-/// A reader's handle on a track: cheap to clone, gives cursors.
+/// A reader's handle on a track, from which cursors are created. Cheap to clone.
 #[derive(Clone)]
 pub struct Track {
     pub(crate) shared: Arc<TrackShared>,
@@ -155,25 +153,25 @@ impl Track {
         self.shared.kind
     }
 
-    /// Whether both are handles on one track.
+    /// Whether both handles refer to the same track.
     #[must_use]
     pub fn is(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.shared, &other.shared)
     }
 
-    /// What the publisher says of it.
+    /// The metadata supplied by the publisher.
     #[must_use]
     pub fn labels(&self) -> Arc<Labels> {
         self.shared.labels.load_full()
     }
 
-    /// The language that is spoken in it, if that is known.
+    /// The spoken language, if known.
     #[must_use]
     pub fn language(&self) -> Option<Language> {
         self.shared.labels.load().language.clone()
     }
 
-    /// The dynamic range of its video: what the codec's headers say, else the publisher.
+    /// The video's dynamic range: from the codec headers, else from the labels.
     #[must_use]
     pub fn range(&self) -> VideoRange {
         let said = self.config().map_or(VideoRange::Sdr, |config| config.codec.range());

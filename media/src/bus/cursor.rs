@@ -1,6 +1,4 @@
 //! The reading end of a track.
-//!
-//! Not here: any wish of the reader's protocol (where a player may start, what it can decode).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,30 +9,30 @@ use super::{Progress, TrackShared};
 use crate::frame::{Frame, FrameSlot, Group};
 use crate::id::GroupSeq;
 
-/// Where a cursor begins.
+/// Where a cursor starts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Start {
     /// At the first frame of the newest independent group: instant start for a viewer.
     Newest,
-    /// At the oldest group kept.
+    /// At the oldest group in the window.
     Oldest,
-    /// With the first group that begins after now.
+    /// At the next group to begin.
     Next,
-    /// At a frame of a group; the oldest group kept, if that one has left the window.
+    /// At a frame of a group, or at the oldest group if that one has left the window.
     At(GroupSeq, u32),
 }
 
-/// A frame in its group.
+/// A reference to a frame in a group.
 #[derive(Clone, Debug)]
 pub struct FrameRef {
     /// The group.
     pub group: Arc<Group>,
-    /// The frame's place in it.
+    /// The frame's index in the group.
     pub index: u32,
 }
 
 impl FrameRef {
-    /// The frame with its derived value. `None` never happens for a reference that a cursor gave.
+    /// The frame with its derived value. Always `Some` for a reference returned by a cursor.
     #[must_use]
     pub fn slot(&self) -> Option<&FrameSlot> {
         self.group.slot(self.index)
@@ -47,7 +45,7 @@ impl FrameRef {
     }
 }
 
-/// What a cursor meets, in order.
+/// What a cursor yields.
 #[derive(Clone, Debug)]
 pub enum Item {
     /// A group begins. `skipped` counts groups that left the window before they were read.
@@ -59,13 +57,13 @@ pub enum Item {
     },
     /// The next frame.
     Frame(FrameRef),
-    /// The group has ended; it has no further frames.
+    /// The group has ended.
     GroupEnd(Arc<Group>),
-    /// The track has ended for good.
+    /// The track has ended.
     End,
 }
 
-/// A reader's place in a track.
+/// A reader's position in a track.
 pub struct Cursor {
     shared: Arc<TrackShared>,
     changes: watch::Receiver<Progress>,
@@ -73,9 +71,9 @@ pub struct Cursor {
 }
 
 enum Place {
-    /// Before a group; the frame index is where to begin in it.
+    /// No group has been read yet.
     Before(Start),
-    /// In a group, before this frame.
+    /// In a group, with the index of the next frame.
     In(Arc<Group>, u32),
     /// Past this group.
     After(GroupSeq),
@@ -95,13 +93,13 @@ impl Cursor {
         Self { shared, changes, place }
     }
 
-    /// The next item if there is one now.
+    /// Returns the next item without waiting.
     pub fn try_next(&mut self) -> Option<Item> {
-        // Mark this version as seen before looking, so that a change after the look wakes us.
+        // Mark the version as seen before reading, so that any later change wakes this cursor.
         let finished = self.changes.borrow_and_update().finished;
         match &mut self.place {
             Place::In(group, index) => {
-                // The end must be read before the length: frames may still come in between.
+                // Read the end before the length: frames may be appended in between.
                 let final_len = group.final_len();
                 if *index < final_len.unwrap_or_else(|| group.len()) {
                     let item = FrameRef { group: Arc::clone(group), index: *index };
@@ -149,8 +147,8 @@ impl Cursor {
             Place::After(seq) => {
                 let at = window.partition_point(|group| group.seq() <= seq);
                 let group = window.get(at)?;
-                // Numbers may jump by the owner's will; groups were skipped by us only if the
-                // window no longer reaches back to where we were.
+                // The owner may skip group numbers. A gap counts as skipped only if the window no
+                // longer reaches back to the previous group.
                 let skipped = if at == 0 { group.seq().0 - seq.0 - 1 } else { 0 };
                 Some((Arc::clone(group), 0, skipped))
             }
@@ -158,13 +156,13 @@ impl Cursor {
         }
     }
 
-    /// Waits for the next item. Cancel-safe. Gives [`Item::End`] again and again at the end.
+    /// Waits for the next item. Cancel-safe. Keeps returning [`Item::End`] after the end.
     pub async fn next(&mut self) -> Item {
         loop {
             if let Some(item) = self.try_next() {
                 return item;
             }
-            // The sender lives in `shared`, which we hold: it cannot be gone.
+            // Cannot fail: `shared` keeps the sender alive.
             let _ = self.changes.changed().await;
         }
     }
@@ -174,8 +172,8 @@ impl Cursor {
         let _ = self.changes.changed().await;
     }
 
-    /// Leaves the current group and goes on with the newest independent one, if that is newer;
-    /// says whether it moved. Live beats complete: what a slow viewer's reader does.
+    /// Jumps to the newest independent group if it is newer than the current one, so that a slow
+    /// viewer catches up. Returns whether the cursor moved.
     pub fn skip_to_newest(&mut self) -> bool {
         let here = match &self.place {
             Place::In(group, _) => Some(group.seq()),

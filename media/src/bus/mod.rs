@@ -1,8 +1,7 @@
-//! The in-process bus: one writer a track, any number of readers, each with a cursor of its own.
+//! The in-process bus: each track has one writer and any number of readers, each with a cursor.
 //!
-//! A reader walks groups by shared reference and takes no lock a frame; a slow reader is skipped
-//! to a newer group when its own has left the window, and counts it. It never holds the writer.
-//! Not here: what a frame means, and who may write (the node decides).
+//! Readers share groups by reference and take no lock per frame. A slow reader never blocks the
+//! writer: it skips the groups that have left the window.
 
 mod cursor;
 mod writer;
@@ -22,7 +21,7 @@ use crate::id::{GroupSeq, TrackName};
 use crate::limits::BusLimits;
 use crate::track::{Labels, Track, TrackConfig};
 
-/// What writer and readers of a track share.
+/// State shared by a track's writer and readers.
 pub(crate) struct TrackShared {
     pub(crate) name: TrackName,
     pub(crate) kind: MediaKind,
@@ -30,14 +29,14 @@ pub(crate) struct TrackShared {
     pub(crate) limits: BusLimits,
     /// Oldest first; replaced at group boundaries only.
     pub(crate) window: ArcSwap<Vec<Arc<Group>>>,
-    /// Rises with every change; readers sleep on it.
+    /// Updated on every change; cursors wait on it.
     pub(crate) changes: watch::Sender<Progress>,
-    /// Rises when a part is complete, and when a group or the track begins or ends: who needs no single
-    /// frame sleeps on it.
+    /// Incremented when a part completes, a group begins or ends, or the track ends. For readers
+    /// that do not need to wake for every frame.
     pub(crate) parts: watch::Sender<u64>,
-    /// Rises with every wish of a reader for a keyframe.
+    /// Incremented on every keyframe request.
     pub(crate) keyframe_wishes: watch::Sender<u64>,
-    /// Readers that were skipped ahead, in groups.
+    /// Groups skipped by slow readers.
     pub(crate) groups_skipped: AtomicU64,
     /// See [`Track::shortened`].
     pub(crate) shortened: ArcSwapOption<(GroupSeq, u32)>,
@@ -75,20 +74,20 @@ impl TrackShared {
 }
 
 impl Track {
-    /// A reader that begins at `start`.
+    /// Creates a cursor at `start`.
     #[must_use]
     pub fn read(&self, start: Start) -> Cursor {
         Cursor::new(Arc::clone(&self.shared), start)
     }
 
-    /// By how many microseconds its frames' wall-clock times, which are its owner's, are ahead of this
-    /// node's clock, as far as that is known.
+    /// Estimate of how far the owner's clock, which the frames' wall-clock times use, is ahead of
+    /// this node's, in microseconds.
     #[must_use]
     pub fn clock_ahead_micros(&self) -> i64 {
         self.shared.clock_ahead_micros.load(Ordering::Relaxed)
     }
 
-    /// The groups kept now, oldest first.
+    /// The groups currently retained, oldest first.
     #[must_use]
     pub fn window(&self) -> Arc<Vec<Arc<Group>>> {
         self.shared.window.load_full()
@@ -100,7 +99,7 @@ impl Track {
         self.shared.window.load().last().cloned()
     }
 
-    /// The group numbered `seq`, while it is kept.
+    /// The group numbered `seq`, if it is in the window.
     #[must_use]
     pub fn group(&self, seq: GroupSeq) -> Option<Arc<Group>> {
         let window = self.shared.window.load();
@@ -108,26 +107,26 @@ impl Track {
         window.get(at).cloned()
     }
 
-    /// The newest group's configuration; none before the first group.
+    /// The newest group's configuration; `None` before the first group.
     #[must_use]
     pub fn config(&self) -> Option<Arc<TrackConfig>> {
         self.newest().map(|group| Arc::clone(&group.header().config))
     }
 
-    /// Whether the track has ended for good.
+    /// Whether the track has ended.
     #[must_use]
     pub fn is_finished(&self) -> bool {
         self.shared.changes.borrow().finished
     }
 
-    /// Waits for the track's first group. False when the track ends without one.
+    /// Waits for the track's first group. Returns false if the track ends without one.
     pub async fn ready(&self) -> bool {
         let mut changes = self.shared.changes.subscribe();
         let ready = |progress: &Progress| progress.finished || !self.window().is_empty();
         changes.wait_for(ready).await.is_ok() && !self.window().is_empty()
     }
 
-    /// Changes when a part is complete (see [`PartPlan`]), and when a group or the track begins or ends.
+    /// Changes when a part completes (see [`PartPlan`]), a group begins or ends, or the track ends.
     ///
     /// [`PartPlan`]: crate::track::PartPlan
     #[must_use]
@@ -140,20 +139,20 @@ impl Track {
         self.shared.keyframe_wishes.send_modify(|wishes| *wishes += 1);
     }
 
-    /// Counts wishes for keyframes; the publisher's session watches it.
+    /// Counts keyframe requests; the publisher's session watches it.
     #[must_use]
     pub fn keyframe_wishes(&self) -> watch::Receiver<u64> {
         self.shared.keyframe_wishes.subscribe()
     }
 
-    /// The last group, if there is any, that had ended here and turned out later to end earlier, and after how
-    /// many frames: see [`TrackWriter::shorten_group`]. Who has made something of it looks at that again.
+    /// The last group that was shortened after it had ended, and its new frame count: see
+    /// [`TrackWriter::shorten_group`]. Readers must recheck what they built from that group.
     #[must_use]
     pub fn shortened(&self) -> Option<(GroupSeq, u32)> {
         self.shared.shortened.load().as_deref().copied()
     }
 
-    /// Groups that slow readers were made to skip, all readers together.
+    /// Total number of groups skipped by slow readers.
     #[must_use]
     pub fn groups_skipped(&self) -> u64 {
         self.shared.groups_skipped.load(Ordering::Relaxed)

@@ -51,7 +51,7 @@ fn frame(seq: u64, index: i64, size: usize) -> Frame {
     }
 }
 
-/// Writes a whole group of two frames, a second of media.
+/// Writes a one-second group of two frames.
 fn write_group(writer: &mut TrackWriter, seq: u64, size: usize) {
     writer.begin_group(header(seq)).unwrap();
     writer.append(frame(seq, 0, size)).unwrap();

@@ -1,6 +1,4 @@
-//! The writing end of a track.
-//!
-//! Keeps the window's bounds. Not here: times and group boundaries (the publisher decides them).
+//! The writing end of a track, which also enforces the window's limits.
 
 use std::sync::Arc;
 
@@ -13,23 +11,23 @@ use crate::id::GroupSeq;
 use crate::time::{MediaDuration, WallTime};
 use crate::track::{PartCount, Track};
 
-/// What a writer did wrong; nothing was written.
+/// Why a write was rejected. Nothing was written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum WriteError {
-    /// Group numbers only rise.
+    /// Group numbers must increase.
     #[error("group {next} does not come after group {last}")]
     GroupNotAfter {
         /// The newest group.
         last: GroupSeq,
-        /// The group that was to begin.
+        /// The rejected group.
         next: GroupSeq,
     },
-    /// A frame came while no group was open.
+    /// A frame was appended while no group was open.
     #[error("no group is open")]
     NoGroup,
-    /// The group holds `[limits] group_frames` frames, or many times the bytes that its track keeps: begin
-    /// another.
+    /// The group has reached `[limits] group_frames`, or several times `[limits] track_bytes`:
+    /// begin a new one.
     #[error("the group is full at {0} frames")]
     GroupFull(u32),
     /// The payload is over `[limits] frame_bytes`.
@@ -42,17 +40,16 @@ pub enum WriteError {
     },
 }
 
-/// A group may be larger than what is kept of ended ones, by this factor: a node that sends one without end
-/// must not take all memory.
+/// Size limit of an open group, as a multiple of `track_bytes`: an endless group from another node
+/// must not exhaust memory.
 const GROUP_TRACKS_MAX: u64 = 8;
 
-/// The one writer of a track. Dropping it leaves the track as it is; [`TrackWriter::finish`]
-/// ends it.
+/// The only writer of a track. Dropping it leaves the track open; [`TrackWriter::finish`] ends it.
 pub struct TrackWriter {
     shared: Arc<TrackShared>,
     current: Option<Arc<Group>>,
     parts: PartCount,
-    /// The oldest group whose frames may still have what was derived from them.
+    /// The oldest group whose frames may still have derived values.
     derived_from: GroupSeq,
 }
 
@@ -87,10 +84,10 @@ impl TrackWriter {
         if let Some(open) = self.current.take() {
             open.close();
         }
-        // The numbers of VP8's and VP9's pictures go on from those before.
+        // VP8 and VP9 keep their derived values: picture ids continue from earlier frames.
         let counts = matches!(header.config.codec, Codec::Vp8(_) | Codec::Vp9(_));
         if header.independent && !counts {
-            // Nobody begins with what is older, and who is still behind makes it anew.
+            // New readers do not start in older groups, and lagging ones derive the values again.
             let older = window.split_last().map_or(&[][..], |(_, older)| older);
             let made = older.iter().rev().take_while(|group| group.seq() >= self.derived_from);
             made.for_each(|group| group.forget_derived());
@@ -106,7 +103,7 @@ impl TrackWriter {
         Ok(())
     }
 
-    /// The newest ended groups that `window` and `track_bytes` allow to keep.
+    /// The newest ended groups that fit within `window` and `track_bytes`.
     fn within_limits<'a>(&self, ended: &'a [Arc<Group>]) -> &'a [Arc<Group>] {
         let limits = &self.shared.limits;
         let (mut bytes, mut kept_micros, mut keep) = (0u64, 0i64, 0usize);
@@ -131,7 +128,7 @@ impl TrackWriter {
         self.append_arrived(frame, None)
     }
 
-    /// The same, with the moment at which the frame had come to this node: see
+    /// Like [`Self::append`], and records when the frame arrived at this node: see
     /// [`FrameSlot::arrived`].
     ///
     /// # Errors
@@ -175,8 +172,8 @@ impl TrackWriter {
         }
     }
 
-    /// Ends the open group after `frames` frames, although it may have more: what came beyond that
-    /// counts no more. Readers that have had it are told of the end all the same.
+    /// Ends the open group after `frames` frames; any later frames no longer count. Readers that
+    /// have already read past that point still get the group's end.
     pub fn end_group_at(&mut self, frames: u32) {
         if let Some(open) = self.current.take() {
             open.close_at(frames);
@@ -184,8 +181,9 @@ impl TrackWriter {
         }
     }
 
-    /// Ends a group after `frames` frames that had ended already: see [`Track::shortened`]. It may be so long ago
-    /// that the bus has let it go, and its readers not what they made of it. Says whether that is news.
+    /// Shortens an ended group to `frames` frames: see [`Track::shortened`]. The group may have
+    /// left the window while readers still keep what they built from it. Returns whether anything
+    /// changed.
     pub fn shorten_group(&mut self, seq: GroupSeq, frames: u32) -> bool {
         let group = self.track().group(seq);
         let is_news = match &group {
@@ -204,7 +202,7 @@ impl TrackWriter {
         is_news
     }
 
-    /// Ends the open group although it has further frames elsewhere, which will not come: see
+    /// Ends the open group as incomplete: its remaining frames will not reach this node. See
     /// [`Group::is_torn`].
     pub fn tear_group(&mut self) {
         if let Some(open) = self.current.take() {
@@ -213,13 +211,13 @@ impl TrackWriter {
         }
     }
 
-    /// Ends the track for good.
+    /// Ends the track.
     pub fn finish(mut self) {
         self.end_group();
         self.wake(true);
     }
 
-    /// A group or the track begins or ends.
+    /// Wakes all readers at a group boundary or the end of the track.
     fn wake(&self, finished: bool) {
         self.tell(finished);
         self.tell_part();

@@ -1,50 +1,48 @@
 //! Headers of AC-3 and E-AC-3 frames (ETSI TS 102 366).
-//!
-//! Not here: decoding.
 
 use super::CodecError;
 use super::bits::BitReader;
 
-/// What a frame's header says.
+/// A parsed frame header.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Ac3Header {
     /// E-AC-3.
     pub enhanced: bool,
-    /// It adds channels to the frame before it, and has no time of its own.
+    /// A dependent substream: adds channels to the previous frame and shares its timestamp.
     pub dependent: bool,
-    /// Samples a second.
+    /// In Hz.
     pub sample_rate: u32,
-    /// One channel, beside the low frequencies.
+    /// One channel, not counting LFE.
     pub mono: bool,
-    /// Samples a channel.
+    /// Samples per channel.
     pub samples: u16,
-    /// Bytes of the frame with its header.
+    /// Frame size, including the header.
     pub frame_bytes: usize,
 }
 
-/// Bytes of a header.
+/// Size of a header.
 pub const HEADER_BYTES: usize = 7;
 
 const SYNC: u32 = 0x0b77;
 const FREQUENCIES: [u32; 3] = [48_000, 44_100, 32_000];
-/// In kb/s, each for two codes.
+/// In kb/s; each entry covers two frame size codes.
 const BITRATES: [u32; 19] =
     [32, 40, 48, 56, 64, 80, 96, 112, 128, 160, 192, 224, 256, 320, 384, 448, 512, 576, 640];
-/// Samples of a block; AC-3 has six in each frame.
+/// Samples per block; an AC-3 frame has six blocks.
 const BLOCK_SAMPLES: u16 = 256;
 
 impl Ac3Header {
     /// Reads the header at the start of `data`.
     ///
     /// # Errors
-    /// `data` is short, or no frame begins there.
+    /// `data` is too short or does not start with a frame.
     pub fn parse(data: &[u8]) -> Result<Self, CodecError> {
         let mut r = BitReader::new(data, "AC-3 header");
         let sync = r.bits(16)?;
         if sync != SYNC {
             return Err(CodecError::Invalid { what: "AC-3 sync word", value: sync.into() });
         }
-        // Both have the version in the same place.
+        // `bsid` is at the same offset in both formats.
         let version = data.get(5).map_or(0, |byte| byte >> 3);
         if version > 10 { Self::enhanced(&mut r) } else { Self::plain(&mut r) }
     }
@@ -61,7 +59,7 @@ impl Ac3Header {
             BITRATES.get(usize::from(size / 2)).ok_or(invalid("AC-3 frame size", size))?;
         let samples = 6 * BLOCK_SAMPLES;
         let words = bitrate * 1_000 / 16 * u32::from(samples) / sample_rate;
-        // Only at 44.1 kHz the odd codes have a word more.
+        // At 44.1 kHz, odd codes add one word.
         let words = words + if sample_rate == 44_100 { u32::from(size % 2) } else { 0 };
         let frame_bytes = 2 * words as usize;
         Ok(Self { enhanced: false, dependent: false, sample_rate, mono, samples, frame_bytes })
@@ -73,7 +71,7 @@ impl Ac3Header {
         let frame_bytes = 2 * (r.bits(11)? as usize + 1);
         let (frequency, blocks) = (r.byte(2)?, r.byte(2)?);
         let mono = r.byte(3)? == 1;
-        // Half the usual frequencies say which one in place of the blocks, which are six.
+        // Half rates are coded in the block count's field, and imply six blocks.
         let halved = frequency == 3;
         let at = usize::from(if halved { blocks } else { frequency });
         let invalid = CodecError::Invalid { what: "E-AC-3 sampling", value: at as u64 };
@@ -100,7 +98,7 @@ mod tests {
             frame_bytes,
         };
         for (bytes, header) in [
-            // 192 kb/s: at 48 kHz, stereo; at 44.1 kHz, without and with the further word; at 32 kHz, mono.
+            // 192 kb/s: 48 kHz stereo; 44.1 kHz without and with the extra word; 32 kHz mono.
             ([0x0b, 0x77, 0, 0, 0x14, 0x40, 0x40], plain(48_000, false, 768)),
             ([0x0b, 0x77, 0, 0, 0x54, 0x40, 0x40], plain(44_100, false, 834)),
             ([0x0b, 0x77, 0, 0, 0x55, 0x40, 0x40], plain(44_100, false, 836)),

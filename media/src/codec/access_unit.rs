@@ -1,8 +1,5 @@
-//! Turns the access units that an ingest receives into what the bus carries.
-//!
-//! Owns: the parameter sets that H.264 and H.265 streams have shown so far, and the configuration in
-//! force. Not here: times (the ingest's own business), what the codecs' units and sets say (`h264`,
-//! `h265`).
+//! Converts H.264 and H.265 access units to the bus's format, and tracks their parameter sets and
+//! the current configuration.
 
 use std::fmt::Debug;
 use std::ops::Range;
@@ -13,125 +10,125 @@ use super::CodecError;
 use super::frame_times::DisplayOrder;
 use super::nal::{Source, annex_b_units, check_parameter_sets, split_length_prefixed};
 
-/// What begins a unit in Annex B form.
+/// Precedes each NAL unit in Annex B.
 const START_CODE: &[u8] = &[0, 0, 0, 1];
 
-/// One access unit in the form in which the bus carries it, and what it says of the track.
+/// An access unit in the bus's format.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AccessUnit<C> {
-    /// The payload as [`crate::frame::Frame`] documents it. Empty when the access unit held no
-    /// picture (only parameter sets, say): then there is no frame to write.
+    /// The payload, as documented on [`crate::frame::Frame`]. Empty if the access unit contained no
+    /// frame (only parameter sets, for example).
     pub payload: Bytes,
-    /// Whether decoding can start here, with the tracker's configuration.
+    /// Whether decoding can start here, given the current configuration.
     pub keyframe: bool,
-    /// The new configuration when it differs from the one before. Only on keyframes, so that a new
-    /// init section always begins a group.
+    /// The new configuration, if it changed. Set only on keyframes, so that a new init section
+    /// always starts a group.
     pub config_changed: Option<C>,
 }
 
-/// Whether a unit has others in it. A raw number in an SEI message can look like a start code, but not like a
-/// unit's beginning, whose first bit is 0.
+/// Whether a NAL unit contains further units after start codes. Raw bytes in an SEI message can
+/// resemble a start code, so a valid NAL header (first bit 0) must follow each.
 fn hides_units(unit: &[u8]) -> bool {
     let mut hidden = annex_b_units(unit).peekable();
     hidden.peek().is_some() && hidden.all(|unit| unit.first().is_some_and(|first| *first < 0x80))
 }
 
-/// What a NAL unit is to [`AccessUnits`].
+/// How [`AccessUnits`] treats a NAL unit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum UnitKind {
     /// A parameter set.
     Set,
-    /// A slice of a picture.
+    /// A coded slice.
     Slice,
-    /// Something else that is carried.
+    /// Any other unit that is kept.
     Other,
-    /// Nothing that a player needs.
+    /// A unit that players do not need; dropped.
     Useless,
 }
 
-/// Where a NAL unit stands in its access unit.
+/// A NAL unit's position in its access unit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum UnitPlace {
-    /// Before the slices of its picture: behind slices it begins the next access unit.
+    /// Precedes the slices of its frame; after a slice, it starts the next access unit.
     Before,
-    /// The first slice of a picture.
+    /// The first slice of a frame or field.
     First,
-    /// A further slice.
+    /// Any later slice.
     Further,
-    /// It says nothing.
+    /// Says nothing about access unit boundaries.
     Anywhere,
 }
 
-/// The parameter sets of a codec whose streams carry them, by their ids; and what its units are.
+/// A codec's in-band parameter sets by id, and the classification of its NAL units.
 pub trait InBandSets: Clone + Default + Debug {
-    /// What the sets say together.
+    /// The configuration that the sets describe.
     type Config: Clone + Debug;
 
     /// The sets of a configuration.
     ///
     /// # Errors
-    /// One is malformed.
+    /// A set is malformed.
     fn of(config: &Self::Config) -> Result<Self, CodecError>;
 
-    /// The configuration of all sets; none while a kind is missing.
+    /// The configuration of all sets; `None` while one kind of set is missing.
     fn config(&self) -> Option<Result<Self::Config, CodecError>>;
 
-    /// Takes a NAL unit from the stream; units that are not parameter sets are passed over. True
-    /// when it is new or differs from the one of its id.
+    /// Stores a NAL unit if it is a parameter set. Returns true if the set is new or differs from
+    /// the stored one with the same id.
     ///
     /// # Errors
-    /// A malformed parameter set, which is not taken.
+    /// The parameter set is malformed; it is not stored.
     fn observe(&mut self, unit: &[u8]) -> Result<bool, CodecError>;
 
     /// Whether exactly this unit is among the sets.
     fn holds(&self, unit: &[u8]) -> bool;
 
-    /// The sets that a picture uses whose slices name `pps`, and every PPS of its SPS. None while one
-    /// of them is missing.
+    /// The sets needed by slices that refer to `pps`, plus every other PPS of the same SPS. `None`
+    /// while one is missing.
     fn active(&self, pps: u8) -> Option<Self>;
 
-    /// Whether `config`, which is of these sets, is what a picture with the `active` ones needs: it
-    /// leads with theirs, or has no others, and has their PPS. Further sets make no difference.
+    /// Whether `config`, built from these sets, can decode frames that use `active`: its first SPS
+    /// (and VPS) is the active one and it has every active PPS. Extra sets are ignored.
     fn suffice(&self, config: &Self::Config, active: &Self) -> bool;
 
-    /// What a unit is.
+    /// Classifies a NAL unit.
     fn kind(unit: &[u8]) -> UnitKind;
 
-    /// Where a unit stands.
+    /// A NAL unit's position in its access unit.
     fn place(unit: &[u8]) -> UnitPlace;
 
-    /// Whether a unit says that decoding recovers from its picture on, but not at once.
+    /// Whether a NAL unit signals a gradual recovery point (intra refresh).
     fn recovers_gradually(_unit: &[u8]) -> bool {
         false
     }
 
-    /// When the picture of this first slice is shown, among those decoded around it.
+    /// The display order of the frame that starts with `slice`.
     fn display_order(&self, slice: &[u8]) -> DisplayOrder;
 
-    /// Whether the picture of this first slice is one field of a frame.
+    /// Whether this first slice belongs to a single field.
     fn is_field(&self, _slice: &[u8]) -> bool {
         false
     }
 
-    /// Whether the picture of the slice `second` is the other field of the frame that `first` begins.
+    /// Whether slice `second` belongs to the other field of the frame that `first` starts.
     fn is_second_field(&self, _first: &[u8], _second: &[u8]) -> bool {
         false
     }
 
-    /// The PPS of the picture whose first slice is `first`, if decoding can start there once its sets
-    /// are known. `units`: all of its access unit.
+    /// The PPS id of the first slice `first`, if decoding can start at its access unit once the
+    /// sets are known. `units` are all NAL units of the access unit.
     ///
     /// # Errors
-    /// The slice cannot be read.
+    /// The slice header is malformed.
     fn start<'a>(
         units: impl Iterator<Item = &'a [u8]>,
         first: &[u8],
     ) -> Result<Option<u8>, CodecError>;
 }
 
-/// What a track's access units have said so far. One a track.
+/// Converts one track's access units.
 ///
-/// Parameter sets are taken out of the payload when they are the configuration's. A change takes
+/// Parameter sets that are part of the configuration are removed from the payload. A change takes
 /// effect at the next keyframe; changed sets that arrive before it stay in the payload.
 #[derive(Debug)]
 pub struct AccessUnits<S: InBandSets> {
@@ -139,14 +136,14 @@ pub struct AccessUnits<S: InBandSets> {
     config: Option<S::Config>,
     /// The sets of `config`.
     in_force: S,
-    /// The PPS of the last keyframe, while no set has changed since: `config` is what it needs.
+    /// The last keyframe's PPS id, unless a set has changed since: `config` is valid for it.
     settled: Option<u8>,
-    /// Pictures since the last keyframe from which decoding recovers by and by.
+    /// Gradual recovery points since the last keyframe.
     gradual: u32,
     units: Vec<Range<usize>>,
 }
 
-/// Pictures from which decoding recovers by and by, without a keyframe between them, that show intra refresh.
+/// Gradual recovery points without a keyframe in between that indicate intra refresh.
 const GRADUAL_MIN: u32 = 2;
 
 impl<S: InBandSets> Default for AccessUnits<S> {
@@ -157,14 +154,14 @@ impl<S: InBandSets> Default for AccessUnits<S> {
 }
 
 impl<S: InBandSets> AccessUnits<S> {
-    /// A track of which nothing is known.
+    /// Creates a converter without parameter sets.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Sets the configuration that came out of band (an `avcC` or `hvcC`); sets in the stream are
-    /// added to its own. The next keyframe does not report it again.
+    /// Sets an out-of-band configuration (`avcC` or `hvcC`); in-band sets are added to it. The next
+    /// keyframe does not report it again.
     ///
     /// # Errors
     /// A parameter set is malformed.
@@ -176,19 +173,19 @@ impl<S: InBandSets> AccessUnits<S> {
         Ok(())
     }
 
-    /// Whether the encoder spreads its keyframes over many pictures (intra refresh): nobody can join there.
+    /// Whether the encoder uses intra refresh instead of keyframes, so that viewers cannot join.
     #[must_use]
     pub fn has_intra_refresh(&self) -> bool {
         self.gradual >= GRADUAL_MIN
     }
 
-    /// The configuration in force.
+    /// The current configuration.
     #[must_use]
     pub fn config(&self) -> Option<&S::Config> {
         self.config.as_ref()
     }
 
-    /// Takes a parameter set that came out of band; the next keyframe reports it.
+    /// Adds an out-of-band parameter set; the next keyframe reports it.
     ///
     /// # Errors
     /// It is malformed.
@@ -199,20 +196,20 @@ impl<S: InBandSets> AccessUnits<S> {
         Ok(())
     }
 
-    /// Takes an access unit in Annex B form; the payload is copied once.
+    /// Converts an Annex B access unit; the payload is copied once.
     ///
     /// # Errors
-    /// A parameter set is malformed, or there are too many of them or of units. The access unit is
-    /// lost; the tracker goes on.
+    /// A parameter set is malformed, or there are too many sets or NAL units. The access unit is
+    /// dropped; the converter remains usable.
     pub fn annex_b(&mut self, data: &[u8]) -> Result<AccessUnit<S::Config>, CodecError> {
         self.take(Source::AnnexB(data))
     }
 
-    /// Takes a length-prefixed access unit; the payload is shared where nothing in its middle is
-    /// left out and the prefixes have four bytes, else copied once.
+    /// Converts a length-prefixed access unit. The payload is shared if the prefixes have four
+    /// bytes and the kept units are contiguous; otherwise it is copied once.
     ///
-    /// Some encoders write several units behind one length, with start codes between them: the picture behind
-    /// its SEI message, say. Those are divided where no picture is to be seen otherwise.
+    /// Some encoders put several NAL units, separated by start codes, under one length prefix (an
+    /// SEI message and a slice, for example). These are split if no slice is found otherwise.
     ///
     /// # Errors
     /// As [`Self::annex_b`], or the lengths do not fit the data.
@@ -227,7 +224,8 @@ impl<S: InBandSets> AccessUnits<S> {
         }
     }
 
-    /// The units with start codes, where some are behind the length of another: see [`Self::length_prefixed`].
+    /// The access unit as Annex B, if one length prefix covers several NAL units: see
+    /// [`Self::length_prefixed`].
     pub(super) fn divided(
         &mut self,
         data: &Bytes,
@@ -243,7 +241,7 @@ impl<S: InBandSets> AccessUnits<S> {
         Ok(Some(divided))
     }
 
-    /// Splits `source`; gives its first slice if it is one whole picture and nothing of another.
+    /// Splits `source` and returns its first slice if it contains exactly one frame or field.
     pub(super) fn sole_picture(
         &mut self,
         source: Source<'_>,
@@ -263,7 +261,7 @@ impl<S: InBandSets> AccessUnits<S> {
         Ok(first)
     }
 
-    /// The units of `source`, which was the last to be split.
+    /// The NAL units of `source`, which must be the last one split.
     pub(super) fn of<'a>(&self, source: Source<'a>) -> impl Iterator<Item = &'a [u8]> {
         self.units.iter().filter_map(move |range| source.data().get(range.clone()))
     }
@@ -273,7 +271,7 @@ impl<S: InBandSets> AccessUnits<S> {
         self.finish(source)
     }
 
-    /// Takes `source`, which was the last to be split.
+    /// Converts `source`, which must be the last one split.
     pub(super) fn finish(
         &mut self,
         source: Source<'_>,
@@ -314,7 +312,7 @@ impl<S: InBandSets> AccessUnits<S> {
         Ok(AccessUnit { payload, keyframe, config_changed })
     }
 
-    /// Makes the configuration what a picture with these active sets needs; gives it if it was not.
+    /// Updates the configuration to cover the `active` sets; returns it if it changed.
     fn put_in_force(&mut self, active: S) -> Result<Option<S::Config>, CodecError> {
         if self.config.as_ref().is_some_and(|config| self.in_force.suffice(config, &active)) {
             return Ok(None);

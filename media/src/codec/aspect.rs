@@ -1,21 +1,19 @@
-//! The shape of pixels, which H.264 and H.265 write alike (ITU-T H.264 §E.2.1, H.265 §E.3.1).
-//!
-//! Not here: the picture's size in pixels.
+//! Pixel aspect ratio, coded identically in H.264 (§E.2.1) and H.265 (§E.3.1).
 
 use super::CodecError;
 use super::bits::BitReader;
 
-/// Pixels that are not square: how many units they are wide and high.
+/// The aspect ratio of non-square pixels.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PixelAspect {
-    /// Units across.
+    /// Relative width.
     pub width: u16,
-    /// Units down.
+    /// Relative height.
     pub height: u16,
 }
 
 const EXTENDED_SAR: u32 = 255;
-/// By `aspect_ratio_idc`, from 1 on (Table E-1).
+/// Indexed by `aspect_ratio_idc` - 1 (Table E-1).
 const BY_NUMBER: [(u16, u16); 16] = [
     (1, 1),
     (12, 11),
@@ -35,7 +33,8 @@ const BY_NUMBER: [(u16, u16); 16] = [
     (2, 1),
 ];
 
-/// Reads from `aspect_ratio_info_present_flag` to `sar_height`; none where pixels are square, or nobody says.
+/// Reads from `aspect_ratio_info_present_flag` to `sar_height`; `None` for square or unspecified
+/// pixels.
 pub(super) fn read(r: &mut BitReader<'_>) -> Result<Option<PixelAspect>, CodecError> {
     if !r.flag()? {
         return Ok(None);
@@ -60,7 +59,7 @@ mod tests {
     fn the_shape_of_pixels_is_read_by_number_or_as_written() {
         let read = |bytes: &[u8]| read(&mut BitReader::new(bytes, "test")).unwrap();
         let is = |width, height| Some(PixelAspect { width, height });
-        // One bit that says that it comes, then the number.
+        // The present flag, then `aspect_ratio_idc`.
         assert_eq!(read(&[0x00]), None);
         assert_eq!(read(&[0x80, 1 << 7]), None, "square");
         assert_eq!(read(&[0x80 | 4 >> 1, 0]), is(16, 11));

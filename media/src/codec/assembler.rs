@@ -1,10 +1,9 @@
-//! Puts the access units of H.264 and H.265 together, whatever packets, tags or PES they come in.
+//! Reassembles H.264 and H.265 access units from chunks (packets, FLV tags, PES) cut anywhere.
 //!
-//! An access unit ends where the next one begins (ITU-T H.264 §7.4.1.2.3, H.265 §7.4.2.4.4), which would cost a
-//! frame of latency. So once pieces have proved to end where access units do, one is complete with its piece;
-//! a piece that goes on with a frame given out before ends that for good.
-//!
-//! Not here: what a unit says (`h264`, `h265`), what becomes of a whole access unit (`access_unit`).
+//! An access unit ends where the next one begins (ITU-T H.264 §7.4.1.2.3, H.265 §7.4.2.4.4), but
+//! waiting for that costs a frame of latency. So once chunks have proved to be aligned with access
+//! units, each is emitted at the end of its chunk. A chunk that continues an already emitted frame
+//! disables this permanently.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -16,84 +15,85 @@ use super::frame_times::{DisplayOrder, FrameTimes};
 use super::nal::{LENGTH_SIZE, Source, start_code};
 use super::{CodecError, FrameStamp};
 
-/// Bytes of an access unit at most, as `[limits] frame_bytes` has it by default.
+/// Maximum size of an access unit: the default of `[limits] frame_bytes`.
 const BYTES_MAX: usize = 16 << 20;
-/// Bytes of headers before a picture's slices at most.
+/// Maximum size of the NAL units before a frame's first slice.
 const HEADERS_BYTES_MAX: usize = 1 << 20;
-/// Frames that wait until it is known how far frames are apart.
+/// Maximum number of frames queued until the frame interval is known.
 const WAITING_MAX: usize = 64;
-/// Bytes of a start code (the shorter form).
+/// Size of a short start code.
 const START_CODE_BYTES: usize = 3;
 
-/// An access unit with its times.
+/// An access unit with its timestamps.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TimedUnit<C> {
-    /// In the bus's form.
+    /// In the bus's format.
     pub unit: AccessUnit<C>,
-    /// None before the first time stamp.
+    /// `None` before the first timestamp.
     pub stamp: Option<FrameStamp>,
 }
 
-/// Whether pieces end where access units do.
+/// Whether chunks end on access unit boundaries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Pieces {
-    /// So many have begun with one.
+    /// The number of chunks that have started with an access unit.
     Unproven(u32),
     Whole,
     Cut,
 }
 
-/// A piece: its number from 1 on, and its time stamp.
+/// A chunk's number, counted from 1, and its timestamps.
 #[derive(Clone, Copy, Default, Debug)]
 struct Piece {
     number: u64,
     stamp: Option<FrameStamp>,
 }
 
-/// An access unit under way.
+/// The access unit being assembled.
 #[derive(Debug, Default)]
 struct Open {
-    /// Its units, each behind its length.
+    /// Its length-prefixed NAL units.
     data: BytesMut,
     begun_in: u64,
     stamp: Option<FrameStamp>,
     /// Its first slice.
     slice: Option<Range<usize>>,
-    /// The piece that brought the slice, where only headers were in the one before.
+    /// The chunk of the first slice, if earlier chunks had only headers.
     slice_piece: Option<Piece>,
-    /// Where units behind the slices begin that belong to the next picture.
+    /// Offset and chunk of the first NAL unit after the slices that belongs to the next frame.
     next: Option<(usize, Piece)>,
-    /// Its first slice was lost or given out before.
+    /// Its first slice was lost or already emitted.
     headless: bool,
     /// It has both fields of its frame.
     paired: bool,
 }
 
-/// Puts one track's access units together. Give it pieces, then [`Assembler::poll`] until nothing is left.
+/// Reassembles one track's access units. Push chunks, then call [`Assembler::poll`] until it
+/// returns `None`.
 ///
-/// A piece's time stamp is that of the first access unit that begins in it (ISO/IEC 13818-1 §2.4.3.7); further
-/// ones get times in between.
+/// A chunk's timestamp belongs to the first access unit that starts in it (ISO/IEC 13818-1
+/// §2.4.3.7); the timestamps of further ones are interpolated.
 #[derive(Debug)]
 pub struct Assembler<S: InBandSets> {
     units: AccessUnits<S>,
-    /// The sets so far, those of the access unit under way included.
+    /// All sets so far, including those of the pending access unit.
     sets: S,
     times: FrameTimes,
-    /// The end of a byte stream, whose last unit is not whole yet.
+    /// The unprocessed end of a byte stream, whose last NAL unit may be incomplete.
     tail: BytesMut,
     tail_piece: Piece,
-    /// The tail holds a unit, not the rest of something lost.
+    /// `tail` contains the start of a NAL unit, not the remainder of a lost one.
     in_unit: bool,
-    /// `tail` has no start code before this.
+    /// `tail` has no start code before this offset.
     searched: usize,
     open: Open,
     piece: Piece,
-    /// The last piece whose time stamp was used, and the last that was judged.
+    /// The last chunk whose timestamp was used, and the last one checked for alignment.
     stamped: u64,
     judged: u64,
     pieces: Pieces,
     has_keyframe: bool,
-    /// Nothing says whether the next piece begins with an access unit.
+    /// At the start or after a loss: the next chunk may start inside an access unit.
     is_lost: bool,
     waiting: Vec<(AccessUnit<S::Config>, DisplayOrder)>,
     out: VecDeque<Result<TimedUnit<S::Config>, CodecError>>,
@@ -123,7 +123,7 @@ impl<S: InBandSets> Default for Assembler<S> {
 }
 
 impl<S: InBandSets> Assembler<S> {
-    /// Sets the configuration that came out of band: see [`AccessUnits::set_config`].
+    /// Sets an out-of-band configuration: see [`AccessUnits::set_config`].
     ///
     /// # Errors
     /// A parameter set is malformed.
@@ -132,7 +132,7 @@ impl<S: InBandSets> Assembler<S> {
         self.units.set_config(config)
     }
 
-    /// Takes a parameter set that came out of band; the next keyframe reports it.
+    /// Adds an out-of-band parameter set; the next keyframe reports it.
     ///
     /// # Errors
     /// It is malformed.
@@ -141,24 +141,24 @@ impl<S: InBandSets> Assembler<S> {
         self.units.add_set(unit)
     }
 
-    /// Whether decoding can start nowhere after the first keyframe: see [`AccessUnits::has_intra_refresh`].
+    /// See [`AccessUnits::has_intra_refresh`].
     #[must_use]
     pub fn has_intra_refresh(&self) -> bool {
         self.units.has_intra_refresh()
     }
 
-    /// Bytes held.
+    /// Bytes buffered.
     #[must_use]
     pub fn buffered(&self) -> usize {
         self.tail.len() + self.open.data.len()
     }
 
-    /// The next access unit, or why one was lost.
+    /// The next access unit, or why one was dropped.
     pub fn poll(&mut self) -> Option<Result<TimedUnit<S::Config>, CodecError>> {
         self.out.pop_front()
     }
 
-    /// Takes a piece of an Annex B byte stream, cut anywhere.
+    /// Adds a chunk of an Annex B byte stream, cut anywhere.
     pub fn push_bytes(&mut self, data: &[u8], stamp: Option<FrameStamp>) {
         let before = self.begin_piece(stamp);
         if self.tail.is_empty()
@@ -170,7 +170,7 @@ impl<S: InBandSets> Assembler<S> {
         if self.buffered() + data.len() > BYTES_MAX {
             return self.too_large();
         }
-        // Where this piece begins in the tail.
+        // Offset of this chunk in `tail`.
         let mut begin = self.tail.len();
         let mut is_first = true;
         self.tail.extend_from_slice(data);
@@ -200,12 +200,12 @@ impl<S: InBandSets> Assembler<S> {
         self.end_piece();
     }
 
-    /// Takes a piece of whole units with start codes.
+    /// Adds a chunk of complete NAL units with start codes.
     pub fn push_annex_b(&mut self, data: &[u8], stamp: Option<FrameStamp>) {
         self.push_units(Source::AnnexB(data), stamp);
     }
 
-    /// Takes a piece of whole units with length prefixes of `length_size` bytes.
+    /// Adds a chunk of complete NAL units with length prefixes of `length_size` bytes.
     pub fn push_length_prefixed(
         &mut self,
         data: &Bytes,
@@ -238,14 +238,14 @@ impl<S: InBandSets> Assembler<S> {
         self.end_piece();
     }
 
-    /// Something was lost before what comes next: gives up the access unit under way.
+    /// Drops the pending access unit after a loss.
     pub fn reset(&mut self) {
         (self.tail, self.searched, self.in_unit) = (BytesMut::new(), 0, false);
         self.open = Open::default();
         self.is_lost = true;
     }
 
-    /// The stream has ended, and the access unit under way with it.
+    /// Flushes the pending access unit at the end of the stream.
     pub fn finish(&mut self) {
         self.end_tail();
         self.cut();
@@ -260,7 +260,7 @@ impl<S: InBandSets> Assembler<S> {
         self.out.push_back(Err(CodecError::Invalid { what: "bytes of an access unit", value }));
     }
 
-    /// Gives the piece before.
+    /// Returns the previous chunk.
     fn begin_piece(&mut self, stamp: Option<FrameStamp>) -> Piece {
         let number = self.piece.number + 1;
         std::mem::replace(&mut self.piece, Piece { number, stamp })
@@ -288,7 +288,7 @@ impl<S: InBandSets> Assembler<S> {
         }
     }
 
-    /// The common case, without copying: a piece that is one whole access unit.
+    /// Fast path without buffering: emits a chunk that is exactly one access unit and returns true.
     fn is_whole(&mut self, source: Source<'_>) -> bool {
         if self.pieces != Pieces::Whole || !self.open.data.is_empty() {
             return false;
@@ -296,7 +296,7 @@ impl<S: InBandSets> Assembler<S> {
         let Ok(Some(first)) = self.units.sole_picture(source) else { return false };
         let Some(slice) = source.data().get(first) else { return false };
         let sets = self.units.of(source).filter(|unit| S::kind(unit) == UnitKind::Set);
-        // A malformed one is reported with the access unit.
+        // A malformed set is reported with its access unit.
         sets.for_each(|set| {
             self.sets.observe(set).ok();
         });
@@ -310,7 +310,7 @@ impl<S: InBandSets> Assembler<S> {
         true
     }
 
-    /// The piece's time stamp, for the first that asks.
+    /// Returns the chunk's timestamp, at most once.
     fn claim(&mut self, piece: Piece) -> Option<FrameStamp> {
         if piece.number <= self.stamped {
             return None;
@@ -319,7 +319,8 @@ impl<S: InBandSets> Assembler<S> {
         piece.stamp
     }
 
-    /// Judges by what a piece has before its first start code, `tail[begin..at]`, whether it was cut within a unit.
+    /// Checks whether a chunk starts inside a NAL unit, by its bytes before the first start code,
+    /// `tail[begin..at]`.
     fn judge_beginning(&mut self, begin: usize, at: usize) {
         let goes_on = at < begin
             || self.tail.get(begin..at).is_some_and(|bytes| bytes.iter().any(|byte| *byte != 0));
@@ -328,7 +329,7 @@ impl<S: InBandSets> Assembler<S> {
         }
     }
 
-    /// Judges by a piece's first unit whether it begins with an access unit.
+    /// Checks whether a chunk starts with an access unit, by its first NAL unit.
     fn judge(&mut self, place: UnitPlace, piece: Piece) {
         if piece.number <= self.judged || place == UnitPlace::Anywhere {
             return;
@@ -343,7 +344,7 @@ impl<S: InBandSets> Assembler<S> {
         }
     }
 
-    /// Takes a whole unit that began in `piece`.
+    /// Adds a complete NAL unit that started in `piece`.
     fn unit(&mut self, unit: &[u8], piece: Piece) {
         let place = S::place(unit);
         if unit.is_empty() || (place == UnitPlace::Anywhere && self.open.data.is_empty()) {
@@ -374,7 +375,7 @@ impl<S: InBandSets> Assembler<S> {
             _ => {}
         }
         if S::kind(unit) == UnitKind::Set {
-            // A malformed one is reported with its access unit.
+            // A malformed set is reported with its access unit.
             self.sets.observe(unit).ok();
         }
         let at = self.open.data.len() + LENGTH_SIZE;
@@ -387,7 +388,7 @@ impl<S: InBandSets> Assembler<S> {
         }
     }
 
-    /// Ends the access unit under way where units of the next begin, if any have come.
+    /// Emits the pending access unit; NAL units that belong to the next one stay pending.
     fn cut(&mut self) {
         let mut next = Open::default();
         if let Some((at, piece)) = self.open.next.take() {
@@ -401,7 +402,8 @@ impl<S: InBandSets> Assembler<S> {
         if headless {
             return self.out.push_back(Err(CodecError::Headless));
         }
-        // A stamp beside the slices counts where headers had come before it and nothing else begins there.
+        // If the headers arrived in an earlier chunk, prefer the timestamp of the slice's chunk,
+        // unless another access unit has claimed it.
         let beside = slice_piece.filter(|piece| piece.number != self.stamped);
         let stamp = beside.and_then(|piece| piece.stamp).or(stamp);
         let order = self.sets.display_order(slice);
@@ -446,7 +448,7 @@ fn begins_with_start_code(data: &[u8]) -> bool {
     code >= START_CODE_BYTES - 1 && data.get(code) == Some(&1)
 }
 
-/// A unit without the zeros that may follow it (ITU-T H.264 Annex B).
+/// Strips a NAL unit's trailing zeros (ITU-T H.264 Annex B).
 fn without_zeros(unit: &[u8]) -> &[u8] {
     let zeros = unit.iter().rev().take_while(|byte| **byte == 0).count();
     unit.get(..unit.len() - zeros).unwrap_or_default()

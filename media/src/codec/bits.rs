@@ -1,7 +1,5 @@
-//! Reading header fields bit by bit, with Exp-Golomb codes.
-//!
-//! Every read is bounded by the slice and ends in an error when it runs out.
-//! Not here: taking emulation prevention bytes out (`nal::unescape`), which comes first.
+//! A bounds-checked bit reader with Exp-Golomb codes. Remove emulation prevention bytes first
+//! (`nal::unescape`).
 
 use super::CodecError;
 
@@ -44,7 +42,7 @@ impl<'a> BitReader<'a> {
     /// One bit as a flag.
     ///
     /// # Errors
-    /// The data has ended.
+    /// Not enough data.
     pub fn flag(&mut self) -> Result<bool, CodecError> {
         Ok(self.bit()? == 1)
     }
@@ -52,7 +50,7 @@ impl<'a> BitReader<'a> {
     /// An unsigned number of `count` bits, 0 to 32.
     ///
     /// # Errors
-    /// The data ends before.
+    /// Not enough data.
     pub fn bits(&mut self, count: u32) -> Result<u32, CodecError> {
         debug_assert!(count <= 32, "a field of {count} bits");
         let mut value = 0u64;
@@ -65,16 +63,16 @@ impl<'a> BitReader<'a> {
     /// An unsigned number of `count` bits, 0 to 8.
     ///
     /// # Errors
-    /// The data ends before.
+    /// Not enough data.
     pub fn byte(&mut self, count: u32) -> Result<u8, CodecError> {
         debug_assert!(count <= 8, "a byte of {count} bits");
         Ok(u8::try_from(self.bits(count)?).unwrap_or(u8::MAX))
     }
 
-    /// Leaves out `count` bits.
+    /// Skips `count` bits.
     ///
     /// # Errors
-    /// The data ends before.
+    /// Not enough data.
     pub fn skip(&mut self, count: usize) -> Result<(), CodecError> {
         if self.bits_left() < count {
             return Err(CodecError::Truncated(self.what));
@@ -86,7 +84,7 @@ impl<'a> BitReader<'a> {
     /// `ue(v)`: an unsigned Exp-Golomb code (ITU-T H.264 §9.1), up to 2^32 - 2.
     ///
     /// # Errors
-    /// The data ends before, or the code has more than 31 leading zeros.
+    /// Not enough data, or the code has more than 31 leading zeros.
     pub fn ue(&mut self) -> Result<u32, CodecError> {
         let mut zeros = 0u32;
         while self.bit()? == 0 {

@@ -1,69 +1,68 @@
-//! When a video's frames are shown and decoded: the protocol's time stamps, with what is missing or wrong mended.
-//!
-//! Not here: a track's place among the others, jumps of the publisher's clock.
+//! Fills in missing video timestamps and corrects small backward steps. Clock jumps and
+//! synchronization between tracks are handled by the ingest.
 
 use super::FrameStamp;
 use crate::time::{ClockRate, MediaDuration, MediaTime, widen};
 
-/// A stamp that goes back by more than this is a jump of the clock, not a wrong stamp.
+/// A timestamp that goes back further than this is a clock jump, not an error.
 const WRONG_MILLIS: i64 = 500;
-/// Frames are not farther apart than this.
+/// Maximum plausible frame interval.
 const STEP_MAX_MILLIS: i64 = 1_000;
-/// After so many longer steps in a row the encoder makes fewer frames than before. One alone: a frame was lost.
+/// Consecutive longer intervals that indicate a lower frame rate; a single one is a lost frame.
 const LONGER_STEPS: u32 = 8;
 
-/// Where a frame is shown among those decoded around it.
+/// A frame's display order relative to its neighbours in decoding order.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DisplayOrder {
-    /// After all that were decoded before it.
+    /// After all frames decoded before it.
     AsDecoded,
-    /// By a picture order count.
+    /// Given by a picture order count.
     Count {
-        /// Its lowest bits.
+        /// The count's least significant bits.
         count: u32,
-        /// How many bits that are.
+        /// Width of `count` in bits.
         bits: u32,
-        /// Counting begins anew with this frame.
+        /// The count restarts at this frame.
         restarts: bool,
-        /// By how much the count rises from a frame to the next.
+        /// The count's increment per frame.
         per_frame: u8,
     },
-    /// The headers do not tell.
+    /// The headers do not specify it.
     Unknown,
 }
 
-/// Follows the times of one track's frames, in decoding order.
+/// Tracks the timestamps of one track's frames, in decoding order.
 #[derive(Debug, Default)]
 pub struct FrameTimes {
-    /// Of the last frame that had a stamp.
+    /// The last timestamps that the publisher supplied.
     stamped: Option<FrameStamp>,
-    /// Frames without one since.
+    /// Frames without timestamps since then.
     unstamped: i64,
-    /// From a frame to the next, in ticks.
+    /// Frame interval in ticks.
     step: Option<i64>,
     longer_steps: u32,
-    /// The newest decoding time and the latest presentation time given.
+    /// The last DTS and the highest PTS returned.
     latest: Option<FrameStamp>,
-    /// Picture order count: of the last frame, and the highest since counting began.
+    /// Picture order count: the last frame's, and the highest since the restart.
     counts: Option<(i64, i64)>,
-    /// When the last frame is shown.
+    /// The last frame's PTS.
     shown: Option<MediaTime>,
-    /// How much later than decoded the frame is shown with which counting began.
+    /// PTS minus DTS of the frame at which the count restarted.
     delay: i64,
 }
 
 impl FrameTimes {
-    /// Whether frames without a stamp can be given a time.
+    /// Whether missing timestamps can be interpolated.
     pub(super) fn knows_step(&self) -> bool {
         self.step.is_some()
     }
 
-    /// Whether any frame had a stamp.
+    /// Whether any frame had a timestamp.
     pub(super) fn has_begun(&self) -> bool {
         self.stamped.is_some()
     }
 
-    /// Learns how far frames are apart from a stamp that comes after `unstamped` frames without.
+    /// Updates the frame interval from a DTS that follows `unstamped` frames without timestamps.
     pub(super) fn learn(&mut self, dts: MediaTime, unstamped: i64) {
         let Some(last) = self.stamped else { return };
         let step = dts.since(last.dts).ticks() / (unstamped + 1);
@@ -77,7 +76,7 @@ impl FrameTimes {
         }
     }
 
-    /// The times of the next frame; none while they cannot be known.
+    /// The next frame's timestamps; `None` while they cannot be inferred.
     pub fn next(&mut self, stamp: Option<FrameStamp>, order: DisplayOrder) -> Option<FrameStamp> {
         let before = self.counts;
         let is_last = self.count(order);
@@ -120,7 +119,8 @@ impl FrameTimes {
         Some(found)
     }
 
-    /// Follows the picture order count; says whether the frame is shown after all before it.
+    /// Updates the picture order count; returns whether the frame is displayed after all earlier
+    /// ones.
     fn count(&mut self, order: DisplayOrder) -> bool {
         match order {
             DisplayOrder::AsDecoded => true,
@@ -136,8 +136,9 @@ impl FrameTimes {
         }
     }
 
-    /// The times of a frame that is shown last: where they go back a little, half a step after those before, so
-    /// that the right ones overtake them soon.
+    /// Corrects a frame that is displayed after all earlier ones: a timestamp that goes back
+    /// slightly is set half an interval after the latest, so that correct timestamps soon overtake
+    /// it.
     fn risen(&self, found: FrameStamp) -> FrameStamp {
         let Some(latest) = self.latest else { return found };
         let rate = found.dts.rate();
@@ -187,7 +188,7 @@ mod tests {
 
     #[test]
     fn b_frames_without_a_stamp_are_shown_where_their_count_says() {
-        // I P B B, decoded one frame apart; the second keyframe has no stamp either.
+        // I P B B, decoded one frame apart; the second keyframe has no timestamp either.
         let frames = [
             (at(3_000, 0), count(0)),
             (at(12_000, 3_000), count(6)),
@@ -211,7 +212,7 @@ mod tests {
         assert_eq!(pts([DisplayOrder::AsDecoded; 4]), [0, 3_000, 4_500, 9_000]);
         assert_eq!(pts([0, 2, 4, 6].map(count)), [0, 3_000, 4_500, 9_000]);
         assert_eq!(pts([0, 4, 2, 6].map(count)), [0, 3_000, 2_000, 9_000], "a B-frame");
-        // A clock that was set back is not for us to mend.
+        // A backward clock jump is not corrected.
         let jump =
             [(at(90_000, 90_000), DisplayOrder::AsDecoded), (at(0, 0), DisplayOrder::AsDecoded)];
         assert_eq!(given(&jump)[1], Some((0, 0)));

@@ -1,6 +1,5 @@
-//! What the codecs' headers say, as far as containers, playlists and protocols need it.
-//!
-//! Not here: encoding or decoding of pictures and sound.
+//! Parses codec headers as far as containers, playlists and protocols need them. Nothing here
+//! encodes or decodes.
 
 pub mod aac;
 pub mod ac3;
@@ -32,25 +31,25 @@ use thiserror::Error;
 
 use crate::time::MediaTime;
 
-/// When a frame is shown and decoded, as its publisher says.
+/// A frame's timestamps as supplied by its publisher.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct FrameStamp {
-    /// When it is shown.
+    /// Presentation time.
     pub pts: MediaTime,
-    /// When it is decoded.
+    /// Decoding time.
     pub dts: MediaTime,
 }
 
 /// What a track carries.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum MediaKind {
-    /// Pictures.
+    /// Video.
     Video,
-    /// Sound.
+    /// Audio.
     Audio,
 }
 
-/// A picture's size in pixels, after cropping.
+/// A frame size in pixels, after cropping.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Resolution {
     /// Columns.
@@ -59,18 +58,18 @@ pub struct Resolution {
     pub height: u32,
 }
 
-/// Frames a second as a ratio.
+/// Frames per second, as a ratio.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct FrameRate {
-    /// Frames …
+    /// Numerator.
     pub num: u32,
-    /// … in this many seconds; not 0.
+    /// Denominator; never 0.
     pub den: u32,
 }
 
 impl FrameRate {
-    /// The ratio in lowest terms; none where a term is 0, does not fit, or the rate is above
-    /// 1000 Hz: encoders without a cadence declare such things.
+    /// The ratio in lowest terms. `None` if a term is 0 or too large, or the rate exceeds 1000 Hz,
+    /// as variable-rate encoders declare.
     fn plausible(num: u64, den: u64) -> Option<Self> {
         let (mut divisor, mut rest) = (num, den);
         while rest != 0 {
@@ -84,14 +83,14 @@ impl FrameRate {
     }
 }
 
-/// A codec header that cannot be used. The peer's fault.
+/// An unusable codec header: the peer's fault.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum CodecError {
-    /// The bytes end before the header does.
+    /// The data ends inside the header.
     #[error("{0} is cut short")]
     Truncated(&'static str),
-    /// A value that the specification forbids or that is absurd.
+    /// A value that is forbidden by the specification or implausible.
     #[error("{what}: {value} is not allowed")]
     Invalid {
         /// Which field.
@@ -99,15 +98,15 @@ pub enum CodecError {
         /// Its value.
         value: u64,
     },
-    /// Correct, but not something this server carries.
+    /// Valid, but not supported.
     #[error("{0} is not supported")]
     Unsupported(&'static str),
-    /// A frame without its first slice, which was lost.
+    /// The frame's first slice was lost.
     #[error("the beginning of a frame is missing")]
     Headless,
 }
 
-/// A track's codec with everything its headers say.
+/// A track's codec and its configuration.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Codec {
     /// ITU-T H.264.
@@ -153,7 +152,7 @@ impl Codec {
         }
     }
 
-    /// The picture's size, where the header tells.
+    /// The frame size, for video.
     #[must_use]
     pub fn resolution(&self) -> Option<Resolution> {
         match self {
@@ -166,7 +165,7 @@ impl Codec {
         }
     }
 
-    /// The size at which the picture is shown: with the shape of its pixels applied, and none of them left out.
+    /// The display size: the frame size stretched by the pixel aspect ratio, never shrunk.
     #[must_use]
     pub fn display_size(&self) -> Option<Resolution> {
         let size = self.resolution()?;
@@ -182,7 +181,7 @@ impl Codec {
         })
     }
 
-    /// The shape of the picture's pixels, where the header says that they are not square.
+    /// The pixel aspect ratio, if the header declares non-square pixels.
     #[must_use]
     pub fn pixels(&self) -> Option<PixelAspect> {
         match self {
@@ -205,7 +204,7 @@ impl Codec {
         }
     }
 
-    /// The frame rate that the header declares (which a stream need not keep).
+    /// The frame rate that the header declares; the actual rate may differ.
     #[must_use]
     pub fn frame_rate(&self) -> Option<FrameRate> {
         match self {
@@ -216,7 +215,7 @@ impl Codec {
         }
     }
 
-    /// Samples a second and channels of audio.
+    /// Sample rate and channel count, for audio.
     #[must_use]
     pub fn audio(&self) -> Option<(u32, u8)> {
         match self {

@@ -1,32 +1,30 @@
 //! Headers of MPEG audio frames (ISO/IEC 11172-3, 13818-3): MP1, MP2 and MP3.
-//!
-//! Not here: decoding.
 
 use super::CodecError;
 use super::bits::BitReader;
 
-/// What a frame's header says.
+/// A parsed frame header.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct MpegAudioHeader {
     /// 1 to 3.
     pub layer: u8,
-    /// Samples a second.
+    /// In Hz.
     pub sample_rate: u32,
     /// 1 or 2.
     pub channels: u8,
-    /// Samples a channel.
+    /// Samples per channel.
     pub samples: u16,
-    /// Bytes of the frame with its header.
+    /// Frame size, including the header.
     pub frame_bytes: usize,
 }
 
-/// In kb/s, by layer, of MPEG-1 …
+/// MPEG-1 bitrates in kb/s, by layer.
 const RATES: [[u32; 14]; 3] = [
     [32, 64, 96, 128, 160, 192, 224, 256, 288, 320, 352, 384, 416, 448],
     [32, 48, 56, 64, 80, 96, 112, 128, 160, 192, 224, 256, 320, 384],
     [32, 40, 48, 56, 64, 80, 96, 112, 128, 160, 192, 224, 256, 320],
 ];
-/// … and of MPEG-2: layer 1, and the others.
+/// MPEG-2 bitrates in kb/s: layer 1, then layers 2 and 3.
 const LOW_RATES: [[u32; 14]; 2] = [
     [32, 48, 56, 64, 80, 96, 112, 128, 144, 160, 176, 192, 224, 256],
     [8, 16, 24, 32, 40, 48, 56, 64, 80, 96, 112, 128, 144, 160],
@@ -36,7 +34,7 @@ impl MpegAudioHeader {
     /// Reads the header at the start of `data`.
     ///
     /// # Errors
-    /// `data` is short, or no frame begins there.
+    /// `data` is too short or does not start with a frame.
     pub fn parse(data: &[u8]) -> Result<Self, CodecError> {
         let mut r = BitReader::new(data, "MPEG audio header");
         let invalid = |what, value: u8| CodecError::Invalid { what, value: value.into() };
@@ -85,7 +83,7 @@ mod tests {
     #[test]
     fn frames_have_the_length_that_their_header_says() {
         for (header, layer, sample_rate, channels, samples, frame_bytes) in [
-            // MP2 at 192 kb/s and 48 kHz, as ffmpeg makes it; joint stereo; padded at 44.1 kHz.
+            // MP2 at 192 kb/s and 48 kHz, from ffmpeg; joint stereo; padded at 44.1 kHz.
             ([0xff, 0xfd, 0xa4, 0x04], 2, 48_000, 2, 1_152, 576),
             ([0xff, 0xfd, 0xa2, 0x44], 2, 44_100, 2, 1_152, 627),
             ([0xff, 0xfb, 0x94, 0xc4], 3, 48_000, 1, 1_152, 384),

@@ -1,6 +1,4 @@
-//! NAL units: Annex B byte streams and length-prefixed access units.
-//!
-//! Not here: what a NAL unit means (`h264`, `h265`).
+//! NAL unit framing: Annex B byte streams and length-prefixed access units.
 
 use std::ops::Range;
 
@@ -8,19 +6,18 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::CodecError;
 
-/// NAL units in one access unit at most. The codecs' levels allow some hundred slices a picture;
-/// the rest is room for SEI and filler. It bounds what a stream of empty units can cost.
+/// Maximum NAL units per access unit, which bounds the cost of a stream of tiny units. The codecs'
+/// levels allow a few hundred slices per frame; the rest is room for SEI and filler.
 pub const UNITS_MAX: usize = 4_096;
 
-/// Parameter sets in one access unit at most: every id that H.264 has, once. It bounds what
-/// reading them over and over can cost.
+/// Maximum parameter sets per access unit, which bounds the cost of parsing them: one for every
+/// H.264 id.
 pub(super) const PARAMETER_SETS_MAX: usize = 32 + 256;
 
-/// Length of a parameter set at most, in bytes. One with every scaling list and HRD field has less
-/// than 2 KiB.
+/// Maximum size of a parameter set. One with every scaling list and HRD field is under 2 KiB.
 pub const PARAMETER_SET_BYTES_MAX: usize = 4_096;
 
-/// The length prefixes that Headwater writes.
+/// Size of the length prefixes that Headwater writes.
 pub(super) const LENGTH_SIZE: usize = 4;
 
 /// The position of the next `00 00 01` at or after `from`.
@@ -36,8 +33,8 @@ pub(super) fn start_code(data: &[u8], from: usize) -> Option<usize> {
     None
 }
 
-/// Walks the NAL units of an Annex B byte stream (ITU-T H.264 Annex B) as byte ranges; made by
-/// [`annex_b_ranges`].
+/// Iterates over the NAL units of an Annex B byte stream (ITU-T H.264 Annex B) as byte ranges;
+/// created by [`annex_b_ranges`].
 #[derive(Clone, Debug)]
 pub struct AnnexBRanges<'a> {
     data: &'a [u8],
@@ -63,8 +60,8 @@ impl Iterator for AnnexBRanges<'_> {
     }
 }
 
-/// The NAL units of an Annex B byte stream as byte ranges of `data`: start codes of three and four
-/// bytes, trailing zeros taken off, empty units and bytes before the first start code left out.
+/// The NAL units of an Annex B byte stream as byte ranges of `data`, without trailing zeros.
+/// Accepts 3- and 4-byte start codes; skips empty units and bytes before the first start code.
 #[must_use]
 pub fn annex_b_ranges(data: &[u8]) -> AnnexBRanges<'_> {
     AnnexBRanges { data, next: start_code(data, 0).map(|at| at + 3) }
@@ -76,7 +73,7 @@ pub fn annex_b_units(data: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 /// The NAL units of a length-prefixed access unit (ISO/IEC 14496-15) as byte ranges of `data`,
-/// empty ones left out.
+/// skipping empty ones.
 ///
 /// # Errors
 /// `length_size` is not 1, 2 or 4, a unit reaches past the end, or there are more than
@@ -108,13 +105,13 @@ fn push_range(ranges: &mut Vec<Range<usize>>, range: Range<usize>) -> Result<(),
     Ok(())
 }
 
-/// As [`annex_b_ranges`], into a vector that is used again, with the cap of [`UNITS_MAX`].
+/// Like [`annex_b_ranges`], but reuses a vector and enforces [`UNITS_MAX`].
 pub(super) fn split_annex_b(data: &[u8], into: &mut Vec<Range<usize>>) -> Result<(), CodecError> {
     into.clear();
     annex_b_ranges(data).try_for_each(|range| push_range(into, range))
 }
 
-/// As [`length_prefixed_ranges`], into a vector that is used again.
+/// Like [`length_prefixed_ranges`], but reuses a vector.
 pub(super) fn split_length_prefixed(
     data: &[u8],
     length_size: u8,
@@ -143,7 +140,7 @@ pub(super) fn split_length_prefixed(
     Ok(())
 }
 
-/// Checks that an access unit has no more than [`PARAMETER_SETS_MAX`] of these.
+/// Enforces [`PARAMETER_SETS_MAX`].
 pub(super) fn check_parameter_sets(count: usize) -> Result<(), CodecError> {
     if count > PARAMETER_SETS_MAX {
         let value = count as u64;
@@ -165,7 +162,7 @@ impl AccessUnitBuilder {
         Self { out: BytesMut::with_capacity(bytes) }
     }
 
-    /// Appends a NAL unit; an empty one is left out.
+    /// Appends a NAL unit, unless it is empty.
     ///
     /// # Errors
     /// The unit has 2^32 bytes or more.
@@ -226,8 +223,8 @@ pub fn length_prefixed_to_annex_b(data: &[u8]) -> Result<Vec<u8>, CodecError> {
     Ok(out)
 }
 
-/// A NAL unit without its emulation prevention bytes (ITU-T H.264 §7.4.1): the header bytes and
-/// the RBSP, of the unit's first `max` bytes.
+/// The first `max` bytes of a NAL unit, header included, without emulation prevention bytes (ITU-T
+/// H.264 §7.4.1).
 #[must_use]
 pub fn unescape(unit: &[u8], max: usize) -> Vec<u8> {
     let mut out = Vec::with_capacity(unit.len().min(max));
@@ -243,12 +240,12 @@ pub fn unescape(unit: &[u8], max: usize) -> Vec<u8> {
     out
 }
 
-/// The bytes of an access unit as they came.
+/// An access unit as received.
 #[derive(Clone, Copy)]
 pub(super) enum Source<'a> {
     /// With start codes.
     AnnexB(&'a [u8]),
-    /// With length prefixes of this many bytes.
+    /// With length prefixes of the given size.
     LengthPrefixed(&'a Bytes, u8),
 }
 
@@ -267,8 +264,8 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// The units at `ranges` for which `keep` is true, with 4-byte lengths. Units that are so
-    /// already and lie side by side are shared, not copied.
+    /// Joins the units at `ranges` that `keep` accepts, with 4-byte lengths. Contiguous units that
+    /// already have such lengths are shared, not copied.
     pub(super) fn join(
         self,
         ranges: &[Range<usize>],
@@ -291,8 +288,8 @@ impl<'a> Source<'a> {
     }
 }
 
-/// The bytes from the first unit's length prefix to the last unit's end, when nothing else lies
-/// between.
+/// The range from the first unit's length prefix to the last unit's end, if the units are
+/// contiguous.
 fn contiguous<'r>(mut ranges: impl Iterator<Item = &'r Range<usize>>) -> Option<Range<usize>> {
     let first = ranges.next()?;
     let mut end = first.end;

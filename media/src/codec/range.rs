@@ -1,21 +1,19 @@
-//! How bright a picture's whites may be, as its transfer characteristics say (ITU-T H.273 §8.2).
-//!
-//! Not here: colours, which players take from the bitstream itself.
+//! The dynamic range of video, from its transfer characteristics (ITU-T H.273 §8.2).
 
 /// The dynamic range of a video, as HLS names it (`VIDEO-RANGE`).
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub enum VideoRange {
-    /// Standard.
+    /// Standard dynamic range.
     #[default]
     Sdr,
-    /// High, in hybrid log-gamma (ARIB STD-B67).
+    /// HDR with hybrid log-gamma (ARIB STD-B67).
     Hlg,
-    /// High, in perceptual quantisation (SMPTE ST 2084).
+    /// HDR with the perceptual quantizer (SMPTE ST 2084).
     Pq,
 }
 
 impl VideoRange {
-    /// Of `transfer_characteristics`.
+    /// The range for a `transfer_characteristics` value.
     #[must_use]
     pub fn of(transfer: u32) -> Self {
         match transfer {
@@ -25,7 +23,7 @@ impl VideoRange {
         }
     }
 
-    /// As `VIDEO-RANGE` has it; none for what a player expects anyway.
+    /// The `VIDEO-RANGE` value; `None` for SDR, the default.
     #[must_use]
     pub fn hls_name(self) -> Option<&'static str> {
         match self {

@@ -1,6 +1,4 @@
-//! Hostile variations of real headers, for the parsers' tests.
-//!
-//! Not here: the headers themselves (beside the code that reads them).
+//! Test helpers for the parsers: mutation of real headers and synthetic H.264.
 
 /// A small deterministic generator (xorshift64).
 pub(crate) struct XorShift(pub(crate) u64);
@@ -26,7 +24,7 @@ pub(crate) fn hex(digits: &str) -> Vec<u8> {
 }
 
 /// Calls `parse` with `data` cut at every length, then with 20,000 seeded mutations of it (bits
-/// flipped, bytes set, dropped, doubled, tails cut). `parse` must not panic.
+/// flipped; bytes overwritten, removed or inserted; truncation). `parse` must not panic.
 pub(crate) fn torture(data: &[u8], mut parse: impl FnMut(&[u8])) {
     for end in 0..data.len() {
         parse(&data[..end]);
@@ -82,7 +80,7 @@ impl BitWriter {
     }
 }
 
-/// H.264 parameter sets of a tiny picture, with picture order counts of 4 bits.
+/// H.264 parameter sets for a tiny frame, with 4-bit picture order counts.
 pub(crate) fn h264_sets(is_interlaced: bool) -> [Vec<u8>; 2] {
     let sps = BitWriter::default().bits(0x67_4d_00_1e, 32).ue(0).ue(0).ue(0).ue(0).ue(1).bits(0, 1);
     let sps = sps.ue(0).ue(0).bits(u32::from(!is_interlaced), 1);
@@ -97,7 +95,7 @@ pub(crate) struct TestSlice {
     pub(crate) is_idr: bool,
     pub(crate) first_macroblock: u32,
     pub(crate) frame: u32,
-    /// Of an interlaced picture: whether it is a field, and the bottom one.
+    /// `Some` if interlaced; the inner value is set for a field and true for the bottom one.
     pub(crate) field: Option<Option<bool>>,
     pub(crate) order: u32,
 }

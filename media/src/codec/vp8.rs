@@ -1,10 +1,8 @@
 //! VP8 headers (RFC 6386).
-//!
-//! Not here: the RTP payload descriptor.
 
 use super::{CodecError, Resolution};
 
-/// What a VP8 keyframe's header says.
+/// A parsed VP8 keyframe header.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Vp8Config {
     /// Without scaling.
@@ -12,16 +10,16 @@ pub struct Vp8Config {
 }
 
 impl Vp8Config {
-    /// `vp8` (which no HLS player takes).
+    /// `vp8`, which no HLS player supports.
     #[must_use]
     pub fn codecs_string(&self) -> String {
         String::from("vp8")
     }
 
-    /// Reads a frame's header (RFC 6386 §9.1): the configuration of a keyframe, none for others.
+    /// Reads a frame header (RFC 6386 §9.1); returns the configuration for a keyframe, else `None`.
     ///
     /// # Errors
-    /// A keyframe's header that is cut short, without its start code, or of no size.
+    /// The keyframe header is truncated, lacks its start code, or has a zero size.
     pub fn from_keyframe(frame: &[u8]) -> Result<Option<Self>, CodecError> {
         const CUT: CodecError = CodecError::Truncated("VP8 frame header");
         let tag = *frame.first().ok_or(CUT)?;
@@ -48,7 +46,7 @@ mod tests {
     use super::*;
     use crate::codec::testing::torture;
 
-    /// The first bytes of a keyframe by libvpx, 320x180.
+    /// The first bytes of a keyframe from libvpx, 320x180.
     const KEYFRAME: [u8; 10] = [0xf0, 0x62, 0x00, 0x9d, 0x01, 0x2a, 0x40, 0x01, 0xb4, 0x00];
 
     #[test]

@@ -1,10 +1,8 @@
 //! VP9 headers (VP9 Bitstream & Decoding Process Specification; VP9 in ISOBMFF).
-//!
-//! Not here: the RTP payload descriptor.
 
 use super::{BitReader, CodecError, Resolution};
 
-/// What a VP9 keyframe's uncompressed header says.
+/// A parsed uncompressed header of a VP9 keyframe.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Vp9Config {
     /// 0 to 3.
@@ -21,8 +19,8 @@ pub struct Vp9Config {
     pub resolution: Resolution,
 }
 
-/// The levels' largest pictures and luma sample rates (specification, annex A); a stream's rate is
-/// not known from its header, so 60 frames a second are assumed.
+/// Each level's maximum frame size and luma sample rate (Annex A). The header has no frame rate, so
+/// 60 fps is assumed.
 const LEVELS: [(u8, u64, u64); 14] = [
     (10, 36_864, 829_440),
     (11, 73_728, 2_764_800),
@@ -51,11 +49,11 @@ impl Vp9Config {
         format!("vp09.{:02}.{:02}.{:02}", self.profile, self.level, self.bit_depth)
     }
 
-    /// Reads a frame's (or a superframe's first frame's) uncompressed header, §6.2: the
-    /// configuration of a keyframe, none for others.
+    /// Reads the uncompressed header (§6.2) of a frame, or of a superframe's first frame; returns
+    /// the configuration for a keyframe, else `None`.
     ///
     /// # Errors
-    /// A keyframe's header that is cut short or breaks the specification.
+    /// The keyframe header is truncated or violates the specification.
     pub fn from_keyframe(frame: &[u8]) -> Result<Option<Self>, CodecError> {
         let mut bits = BitReader::new(frame, "VP9 frame header");
         let marker = bits.bits(2)?;
@@ -120,7 +118,7 @@ fn colour(bits: &mut BitReader<'_>, profile: u8) -> Result<(u8, bool), CodecErro
             });
         }
         (true, false) => 2,
-        // 4:4:0 has no number of its own.
+        // `vpcC` has no value for 4:4:0.
         (false, _) => 3,
     };
     bits.skip(1)?;
@@ -138,7 +136,7 @@ mod tests {
     use super::*;
     use crate::codec::testing::torture;
 
-    /// The first bytes of a keyframe by libvpx, 640x360, profile 0.
+    /// The first bytes of a keyframe from libvpx, 640x360, profile 0.
     const KEYFRAME: [u8; 10] = [0x82, 0x49, 0x83, 0x42, 0x00, 0x27, 0xf0, 0x16, 0x76, 0x04];
 
     #[test]

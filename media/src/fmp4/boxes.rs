@@ -1,10 +1,8 @@
-//! Writing of nested boxes into one buffer (ISO/IEC 14496-12 §4.2).
-//!
-//! Not here: which boxes there are (`init`, `fragment`).
+//! Writes nested boxes into one buffer (ISO/IEC 14496-12 §4.2).
 
 use bytes::{BufMut, BytesMut};
 
-/// A buffer that knows how to nest boxes: the size of each is filled in when its body is done.
+/// A buffer for nested boxes; each box's size is filled in after its body.
 pub(super) struct BoxWriter {
     out: BytesMut,
 }
@@ -14,8 +12,8 @@ impl BoxWriter {
         Self { out: BytesMut::with_capacity(capacity) }
     }
 
-    /// A box whose body `body` writes. Callers keep bodies far below 4 GiB; a size that does not
-    /// fit would be written as 0, which readers refuse.
+    /// Writes a box around `body`. Callers keep bodies far below 4 GiB; a larger size would be
+    /// written as 0, which readers reject.
     pub(super) fn boxed(&mut self, fourcc: &[u8; 4], body: impl FnOnce(&mut Self)) {
         let start = self.out.len();
         self.out.put_u32(0);

@@ -1,6 +1,4 @@
-//! Sample entries: one box that names the codec and holds its configuration record.
-//!
-//! Not here: the records' contents (`record`).
+//! Sample entries: the box that names the codec and contains its configuration record.
 
 use bytes::BytesMut;
 
@@ -9,7 +7,7 @@ use super::{Fmp4Error, record};
 use crate::codec::aac::ASC_BYTES_MAX;
 use crate::codec::{Codec, CodecError, PixelAspect, Resolution};
 
-/// The sample entry of `codec`, a whole box.
+/// The complete sample entry box of `codec`.
 pub(super) fn sample_entry(codec: &Codec) -> Result<BytesMut, Fmp4Error> {
     let shape = |size| (size, codec.pixels());
     Ok(match codec {
@@ -58,12 +56,12 @@ fn visual(
         w.u32(0x0048_0000); // 72 dpi
         w.u32(0x0048_0000);
         w.u32(0);
-        w.u16(1); // a frame a sample
+        w.u16(1); // frames per sample
         w.zeros(32); // compressor name
         w.u16(24); // depth
         w.u16(0xffff);
         w.boxed(record, |w| w.bytes(body));
-        // Browsers that decode in hardware do not look for it in the bitstream.
+        // Browsers that decode in hardware ignore the bitstream's pixel aspect ratio.
         if let Some(pixels) = pixels {
             w.boxed(b"pasp", |w| {
                 w.u32(pixels.width.into());
@@ -87,7 +85,7 @@ fn audio(
         w.u16(1); // data reference
         w.zeros(8);
         w.u16(u16::from(channels));
-        w.u16(16); // bits a sample
+        w.u16(16); // bits per sample
         w.zeros(4);
         // 16.16; a rate above 65535 Hz is written as 0 and read from the record.
         w.u32(u16::try_from(rate).map_or(0, |rate| u32::from(rate) << 16));
@@ -107,20 +105,20 @@ mod esds {
     pub(super) const STREAM_AUDIO: u8 = 5 << 2 | 1;
     /// The `SLConfigDescriptor` that ISO/IEC 14496-14 prescribes.
     pub(super) const SL_MP4: u8 = 2;
-    /// Bytes of a tag with a length of four bytes.
+    /// Size of a tag and its four-byte length.
     pub(super) const HEAD: u32 = 5;
 }
 
 fn elementary_stream_descriptor(w: &mut BoxWriter, asc: &[u8], specific: u32) {
     let decoder = 13 + esds::HEAD + specific;
     descriptor(w, esds::ES, 3 + esds::HEAD + decoder + esds::HEAD + 1);
-    w.u16(0); // ES_ID: the track's number stands in
+    w.u16(0); // ES_ID: the track id is used instead
     w.u8(0);
     descriptor(w, esds::DECODER_CONFIG, decoder);
     w.u8(esds::OBJECT_TYPE_MPEG4_AUDIO);
     w.u8(esds::STREAM_AUDIO);
     w.zeros(3); // buffer size
-    w.zeros(8); // maximum and average bit rate: unknown
+    w.zeros(8); // maximum and average bitrate: unknown
     descriptor(w, esds::DECODER_SPECIFIC, specific);
     w.bytes(asc);
     descriptor(w, esds::SL_CONFIG, 1);

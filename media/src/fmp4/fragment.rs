@@ -1,6 +1,4 @@
-//! Fragments: `moof` and the header of `mdat`, with the payloads as they are on the bus.
-//!
-//! Not here: which frames make a fragment (the packager).
+//! Fragments: `moof` and the `mdat` header, followed by payloads shared with the bus.
 
 use bytes::Bytes;
 
@@ -13,11 +11,11 @@ use crate::track::TrackConfig;
 /// A fragment as a list of shared byte ranges: `head`, then every payload in order.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Fragment {
-    /// `moof` and the eight bytes of header of `mdat`.
+    /// `moof` and the 8-byte `mdat` header.
     pub head: Bytes,
     /// The samples, shared with the bus, and the parameter sets before each keyframe.
     pub payloads: Vec<Bytes>,
-    /// Bytes in all.
+    /// Total size in bytes.
     pub len: usize,
 }
 
@@ -27,7 +25,7 @@ impl Fragment {
         std::iter::once(&self.head).chain(&self.payloads)
     }
 
-    /// The fragment in one piece: a copy.
+    /// Copies the fragment into one buffer.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         let mut out = Vec::with_capacity(self.len);
@@ -55,7 +53,7 @@ const TRUN_COMPOSITION: u32 = 0x0800;
 
 /// Header of `mdat`.
 const MDAT_HEADER_BYTES: u32 = 8;
-/// `moof`, `mfhd`, `traf`, `tfhd` with default flags alone, `tfdt`, `trun` without rows.
+/// `moof`, `mfhd`, `traf`, `tfhd` with only default flags, `tfdt`, `trun` without rows.
 const MOOF_BYTES_MIN: usize = 8 + 16 + 8 + 20 + 20 + 20;
 
 struct Sample {
@@ -65,19 +63,19 @@ struct Sample {
     composition: i32,
 }
 
-/// One fragment of `frames`, which follow one another without a gap. A pure function: the same
-/// frames and number give the same bytes. Payloads are shared, not copied.
+/// Builds one fragment from consecutive `frames`. The same frames and number always produce the
+/// same bytes. Payloads are shared, not copied.
 ///
-/// A keyframe of H.264 or H.265 begins with its parameter sets, for players that read a stream's first init
-/// section alone.
+/// H.264 and H.265 keyframes start with their parameter sets, for players that read only a stream's
+/// first init section.
 ///
-/// `sequence_number` (of `mfhd`) is the caller's function of the group's and the part's number.
-/// The decoding time is written as it is on the track; columns of `trun` that are the same for
-/// all samples are left out in favour of defaults in `tfhd`.
+/// The caller derives `sequence_number` (for `mfhd`) from the group and part numbers. The decoding
+/// time is written unchanged; `trun` columns that are equal for all samples become defaults in
+/// `tfhd`.
 ///
 /// # Errors
-/// No frame, a negative or unsteady decoding time, a foreign rate, or a value that does not fit
-/// its field.
+/// There are no frames, a DTS is negative or discontinuous, a clock rate differs from the track's,
+/// or a value does not fit its field.
 pub fn fragment<'a, F>(
     sequence_number: u32,
     frames: F,
@@ -112,7 +110,7 @@ where
     Ok(Fragment { head, payloads, len })
 }
 
-/// The codec's parameter sets as length-prefixed NAL units; empty where it has none.
+/// The codec's parameter sets as length-prefixed NAL units; empty if it has none.
 fn parameter_sets(codec: &Codec) -> Bytes {
     let sets: [&[Bytes]; 3] = match codec {
         Codec::H264(config) => [&[], &config.sps, &config.pps],
@@ -146,7 +144,7 @@ fn sample(
     })
 }
 
-/// Which columns `trun` has, and the defaults that stand for the others.
+/// The columns of `trun`, and the defaults that replace the others.
 struct Columns {
     trun: u32,
     default_duration: Option<u32>,

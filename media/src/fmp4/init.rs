@@ -1,6 +1,4 @@
 //! The initialisation section: `ftyp` and `moov` of one track (ISO/IEC 23000-19 §7.3.1).
-//!
-//! Not here: sample entries (`entry`).
 
 use bytes::Bytes;
 
@@ -21,12 +19,12 @@ const URL_SELF_CONTAINED: u32 = 1;
 /// The init section of a track: a pure function of its configuration. The timescale is
 /// `config.rate`, the track number [`TRACK_ID`].
 ///
-/// Brands: `iso6` (fragments relative to their `moof`), `cmfc` (a CMAF track), and `av01` where it
-/// applies. `cmf2` is not claimed: it promises composition times that start at the decoding time,
-/// and frames keep the times that the publisher gave them.
+/// Brands: `iso6` (fragments relative to their `moof`), `cmfc` (a CMAF track), and `av01` for AV1.
+/// `cmf2` is not claimed: it requires composition times to start at the decoding time, but frames
+/// keep the publisher's timestamps.
 ///
 /// # Errors
-/// VP8, and headers that cannot be written as a configuration record.
+/// The codec is VP8, or its headers cannot be written as a configuration record.
 pub fn init_section(config: &TrackConfig) -> Result<Bytes, Fmp4Error> {
     let entry = entry::sample_entry(&config.codec)?;
     let mut w = BoxWriter::with_capacity(640 + entry.len());

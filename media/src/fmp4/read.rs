@@ -1,7 +1,5 @@
-//! A strict reader of init sections and fragments, for tests: it refuses whatever CMAF does not
-//! allow or [`super`] would never write, so that a mistake shows as an error and not as silence.
-//!
-//! Not here: files of other writers, playback.
+//! A strict reader of init sections and fragments, for tests. It rejects anything that CMAF forbids
+//! or [`super`] never writes, so it cannot read other writers' files.
 
 use std::ops::Range;
 
@@ -22,20 +20,20 @@ fn ensure(condition: bool, text: &str) -> Result<()> {
     if condition { Ok(()) } else { error(text) }
 }
 
-/// What an init section says.
+/// A parsed init section.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Init {
     /// Major brand, then the compatible brands.
     pub brands: Vec<[u8; 4]>,
     /// The track's number.
     pub track_id: u32,
-    /// Ticks a second.
+    /// Ticks per second.
     pub timescale: u32,
     /// `vide` or `soun`.
     pub handler: [u8; 4],
-    /// The sample entry's four characters: `avc1`, `mp4a`, …
+    /// The sample entry's FourCC: `avc1`, `mp4a`, …
     pub codec: [u8; 4],
-    /// The four characters of the configuration record: `avcC`, `esds`, …
+    /// The configuration record's FourCC: `avcC`, `esds`, …
     pub record_type: [u8; 4],
     /// The configuration record's body.
     pub record: Vec<u8>,
@@ -63,7 +61,7 @@ pub struct Sample {
 /// One `moof` with its `mdat`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReadFragment {
-    /// Of `mfhd`.
+    /// From `mfhd`.
     pub sequence_number: u32,
     /// Where the fragment is in the input.
     pub bytes: Range<usize>,
@@ -172,7 +170,7 @@ fn children<const N: usize>(
 /// Reads an init section.
 ///
 /// # Errors
-/// Says the first thing that is wrong.
+/// The first violation found.
 pub fn read_init(input: &[u8]) -> Result<Init> {
     let [ftyp, moov] = children(input, 0..input.len(), [b"ftyp", b"moov"])?;
     let mut reader = Reader::new(input, ftyp);
@@ -264,11 +262,10 @@ fn sample_description(input: &[u8], stsd: Range<usize>, init: &mut Init) -> Resu
     Ok(())
 }
 
-/// Reads the fragments of one or more parts, one after another. The decoding times of a segment
-/// must follow one another without a gap.
+/// Reads the fragments of one or more consecutive parts. Their decoding times must not overlap.
 ///
 /// # Errors
-/// Says the first thing that is wrong.
+/// The first violation found.
 pub fn read_fragments(init: &Init, input: &[u8]) -> Result<Vec<ReadFragment>> {
     let mut reader = Reader::new(input, 0..input.len());
     let mut fragments: Vec<ReadFragment> = Vec::new();

@@ -1,7 +1,4 @@
-//! Configuration records of video: the bodies of `avcC`, `hvcC` and `vpcC`, which the codecs'
-//! configurations write, checked for what their fields can hold.
-//!
-//! Not here: the boxes around them (`entry`), reading of parameter sets (`codec`).
+//! The bodies of `avcC`, `hvcC` and `vpcC`, checked against the sizes of their fields.
 
 use bytes::Bytes;
 
@@ -10,12 +7,12 @@ use crate::codec::h264::{AVCC_PPS_MAX, AVCC_SPS_MAX, H264Config};
 use crate::codec::h265::H265Config;
 use crate::codec::vp9::Vp9Config;
 
-/// Parameter sets of a kind in an `hvcC`: a count of sixteen bits.
+/// Maximum parameter sets of one kind in an `hvcC`: the count has 16 bits.
 const HVCC_SETS_MAX: usize = 65_535;
-/// Bytes of a parameter set: a length of sixteen bits.
+/// Maximum size of a parameter set: the length has 16 bits.
 const SET_BYTES_MAX: usize = 65_535;
 
-/// Whether these sets fit a record that holds at most `max`.
+/// Checks that the sets fit a record with room for `max`.
 fn check(sets: &[Bytes], max: usize) -> Result<(), CodecError> {
     let invalid = |what, value: usize| Err(CodecError::Invalid { what, value: value as u64 });
     if sets.len() > max {

@@ -1,4 +1,4 @@
-//! What is written reads back, and what cannot be written is refused.
+//! Round trips through the writer and the reader, and rejected input.
 
 use bytes::Bytes;
 

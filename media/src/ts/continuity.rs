@@ -1,37 +1,34 @@
-//! The continuity counter: which packets are missing, and which came twice
-//! (ISO/IEC 13818-1 §2.4.3.3).
-//!
-//! Not here: what a gap costs (`demux`).
+//! Detects lost and duplicate packets by the continuity counter (ISO/IEC 13818-1 §2.4.3.3).
 
 use super::packet::Packet;
 
-/// Follows the continuity counter of a PID.
+/// Tracks the continuity counter of one PID.
 #[derive(Debug, Default)]
 pub(super) struct Continuity {
-    /// None when the next packet is taken as it comes.
+    /// `None` accepts any counter in the next packet.
     last: Option<u8>,
-    /// The last payload, to tell a duplicate from sixteen packets lost.
+    /// The last payload, to distinguish a duplicate from a loss that wraps the counter.
     payload: Vec<u8>,
     repeated: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Order {
-    /// In its place.
+    /// In sequence.
     Next,
-    /// The one before once more.
+    /// A repeat of the previous packet.
     Duplicate,
-    /// Others are missing before it.
+    /// Packets are missing before it.
     Gap,
 }
 
 impl Continuity {
-    /// The counter cannot be trusted: the next packet is taken as it comes.
+    /// Accepts any counter in the next packet.
     pub(super) fn forget(&mut self) {
         self.last = None;
     }
 
-    /// Where the packet stands after the ones before it.
+    /// Classifies a packet relative to the previous one.
     pub(super) fn check(&mut self, packet: &Packet<'_>, payload: &[u8]) -> Order {
         let order = match self.last {
             None => Order::Next,
@@ -41,7 +38,7 @@ impl Continuity {
             {
                 Order::Duplicate
             }
-            // An announced jump ends what came before, but nothing is missing.
+            // A signalled discontinuity is not a loss.
             Some(_) if packet.discontinuity && packet.starts => Order::Next,
             Some(_) => Order::Gap,
         };
@@ -60,7 +57,7 @@ mod tests {
     use super::*;
     use crate::ts::PACKET_BYTES;
 
-    /// Checks packets of (counter, discontinuity, start, payload) one after another.
+    /// Checks a sequence of (counter, discontinuity, start, payload).
     fn check(packets: &[(u8, bool, bool, u8)]) -> Vec<Order> {
         let mut continuity = Continuity::default();
         let orders = packets.iter().map(|&(counter, discontinuity, starts, fill)| {
@@ -79,7 +76,7 @@ mod tests {
         let plain = |counter, fill| (counter, false, false, fill);
         assert_eq!(check(&[plain(14, 0), plain(15, 0), plain(0, 0)]), [Next, Next, Next]);
         assert_eq!(check(&[plain(3, 0), plain(5, 0), plain(6, 0)]), [Next, Gap, Next]);
-        // Repeated once, not twice, and only with the same payload.
+        // Only one repeat is a duplicate, and only with the same payload.
         assert_eq!(check(&[plain(3, 0), plain(3, 0), plain(4, 0)]), [Next, Duplicate, Next]);
         assert_eq!(check(&[plain(3, 0), plain(3, 0), plain(3, 0)]), [Next, Duplicate, Gap]);
         assert_eq!(check(&[plain(3, 0), plain(3, 1)]), [Next, Gap]);

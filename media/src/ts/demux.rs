@@ -1,11 +1,8 @@
-//! The demultiplexer: packets in, elementary streams and their PES out.
+//! The demultiplexer: transport packets in, elementary streams and their PES out.
 //!
-//! Call [`Demuxer::push`] with bytes as they come (any cut), then [`Demuxer::poll`] until it gives
-//! nothing. What waits to be polled is never more than what the last pushes carried, and what is
-//! kept beyond that is bounded by [`DemuxOptions`].
-//!
-//! Of several programs the first that has media is taken, in the order in which they are listed. Not here: what a PES
-//! contains (`codec`), gaps and jumps of the times (the publisher mends them).
+//! Call [`Demuxer::push`] with bytes cut anywhere, then [`Demuxer::poll`] until it returns `None`.
+//! Queued events hold only what was pushed since the last poll; [`DemuxOptions`] bounds all other
+//! buffering. Of several programs, the first one in the PAT that has media is selected.
 
 use std::collections::VecDeque;
 
@@ -18,30 +15,30 @@ use super::{PACKET_BYTES, PID_FIRST, PID_NULL, PID_PAT, SYNC_BYTE, StreamCodec};
 use crate::language::Language;
 use crate::time::widen;
 
-/// Packets are found again where two sync bytes stand a packet apart.
+/// Bytes needed to resynchronize: two sync bytes one packet apart.
 const HUNT_BYTES: usize = 2 * PACKET_BYTES;
-/// Bits of a PES's times.
+/// Width of PES timestamps.
 const TIME_BITS: u32 = 33;
-/// Sections of a PAT that are kept.
+/// Maximum PAT sections retained.
 const PAT_SECTIONS_MAX: usize = 8;
-/// Streams that are not carried and have been reported.
+/// Maximum number of unsupported streams reported.
 const REPORTED_MAX: usize = 256;
 
 /// A demultiplexer of one transport stream.
 #[derive(Debug)]
 pub struct Demuxer {
     options: DemuxOptions,
-    /// The beginning of a packet, or bytes to search.
+    /// A partial packet, or bytes to search for sync.
     carry: Vec<u8>,
     synced: bool,
     pids: Vec<PidState>,
     pat: Vec<Pat>,
-    /// The program taken, with its streams.
+    /// The selected program.
     selected: Option<Pmt>,
-    /// Programs of the list whose streams have been told.
+    /// Programs of the current PAT whose PMT has been seen.
     told: Vec<u16>,
     reported: Vec<(u16, u8)>,
-    /// The last decoding time of any track.
+    /// The last DTS of any track.
     reference: Option<i64>,
     buffered: usize,
     events: VecDeque<Event>,
@@ -72,7 +69,7 @@ impl PidState {
         Self { pid, continuity: Continuity::default(), role }
     }
 
-    /// Drops what is under way. False when nothing was.
+    /// Drops the partial section or PES. Returns false if no PES was pending.
     fn damage(&mut self) -> bool {
         match &mut self.role {
             Role::Table(sections) => {
@@ -85,7 +82,7 @@ impl PidState {
 }
 
 impl Demuxer {
-    /// A demultiplexer that has seen nothing.
+    /// Creates a demultiplexer.
     #[must_use]
     pub fn new(options: DemuxOptions) -> Self {
         Self {
@@ -103,7 +100,7 @@ impl Demuxer {
         }
     }
 
-    /// Takes bytes of the stream, cut anywhere. Poll afterwards.
+    /// Adds bytes of the stream, cut anywhere. Poll afterwards.
     pub fn push(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             if self.synced && self.carry.is_empty() {
@@ -129,19 +126,19 @@ impl Demuxer {
         }
     }
 
-    /// The next thing found.
+    /// The next event.
     pub fn poll(&mut self) -> Option<Event> {
         self.events.pop_front()
     }
 
-    /// The stream has ended: gives out the PES that only a next one would have ended.
+    /// Flushes the pending PES at the end of the stream.
     pub fn finish(&mut self) {
         for index in 0..self.pids.len() {
             self.with_assembler(index, |assembler, out| assembler.finish(out));
         }
     }
 
-    /// Bytes of the PES under way.
+    /// Total size of the pending PES.
     #[must_use]
     pub fn buffered(&self) -> usize {
         self.buffered
@@ -156,7 +153,7 @@ impl Demuxer {
         self.events.push_back(Event::Lost { pid, reason });
     }
 
-    /// Reads the packet that the carried bytes have come to, or searches them for one.
+    /// Processes the packet in `carry` once it is complete, or searches `carry` for sync.
     fn drain_carry(&mut self) {
         if self.synced {
             let Some(&packet) = self.carry.first_chunk::<PACKET_BYTES>() else { return };
@@ -202,7 +199,7 @@ impl Demuxer {
         let pid = Some(packet.pid);
         let Some(state) = self.pids.get_mut(index) else { return };
         if packet.error {
-            // Its counter may be wrong too: the next packet of the PID is taken as it comes.
+            // The counter may be corrupt too.
             state.continuity.forget();
             self.damage(index);
             return self.lost(pid, LostReason::TransportError);
@@ -252,7 +249,7 @@ impl Demuxer {
         state.damage();
     }
 
-    /// Lets a track's assembler work, keeps account of its bytes and gives out what it gives.
+    /// Runs `work` on a track's assembler, queues its output and updates `buffered`.
     fn with_assembler(
         &mut self,
         index: usize,
@@ -329,7 +326,7 @@ impl Demuxer {
             let waits = before.any(|program| !self.told.contains(&program.number));
             drop(before);
             self.told.push(pmt.program);
-            // If it comes again, it has waited long enough for those before it.
+            // Wait for the PMTs of earlier programs, but only until this one repeats.
             if waits && self.selected.is_none() {
                 return;
             }
@@ -353,7 +350,7 @@ impl Demuxer {
         self.selected = media.then_some(pmt);
     }
 
-    /// Makes the tracks those of the list: ends the others, begins the new ones.
+    /// Ends the tracks that are not in `streams` and starts the new ones.
     fn set_streams(&mut self, streams: &[Elementary]) {
         let wanted: Vec<(u16, StreamCodec)> = streams
             .iter()
@@ -382,7 +379,7 @@ impl Demuxer {
     }
 }
 
-/// A table in force.
+/// A currently applicable table.
 #[derive(Debug)]
 enum Table {
     Pat(Pat),
@@ -399,8 +396,8 @@ impl Table {
     }
 }
 
-/// A PES with its times widened: nearest to the last decoding time of any track, so that all
-/// tracks wrap together.
+/// Unwraps a PES's timestamps relative to the last DTS of any track, so that all tracks wrap
+/// together.
 fn widened(pid: u16, raw: RawPes, reference: &mut Option<i64>) -> Pes {
     let dts = raw.dts.map(|dts| widen(dts, TIME_BITS, *reference));
     *reference = dts.or(*reference);

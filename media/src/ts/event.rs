@@ -1,6 +1,4 @@
-//! What a demultiplexer is given and gives: limits and events.
-//!
-//! Not here: how it comes to them (`demux`).
+//! The demultiplexer's options and events.
 
 use super::StreamCodec;
 use super::pes::Pes;
@@ -9,10 +7,10 @@ use crate::language::Language;
 /// Limits of a demultiplexer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DemuxOptions {
-    /// Bytes of one PES at most (16 MiB, as `[limits] frame_bytes`); a larger one is dropped.
+    /// Maximum size of one PES (16 MiB, like `[limits] frame_bytes`); a larger one is dropped.
     pub pes_bytes_max: usize,
-    /// Bytes of all PES under way at most (32 MiB): many streams at once cannot each take the
-    /// most that one may.
+    /// Maximum total size of all pending PES (32 MiB), so that many streams cannot each reach
+    /// `pes_bytes_max`.
     pub buffered_bytes_max: usize,
 }
 
@@ -22,70 +20,70 @@ impl Default for DemuxOptions {
     }
 }
 
-/// What a demultiplexer finds.
+/// The demultiplexer's output.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Event {
-    /// An elementary stream that is carried; its PES follow.
+    /// A supported elementary stream starts; its PES follow.
     Track {
         /// Its PID.
         pid: u16,
-        /// What it is.
+        /// Its codec.
         codec: StreamCodec,
-        /// The language that is spoken, if the program map says so.
+        /// The spoken language, if the PMT declares it.
         language: Option<Language>,
     },
-    /// The program no longer has that stream.
+    /// The stream was removed from the program.
     TrackEnded {
         /// Its PID.
         pid: u16,
     },
-    /// A whole PES of a track.
+    /// A complete PES of a track.
     Pes(Pes),
-    /// Something was damaged and dropped.
+    /// Damaged data was dropped.
     Lost {
-        /// Of which PID; none when packets cannot be told apart.
+        /// The affected PID; `None` if the packet could not be parsed.
         pid: Option<u16>,
         /// Why.
         reason: LostReason,
     },
-    /// An elementary stream that is neither video nor audio, such as SCTE-35; said once.
+    /// An elementary stream that is neither video nor audio, such as SCTE-35; reported once.
     Data {
         /// Its PID.
         pid: u16,
-        /// What it is, for a warning.
+        /// The format's name, for a warning.
         name: &'static str,
     },
-    /// Video or audio that is not carried; said once.
+    /// An unsupported video or audio stream; reported once.
     Unsupported {
         /// Its PID.
         pid: u16,
         /// `stream_type` of the PMT.
         stream_type: u8,
-        /// What it is, for a warning.
+        /// The codec's name, for a warning.
         name: &'static str,
     },
 }
 
-/// Why something was dropped.
+/// Why data was dropped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum LostReason {
-    /// Bytes are not where packets should be.
+    /// A sync byte is missing.
     Sync,
-    /// Packets are missing by the continuity counter.
+    /// The continuity counter shows missing packets.
     Continuity,
-    /// A packet is marked as damaged on its way.
+    /// A packet has `transport_error_indicator` set.
     TransportError,
-    /// A header contradicts itself.
+    /// A header is inconsistent.
     Malformed,
     /// A table's CRC is wrong, or it is too long.
     Table,
-    /// A PES is shorter than it says.
+    /// A PES is shorter than its declared length.
     Truncated,
     /// A PES is larger than the limit.
     TooLarge,
-    /// More of a PES came after stuffing had seemed to end it.
+    /// A PES continued after stuffing had been taken as its end.
     EarlyEnd,
     /// A packet is encrypted.
     Scrambled,

@@ -1,9 +1,8 @@
-//! MPEG-TS (ISO/IEC 13818-1): a demultiplexer for what SRT publishers send and a multiplexer for
-//! those who read by SRT. Both are values without I/O.
+//! MPEG-TS (ISO/IEC 13818-1) without I/O: a demultiplexer for SRT publishers and a multiplexer for
+//! SRT viewers.
 //!
-//! Carried: H.264, H.265, AAC in ADTS or LATM, Opus; MPEG audio and AC-3, which
-//! the node decodes. Not here: splitting access units into NAL units or
-//! ADTS frames (`codec`), mending of time stamps (the publisher), SRT.
+//! Both support H.264, H.265, AAC in ADTS and Opus. The demultiplexer also accepts AAC in LATM,
+//! MPEG audio and AC-3. Parsing of PES payloads is in `codec`.
 
 mod continuity;
 mod demux;
@@ -22,25 +21,25 @@ pub use mux::{MuxError, Muxer, TIME_OFFSET_TICKS};
 pub use opus::{OpusUnitError, OpusUnits};
 pub use pes::Pes;
 
-/// Bytes of a transport packet.
+/// Size of a transport packet.
 pub const PACKET_BYTES: usize = 188;
-/// Bytes of seven packets, the payload that SRT carries in one datagram.
+/// Size of seven packets: the payload of one SRT datagram.
 pub const CHUNK_BYTES: usize = 7 * PACKET_BYTES;
 
 const SYNC_BYTE: u8 = 0x47;
 const PID_PAT: u16 = 0;
 const PID_NULL: u16 = 0x1fff;
-/// PIDs below are for tables of the system.
+/// Lower PIDs are reserved for system tables.
 const PID_FIRST: u16 = 0x10;
 
-/// What an elementary stream is.
+/// The codec of an elementary stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StreamCodec {
-    /// H.264 as Annex B byte stream; access units need not begin and end with PES.
+    /// H.264 as an Annex B byte stream; access units need not be aligned with PES.
     H264,
-    /// H.265 as Annex B byte stream; access units need not begin and end with PES.
+    /// H.265 as an Annex B byte stream; access units need not be aligned with PES.
     H265,
-    /// AAC in ADTS; a PES is one frame or more.
+    /// AAC in ADTS; a PES contains one or more frames.
     AacAdts,
     /// AAC in LATM with LOAS headers.
     AacLatm,
@@ -48,7 +47,7 @@ pub enum StreamCodec {
     MpegAudio,
     /// AC-3 or E-AC-3.
     Ac3,
-    /// Opus with control headers; a PES is one packet or more: see [`OpusUnits`].
+    /// Opus with control headers; a PES contains one or more packets: see [`OpusUnits`].
     Opus {
         /// 1 or 2.
         channels: u8,

@@ -1,8 +1,7 @@
-//! The multiplexer: frames in, transport packets out, as SRT readers get them.
+//! The multiplexer: frames in, transport packets out, without pacing or null packets.
 //!
-//! One program; a PES a frame; tables before every keyframe of video and at least every 100 ms.
-//! Times are the frames' own plus [`TIME_OFFSET_TICKS`], in 33 bits that wrap.
-//! Not here: pacing, null packets for a constant rate, sending (the reader's session).
+//! One program, one PES per frame, and tables before every video keyframe and at least every 100
+//! ms. Timestamps are the frames' own plus [`TIME_OFFSET_TICKS`], wrapped to 33 bits.
 
 use bytes::{BufMut, BytesMut};
 use thiserror::Error;
@@ -16,19 +15,19 @@ use crate::frame::Frame;
 use crate::time::{ClockRate, MediaDuration, MediaTime};
 use crate::track::TrackConfig;
 
-/// How far presentation and decoding times lie ahead of the program clock, in ticks of 90 kHz:
-/// 100 ms, enough for a frame to arrive before its time and small beside SRT's own latency.
+/// Offset of PTS and DTS from the PCR, in 90 kHz ticks: 100 ms, enough for a frame to arrive in
+/// time and small compared with SRT's latency.
 pub const TIME_OFFSET_TICKS: i64 = 9_000;
-/// Pictures are decoded so much earlier than on the bus, in ticks of 90 kHz, if they can be whole by then.
+/// Maximum amount by which video DTS is moved earlier than on the bus, in 90 kHz ticks.
 pub(super) const DECODING_LEAD_TICKS: i64 = 5_000;
-/// Time between a picture's end and its decoding that is left at least (10 ms).
+/// Minimum time between a video frame's last byte and its DTS (10 ms).
 const DECODING_ROOM_TICKS: i64 = 900;
-/// Tables at least this often, in ticks of 90 kHz (100 ms: ETSI TR 101 290 asks for 500 ms).
+/// Interval between tables, in 90 kHz ticks (100 ms; ETSI TR 101 290 requires 500 ms).
 const TABLE_INTERVAL_TICKS: i64 = 9_000;
-/// A clock that jumps further than this from where the last frame ended is announced as
-/// discontinuous, in ticks of 90 kHz (1 s): no cadence wavers that much.
+/// A PCR further than this from the end of the previous frame is flagged as a discontinuity, in 90
+/// kHz ticks (1 s, far above any jitter).
 const CLOCK_JUMP_TICKS: i64 = 90_000;
-/// Tracks of a program: what fits a PMT of one packet.
+/// Maximum tracks per program, so that the PMT fits one packet.
 const TRACKS_MAX: usize = 8;
 
 const PID_PMT: u16 = 0x1000;
@@ -38,44 +37,44 @@ const TIME_MASK: u64 = (1 << 33) - 1;
 const STREAM_ID_VIDEO: u8 = 0xe0;
 const STREAM_ID_AUDIO: u8 = 0xc0;
 const STREAM_ID_PRIVATE_1: u8 = 0xbd;
-/// Bytes of payload of a packet without adaptation field.
+/// Payload size of a packet without an adaptation field.
 const PAYLOAD_BYTES: usize = PACKET_BYTES - 4;
 /// Adaptation field with a PCR: length, flags, PCR.
 const PCR_FIELD_BYTES: usize = 8;
 
-/// What cannot be multiplexed.
+/// Why a track or frame cannot be multiplexed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum MuxError {
-    /// MPEG-TS does not carry the codec here.
+    /// The codec is not supported in MPEG-TS.
     #[error("{0} is not carried in MPEG-TS: read by WHEP or HLS, or publish H.264 or H.265")]
     Codec(&'static str),
     /// No track, or too many.
     #[error("a program has 1 to {TRACKS_MAX} tracks, not {0}")]
     Tracks(usize),
-    /// There is no track of that number.
+    /// There is no track with that index.
     #[error("there is no track {0}")]
     NoTrack(usize),
-    /// The track has another codec than it was declared with.
+    /// The track's codec differs from the declared one.
     #[error("the track was declared otherwise and now carries {0}")]
     CodecChanged(&'static str),
-    /// The payload is not a list of NAL units with lengths of four bytes.
+    /// The payload is not a sequence of NAL units with 4-byte lengths.
     #[error("a NAL unit's length exceeds the frame")]
     NalUnits,
-    /// An AAC configuration that ADTS cannot name.
+    /// ADTS cannot express the AAC configuration.
     #[error("ADTS cannot carry {channels} channels at {sample_rate} Hz")]
     Adts {
-        /// Samples a second.
+        /// In Hz.
         sample_rate: u32,
         /// Channels.
         channels: u8,
     },
-    /// An audio frame that does not fit its header.
+    /// An audio frame is too large for its header's length field.
     #[error("an audio frame of {0} bytes is too large")]
     FrameSize(usize),
 }
 
-/// What the PMT says of a track.
+/// A track's codec as declared in the PMT.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
     H264,
@@ -120,14 +119,13 @@ struct Track {
     kind: Kind,
     pid: u16,
     continuity: u8,
-    /// How much earlier than on the bus its frames have been decoded so far, at least: the times must not go
-    /// back.
+    /// How much earlier than on the bus its DTS is. Never increases, so that DTS never goes back.
     lead: i64,
 }
 
 impl Track {
-    /// Ticks between a frame's decoding on the bus and that in the program. A picture arrives until the next one
-    /// begins, and must be whole before it is decoded.
+    /// Ticks by which to move a frame's DTS earlier. A video frame may still be arriving until the
+    /// next one starts, and must be complete before it is decoded.
     fn lead(&mut self, config: &TrackConfig) -> i64 {
         if config.codec.kind() == MediaKind::Video {
             let frame = MediaDuration::new(config.parts.frame_ticks.into(), config.rate);
@@ -141,7 +139,7 @@ impl Track {
     }
 }
 
-/// The program clock where a frame begins.
+/// The PCR at the start of a frame.
 #[derive(Debug, Clone, Copy)]
 struct Clock {
     ticks: i64,
@@ -152,25 +150,25 @@ struct Clock {
 #[derive(Debug)]
 pub struct Muxer {
     tracks: Vec<Track>,
-    /// Which track carries the program clock.
+    /// The track that carries the PCR.
     clock: usize,
     pat_continuity: u8,
     pmt_continuity: u8,
-    /// Of the program's table, in 5 bits: receivers do not look into one whose version they know.
+    /// The PMT's 5-bit version; receivers ignore a PMT whose version they have seen.
     version: u8,
     tables_at: Option<i64>,
-    /// Where the clock track's last frame ended.
+    /// End of the PCR track's last frame.
     clock_end: Option<i64>,
-    /// The PES under way: kept for its memory.
+    /// Reused buffer for the current PES.
     pes: BytesMut,
 }
 
 impl Muxer {
-    /// A multiplexer of these tracks; [`Self::push`] names them by their place. The program clock
-    /// goes with the first video track, else with the first track.
+    /// Creates a multiplexer for these tracks, which [`Self::push`] identifies by index. The first
+    /// video track carries the PCR, or else the first track.
     ///
     /// # Errors
-    /// A codec that is not carried, no track, or too many.
+    /// A codec is not supported, or there are no tracks or too many.
     pub fn new<'a>(configs: impl IntoIterator<Item = &'a TrackConfig>) -> Result<Self, MuxError> {
         let (mut tracks, mut clock) = (Vec::new(), None);
         for (index, config) in configs.into_iter().enumerate() {
@@ -203,10 +201,10 @@ impl Muxer {
         })
     }
 
-    /// Goes on with these tracks in place of those so far.
+    /// Replaces the program's tracks.
     ///
     /// # Errors
-    /// As [`Self::new`]; then nothing has changed.
+    /// As [`Self::new`]; nothing changes on error.
     pub fn change<'a>(
         &mut self,
         configs: impl IntoIterator<Item = &'a TrackConfig>,
@@ -221,7 +219,7 @@ impl Muxer {
         Ok(())
     }
 
-    /// The program clock goes with this track from now on: the one before has ended.
+    /// Moves the PCR to `track`, after the previous PCR track has ended.
     pub fn keep_time_by(&mut self, track: usize) {
         if track != self.clock && track < self.tracks.len() {
             (self.clock, self.clock_end, self.tables_at) = (track, None, None);
@@ -229,12 +227,11 @@ impl Muxer {
         }
     }
 
-    /// Appends the packets of a frame to `out`, whole packets always. On an error nothing is
-    /// appended.
+    /// Appends a frame to `out` as whole packets. Nothing is appended on error.
     ///
     /// # Errors
-    /// A track that is not there or has another codec, a payload that is not what its codec's
-    /// should be, or an audio frame that its header cannot describe.
+    /// The track does not exist or has another codec, the payload is malformed, or the audio frame
+    /// cannot be described by its header.
     pub fn push(
         &mut self,
         track: usize,
@@ -311,7 +308,7 @@ impl Muxer {
     }
 }
 
-/// Writes a table of one section and one packet. [`TRACKS_MAX`] keeps it that small.
+/// Writes a table as one section in one packet; [`TRACKS_MAX`] ensures that it fits.
 fn section(
     out: &mut BytesMut,
     (pid, continuity): (u16, &mut u8),
@@ -321,12 +318,12 @@ fn section(
 ) {
     let start = out.len();
     header(out, pid, true, 0x10, continuity);
-    out.put_u8(0); // pointer: the section begins at once
+    out.put_u8(0); // pointer_field: the section follows immediately
     let section = out.len();
     out.put_u8(table);
     out.put_u16(0xb000 | (5 + body.len() + 4) as u16);
     out.put_u16(extension);
-    out.put_slice(&[0xc1 | version << 1, 0, 0]); // in force, the only section
+    out.put_slice(&[0xc1 | version << 1, 0, 0]); // current, the only section
     out.put_slice(body);
     let crc = crc32(out.get(section..).unwrap_or_default());
     out.put_u32(crc);
@@ -338,7 +335,7 @@ const _: () = assert!(
     "a PMT of all tracks fits one packet"
 );
 
-/// The four bytes of a packet's header; counts the continuity counter on.
+/// Writes the 4-byte packet header and increments the continuity counter.
 fn header(out: &mut BytesMut, pid: u16, starts: bool, control: u8, continuity: &mut u8) {
     out.put_u8(SYNC_BYTE);
     out.put_u16(u16::from(starts) << 14 | pid);
@@ -346,7 +343,7 @@ fn header(out: &mut BytesMut, pid: u16, starts: bool, control: u8, continuity: &
     *continuity = (*continuity + 1) & 0x0f;
 }
 
-/// Cuts a PES into packets. The last one is filled up by its adaptation field.
+/// Splits a PES into packets, padding the last one with adaptation field stuffing.
 fn packets(
     out: &mut BytesMut,
     track: &mut Track,
@@ -398,8 +395,8 @@ fn write_pes(
 ) -> Result<(), MuxError> {
     let ticks =
         |time: MediaTime| time.to_rate(ClockRate::VIDEO).ticks().wrapping_add(TIME_OFFSET_TICKS);
-    // A source that is slower than its cadence may be shown before its decoding on the bus, which
-    // a PES must not say (ISO/IEC 13818-1 §2.7.5), and pictures must not change places for that.
+    // If the source is slower than its nominal frame rate, PTS on the bus may precede DTS. A PES
+    // forbids that (ISO/IEC 13818-1 §2.7.5), and the fix must not reorder frames.
     let dts = ticks(frame.dts).wrapping_sub(lead);
     let pts = ticks(frame.pts).max(dts);
     let [pts, dts] = [pts, dts].map(|ticks| ticks.cast_unsigned() & TIME_MASK);
@@ -434,7 +431,7 @@ fn write_pes(
         }
         other => return Err(MuxError::Codec(other.name())),
     }
-    // The length, where 16 bits hold it; video may leave it open.
+    // The length field has 16 bits; only video may leave it unspecified.
     let behind = out.len().saturating_sub(6);
     match u16::try_from(behind) {
         Ok(length) => {
@@ -448,7 +445,7 @@ fn write_pes(
     }
 }
 
-/// A time of 33 bits in five bytes with marker bits.
+/// Writes a 33-bit timestamp as five bytes with marker bits.
 fn put_time(out: &mut BytesMut, prefix: u64, time: u64) {
     let bits = prefix << 36
         | (time >> 30 & 7) << 33
@@ -460,8 +457,8 @@ fn put_time(out: &mut BytesMut, prefix: u64, time: u64) {
     out.put_uint(bits, 5);
 }
 
-/// Writes a frame's NAL units behind start codes: parameter sets first on keyframes, and without
-/// the delimiter, which has been written.
+/// Writes a frame's NAL units with start codes, after the parameter sets on keyframes. Skips the
+/// access unit delimiter, which the caller has written.
 fn annex_b<'a>(
     out: &mut BytesMut,
     frame: &Frame,
@@ -505,7 +502,7 @@ fn adts_header(config: &AacConfig, payload: usize) -> Result<[u8; 7], MuxError> 
         8 => 7,
         _ => return Err(wrong),
     };
-    // High efficiency is signalled within; its core is LC.
+    // HE-AAC is signalled implicitly; its core is LC.
     let profile = if matches!(config.object_type, 1..=4) { config.object_type - 1 } else { 1 };
     let length = u16::try_from(payload + 7).ok().filter(|&length| length < 1 << 13);
     let length = length.ok_or(MuxError::FrameSize(payload))?;

@@ -1,37 +1,35 @@
-//! Opus access units in MPEG-TS: a control header before each, as the mapping "Opus in MPEG-TS" has
-//! it and ffmpeg and GStreamer write it.
-//!
-//! Not here: the Opus packet's own header (`codec::opus`).
+//! Opus access units in MPEG-TS: each packet follows a control header, as "Opus in MPEG-TS"
+//! specifies and ffmpeg and GStreamer write.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use thiserror::Error;
 
-/// The eleven bits that begin a control header.
+/// The 11-bit prefix of a control header.
 const PREFIX: u16 = 0x7fe0;
 const START_TRIM: u8 = 0x10;
 const END_TRIM: u8 = 0x08;
 const EXTENSION: u8 = 0x04;
 
-/// An Opus PES that does not consist of access units. The peer's fault.
+/// A malformed Opus PES: the peer's fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum OpusUnitError {
-    /// A control header does not begin with its eleven bits.
+    /// A control header lacks its prefix.
     #[error("an Opus access unit begins with {0:#06x} instead of a control header")]
     Prefix(u16),
-    /// The bytes end within a header or packet.
+    /// The data ends inside a header or packet.
     #[error("an Opus access unit is cut short")]
     Truncated,
 }
 
-/// The Opus packets of a PES, one after another; ends after the first error.
+/// Iterates over the Opus packets of a PES; stops after the first error.
 #[derive(Debug, Clone)]
 pub struct OpusUnits {
     rest: Bytes,
 }
 
 impl OpusUnits {
-    /// The packets of the payload of a PES.
+    /// Iterates over a PES payload.
     #[must_use]
     pub fn new(data: Bytes) -> Self {
         Self { rest: data }
@@ -104,7 +102,7 @@ mod tests {
             put_control_header(&mut data, size);
             data.put_bytes(7, size);
         }
-        // Trims and an extension stand between the size and the packet.
+        // Trims and an extension come between the size and the packet.
         data.put_slice(&[0x7f, 0xfc, 2, 0, 1, 0, 2, 3, 9, 9, 9, 0xaa, 0xbb]);
         let sizes: Vec<_> = OpusUnits::new(data.freeze()).map(|unit| unit.unwrap().len()).collect();
         assert_eq!(sizes, [1, 254, 255, 256, 1_275, 2]);

@@ -1,10 +1,8 @@
 //! One transport packet: header and adaptation field (ISO/IEC 13818-1 §2.4.3).
-//!
-//! Not here: what the payload means (`psi`, `pes`).
 
 use super::{PACKET_BYTES, SYNC_BYTE};
 
-/// What the header of a packet says.
+/// A parsed transport packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Packet<'a> {
     pub(super) pid: u16,
@@ -17,9 +15,8 @@ pub(super) struct Packet<'a> {
     pub(super) discontinuity: bool,
     /// `random_access_indicator`.
     pub(super) random_access: bool,
-    /// Whether the adaptation field has bytes that only fill the packet.
+    /// Whether the adaptation field contains stuffing.
     pub(super) stuffed: bool,
-    /// Nothing when the packet has no payload.
     pub(super) payload: Option<&'a [u8]>,
 }
 
@@ -33,7 +30,7 @@ const PRIVATE: u8 = 0x02;
 const EXTENSION: u8 = 0x01;
 
 impl<'a> Packet<'a> {
-    /// Reads a packet; none when its lengths contradict each other.
+    /// Parses a packet; `None` if its lengths are inconsistent.
     pub(super) fn parse(bytes: &'a [u8; PACKET_BYTES]) -> Option<Self> {
         let [sync, high, low, control, rest @ ..] = bytes;
         if *sync != SYNC_BYTE {
@@ -64,7 +61,7 @@ impl<'a> Packet<'a> {
     }
 
     fn adaptation(&mut self, field: &[u8]) {
-        // A field of no bytes fills one byte: its length.
+        // An empty field is one byte of stuffing: its length byte.
         let Some((&flags, rest)) = field.split_first() else {
             self.stuffed = true;
             return;

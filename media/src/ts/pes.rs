@@ -1,50 +1,46 @@
-//! Packetised elementary streams of one PID: put together, their headers read
-//! (ISO/IEC 13818-1 §2.4.3.6).
+//! Reassembles the PES packets of one PID and parses their headers (ISO/IEC 13818-1 §2.4.3.6).
 //!
-//! A PES with a length is complete when its bytes are there. One without (video, mostly) ends
-//! where the next begins, which would cost a frame of delay; so its end is also taken from
-//! stuffing: a multiplexer fills up the last packet of a PES, and only that one. This is believed
-//! of a PID after [`EARLY_END_PROOFS`] PES in a row have shown it, and never again once a packet
-//! with stuffing was followed by more of the same PES. A PES that happens to fill its last packet
-//! exactly waits for the next one.
+//! A PES with a length is complete at its last byte. One without (usually video) ends where the
+//! next begins, but waiting for that costs a frame of latency. Multiplexers stuff only the last
+//! packet of a PES, so stuffing is taken as its end once [`EARLY_END_PROOFS`] PES have confirmed
+//! this. Stuffing in the middle of a PES disables the shortcut permanently. A PES that fills its
+//! last packet exactly waits for the next one.
 //!
-//! A length has 16 bits, so a multiplexer that gives video a length (VLC's) spreads a large frame
-//! over several PES, of which the first alone has a time. They are put together here.
-//!
-//! Not here: continuity of packets, unwrapping of times (`demux`).
+//! The length has 16 bits, so a multiplexer that sets it for video (VLC) splits a large frame over
+//! several PES, of which only the first has a timestamp. These are joined here.
 
 use bytes::{Buf, Bytes, BytesMut};
 
 use super::PACKET_BYTES;
 use super::event::LostReason;
 
-/// How often stuffing must have marked the end of a PES before it is taken for one.
+/// Number of PES that must end with stuffing before stuffing is taken as the end.
 const EARLY_END_PROOFS: u8 = 16;
-/// A video PES that says to be as long as this may go on in the next: VLC cuts at 65,500 bytes of
-/// payload. Frames that just happen to have this size wait for the next one.
+/// A video PES of at least this length may continue in the next: VLC splits at 65,500 bytes of
+/// payload. A frame that happens to have this size waits for the next one.
 const FULL_BYTES: usize = 65_000;
-/// A PES of other media than video says how long it is, in 16 bits (ISO/IEC 13818-1 §2.4.3.7). Its last
-/// packet may bring more than that.
+/// Maximum size of an audio PES, which must declare a 16-bit length (ISO/IEC 13818-1 §2.4.3.7),
+/// plus the surplus of its last packet.
 const SOUND_BYTES_MAX: usize = 6 + 0xffff + PACKET_BYTES;
-/// A buffer that has grown beyond this is not kept for the next PES.
+/// A buffer that has grown beyond this is not reused for the next PES.
 const KEPT_BYTES: usize = 64 << 10;
 
-/// A packetised elementary stream packet: for video one access unit.
+/// A packetized elementary stream packet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pes {
-    /// Of which elementary stream.
+    /// The elementary stream's PID.
     pub pid: u16,
-    /// Presentation time in ticks of 90 kHz, widened beyond 33 bits.
+    /// Presentation time in 90 kHz ticks, unwrapped beyond 33 bits.
     pub pts: Option<i64>,
-    /// Decoding time in ticks of 90 kHz, widened beyond 33 bits; `pts` where the header has none.
+    /// Decoding time in 90 kHz ticks, unwrapped beyond 33 bits; `pts` if the header has none.
     pub dts: Option<i64>,
     /// The payload.
     pub data: Bytes,
-    /// The multiplexer says that decoding can start here.
+    /// `random_access_indicator`: decoding can start here.
     pub random_access: bool,
 }
 
-/// A PES with times of 33 bits.
+/// A PES with 33-bit timestamps.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct RawPes {
     pub(super) pts: Option<u64>,
@@ -59,21 +55,21 @@ struct Header {
     dts: Option<u64>,
     /// Bytes before the payload.
     length: usize,
-    /// Bytes of the whole PES, where it says.
+    /// Size of the whole PES, if declared.
     total: Option<usize>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
-    /// Nothing has begun, or what began is complete: more of it is stuffing to be ignored.
+    /// Before the first PES or after a complete one; further payload is ignored as stuffing.
     Idle,
-    /// What comes until the next start is of no use.
+    /// Discarding payload until the next PES starts.
     Skipping,
-    /// The header is not there yet.
+    /// Receiving the header.
     Header,
-    /// The payload is coming.
+    /// Receiving the payload.
     Payload(Header),
-    /// Taken for complete at a packet with stuffing.
+    /// Ended early, at a packet with stuffing.
     EarlyEnded,
 }
 
@@ -84,7 +80,7 @@ enum EarlyEnd {
     Off,
 }
 
-/// Puts the PES of one PID together.
+/// Reassembles the PES of one PID.
 #[derive(Debug)]
 pub(super) struct Assembler {
     buffer: BytesMut,
@@ -93,13 +89,13 @@ pub(super) struct Assembler {
     early_end: EarlyEnd,
     /// The last packet had stuffing.
     stuffed: bool,
-    /// Whether a frame may be spread over several PES.
+    /// Whether a frame may span several PES.
     joins: bool,
-    /// A frame that may go on in the next PES.
+    /// A frame that may continue in the next PES.
     held: Option<Unit>,
 }
 
-/// A frame as far as it has come.
+/// The data of a frame so far.
 #[derive(Debug)]
 struct Unit {
     header: Header,
@@ -107,7 +103,7 @@ struct Unit {
     data: BytesMut,
 }
 
-/// What a payload is given with.
+/// A packet's payload and flags.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Chunk<'a> {
     pub(super) starts: bool,
@@ -117,7 +113,7 @@ pub(super) struct Chunk<'a> {
 }
 
 impl Assembler {
-    /// For a PID that carries video, or not.
+    /// Creates an assembler for a video or audio PID.
     pub(super) fn new(video: bool) -> Self {
         Self {
             buffer: BytesMut::new(),
@@ -130,26 +126,25 @@ impl Assembler {
         }
     }
 
-    /// Bytes of the frame under way.
+    /// Bytes buffered for the current frame.
     pub(super) fn len(&self) -> usize {
         self.buffer.len() + self.held.as_ref().map_or(0, |unit| unit.data.len())
     }
 
-    /// Packets are missing or damaged: the PES under way cannot become whole. False when there
-    /// was none.
+    /// Drops the current frame after packet loss or damage. Returns false if there was none.
     pub(super) fn damage(&mut self) -> bool {
         let open = self.held.is_some() || matches!(self.state, State::Header | State::Payload(_));
         self.skip();
         open
     }
 
-    /// Gives up the frame under way.
+    /// Drops the current frame.
     fn skip(&mut self) {
         self.held = None;
         self.pass_over();
     }
 
-    /// Gives up the PES under way.
+    /// Drops the current PES.
     fn pass_over(&mut self) {
         self.empty();
         self.state = State::Skipping;
@@ -163,8 +158,8 @@ impl Assembler {
         self.buffer.clear();
     }
 
-    /// Takes the payload of a packet; gives out what becomes complete or is lost. The frame under
-    /// way may have at most `limit` bytes.
+    /// Adds a packet's payload and emits completed or lost frames. A frame may have at most `limit`
+    /// bytes.
     pub(super) fn push(
         &mut self,
         chunk: Chunk<'_>,
@@ -230,11 +225,11 @@ impl Assembler {
         }
     }
 
-    /// The stream has ended: so has the frame under way.
+    /// Flushes the current frame at the end of the stream.
     pub(super) fn finish(&mut self, out: &mut dyn FnMut(Result<RawPes, LostReason>)) {
         let is_open = matches!(self.state, State::Payload(header) if header.total.is_none());
         if is_open && self.early_end == EarlyEnd::On {
-            // Its last packet would be stuffed: an encoder that ends cuts off what it has not sent yet.
+            // A complete PES would have ended with stuffing: the encoder stopped mid-frame.
             self.state = State::Idle;
             self.empty();
             out(Err(LostReason::Truncated));
@@ -243,7 +238,7 @@ impl Assembler {
         self.release(out);
     }
 
-    /// Ends the PES under way, where the next begins or the stream ends.
+    /// Ends the current PES at the start of the next one or the end of the stream.
     fn end(&mut self, out: &mut dyn FnMut(Result<RawPes, LostReason>)) {
         match std::mem::replace(&mut self.state, State::Idle) {
             State::Payload(header) if header.total.is_none() => {
@@ -265,16 +260,16 @@ impl Assembler {
         self.stuffed = false;
     }
 
-    /// The PES under way is complete: gives out its frame, unless that may go on in the next.
+    /// Emits the frame of a completed PES, unless it may continue in the next one.
     fn complete(&mut self, header: Header, out: &mut dyn FnMut(Result<RawPes, LostReason>)) {
-        // What is left of a large one would hold all of it.
+        // The remainder of a large buffer would keep the whole allocation alive.
         let is_large = self.buffer.capacity() > KEPT_BYTES;
         let mut data = self.buffer.split();
         if is_large {
             self.buffer = BytesMut::new();
         }
         data.advance(header.length.min(data.len()));
-        // One with a time has made whatever was held go.
+        // A PES with a timestamp has already released any pending frame.
         let unit = match self.held.take() {
             Some(mut unit) => {
                 unit.data.extend_from_slice(&data);
@@ -289,7 +284,7 @@ impl Assembler {
         }
     }
 
-    /// Gives out the frame that was held.
+    /// Emits the pending frame.
     fn release(&mut self, out: &mut dyn FnMut(Result<RawPes, LostReason>)) {
         if let Some(Unit { header, random_access, data }) = self.held.take() {
             let Header { pts, dts, .. } = header;
@@ -299,7 +294,8 @@ impl Assembler {
 }
 
 impl Header {
-    /// Reads a header; none when more bytes are needed. `Err(None)` is a stream without media.
+    /// Parses a header; `Ok(None)` if more bytes are needed, `Err(None)` for a stream without
+    /// media.
     fn parse(bytes: &[u8]) -> Result<Option<Self>, Option<LostReason>> {
         let [a, b, c, id, high, low, rest @ ..] = bytes else { return Ok(None) };
         if (*a, *b, *c) != (0, 0, 1) {
@@ -337,7 +333,7 @@ impl Header {
     }
 }
 
-/// A time of 33 bits in five bytes, with its three marker bits.
+/// Reads a 33-bit timestamp from five bytes, checking its three marker bits.
 fn time(fields: &[u8], at: usize) -> Option<u64> {
     let &[a, b, c, d, e] = fields.get(at..)?.first_chunk::<5>()?;
     if a & c & e & 1 == 0 {
@@ -416,7 +412,7 @@ mod tests {
         let mut assembler = proven();
         push(&mut assembler, true, false, &start(0, b"ab"));
         assert_eq!(ended(&mut assembler), [Err(LostReason::Truncated)]);
-        // Where stuffing has proved nothing it may be whole.
+        // Without evidence from stuffing, the PES may be complete.
         let mut assembler = Assembler::new(true);
         push(&mut assembler, true, false, &start(0, b"ab"));
         assert_eq!(ended(&mut assembler), [Ok(Bytes::from_static(b"ab"))]);
@@ -448,7 +444,7 @@ mod tests {
         assert_eq!(out, [Ok(Bytes::from_static(b"x"))]);
     }
 
-    /// A PES of `length` payload bytes; with a time or without.
+    /// A PES of `length` payload bytes, with or without a timestamp.
     fn timed(time: bool, length: u16, fill: u8) -> Vec<u8> {
         let mut bytes = vec![0, 0, 1, 0xe0];
         bytes.extend((length + if time { 8 } else { 3 }).to_be_bytes());
@@ -474,19 +470,19 @@ mod tests {
         let mut assembler = Assembler::new(true);
         assert_eq!(pieces(&mut assembler, &timed(true, 65_500, 1), LIMIT), []);
         assert_eq!(pieces(&mut assembler, &timed(false, 65_500, 2), LIMIT), []);
-        // A shorter piece is the last.
+        // A shorter PES ends the frame.
         let last = pieces(&mut assembler, &timed(false, 9_000, 3), LIMIT);
         assert_eq!((last, assembler.len()), (vec![(true, 140_000)], 0));
-        // So is one before a frame with a time of its own; that one need not wait.
+        // So does a PES with its own timestamp, which is emitted at once.
         assert_eq!(pieces(&mut assembler, &timed(true, 65_500, 4), LIMIT), []);
         let next = pieces(&mut assembler, &timed(true, 9_000, 5), LIMIT);
         assert_eq!(next, [(true, 65_500), (true, 9_000)]);
-        // And one at the stream's end.
+        // So does the end of the stream.
         assert_eq!(pieces(&mut assembler, &timed(true, 65_500, 6), LIMIT), []);
         let mut ended = 0;
         assembler.finish(&mut |pes| ended += pes.unwrap().data.len());
         assert_eq!(ended, 65_500);
-        // Sound is never held.
+        // Audio never waits.
         let sound = pieces(&mut Assembler::new(false), &timed(true, 65_500, 7), LIMIT);
         assert_eq!(sound, [(true, 65_500)]);
     }
@@ -513,7 +509,7 @@ mod tests {
         pieces(&mut video, &start(0, &vec![0; 500_000]), LIMIT);
         assert_eq!(pieces(&mut video, &start(0, &[0]), LIMIT), [(true, 500_000)]);
         assert!(video.buffer.capacity() < 1_000);
-        // Sound is never so long.
+        // Audio has a lower limit.
         let mut sound = Assembler::new(false);
         assert_eq!(pieces(&mut sound, &endless[..66_000], LIMIT), [(false, 0)]);
     }

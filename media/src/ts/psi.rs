@@ -1,19 +1,18 @@
-//! Program tables: sections put together and checked, PAT and PMT read (ISO/IEC 13818-1 §2.4.4).
-//!
-//! Not here: which program is taken (`demux`).
+//! Program tables: reassembles and checks sections, and parses PAT and PMT (ISO/IEC 13818-1
+//! §2.4.4).
 
 use super::{Descriptors, StreamCodec};
 
 /// Longest section of a PAT or PMT, header and CRC included.
 pub(super) const SECTION_BYTES_MAX: usize = 1_024;
-/// Programs of one table that are looked at.
+/// Maximum programs read from a PAT.
 pub(super) const PROGRAMS_MAX: usize = 64;
-/// Elementary streams of a program that are looked at.
+/// Maximum elementary streams read from a PMT.
 pub(super) const STREAMS_MAX: usize = 32;
 
 const TABLE_PAT: u8 = 0;
 const TABLE_PMT: u8 = 2;
-/// Fills a packet behind its last section.
+/// Pads a packet after its last section.
 const TABLE_STUFFING: u8 = 0xff;
 
 /// CRC-32/MPEG-2: polynomial 0x04c11db7, most significant bit first, from all ones.
@@ -40,7 +39,7 @@ pub(super) fn crc32(bytes: &[u8]) -> u32 {
     })
 }
 
-/// Puts the sections of one PID together. Holds at most one section.
+/// Reassembles the sections of one PID, buffering at most one.
 #[derive(Debug, Default)]
 pub(super) struct SectionBuffer {
     bytes: Vec<u8>,
@@ -48,14 +47,14 @@ pub(super) struct SectionBuffer {
 }
 
 impl SectionBuffer {
-    /// Forgets a section that has been damaged.
+    /// Drops the partial section.
     pub(super) fn reset(&mut self) {
         self.bytes.clear();
         self.collecting = false;
     }
 
-    /// Takes a packet's payload and hands each whole section to `section`, damaged ones as
-    /// `Err(())`.
+    /// Adds a packet's payload and passes each complete section to `section`, or `Err(())` for a
+    /// damaged one.
     pub(super) fn push(
         &mut self,
         starts: bool,
@@ -85,7 +84,7 @@ impl SectionBuffer {
         }
     }
 
-    /// Takes what the section under way still needs; gives back the rest.
+    /// Consumes the bytes that the current section still needs and returns the rest.
     fn collect<'a>(
         &mut self,
         mut rest: &'a [u8],
@@ -126,7 +125,7 @@ impl SectionBuffer {
     }
 }
 
-/// A program as the PAT names it.
+/// A program listed in the PAT.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Program {
     pub(super) number: u16,
@@ -143,28 +142,28 @@ pub(super) struct Pat {
     pub(super) last_section: u8,
 }
 
-/// An elementary stream as the PMT names it.
+/// An elementary stream listed in the PMT.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Elementary {
     pub(super) pid: u16,
     pub(super) stream_type: u8,
-    /// A codec that is carried, or the name of one that is not.
+    /// A supported codec, or the name of an unsupported one.
     pub(super) codec: Result<StreamCodec, &'static str>,
-    /// As ISO 639-2 has it.
+    /// ISO 639-2 code.
     pub(super) language: Option<[u8; 3]>,
 }
 
 /// A PMT.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Pmt {
-    /// On which PID it came.
+    /// The PID that carried it.
     pub(super) pid: u16,
     pub(super) program: u16,
     pub(super) streams: Vec<Elementary>,
 }
 
-/// What a section of this table that is in force holds: its extension number, its own number and
-/// the last one's, and the bytes between header and CRC.
+/// Splits a currently applicable section of `table` into its table id extension, its section number
+/// and last section number, and the bytes between header and CRC.
 fn body(section: &[u8], table: u8) -> Option<(u16, [u8; 2], &[u8])> {
     let [id, _, _, high, low, version, number, last, rest @ ..] = section else { return None };
     let current = version & 1 != 0;
@@ -173,7 +172,7 @@ fn body(section: &[u8], table: u8) -> Option<(u16, [u8; 2], &[u8])> {
     (*id == table && current).then_some((extension, [*number, *last], body))
 }
 
-/// Reads a PAT section whose CRC has been checked; none when it is another table or not in force.
+/// Parses a CRC-checked PAT section; `None` if it is another table or not yet applicable.
 pub(super) fn pat(section: &[u8]) -> Option<Pat> {
     let (_, [section, last_section], body) = body(section, TABLE_PAT)?;
     let (entries, _) = body.as_chunks::<4>();
@@ -186,8 +185,8 @@ pub(super) fn pat(section: &[u8]) -> Option<Pat> {
     Some(Pat { programs, section, last_section })
 }
 
-/// Reads a PMT section whose CRC has been checked; none when it is another table, not in force or
-/// its lengths contradict each other.
+/// Parses a CRC-checked PMT section; `None` if it is another table, not yet applicable, or has
+/// inconsistent lengths.
 pub(super) fn pmt(pid: u16, section: &[u8]) -> Option<Pmt> {
     let (program, _, body) = body(section, TABLE_PMT)?;
     let [_, _, high, low, rest @ ..] = body else { return None };
@@ -238,7 +237,7 @@ fn codec(stream_type: u8, descriptors: Descriptors<'_>) -> Result<StreamCodec, &
     })
 }
 
-/// Whether a stream that is not carried is neither video nor audio, by its name.
+/// Whether the unsupported stream called `name` is neither video nor audio.
 pub(super) fn is_data(name: &str) -> bool {
     const DATA: [&str; 6] = [
         "private sections or metadata",
@@ -269,8 +268,8 @@ impl Descriptors<'_> {
         body.first_chunk().copied()
     }
 
-    /// What private data is: Opus (registration descriptor `Opus`, channels in extension descriptor 0x80), AC-3,
-    /// or the name of something that is not carried.
+    /// Identifies private data: Opus (registration descriptor `Opus`, channels in extension
+    /// descriptor 0x80), AC-3, or else the name of an unsupported format.
     fn private(&self) -> Result<StreamCodec, &'static str> {
         let (mut opus, mut channels, mut name) = (false, 2, "private data");
         for (tag, body) in self.iter() {
@@ -288,7 +287,7 @@ impl Descriptors<'_> {
         match channels {
             _ if !opus => Err(name),
             1 | 2 => Ok(StreamCodec::Opus { channels }),
-            // 0 is dual mono; more channels need a mapping that nothing downstream carries.
+            // 0 is dual mono; more channels need a mapping that no output supports.
             0 => Ok(StreamCodec::Opus { channels: 2 }),
             _ => Err("Opus with more than two channels"),
         }

@@ -1,5 +1,4 @@
-//! The multiplexer and the demultiplexer against each other, and the demultiplexer against losses
-//! and tables of every kind.
+//! Round trips through the multiplexer and the demultiplexer, packet loss, and program tables.
 
 mod hostile;
 
@@ -151,7 +150,7 @@ fn lost(events: &[Event]) -> Vec<(Option<u16>, LostReason)> {
     events.iter().filter_map(of).collect()
 }
 
-/// Forty frames of video of growing size, two of audio for each.
+/// Forty video frames of growing size, each with two audio frames.
 fn show(start: i64) -> Vec<(usize, Frame)> {
     let mut frames = Vec::new();
     for index in 0..40i64 {
@@ -217,7 +216,7 @@ fn a_frame_is_given_out_with_its_last_packet() {
     let mut muxer = Muxer::new([&config]).unwrap();
     let mut demuxer = Demuxer::new(DemuxOptions::default());
     let mut late = 0;
-    // Frames beyond 64 KiB have no length; their end shows by the stuffing alone.
+    // Frames above 64 KiB have no length; only stuffing marks their end.
     for index in 0..60i64 {
         let size = if index % 2 == 0 { 500 } else { 70_000 + index as usize };
         let mut bytes = BytesMut::new();
@@ -304,7 +303,7 @@ fn a_track_that_begins_before_the_first_time_wraps_below_zero() {
     assert_eq!(pes(&events, AUDIO_PID)[0].pts, Some(-5));
 }
 
-/// The index of the packets of a PID, in order.
+/// The indices of a PID's packets.
 fn packets_of(bytes: &[u8], pid: u16) -> Vec<usize> {
     let is = |packet: &[u8]| u16::from_be_bytes([packet[1] & 0x1f, packet[2]]) == pid;
     let packets = bytes.chunks(PACKET_BYTES).enumerate();
@@ -332,7 +331,7 @@ fn a_lost_packet_costs_the_pes_it_belonged_to_and_no_other() {
             _ if index == last => {
                 assert_eq!(lost(&events), [(Some(VIDEO_PID), LostReason::Truncated)]);
             }
-            // Nothing came before, so nothing is known to be missing.
+            // The loss of the very first packet cannot be detected.
             _ if index == first => assert_eq!(lost(&events), []),
             _ => assert!(lost(&events).contains(&(Some(VIDEO_PID), LostReason::Continuity))),
         }
@@ -351,7 +350,7 @@ fn a_repeated_packet_is_ignored_and_sixteen_lost_are_noticed() {
     let twice: Vec<u8> =
         bytes.chunks(PACKET_BYTES).flat_map(|packet| [packet, packet].concat()).collect();
     assert_eq!(pes(&demux(&twice, CHUNK_BYTES), VIDEO_PID), pes(&whole, VIDEO_PID));
-    // Sixteen packets less leave the counter as it was.
+    // Losing sixteen packets wraps the counter.
     let gone = packets_of(&bytes, VIDEO_PID)[5..21].to_vec();
     let packets = bytes.chunks(PACKET_BYTES).enumerate();
     let rest: Vec<u8> = packets
@@ -425,7 +424,7 @@ fn a_new_program_map_ends_and_begins_tracks() {
     assert_eq!(pes(&events, VIDEO_PID).len(), 2);
 }
 
-/// A packet with one section: the table's number, its extension and its body.
+/// A packet with one section: table id, extension and body.
 fn table(pid: u16, id: u8, extension: u16, body: &[u8]) -> Vec<u8> {
     let mut section = vec![id];
     section.extend((0xb000 | (9 + body.len()) as u16).to_be_bytes());
@@ -491,7 +490,7 @@ fn of_two_programs_with_media_the_first_of_the_list_is_taken_whichever_comes_fir
     let mut two = table(0x21, 2, 2, &[0xe0, 0x52, 0xf0, 0, 0x1b, 0xe0, 0x52, 0xf0, 0]);
     let track = |pid| track(pid, StreamCodec::H264);
     assert_eq!(demux(&[&list[..], &two, &one].concat(), 188), [track(0x51)]);
-    // The first may never say what it has.
+    // The first program's PMT may never arrive.
     assert_eq!(demux(&[&list[..], &two].concat(), 188), []);
     let again = two.clone();
     two[3] += 1;

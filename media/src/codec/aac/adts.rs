@@ -1,28 +1,26 @@
 //! ADTS (ISO/IEC 14496-3 §1.A.2): AAC with a header before every frame, as in MPEG-TS.
-//!
-//! Not here: putting together what spans packets; a frame cut at the data's end is left over.
 
 use super::rate_at;
 use crate::codec::CodecError;
 use crate::codec::bits::BitReader;
 
-/// Bytes of a header without CRC.
+/// Size of a header without CRC.
 pub const HEADER_BYTES: usize = 7;
-/// `aac_frame_length` has 13 bits and counts the header.
+/// `aac_frame_length` has 13 bits and includes the header.
 pub const FRAME_BYTES_MAX: usize = (1 << 13) - 1;
 
-/// What an ADTS header says.
+/// A parsed ADTS header.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct AdtsHeader {
     /// Audio object type, 1 to 4; 2 is LC.
     pub object_type: u8,
-    /// Samples a second.
+    /// In Hz.
     pub sample_rate: u32,
     /// `channel_configuration`, 0 to 7.
     pub channel_configuration: u8,
-    /// Bytes of the frame with its header.
+    /// Frame size, including the header.
     pub frame_bytes: usize,
-    /// Bytes of the header with its CRC.
+    /// Header size, including the CRC.
     pub header_bytes: usize,
     /// Raw data blocks in the frame, 1 to 4, each of 1024 samples.
     pub blocks: u8,
@@ -34,7 +32,7 @@ impl AdtsHeader {
     /// Reads the header at the start of `data`.
     ///
     /// # Errors
-    /// `data` is short, does not start with a sync word, or the header contradicts itself.
+    /// `data` is too short, does not start with a sync word, or the header is inconsistent.
     pub fn parse(data: &[u8]) -> Result<Self, CodecError> {
         let mut r = BitReader::new(data, "ADTS header");
         let sync = r.bits(12)?;
@@ -73,48 +71,49 @@ impl AdtsHeader {
     }
 }
 
-/// One raw data block: what a frame on the bus carries.
+/// One raw data block, which is one frame on the bus.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct AdtsFrame<'a> {
-    /// The header over it.
+    /// The header of its ADTS frame.
     pub header: AdtsHeader,
     /// The raw data block.
     pub data: &'a [u8],
 }
 
-/// Walks the raw data blocks of ADTS data, passing over bytes that are none; made by
-/// [`AdtsFrames::new`]. An ADTS frame of several blocks gives each; that takes the positions which
-/// only headers with CRC have, so without them it gives an error and goes on with the next.
+/// Iterates over the raw data blocks of ADTS data, skipping garbage.
+///
+/// Splitting a frame of several blocks needs the block positions, which only headers with a CRC
+/// have. Without them the frame yields an error and iteration continues.
 #[derive(Clone, Debug)]
 pub struct AdtsFrames<'a> {
     rest: &'a [u8],
     skipped: usize,
-    /// Of the frame being walked: its header, the bytes before the block, and which is next.
+    /// The current frame: its header, its bytes and the index of its next block.
     open: Option<(AdtsHeader, &'a [u8], u8)>,
     synced: bool,
 }
 
 impl<'a> AdtsFrames<'a> {
-    /// The frames of `data`, such as a PES packet's payload.
+    /// Iterates over `data`, such as a PES packet's payload.
     #[must_use]
     pub fn new(data: &'a [u8]) -> Self {
         Self { rest: data, skipped: 0, open: None, synced: true }
     }
 
-    /// Bytes so far that were no frame.
+    /// Bytes of garbage skipped so far.
     #[must_use]
     pub fn skipped(&self) -> usize {
         self.skipped
     }
 
-    /// What is left when the iterator has ended: the start of a frame that is cut at the end, to
-    /// be put before the data that comes next. At most [`FRAME_BYTES_MAX`] bytes.
+    /// After iteration, the start of an incomplete last frame, to be prepended to the next data. At
+    /// most [`FRAME_BYTES_MAX`] bytes.
     #[must_use]
     pub fn remainder(&self) -> &'a [u8] {
         self.rest
     }
 
-    /// The next whole ADTS frame, after garbage if need be.
+    /// The next complete ADTS frame, skipping garbage.
     fn next_frame(&mut self) -> Option<(AdtsHeader, &'a [u8])> {
         while !self.rest.is_empty() {
             match AdtsHeader::parse(self.rest) {
@@ -135,7 +134,8 @@ impl<'a> AdtsFrames<'a> {
         None
     }
 
-    /// Out of sync, a header counts only when another follows the frame, or its end is the data's.
+    /// While out of sync, a header is accepted only if a sync word or the end of the data follows
+    /// its frame.
     fn plausible(&self, header: &AdtsHeader) -> bool {
         let after = self.rest.get(header.frame_bytes..).unwrap_or_default();
         self.synced
@@ -156,7 +156,7 @@ impl<'a> AdtsFrames<'a> {
         if !header.crc {
             return Some(Err(CodecError::Unsupported("ADTS with several blocks and no CRC")));
         }
-        // Positions count from the first block; every block is followed by a CRC of 2 bytes.
+        // Positions are relative to the first block; a 2-byte CRC follows every block.
         let position = |index: u8| -> Option<usize> {
             match index {
                 0 => Some(0),

@@ -1,7 +1,7 @@
-//! AAC in LATM with LOAS headers (ISO/IEC 14496-3 §1.7), as broadcasters send it in MPEG-TS: the same raw data
-//! blocks as elsewhere, at any bit, with their AudioSpecificConfig repeated in the stream.
+//! AAC in LATM with LOAS headers (ISO/IEC 14496-3 §1.7), as broadcasters send it in MPEG-TS.
 //!
-//! One program with one layer, as all known encoders make it. Not here: putting together what spans packets.
+//! Raw data blocks are not byte-aligned, and the AudioSpecificConfig is repeated in band. Only one
+//! program with one layer is supported, which is what all known encoders produce.
 
 use bytes::Bytes;
 
@@ -9,10 +9,11 @@ use super::{AacConfig, OBJECT_LC, OBJECT_PS, OBJECT_SBR, object_type_of, sample_
 use crate::codec::CodecError;
 use crate::codec::bits::BitReader;
 
-/// Bytes of a LOAS header.
+/// Size of a LOAS header.
 pub const HEADER_BYTES: usize = 3;
 
-/// Bytes of the LOAS frame at the start of `data`, with its header; none where none begins there.
+/// Size of the LOAS frame at the start of `data`, including its header; `None` if no frame starts
+/// there.
 #[must_use]
 pub fn frame_bytes(data: &[u8]) -> Option<usize> {
     let [first, second, third, ..] = *data else { return None };
@@ -20,31 +21,32 @@ pub fn frame_bytes(data: &[u8]) -> Option<usize> {
     is_sync.then_some(HEADER_BYTES + (usize::from(second & 0x1f) << 8 | usize::from(third)))
 }
 
-/// How the stream's frames are packed.
+/// The stream's `StreamMuxConfig`.
 #[derive(Clone, Debug)]
 struct Layout {
     config: AacConfig,
-    /// Blocks in a frame.
+    /// Blocks per frame.
     blocks: u8,
 }
 
-/// Follows the configuration of a LATM stream.
+/// Parses a LATM stream and tracks its configuration.
 #[derive(Debug, Default)]
 pub struct LatmStream {
     layout: Option<Layout>,
 }
 
 impl LatmStream {
-    /// The configuration in force.
+    /// The current configuration.
     #[must_use]
     pub fn config(&self) -> Option<&AacConfig> {
         self.layout.as_ref().map(|layout| &layout.config)
     }
 
-    /// Takes a whole LOAS frame; gives its raw data blocks. None before the configuration has come.
+    /// Returns the raw data blocks of a complete LOAS frame; empty until a configuration has
+    /// arrived.
     ///
     /// # Errors
-    /// It is cut short, or packed in a way that this server does not read.
+    /// The frame is truncated or uses an unsupported form of LATM.
     pub fn take(&mut self, frame: &[u8]) -> Result<Vec<Bytes>, CodecError> {
         let element = frame.get(HEADER_BYTES..).unwrap_or_default();
         let mut r = BitReader::new(element, "LATM frame");
@@ -101,11 +103,11 @@ fn layout(r: &mut BitReader<'_>) -> Result<Layout, CodecError> {
         specific_config(r, bits)?
     };
     if r.byte(3)? != 0 {
-        return Err(OTHER); // frames of fixed length
+        return Err(OTHER); // fixed-length frames
     }
     r.skip(8)?; // latmBufferFullness
     if r.flag()? {
-        // otherDataLenBits: the data itself follows the blocks, where nobody looks.
+        // otherDataLenBits: the data itself follows the blocks and is ignored.
         if version {
             number(r)?;
         } else {
@@ -127,7 +129,7 @@ fn number(r: &mut BitReader<'_>) -> Result<u32, CodecError> {
     r.bits(8 * bytes)
 }
 
-/// Reads an AudioSpecificConfig of so many bits, which need not begin with a byte.
+/// Reads an AudioSpecificConfig of length `bits`, which need not be byte-aligned.
 fn specific_config(r: &mut BitReader<'_>, bits: usize) -> Result<AacConfig, CodecError> {
     if bits > 8 * super::ASC_BYTES_MAX {
         let value = bits as u64;
@@ -141,7 +143,7 @@ fn specific_config(r: &mut BitReader<'_>, bits: usize) -> Result<AacConfig, Code
     AacConfig::from_asc(&asc)
 }
 
-/// Passes over an AudioSpecificConfig whose length nobody says.
+/// Skips an AudioSpecificConfig whose length is not signalled.
 fn skip_specific_config(r: &mut BitReader<'_>) -> Result<(), CodecError> {
     let mut object_type = object_type_of(r)?;
     sample_rate_of(r)?;
@@ -171,7 +173,7 @@ mod tests {
         if let Some(config) = config {
             bits = bits.bits(0b01, 2).bits(blocks.len() as u32 - 1, 6).bits(0, 7);
             let asc = config.to_asc();
-            // AAC-LC: five bits, a rate's index, channels and three flags.
+            // AAC-LC: object type, sample rate index, channels and three flags.
             bits = bits.bits(u32::from(asc[0]), 8).bits(u32::from(asc[1]), 8);
             bits = bits.bits(0, 3).bits(0xff, 8).bits(0, 2);
         }

@@ -1,6 +1,4 @@
 //! AAC headers (ISO/IEC 14496-3 AudioSpecificConfig; ADTS; LATM).
-//!
-//! Not here: decoding.
 
 pub mod adts;
 pub mod latm;
@@ -13,18 +11,18 @@ use bytes::Bytes;
 use super::CodecError;
 use super::bits::BitReader;
 
-/// An AudioSpecificConfig and what it says.
+/// An AudioSpecificConfig and its parsed fields.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AacConfig {
-    /// The AudioSpecificConfig as it came.
+    /// The raw AudioSpecificConfig.
     pub asc: Bytes,
     /// Audio object type: 2 is LC, 5 is HE, 29 is HE v2.
     pub object_type: u8,
-    /// Samples a second of the core (for HE, half of what is heard).
+    /// Sample rate of the core in Hz (for HE, half the output rate).
     pub sample_rate: u32,
     /// Channels of the core.
     pub channels: u8,
-    /// Samples a frame at `sample_rate`: 1024 or 960.
+    /// Samples per frame at `sample_rate`: 1024 or 960.
     pub frame_samples: u16,
 }
 
@@ -34,12 +32,12 @@ const SAMPLE_RATES: [u32; 13] = [
     7_350,
 ];
 
-/// The index whose rate follows as a number of 24 bits.
+/// The index that is followed by an explicit 24-bit rate.
 const RATE_ESCAPE: usize = 15;
 const OBJECT_LC: u8 = 2;
 const OBJECT_SBR: u8 = 5;
 const OBJECT_PS: u8 = 29;
-/// An AudioSpecificConfig that this server reads has less than 16 bytes; encoders add padding.
+/// Supported AudioSpecificConfigs are shorter than 16 bytes, but encoders add padding.
 pub(crate) const ASC_BYTES_MAX: usize = 64;
 
 impl AacConfig {
@@ -49,10 +47,10 @@ impl AacConfig {
         format!("mp4a.40.{}", self.object_type)
     }
 
-    /// The configuration of plain AAC-LC with 1024 samples a frame.
+    /// The configuration of plain AAC-LC with 1024 samples per frame.
     ///
     /// # Errors
-    /// The rate is 0 or above 24 bits, or no channel configuration has `channels`.
+    /// The rate is 0 or exceeds 24 bits, or no channel configuration has `channels`.
     pub fn lc(sample_rate: u32, channels: u8) -> Result<Self, CodecError> {
         let configuration = match channels {
             1..=6 => channels,
@@ -83,10 +81,10 @@ impl AacConfig {
 
     /// Reads an AudioSpecificConfig (ISO/IEC 14496-3 §1.6.2.1): AAC-LC, alone or with SBR (HE) and
     /// parametric stereo (HE v2), signalled hierarchically or by the backward-compatible
-    /// extension. SBR that nothing signals cannot be seen here.
+    /// extension. Implicitly signalled SBR is not detected.
     ///
     /// # Errors
-    /// It is malformed, or another object type, or has channels that no channel configuration stands for.
+    /// It is malformed, has another object type, or its channels match no channel configuration.
     pub fn from_asc(asc: &[u8]) -> Result<Self, CodecError> {
         if asc.len() > ASC_BYTES_MAX {
             let value = asc.len() as u64;
@@ -124,11 +122,12 @@ impl AacConfig {
         Ok(Self { asc, object_type, sample_rate, channels, frame_samples })
     }
 
-    /// The configuration of an ADTS frame, and its block without a program configuration element. Encoders
-    /// send that with their first frame alone: `last` is what the one before had.
+    /// Returns the configuration of an ADTS frame, and its block without any program configuration
+    /// element. Encoders send that element only in their first frame, so `last` supplies the
+    /// previous frame's configuration.
     ///
     /// # Errors
-    /// Another profile than LC, or channels that no channel configuration stands for, or that are not
+    /// The profile is not LC, or the channels match no channel configuration or have not been
     /// described yet.
     pub fn from_adts<'a>(
         frame: &adts::AdtsFrame<'a>,
@@ -157,7 +156,7 @@ impl AacConfig {
     }
 }
 
-/// How many channels a channel configuration has (§1.6.3.5).
+/// The channel count of a channel configuration (§1.6.3.5).
 fn channels_of(configuration: u8) -> Result<u8, CodecError> {
     match configuration {
         1..=6 => Ok(configuration),
@@ -192,8 +191,8 @@ fn rate_at(index: usize) -> Result<u32, CodecError> {
     SAMPLE_RATES.get(index).copied().ok_or(CodecError::Invalid { what, value })
 }
 
-/// The backward-compatible extension after the core's configuration (§1.6.2.1): the object type
-/// that it makes of LC. What follows the core and is no extension is padding.
+/// Reads the backward-compatible extension after an LC core (§1.6.2.1) and returns the resulting
+/// object type. Any other trailing data is padding.
 fn extension_of(r: &mut BitReader<'_>) -> Result<u8, CodecError> {
     const SBR_SYNC: u32 = 0x2b7;
     const PS_SYNC: u32 = 0x548;

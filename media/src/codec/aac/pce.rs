@@ -1,22 +1,22 @@
-//! The program configuration element (ISO/IEC 14496-3 §4.4.1.1), by which encoders describe channels
-//! that no number stands for, and some, as ffmpeg for 5.1 with speakers at the sides, channels that one
-//! does.
+//! The program configuration element (ISO/IEC 14496-3 §4.4.1.1), which describes a channel layout
+//! explicitly.
 //!
-//! Players of MP4 mostly know the numbers alone. Not here: elements that a frame has beside it.
+//! Some encoders use it even for standard layouts (ffmpeg for 5.1 with side speakers). Most MP4
+//! players only support numbered channel configurations, so it is mapped to one.
 
 use crate::codec::CodecError;
 use crate::codec::bits::BitReader;
 
-/// Where a raw data block begins with such an element (`ID_PCE`).
+/// `ID_PCE`: a raw data block starts with such an element.
 const ID: u8 = 5;
 const UNNUMBERED: CodecError =
     CodecError::Unsupported("these channels of AAC: send mono, stereo or 5.1 (ffmpeg: -ac 2)");
 
-/// Reads an element; what it is part of must begin at the reader's first bit. Gives the channel configuration
-/// (§1.6.3.5) under which decoders find the same channels in the same order.
+/// Reads an element and returns the channel configuration (§1.6.3.5) with the same channels in the
+/// same order. The enclosing structure must start at the reader's first bit.
 ///
 /// # Errors
-/// It is cut short, or no number stands for it.
+/// It is truncated, or no channel configuration matches.
 pub(super) fn read(r: &mut BitReader<'_>) -> Result<u8, CodecError> {
     r.skip(4 + 2 + 4)?; // tag, object type, sampling frequency
     let (front, side, back) = (r.byte(4)?, r.byte(4)?, r.byte(4)?);
@@ -26,7 +26,7 @@ pub(super) fn read(r: &mut BitReader<'_>) -> Result<u8, CodecError> {
             r.skip(mixdown_bits)?;
         }
     }
-    // Which of the elements are pairs, from the front to the back.
+    // One bit per element, front to back: whether it is a channel pair.
     let mut pairs = 0;
     let elements = front + side + back;
     for _ in 0..elements {
@@ -44,17 +44,17 @@ pub(super) fn read(r: &mut BitReader<'_>) -> Result<u8, CodecError> {
         (3, 0b010, 0) => Ok(4),
         (3, 0b011, 0) => Ok(5),
         (3, 0b011, 1) => Ok(6),
-        // Three in front: with speakers at the sides and the back it is another order.
+        // Three front elements only: 7.1 with side and back speakers has a different order.
         (4, 0b0111, 1) if front == 3 => Ok(7),
         _ => Err(UNNUMBERED),
     }
 }
 
-/// Reads the element that a raw data block begins with, if it does. Gives the channel configuration and
-/// what follows, which begins with a byte.
+/// Strips the element from the start of a raw data block, if present. Returns the channel
+/// configuration and the rest of the block, which is byte-aligned.
 ///
 /// # Errors
-/// As of [`read`].
+/// See [`read`].
 pub(super) fn take(block: &[u8]) -> Result<Option<(u8, &[u8])>, CodecError> {
     let mut r = BitReader::new(block, "program configuration element");
     if r.byte(3)? != ID {

@@ -19,7 +19,7 @@ fn audio_specific_configs_are_read() {
     assert_eq!(said("eb098800"), Ok((29, 24_000, 1, 1_024)));
     assert_eq!(said("131056e598"), Ok((5, 24_000, 2, 1_024)));
     assert_eq!(said("130856e59d4880"), Ok((29, 24_000, 1, 1_024)));
-    // SBR announced as absent.
+    // SBR signalled as absent.
     assert_eq!(said("119056e500"), Ok((2, 48_000, 2, 1_024)));
 }
 
@@ -55,8 +55,7 @@ fn what_cannot_be_carried_is_refused_by_name() {
 
 #[test]
 fn channels_that_are_described_are_known_by_their_number() {
-    // What ffmpeg writes for 5.1 with speakers at the sides: in MP4 or FLV, and before the first frame of
-    // ADTS.
+    // What ffmpeg writes for 5.1 with side speakers: in MP4 or FLV, and in the first ADTS frame.
     let comment = "0c 4c61766336332e312e313032";
     let asc = hex(&format!("118004c80500010880{comment}56e500"));
     let config = AacConfig::lc(48_000, 6).unwrap();
@@ -97,7 +96,7 @@ fn adts_headers_are_written_and_read_back() {
     assert_eq!((header.frame_bytes, header.header_bytes, header.blocks), (10, 7, 1));
     let found = AdtsFrames::new(&bytes).next().unwrap().unwrap();
     assert_eq!(AacConfig::from_adts(&found, None), Ok((config.clone(), &[1, 2, 3][..])));
-    // ffmpeg's own.
+    // A header written by ffmpeg.
     let header = AdtsHeader::parse(&hex("fff150802b3ffc")).unwrap();
     assert_eq!((header.sample_rate, header.channel_configuration), (44_100, 2));
     assert_eq!(header.frame_bytes, 345);
@@ -108,7 +107,7 @@ fn adts_headers_are_written_and_read_back() {
 fn frames_are_found_behind_garbage_and_a_cut_one_is_left_over() {
     let config = AacConfig::lc(48_000, 2).unwrap();
     let (one, two) = (frame(&config, &[1; 20]), frame(&config, &[2; 30]));
-    // The garbage holds a false sync word.
+    // The garbage contains a false sync word.
     let garbage = hex("00ff fff1 4c80 0140 1ffc 22");
     let data = [&one[..], &garbage, &two, &one, &two[..9]].concat();
     let mut frames = AdtsFrames::new(&data);

@@ -16,7 +16,7 @@ fn stamp(ticks: i64) -> Option<FrameStamp> {
     Some(FrameStamp { pts: time, dts: time })
 }
 
-/// The units of frame `n`: a keyframe each ten, each of two slices.
+/// The NAL units of frame `n`: two slices; every tenth frame is a keyframe.
 fn frame(n: u32) -> Vec<Vec<u8>> {
     let is_idr = n.is_multiple_of(10);
     let first = TestSlice { is_idr, frame: n % 10, order: n % 10 * 2, ..TestSlice::default() };
@@ -28,7 +28,7 @@ fn frame(n: u32) -> Vec<Vec<u8>> {
     units
 }
 
-/// The time of each frame, and the numbers of its slices.
+/// Each frame's PTS and the frame numbers found in its slices.
 fn drain(assembler: &mut H264) -> Vec<(i64, Vec<u8>)> {
     let frames = std::iter::from_fn(|| assembler.poll()).map(|found| {
         let TimedUnit { unit, stamp } = found.unwrap();
@@ -53,7 +53,7 @@ fn bytes_cut_anywhere_give_every_frame_its_time() {
         let mut assembler = H264::default();
         for (number, piece) in stream.chunks(size).enumerate() {
             let begin = number * size;
-            // A time stamp is that of the first frame that begins in the piece.
+            // A timestamp belongs to the first frame that starts in the chunk.
             let first = starts.iter().position(|at| (begin..begin + size).contains(at));
             assembler.push_bytes(piece, first.and_then(|n| stamp(n as i64 * STEP)));
         }
@@ -112,7 +112,7 @@ fn headers_in_a_piece_of_their_own_belong_to_the_frame_after_them() {
         let units = frame(n);
         let slices = units.len() - 2;
         let time = i64::from(n) * STEP;
-        // Their stamp may be of another time, or missing.
+        // The headers' timestamp may be wrong or missing.
         assembler.push_bytes(&annex_b(&units[..slices]), stamp(time - 700).filter(|_| n % 20 == 0));
         assembler.push_bytes(&annex_b(&units[slices..]), stamp(time));
     }

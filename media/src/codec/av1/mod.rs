@@ -1,6 +1,4 @@
 //! AV1 headers (AV1 Bitstream & Decoding Process Specification; AV1 in ISOBMFF).
-//!
-//! Not here: RTP aggregation.
 
 mod obu;
 mod sequence;
@@ -13,7 +11,7 @@ use bytes::Bytes;
 
 use super::{CodecError, FrameRate, Resolution, VideoRange};
 
-/// The sequence header and what it says.
+/// The sequence header and its parsed fields.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Av1Config {
     /// The sequence header OBU, with size field.
@@ -40,7 +38,7 @@ pub struct Av1Config {
     pub frame_rate: Option<FrameRate>,
 }
 
-/// Sequence headers are some ten bytes; with every operating point below a few hundred.
+/// Sequence headers have about ten bytes, or a few hundred with all operating points.
 const SEQUENCE_HEADER_BYTES_MAX: usize = 1_024;
 
 impl Av1Config {
@@ -54,7 +52,7 @@ impl Av1Config {
     /// Reads a sequence header OBU, with or without size field.
     ///
     /// # Errors
-    /// It is no sequence header, is cut short, or breaks the specification.
+    /// It is not a sequence header, is truncated, or violates the specification.
     pub fn from_sequence_header(unit: &[u8]) -> Result<Self, CodecError> {
         let first =
             Obus::new(unit).next().ok_or(CodecError::Truncated("AV1 sequence header"))??;
@@ -78,10 +76,10 @@ impl Av1Config {
         header.and_then(|header| sequence::range(header.payload).ok()).unwrap_or_default()
     }
 
-    /// Reads an `av1C` record (AV1 in ISOBMFF §2.3), whose `configOBUs` must hold the header.
+    /// Reads an `av1C` record (AV1 in ISOBMFF §2.3), whose `configOBUs` must contain the header.
     ///
     /// # Errors
-    /// It is cut short, of another version, or without a sequence header.
+    /// It is truncated, has another version, or lacks a sequence header.
     pub fn from_av1c(record: &[u8]) -> Result<Self, CodecError> {
         let (head, units) = record.split_at_checked(4).ok_or(CodecError::Truncated("av1C"))?;
         let version = head.first().copied().unwrap_or(0);

@@ -1,10 +1,8 @@
-//! Open bitstream units (AV1 §5.3): walking over them, and writing them with a size field.
-//!
-//! Not here: what they hold.
+//! Reads and writes open bitstream units (AV1 §5.3).
 
 use crate::codec::CodecError;
 
-/// OBUs in one temporal unit; tiles and metadata make some tens at most.
+/// Maximum OBUs per temporal unit; real ones have a few dozen at most.
 const OBUS_MAX: usize = 1_024;
 
 /// `obu_type`.
@@ -71,9 +69,9 @@ impl ObuType {
 pub struct Obu<'a> {
     /// Its type.
     pub kind: ObuType,
-    /// `temporal_id` and `spatial_id`, where the header has an extension.
+    /// `temporal_id` and `spatial_id`, if the header has an extension.
     pub extension: Option<u8>,
-    /// Whether it came with a size field.
+    /// Whether it had a size field.
     pub has_size: bool,
     /// What follows the header and size.
     pub payload: &'a [u8],
@@ -89,7 +87,7 @@ impl Obu<'_> {
     }
 }
 
-/// The OBUs of a temporal unit. One without a size field reaches to the end.
+/// Iterates over the OBUs of a temporal unit. An OBU without a size field extends to the end.
 #[derive(Clone, Debug)]
 pub struct Obus<'a> {
     rest: &'a [u8],
@@ -97,7 +95,7 @@ pub struct Obus<'a> {
 }
 
 impl<'a> Obus<'a> {
-    /// Walks over `data`.
+    /// Iterates over `data`.
     #[must_use]
     pub fn new(data: &'a [u8]) -> Self {
         Self { rest: data, count: 0 }

@@ -1,6 +1,4 @@
-//! The sequence header's syntax (AV1 §5.5).
-//!
-//! Not here: the OBU around it (`obu`).
+//! Parses the sequence header (AV1 §5.5).
 
 use bytes::Bytes;
 
@@ -11,10 +9,10 @@ const COLOUR_PRIMARIES_BT_709: u32 = 1;
 const TRANSFER_SRGB: u32 = 13;
 const MATRIX_IDENTITY: u32 = 0;
 const UNSPECIFIED: u32 = 2;
-/// `select_screen_content_tools` and `select_integer_mv`: chosen frame by frame.
+/// `select_screen_content_tools` and `select_integer_mv`: chosen per frame.
 const SELECT: u32 = 2;
 
-/// What comes before the sizes.
+/// The fields before the frame size.
 struct Points {
     level: u8,
     tier: u8,
@@ -27,7 +25,7 @@ pub(super) fn parse(payload: &[u8], own: Bytes) -> Result<Av1Config, CodecError>
     read(payload, own).map(|(config, _)| config)
 }
 
-/// The dynamic range that such a payload declares.
+/// The dynamic range declared in a sequence header's payload.
 pub(super) fn range(payload: &[u8]) -> Result<VideoRange, CodecError> {
     read(payload, Bytes::new()).map(|(_, range)| range)
 }
@@ -97,20 +95,20 @@ fn operating_points(bits: &mut BitReader<'_>) -> Result<Points, CodecError> {
     Ok(Points { level, tier, frame_rate, reduced: false })
 }
 
-/// `timing_info()` (§5.5.3): a rate only where pictures come at equal distances.
+/// `timing_info()` (§5.5.3): the frame rate, if it is constant.
 fn timing_info(bits: &mut BitReader<'_>) -> Result<Option<FrameRate>, CodecError> {
     let (ticks, scale) = (bits.bits(32)?, bits.bits(32)?);
     if !bits.flag()? {
         return Ok(None);
     }
-    // num_ticks_per_picture_minus_1, as uvlc(), which is ue(v) under another name.
+    // num_ticks_per_picture_minus_1; uvlc() is the same code as ue(v).
     let per_picture = bits.ue()?.saturating_add(1);
     let den = u64::from(ticks) * u64::from(per_picture);
     let rate = u32::try_from(den).ok().filter(|den| *den > 0 && scale > 0);
     Ok(rate.map(|den| FrameRate { num: scale, den }))
 }
 
-/// Everything from the frame ids to the film grain's neighbours, of which nothing is kept.
+/// Skips the fields from the frame ids to `enable_restoration`.
 fn tools(bits: &mut BitReader<'_>, reduced: bool) -> Result<(), CodecError> {
     if !reduced && bits.flag()? {
         bits.skip(4 + 3)?;

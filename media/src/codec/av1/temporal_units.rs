@@ -1,57 +1,53 @@
-//! Turns the temporal units that an ingest receives into what the bus carries.
-//!
-//! Not here: times, RTP.
+//! Converts AV1 temporal units to the bus's format.
 
 use bytes::Bytes;
 
 use super::{Av1Config, Obu, ObuType, Obus};
 use crate::codec::{AccessUnit, BitReader, CodecError};
 
-/// What a track's temporal units have said so far. One a track.
+/// Converts one track's temporal units.
 ///
-/// A keyframe is a temporal unit whose first frame is a shown key frame, with a sequence header
-/// known: its own, or the configuration's, which is then put in front of it, so that a viewer who
-/// joins there has it.
+/// A keyframe is a temporal unit that starts with a shown key frame while a sequence header is
+/// known. If it has none of its own, the configuration's is prepended for viewers who join there.
 #[derive(Debug, Default)]
 pub struct TemporalUnits {
     config: Option<Av1Config>,
-    /// Frames that are not shown, whose temporal unit ends with one that is (§7.5).
+    /// Hidden frames waiting for the shown frame that ends their temporal unit (§7.5).
     hidden: Vec<u8>,
 }
 
-/// Bytes of frames that are not shown at most; more are dropped.
+/// Maximum size of the waiting hidden frames; beyond it they are dropped.
 const HIDDEN_BYTES_MAX: usize = 16 << 20;
 
 impl TemporalUnits {
-    /// A track of which nothing is known.
+    /// Creates a converter without a configuration.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Sets the configuration that came out of band (an `av1C`). The next keyframe does not report
-    /// it again.
+    /// Sets an out-of-band configuration (`av1C`). The next keyframe does not report it again.
     pub fn set_config(&mut self, config: Av1Config) {
         self.config = Some(config);
     }
 
-    /// The configuration in force.
+    /// The current configuration.
     #[must_use]
     pub fn config(&self) -> Option<&Av1Config> {
         self.config.as_ref()
     }
 
-    /// Takes a temporal unit, of OBUs with size fields (the last may lack its own), or a part of one: the payload
-    /// is empty until its last frame, the one that is shown, has come. Temporal delimiters, padding and tile lists
-    /// are left out; the payload is copied once.
+    /// Converts a temporal unit, or part of one: the payload is empty until the shown frame
+    /// arrives. Only the last OBU may lack a size field. Temporal delimiters, padding and tile
+    /// lists are dropped; the payload is copied once.
     ///
     /// # Errors
-    /// A malformed OBU or sequence header. The unit is lost; the tracker goes on.
+    /// An OBU or sequence header is malformed. The unit is dropped; the converter remains usable.
     pub fn take(&mut self, data: &[u8]) -> Result<AccessUnit<Av1Config>, CodecError> {
         let mut config_changed = None;
         let (mut own_header, mut shown) = (false, false);
         let mut payload = std::mem::take(&mut self.hidden);
-        // What comes before a keyframe is of no use to who joins there.
+        // A unit that starts with hidden frames is not a keyframe.
         let mut keyframe = Some(false).filter(|_| !payload.is_empty());
         payload.reserve(data.len() + 16);
         for unit in Obus::new(data) {
@@ -103,14 +99,14 @@ fn is_shown(payload: &[u8]) -> bool {
     payload.first().is_some_and(|bits| bits & 0x90 != 0)
 }
 
-/// The first bits of `uncompressed_header()` (§5.9.2), for streams that are not still pictures:
-/// not `show_existing_frame`, `frame_type` 0, `show_frame`.
+/// The first bits of `uncompressed_header()` (§5.9.2), unless `still_picture` is set: not
+/// `show_existing_frame`, `frame_type` 0, `show_frame`.
 fn is_shown_key_frame(payload: &[u8]) -> bool {
     let mut bits = BitReader::new(payload, "AV1 frame header");
     matches!((bits.flag(), bits.bits(2), bits.flag()), (Ok(false), Ok(0), Ok(true)))
 }
 
-/// Whether decoding can start at a temporal unit as the bus carries it.
+/// Whether decoding can start at a temporal unit in the bus's format.
 ///
 /// # Errors
 /// A malformed OBU.

@@ -1,7 +1,7 @@
 use super::*;
 use crate::codec::testing::torture;
 
-/// By libaom in real-time mode, 320x180, main profile.
+/// From libaom in real-time mode, 320x180, main profile.
 const SEQUENCE_HEADER: [u8; 13] =
     [0x0a, 0x0b, 0x00, 0x00, 0x00, 0x04, 0x3c, 0xfe, 0xcc, 0xda, 0xf9, 0x00, 0x40];
 const DELIMITER: [u8; 2] = [0x12, 0x00];

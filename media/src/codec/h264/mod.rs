@@ -1,6 +1,4 @@
 //! H.264 headers (ITU-T H.264, ISO/IEC 14496-15).
-//!
-//! Not here: splitting of byte streams (`nal`), RTP payloads.
 
 mod access_units;
 mod sets;
@@ -18,13 +16,13 @@ use bytes::Bytes;
 
 use super::{CodecError, FrameRate, InBandSets, Resolution};
 
-/// `nal_unit_type` (ITU-T H.264 Table 7-1), as far as this server looks at it.
+/// The `nal_unit_type` values used here (ITU-T H.264 Table 7-1).
 pub mod nal_type {
-    /// A slice of a picture that is not IDR.
+    /// A non-IDR slice.
     pub const SLICE: u8 = 1;
     /// Data partition A.
     pub const PARTITION_A: u8 = 2;
-    /// A slice of an IDR picture.
+    /// An IDR slice.
     pub const IDR: u8 = 5;
     /// Supplemental enhancement information.
     pub const SEI: u8 = 6;
@@ -44,7 +42,7 @@ pub fn unit_type(unit: &[u8]) -> u8 {
     unit.first().map_or(0, |byte| byte & 0x1f)
 }
 
-/// Parameter sets and what they say.
+/// Parameter sets and their parsed fields.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct H264Config {
     /// Sequence parameter sets as NAL units, ordered by id.
@@ -73,8 +71,8 @@ impl H264Config {
         format!("avc1.{:02x}{:02x}{:02x}", self.profile, self.constraints, self.level)
     }
 
-    /// Whether the headers leave open how many frames are reordered: [`Self::reorder_frames`] is
-    /// then the most that the level allows (§E.2.1), and the stream need not reorder any.
+    /// Whether the SPS does not declare the reorder depth. [`Self::reorder_frames`] is then the
+    /// level's maximum (§E.2.1), and the stream may not reorder at all.
     #[must_use]
     pub fn reorder_is_open(&self) -> bool {
         let sps = self.sps.first().and_then(|set| Sps::parse(set).ok());
@@ -85,7 +83,7 @@ impl H264Config {
     /// gives profile, size and rate.
     ///
     /// # Errors
-    /// A set is malformed, there is none of a kind, or there are more than an `avcC` box holds.
+    /// A set is malformed, an SPS or PPS is missing, or there are more than an `avcC` box can hold.
     pub fn from_parameter_sets(sps: Vec<Bytes>, pps: Vec<Bytes>) -> Result<Self, CodecError> {
         let mut sets = ParameterSets::default();
         for set in sps.into_iter().chain(pps) {
@@ -95,7 +93,7 @@ impl H264Config {
     }
 
     /// Reads an `AVCDecoderConfigurationRecord` (ISO/IEC 14496-15 §5.3.3.1): the configuration
-    /// and the bytes of a length prefix (1, 2 or 4).
+    /// and the size of a length prefix (1, 2 or 4 bytes).
     ///
     /// # Errors
     /// The record or a set in it is malformed.
@@ -132,7 +130,7 @@ impl H264Config {
     }
 }
 
-/// Sequence parameter sets in an `avcC`: a count of five bits.
+/// Maximum sequence parameter sets in an `avcC`: the count has five bits.
 pub(crate) const AVCC_SPS_MAX: usize = 31;
-/// Picture parameter sets in an `avcC`: a count of eight bits.
+/// Maximum picture parameter sets in an `avcC`: the count has eight bits.
 pub(crate) const AVCC_PPS_MAX: usize = 255;

@@ -1,6 +1,4 @@
-//! The parameter sets of an H.264 stream, gathered from out-of-band records and from the stream.
-//!
-//! Not here: when a change takes effect (`codec::access_unit`).
+//! The parameter sets of an H.264 stream, both out-of-band and in-band.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +21,7 @@ pub struct ParameterSets {
 }
 
 impl ParameterSets {
-    /// The SPS that a slice uses, and how the slice numbers its picture.
+    /// A slice's SPS and the numbering fields of its header.
     fn numbered(&self, slice: &[u8]) -> Option<(Sps, Numbered)> {
         let (sps, _) = self.pps.get(&Slice::parse(slice).ok()?.pps)?;
         let sps = Sps::parse(self.sps.get(sps)?).ok()?;
@@ -40,7 +38,7 @@ impl ParameterSets {
         Ok(self.pps.insert(id, (sps, unit.clone())) != Some((sps, unit)))
     }
 
-    /// Takes the sets of an `avcC` record; gives its length size.
+    /// Inserts the sets of an `avcC` record and returns its length size.
     pub(super) fn insert_avcc(&mut self, record: &[u8]) -> Result<u8, CodecError> {
         const CUT: CodecError = CodecError::Truncated("avcC");
         let (head, mut rest) = record.split_at_checked(5).ok_or(CUT)?;
@@ -98,8 +96,8 @@ impl InBandSets for ParameterSets {
         }
     }
 
-    /// Only the set of its id is compared: a stream may have all of them, and ask this of thousands
-    /// of units a frame.
+    /// Compares only the set with the same id: a stream may use all ids and have thousands of NAL
+    /// units per frame.
     fn holds(&self, unit: &[u8]) -> bool {
         let held = match unit_type(unit) {
             nal_type::SPS => sps_id(unit).ok().and_then(|id| self.sps.get(&id)),
@@ -132,7 +130,8 @@ impl InBandSets for ParameterSets {
     }
 
     fn place(unit: &[u8]) -> UnitPlace {
-        // `first_mb_in_slice` comes right behind the unit's header (§7.3.3); 0 is written as one bit.
+        // `first_mb_in_slice` directly follows the NAL header (§7.3.3); 0 is coded as a single 1
+        // bit.
         let is_first = unit.get(1).is_some_and(|flags| flags & 0x80 != 0);
         match unit_type(unit) {
             _ if is_slice(unit) && is_first => UnitPlace::First,

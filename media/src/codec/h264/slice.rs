@@ -1,19 +1,17 @@
 //! The start of an H.264 slice header, and the recovery point SEI message.
-//!
-//! Not here: anything a decoder would need beyond them.
 
 use super::{Sps, nal_type};
 use crate::codec::CodecError;
 use crate::codec::bits::BitReader;
 use crate::codec::nal::unescape;
 
-/// Bytes of a slice that hold what is read here: the codes have 32 bits of prefix and rest each at most,
-/// but real ones are far shorter, plus the header and emulation prevention.
+/// Bytes of a slice to unescape: enough for the NAL header, the fields read here in real streams,
+/// and emulation prevention.
 const HEAD_BYTES: usize = 32;
 
-/// What the first fields of a slice header say (§7.3.3).
+/// The first fields of a slice header (§7.3.3).
 pub(super) struct Slice {
-    /// The picture's first macroblock is this slice's.
+    /// The slice starts at the first macroblock.
     pub(super) first: bool,
     pub(super) intra: bool,
     pub(super) pps: u8,
@@ -34,13 +32,13 @@ impl Slice {
     }
 }
 
-/// How a slice header numbers its picture (§7.3.3).
+/// The frame number, field and picture order count of a slice header (§7.3.3).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Numbered {
     pub(super) frame: u32,
-    /// One field: whether the bottom one.
+    /// For a single field: whether it is the bottom one.
     pub(super) field: Option<bool>,
-    /// `pic_order_cnt_lsb`; 0 where there is none.
+    /// `pic_order_cnt_lsb`; 0 if absent.
     pub(super) order: u32,
 }
 
@@ -69,17 +67,16 @@ pub(super) fn is_slice(unit: &[u8]) -> bool {
     matches!(super::unit_type(unit), nal_type::SLICE | nal_type::PARTITION_A | nal_type::IDR)
 }
 
-/// Bytes of an SEI unit looked at for a recovery point: it stands before user data in practice.
+/// Bytes of an SEI unit searched for a recovery point, which in practice precedes user data.
 const SEI_BYTES_MAX: usize = 1_024;
 
-/// After how many frames decoding has recovered that starts at the recovery point of an SEI unit
-/// (`recovery_frame_cnt`, §D.1.8). A malformed SEI unit holds none: SEI never decides whether a picture can be
-/// decoded.
+/// The `recovery_frame_cnt` of an SEI unit's recovery point (§D.1.8). A malformed unit yields
+/// `None`, not an error: decoding never depends on SEI.
 pub(super) fn recovery_frames(unit: &[u8]) -> Option<u32> {
     const RECOVERY_POINT: usize = 6;
     let rbsp = unescape(unit, SEI_BYTES_MAX);
     let mut rest = rbsp.get(1..).unwrap_or_default();
-    // The trailing bits' byte is no message.
+    // The last byte is the RBSP trailing bits.
     while rest.len() > 1 {
         let (kind, after) = sei_number(rest)?;
         let (size, body) = sei_number(after)?;
@@ -92,7 +89,7 @@ pub(super) fn recovery_frames(unit: &[u8]) -> Option<u32> {
     None
 }
 
-/// A number in bytes of 255 and a last one below (§7.3.2.3.1), and what follows it.
+/// Reads a number coded as a run of 255s and a final byte (§7.3.2.3.1); also returns the rest.
 fn sei_number(data: &[u8]) -> Option<(usize, &[u8])> {
     let full = data.iter().take_while(|byte| **byte == 0xff).count();
     let (last, rest) = data.get(full..)?.split_first()?;

@@ -1,18 +1,16 @@
 //! The H.264 sequence parameter set (ITU-T H.264 §7.3.2.1.1).
-//!
-//! Not here: the VUI at its end (`vui`), picture parameter sets (`sets`).
 
 use super::vui::{self, Vui};
 use crate::codec::bits::BitReader;
 use crate::codec::nal::{PARAMETER_SET_BYTES_MAX, unescape};
 use crate::codec::{CodecError, FrameRate, PixelAspect, Resolution};
 
-/// Macroblocks of a picture at most: `MaxFS` of level 6.2 (Table A-1).
+/// Maximum macroblocks per frame: `MaxFS` of level 6.2 (Table A-1).
 const MACROBLOCKS_MAX: u32 = 139_264;
-/// Macroblocks of a row or column at most: `Sqrt(MaxFS * 8)` (§A.3.1).
+/// Maximum macroblocks per row or column: `Sqrt(MaxFS * 8)` (§A.3.1).
 const SIDE_MACROBLOCKS_MAX: u32 = 1_055;
 
-/// What a sequence parameter set says, as far as this server needs it.
+/// The fields of a sequence parameter set that Headwater uses.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Sps {
     /// `seq_parameter_set_id`, 0 to 31.
@@ -25,28 +23,28 @@ pub struct Sps {
     pub level: u8,
     /// `chroma_format_idc`, 0 to 3.
     pub chroma_format: u8,
-    /// Bits a luma sample, 8 to 14.
+    /// Bits per luma sample, 8 to 14.
     pub bit_depth_luma: u8,
-    /// Bits a chroma sample, 8 to 14.
+    /// Bits per chroma sample, 8 to 14.
     pub bit_depth_chroma: u8,
     /// After cropping.
     pub resolution: Resolution,
-    /// Pictures may be of two fields (`frame_mbs_only_flag` is not set).
+    /// Frames may be coded as two fields (`frame_mbs_only_flag` is not set).
     pub interlaced: bool,
-    /// The shape of its pixels, if they are not square.
+    /// Pixel aspect ratio, unless square.
     pub pixels: Option<PixelAspect>,
     /// From the VUI's timing information.
     pub frame_rate: Option<FrameRate>,
-    /// `fixed_frame_rate_flag`: the frame rate is kept.
+    /// `fixed_frame_rate_flag`.
     pub fixed_frame_rate: bool,
     /// `max_num_reorder_frames`, or what §E.2.1 infers without it.
     pub reorder_frames: u8,
-    /// `max_num_reorder_frames` was there.
+    /// Whether `max_num_reorder_frames` was present.
     pub reorder_declared: bool,
     pub(super) numbers: PictureNumbers,
 }
 
-/// What it takes to read how a slice header numbers its picture.
+/// The SPS fields needed to read a slice header's numbering.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct PictureNumbers {
     /// `separate_colour_plane_flag`.
@@ -63,7 +61,7 @@ impl Sps {
     /// Reads a sequence parameter set, a NAL unit with its header byte.
     ///
     /// # Errors
-    /// It is cut short, too long, or says what the specification forbids.
+    /// It is truncated, too long, or violates the specification.
     pub fn parse(unit: &[u8]) -> Result<Self, CodecError> {
         if unit.len() > PARAMETER_SET_BYTES_MAX {
             let value = unit.len() as u64;
@@ -84,7 +82,7 @@ impl Sps {
         r.ue_max("max_num_ref_frames", 16)?;
         r.skip(1)?; // gaps_in_frame_num_value_allowed_flag
         let picture = Picture::parse(&mut r, &format)?;
-        // It comes last: one that is cut short takes nothing else with it.
+        // The VUI is last, so a truncated one does not affect the other fields.
         let vui = if r.flag()? { vui::parse(&mut r).unwrap_or_default() } else { Vui::default() };
         let inferred = || {
             let baseline = profile == 66;
@@ -168,7 +166,8 @@ fn skip_scaling_list(r: &mut BitReader<'_>, size: usize) -> Result<(), CodecErro
     Ok(())
 }
 
-/// Reads the picture order count fields; gives `pic_order_cnt_type` and the bits of `pic_order_cnt_lsb`.
+/// Reads the picture order count fields; returns `pic_order_cnt_type` and the width of
+/// `pic_order_cnt_lsb`.
 fn picture_order(r: &mut BitReader<'_>) -> Result<(u32, u32), CodecError> {
     let order_type = r.ue_max("pic_order_cnt_type", 2)?;
     let mut order_bits = 0;
@@ -231,7 +230,7 @@ impl Picture {
     }
 }
 
-/// `MaxDpbFrames` (§A.3.1): what a decoder must hold back without `max_num_reorder_frames`.
+/// `MaxDpbFrames` (§A.3.1): the reorder depth to assume without `max_num_reorder_frames`.
 fn dpb_frames(level: u8, profile: u8, constraints: u8, macroblocks: u32) -> u8 {
     let level_1b = level == 11 && constraints & 0x10 != 0 && matches!(profile, 66 | 77 | 88);
     let dpb_macroblocks = match level {

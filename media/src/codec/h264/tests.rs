@@ -108,7 +108,7 @@ fn changed_sets_wait_in_the_payload_for_the_next_keyframe() {
 
 #[test]
 fn all_sets_there_may_be_are_told_apart_and_more_are_refused() {
-    // PPS of every id, each for SPS 0: ue(id), ue(0), and something behind.
+    // A PPS for every id, each for SPS 0: ue(id), ue(0) and trailing bits.
     let pps = |id: u32| {
         let zeros = (id + 1).ilog2();
         let bits = u64::from(id + 1) << 1 | 1;
@@ -192,7 +192,7 @@ fn an_access_unit_without_a_picture_has_no_payload() {
     for data in [annex_b(&[HIGH_SPS, HIGH_PPS]), annex_b(&["0910"]), vec![1, 2], vec![]] {
         assert!(track.annex_b(&data).unwrap().payload.is_empty());
     }
-    // The sets are remembered all the same.
+    // The sets are still stored.
     assert!(track.annex_b(&annex_b(&[IDR])).unwrap().keyframe);
 }
 
@@ -253,7 +253,7 @@ fn units_hidden_behind_one_length_are_found_where_there_is_no_picture_otherwise(
     let unit = track.length_prefixed(&prefixed(&[joined]), 4).unwrap();
     assert!(unit.keyframe);
     assert_eq!(unit.payload, payload(&[RECOVERY_SEI, IDR]));
-    // Raw numbers that look like a start code, and a parameter set or a slice.
+    // SEI bytes that resemble a start code followed by a parameter set or a slice.
     for number in ["0000016700000001", "0000014100000001", "0000019b44aabbcc"] {
         let sei = hex(&format!("060508{number}80"));
         let frame = prefixed(&[sei, hex(IDR)]);

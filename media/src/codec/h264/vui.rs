@@ -1,6 +1,4 @@
 //! Video usability information of an H.264 SPS (ITU-T H.264 Annex E).
-//!
-//! Not here: colour, which players take from the bitstream itself.
 
 use crate::codec::aspect::{self, PixelAspect};
 use crate::codec::bits::BitReader;
@@ -33,7 +31,7 @@ pub(super) fn parse(r: &mut BitReader<'_>) -> Result<Vui, CodecError> {
     if r.flag()? {
         let (tick, scale) = (r.bits(32)?, r.bits(32)?);
         vui.fixed_frame_rate = r.flag()?;
-        // A tick is a field.
+        // One tick per field.
         vui.frame_rate = FrameRate::plausible(scale.into(), u64::from(tick) * 2);
     }
     let nal_hrd = r.flag()?;

@@ -1,19 +1,17 @@
-//! Where decoding of an H.265 stream can start.
-//!
-//! Not here: what becomes of access units (`codec::access_unit`), times.
+//! Finds H.265 keyframes and reads slice headers.
 
 use super::{ParameterSets, Sps, nal_type, unit_type};
 use crate::codec::CodecError;
 use crate::codec::bits::BitReader;
 use crate::codec::nal::{length_prefixed_units, unescape};
 
-/// What an H.265 track's access units have said so far. One a track.
+/// Converts one H.265 track's access units.
 ///
-/// A keyframe is an intra random access point: IDR, CRA or BLA. Leading pictures after a CRA may be
-/// broken for who joins there. Only the base layer is carried.
+/// A keyframe is an intra random access point: IDR, CRA or BLA. The leading frames of a CRA may be
+/// corrupt for a viewer who joins there. Only the base layer is carried.
 pub type AccessUnits = crate::codec::AccessUnits<ParameterSets>;
 
-/// Whether a unit has a whole header and belongs to the base layer (`nuh_layer_id` 0).
+/// Whether a unit has a complete header and belongs to the base layer (`nuh_layer_id` 0).
 pub(super) fn is_base(unit: &[u8]) -> bool {
     matches!(unit, [first, second, ..] if first & 1 == 0 && second >> 3 == 0)
 }
@@ -35,7 +33,7 @@ pub(super) fn slice_pps(unit: &[u8]) -> Result<u8, CodecError> {
     r.ue_byte("slice_pic_parameter_set_id", 63)
 }
 
-/// `slice_pic_order_cnt_lsb` of a picture's first slice (§7.3.6.1); 0 for an IDR picture.
+/// `slice_pic_order_cnt_lsb` of a frame's first slice (§7.3.6.1); 0 for an IDR frame.
 pub(super) fn slice_order(unit: &[u8], pps: &[u8], sps: &Sps) -> Result<u32, CodecError> {
     if matches!(unit_type(unit), nal_type::IDR_W_RADL | nal_type::IDR_N_LP) {
         return Ok(0);
@@ -58,14 +56,15 @@ pub(super) fn slice_order(unit: &[u8], pps: &[u8], sps: &Sps) -> Result<u32, Cod
     r.bits(sps.order_bits)
 }
 
-/// Whether an access unit (4-byte length prefixes, as on the bus) begins with its picture's first slice.
+/// Whether an access unit (4-byte length prefixes, as on the bus) starts with its frame's first
+/// slice.
 ///
 /// # Errors
 /// The lengths do not fit the data.
 pub fn begins_its_picture(access_unit: &[u8]) -> Result<bool, CodecError> {
     let units = length_prefixed_units(access_unit, 4)?;
     let first = units.iter().find(|unit| is_slice(unit));
-    // `first_slice_segment_in_pic_flag` comes right behind the unit's header (§7.3.6.1).
+    // `first_slice_segment_in_pic_flag` directly follows the NAL header (§7.3.6.1).
     Ok(first.and_then(|first| first.get(2)).is_some_and(|flags| flags & 0x80 != 0))
 }
 

@@ -1,6 +1,4 @@
 //! H.265 headers (ITU-T H.265, ISO/IEC 14496-15).
-//!
-//! Not here: splitting of byte streams (`nal`).
 
 mod access_units;
 mod sets;
@@ -16,13 +14,13 @@ use bytes::Bytes;
 
 use super::{CodecError, FrameRate, InBandSets, Resolution};
 
-/// `nal_unit_type` (ITU-T H.265 Table 7-1), as far as this server looks at it.
+/// The `nal_unit_type` values used here (ITU-T H.265 Table 7-1).
 pub mod nal_type {
     /// The first type of an intra random access point: BLA, IDR and CRA are 16 to 21.
     pub const IRAP_FIRST: u8 = 16;
-    /// An IDR picture that may have leading pictures.
+    /// An IDR frame that may have leading frames.
     pub const IDR_W_RADL: u8 = 19;
-    /// An IDR picture without leading pictures.
+    /// An IDR frame without leading frames.
     pub const IDR_N_LP: u8 = 20;
     /// The last type of an intra random access point, reserved ones included.
     pub const IRAP_LAST: u8 = 23;
@@ -38,7 +36,7 @@ pub mod nal_type {
     pub const AUD: u8 = 35;
     /// Filler data.
     pub const FILLER: u8 = 38;
-    /// Supplemental enhancement information before the picture.
+    /// Supplemental enhancement information that precedes the slices.
     pub const PREFIX_SEI: u8 = 39;
 }
 
@@ -48,7 +46,7 @@ pub fn unit_type(unit: &[u8]) -> u8 {
     unit.first().map_or(63, |byte| byte >> 1 & 0x3f)
 }
 
-/// Parameter sets and what they say.
+/// Parameter sets and their parsed fields.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct H265Config {
     /// Video parameter sets as NAL units.
@@ -61,9 +59,9 @@ pub struct H265Config {
     pub profile_tier_level: [u8; 12],
     /// `chroma_format_idc`.
     pub chroma_format: u8,
-    /// Bits a luma sample.
+    /// Bits per luma sample.
     pub bit_depth_luma: u8,
-    /// Bits a chroma sample.
+    /// Bits per chroma sample.
     pub bit_depth_chroma: u8,
     /// After cropping.
     pub resolution: Resolution,
@@ -73,7 +71,7 @@ pub struct H265Config {
 
 impl H265Config {
     /// `hvc1.A.B.LN.C…` by ISO/IEC 14496-15 Annex E: profile, compatibility flags in reverse bit
-    /// order, tier and level, constraint bytes without the zeros at their end.
+    /// order, tier and level, constraint bytes without trailing zeros.
     #[must_use]
     pub fn codecs_string(&self) -> String {
         let [head, f0, f1, f2, f3, constraints @ .., level] = self.profile_tier_level;
@@ -92,7 +90,7 @@ impl H265Config {
     /// gives profile and size.
     ///
     /// # Errors
-    /// A set is malformed or there is none of a kind.
+    /// A set is malformed, or a VPS, SPS or PPS is missing.
     pub fn from_parameter_sets(
         vps: Vec<Bytes>,
         sps: Vec<Bytes>,
@@ -106,7 +104,7 @@ impl H265Config {
     }
 
     /// Reads an `HEVCDecoderConfigurationRecord` (ISO/IEC 14496-15 §8.3.3.1): the configuration
-    /// and the bytes of a length prefix (1, 2 or 4).
+    /// and the size of a length prefix (1, 2 or 4 bytes).
     ///
     /// # Errors
     /// The record or a set in it is malformed.
@@ -133,7 +131,7 @@ impl H265Config {
         let arrays =
             [(nal_type::VPS, &self.vps), (nal_type::SPS, &self.sps), (nal_type::PPS, &self.pps)];
         for (kind, sets) in arrays {
-            // All sets are here, none in the stream.
+            // `array_completeness`: the record has all sets of this kind.
             out.push(0x80 | kind);
             out.extend(u16::try_from(sets.len()).unwrap_or(0).to_be_bytes());
             for set in sets {

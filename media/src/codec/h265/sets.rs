@@ -1,6 +1,4 @@
-//! The parameter sets of an H.265 stream, gathered from out-of-band records and from the stream.
-//!
-//! Not here: when a change takes effect (`codec::access_unit`).
+//! The parameter sets of an H.265 stream, both out-of-band and in-band.
 
 use std::collections::BTreeMap;
 
@@ -46,7 +44,7 @@ impl ParameterSets {
         }
     }
 
-    /// Takes the sets of an `hvcC` record; gives its length size. SEI units in it are left out.
+    /// Inserts the sets of an `hvcC` record, ignoring SEI units, and returns its length size.
     pub(super) fn insert_hvcc(&mut self, record: &[u8]) -> Result<u8, CodecError> {
         const CUT: CodecError = CodecError::Truncated("hvcC");
         let (head, mut rest) = record.split_first_chunk::<23>().ok_or(CUT)?;
@@ -96,7 +94,7 @@ impl InBandSets for ParameterSets {
         Some(config(vps, sets(&self.sps), sets(&self.pps)))
     }
 
-    /// Sets of other layers than the base are passed over, too.
+    /// Ignores sets outside the base layer.
     fn observe(&mut self, unit: &[u8]) -> Result<bool, CodecError> {
         if !is_set(unit) || !is_base(unit) || self.holds(unit) {
             return Ok(false);
@@ -104,7 +102,7 @@ impl InBandSets for ParameterSets {
         self.insert(Bytes::copy_from_slice(unit))
     }
 
-    /// Of the PPS, which may be many, only that of its id is compared.
+    /// There may be many PPS, so only the one with the same id is compared.
     fn holds(&self, unit: &[u8]) -> bool {
         match unit_type(unit) {
             nal_type::VPS => self.vps.values().any(|set| set == unit),
@@ -148,7 +146,7 @@ impl InBandSets for ParameterSets {
     fn place(unit: &[u8]) -> UnitPlace {
         match unit_type(unit) {
             _ if !is_base(unit) => UnitPlace::Anywhere,
-            // `first_slice_segment_in_pic_flag` comes right behind the unit's header (§7.3.6.1).
+            // `first_slice_segment_in_pic_flag` directly follows the NAL header (§7.3.6.1).
             0..=nal_type::SLICE_LAST if unit.get(2).is_some_and(|flags| flags & 0x80 != 0) => {
                 UnitPlace::First
             }
@@ -165,7 +163,7 @@ impl InBandSets for ParameterSets {
             let (sps, pps) = self.pps.get(&slice_pps(slice).ok()?)?;
             let sps = Sps::parse(&self.sps.get(sps)?.1).ok()?;
             let count = slice_order(slice, pps, &sps).ok()?;
-            // BLA and IDR pictures.
+            // BLA and IDR frames.
             let restarts = (nal_type::IRAP_FIRST..=nal_type::IDR_N_LP).contains(&unit_type(slice));
             Some(DisplayOrder::Count { count, bits: sps.order_bits, restarts, per_frame: 1 })
         };

@@ -1,6 +1,5 @@
-//! The H.265 sequence parameter set (ITU-T H.265 §7.3.2.2) and the timing of a VPS.
-//!
-//! Not here: tools of range, multilayer and screen content extensions.
+//! The H.265 sequence parameter set (ITU-T H.265 §7.3.2.2), without its extensions, and the timing
+//! of a VPS.
 
 use crate::codec::aspect::{self, PixelAspect};
 use crate::codec::bits::BitReader;
@@ -8,12 +7,12 @@ use crate::codec::nal::{PARAMETER_SET_BYTES_MAX, unescape};
 use crate::codec::range::VideoRange;
 use crate::codec::{CodecError, FrameRate, Resolution};
 
-/// Samples of a picture at most: `MaxLumaPs` of level 6.2 (Table A.8).
+/// Maximum luma samples per frame: `MaxLumaPs` of level 6.2 (Table A.8).
 const LUMA_SAMPLES_MAX: u64 = 35_651_584;
-/// Columns or rows at most: `Sqrt(MaxLumaPs * 8)`.
+/// Maximum width or height: `Sqrt(MaxLumaPs * 8)`.
 const SIDE_MAX: u32 = 16_888;
 
-/// What a sequence parameter set says, as far as this server needs it.
+/// The fields of a sequence parameter set that Headwater uses.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Sps {
     /// `sps_seq_parameter_set_id`, 0 to 15.
@@ -28,13 +27,13 @@ pub struct Sps {
     pub profile_tier_level: [u8; 12],
     /// `chroma_format_idc`, 0 to 3.
     pub chroma_format: u8,
-    /// Bits a luma sample, 8 to 16.
+    /// Bits per luma sample, 8 to 16.
     pub bit_depth_luma: u8,
-    /// Bits a chroma sample, 8 to 16.
+    /// Bits per chroma sample, 8 to 16.
     pub bit_depth_chroma: u8,
     /// After the conformance window.
     pub resolution: Resolution,
-    /// The shape of its pixels, if they are not square.
+    /// Pixel aspect ratio, unless square.
     pub pixels: Option<PixelAspect>,
     /// From the VUI's transfer characteristics.
     pub range: VideoRange,
@@ -50,7 +49,7 @@ impl Sps {
     /// Reads a sequence parameter set, a NAL unit with its two header bytes.
     ///
     /// # Errors
-    /// It is cut short, too long, or says what the specification forbids.
+    /// It is truncated, too long, or violates the specification.
     pub fn parse(unit: &[u8]) -> Result<Self, CodecError> {
         let rbsp = rbsp(unit, super::nal_type::SPS)?;
         let mut r = BitReader::new(&rbsp, "H.265 SPS");
@@ -95,7 +94,7 @@ impl Sps {
             }
         }
         r.skip(2)?; // sps_temporal_mvp_enabled_flag, strong_intra_smoothing_enabled_flag
-        // The VUI comes last: one that is cut short takes nothing else with it.
+        // The VUI is last, so a truncated one does not affect the other fields.
         let vui = if r.flag()? { Vui::parse(&mut r) } else { Vui::default() };
         Ok(Self {
             id,
@@ -122,7 +121,7 @@ fn rbsp(unit: &[u8], kind: u8) -> Result<Vec<u8>, CodecError> {
     Ok(unescape(unit, PARAMETER_SET_BYTES_MAX))
 }
 
-/// Whether a unit may be a parameter set of `kind`.
+/// Checks the size and NAL type of a parameter set.
 pub(super) fn check(unit: &[u8], kind: u8) -> Result<(), CodecError> {
     if unit.len() > PARAMETER_SET_BYTES_MAX {
         let value = unit.len() as u64;
@@ -136,7 +135,7 @@ pub(super) fn check(unit: &[u8], kind: u8) -> Result<(), CodecError> {
     Ok(())
 }
 
-/// `profile_tier_level` (§7.3.3): the general 12 bytes; those of sub-layers are left out.
+/// `profile_tier_level` (§7.3.3): returns the general 12 bytes and skips the sub-layers.
 fn profile_tier_level(r: &mut BitReader<'_>, layers: u8) -> Result<[u8; 12], CodecError> {
     let mut general = [0; 12];
     for byte in &mut general {
@@ -199,7 +198,7 @@ fn skip_scaling_lists(r: &mut BitReader<'_>) -> Result<(), CodecError> {
     Ok(())
 }
 
-/// The short-term reference picture sets (§7.3.7): only their lengths matter here.
+/// Skips the short-term reference picture sets (§7.3.7).
 fn skip_reference_sets(r: &mut BitReader<'_>) -> Result<(), CodecError> {
     const PICTURES_MAX: u32 = 16;
     let count = r.ue_max("num_short_term_ref_pic_sets", 64)?;
@@ -211,7 +210,7 @@ fn skip_reference_sets(r: &mut BitReader<'_>) -> Result<(), CodecError> {
             r.ue()?;
             let mut pictures = 0;
             for _ in 0..=previous {
-                // used_by_curr_pic_flag, else use_delta_flag: each means one picture.
+                // used_by_curr_pic_flag, else use_delta_flag: either adds one reference.
                 if r.flag()? || r.flag()? {
                     pictures += 1;
                 }
@@ -234,7 +233,7 @@ fn skip_reference_sets(r: &mut BitReader<'_>) -> Result<(), CodecError> {
     Ok(())
 }
 
-/// What is used of `vui_parameters` (§E.2.1).
+/// The fields used from `vui_parameters` (§E.2.1).
 #[derive(Default)]
 struct Vui {
     pixels: Option<PixelAspect>,
@@ -243,15 +242,14 @@ struct Vui {
 }
 
 impl Vui {
-    /// One that is cut short says what it says until there.
+    /// A truncated VUI yields the fields read so far.
     fn parse(r: &mut BitReader<'_>) -> Self {
         let mut vui = Self::default();
-        // What could not be read leaves the rest as it is.
         let _ = vui.read(r);
         vui
     }
 
-    /// What follows the timing is not read.
+    /// Stops after the timing information.
     fn read(&mut self, r: &mut BitReader<'_>) -> Result<(), CodecError> {
         self.pixels = aspect::read(r)?;
         if r.flag()? {
@@ -270,7 +268,7 @@ impl Vui {
     }
 }
 
-/// The frame rate, from what follows the colours.
+/// Reads the frame rate from the fields after the colour description.
 fn frame_rate(r: &mut BitReader<'_>) -> Result<Option<FrameRate>, CodecError> {
     if r.flag()? {
         r.ue()?;

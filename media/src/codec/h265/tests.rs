@@ -12,7 +12,7 @@ const TEN_VPS: &str = "40010c01ffff02200000030090000003000003003f959409";
 const TEN_SPS: &str = "42010102200000030090000003000003003fa005020171f2b6595952930bc05a020000030002\
                        000003003210";
 const IDR: &str = "2801ac7460bac8c8dbfb";
-// The same slice under the type of a CRA picture.
+// The same slice with the CRA type.
 const CRA: &str = "2a01ac7460bac8c8dbfb";
 const TRAIL: &str = "0201d02149883a3053c6";
 

@@ -1,13 +1,11 @@
-//! Opus headers (RFC 6716, RFC 7845; Opus in ISOBMFF).
-//!
-//! Not here: encoding and decoding; the control header of MPEG-TS (`ts`).
+//! Opus headers (RFC 6716, RFC 7845; Opus in ISOBMFF). The MPEG-TS control header is in `ts`.
 
 #[cfg(test)]
 mod tests;
 
 use super::CodecError;
 
-/// What the identification header says.
+/// A parsed identification header.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct OpusConfig {
     /// 1 or 2 (mapping family 0).
@@ -30,7 +28,7 @@ impl OpusConfig {
         String::from("opus")
     }
 
-    /// Reads an identification header (RFC 7845 §5.1). The output gain is passed over.
+    /// Reads an identification header (RFC 7845 §5.1), ignoring the output gain.
     ///
     /// # Errors
     /// It is malformed, or its mapping family is not 0 (mono and stereo).
@@ -80,7 +78,7 @@ impl OpusConfig {
     }
 }
 
-/// How long a packet lasts, in samples at 48 kHz: 120 to [`PACKET_SAMPLES_MAX`] (RFC 6716 §3.1).
+/// A packet's duration in samples at 48 kHz: 120 to [`PACKET_SAMPLES_MAX`] (RFC 6716 §3.1).
 ///
 /// # Errors
 /// The packet is empty, has no frames, or lasts longer than 120 ms.

@@ -1,7 +1,7 @@
 use super::*;
 use crate::codec::testing::{hex, torture};
 
-// libopus by ffmpeg.
+// From ffmpeg with libopus.
 const HEAD: &str = "4f70757348656164 01 02 3801 80bb0000 0000 00";
 
 #[test]

@@ -1,10 +1,8 @@
-//! The demultiplexer against what nobody should send: endless frames, damage, garbage.
-//!
-//! Not here: correct streams (the module beside this one).
+//! The demultiplexer with malformed input: endless frames, corruption and garbage.
 
 use super::*;
 
-/// The beginning of a PES without length on the video's PID, then `count` full packets.
+/// The start of a PES without a length on the video PID, then `count` full packets.
 fn endless(count: usize) -> impl Iterator<Item = Vec<u8>> {
     (0..=count).map(|index| {
         let start = if index == 0 { 0x41 } else { 0x01 };
@@ -61,7 +59,7 @@ fn a_hundred_thousand_tiny_pes_all_come() {
     assert_eq!(pes(&events, VIDEO_PID).len(), frames.len());
 }
 
-/// A small generator (xorshift), so that a seed makes a whole bad day.
+/// A seeded xorshift generator, so that failures are reproducible.
 struct Noise(u64);
 
 impl Noise {
@@ -90,7 +88,7 @@ fn damage_of_every_kind_makes_events_and_never_a_panic() {
                 0 => bytes[at] = noise.next() as u8,
                 1 => bytes.truncate((at + 1).max(bytes.len() / 2)),
                 2 => drop(bytes.drain(at..(at + noise.below(400)).min(bytes.len() - 1))),
-                // Headers are where it hurts.
+                // Corrupt a header, where damage has the most effect.
                 _ => {
                     let header = at / PACKET_BYTES * PACKET_BYTES + noise.below(20);
                     let value = noise.next() as u8;
@@ -137,7 +135,7 @@ fn tables_with_sound_crc_and_senseless_contents_are_survived() {
     let mut demuxer = Demuxer::new(DemuxOptions::default());
     let (mut tracks, mut most) = (0i64, 0);
     for round in 0..20_000 {
-        // Half the time a PAT that names PIDs 0x20 to 0x2f, else a map on one of these.
+        // Alternate between a PAT that lists PIDs 0x20 to 0x2f and a PMT on one of them.
         let length = noise.below(160);
         let mut body: Vec<u8> = (0..length).map(|_| noise.next() as u8).collect();
         let bytes = if round % 2 == 0 {
@@ -146,7 +144,7 @@ fn tables_with_sound_crc_and_senseless_contents_are_survived() {
             }
             table(0, 0, 1, &body)
         } else {
-            // A sound list of streams, of which one byte in two maps is wrong.
+            // A valid stream list, with one byte corrupted in every second PMT on average.
             body = vec![0xe1, 0, 0xf0, 0];
             for _ in 0..noise.below(30) {
                 let stream_type = [0x1b, 0x24, 0x0f, 0x06, 0x03][noise.below(5)];
