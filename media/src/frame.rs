@@ -106,11 +106,11 @@ pub struct Group {
     len: AtomicU32,
     /// 0 while open, else 1 + the final number of frames.
     ended: AtomicU32,
-    torn: AtomicBool,
+    incomplete: AtomicBool,
     bytes: AtomicU64,
 }
 
-fn place(index: u32) -> (usize, usize) {
+fn bucket_and_offset(index: u32) -> (usize, usize) {
     let shifted = u64::from(index) + u64::from(FIRST_BUCKET);
     let bucket = (63 - shifted.leading_zeros()) - FIRST_BUCKET.trailing_zeros();
     let offset = shifted - (u64::from(FIRST_BUCKET) << bucket);
@@ -124,7 +124,7 @@ impl Group {
             buckets: [const { OnceLock::new() }; BUCKETS],
             len: AtomicU32::new(0),
             ended: AtomicU32::new(0),
-            torn: AtomicBool::new(false),
+            incomplete: AtomicBool::new(false),
             bytes: AtomicU64::new(0),
         }
     }
@@ -163,8 +163,8 @@ impl Group {
     /// Whether the group ended incomplete on this node because a relay hop did not deliver its
     /// frames in time. A segment built from it would differ from that on other nodes.
     #[must_use]
-    pub fn is_torn(&self) -> bool {
-        self.torn.load(Ordering::Acquire)
+    pub fn is_incomplete(&self) -> bool {
+        self.incomplete.load(Ordering::Acquire)
     }
 
     /// Payload bytes so far.
@@ -179,7 +179,7 @@ impl Group {
         if index >= self.len() {
             return None;
         }
-        let (bucket, offset) = place(index);
+        let (bucket, offset) = bucket_and_offset(index);
         self.buckets.get(bucket)?.get()?.get(offset)?.get()
     }
 
@@ -203,14 +203,14 @@ impl Group {
     /// Appends a frame. Only the track's writer calls this, and never after [`Self::close`].
     pub(crate) fn push(&self, frame: Frame, arrived: Option<WallTime>) -> bool {
         let index = self.len.load(Ordering::Relaxed);
-        let (bucket, offset) = place(index);
+        let (bucket, offset) = bucket_and_offset(index);
         let Some(cell) = self.buckets.get(bucket) else { return false };
         let slots = cell.get_or_init(|| {
             (0..(FIRST_BUCKET as usize) << bucket).map(|_| OnceLock::new()).collect()
         });
         let size = frame.payload.len() as u64;
         let slot = FrameSlot { frame, arrived, derived: Mutex::new(None) };
-        if slots.get(offset).is_none_or(|place| place.set(slot).is_err()) {
+        if slots.get(offset).is_none_or(|cell| cell.set(slot).is_err()) {
             return false;
         }
         self.bytes.fetch_add(size, Ordering::Relaxed);
@@ -226,8 +226,8 @@ impl Group {
     }
 
     /// Closes the group as incomplete; a reader that sees the end also sees the flag.
-    pub(crate) fn tear(&self) {
-        self.torn.store(true, Ordering::Release);
+    pub(crate) fn abort(&self) {
+        self.incomplete.store(true, Ordering::Release);
         self.close();
     }
 
@@ -257,15 +257,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_fill_buckets_without_gap_or_overlap() {
+    fn indices_fill_buckets_without_gap_or_overlap() {
         let mut expected = (0usize, 0usize);
         for index in 0..100_000u32 {
-            assert_eq!(place(index), expected, "index {index}");
+            assert_eq!(bucket_and_offset(index), expected, "index {index}");
             expected.1 += 1;
             if expected.1 == (FIRST_BUCKET as usize) << expected.0 {
                 expected = (expected.0 + 1, 0);
             }
         }
-        assert!(place(u32::MAX - FIRST_BUCKET).0 < 32);
+        assert!(bucket_and_offset(u32::MAX - FIRST_BUCKET).0 < 32);
     }
 }

@@ -108,15 +108,15 @@ impl TrackName {
     /// The name of the source track that this is a rendition of: `video` for both `video` and
     /// `video-360p`. A second camera is `video-2`.
     #[must_use]
-    pub fn picture(&self) -> &str {
+    pub fn source_name(&self) -> &str {
         let is_size =
             |part: &str| part.strip_suffix('p').is_some_and(|it| it.parse::<u32>().is_ok());
-        let mut before = 0;
+        let mut offset = 0;
         for part in self.0.split('-') {
-            if before > 0 && is_size(part) {
-                return self.0.get(..before - 1).unwrap_or(&self.0);
+            if offset > 0 && is_size(part) {
+                return self.0.get(..offset - 1).unwrap_or(&self.0);
             }
-            before += part.len() + 1;
+            offset += part.len() + 1;
         }
         &self.0
     }

@@ -12,7 +12,7 @@ const BYTES_MAX: usize = 35;
 
 /// ISO 639-1 codes, which BCP 47 prefers, with their ISO 639-2 equivalents (both, if there are
 /// two).
-const SHORT: &str = "aa:aar ab:abk ae:ave af:afr ak:aka am:amh an:arg ar:ara as:asm av:ava ay:aym az:aze ba:bak \
+const TWO_LETTER_CODES: &str = "aa:aar ab:abk ae:ave af:afr ak:aka am:amh an:arg ar:ara as:asm av:ava ay:aym az:aze ba:bak \
     be:bel bg:bul bh:bih bi:bis bm:bam bn:ben bo:bod bo:tib br:bre bs:bos ca:cat ce:che ch:cha co:cos cr:cre \
     cs:ces cs:cze cu:chu cv:chv cy:cym cy:wel da:dan de:deu de:ger dv:div dz:dzo ee:ewe el:ell el:gre en:eng \
     eo:epo es:spa et:est eu:eus eu:baq fa:fas fa:per ff:ful fi:fin fj:fij fo:fao fr:fra fr:fre fy:fry ga:gle \
@@ -29,7 +29,7 @@ const SHORT: &str = "aa:aar ab:abk ae:ave af:afr ak:aka am:amh an:arg ar:ara as:
 
 /// Codes that name no language: undetermined, multiple, none, uncoded, and MPEG-TS muxers' code for
 /// original audio.
-const NONE: [&str; 5] = ["und", "mul", "zxx", "mis", "qaa"];
+const NOT_LANGUAGES: [&str; 5] = ["und", "mul", "zxx", "mis", "qaa"];
 
 impl Language {
     /// Parses a BCP 47 tag or an ISO 639 code; `None` if it is malformed or names no language.
@@ -40,13 +40,13 @@ impl Language {
         let is_word = |word: &str| {
             (1..=8).contains(&word.len()) && word.bytes().all(|byte| byte.is_ascii_alphanumeric())
         };
-        let is_sound = (2..=8).contains(&first.len())
+        let is_valid = (2..=8).contains(&first.len())
             && first.bytes().all(|byte| byte.is_ascii_lowercase())
             && rest.is_none_or(|rest| rest.split('-').all(is_word));
-        if !is_sound || text.len() > BYTES_MAX || NONE.contains(&first.as_str()) {
+        if !is_valid || text.len() > BYTES_MAX || NOT_LANGUAGES.contains(&first.as_str()) {
             return None;
         }
-        let pairs = SHORT.split(' ').filter_map(|pair| pair.split_once(':'));
+        let pairs = TWO_LETTER_CODES.split(' ').filter_map(|pair| pair.split_once(':'));
         let short = pairs.clone().find_map(|(short, long)| (long == first).then_some(short));
         let first = short.unwrap_or(&first);
         Some(Self(rest.map_or(first.into(), |rest| format!("{first}-{rest}").into())))
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn codes_are_written_as_playlists_want_them() {
+    fn codes_are_normalized_to_bcp_47() {
         for (text, tag) in [
             ("eng", Some("en")),
             ("ger", Some("de")),

@@ -6,6 +6,7 @@
 pub mod broadcast;
 pub mod bus;
 pub mod codec;
+mod deprecated;
 pub mod fmp4;
 pub mod frame;
 pub mod id;

@@ -51,11 +51,11 @@ fn rescale(ticks: i64, from: ClockRate, to: ClockRate) -> i64 {
 /// bits are `time`, or `time` itself without `last`.
 #[must_use]
 pub fn widen(time: u64, bits: u32, last: Option<i64>) -> i64 {
-    let turn = 1_i64 << bits;
+    let modulus = 1_i64 << bits;
     let time = i64::try_from(time).unwrap_or(0);
     let Some(last) = last else { return time };
-    let ahead = time.wrapping_sub(last).rem_euclid(turn);
-    last.saturating_add(if ahead >= turn / 2 { ahead - turn } else { ahead })
+    let ahead = time.wrapping_sub(last).rem_euclid(modulus);
+    last.saturating_add(if ahead >= modulus / 2 { ahead - modulus } else { ahead })
 }
 
 /// A position on one track's timeline, in ticks of `rate`. Compare and subtract only positions of
@@ -243,26 +243,26 @@ mod tests {
     }
 
     #[test]
-    fn time_stamps_of_few_bits_go_on_over_their_wrap_in_both_directions() {
+    fn timestamps_are_unwrapped_in_both_directions() {
         let widened = |bits: u32, times: &[u64]| {
             let mut last = None;
             let each = times.iter().map(|time| *last.insert(widen(*time, bits, last)));
             each.collect::<Vec<i64>>()
         };
         let times = [0xffff_ffeb, 0xffff_ffd7, 5, 0xffff_ffff, 40, 0x8000_0000, 0xffff_ffff, 3];
-        let turn = 1_i64 << 32;
+        let modulus = 1_i64 << 32;
         let expected = [
-            turn - 21,
-            turn - 41,
-            turn + 5,
-            turn - 1,
-            turn + 40,
-            turn + 0x8000_0000,
-            2 * turn - 1,
-            2 * turn + 3,
+            modulus - 21,
+            modulus - 41,
+            modulus + 5,
+            modulus - 1,
+            modulus + 40,
+            modulus + 0x8000_0000,
+            2 * modulus - 1,
+            2 * modulus + 3,
         ];
         assert_eq!(widened(32, &times), expected);
-        assert_eq!(widened(33, &[0x1_ffff_ffff, 0, 5]), [2 * turn - 1, 2 * turn, 2 * turn + 5]);
+        assert_eq!(widened(33, &[0x1_ffff_ffff, 0, 5]), [2 * modulus - 1, 2 * modulus, 2 * modulus + 5]);
     }
 
     #[test]

@@ -174,8 +174,8 @@ impl Track {
     /// The video's dynamic range: from the codec headers, else from the labels.
     #[must_use]
     pub fn range(&self) -> VideoRange {
-        let said = self.config().map_or(VideoRange::Sdr, |config| config.codec.range());
-        if said == VideoRange::Sdr { self.shared.labels.load().range } else { said }
+        let declared = self.config().map_or(VideoRange::Sdr, |config| config.codec.range());
+        if declared == VideoRange::Sdr { self.shared.labels.load().range } else { declared }
     }
 }
 

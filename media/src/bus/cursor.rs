@@ -67,10 +67,10 @@ pub enum Item {
 pub struct Cursor {
     shared: Arc<TrackShared>,
     changes: watch::Receiver<Progress>,
-    place: Place,
+    position: Position,
 }
 
-enum Place {
+enum Position {
     /// No group has been read yet.
     Before(Start),
     /// In a group, with the index of the next frame.
@@ -83,22 +83,22 @@ enum Place {
 impl Cursor {
     pub(crate) fn new(shared: Arc<TrackShared>, start: Start) -> Self {
         let changes = shared.changes.subscribe();
-        let place = match start {
+        let position = match start {
             Start::Next => match shared.window.load().last() {
-                Some(newest) => Place::After(newest.seq()),
-                None => Place::Before(Start::Oldest),
+                Some(newest) => Position::After(newest.seq()),
+                None => Position::Before(Start::Oldest),
             },
-            other => Place::Before(other),
+            other => Position::Before(other),
         };
-        Self { shared, changes, place }
+        Self { shared, changes, position }
     }
 
     /// Returns the next item without waiting.
     pub fn try_next(&mut self) -> Option<Item> {
         // Mark the version as seen before reading, so that any later change wakes this cursor.
         let finished = self.changes.borrow_and_update().finished;
-        match &mut self.place {
-            Place::In(group, index) => {
+        match &mut self.position {
+            Position::In(group, index) => {
                 // Read the end before the length: frames may be appended in between.
                 let final_len = group.final_len();
                 if *index < final_len.unwrap_or_else(|| group.len()) {
@@ -108,22 +108,22 @@ impl Cursor {
                 }
                 if final_len.is_some_and(|len| *index >= len) {
                     let group = Arc::clone(group);
-                    self.place = Place::After(group.seq());
+                    self.position = Position::After(group.seq());
                     return Some(Item::GroupEnd(group));
                 }
                 None
             }
-            Place::Ended => Some(Item::End),
-            Place::Before(_) | Place::After(_) => match self.find_group() {
+            Position::Ended => Some(Item::End),
+            Position::Before(_) | Position::After(_) => match self.find_group() {
                 Some((group, index, skipped)) => {
-                    self.place = Place::In(Arc::clone(&group), index);
+                    self.position = Position::In(Arc::clone(&group), index);
                     if skipped > 0 {
                         self.shared.groups_skipped.fetch_add(skipped, Ordering::Relaxed);
                     }
                     Some(Item::Group { group, skipped })
                 }
                 None if finished => {
-                    self.place = Place::Ended;
+                    self.position = Position::Ended;
                     Some(Item::End)
                 }
                 None => None,
@@ -133,18 +133,18 @@ impl Cursor {
 
     fn find_group(&self) -> Option<(Arc<Group>, u32, u64)> {
         let window = self.shared.window.load();
-        match self.place {
-            Place::Before(Start::Newest) => {
+        match self.position {
+            Position::Before(Start::Newest) => {
                 let independent = window.iter().rev().find(|group| group.header().independent);
                 independent.or(window.last()).map(|group| (Arc::clone(group), 0, 0))
             }
-            Place::Before(Start::At(seq, index)) => {
+            Position::Before(Start::At(seq, index)) => {
                 let at = window.partition_point(|group| group.seq() < seq);
                 let group = window.get(at)?;
                 Some((Arc::clone(group), if group.seq() == seq { index } else { 0 }, 0))
             }
-            Place::Before(_) => window.first().map(|group| (Arc::clone(group), 0, 0)),
-            Place::After(seq) => {
+            Position::Before(_) => window.first().map(|group| (Arc::clone(group), 0, 0)),
+            Position::After(seq) => {
                 let at = window.partition_point(|group| group.seq() <= seq);
                 let group = window.get(at)?;
                 // The owner may skip group numbers. A gap counts as skipped only if the window no
@@ -152,7 +152,7 @@ impl Cursor {
                 let skipped = if at == 0 { group.seq().0 - seq.0 - 1 } else { 0 };
                 Some((Arc::clone(group), 0, skipped))
             }
-            Place::In(..) | Place::Ended => None,
+            Position::In(..) | Position::Ended => None,
         }
     }
 
@@ -175,16 +175,16 @@ impl Cursor {
     /// Jumps to the newest independent group if it is newer than the current one, so that a slow
     /// viewer catches up. Returns whether the cursor moved.
     pub fn skip_to_newest(&mut self) -> bool {
-        let here = match &self.place {
-            Place::In(group, _) => Some(group.seq()),
-            Place::After(seq) => Some(*seq),
-            Place::Before(_) | Place::Ended => None,
+        let here = match &self.position {
+            Position::In(group, _) => Some(group.seq()),
+            Position::After(seq) => Some(*seq),
+            Position::Before(_) | Position::Ended => None,
         };
         let window = self.shared.window.load();
         let newest = window.iter().rev().find(|group| group.header().independent);
         match (here, newest) {
             (Some(here), Some(newest)) if newest.seq() > here => {
-                self.place = Place::Before(Start::At(newest.seq(), 0));
+                self.position = Position::Before(Start::At(newest.seq(), 0));
                 true
             }
             _ => false,

@@ -35,7 +35,7 @@ pub(crate) struct TrackShared {
     /// that do not need to wake for every frame.
     pub(crate) parts: watch::Sender<u64>,
     /// Incremented on every keyframe request.
-    pub(crate) keyframe_wishes: watch::Sender<u64>,
+    pub(crate) keyframe_requests: watch::Sender<u64>,
     /// Groups skipped by slow readers.
     pub(crate) groups_skipped: AtomicU64,
     /// See [`Track::shortened`].
@@ -65,7 +65,7 @@ impl TrackShared {
             window: ArcSwap::from_pointee(Vec::new()),
             changes: watch::channel(Progress::default()).0,
             parts: watch::channel(0).0,
-            keyframe_wishes: watch::channel(0).0,
+            keyframe_requests: watch::channel(0).0,
             groups_skipped: AtomicU64::new(0),
             shortened: ArcSwapOption::empty(),
             clock_ahead_micros,
@@ -136,13 +136,13 @@ impl Track {
 
     /// Asks the publisher for a keyframe; requests are coalesced by the publisher's session.
     pub fn request_keyframe(&self) {
-        self.shared.keyframe_wishes.send_modify(|wishes| *wishes += 1);
+        self.shared.keyframe_requests.send_modify(|requests| *requests += 1);
     }
 
     /// Counts keyframe requests; the publisher's session watches it.
     #[must_use]
-    pub fn keyframe_wishes(&self) -> watch::Receiver<u64> {
-        self.shared.keyframe_wishes.subscribe()
+    pub fn keyframe_requests(&self) -> watch::Receiver<u64> {
+        self.shared.keyframe_requests.subscribe()
     }
 
     /// The last group that was shortened after it had ended, and its new frame count: see

@@ -76,7 +76,7 @@ fn the_window_is_bounded_by_time_and_by_bytes() {
 }
 
 #[test]
-fn group_numbers_only_rise_and_frames_need_a_group() {
+fn group_numbers_must_increase_and_frames_need_a_group() {
     let mut writer = broadcast().add_track(TrackName::audio(), MediaKind::Audio).unwrap();
     assert_eq!(writer.append(frame(0, 0, 1)), Err(WriteError::NoGroup));
     write_group(&mut writer, 5, 1);
@@ -93,7 +93,7 @@ fn group_numbers_only_rise_and_frames_need_a_group() {
 }
 
 #[test]
-fn a_reader_meets_every_frame_in_order() {
+fn a_reader_gets_every_frame_in_order() {
     let mut writer = broadcast().add_track(TrackName::audio(), MediaKind::Audio).unwrap();
     let mut cursor = writer.track().read(Start::Newest);
     assert!(cursor.try_next().is_none());
@@ -133,21 +133,21 @@ fn a_slow_reader_skips_groups_that_left_the_window_and_counts_them() {
 }
 
 #[test]
-fn a_torn_group_ends_and_says_that_it_is_torn() {
+fn an_aborted_group_ends_and_is_marked_incomplete() {
     let mut writer = broadcast().add_track(TrackName::audio(), MediaKind::Audio).unwrap();
     let mut cursor = writer.track().read(Start::Oldest);
     write_group(&mut writer, 0, 1);
-    writer.tear_group();
+    writer.abort_group();
     assert_eq!(writer.append(frame(0, 2, 1)), Err(WriteError::NoGroup));
-    let met: Vec<_> = std::iter::from_fn(|| cursor.try_next()).collect();
-    assert!(matches!(met.last(), Some(Item::GroupEnd(group)) if group.is_torn()));
+    let items: Vec<_> = std::iter::from_fn(|| cursor.try_next()).collect();
+    assert!(matches!(items.last(), Some(Item::GroupEnd(group)) if group.is_incomplete()));
     write_group(&mut writer, 1, 1);
     writer.end_group();
-    assert!(!writer.track().newest().unwrap().is_torn());
+    assert!(!writer.track().newest().unwrap().is_incomplete());
 }
 
 #[test]
-fn a_group_that_has_ended_can_turn_out_shorter_and_wakes_who_has_read_it() {
+fn shortening_an_ended_group_wakes_its_readers() {
     let mut writer = broadcast().add_track(TrackName::audio(), MediaKind::Audio).unwrap();
     write_group(&mut writer, 0, 10);
     let track = writer.track();
@@ -162,10 +162,10 @@ fn a_group_that_has_ended_can_turn_out_shorter_and_wakes_who_has_read_it() {
     assert!(parts.has_changed().unwrap());
     assert_eq!(track.shortened(), Some((GroupSeq(0), 1)));
     let group = track.group(GroupSeq(0)).unwrap();
-    assert_eq!((group.final_len(), group.is_torn()), (Some(1), false));
-    assert_eq!(writer.current().unwrap().seq(), GroupSeq(1), "the open one goes on");
+    assert_eq!((group.final_len(), group.is_incomplete()), (Some(1), false));
+    assert_eq!(writer.current().unwrap().seq(), GroupSeq(1), "the open group is unaffected");
     (2..9).for_each(|seq| write_group(&mut writer, seq, 10));
-    assert!(writer.shorten_group(GroupSeq(1), 1), "what was made of it may still be there");
+    assert!(writer.shorten_group(GroupSeq(1), 1), "readers may still have its segment");
     assert!(track.shortened() == Some((GroupSeq(1), 1)) && !writer.shorten_group(GroupSeq(1), 1));
 }
 
@@ -203,7 +203,7 @@ fn a_viewer_starts_at_the_newest_independent_group_and_can_skip_to_it() {
 }
 
 #[test]
-fn a_broadcast_refuses_a_second_track_of_a_name_and_tracks_without_end() {
+fn a_broadcast_rejects_duplicate_names_and_too_many_tracks() {
     let limits = BusLimits { tracks: 2, ..limits() };
     let broadcast = Broadcast::new(StreamName::parse("x").unwrap(), limits);
     let _audio = broadcast.add_track(TrackName::audio(), MediaKind::Audio).unwrap();
@@ -218,27 +218,27 @@ fn a_broadcast_refuses_a_second_track_of_a_name_and_tracks_without_end() {
 }
 
 #[test]
-fn a_frame_carries_one_derived_value_made_once() {
+fn a_frame_caches_one_derived_value() {
     let mut writer = broadcast().add_track(TrackName::audio(), MediaKind::Audio).unwrap();
     write_group(&mut writer, 0, 4);
     let group = writer.track().newest().unwrap();
     let slot = group.slot(0).unwrap();
     let first = slot.derived(|frame| frame.payload.len()).unwrap();
-    let second = slot.derived(|_| -> usize { panic!("made twice") }).unwrap();
+    let second = slot.derived(|_| -> usize { panic!("computed twice") }).unwrap();
     assert!(Arc::ptr_eq(&first, &second));
     assert!(slot.derived(|_| "another type").is_none());
 }
 
 #[test]
-fn what_was_derived_is_kept_for_the_last_two_groups() {
+fn derived_values_are_kept_for_the_last_two_groups() {
     let mut writer = broadcast().add_track(TrackName::audio(), MediaKind::Audio).unwrap();
-    let mut made = Vec::new();
+    let mut derived = Vec::new();
     for seq in 0..4 {
         write_group(&mut writer, seq, 2);
         let group = writer.track().newest().unwrap();
-        made.push(Arc::downgrade(&group.slot(1).unwrap().derived(|frame| frame.dts).unwrap()));
+        derived.push(Arc::downgrade(&group.slot(1).unwrap().derived(|frame| frame.dts).unwrap()));
     }
-    let kept: Vec<_> = made.iter().map(|value| value.strong_count() > 0).collect();
+    let kept: Vec<_> = derived.iter().map(|value| value.strong_count() > 0).collect();
     assert_eq!(kept, [false, false, true, true]);
 }
 

@@ -42,7 +42,7 @@ pub enum WriteError {
 
 /// Size limit of an open group, as a multiple of `track_bytes`: an endless group from another node
 /// must not exhaust memory.
-const GROUP_TRACKS_MAX: u64 = 8;
+const GROUP_BYTES_FACTOR: u64 = 8;
 
 /// The only writer of a track. Dropping it leaves the track open; [`TrackWriter::finish`] ends it.
 pub struct TrackWriter {
@@ -85,12 +85,12 @@ impl TrackWriter {
             open.close();
         }
         // VP8 and VP9 keep their derived values: picture ids continue from earlier frames.
-        let counts = matches!(header.config.codec, Codec::Vp8(_) | Codec::Vp9(_));
-        if header.independent && !counts {
+        let has_picture_ids = matches!(header.config.codec, Codec::Vp8(_) | Codec::Vp9(_));
+        if header.independent && !has_picture_ids {
             // New readers do not start in older groups, and lagging ones derive the values again.
             let older = window.split_last().map_or(&[][..], |(_, older)| older);
-            let made = older.iter().rev().take_while(|group| group.seq() >= self.derived_from);
-            made.for_each(|group| group.forget_derived());
+            let cached = older.iter().rev().take_while(|group| group.seq() >= self.derived_from);
+            cached.for_each(|group| group.forget_derived());
             self.derived_from = window.last().map_or(header.seq, |last| last.seq());
         }
         let group = Arc::new(Group::new(header));
@@ -146,7 +146,7 @@ impl TrackWriter {
             return Err(WriteError::FrameTooLarge { size, limit: limits.frame_bytes });
         }
         let group = self.current.as_ref().ok_or(WriteError::NoGroup)?;
-        let bytes_max = (limits.track_bytes as u64).saturating_mul(GROUP_TRACKS_MAX);
+        let bytes_max = (limits.track_bytes as u64).saturating_mul(GROUP_BYTES_FACTOR);
         if group.len() >= limits.group_frames || group.bytes() > bytes_max {
             return Err(WriteError::GroupFull(group.len()));
         }
@@ -156,9 +156,9 @@ impl TrackWriter {
             return Err(WriteError::GroupFull(group.len()));
         }
         self.parts = parts;
-        self.tell(false);
+        self.notify_cursors(false);
         if ends.before || ends.with {
-            self.tell_part();
+            self.notify_parts();
         }
         Ok(())
     }
@@ -186,27 +186,27 @@ impl TrackWriter {
     /// changed.
     pub fn shorten_group(&mut self, seq: GroupSeq, frames: u32) -> bool {
         let group = self.track().group(seq);
-        let is_news = match &group {
+        let changed = match &group {
             Some(group) => group.final_len().is_some_and(|len| len > frames),
             None => {
                 let oldest = self.shared.window.load().first().map(|group| group.seq());
-                let told = self.track().shortened();
-                oldest.is_some_and(|oldest| seq < oldest) && told < Some((seq, frames))
+                let reported = self.track().shortened();
+                oldest.is_some_and(|oldest| seq < oldest) && reported < Some((seq, frames))
             }
         };
-        if is_news {
+        if changed {
             group.inspect(|group| group.close_at(frames));
             self.shared.shortened.store(Some(Arc::new((seq, frames))));
             self.wake(false);
         }
-        is_news
+        changed
     }
 
     /// Ends the open group as incomplete: its remaining frames will not reach this node. See
-    /// [`Group::is_torn`].
-    pub fn tear_group(&mut self) {
+    /// [`Group::is_incomplete`].
+    pub fn abort_group(&mut self) {
         if let Some(open) = self.current.take() {
-            open.tear();
+            open.abort();
             self.wake(false);
         }
     }
@@ -219,15 +219,15 @@ impl TrackWriter {
 
     /// Wakes all readers at a group boundary or the end of the track.
     fn wake(&self, finished: bool) {
-        self.tell(finished);
-        self.tell_part();
+        self.notify_cursors(finished);
+        self.notify_parts();
     }
 
-    fn tell_part(&self) {
+    fn notify_parts(&self) {
         self.shared.parts.send_modify(|parts| *parts += 1);
     }
 
-    fn tell(&self, finished: bool) {
+    fn notify_cursors(&self, finished: bool) {
         self.shared.changes.send_modify(|progress| {
             *progress = Progress { version: progress.version + 1, finished };
         });

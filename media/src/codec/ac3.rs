@@ -54,7 +54,7 @@ impl Ac3Header {
         let mono = r.byte(3)? == 1;
         let invalid = |what, value: u8| CodecError::Invalid { what, value: value.into() };
         let sample_rate = FREQUENCIES.get(usize::from(frequency)).copied();
-        let sample_rate = sample_rate.ok_or(invalid("AC-3 sampling", frequency))?;
+        let sample_rate = sample_rate.ok_or(invalid("AC-3 sample rate code", frequency))?;
         let bitrate =
             BITRATES.get(usize::from(size / 2)).ok_or(invalid("AC-3 frame size", size))?;
         let samples = 6 * BLOCK_SAMPLES;
@@ -74,7 +74,7 @@ impl Ac3Header {
         // Half rates are coded in the block count's field, and imply six blocks.
         let halved = frequency == 3;
         let at = usize::from(if halved { blocks } else { frequency });
-        let invalid = CodecError::Invalid { what: "E-AC-3 sampling", value: at as u64 };
+        let invalid = CodecError::Invalid { what: "E-AC-3 sample rate code", value: at as u64 };
         let sample_rate = FREQUENCIES.get(at).ok_or(invalid)? / if halved { 2 } else { 1 };
         let blocks = if halved { 6 } else { [1, 2, 3, 6][usize::from(blocks)] };
         let samples = blocks * BLOCK_SAMPLES;
@@ -88,7 +88,7 @@ mod tests {
     use crate::codec::testing::torture;
 
     #[test]
-    fn frames_have_the_length_that_their_header_says() {
+    fn the_frame_length_is_derived_from_the_header() {
         let plain = |sample_rate, mono, frame_bytes| Ac3Header {
             enhanced: false,
             dependent: false,

@@ -28,9 +28,9 @@ pub struct AccessUnit<C> {
 
 /// Whether a NAL unit contains further units after start codes. Raw bytes in an SEI message can
 /// resemble a start code, so a valid NAL header (first bit 0) must follow each.
-fn hides_units(unit: &[u8]) -> bool {
-    let mut hidden = annex_b_units(unit).peekable();
-    hidden.peek().is_some() && hidden.all(|unit| unit.first().is_some_and(|first| *first < 0x80))
+fn has_embedded_units(unit: &[u8]) -> bool {
+    let mut embedded = annex_b_units(unit).peekable();
+    embedded.peek().is_some() && embedded.all(|unit| unit.first().is_some_and(|first| *first < 0x80))
 }
 
 /// How [`AccessUnits`] treats a NAL unit.
@@ -48,13 +48,13 @@ pub enum UnitKind {
 
 /// A NAL unit's position in its access unit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum UnitPlace {
+pub enum UnitPosition {
     /// Precedes the slices of its frame; after a slice, it starts the next access unit.
-    Before,
+    Prefix,
     /// The first slice of a frame or field.
     First,
     /// Any later slice.
-    Further,
+    Continuation,
     /// Says nothing about access unit boundaries.
     Anywhere,
 }
@@ -95,7 +95,7 @@ pub trait InBandSets: Clone + Default + Debug {
     fn kind(unit: &[u8]) -> UnitKind;
 
     /// A NAL unit's position in its access unit.
-    fn place(unit: &[u8]) -> UnitPlace;
+    fn position(unit: &[u8]) -> UnitPosition;
 
     /// Whether a NAL unit signals a gradual recovery point (intra refresh).
     fn recovers_gradually(_unit: &[u8]) -> bool {
@@ -135,21 +135,21 @@ pub struct AccessUnits<S: InBandSets> {
     sets: S,
     config: Option<S::Config>,
     /// The sets of `config`.
-    in_force: S,
+    config_sets: S,
     /// The last keyframe's PPS id, unless a set has changed since: `config` is valid for it.
-    settled: Option<u8>,
+    checked_pps: Option<u8>,
     /// Gradual recovery points since the last keyframe.
-    gradual: u32,
+    gradual_recoveries: u32,
     units: Vec<Range<usize>>,
 }
 
 /// Gradual recovery points without a keyframe in between that indicate intra refresh.
-const GRADUAL_MIN: u32 = 2;
+const INTRA_REFRESH_MIN: u32 = 2;
 
 impl<S: InBandSets> Default for AccessUnits<S> {
     fn default() -> Self {
-        let (sets, in_force) = (S::default(), S::default());
-        Self { sets, config: None, in_force, settled: None, gradual: 0, units: Vec::new() }
+        let (sets, config_sets) = (S::default(), S::default());
+        Self { sets, config: None, config_sets, checked_pps: None, gradual_recoveries: 0, units: Vec::new() }
     }
 }
 
@@ -167,16 +167,16 @@ impl<S: InBandSets> AccessUnits<S> {
     /// A parameter set is malformed.
     pub fn set_config(&mut self, config: S::Config) -> Result<(), CodecError> {
         self.sets = S::of(&config)?;
-        self.in_force = self.sets.clone();
+        self.config_sets = self.sets.clone();
         self.config = Some(config);
-        self.settled = None;
+        self.checked_pps = None;
         Ok(())
     }
 
     /// Whether the encoder uses intra refresh instead of keyframes, so that viewers cannot join.
     #[must_use]
     pub fn has_intra_refresh(&self) -> bool {
-        self.gradual >= GRADUAL_MIN
+        self.gradual_recoveries >= INTRA_REFRESH_MIN
     }
 
     /// The current configuration.
@@ -191,7 +191,7 @@ impl<S: InBandSets> AccessUnits<S> {
     /// It is malformed.
     pub fn add_set(&mut self, unit: &[u8]) -> Result<(), CodecError> {
         if self.sets.observe(unit)? {
-            self.settled = None;
+            self.checked_pps = None;
         }
         Ok(())
     }
@@ -218,41 +218,41 @@ impl<S: InBandSets> AccessUnits<S> {
         data: &Bytes,
         length_size: u8,
     ) -> Result<AccessUnit<S::Config>, CodecError> {
-        match self.divided(data, length_size)? {
-            Some(divided) => self.annex_b(&divided),
+        match self.split_embedded(data, length_size)? {
+            Some(annex_b) => self.annex_b(&annex_b),
             None => self.finish(Source::LengthPrefixed(data, length_size)),
         }
     }
 
     /// The access unit as Annex B, if one length prefix covers several NAL units: see
     /// [`Self::length_prefixed`].
-    pub(super) fn divided(
+    pub(super) fn split_embedded(
         &mut self,
         data: &Bytes,
         length_size: u8,
     ) -> Result<Option<Vec<u8>>, CodecError> {
         split_length_prefixed(data, length_size, &mut self.units)?;
         let units = || self.units.iter().filter_map(|range| data.get(range.clone()));
-        if units().any(|unit| S::kind(unit) == UnitKind::Slice) || !units().any(hides_units) {
+        if units().any(|unit| S::kind(unit) == UnitKind::Slice) || !units().any(has_embedded_units) {
             return Ok(None);
         }
-        let mut divided = Vec::with_capacity(data.len() + START_CODE.len() * self.units.len());
-        units().for_each(|unit| divided.extend([START_CODE, unit].concat()));
-        Ok(Some(divided))
+        let mut annex_b = Vec::with_capacity(data.len() + START_CODE.len() * self.units.len());
+        units().for_each(|unit| annex_b.extend([START_CODE, unit].concat()));
+        Ok(Some(annex_b))
     }
 
     /// Splits `source` and returns its first slice if it contains exactly one frame or field.
-    pub(super) fn sole_picture(
+    pub(super) fn single_frame(
         &mut self,
         source: Source<'_>,
     ) -> Result<Option<Range<usize>>, CodecError> {
         source.split(&mut self.units)?;
         let mut first = None;
         for range in &self.units {
-            let place = source.data().get(range.clone()).map_or(UnitPlace::Anywhere, S::place);
-            match (place, &first) {
-                (UnitPlace::First, None) => first = Some(range.clone()),
-                (UnitPlace::Further, None) | (UnitPlace::First | UnitPlace::Before, Some(_)) => {
+            let position = source.data().get(range.clone()).map_or(UnitPosition::Anywhere, S::position);
+            match (position, &first) {
+                (UnitPosition::First, None) => first = Some(range.clone()),
+                (UnitPosition::Continuation, None) | (UnitPosition::First | UnitPosition::Prefix, Some(_)) => {
                     return Ok(None);
                 }
                 _ => {}
@@ -262,7 +262,7 @@ impl<S: InBandSets> AccessUnits<S> {
     }
 
     /// The NAL units of `source`, which must be the last one split.
-    pub(super) fn of<'a>(&self, source: Source<'a>) -> impl Iterator<Item = &'a [u8]> {
+    pub(super) fn units_of<'a>(&self, source: Source<'a>) -> impl Iterator<Item = &'a [u8]> {
         self.units.iter().filter_map(move |range| source.data().get(range.clone()))
     }
 
@@ -281,31 +281,31 @@ impl<S: InBandSets> AccessUnits<S> {
         check_parameter_sets(units().filter(|unit| S::kind(unit) == UnitKind::Set).count())?;
         for unit in units() {
             if self.sets.observe(unit)? {
-                self.settled = None;
+                self.checked_pps = None;
             }
         }
         let Some(first) = units().find(|unit| S::kind(unit) == UnitKind::Slice) else {
             return Ok(AccessUnit { payload: Bytes::new(), keyframe: false, config_changed: None });
         };
         let pps = S::start(units(), first)?;
-        self.gradual = match pps {
+        self.gradual_recoveries = match pps {
             Some(_) => 0,
-            None => self.gradual.saturating_add(units().any(S::recovers_gradually).into()),
+            None => self.gradual_recoveries.saturating_add(units().any(S::recovers_gradually).into()),
         };
         let mut keyframe = pps.is_some();
         let mut config_changed = None;
         if let Some(pps) = pps
-            && self.settled != Some(pps)
+            && self.checked_pps != Some(pps)
         {
             let active = self.sets.active(pps);
             keyframe = active.is_some();
             if let Some(active) = active {
-                config_changed = self.put_in_force(active)?;
-                self.settled = Some(pps);
+                config_changed = self.update_config(active)?;
+                self.checked_pps = Some(pps);
             }
         }
         let payload = source.join(&self.units, |unit| match S::kind(unit) {
-            UnitKind::Set => !self.in_force.holds(unit),
+            UnitKind::Set => !self.config_sets.holds(unit),
             UnitKind::Slice | UnitKind::Other => true,
             UnitKind::Useless => false,
         })?;
@@ -313,13 +313,13 @@ impl<S: InBandSets> AccessUnits<S> {
     }
 
     /// Updates the configuration to cover the `active` sets; returns it if it changed.
-    fn put_in_force(&mut self, active: S) -> Result<Option<S::Config>, CodecError> {
-        if self.config.as_ref().is_some_and(|config| self.in_force.suffice(config, &active)) {
+    fn update_config(&mut self, active: S) -> Result<Option<S::Config>, CodecError> {
+        if self.config.as_ref().is_some_and(|config| self.config_sets.suffice(config, &active)) {
             return Ok(None);
         }
         let changed = active.config().transpose()?;
         self.config.clone_from(&changed);
-        self.in_force = active;
+        self.config_sets = active;
         Ok(changed)
     }
 }

@@ -14,7 +14,7 @@ pub struct PixelAspect {
 
 const EXTENDED_SAR: u32 = 255;
 /// Indexed by `aspect_ratio_idc` - 1 (Table E-1).
-const BY_NUMBER: [(u16, u16); 16] = [
+const BY_IDC: [(u16, u16); 16] = [
     (1, 1),
     (12, 11),
     (10, 11),
@@ -45,10 +45,10 @@ pub(super) fn read(r: &mut BitReader<'_>) -> Result<Option<PixelAspect>, CodecEr
         (u16::try_from(width).unwrap_or(0), u16::try_from(height).unwrap_or(0))
     } else {
         let at = usize::try_from(number).ok().and_then(|number| number.checked_sub(1));
-        at.and_then(|at| BY_NUMBER.get(at)).copied().unwrap_or((0, 0))
+        at.and_then(|at| BY_IDC.get(at)).copied().unwrap_or((0, 0))
     };
-    let is_told = width != height && width > 0 && height > 0;
-    Ok(is_told.then_some(PixelAspect { width, height }))
+    let is_non_square = width != height && width > 0 && height > 0;
+    Ok(is_non_square.then_some(PixelAspect { width, height }))
 }
 
 #[cfg(test)]
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_shape_of_pixels_is_read_by_number_or_as_written() {
+    fn the_aspect_ratio_is_read_from_the_table_or_explicitly() {
         let read = |bytes: &[u8]| read(&mut BitReader::new(bytes, "test")).unwrap();
         let is = |width, height| Some(PixelAspect { width, height });
         // The present flag, then `aspect_ratio_idc`.

@@ -10,7 +10,7 @@ use std::ops::Range;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::access_unit::{AccessUnit, AccessUnits, InBandSets, UnitKind, UnitPlace};
+use super::access_unit::{AccessUnit, AccessUnits, InBandSets, UnitKind, UnitPosition};
 use super::frame_times::{DisplayOrder, FrameTimes};
 use super::nal::{LENGTH_SIZE, Source, start_code};
 use super::{CodecError, FrameStamp};
@@ -35,33 +35,33 @@ pub struct TimedUnit<C> {
 
 /// Whether chunks end on access unit boundaries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Pieces {
+enum Alignment {
     /// The number of chunks that have started with an access unit.
     Unproven(u32),
-    Whole,
-    Cut,
+    Aligned,
+    Unaligned,
 }
 
 /// A chunk's number, counted from 1, and its timestamps.
 #[derive(Clone, Copy, Default, Debug)]
-struct Piece {
+struct Chunk {
     number: u64,
     stamp: Option<FrameStamp>,
 }
 
 /// The access unit being assembled.
 #[derive(Debug, Default)]
-struct Open {
+struct PendingUnit {
     /// Its length-prefixed NAL units.
     data: BytesMut,
-    begun_in: u64,
+    first_chunk: u64,
     stamp: Option<FrameStamp>,
     /// Its first slice.
     slice: Option<Range<usize>>,
     /// The chunk of the first slice, if earlier chunks had only headers.
-    slice_piece: Option<Piece>,
+    slice_chunk: Option<Chunk>,
     /// Offset and chunk of the first NAL unit after the slices that belongs to the next frame.
-    next: Option<(usize, Piece)>,
+    next: Option<(usize, Chunk)>,
     /// Its first slice was lost or already emitted.
     headless: bool,
     /// It has both fields of its frame.
@@ -81,17 +81,17 @@ pub struct Assembler<S: InBandSets> {
     times: FrameTimes,
     /// The unprocessed end of a byte stream, whose last NAL unit may be incomplete.
     tail: BytesMut,
-    tail_piece: Piece,
+    tail_chunk: Chunk,
     /// `tail` contains the start of a NAL unit, not the remainder of a lost one.
     in_unit: bool,
     /// `tail` has no start code before this offset.
     searched: usize,
-    open: Open,
-    piece: Piece,
+    pending: PendingUnit,
+    chunk: Chunk,
     /// The last chunk whose timestamp was used, and the last one checked for alignment.
     stamped: u64,
-    judged: u64,
-    pieces: Pieces,
+    checked: u64,
+    alignment: Alignment,
     has_keyframe: bool,
     /// At the start or after a loss: the next chunk may start inside an access unit.
     is_lost: bool,
@@ -106,14 +106,14 @@ impl<S: InBandSets> Default for Assembler<S> {
             sets: S::default(),
             times: FrameTimes::default(),
             tail: BytesMut::new(),
-            tail_piece: Piece::default(),
+            tail_chunk: Chunk::default(),
             in_unit: false,
             searched: 0,
-            open: Open::default(),
-            piece: Piece::default(),
+            pending: PendingUnit::default(),
+            chunk: Chunk::default(),
             stamped: 0,
-            judged: 0,
-            pieces: Pieces::Unproven(0),
+            checked: 0,
+            alignment: Alignment::Unproven(0),
             has_keyframe: false,
             is_lost: true,
             waiting: Vec::new(),
@@ -150,7 +150,7 @@ impl<S: InBandSets> Assembler<S> {
     /// Bytes buffered.
     #[must_use]
     pub fn buffered(&self) -> usize {
-        self.tail.len() + self.open.data.len()
+        self.tail.len() + self.pending.data.len()
     }
 
     /// The next access unit, or why one was dropped.
@@ -160,10 +160,10 @@ impl<S: InBandSets> Assembler<S> {
 
     /// Adds a chunk of an Annex B byte stream, cut anywhere.
     pub fn push_bytes(&mut self, data: &[u8], stamp: Option<FrameStamp>) {
-        let before = self.begin_piece(stamp);
+        let previous = self.begin_chunk(stamp);
         if self.tail.is_empty()
             && begins_with_start_code(data)
-            && self.is_whole(Source::AnnexB(data))
+            && self.try_fast_path(Source::AnnexB(data))
         {
             return;
         }
@@ -176,28 +176,28 @@ impl<S: InBandSets> Assembler<S> {
         self.tail.extend_from_slice(data);
         while let Some(at) = start_code(&self.tail, self.searched) {
             if std::mem::take(&mut is_first) {
-                self.judge_beginning(begin, at);
+                self.check_chunk_start(begin, at);
             }
             let long = at > 0 && self.tail.get(at - 1) == Some(&0);
-            let piece = if at - usize::from(long) < begin { before } else { self.piece };
+            let chunk = if at - usize::from(long) < begin { previous } else { self.chunk };
             let ended = self.tail.split_to(at + START_CODE_BYTES);
-            let ended_piece = std::mem::replace(&mut self.tail_piece, piece);
+            let ended_chunk = std::mem::replace(&mut self.tail_chunk, chunk);
             if std::mem::replace(&mut self.in_unit, true) {
-                self.unit(without_zeros(ended.get(..at).unwrap_or_default()), ended_piece);
+                self.unit(trim_zeros(ended.get(..at).unwrap_or_default()), ended_chunk);
             }
             (begin, self.searched) = (begin.saturating_sub(at + START_CODE_BYTES), 0);
         }
         if is_first {
-            self.judge_beginning(begin, self.tail.len());
+            self.check_chunk_start(begin, self.tail.len());
         }
         self.searched = self.tail.len().saturating_sub(START_CODE_BYTES - 1);
         if !self.in_unit {
             drop(self.tail.split_to(std::mem::take(&mut self.searched)));
         }
-        if self.pieces == Pieces::Whole {
+        if self.alignment == Alignment::Aligned {
             self.end_tail();
         }
-        self.end_piece();
+        self.end_chunk();
     }
 
     /// Adds a chunk of complete NAL units with start codes.
@@ -212,19 +212,19 @@ impl<S: InBandSets> Assembler<S> {
         length_size: u8,
         stamp: Option<FrameStamp>,
     ) {
-        match self.units.divided(data, length_size) {
+        match self.units.split_embedded(data, length_size) {
             Ok(None) => self.push_units(Source::LengthPrefixed(data, length_size), stamp),
-            Ok(Some(divided)) => self.push_units(Source::AnnexB(&divided), stamp),
+            Ok(Some(annex_b)) => self.push_units(Source::AnnexB(&annex_b), stamp),
             Err(error) => self.out.push_back(Err(error)),
         }
     }
 
     fn push_units(&mut self, source: Source<'_>, stamp: Option<FrameStamp>) {
-        self.begin_piece(stamp);
-        if self.is_whole(source) {
+        self.begin_chunk(stamp);
+        if self.try_fast_path(source) {
             return;
         }
-        let (piece, mut ranges) = (self.piece, Vec::new());
+        let (chunk, mut ranges) = (self.chunk, Vec::new());
         if let Err(error) = source.split(&mut ranges) {
             return self.out.push_back(Err(error));
         }
@@ -233,22 +233,22 @@ impl<S: InBandSets> Assembler<S> {
             return self.too_large();
         }
         for unit in ranges.into_iter().filter_map(|range| data.get(range)) {
-            self.unit(unit, piece);
+            self.unit(unit, chunk);
         }
-        self.end_piece();
+        self.end_chunk();
     }
 
     /// Drops the pending access unit after a loss.
     pub fn reset(&mut self) {
         (self.tail, self.searched, self.in_unit) = (BytesMut::new(), 0, false);
-        self.open = Open::default();
+        self.pending = PendingUnit::default();
         self.is_lost = true;
     }
 
     /// Flushes the pending access unit at the end of the stream.
     pub fn finish(&mut self) {
         self.end_tail();
-        self.cut();
+        self.finish_pending();
         for (unit, _) in self.waiting.drain(..) {
             self.out.push_back(Ok(TimedUnit { unit, stamp: None }));
         }
@@ -261,22 +261,22 @@ impl<S: InBandSets> Assembler<S> {
     }
 
     /// Returns the previous chunk.
-    fn begin_piece(&mut self, stamp: Option<FrameStamp>) -> Piece {
-        let number = self.piece.number + 1;
-        std::mem::replace(&mut self.piece, Piece { number, stamp })
+    fn begin_chunk(&mut self, stamp: Option<FrameStamp>) -> Chunk {
+        let number = self.chunk.number + 1;
+        std::mem::replace(&mut self.chunk, Chunk { number, stamp })
     }
 
-    fn end_piece(&mut self) {
-        if self.has_keyframe && matches!(self.pieces, Pieces::Unproven(2..)) {
-            self.pieces = Pieces::Whole;
+    fn end_chunk(&mut self) {
+        if self.has_keyframe && matches!(self.alignment, Alignment::Unproven(2..)) {
+            self.alignment = Alignment::Aligned;
             self.end_tail();
         }
-        let Some(slice) = self.open.slice.clone().filter(|_| self.pieces == Pieces::Whole) else {
+        let Some(slice) = self.pending.slice.clone().filter(|_| self.alignment == Alignment::Aligned) else {
             return;
         };
-        let slice = self.open.data.get(slice).unwrap_or_default();
-        if self.open.paired || !self.sets.is_field(slice) {
-            self.cut();
+        let slice = self.pending.data.get(slice).unwrap_or_default();
+        if self.pending.paired || !self.sets.is_field(slice) {
+            self.finish_pending();
         }
     }
 
@@ -284,18 +284,18 @@ impl<S: InBandSets> Assembler<S> {
         let tail = std::mem::take(&mut self.tail);
         self.searched = 0;
         if std::mem::take(&mut self.in_unit) {
-            self.unit(without_zeros(&tail), self.tail_piece);
+            self.unit(trim_zeros(&tail), self.tail_chunk);
         }
     }
 
     /// Fast path without buffering: emits a chunk that is exactly one access unit and returns true.
-    fn is_whole(&mut self, source: Source<'_>) -> bool {
-        if self.pieces != Pieces::Whole || !self.open.data.is_empty() {
+    fn try_fast_path(&mut self, source: Source<'_>) -> bool {
+        if self.alignment != Alignment::Aligned || !self.pending.data.is_empty() {
             return false;
         }
-        let Ok(Some(first)) = self.units.sole_picture(source) else { return false };
+        let Ok(Some(first)) = self.units.single_frame(source) else { return false };
         let Some(slice) = source.data().get(first) else { return false };
-        let sets = self.units.of(source).filter(|unit| S::kind(unit) == UnitKind::Set);
+        let sets = self.units.units_of(source).filter(|unit| S::kind(unit) == UnitKind::Set);
         // A malformed set is reported with its access unit.
         sets.for_each(|set| {
             self.sets.observe(set).ok();
@@ -305,98 +305,98 @@ impl<S: InBandSets> Assembler<S> {
         }
         let order = self.sets.display_order(slice);
         let unit = self.units.finish(source);
-        (self.stamped, self.judged, self.is_lost) = (self.piece.number, self.piece.number, false);
-        self.give(unit, self.piece.stamp, order);
+        (self.stamped, self.checked, self.is_lost) = (self.chunk.number, self.chunk.number, false);
+        self.emit(unit, self.chunk.stamp, order);
         true
     }
 
     /// Returns the chunk's timestamp, at most once.
-    fn claim(&mut self, piece: Piece) -> Option<FrameStamp> {
-        if piece.number <= self.stamped {
+    fn claim(&mut self, chunk: Chunk) -> Option<FrameStamp> {
+        if chunk.number <= self.stamped {
             return None;
         }
-        self.stamped = piece.number;
-        piece.stamp
+        self.stamped = chunk.number;
+        chunk.stamp
     }
 
     /// Checks whether a chunk starts inside a NAL unit, by its bytes before the first start code,
     /// `tail[begin..at]`.
-    fn judge_beginning(&mut self, begin: usize, at: usize) {
-        let goes_on = at < begin
+    fn check_chunk_start(&mut self, begin: usize, at: usize) {
+        let continues = at < begin
             || self.tail.get(begin..at).is_some_and(|bytes| bytes.iter().any(|byte| *byte != 0));
-        if goes_on && (self.in_unit || !self.is_lost) {
-            (self.pieces, self.judged) = (Pieces::Cut, self.piece.number);
+        if continues && (self.in_unit || !self.is_lost) {
+            (self.alignment, self.checked) = (Alignment::Unaligned, self.chunk.number);
         }
     }
 
     /// Checks whether a chunk starts with an access unit, by its first NAL unit.
-    fn judge(&mut self, place: UnitPlace, piece: Piece) {
-        if piece.number <= self.judged || place == UnitPlace::Anywhere {
+    fn check_first_unit(&mut self, position: UnitPosition, chunk: Chunk) {
+        if chunk.number <= self.checked || position == UnitPosition::Anywhere {
             return;
         }
-        self.judged = piece.number;
-        match (place, self.pieces) {
-            (UnitPlace::Further, _) if !self.is_lost => self.pieces = Pieces::Cut,
-            (UnitPlace::Before | UnitPlace::First, Pieces::Unproven(count)) => {
-                self.pieces = Pieces::Unproven(count.saturating_add(1));
+        self.checked = chunk.number;
+        match (position, self.alignment) {
+            (UnitPosition::Continuation, _) if !self.is_lost => self.alignment = Alignment::Unaligned,
+            (UnitPosition::Prefix | UnitPosition::First, Alignment::Unproven(count)) => {
+                self.alignment = Alignment::Unproven(count.saturating_add(1));
             }
             _ => {}
         }
     }
 
-    /// Adds a complete NAL unit that started in `piece`.
-    fn unit(&mut self, unit: &[u8], piece: Piece) {
-        let place = S::place(unit);
-        if unit.is_empty() || (place == UnitPlace::Anywhere && self.open.data.is_empty()) {
+    /// Adds a complete NAL unit that started in `chunk`.
+    fn unit(&mut self, unit: &[u8], chunk: Chunk) {
+        let position = S::position(unit);
+        if unit.is_empty() || (position == UnitPosition::Anywhere && self.pending.data.is_empty()) {
             return;
         }
-        self.judge(place, piece);
-        if self.open.slice.is_none() && self.open.data.len() > HEADERS_BYTES_MAX {
+        self.check_first_unit(position, chunk);
+        if self.pending.slice.is_none() && self.pending.data.len() > HEADERS_BYTES_MAX {
             return self.too_large();
         }
-        if self.open.data.is_empty() {
-            (self.open.stamp, self.open.begun_in) = (self.claim(piece), piece.number);
+        if self.pending.data.is_empty() {
+            (self.pending.stamp, self.pending.first_chunk) = (self.claim(chunk), chunk.number);
         }
-        match (place, &self.open.slice) {
-            (UnitPlace::Before, Some(_)) => {
-                self.open.next.get_or_insert((self.open.data.len(), piece));
+        match (position, &self.pending.slice) {
+            (UnitPosition::Prefix, Some(_)) => {
+                self.pending.next.get_or_insert((self.pending.data.len(), chunk));
             }
-            (UnitPlace::First, Some(slice)) => {
-                let first = self.open.data.get(slice.clone()).unwrap_or_default();
-                if !self.open.paired && self.sets.is_second_field(first, unit) {
-                    (self.open.next, self.open.paired) = (None, true);
+            (UnitPosition::First, Some(slice)) => {
+                let first = self.pending.data.get(slice.clone()).unwrap_or_default();
+                if !self.pending.paired && self.sets.is_second_field(first, unit) {
+                    (self.pending.next, self.pending.paired) = (None, true);
                 } else {
-                    self.open.next.get_or_insert((self.open.data.len(), piece));
-                    self.cut();
+                    self.pending.next.get_or_insert((self.pending.data.len(), chunk));
+                    self.finish_pending();
                 }
             }
-            (UnitPlace::Further, Some(_)) => self.open.next = None,
-            (UnitPlace::Further, None) => self.open.headless = true,
+            (UnitPosition::Continuation, Some(_)) => self.pending.next = None,
+            (UnitPosition::Continuation, None) => self.pending.headless = true,
             _ => {}
         }
         if S::kind(unit) == UnitKind::Set {
             // A malformed set is reported with its access unit.
             self.sets.observe(unit).ok();
         }
-        let at = self.open.data.len() + LENGTH_SIZE;
-        self.open.data.put_u32(u32::try_from(unit.len()).unwrap_or(u32::MAX));
-        self.open.data.put_slice(unit);
-        if matches!(place, UnitPlace::First | UnitPlace::Further) && self.open.slice.is_none() {
-            self.open.slice = Some(at..at + unit.len());
-            self.open.slice_piece = Some(piece).filter(|piece| piece.number > self.open.begun_in);
-            self.is_lost &= place == UnitPlace::Further;
+        let at = self.pending.data.len() + LENGTH_SIZE;
+        self.pending.data.put_u32(u32::try_from(unit.len()).unwrap_or(u32::MAX));
+        self.pending.data.put_slice(unit);
+        if matches!(position, UnitPosition::First | UnitPosition::Continuation) && self.pending.slice.is_none() {
+            self.pending.slice = Some(at..at + unit.len());
+            self.pending.slice_chunk = Some(chunk).filter(|chunk| chunk.number > self.pending.first_chunk);
+            self.is_lost &= position == UnitPosition::Continuation;
         }
     }
 
     /// Emits the pending access unit; NAL units that belong to the next one stay pending.
-    fn cut(&mut self) {
-        let mut next = Open::default();
-        if let Some((at, piece)) = self.open.next.take() {
-            next.data = self.open.data.split_off(at);
-            (next.stamp, next.begun_in) = (self.claim(piece), piece.number);
+    fn finish_pending(&mut self) {
+        let mut next = PendingUnit::default();
+        if let Some((at, chunk)) = self.pending.next.take() {
+            next.data = self.pending.data.split_off(at);
+            (next.stamp, next.first_chunk) = (self.claim(chunk), chunk.number);
         }
-        let Open { data, stamp, slice, slice_piece, headless, .. } =
-            std::mem::replace(&mut self.open, next);
+        let PendingUnit { data, stamp, slice, slice_chunk, headless, .. } =
+            std::mem::replace(&mut self.pending, next);
         let data = data.freeze();
         let Some(slice) = slice.and_then(|slice| data.get(slice)) else { return };
         if headless {
@@ -404,14 +404,14 @@ impl<S: InBandSets> Assembler<S> {
         }
         // If the headers arrived in an earlier chunk, prefer the timestamp of the slice's chunk,
         // unless another access unit has claimed it.
-        let beside = slice_piece.filter(|piece| piece.number != self.stamped);
-        let stamp = beside.and_then(|piece| piece.stamp).or(stamp);
+        let slice_chunk = slice_chunk.filter(|chunk| chunk.number != self.stamped);
+        let stamp = slice_chunk.and_then(|chunk| chunk.stamp).or(stamp);
         let order = self.sets.display_order(slice);
         let unit = self.units.length_prefixed(&data, 4);
-        self.give(unit, stamp, order);
+        self.emit(unit, stamp, order);
     }
 
-    fn give(
+    fn emit(
         &mut self,
         unit: Result<AccessUnit<S::Config>, CodecError>,
         stamp: Option<FrameStamp>,
@@ -425,7 +425,7 @@ impl<S: InBandSets> Assembler<S> {
                 self.out.push_back(Ok(TimedUnit { unit, stamp }));
             }
         }
-        let waits = stamp.is_none() && self.times.has_begun() && !self.times.knows_step();
+        let waits = stamp.is_none() && self.times.has_begun() && !self.times.knows_interval();
         match unit {
             Ok(unit) => {
                 self.has_keyframe |= unit.keyframe;
@@ -449,7 +449,7 @@ fn begins_with_start_code(data: &[u8]) -> bool {
 }
 
 /// Strips a NAL unit's trailing zeros (ITU-T H.264 Annex B).
-fn without_zeros(unit: &[u8]) -> &[u8] {
+fn trim_zeros(unit: &[u8]) -> &[u8] {
     let zeros = unit.iter().rev().take_while(|byte| **byte == 0).count();
     unit.get(..unit.len() - zeros).unwrap_or_default()
 }

@@ -5,11 +5,11 @@ use super::FrameStamp;
 use crate::time::{ClockRate, MediaDuration, MediaTime, widen};
 
 /// A timestamp that goes back further than this is a clock jump, not an error.
-const WRONG_MILLIS: i64 = 500;
+const CORRECTION_MAX_MILLIS: i64 = 500;
 /// Maximum plausible frame interval.
-const STEP_MAX_MILLIS: i64 = 1_000;
+const INTERVAL_MAX_MILLIS: i64 = 1_000;
 /// Consecutive longer intervals that indicate a lower frame rate; a single one is a lost frame.
-const LONGER_STEPS: u32 = 8;
+const LONGER_INTERVALS: u32 = 8;
 
 /// A frame's display order relative to its neighbours in decoding order.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -39,22 +39,22 @@ pub struct FrameTimes {
     /// Frames without timestamps since then.
     unstamped: i64,
     /// Frame interval in ticks.
-    step: Option<i64>,
-    longer_steps: u32,
+    interval: Option<i64>,
+    longer_intervals: u32,
     /// The last DTS and the highest PTS returned.
     latest: Option<FrameStamp>,
     /// Picture order count: the last frame's, and the highest since the restart.
     counts: Option<(i64, i64)>,
     /// The last frame's PTS.
-    shown: Option<MediaTime>,
+    last_pts: Option<MediaTime>,
     /// PTS minus DTS of the frame at which the count restarted.
     delay: i64,
 }
 
 impl FrameTimes {
     /// Whether missing timestamps can be interpolated.
-    pub(super) fn knows_step(&self) -> bool {
-        self.step.is_some()
+    pub(super) fn knows_interval(&self) -> bool {
+        self.interval.is_some()
     }
 
     /// Whether any frame had a timestamp.
@@ -65,14 +65,14 @@ impl FrameTimes {
     /// Updates the frame interval from a DTS that follows `unstamped` frames without timestamps.
     pub(super) fn learn(&mut self, dts: MediaTime, unstamped: i64) {
         let Some(last) = self.stamped else { return };
-        let step = dts.since(last.dts).ticks() / (unstamped + 1);
-        if !(1..=ticks(dts.rate(), STEP_MAX_MILLIS)).contains(&step) {
+        let interval = dts.since(last.dts).ticks() / (unstamped + 1);
+        if !(1..=ticks(dts.rate(), INTERVAL_MAX_MILLIS)).contains(&interval) {
             return;
         }
-        let is_longer = self.step.is_some_and(|known| step > known);
-        self.longer_steps = if is_longer { self.longer_steps + 1 } else { 0 };
-        if !is_longer || self.longer_steps >= LONGER_STEPS {
-            self.step = Some(step);
+        let is_longer = self.interval.is_some_and(|known| interval > known);
+        self.longer_intervals = if is_longer { self.longer_intervals + 1 } else { 0 };
+        if !is_longer || self.longer_intervals >= LONGER_INTERVALS {
+            self.interval = Some(interval);
         }
     }
 
@@ -80,7 +80,7 @@ impl FrameTimes {
     pub fn next(&mut self, stamp: Option<FrameStamp>, order: DisplayOrder) -> Option<FrameStamp> {
         let before = self.counts;
         let is_last = self.count(order);
-        let mut found = match stamp {
+        let mut times = match stamp {
             Some(stamp) => {
                 self.learn(stamp.dts, self.unstamped);
                 (self.stamped, self.unstamped) = (Some(stamp), 0);
@@ -88,35 +88,35 @@ impl FrameTimes {
             }
             None => {
                 self.unstamped += 1;
-                let (last, step) = (self.stamped?, self.step?);
+                let (last, interval) = (self.stamped?, self.interval?);
                 let later =
                     |time: MediaTime, ticks| time.plus(MediaDuration::new(ticks, last.dts.rate()));
-                let dts = later(last.dts, step.saturating_mul(self.unstamped));
+                let dts = later(last.dts, interval.saturating_mul(self.unstamped));
                 let pts = match order {
                     DisplayOrder::Count { restarts: true, .. } => later(dts, self.delay),
                     DisplayOrder::Count { per_frame, .. } => {
                         let ((last, _), (count, _)) = (before?, self.counts?);
-                        let frames = (count - last).saturating_mul(step) / i64::from(per_frame);
-                        later(self.shown?, frames)
+                        let frames = (count - last).saturating_mul(interval) / i64::from(per_frame);
+                        later(self.last_pts?, frames)
                     }
-                    _ => later(last.pts, step.saturating_mul(self.unstamped)),
+                    _ => later(last.pts, interval.saturating_mul(self.unstamped)),
                 };
                 FrameStamp { pts, dts }
             }
         };
         if is_last {
-            found = self.risen(found);
+            times = self.make_monotonic(times);
         }
         if let DisplayOrder::Count { restarts: true, .. } = order {
-            self.delay = found.pts.since(found.dts).ticks();
+            self.delay = times.pts.since(times.dts).ticks();
         }
         let latest = self.latest.map(|latest| latest.pts).filter(|pts| {
-            let back = pts.since(found.pts).ticks();
-            (1..=ticks(found.pts.rate(), WRONG_MILLIS)).contains(&back)
+            let back = pts.since(times.pts).ticks();
+            (1..=ticks(times.pts.rate(), CORRECTION_MAX_MILLIS)).contains(&back)
         });
-        self.latest = Some(FrameStamp { pts: latest.unwrap_or(found.pts), dts: found.dts });
-        self.shown = Some(found.pts);
-        Some(found)
+        self.latest = Some(FrameStamp { pts: latest.unwrap_or(times.pts), dts: times.dts });
+        self.last_pts = Some(times.pts);
+        Some(times)
     }
 
     /// Updates the picture order count; returns whether the frame is displayed after all earlier
@@ -139,16 +139,16 @@ impl FrameTimes {
     /// Corrects a frame that is displayed after all earlier ones: a timestamp that goes back
     /// slightly is set half an interval after the latest, so that correct timestamps soon overtake
     /// it.
-    fn risen(&self, found: FrameStamp) -> FrameStamp {
-        let Some(latest) = self.latest else { return found };
-        let rate = found.dts.rate();
-        let half = MediaDuration::new((self.step.unwrap_or(0) / 2).max(1), rate);
-        let rise = |time: MediaTime, latest: MediaTime| {
+    fn make_monotonic(&self, times: FrameStamp) -> FrameStamp {
+        let Some(latest) = self.latest else { return times };
+        let rate = times.dts.rate();
+        let half = MediaDuration::new((self.interval.unwrap_or(0) / 2).max(1), rate);
+        let correct = |time: MediaTime, latest: MediaTime| {
             let back = latest.since(time).ticks();
-            let is_wrong = (1..=ticks(rate, WRONG_MILLIS)).contains(&back);
+            let is_wrong = (1..=ticks(rate, CORRECTION_MAX_MILLIS)).contains(&back);
             if is_wrong { latest.plus(half) } else { time }
         };
-        FrameStamp { pts: rise(found.pts, latest.pts), dts: rise(found.dts, latest.dts) }
+        FrameStamp { pts: correct(times.pts, latest.pts), dts: correct(times.dts, latest.dts) }
     }
 }
 
@@ -165,7 +165,7 @@ mod tests {
         Some(FrameStamp { pts: time(pts), dts: time(dts) })
     }
 
-    fn given(frames: &[(Option<FrameStamp>, DisplayOrder)]) -> Vec<Option<(i64, i64)>> {
+    fn corrected(frames: &[(Option<FrameStamp>, DisplayOrder)]) -> Vec<Option<(i64, i64)>> {
         let mut times = FrameTimes::default();
         let next = |(stamp, order): &(Option<FrameStamp>, DisplayOrder)| {
             times.next(*stamp, *order).map(|it| (it.pts.ticks(), it.dts.ticks()))
@@ -178,16 +178,16 @@ mod tests {
     }
 
     #[test]
-    fn frames_without_a_stamp_lie_evenly_between_the_others() {
+    fn missing_timestamps_are_interpolated() {
         let order = DisplayOrder::AsDecoded;
         let stamps = [at(0, 0), at(3_000, 3_000), None, at(9_000, 9_000), None, None];
         let frames = stamps.map(|stamp| (stamp, order));
-        let pts: Vec<_> = given(&frames).into_iter().map(|it| it.unwrap().0).collect();
+        let pts: Vec<_> = corrected(&frames).into_iter().map(|it| it.unwrap().0).collect();
         assert_eq!(pts, [0, 3_000, 6_000, 9_000, 12_000, 15_000]);
     }
 
     #[test]
-    fn b_frames_without_a_stamp_are_shown_where_their_count_says() {
+    fn b_frames_without_timestamps_follow_the_picture_order_count() {
         // I P B B, decoded one frame apart; the second keyframe has no timestamp either.
         let frames = [
             (at(3_000, 0), count(0)),
@@ -197,17 +197,17 @@ mod tests {
             (None, count(0)),
             (None, count(6)),
         ];
-        let found: Vec<_> = given(&frames).into_iter().map(Option::unwrap).collect();
-        assert_eq!(found[2..4], [(6_000, 6_000), (9_000, 9_000)]);
-        assert_eq!(found[4..], [(15_000, 12_000), (24_000, 15_000)]);
+        let times: Vec<_> = corrected(&frames).into_iter().map(Option::unwrap).collect();
+        assert_eq!(times[2..4], [(6_000, 6_000), (9_000, 9_000)]);
+        assert_eq!(times[4..], [(15_000, 12_000), (24_000, 15_000)]);
     }
 
     #[test]
-    fn times_that_go_back_are_mended_only_where_the_frame_is_shown_last() {
+    fn backward_timestamps_are_corrected_except_on_reordered_frames() {
         let back = [at(0, 0), at(3_000, 3_000), at(2_000, 2_000), at(9_000, 9_000)];
         let pts = |order: [DisplayOrder; 4]| {
             let frames: Vec<_> = back.into_iter().zip(order).collect();
-            given(&frames).into_iter().map(|it| it.unwrap().0).collect::<Vec<_>>()
+            corrected(&frames).into_iter().map(|it| it.unwrap().0).collect::<Vec<_>>()
         };
         assert_eq!(pts([DisplayOrder::AsDecoded; 4]), [0, 3_000, 4_500, 9_000]);
         assert_eq!(pts([0, 2, 4, 6].map(count)), [0, 3_000, 4_500, 9_000]);
@@ -215,11 +215,11 @@ mod tests {
         // A backward clock jump is not corrected.
         let jump =
             [(at(90_000, 90_000), DisplayOrder::AsDecoded), (at(0, 0), DisplayOrder::AsDecoded)];
-        assert_eq!(given(&jump)[1], Some((0, 0)));
+        assert_eq!(corrected(&jump)[1], Some((0, 0)));
     }
 
     #[test]
-    fn a_count_that_wraps_goes_on() {
+    fn the_picture_order_count_is_unwrapped() {
         let frame = |n: u32| (at(i64::from(n) * 3_000, i64::from(n) * 3_000), count(n * 2 % 16));
         let mut frames: Vec<_> = (0..40).map(frame).collect();
         for (n, frame) in frames.iter_mut().enumerate() {
@@ -227,6 +227,6 @@ mod tests {
             *restarts = n == 0;
         }
         frames[20].0 = at(56_000, 56_000);
-        assert_eq!(given(&frames)[20], Some((58_500, 58_500)));
+        assert_eq!(corrected(&frames)[20], Some((58_500, 58_500)));
     }
 }

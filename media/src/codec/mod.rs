@@ -20,7 +20,7 @@ pub(crate) mod testing;
 pub mod vp8;
 pub mod vp9;
 
-pub use access_unit::{AccessUnit, AccessUnits, InBandSets, UnitKind, UnitPlace};
+pub use access_unit::{AccessUnit, AccessUnits, InBandSets, UnitKind, UnitPosition};
 pub use aspect::PixelAspect;
 pub use assembler::{Assembler, TimedUnit};
 pub use bits::BitReader;
@@ -88,7 +88,7 @@ impl FrameRate {
 #[non_exhaustive]
 pub enum CodecError {
     /// The data ends inside the header.
-    #[error("{0} is cut short")]
+    #[error("{0} is truncated")]
     Truncated(&'static str),
     /// A value that is forbidden by the specification or implausible.
     #[error("{what}: {value} is not allowed")]

@@ -59,7 +59,7 @@ impl MpegAudioHeader {
         };
         let frequencies = [44_100u32, 48_000, 32_000];
         let frequency_of = frequencies.get(usize::from(frequency));
-        let sample_rate = frequency_of.ok_or(invalid("MPEG audio sampling", frequency))? >> halved;
+        let sample_rate = frequency_of.ok_or(invalid("MPEG audio sample rate code", frequency))? >> halved;
         let low = LOW_RATES.get(usize::from(layer.min(2)).saturating_sub(1));
         let rates = if halved == 0 { RATES.get(usize::from(layer) - 1) } else { low };
         let bitrate = rates.and_then(|rates| rates.get(usize::from(rate).checked_sub(1)?));
@@ -81,7 +81,7 @@ mod tests {
     use crate::codec::testing::torture;
 
     #[test]
-    fn frames_have_the_length_that_their_header_says() {
+    fn the_frame_length_is_derived_from_the_header() {
         for (header, layer, sample_rate, channels, samples, frame_bytes) in [
             // MP2 at 192 kb/s and 48 kHz, from ffmpeg; joint stereo; padded at 44.1 kHz.
             ([0xff, 0xfd, 0xa4, 0x04], 2, 48_000, 2, 1_152, 576),

@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn units_survive_the_way_to_length_prefixes_and_back() {
+    fn units_round_trip_through_length_prefixes() {
         let annex_b = [0, 0, 0, 1, 9, 16, 0, 0, 0, 1, 0x65, 1, 2, 3];
         let prefixed = annex_b_to_length_prefixed(&annex_b).unwrap();
         assert_eq!(prefixed[..], [0, 0, 0, 2, 9, 16, 0, 0, 0, 4, 0x65, 1, 2, 3]);
@@ -352,14 +352,14 @@ mod tests {
     }
 
     #[test]
-    fn emulation_prevention_bytes_are_taken_out() {
+    fn emulation_prevention_bytes_are_removed() {
         assert_eq!(unescape(&[1, 0, 0, 3, 1, 0, 0, 3], 9), [1, 0, 0, 1, 0, 0]);
         assert_eq!(unescape(&[0, 0, 3, 0, 0, 3, 0, 3], 9), [0, 0, 0, 0, 0, 3]);
         assert_eq!(unescape(&[5, 6, 7], 2), [5, 6]);
     }
 
     #[test]
-    fn units_side_by_side_are_shared_and_others_copied() {
+    fn contiguous_units_are_shared_and_others_copied() {
         let data = Bytes::from_static(&[0, 0, 0, 1, 9, 0, 0, 0, 1, 5, 0, 0, 0, 1, 6]);
         let ranges = length_prefixed_ranges(&data, 4).unwrap();
         let source = Source::LengthPrefixed(&data, 4);

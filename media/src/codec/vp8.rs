@@ -21,12 +21,12 @@ impl Vp8Config {
     /// # Errors
     /// The keyframe header is truncated, lacks its start code, or has a zero size.
     pub fn from_keyframe(frame: &[u8]) -> Result<Option<Self>, CodecError> {
-        const CUT: CodecError = CodecError::Truncated("VP8 frame header");
-        let tag = *frame.first().ok_or(CUT)?;
+        const TRUNCATED: CodecError = CodecError::Truncated("VP8 frame header");
+        let tag = *frame.first().ok_or(TRUNCATED)?;
         if tag & 1 == 1 {
             return Ok(None);
         }
-        let head = frame.first_chunk::<10>().ok_or(CUT)?;
+        let head = frame.first_chunk::<10>().ok_or(TRUNCATED)?;
         let [_, _, _, a, b, c, w0, w1, h0, h1] = *head;
         if [a, b, c] != [0x9d, 0x01, 0x2a] {
             let value = u64::from(u32::from_be_bytes([0, a, b, c]));
@@ -50,7 +50,7 @@ mod tests {
     const KEYFRAME: [u8; 10] = [0xf0, 0x62, 0x00, 0x9d, 0x01, 0x2a, 0x40, 0x01, 0xb4, 0x00];
 
     #[test]
-    fn a_keyframe_tells_its_size_and_an_inter_frame_nothing() {
+    fn only_a_keyframe_has_a_size() {
         let config = Vp8Config::from_keyframe(&KEYFRAME).unwrap().unwrap();
         assert_eq!(config.resolution, Resolution { width: 320, height: 180 });
         assert_eq!(Vp8Config::from_keyframe(&[0x31, 0x05, 0x00]), Ok(None));

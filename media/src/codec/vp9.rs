@@ -126,8 +126,8 @@ fn colour(bits: &mut BitReader<'_>, profile: u8) -> Result<(u8, bool), CodecErro
 }
 
 fn level_of(resolution: Resolution) -> u8 {
-    let picture = u64::from(resolution.width) * u64::from(resolution.height);
-    let fits = |level: &&(u8, u64, u64)| picture <= level.1 && picture * FPS_ASSUMED <= level.2;
+    let samples = u64::from(resolution.width) * u64::from(resolution.height);
+    let fits = |level: &&(u8, u64, u64)| samples <= level.1 && samples * FPS_ASSUMED <= level.2;
     LEVELS.iter().find(fits).map_or(62, |level| level.0)
 }
 
@@ -140,7 +140,7 @@ mod tests {
     const KEYFRAME: [u8; 10] = [0x82, 0x49, 0x83, 0x42, 0x00, 0x27, 0xf0, 0x16, 0x76, 0x04];
 
     #[test]
-    fn a_keyframe_tells_its_profile_depth_and_size() {
+    fn a_keyframe_gives_profile_depth_and_size() {
         let config = Vp9Config::from_keyframe(&KEYFRAME).unwrap().unwrap();
         assert_eq!(config.resolution, Resolution { width: 640, height: 360 });
         assert_eq!((config.profile, config.bit_depth, config.full_range), (0, 8, false));
@@ -149,13 +149,13 @@ mod tests {
     }
 
     #[test]
-    fn inter_frames_and_shown_existing_frames_tell_nothing() {
+    fn inter_frames_and_shown_existing_frames_have_no_configuration() {
         assert_eq!(Vp9Config::from_keyframe(&[0x86, 0x00, 0x40]), Ok(None));
         assert_eq!(Vp9Config::from_keyframe(&[0x88]), Ok(None));
     }
 
     #[test]
-    fn levels_grow_with_the_picture() {
+    fn levels_grow_with_the_resolution() {
         let level = |width, height| level_of(Resolution { width, height });
         assert_eq!(level(320, 180), 20);
         assert_eq!(level(1_280, 720), 40);

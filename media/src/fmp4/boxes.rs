@@ -20,8 +20,8 @@ impl BoxWriter {
         self.out.put_slice(fourcc);
         body(self);
         let size = u32::try_from(self.out.len() - start).unwrap_or(0);
-        if let Some(place) = self.out.get_mut(start..start + 4) {
-            place.copy_from_slice(&size.to_be_bytes());
+        if let Some(field) = self.out.get_mut(start..start + 4) {
+            field.copy_from_slice(&size.to_be_bytes());
         }
     }
 

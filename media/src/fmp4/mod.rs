@@ -41,7 +41,7 @@ pub enum Fmp4Error {
     #[error("a fragment needs at least one frame")]
     Empty,
     /// A frame's clock rate differs from the track's.
-    #[error("frame {index} counts {} ticks a second, its track {}", got.hz(), want.hz())]
+    #[error("frame {index} has a clock rate of {} Hz, but its track has {} Hz", got.hz(), want.hz())]
     Rate {
         /// The frame's index in the fragment.
         index: usize,
@@ -54,7 +54,7 @@ pub enum Fmp4Error {
     #[error("the first frame's decoding time is negative: {0}")]
     NegativeTime(i64),
     /// A frame does not start where the previous one ends.
-    #[error("frame {index} is to be decoded at {got}, the frame before it ends at {want}")]
+    #[error("frame {index} has DTS {got}, but the previous frame ends at {want}")]
     Gap {
         /// The frame's index in the fragment.
         index: usize,

@@ -98,7 +98,7 @@ impl<'a> Reader<'a> {
     fn take(&mut self, count: usize) -> Result<&'a [u8]> {
         let end = self.at.checked_add(count).filter(|&end| end <= self.end);
         let taken = end.and_then(|end| self.input.get(self.at..end));
-        let Some(taken) = taken else { return error(format!("cut short at byte {}", self.at)) };
+        let Some(taken) = taken else { return error(format!("truncated at byte {}", self.at)) };
         self.at += count;
         Ok(taken)
     }
@@ -156,12 +156,12 @@ fn children<const N: usize>(
 ) -> Result<[Range<usize>; N]> {
     let mut reader = Reader::new(input, range);
     let mut out = [const { 0..0 }; N];
-    for (kind, place) in kinds.into_iter().zip(&mut out) {
+    for (kind, body) in kinds.into_iter().zip(&mut out) {
         let atom = reader.atom()?;
         if atom.kind != *kind {
             return error(format!("{} where {} belongs", name(atom.kind), name(*kind)));
         }
-        *place = atom.body;
+        *body = atom.body;
     }
     reader.done("a container box")?;
     Ok(out)
@@ -274,7 +274,7 @@ pub fn read_fragments(init: &Init, input: &[u8]) -> Result<Vec<ReadFragment>> {
         let moof = reader.atom()?;
         ensure(moof.kind == *b"moof", "a fragment does not begin with moof")?;
         let mdat = reader.atom()?;
-        ensure(mdat.kind == *b"mdat", "no mdat behind moof")?;
+        ensure(mdat.kind == *b"mdat", "no mdat after moof")?;
         let fragment = movie_fragment(init, input, start, moof.body, mdat.body)?;
         if let Some(last) = fragments.last() {
             let first = fragment.samples.first().map_or(0, |sample| sample.dts);

@@ -75,7 +75,7 @@ fn init(config: &TrackConfig) -> Init {
 }
 
 #[test]
-fn pixels_that_are_not_square_are_told() {
+fn non_square_pixels_get_a_pasp_box() {
     let sps = "42c01eda02d049bff0040002d1000003000100000300320f162ea0";
     let sps = Bytes::from(crate::codec::testing::hex(&format!("67{sps}")));
     let pps = Bytes::from_static(&[0x68, 0xce, 0x0f, 0xc8]);
@@ -211,15 +211,15 @@ fn parameter_sets_that_do_not_fit_their_record_are_refused() {
 fn frames(start: i64, rows: &[(i64, i64, bool, usize)]) -> Vec<Frame> {
     let mut dts = start;
     let make = |&(offset, duration, keyframe, size): &(i64, i64, bool, usize)| {
-        let made = frame(dts, offset, duration, keyframe, size);
+        let built = frame(dts, offset, duration, keyframe, size);
         dts += duration;
-        made
+        built
     };
     rows.iter().map(make).collect()
 }
 
 #[test]
-fn fragments_read_back_as_the_frames_they_were_made_of() {
+fn fragments_round_trip() {
     // (rows, bytes of the head): every combination of uniform and varying columns that occurs.
     let base = 100;
     type Rows = &'static [(i64, i64, bool, usize)];
@@ -237,10 +237,10 @@ fn fragments_read_back_as_the_frames_they_were_made_of() {
     let init = init(&config);
     for (number, (rows, head)) in cases.into_iter().enumerate() {
         let frames = frames((1 << 40) + 7, rows);
-        let made = fragment(number as u32, &frames, &config).unwrap();
-        assert_eq!(made.head.len(), head, "case {number}");
-        let bytes = made.to_bytes();
-        assert_eq!(bytes.len(), made.len);
+        let built = fragment(number as u32, &frames, &config).unwrap();
+        assert_eq!(built.head.len(), head, "case {number}");
+        let bytes = built.to_bytes();
+        assert_eq!(bytes.len(), built.len);
         let read = read_fragments(&init, &bytes).unwrap();
         assert_eq!(read.len(), 1);
         assert_eq!(read[0].sequence_number, number as u32);
@@ -266,7 +266,7 @@ fn the_same_frames_give_the_same_bytes_and_payloads_are_shared() {
 }
 
 #[test]
-fn keyframes_alone_begin_with_their_parameter_sets() {
+fn only_keyframes_begin_with_parameter_sets() {
     let config = h264();
     let Codec::H264(codec) = &config.codec else { panic!("H.264") };
     let frames = frames(0, &[(0, 3_000, true, 40), (0, 3_000, false, 20)]);
@@ -290,8 +290,8 @@ fn a_segment_is_the_sum_of_its_parts() {
     for part in 0..10u32 {
         let start = i64::from(part) * 6_000;
         let rows = [(0, 3_000, part == 0, 50), (0, 3_000, false, 20 + part as usize)];
-        let made = fragment(part, &frames(start, &rows), &config).unwrap();
-        made.chunks().for_each(|chunk| segment.extend_from_slice(chunk));
+        let built = fragment(part, &frames(start, &rows), &config).unwrap();
+        built.chunks().for_each(|chunk| segment.extend_from_slice(chunk));
     }
     let read = read_fragments(&init(&config), &segment).unwrap();
     assert_eq!(read.len(), 10);
@@ -302,14 +302,14 @@ fn a_segment_is_the_sum_of_its_parts() {
 #[test]
 fn every_audio_sample_is_a_sync_sample() {
     let config = config(opus().codec, 90_000);
-    let made = fragment(0, &frames(0, &[(0, 1_800, false, 7), (0, 1_800, false, 7)]), &config);
-    let bytes = made.unwrap().to_bytes();
+    let built = fragment(0, &frames(0, &[(0, 1_800, false, 7), (0, 1_800, false, 7)]), &config);
+    let bytes = built.unwrap().to_bytes();
     let read = read_fragments(&init(&config), &bytes).unwrap();
     assert!(read[0].samples.iter().all(|sample| sample.sync));
 }
 
 #[test]
-fn what_cannot_be_written_is_an_error() {
+fn invalid_frames_are_errors() {
     let config = h264();
     let none: [Frame; 0] = [];
     assert_eq!(fragment(0, &none, &config), Err(Fmp4Error::Empty));

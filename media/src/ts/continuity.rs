@@ -24,7 +24,7 @@ pub(super) enum Order {
 
 impl Continuity {
     /// Accepts any counter in the next packet.
-    pub(super) fn forget(&mut self) {
+    pub(super) fn reset(&mut self) {
         self.last = None;
     }
 
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn the_counter_tells_next_repeated_and_missing() {
+    fn the_counter_detects_duplicates_and_gaps() {
         use Order::{Duplicate, Gap, Next};
         let plain = |counter, fill| (counter, false, false, fill);
         assert_eq!(check(&[plain(14, 0), plain(15, 0), plain(0, 0)]), [Next, Next, Next]);
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn an_announced_jump_is_no_loss_where_a_pes_begins() {
+    fn a_discontinuity_at_a_pes_start_is_not_a_loss() {
         use Order::{Gap, Next};
         assert_eq!(check(&[(3, false, true, 0), (9, true, true, 0)]), [Next, Next]);
         assert_eq!(check(&[(3, false, true, 0), (9, true, false, 0)]), [Next, Gap]);

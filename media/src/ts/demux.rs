@@ -16,7 +16,7 @@ use crate::language::Language;
 use crate::time::widen;
 
 /// Bytes needed to resynchronize: two sync bytes one packet apart.
-const HUNT_BYTES: usize = 2 * PACKET_BYTES;
+const RESYNC_BYTES: usize = 2 * PACKET_BYTES;
 /// Width of PES timestamps.
 const TIME_BITS: u32 = 33;
 /// Maximum PAT sections retained.
@@ -36,7 +36,7 @@ pub struct Demuxer {
     /// The selected program.
     selected: Option<Pmt>,
     /// Programs of the current PAT whose PMT has been seen.
-    told: Vec<u16>,
+    seen_pmts: Vec<u16>,
     reported: Vec<(u16, u8)>,
     /// The last DTS of any track.
     reference: Option<i64>,
@@ -87,12 +87,12 @@ impl Demuxer {
     pub fn new(options: DemuxOptions) -> Self {
         Self {
             options,
-            carry: Vec::with_capacity(HUNT_BYTES),
+            carry: Vec::with_capacity(RESYNC_BYTES),
             synced: true,
             pids: vec![PidState::table(PID_PAT)],
             pat: Vec::new(),
             selected: None,
-            told: Vec::new(),
+            seen_pmts: Vec::new(),
             reported: Vec::new(),
             reference: None,
             buffered: 0,
@@ -117,10 +117,10 @@ impl Demuxer {
                     return;
                 }
             }
-            let want = if self.synced { PACKET_BYTES } else { HUNT_BYTES };
+            let want = if self.synced { PACKET_BYTES } else { RESYNC_BYTES };
             let room = want.saturating_sub(self.carry.len()).min(bytes.len());
-            let (taken, rest) = bytes.split_at(room);
-            self.carry.extend_from_slice(taken);
+            let (head, rest) = bytes.split_at(room);
+            self.carry.extend_from_slice(head);
             bytes = rest;
             self.drain_carry();
         }
@@ -177,7 +177,7 @@ impl Demuxer {
                     self.drain_carry();
                 }
             }
-            None if self.carry.len() >= HUNT_BYTES => self.skip(PACKET_BYTES),
+            None if self.carry.len() >= RESYNC_BYTES => self.skip(PACKET_BYTES),
             None => {}
         }
     }
@@ -200,7 +200,7 @@ impl Demuxer {
         let Some(state) = self.pids.get_mut(index) else { return };
         if packet.error {
             // The counter may be corrupt too.
-            state.continuity.forget();
+            state.continuity.reset();
             self.damage(index);
             return self.lost(pid, LostReason::TransportError);
         }
@@ -288,7 +288,7 @@ impl Demuxer {
         if self.pat.contains(&pat) {
             return;
         }
-        self.told.clear();
+        self.seen_pmts.clear();
         let last = pat.last_section;
         self.pat.retain(|known| known.section != pat.section && known.section <= last);
         if self.pat.len() < PAT_SECTIONS_MAX {
@@ -308,8 +308,8 @@ impl Demuxer {
             !table || state.pid == PID_PAT || wanted.contains(&state.pid)
         });
         for pid in wanted {
-            let taken = self.pids.iter().any(|state| state.pid == pid);
-            if !taken && (PID_FIRST..PID_NULL).contains(&pid) {
+            let in_use = self.pids.iter().any(|state| state.pid == pid);
+            if !in_use && (PID_FIRST..PID_NULL).contains(&pid) {
                 self.pids.push(PidState::table(pid));
             }
         }
@@ -317,15 +317,15 @@ impl Demuxer {
 
     fn program_map(&mut self, pid: u16, pmt: Pmt) {
         let listed = self.programs().any(|p| p.number == pmt.program && p.pmt_pid == pid);
-        let other = self.selected.as_ref().is_some_and(|taken| taken.program != pmt.program);
+        let other = self.selected.as_ref().is_some_and(|selected| selected.program != pmt.program);
         if !listed || other || self.selected.as_ref() == Some(&pmt) {
             return;
         }
-        if !self.told.contains(&pmt.program) {
+        if !self.seen_pmts.contains(&pmt.program) {
             let mut before = self.programs().take_while(|program| program.number != pmt.program);
-            let waits = before.any(|program| !self.told.contains(&program.number));
+            let waits = before.any(|program| !self.seen_pmts.contains(&program.number));
             drop(before);
-            self.told.push(pmt.program);
+            self.seen_pmts.push(pmt.program);
             // Wait for the PMTs of earlier programs, but only until this one repeats.
             if waits && self.selected.is_none() {
                 return;

@@ -21,7 +21,7 @@ pub const TIME_OFFSET_TICKS: i64 = 9_000;
 /// Maximum amount by which video DTS is moved earlier than on the bus, in 90 kHz ticks.
 pub(super) const DECODING_LEAD_TICKS: i64 = 5_000;
 /// Minimum time between a video frame's last byte and its DTS (10 ms).
-const DECODING_ROOM_TICKS: i64 = 900;
+const DECODING_MARGIN_TICKS: i64 = 900;
 /// Interval between tables, in 90 kHz ticks (100 ms; ETSI TR 101 290 requires 500 ms).
 const TABLE_INTERVAL_TICKS: i64 = 9_000;
 /// A PCR further than this from the end of the previous frame is flagged as a discontinuity, in 90
@@ -56,7 +56,7 @@ pub enum MuxError {
     #[error("there is no track {0}")]
     NoTrack(usize),
     /// The track's codec differs from the declared one.
-    #[error("the track was declared otherwise and now carries {0}")]
+    #[error("the track's codec has changed to {0}")]
     CodecChanged(&'static str),
     /// The payload is not a sequence of NAL units with 4-byte lengths.
     #[error("a NAL unit's length exceeds the frame")]
@@ -130,7 +130,7 @@ impl Track {
         if config.codec.kind() == MediaKind::Video {
             let frame = MediaDuration::new(config.parts.frame_ticks.into(), config.rate);
             let most =
-                TIME_OFFSET_TICKS - DECODING_ROOM_TICKS - frame.to_rate(ClockRate::VIDEO).ticks();
+                TIME_OFFSET_TICKS - DECODING_MARGIN_TICKS - frame.to_rate(ClockRate::VIDEO).ticks();
             self.lead = self.lead.min(most).max(0);
             self.lead
         } else {
@@ -220,7 +220,7 @@ impl Muxer {
     }
 
     /// Moves the PCR to `track`, after the previous PCR track has ended.
-    pub fn keep_time_by(&mut self, track: usize) {
+    pub fn set_pcr_track(&mut self, track: usize) {
         if track != self.clock && track < self.tracks.len() {
             (self.clock, self.clock_end, self.tables_at) = (track, None, None);
             self.version = (self.version + 1) & 0x1f;
@@ -432,11 +432,11 @@ fn write_pes(
         other => return Err(MuxError::Codec(other.name())),
     }
     // The length field has 16 bits; only video may leave it unspecified.
-    let behind = out.len().saturating_sub(6);
-    match u16::try_from(behind) {
+    let length = out.len().saturating_sub(6);
+    match u16::try_from(length) {
         Ok(length) => {
-            if let Some(place) = out.get_mut(4..6) {
-                place.copy_from_slice(&length.to_be_bytes());
+            if let Some(field) = out.get_mut(4..6) {
+                field.copy_from_slice(&length.to_be_bytes());
             }
             Ok(())
         }

@@ -18,7 +18,7 @@ pub enum OpusUnitError {
     #[error("an Opus access unit begins with {0:#06x} instead of a control header")]
     Prefix(u16),
     /// The data ends inside a header or packet.
-    #[error("an Opus access unit is cut short")]
+    #[error("an Opus access unit is truncated")]
     Truncated,
 }
 

@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn stuffing_is_told_from_an_adaptation_field_in_use() {
+    fn stuffing_is_distinguished_from_adaptation_field_data() {
         let cases: [(&[u8], bool); 7] = [
             (&[0], true),
             (&[1, 0], true),

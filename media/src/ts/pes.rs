@@ -21,9 +21,9 @@ const EARLY_END_PROOFS: u8 = 16;
 const FULL_BYTES: usize = 65_000;
 /// Maximum size of an audio PES, which must declare a 16-bit length (ISO/IEC 13818-1 §2.4.3.7),
 /// plus the surplus of its last packet.
-const SOUND_BYTES_MAX: usize = 6 + 0xffff + PACKET_BYTES;
+const AUDIO_BYTES_MAX: usize = 6 + 0xffff + PACKET_BYTES;
 /// A buffer that has grown beyond this is not reused for the next PES.
-const KEPT_BYTES: usize = 64 << 10;
+const REUSE_BYTES_MAX: usize = 64 << 10;
 
 /// A packetized elementary stream packet.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -90,9 +90,9 @@ pub(super) struct Assembler {
     /// The last packet had stuffing.
     stuffed: bool,
     /// Whether a frame may span several PES.
-    joins: bool,
+    is_video: bool,
     /// A frame that may continue in the next PES.
-    held: Option<Unit>,
+    pending: Option<Unit>,
 }
 
 /// The data of a frame so far.
@@ -121,38 +121,38 @@ impl Assembler {
             random_access: false,
             early_end: EarlyEnd::Proving(0),
             stuffed: false,
-            joins: video,
-            held: None,
+            is_video: video,
+            pending: None,
         }
     }
 
     /// Bytes buffered for the current frame.
     pub(super) fn len(&self) -> usize {
-        self.buffer.len() + self.held.as_ref().map_or(0, |unit| unit.data.len())
+        self.buffer.len() + self.pending.as_ref().map_or(0, |unit| unit.data.len())
     }
 
     /// Drops the current frame after packet loss or damage. Returns false if there was none.
     pub(super) fn damage(&mut self) -> bool {
-        let open = self.held.is_some() || matches!(self.state, State::Header | State::Payload(_));
-        self.skip();
+        let open = self.pending.is_some() || matches!(self.state, State::Header | State::Payload(_));
+        self.skip_frame();
         open
     }
 
     /// Drops the current frame.
-    fn skip(&mut self) {
-        self.held = None;
-        self.pass_over();
+    fn skip_frame(&mut self) {
+        self.pending = None;
+        self.skip_pes();
     }
 
     /// Drops the current PES.
-    fn pass_over(&mut self) {
-        self.empty();
+    fn skip_pes(&mut self) {
+        self.clear_buffer();
         self.state = State::Skipping;
         self.stuffed = false;
     }
 
-    fn empty(&mut self) {
-        if self.buffer.capacity() > KEPT_BYTES {
+    fn clear_buffer(&mut self) {
+        if self.buffer.capacity() > REUSE_BYTES_MAX {
             self.buffer = BytesMut::new();
         }
         self.buffer.clear();
@@ -175,7 +175,7 @@ impl Assembler {
                 State::Idle | State::Skipping => return,
                 State::EarlyEnded => {
                     self.early_end = EarlyEnd::Off;
-                    self.skip();
+                    self.skip_frame();
                     return out(Err(LostReason::EarlyEnd));
                 }
                 State::Header | State::Payload(_) if self.stuffed => {
@@ -184,9 +184,9 @@ impl Assembler {
                 State::Header | State::Payload(_) => {}
             }
         }
-        let limit = if self.joins { limit } else { limit.min(SOUND_BYTES_MAX) };
+        let limit = if self.is_video { limit } else { limit.min(AUDIO_BYTES_MAX) };
         if self.len() + chunk.payload.len() > limit {
-            self.skip();
+            self.skip_frame();
             return out(Err(LostReason::TooLarge));
         }
         self.buffer.extend_from_slice(chunk.payload);
@@ -202,9 +202,9 @@ impl Assembler {
                     let total = header.total.unwrap_or(0).min(limit);
                     self.buffer.reserve(total.saturating_sub(self.buffer.len()));
                 }
-                Err(None) => return self.pass_over(),
+                Err(None) => return self.skip_pes(),
                 Err(Some(reason)) => {
-                    self.skip();
+                    self.skip_frame();
                     return out(Err(reason));
                 }
             }
@@ -231,7 +231,7 @@ impl Assembler {
         if is_open && self.early_end == EarlyEnd::On {
             // A complete PES would have ended with stuffing: the encoder stopped mid-frame.
             self.state = State::Idle;
-            self.empty();
+            self.clear_buffer();
             out(Err(LostReason::Truncated));
         }
         self.end(out);
@@ -251,26 +251,26 @@ impl Assembler {
                 self.complete(header, out);
             }
             State::Header | State::Payload(_) => {
-                self.held = None;
+                self.pending = None;
                 out(Err(LostReason::Truncated));
             }
             State::Idle | State::Skipping | State::EarlyEnded => {}
         }
-        self.empty();
+        self.clear_buffer();
         self.stuffed = false;
     }
 
     /// Emits the frame of a completed PES, unless it may continue in the next one.
     fn complete(&mut self, header: Header, out: &mut dyn FnMut(Result<RawPes, LostReason>)) {
         // The remainder of a large buffer would keep the whole allocation alive.
-        let is_large = self.buffer.capacity() > KEPT_BYTES;
+        let is_large = self.buffer.capacity() > REUSE_BYTES_MAX;
         let mut data = self.buffer.split();
         if is_large {
             self.buffer = BytesMut::new();
         }
         data.advance(header.length.min(data.len()));
         // A PES with a timestamp has already released any pending frame.
-        let unit = match self.held.take() {
+        let unit = match self.pending.take() {
             Some(mut unit) => {
                 unit.data.extend_from_slice(&data);
                 unit
@@ -278,15 +278,15 @@ impl Assembler {
             None => Unit { header, random_access: self.random_access, data },
         };
         let full = header.total.is_some_and(|total| total >= FULL_BYTES);
-        self.held = Some(unit);
-        if !(full && self.joins) {
+        self.pending = Some(unit);
+        if !(full && self.is_video) {
             self.release(out);
         }
     }
 
     /// Emits the pending frame.
     fn release(&mut self, out: &mut dyn FnMut(Result<RawPes, LostReason>)) {
-        if let Some(Unit { header, random_access, data }) = self.held.take() {
+        if let Some(Unit { header, random_access, data }) = self.pending.take() {
             let Header { pts, dts, .. } = header;
             out(Ok(RawPes { pts, dts, data: data.freeze(), random_access }));
         }
@@ -324,7 +324,7 @@ impl Header {
         let length = 9 + usize::from(*length);
         let total = match u16::from_be_bytes([*high, *low]) {
             0 => None,
-            behind => Some(6 + usize::from(behind)),
+            declared => Some(6 + usize::from(declared)),
         };
         if total.is_some_and(|total| total < length) {
             return Err(malformed);
@@ -403,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_end_of_the_stream_has_cut_off_is_no_frame() {
+    fn a_pes_truncated_by_the_end_of_the_stream_is_dropped() {
         let ended = |assembler: &mut Assembler| {
             let mut out = Vec::new();
             assembler.finish(&mut |pes| out.push(pes.map(|pes| pes.data)));
@@ -419,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn stuffing_within_a_pes_switches_the_early_end_off_for_good() {
+    fn stuffing_within_a_pes_disables_the_early_end_permanently() {
         let mut assembler = proven();
         assert_eq!(push(&mut assembler, true, true, &start(0, b"ab")).len(), 1);
         assert_eq!(push(&mut assembler, false, false, b"cd"), [Err(LostReason::EarlyEnd)]);
@@ -453,7 +453,7 @@ mod tests {
         bytes
     }
 
-    fn pieces(assembler: &mut Assembler, bytes: &[u8], limit: usize) -> Vec<(bool, usize)> {
+    fn push_pes(assembler: &mut Assembler, bytes: &[u8], limit: usize) -> Vec<(bool, usize)> {
         let mut out = Vec::new();
         for (index, payload) in bytes.chunks(184).enumerate() {
             let chunk = Chunk { starts: index == 0, random_access: false, stuffed: false, payload };
@@ -465,57 +465,57 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_spread_over_several_pes_is_put_together() {
+    fn a_frame_split_over_several_pes_is_joined() {
         const LIMIT: usize = 1 << 20;
         let mut assembler = Assembler::new(true);
-        assert_eq!(pieces(&mut assembler, &timed(true, 65_500, 1), LIMIT), []);
-        assert_eq!(pieces(&mut assembler, &timed(false, 65_500, 2), LIMIT), []);
+        assert_eq!(push_pes(&mut assembler, &timed(true, 65_500, 1), LIMIT), []);
+        assert_eq!(push_pes(&mut assembler, &timed(false, 65_500, 2), LIMIT), []);
         // A shorter PES ends the frame.
-        let last = pieces(&mut assembler, &timed(false, 9_000, 3), LIMIT);
+        let last = push_pes(&mut assembler, &timed(false, 9_000, 3), LIMIT);
         assert_eq!((last, assembler.len()), (vec![(true, 140_000)], 0));
         // So does a PES with its own timestamp, which is emitted at once.
-        assert_eq!(pieces(&mut assembler, &timed(true, 65_500, 4), LIMIT), []);
-        let next = pieces(&mut assembler, &timed(true, 9_000, 5), LIMIT);
+        assert_eq!(push_pes(&mut assembler, &timed(true, 65_500, 4), LIMIT), []);
+        let next = push_pes(&mut assembler, &timed(true, 9_000, 5), LIMIT);
         assert_eq!(next, [(true, 65_500), (true, 9_000)]);
         // So does the end of the stream.
-        assert_eq!(pieces(&mut assembler, &timed(true, 65_500, 6), LIMIT), []);
+        assert_eq!(push_pes(&mut assembler, &timed(true, 65_500, 6), LIMIT), []);
         let mut ended = 0;
         assembler.finish(&mut |pes| ended += pes.unwrap().data.len());
         assert_eq!(ended, 65_500);
         // Audio never waits.
-        let sound = pieces(&mut Assembler::new(false), &timed(true, 65_500, 7), LIMIT);
-        assert_eq!(sound, [(true, 65_500)]);
+        let audio = push_pes(&mut Assembler::new(false), &timed(true, 65_500, 7), LIMIT);
+        assert_eq!(audio, [(true, 65_500)]);
     }
 
     #[test]
-    fn a_spread_frame_is_bounded_and_lost_as_a_whole() {
+    fn a_split_frame_is_bounded_and_dropped_as_a_whole() {
         let mut assembler = Assembler::new(true);
-        assert_eq!(pieces(&mut assembler, &timed(true, 65_500, 1), 100_000), []);
-        assert_eq!(pieces(&mut assembler, &timed(false, 65_500, 2), 100_000), [(false, 0)]);
+        assert_eq!(push_pes(&mut assembler, &timed(true, 65_500, 1), 100_000), []);
+        assert_eq!(push_pes(&mut assembler, &timed(false, 65_500, 2), 100_000), [(false, 0)]);
         assert_eq!(assembler.len(), 0);
-        assert_eq!(pieces(&mut assembler, &timed(true, 65_500, 3), 100_000), []);
+        assert_eq!(push_pes(&mut assembler, &timed(true, 65_500, 3), 100_000), []);
         assert!(assembler.damage());
         assert_eq!(assembler.len(), 0);
-        assert_eq!(pieces(&mut assembler, &timed(true, 100, 4), 100_000), [(true, 100)]);
+        assert_eq!(push_pes(&mut assembler, &timed(true, 100, 4), 100_000), [(true, 100)]);
     }
 
     #[test]
-    fn large_frames_leave_no_memory_behind_whether_they_are_given_out_or_lost() {
+    fn large_buffers_are_freed_after_emitted_and_dropped_frames() {
         const LIMIT: usize = 1 << 20;
         let endless = start(0, &vec![0; 2 << 20]);
         let mut video = Assembler::new(true);
-        assert_eq!(pieces(&mut video, &endless, LIMIT), [(false, 0)]);
+        assert_eq!(push_pes(&mut video, &endless, LIMIT), [(false, 0)]);
         assert_eq!(video.buffer.capacity(), 0);
-        pieces(&mut video, &start(0, &vec![0; 500_000]), LIMIT);
-        assert_eq!(pieces(&mut video, &start(0, &[0]), LIMIT), [(true, 500_000)]);
+        push_pes(&mut video, &start(0, &vec![0; 500_000]), LIMIT);
+        assert_eq!(push_pes(&mut video, &start(0, &[0]), LIMIT), [(true, 500_000)]);
         assert!(video.buffer.capacity() < 1_000);
         // Audio has a lower limit.
-        let mut sound = Assembler::new(false);
-        assert_eq!(pieces(&mut sound, &endless[..66_000], LIMIT), [(false, 0)]);
+        let mut audio = Assembler::new(false);
+        assert_eq!(push_pes(&mut audio, &endless[..66_000], LIMIT), [(false, 0)]);
     }
 
     #[test]
-    fn a_header_may_come_in_pieces() {
+    fn a_header_may_span_packets() {
         let mut assembler = Assembler::new(true);
         let bytes = start(9, b"z");
         for (index, byte) in bytes.iter().enumerate() {
@@ -535,7 +535,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_headers_are_refused_and_padding_is_passed_over() {
+    fn bad_headers_are_rejected_and_padding_is_skipped() {
         type Given = &'static [Result<Bytes, LostReason>];
         let cases: [(&[u8], Given); 6] = [
             (&[0, 0, 2, 0xe0, 0, 0, 0x80, 0, 0], &[Err(LostReason::Malformed)]),

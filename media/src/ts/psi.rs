@@ -101,8 +101,8 @@ impl SectionBuffer {
                 return &[];
             }
             if self.bytes.len() >= need && need > 3 {
-                let sound = crc32(&self.bytes) == 0;
-                section(if sound { Ok(&self.bytes) } else { Err(()) });
+                let valid = crc32(&self.bytes) == 0;
+                section(if valid { Ok(&self.bytes) } else { Err(()) });
                 self.bytes.clear();
                 return rest;
             }

@@ -151,7 +151,7 @@ fn lost(events: &[Event]) -> Vec<(Option<u16>, LostReason)> {
 }
 
 /// Forty video frames of growing size, each with two audio frames.
-fn show(start: i64) -> Vec<(usize, Frame)> {
+fn sample_frames(start: i64) -> Vec<(usize, Frame)> {
     let mut frames = Vec::new();
     for index in 0..40i64 {
         let dts = start + index * 3_000;
@@ -167,27 +167,27 @@ fn show(start: i64) -> Vec<(usize, Frame)> {
 }
 
 #[test]
-fn what_is_multiplexed_demultiplexes_to_the_same_frames_however_it_is_cut() {
-    let frames = show(500);
+fn frames_round_trip_with_any_chunk_size() {
+    let frames = sample_frames(500);
     let bytes = mux(&[h264(), aac()], &frames);
     for cut in [1, 187, 188, 189, 377, CHUNK_BYTES, bytes.len()] {
         let events = demux(&bytes, cut);
         assert_eq!(events[0], track(VIDEO_PID, StreamCodec::H264));
         assert_eq!(events[1], track(AUDIO_PID, StreamCodec::AacAdts));
         assert_eq!(lost(&events), []);
-        let given = pes(&events, VIDEO_PID);
+        let received = pes(&events, VIDEO_PID);
         let sent: Vec<_> = frames.iter().filter(|(track, _)| *track == 0).collect();
-        assert_eq!(given.len(), sent.len(), "cut {cut}");
-        for (pes, (_, frame)) in given.into_iter().zip(sent) {
+        assert_eq!(received.len(), sent.len(), "cut {cut}");
+        for (pes, (_, frame)) in received.into_iter().zip(sent) {
             assert_eq!(pes.pts, Some(frame.pts.ticks() + TIME_OFFSET_TICKS));
             assert_eq!(pes.dts, Some(frame.dts.ticks() + TIME_OFFSET_TICKS - DECODING_LEAD_TICKS));
             assert_eq!(pes.data, annex_b(frame));
             assert_eq!(pes.random_access, frame.keyframe);
         }
-        let given = pes(&events, AUDIO_PID);
+        let received = pes(&events, AUDIO_PID);
         let sent: Vec<_> = frames.iter().filter(|(track, _)| *track == 1).collect();
-        assert_eq!(given.len(), sent.len());
-        for (pes, (_, frame)) in given.into_iter().zip(sent) {
+        assert_eq!(received.len(), sent.len());
+        for (pes, (_, frame)) in received.into_iter().zip(sent) {
             let want = frame.pts.to_rate(ClockRate::VIDEO).ticks() + TIME_OFFSET_TICKS;
             assert_eq!(pes.pts, Some(want));
             let length = frame.payload.len() + 7;
@@ -205,13 +205,13 @@ fn every_size_of_frame_survives_the_packets() {
     let frames: Vec<_> =
         (1..800).map(|size| (0, video(size as i64 * 3_000, 0, false, size))).collect();
     let events = demux(&mux(&[h264()], &frames), CHUNK_BYTES);
-    let given = pes(&events, VIDEO_PID);
-    assert_eq!(given.len(), frames.len());
-    assert!(given.iter().zip(&frames).all(|(pes, (_, frame))| pes.data == annex_b(frame)));
+    let received = pes(&events, VIDEO_PID);
+    assert_eq!(received.len(), frames.len());
+    assert!(received.iter().zip(&frames).all(|(pes, (_, frame))| pes.data == annex_b(frame)));
 }
 
 #[test]
-fn a_frame_is_given_out_with_its_last_packet() {
+fn a_frame_is_emitted_with_its_last_packet() {
     let config = h264();
     let mut muxer = Muxer::new([&config]).unwrap();
     let mut demuxer = Demuxer::new(DemuxOptions::default());
@@ -232,7 +232,7 @@ fn a_frame_is_given_out_with_its_last_packet() {
 }
 
 #[test]
-fn a_program_that_changes_says_so_by_its_version() {
+fn changing_the_program_increments_the_pmt_version() {
     let mut muxer = Muxer::new([&aac()]).unwrap();
     let versions = [0, 1, 2].map(|_| {
         let mut out = BytesMut::new();
@@ -254,9 +254,9 @@ fn opus_keeps_its_packets_and_channels() {
     let events = demux(&mux(&[config], &frames), CHUNK_BYTES);
     let codec = StreamCodec::Opus { channels: 2 };
     assert_eq!(events[0], track(VIDEO_PID, codec));
-    let given = pes(&events, VIDEO_PID);
-    assert_eq!(given.len(), 4);
-    for (pes, (_, frame)) in given.into_iter().zip(&frames) {
+    let received = pes(&events, VIDEO_PID);
+    assert_eq!(received.len(), 4);
+    for (pes, (_, frame)) in received.into_iter().zip(&frames) {
         let units: Vec<_> = OpusUnits::new(pes.data.clone()).collect();
         assert_eq!(units, [Ok(frame.payload.clone())]);
     }
@@ -278,16 +278,16 @@ fn h265_begins_keyframes_with_delimiter_and_parameter_sets() {
 }
 
 #[test]
-fn times_run_on_across_the_wrap_on_all_tracks_together() {
-    let frames = show(WRAP - 60_000);
+fn timestamps_of_all_tracks_unwrap_together() {
+    let frames = sample_frames(WRAP - 60_000);
     let events = demux(&mux(&[h264(), aac()], &frames), CHUNK_BYTES);
     for (pid, track) in [(VIDEO_PID, 0), (AUDIO_PID, 1)] {
         let sent = frames.iter().filter(|(of, _)| *of == track);
         let want: Vec<_> = sent
             .map(|(_, frame)| Some(frame.pts.to_rate(ClockRate::VIDEO).ticks() + TIME_OFFSET_TICKS))
             .collect();
-        let given: Vec<_> = pes(&events, pid).iter().map(|pes| pes.pts).collect();
-        assert_eq!(given, want);
+        let received: Vec<_> = pes(&events, pid).iter().map(|pes| pes.pts).collect();
+        assert_eq!(received, want);
         assert!(want.last().unwrap().unwrap() > WRAP);
     }
 }
@@ -322,9 +322,9 @@ fn a_lost_packet_costs_the_pes_it_belonged_to_and_no_other() {
     let whole: Vec<_> = demux(&bytes, CHUNK_BYTES);
     for index in packets_of(&bytes, VIDEO_PID) {
         let events = demux(&without(&bytes, index), CHUNK_BYTES);
-        let given = pes(&events, VIDEO_PID);
-        assert_eq!(given.len(), 3, "without packet {index}");
-        assert!(given.iter().all(|pes| pes_among(pes, &whole)), "without packet {index}");
+        let received = pes(&events, VIDEO_PID);
+        assert_eq!(received.len(), 3, "without packet {index}");
+        assert!(received.iter().all(|pes| pes_among(pes, &whole)), "without packet {index}");
         let last = *packets_of(&bytes, VIDEO_PID).last().unwrap();
         let first = packets_of(&bytes, VIDEO_PID)[0];
         match index {
@@ -366,19 +366,19 @@ fn a_repeated_packet_is_ignored_and_sixteen_lost_are_noticed() {
 }
 
 #[test]
-fn bytes_between_packets_are_passed_over() {
-    let frames = show(0);
+fn garbage_between_packets_is_skipped() {
+    let frames = sample_frames(0);
     let bytes = mux(&[h264(), aac()], &frames);
-    let mut spoilt = bytes.to_vec();
-    let noise: Vec<u8> = (0..1_000u32).map(|i| if i % 3 == 0 { 0x47 } else { i as u8 }).collect();
+    let mut corrupt = bytes.to_vec();
+    let garbage: Vec<u8> = (0..1_000u32).map(|i| if i % 3 == 0 { 0x47 } else { i as u8 }).collect();
     let at = 50 * PACKET_BYTES;
-    spoilt.splice(at..at, noise);
+    corrupt.splice(at..at, garbage);
     for cut in [1, 188, CHUNK_BYTES] {
-        let events = demux(&spoilt, cut);
+        let events = demux(&corrupt, cut);
         let (pid, reason) = (None, LostReason::Sync);
         assert!(lost(&events).contains(&(pid, reason)), "cut {cut}");
-        let given = pes(&events, VIDEO_PID).len() + pes(&events, AUDIO_PID).len();
-        assert!(given >= frames.len() - 3, "cut {cut}: {given} of {}", frames.len());
+        let received = pes(&events, VIDEO_PID).len() + pes(&events, AUDIO_PID).len();
+        assert!(received >= frames.len() - 3, "cut {cut}: {received} of {}", frames.len());
     }
     let mut late = vec![0u8; 777];
     late.extend_from_slice(&bytes);
@@ -404,11 +404,11 @@ fn marked_and_encrypted_packets_are_dropped_and_reported() {
 }
 
 #[test]
-fn a_table_with_a_wrong_crc_is_not_believed() {
+fn a_table_with_a_wrong_crc_is_rejected() {
     let bytes = mux(&[h264()], &[(0, video(0, 0, true, 100))]);
-    let mut spoilt = bytes.to_vec();
-    spoilt[PACKET_BYTES + 20] ^= 1;
-    let events = demux(&spoilt, CHUNK_BYTES);
+    let mut corrupt = bytes.to_vec();
+    corrupt[PACKET_BYTES + 20] ^= 1;
+    let events = demux(&corrupt, CHUNK_BYTES);
     assert_eq!(events, [Event::Lost { pid: Some(0x1000), reason: LostReason::Table }]);
 }
 
@@ -439,7 +439,7 @@ fn table(pid: u16, id: u8, extension: u16, body: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn the_first_program_with_media_is_taken_and_other_codecs_are_named() {
+fn the_first_program_with_media_is_selected_and_other_codecs_are_named() {
     let mut bytes = table(0, 0, 1, &[0, 0, 0xe0, 0x10, 0, 1, 0xe0, 0x20, 0, 2, 0xe0, 0x21]);
     let none = [0xff, 0xff, 0xf0, 0, 0x86, 0xe0, 0x41, 0xf0, 0, 0x02, 0xe0, 0x42, 0xf0, 0];
     let media = [
@@ -462,7 +462,7 @@ fn the_first_program_with_media_is_taken_and_other_codecs_are_named() {
 }
 
 #[test]
-fn audio_that_the_node_converts_is_told_with_its_language() {
+fn mpeg_audio_and_latm_are_announced_with_their_language_on_request() {
     let mut bytes = table(0, 0, 1, &[0, 1, 0xe0, 0x20]);
     let german = [0x0a, 4, b'g', b'e', b'r', 0];
     let unknown = [0x0a, 4, b'u', b'n', b'd', 0];
@@ -484,7 +484,7 @@ fn audio_that_the_node_converts_is_told_with_its_language() {
 }
 
 #[test]
-fn of_two_programs_with_media_the_first_of_the_list_is_taken_whichever_comes_first() {
+fn the_first_program_of_the_pat_is_selected_in_any_pmt_order() {
     let list = table(0, 0, 1, &[0, 1, 0xe0, 0x20, 0, 2, 0xe0, 0x21]);
     let one = table(0x20, 2, 1, &[0xe0, 0x51, 0xf0, 0, 0x1b, 0xe0, 0x51, 0xf0, 0]);
     let mut two = table(0x21, 2, 2, &[0xe0, 0x52, 0xf0, 0, 0x1b, 0xe0, 0x52, 0xf0, 0]);
@@ -498,7 +498,7 @@ fn of_two_programs_with_media_the_first_of_the_list_is_taken_whichever_comes_fir
 }
 
 #[test]
-fn what_cannot_be_multiplexed_is_an_error_and_writes_nothing() {
+fn invalid_input_to_the_muxer_is_an_error_and_writes_nothing() {
     let vp8 = config(Codec::Vp8(Vp8Config { resolution: SIZE }), 90_000);
     assert_eq!(Muxer::new([&vp8]).err(), Some(MuxError::Codec("vp8")));
     assert_eq!(Muxer::new([]).err(), Some(MuxError::Tracks(0)));
@@ -533,7 +533,7 @@ fn tables_come_before_keyframes_and_often_enough() {
 }
 
 #[test]
-fn a_jump_of_the_clock_is_announced() {
+fn a_clock_jump_sets_the_discontinuity_indicator() {
     let times = [0, 3_000, 6_000, 200_000, 203_000, 10];
     let frames: Vec<_> = times.iter().map(|&dts| (0, video(dts, 0, false, 50))).collect();
     let bytes = mux(&[h264()], &frames);
@@ -547,7 +547,7 @@ fn a_jump_of_the_clock_is_announced() {
 }
 
 #[test]
-fn a_picture_shown_before_its_decoding_on_the_bus_keeps_its_time() {
+fn a_frame_with_pts_before_dts_on_the_bus_keeps_its_pts() {
     let frames = [(0, video(90_000, 0, true, 100)), (0, video(93_000, -450, false, 100))];
     let events = demux(&mux(&[h264()], &frames), CHUNK_BYTES);
     let times: Vec<_> = pes(&events, VIDEO_PID).iter().map(|pes| (pes.pts, pes.dts)).collect();

@@ -147,7 +147,7 @@ impl<'a> AdtsFrames<'a> {
     }
 
     fn next_block(&mut self) -> Option<Result<AdtsFrame<'a>, CodecError>> {
-        const CUT: CodecError = CodecError::Truncated("ADTS raw data block");
+        const TRUNCATED: CodecError = CodecError::Truncated("ADTS raw data block");
         let (header, frame, index) = self.open.take()?;
         let body = frame.get(header.header_bytes..).unwrap_or_default();
         if header.blocks == 1 {
@@ -174,7 +174,7 @@ impl<'a> AdtsFrames<'a> {
         if block.is_some() && index + 1 < header.blocks {
             self.open = Some((header, frame, index + 1));
         }
-        Some(block.map(|data| AdtsFrame { header, data }).ok_or(CUT))
+        Some(block.map(|data| AdtsFrame { header, data }).ok_or(TRUNCATED))
     }
 }
 
@@ -210,7 +210,7 @@ pub fn write_adts_header(
         8 => 7,
         channels @ 1..=6 => channels,
         other => {
-            return Err(CodecError::Invalid { what: "channels of AAC", value: other.into() });
+            return Err(CodecError::Invalid { what: "AAC channel count", value: other.into() });
         }
     };
     // Sync, MPEG-4, no CRC; LC; rate, channels; length; fullness "variable"; one block.

@@ -23,7 +23,7 @@ pub fn frame_bytes(data: &[u8]) -> Option<usize> {
 
 /// The stream's `StreamMuxConfig`.
 #[derive(Clone, Debug)]
-struct Layout {
+struct MuxConfig {
     config: AacConfig,
     /// Blocks per frame.
     blocks: u8,
@@ -32,14 +32,14 @@ struct Layout {
 /// Parses a LATM stream and tracks its configuration.
 #[derive(Debug, Default)]
 pub struct LatmStream {
-    layout: Option<Layout>,
+    mux_config: Option<MuxConfig>,
 }
 
 impl LatmStream {
     /// The current configuration.
     #[must_use]
     pub fn config(&self) -> Option<&AacConfig> {
-        self.layout.as_ref().map(|layout| &layout.config)
+        self.mux_config.as_ref().map(|mux_config| &mux_config.config)
     }
 
     /// Returns the raw data blocks of a complete LOAS frame; empty until a configuration has
@@ -52,10 +52,10 @@ impl LatmStream {
         let mut r = BitReader::new(element, "LATM frame");
         let is_same = r.flag()?;
         if !is_same {
-            self.layout = Some(layout(&mut r)?);
+            self.mux_config = Some(mux_config(&mut r)?);
         }
-        let Some(layout) = &self.layout else { return Ok(Vec::new()) };
-        (0..layout.blocks).map(|_| block(&mut r)).collect()
+        let Some(mux_config) = &self.mux_config else { return Ok(Vec::new()) };
+        (0..mux_config.blocks).map(|_| block(&mut r)).collect()
     }
 }
 
@@ -76,23 +76,23 @@ fn block(r: &mut BitReader<'_>) -> Result<Bytes, CodecError> {
 }
 
 /// `StreamMuxConfig` (§1.7.3).
-fn layout(r: &mut BitReader<'_>) -> Result<Layout, CodecError> {
-    const OTHER: CodecError = CodecError::Unsupported("this form of LATM: send AAC in ADTS");
+fn mux_config(r: &mut BitReader<'_>) -> Result<MuxConfig, CodecError> {
+    const UNSUPPORTED: CodecError = CodecError::Unsupported("this form of LATM: send AAC in ADTS");
     let version = r.flag()?;
     if version {
         if r.flag()? {
-            return Err(OTHER);
+            return Err(UNSUPPORTED);
         }
-        number(r)?; // taraBufferFullness
+        latm_value(r)?; // taraBufferFullness
     }
     let is_aligned = r.flag()?;
     let blocks = r.byte(6)? + 1;
     let (programs, layers) = (r.byte(4)?, r.byte(3)?);
     if !is_aligned || programs != 0 || layers != 0 {
-        return Err(OTHER);
+        return Err(UNSUPPORTED);
     }
     let config = if version {
-        let bits = number(r)? as usize;
+        let bits = latm_value(r)? as usize;
         let config = specific_config(&mut r.clone(), bits)?;
         r.skip(bits)?;
         config
@@ -103,13 +103,13 @@ fn layout(r: &mut BitReader<'_>) -> Result<Layout, CodecError> {
         specific_config(r, bits)?
     };
     if r.byte(3)? != 0 {
-        return Err(OTHER); // fixed-length frames
+        return Err(UNSUPPORTED); // fixed-length frames
     }
     r.skip(8)?; // latmBufferFullness
     if r.flag()? {
         // otherDataLenBits: the data itself follows the blocks and is ignored.
         if version {
-            number(r)?;
+            latm_value(r)?;
         } else {
             while r.flag()? {
                 r.skip(8)?;
@@ -120,11 +120,11 @@ fn layout(r: &mut BitReader<'_>) -> Result<Layout, CodecError> {
     if r.flag()? {
         r.skip(8)?; // crcCheckSum
     }
-    Ok(Layout { config, blocks })
+    Ok(MuxConfig { config, blocks })
 }
 
 /// `LatmGetValue`.
-fn number(r: &mut BitReader<'_>) -> Result<u32, CodecError> {
+fn latm_value(r: &mut BitReader<'_>) -> Result<u32, CodecError> {
     let bytes = r.bits(2)? + 1;
     r.bits(8 * bytes)
 }
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn blocks_come_out_as_they_went_in() {
+    fn blocks_round_trip() {
         let config = AacConfig::lc(48_000, 2).unwrap();
         let long: Vec<u8> = (0..600).map(|n| n as u8).collect();
         let mut stream = LatmStream::default();

@@ -57,7 +57,7 @@ impl AacConfig {
             8 => 7,
             _ => {
                 let value = channels.into();
-                return Err(CodecError::Invalid { what: "channels of AAC", value });
+                return Err(CodecError::Invalid { what: "AAC channel count", value });
             }
         };
         let wrong_rate = CodecError::Invalid { what: "sample rate", value: sample_rate.into() };
@@ -140,12 +140,12 @@ impl AacConfig {
         if channel_configuration != 0 {
             return Ok((Self::lc(sample_rate, channels_of(channel_configuration)?)?, frame.data));
         }
-        match (pce::take(frame.data)?, last) {
+        match (pce::strip(frame.data)?, last) {
             (Some((described, rest)), _) => {
                 Ok((Self::lc(sample_rate, channels_of(described)?)?, rest))
             }
             (None, Some(last)) if last.sample_rate == sample_rate => Ok((last.clone(), frame.data)),
-            (None, _) => Err(CodecError::Unsupported("AAC before its channels are described")),
+            (None, _) => Err(CodecError::Unsupported("AAC without a channel configuration")),
         }
     }
 

@@ -2,25 +2,25 @@ use super::adts::*;
 use super::*;
 use crate::codec::testing::{hex, torture};
 
-fn said(asc: &str) -> Result<(u8, u32, u8, u16), CodecError> {
+fn parsed(asc: &str) -> Result<(u8, u32, u8, u16), CodecError> {
     let config = AacConfig::from_asc(&hex(asc))?;
     Ok((config.object_type, config.sample_rate, config.channels, config.frame_samples))
 }
 
 #[test]
 fn audio_specific_configs_are_read() {
-    assert_eq!(said("1210"), Ok((2, 44_100, 2, 1_024)));
-    assert_eq!(said("1190"), Ok((2, 48_000, 2, 1_024)));
-    assert_eq!(said("11b0"), Ok((2, 48_000, 6, 1_024)));
-    assert_eq!(said("11b8"), Ok((2, 48_000, 8, 1_024)));
-    assert_eq!(said("1194"), Ok((2, 48_000, 2, 960)));
+    assert_eq!(parsed("1210"), Ok((2, 44_100, 2, 1_024)));
+    assert_eq!(parsed("1190"), Ok((2, 48_000, 2, 1_024)));
+    assert_eq!(parsed("11b0"), Ok((2, 48_000, 6, 1_024)));
+    assert_eq!(parsed("11b8"), Ok((2, 48_000, 8, 1_024)));
+    assert_eq!(parsed("1194"), Ok((2, 48_000, 2, 960)));
     // Hierarchical SBR and PS; the extension after the core.
-    assert_eq!(said("2b118800"), Ok((5, 24_000, 2, 1_024)));
-    assert_eq!(said("eb098800"), Ok((29, 24_000, 1, 1_024)));
-    assert_eq!(said("131056e598"), Ok((5, 24_000, 2, 1_024)));
-    assert_eq!(said("130856e59d4880"), Ok((29, 24_000, 1, 1_024)));
+    assert_eq!(parsed("2b118800"), Ok((5, 24_000, 2, 1_024)));
+    assert_eq!(parsed("eb098800"), Ok((29, 24_000, 1, 1_024)));
+    assert_eq!(parsed("131056e598"), Ok((5, 24_000, 2, 1_024)));
+    assert_eq!(parsed("130856e59d4880"), Ok((29, 24_000, 1, 1_024)));
     // SBR signalled as absent.
-    assert_eq!(said("119056e500"), Ok((2, 48_000, 2, 1_024)));
+    assert_eq!(parsed("119056e500"), Ok((2, 48_000, 2, 1_024)));
 }
 
 #[test]
@@ -38,7 +38,7 @@ fn lc_configurations_are_written_and_read_back() {
 }
 
 #[test]
-fn what_cannot_be_carried_is_refused_by_name() {
+fn unsupported_configurations_have_specific_errors() {
     for (asc, error) in [
         ("", CodecError::Truncated("AudioSpecificConfig")),
         ("12", CodecError::Truncated("AudioSpecificConfig")),
@@ -48,19 +48,19 @@ fn what_cannot_be_carried_is_refused_by_name() {
         ("11c0", CodecError::Invalid { what: "AAC channel configuration", value: 8 }),
         ("1780000010", CodecError::Invalid { what: "sample rate", value: 0 }),
     ] {
-        assert_eq!(said(asc), Err(error), "{asc}");
+        assert_eq!(parsed(asc), Err(error), "{asc}");
     }
     assert!(AacConfig::from_asc(&[0x11; 65]).is_err());
 }
 
 #[test]
-fn channels_that_are_described_are_known_by_their_number() {
+fn a_program_configuration_element_maps_to_a_channel_configuration() {
     // What ffmpeg writes for 5.1 with side speakers: in MP4 or FLV, and in the first ADTS frame.
     let comment = "0c 4c61766336332e312e313032";
     let asc = hex(&format!("118004c80500010880{comment}56e500"));
     let config = AacConfig::lc(48_000, 6).unwrap();
     assert_eq!(AacConfig::from_asc(&asc), Ok(config.clone()));
-    let unknown = CodecError::Unsupported("AAC before its channels are described");
+    let unknown = CodecError::Unsupported("AAC without a channel configuration");
     let mut header = write_adts_header(&config, 2).unwrap();
     header[2] &= 0xfe;
     header[3] &= 0x3f;
@@ -104,7 +104,7 @@ fn adts_headers_are_written_and_read_back() {
 }
 
 #[test]
-fn frames_are_found_behind_garbage_and_a_cut_one_is_left_over() {
+fn frames_are_found_after_garbage_and_a_partial_one_remains() {
     let config = AacConfig::lc(48_000, 2).unwrap();
     let (one, two) = (frame(&config, &[1; 20]), frame(&config, &[2; 30]));
     // The garbage contains a false sync word.
@@ -118,7 +118,7 @@ fn frames_are_found_behind_garbage_and_a_cut_one_is_left_over() {
 }
 
 #[test]
-fn several_blocks_under_one_header_are_told_apart() {
+fn several_blocks_under_one_header_are_split() {
     // Two blocks of 3 and 2 bytes, each with its CRC; the second begins at 5.
     let body = hex("0005 aaaa 010203 bbbb 0405 cccc");
     let length = HEADER_BYTES + body.len();

@@ -5,7 +5,7 @@ use crate::time::{ClockRate, MediaTime};
 
 type H264 = Assembler<h264::ParameterSets>;
 
-const STEP: i64 = 3_000;
+const INTERVAL: i64 = 3_000;
 
 fn annex_b(units: &[Vec<u8>]) -> Vec<u8> {
     units.iter().flat_map(|unit| [&[0, 0, 0, 1][..], unit].concat()).collect()
@@ -40,7 +40,7 @@ fn drain(assembler: &mut H264) -> Vec<(i64, Vec<u8>)> {
 }
 
 fn expected(count: u32) -> Vec<(i64, Vec<u8>)> {
-    (0..count).map(|n| (i64::from(n) * STEP, vec![n as u8; 2])).collect()
+    (0..count).map(|n| (i64::from(n) * INTERVAL, vec![n as u8; 2])).collect()
 }
 
 #[test]
@@ -51,27 +51,27 @@ fn bytes_cut_anywhere_give_every_frame_its_time() {
     let stream: Vec<u8> = (0..60).flat_map(|n| annex_b(&frame(n))).collect();
     for size in [3, 5, 97, 233, 400, 1_000, 4_001] {
         let mut assembler = H264::default();
-        for (number, piece) in stream.chunks(size).enumerate() {
+        for (number, chunk) in stream.chunks(size).enumerate() {
             let begin = number * size;
             // A timestamp belongs to the first frame that starts in the chunk.
             let first = starts.iter().position(|at| (begin..begin + size).contains(at));
-            assembler.push_bytes(piece, first.and_then(|n| stamp(n as i64 * STEP)));
+            assembler.push_bytes(chunk, first.and_then(|n| stamp(n as i64 * INTERVAL)));
         }
         assembler.finish();
-        assert_eq!(drain(&mut assembler), expected(60), "pieces of {size}");
+        assert_eq!(drain(&mut assembler), expected(60), "chunks of {size}");
     }
 }
 
 #[test]
-fn pieces_of_whole_frames_wait_for_nothing_once_they_have_proved_to_be() {
+fn aligned_chunks_are_emitted_without_delay_once_proven() {
     for as_bytes in [true, false] {
         let mut assembler = H264::default();
         let mut found = Vec::new();
         for n in 0..20 {
             let data = annex_b(&frame(n));
             match as_bytes {
-                true => assembler.push_bytes(&data, stamp(i64::from(n) * STEP)),
-                false => assembler.push_annex_b(&data, stamp(i64::from(n) * STEP)),
+                true => assembler.push_bytes(&data, stamp(i64::from(n) * INTERVAL)),
+                false => assembler.push_annex_b(&data, stamp(i64::from(n) * INTERVAL)),
             }
             found.extend(drain(&mut assembler));
             assert!(n < 3 || found.len() == n as usize + 1, "frame {n}: {}", found.len());
@@ -81,22 +81,22 @@ fn pieces_of_whole_frames_wait_for_nothing_once_they_have_proved_to_be() {
 }
 
 #[test]
-fn several_frames_in_a_piece_lie_evenly_between_the_stamps() {
+fn several_frames_in_a_chunk_get_interpolated_timestamps() {
     let mut assembler = H264::default();
     for n in (0..60).step_by(3) {
         let data: Vec<u8> = (n..n + 3).flat_map(|n| annex_b(&frame(n))).collect();
-        assembler.push_bytes(&data, stamp(i64::from(n) * STEP));
+        assembler.push_bytes(&data, stamp(i64::from(n) * INTERVAL));
         assert!(n < 9 || assembler.buffered() == 0);
     }
     assert_eq!(drain(&mut assembler), expected(60));
 }
 
 #[test]
-fn slices_in_pieces_of_their_own_are_one_frame() {
+fn slices_in_separate_chunks_form_one_frame() {
     let mut assembler = H264::default();
     for n in 0..30 {
         let (head, last) = (frame(n), frame(n).pop().unwrap());
-        let stamp = stamp(i64::from(n) * STEP);
+        let stamp = stamp(i64::from(n) * INTERVAL);
         assembler.push_annex_b(&annex_b(&head[..head.len() - 1]), stamp);
         let data = [&u32::try_from(last.len()).unwrap().to_be_bytes()[..], &last].concat();
         assembler.push_length_prefixed(&data.into(), 4, stamp);
@@ -106,12 +106,12 @@ fn slices_in_pieces_of_their_own_are_one_frame() {
 }
 
 #[test]
-fn headers_in_a_piece_of_their_own_belong_to_the_frame_after_them() {
+fn headers_in_a_separate_chunk_belong_to_the_next_frame() {
     let mut assembler = H264::default();
     for n in 0..30 {
         let units = frame(n);
         let slices = units.len() - 2;
-        let time = i64::from(n) * STEP;
+        let time = i64::from(n) * INTERVAL;
         // The headers' timestamp may be wrong or missing.
         assembler.push_bytes(&annex_b(&units[..slices]), stamp(time - 700).filter(|_| n % 20 == 0));
         assembler.push_bytes(&annex_b(&units[slices..]), stamp(time));
@@ -139,7 +139,7 @@ fn both_fields_of_a_frame_are_one_frame() {
         let mut units = vec![vec![9, 0x10]];
         units.extend((n == 0).then(|| h264_sets(true)).into_iter().flatten());
         units.push(field(n, false));
-        assembler.push_bytes(&annex_b(&units), stamp(i64::from(n) * STEP));
+        assembler.push_bytes(&annex_b(&units), stamp(i64::from(n) * INTERVAL));
         assembler.push_bytes(&annex_b(&[vec![9, 0x10], field(n, true)]), None);
     }
     assembler.finish();
@@ -147,21 +147,21 @@ fn both_fields_of_a_frame_are_one_frame() {
 }
 
 #[test]
-fn after_a_loss_a_frame_without_its_beginning_is_an_error_and_the_next_is_whole() {
+fn after_a_loss_only_the_frame_without_its_first_slice_is_dropped() {
     let mut assembler = H264::default();
     for n in 0..5 {
-        assembler.push_bytes(&annex_b(&frame(n)), stamp(i64::from(n) * STEP));
+        assembler.push_bytes(&annex_b(&frame(n)), stamp(i64::from(n) * INTERVAL));
     }
     assert_eq!(drain(&mut assembler).len(), 5);
     assembler.reset();
-    assembler.push_bytes(&annex_b(&frame(5)[2..]), stamp(5 * STEP));
+    assembler.push_bytes(&annex_b(&frame(5)[2..]), stamp(5 * INTERVAL));
     assert_eq!(assembler.poll(), Some(Err(CodecError::Headless)));
-    assembler.push_bytes(&annex_b(&frame(6)), stamp(6 * STEP));
-    assert_eq!(drain(&mut assembler), expected(7)[6..], "and at once");
+    assembler.push_bytes(&annex_b(&frame(6)), stamp(6 * INTERVAL));
+    assert_eq!(drain(&mut assembler), expected(7)[6..], "without delay");
 }
 
 #[test]
-fn a_frame_without_an_end_is_given_up() {
+fn an_endless_frame_is_dropped() {
     let mut assembler = H264::default();
     assembler.push_bytes(&annex_b(&frame(0)), stamp(0));
     let mut errors = 0;

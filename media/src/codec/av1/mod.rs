@@ -64,9 +64,9 @@ impl Av1Config {
             let value = first.payload.len() as u64;
             return Err(CodecError::Invalid { what: "size of AV1 sequence header", value });
         }
-        let mut own = Vec::with_capacity(first.payload.len() + 2);
-        first.write(&mut own);
-        sequence::parse(first.payload, own.into())
+        let mut obu = Vec::with_capacity(first.payload.len() + 2);
+        first.write(&mut obu);
+        sequence::parse(first.payload, obu.into())
     }
 
     /// The dynamic range that the header declares.
@@ -89,9 +89,9 @@ impl Av1Config {
         for unit in Obus::new(units) {
             let unit = unit?;
             if unit.kind == ObuType::SequenceHeader {
-                let mut own = Vec::new();
-                unit.write(&mut own);
-                return Self::from_sequence_header(&own);
+                let mut obu = Vec::new();
+                unit.write(&mut obu);
+                return Self::from_sequence_header(&obu);
             }
         }
         Err(CodecError::Unsupported("an av1C without a sequence header"))

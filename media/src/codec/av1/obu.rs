@@ -102,24 +102,24 @@ impl<'a> Obus<'a> {
     }
 
     fn read(&mut self) -> Result<Obu<'a>, CodecError> {
-        const CUT: CodecError = CodecError::Truncated("AV1 OBU");
+        const TRUNCATED: CodecError = CodecError::Truncated("AV1 OBU");
         self.count += 1;
         if self.count > OBUS_MAX {
             let value = self.count as u64;
             return Err(CodecError::Invalid { what: "number of AV1 OBUs", value });
         }
-        let (header, mut rest) = self.rest.split_first().ok_or(CUT)?;
+        let (header, mut rest) = self.rest.split_first().ok_or(TRUNCATED)?;
         if header & 0x80 != 0 {
             return Err(CodecError::Invalid { what: "AV1 OBU forbidden bit", value: 1 });
         }
         let mut extension = None;
         if header & 4 != 0 {
-            let (byte, after) = rest.split_first().ok_or(CUT)?;
+            let (byte, after) = rest.split_first().ok_or(TRUNCATED)?;
             (extension, rest) = (Some(*byte), after);
         }
         let has_size = header & 2 != 0;
         let size = if has_size { read_leb128(&mut rest)? } else { rest.len() };
-        let (payload, after) = rest.split_at_checked(size).ok_or(CUT)?;
+        let (payload, after) = rest.split_at_checked(size).ok_or(TRUNCATED)?;
         self.rest = after;
         Ok(Obu { kind: ObuType::of(header >> 3 & 0x0f), extension, has_size, payload })
     }

@@ -13,16 +13,16 @@ const UNSPECIFIED: u32 = 2;
 const SELECT: u32 = 2;
 
 /// The fields before the frame size.
-struct Points {
+struct OperatingPoints {
     level: u8,
     tier: u8,
     frame_rate: Option<FrameRate>,
     reduced: bool,
 }
 
-/// Parses the payload of a sequence header; `own` is the whole OBU.
-pub(super) fn parse(payload: &[u8], own: Bytes) -> Result<Av1Config, CodecError> {
-    read(payload, own).map(|(config, _)| config)
+/// Parses the payload of a sequence header; `obu` is the whole OBU.
+pub(super) fn parse(payload: &[u8], obu: Bytes) -> Result<Av1Config, CodecError> {
+    read(payload, obu).map(|(config, _)| config)
 }
 
 /// The dynamic range declared in a sequence header's payload.
@@ -30,7 +30,7 @@ pub(super) fn range(payload: &[u8]) -> Result<VideoRange, CodecError> {
     read(payload, Bytes::new()).map(|(_, range)| range)
 }
 
-fn read(payload: &[u8], own: Bytes) -> Result<(Av1Config, VideoRange), CodecError> {
+fn read(payload: &[u8], obu: Bytes) -> Result<(Av1Config, VideoRange), CodecError> {
     let mut bits = BitReader::new(payload, "AV1 sequence header");
     let profile = bits.byte(3)?;
     if profile > 2 {
@@ -42,10 +42,10 @@ fn read(payload: &[u8], own: Bytes) -> Result<(Av1Config, VideoRange), CodecErro
     let (width_bits, height_bits) = (bits.bits(4)? + 1, bits.bits(4)? + 1);
     let resolution =
         Resolution { width: bits.bits(width_bits)? + 1, height: bits.bits(height_bits)? + 1 };
-    tools(&mut bits, points.reduced)?;
+    skip_tools(&mut bits, points.reduced)?;
     let colour = colour(&mut bits, profile)?;
     let config = Av1Config {
-        sequence_header: own,
+        sequence_header: obu,
         profile,
         level: points.level,
         tier: points.tier,
@@ -60,10 +60,10 @@ fn read(payload: &[u8], own: Bytes) -> Result<(Av1Config, VideoRange), CodecErro
     Ok((config, colour.range))
 }
 
-fn operating_points(bits: &mut BitReader<'_>) -> Result<Points, CodecError> {
+fn operating_points(bits: &mut BitReader<'_>) -> Result<OperatingPoints, CodecError> {
     if bits.flag()? {
         // reduced_still_picture_header.
-        return Ok(Points { level: bits.byte(5)?, tier: 0, frame_rate: None, reduced: true });
+        return Ok(OperatingPoints { level: bits.byte(5)?, tier: 0, frame_rate: None, reduced: true });
     }
     let (mut frame_rate, mut decoder_model) = (None, None);
     if bits.flag()? {
@@ -78,8 +78,8 @@ fn operating_points(bits: &mut BitReader<'_>) -> Result<Points, CodecError> {
     let (mut level, mut tier) = (0, 0);
     for point in 0..=bits.bits(5)? {
         bits.skip(12)?;
-        let own_level = bits.byte(5)?;
-        let own_tier = if own_level > 7 { bits.byte(1)? } else { 0 };
+        let point_level = bits.byte(5)?;
+        let point_tier = if point_level > 7 { bits.byte(1)? } else { 0 };
         if let Some(delay_bits) = decoder_model
             && bits.flag()?
         {
@@ -89,10 +89,10 @@ fn operating_points(bits: &mut BitReader<'_>) -> Result<Points, CodecError> {
             bits.skip(4)?;
         }
         if point == 0 {
-            (level, tier) = (own_level, own_tier);
+            (level, tier) = (point_level, point_tier);
         }
     }
-    Ok(Points { level, tier, frame_rate, reduced: false })
+    Ok(OperatingPoints { level, tier, frame_rate, reduced: false })
 }
 
 /// `timing_info()` (§5.5.3): the frame rate, if it is constant.
@@ -102,14 +102,14 @@ fn timing_info(bits: &mut BitReader<'_>) -> Result<Option<FrameRate>, CodecError
         return Ok(None);
     }
     // num_ticks_per_picture_minus_1; uvlc() is the same code as ue(v).
-    let per_picture = bits.ue()?.saturating_add(1);
-    let den = u64::from(ticks) * u64::from(per_picture);
+    let per_frame = bits.ue()?.saturating_add(1);
+    let den = u64::from(ticks) * u64::from(per_frame);
     let rate = u32::try_from(den).ok().filter(|den| *den > 0 && scale > 0);
     Ok(rate.map(|den| FrameRate { num: scale, den }))
 }
 
 /// Skips the fields from the frame ids to `enable_restoration`.
-fn tools(bits: &mut BitReader<'_>, reduced: bool) -> Result<(), CodecError> {
+fn skip_tools(bits: &mut BitReader<'_>, reduced: bool) -> Result<(), CodecError> {
     if !reduced && bits.flag()? {
         bits.skip(4 + 3)?;
     }

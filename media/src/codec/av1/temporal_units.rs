@@ -45,7 +45,7 @@ impl TemporalUnits {
     /// An OBU or sequence header is malformed. The unit is dropped; the converter remains usable.
     pub fn take(&mut self, data: &[u8]) -> Result<AccessUnit<Av1Config>, CodecError> {
         let mut config_changed = None;
-        let (mut own_header, mut shown) = (false, false);
+        let (mut has_header, mut shown) = (false, false);
         let mut payload = std::mem::take(&mut self.hidden);
         // A unit that starts with hidden frames is not a keyframe.
         let mut keyframe = Some(false).filter(|_| !payload.is_empty());
@@ -55,8 +55,8 @@ impl TemporalUnits {
             match unit.kind {
                 ObuType::TemporalDelimiter | ObuType::Padding | ObuType::TileList => continue,
                 ObuType::SequenceHeader => {
-                    own_header = true;
-                    let config = Av1Config::from_sequence_header(&whole(&unit))?;
+                    has_header = true;
+                    let config = Av1Config::from_sequence_header(&to_bytes(&unit))?;
                     if self.config.as_ref() != Some(&config) {
                         self.config = Some(config.clone());
                         config_changed = Some(config);
@@ -79,7 +79,7 @@ impl TemporalUnits {
         }
         let keyframe = keyframe == Some(true) && self.config.is_some();
         if keyframe
-            && !own_header
+            && !has_header
             && let Some(config) = &self.config
         {
             payload.splice(..0, config.sequence_header.iter().copied());
@@ -88,10 +88,10 @@ impl TemporalUnits {
     }
 }
 
-fn whole(unit: &Obu<'_>) -> Vec<u8> {
-    let mut own = Vec::with_capacity(unit.payload.len() + 8);
-    unit.write(&mut own);
-    own
+fn to_bytes(unit: &Obu<'_>) -> Vec<u8> {
+    let mut obu = Vec::with_capacity(unit.payload.len() + 8);
+    unit.write(&mut obu);
+    obu
 }
 
 /// `show_existing_frame` or `show_frame`.

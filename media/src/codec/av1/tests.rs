@@ -14,7 +14,7 @@ fn unit(parts: &[&[u8]]) -> Vec<u8> {
 }
 
 #[test]
-fn a_sequence_header_tells_profile_level_and_size() {
+fn a_sequence_header_gives_profile_level_and_size() {
     let config = Av1Config::from_sequence_header(&SEQUENCE_HEADER).unwrap();
     assert_eq!(config.resolution, Resolution { width: 320, height: 180 });
     assert_eq!((config.profile, config.bit_depth, config.monochrome), (0, 8, false));
@@ -33,7 +33,7 @@ fn a_configuration_record_reads_back() {
 }
 
 #[test]
-fn delimiters_go_and_missing_size_fields_come() {
+fn delimiters_are_removed_and_missing_size_fields_added() {
     let mut units = TemporalUnits::new();
     let open_ended = [&[0x30], &KEY_FRAME[2..]].concat();
     let taken = units.take(&unit(&[&DELIMITER, &SEQUENCE_HEADER, &open_ended])).unwrap();
@@ -44,7 +44,7 @@ fn delimiters_go_and_missing_size_fields_come() {
 }
 
 #[test]
-fn the_configuration_is_reported_once_and_stands_in_front_of_every_keyframe() {
+fn the_configuration_is_reported_once_and_precedes_every_keyframe() {
     let mut units = TemporalUnits::new();
     assert!(!units.take(&KEY_FRAME).unwrap().keyframe, "no sequence header is known");
     units.take(&unit(&[&SEQUENCE_HEADER, &KEY_FRAME])).unwrap();
@@ -57,7 +57,7 @@ fn the_configuration_is_reported_once_and_stands_in_front_of_every_keyframe() {
 }
 
 #[test]
-fn frames_that_are_not_shown_wait_for_the_one_that_is() {
+fn hidden_frames_wait_for_the_shown_frame() {
     const HIDDEN: [u8; 4] = [0x32, 0x02, 0x20, 0x07];
     let mut units = TemporalUnits::new();
     units.take(&unit(&[&SEQUENCE_HEADER, &KEY_FRAME])).unwrap();
@@ -68,7 +68,7 @@ fn frames_that_are_not_shown_wait_for_the_one_that_is() {
 }
 
 #[test]
-fn a_unit_without_a_picture_has_no_payload() {
+fn a_unit_without_a_frame_has_no_payload() {
     let mut units = TemporalUnits::new();
     let taken = units.take(&unit(&[&DELIMITER, &SEQUENCE_HEADER])).unwrap();
     assert!(taken.payload.is_empty() && !taken.keyframe);

@@ -44,7 +44,7 @@ pub fn is_keyframe(access_unit: &[u8]) -> Result<bool, CodecError> {
 ///
 /// # Errors
 /// The lengths do not fit the data, or the slice header is malformed.
-pub fn begins_its_picture(access_unit: &[u8]) -> Result<bool, CodecError> {
+pub fn has_first_slice(access_unit: &[u8]) -> Result<bool, CodecError> {
     let units = length_prefixed_units(access_unit, 4)?;
     let first = units.iter().find(|unit| is_slice(unit));
     first.map_or(Ok(false), |first| Slice::parse(first).map(|slice| slice.first))

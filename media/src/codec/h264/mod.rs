@@ -8,9 +8,12 @@ mod sps;
 mod tests;
 mod vui;
 
-pub use access_units::{AccessUnits, begins_its_picture, is_keyframe};
+pub use access_units::{AccessUnits, has_first_slice, is_keyframe};
 pub use sets::ParameterSets;
 pub use sps::Sps;
+
+#[doc(hidden)]
+pub use crate::deprecated::h264::*;
 
 use bytes::Bytes;
 

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::access_units::starts_decoding;
-use super::slice::{Numbered, Slice, is_slice, recovery_frames};
+use super::slice::{Numbering, Slice, is_slice, recovery_frames};
 use super::{AVCC_PPS_MAX, AVCC_SPS_MAX, H264Config, Sps, nal_type, unit_type};
 use crate::codec::bits::BitReader;
 use crate::codec::nal::{PARAMETER_SET_BYTES_MAX, unescape};
-use crate::codec::{CodecError, DisplayOrder, InBandSets, UnitKind, UnitPlace};
+use crate::codec::{CodecError, DisplayOrder, InBandSets, UnitKind, UnitPosition};
 
 /// Parameter sets by id: at most 32 sequence and 256 picture parameter sets (the ids' ranges) of
 /// [`PARAMETER_SET_BYTES_MAX`] bytes each.
@@ -22,11 +22,11 @@ pub struct ParameterSets {
 
 impl ParameterSets {
     /// A slice's SPS and the numbering fields of its header.
-    fn numbered(&self, slice: &[u8]) -> Option<(Sps, Numbered)> {
+    fn numbering(&self, slice: &[u8]) -> Option<(Sps, Numbering)> {
         let (sps, _) = self.pps.get(&Slice::parse(slice).ok()?.pps)?;
         let sps = Sps::parse(self.sps.get(sps)?).ok()?;
-        let numbered = Numbered::parse(slice, &sps).ok()?;
-        Some((sps, numbered))
+        let numbering = Numbering::parse(slice, &sps).ok()?;
+        Some((sps, numbering))
     }
 
     pub(super) fn insert(&mut self, unit: Bytes) -> Result<bool, CodecError> {
@@ -40,8 +40,8 @@ impl ParameterSets {
 
     /// Inserts the sets of an `avcC` record and returns its length size.
     pub(super) fn insert_avcc(&mut self, record: &[u8]) -> Result<u8, CodecError> {
-        const CUT: CodecError = CodecError::Truncated("avcC");
-        let (head, mut rest) = record.split_at_checked(5).ok_or(CUT)?;
+        const TRUNCATED: CodecError = CodecError::Truncated("avcC");
+        let (head, mut rest) = record.split_at_checked(5).ok_or(TRUNCATED)?;
         let [1, _, _, _, sizes] = *head else {
             let value = head.first().copied().unwrap_or(0).into();
             return Err(CodecError::Invalid { what: "avcC version", value });
@@ -51,11 +51,11 @@ impl ParameterSets {
             return Err(CodecError::Invalid { what: "NAL length size", value: 3 });
         }
         for (mask, expected) in [(0x1f, nal_type::SPS), (0xff, nal_type::PPS)] {
-            let (count, mut sets) = rest.split_first().ok_or(CUT)?;
+            let (count, mut sets) = rest.split_first().ok_or(TRUNCATED)?;
             for _ in 0..count & mask {
-                let (length, after) = sets.split_first_chunk::<2>().ok_or(CUT)?;
+                let (length, after) = sets.split_first_chunk::<2>().ok_or(TRUNCATED)?;
                 let length = usize::from(u16::from_be_bytes(*length));
-                let (set, next) = after.split_at_checked(length).ok_or(CUT)?;
+                let (set, next) = after.split_at_checked(length).ok_or(TRUNCATED)?;
                 if unit_type(set) != expected {
                     let value = unit_type(set).into();
                     return Err(CodecError::Invalid { what: "NAL unit type in avcC", value });
@@ -99,12 +99,12 @@ impl InBandSets for ParameterSets {
     /// Compares only the set with the same id: a stream may use all ids and have thousands of NAL
     /// units per frame.
     fn holds(&self, unit: &[u8]) -> bool {
-        let held = match unit_type(unit) {
+        let stored = match unit_type(unit) {
             nal_type::SPS => sps_id(unit).ok().and_then(|id| self.sps.get(&id)),
             nal_type::PPS => pps_ids(unit).ok().and_then(|(id, _)| Some(&self.pps.get(&id)?.1)),
             _ => None,
         };
-        held.is_some_and(|set| set == unit)
+        stored.is_some_and(|set| set == unit)
     }
 
     fn active(&self, pps: u8) -> Option<Self> {
@@ -129,15 +129,15 @@ impl InBandSets for ParameterSets {
         }
     }
 
-    fn place(unit: &[u8]) -> UnitPlace {
+    fn position(unit: &[u8]) -> UnitPosition {
         // `first_mb_in_slice` directly follows the NAL header (§7.3.3); 0 is coded as a single 1
         // bit.
         let is_first = unit.get(1).is_some_and(|flags| flags & 0x80 != 0);
         match unit_type(unit) {
-            _ if is_slice(unit) && is_first => UnitPlace::First,
-            _ if is_slice(unit) => UnitPlace::Further,
-            nal_type::SEI..=nal_type::AUD | 15..=18 => UnitPlace::Before,
-            _ => UnitPlace::Anywhere,
+            _ if is_slice(unit) && is_first => UnitPosition::First,
+            _ if is_slice(unit) => UnitPosition::Continuation,
+            nal_type::SEI..=nal_type::AUD | 15..=18 => UnitPosition::Prefix,
+            _ => UnitPosition::Anywhere,
         }
     }
 
@@ -146,10 +146,10 @@ impl InBandSets for ParameterSets {
     }
 
     fn display_order(&self, slice: &[u8]) -> DisplayOrder {
-        let Some((sps, numbered)) = self.numbered(slice) else { return DisplayOrder::Unknown };
+        let Some((sps, numbering)) = self.numbering(slice) else { return DisplayOrder::Unknown };
         match sps.numbers.order_type {
             0 => DisplayOrder::Count {
-                count: numbered.order,
+                count: numbering.order,
                 bits: sps.numbers.order_bits,
                 restarts: unit_type(slice) == nal_type::IDR,
                 per_frame: 2,
@@ -160,11 +160,11 @@ impl InBandSets for ParameterSets {
     }
 
     fn is_field(&self, slice: &[u8]) -> bool {
-        self.numbered(slice).is_some_and(|(_, numbered)| numbered.field.is_some())
+        self.numbering(slice).is_some_and(|(_, numbering)| numbering.field.is_some())
     }
 
     fn is_second_field(&self, first: &[u8], second: &[u8]) -> bool {
-        let (Some((_, first)), Some((_, second))) = (self.numbered(first), self.numbered(second))
+        let (Some((_, first)), Some((_, second))) = (self.numbering(first), self.numbering(second))
         else {
             return false;
         };
@@ -190,16 +190,16 @@ fn config(sps: Vec<Bytes>, pps: Vec<Bytes>) -> Result<H264Config, CodecError> {
             return Err(CodecError::Invalid { what, value: count as u64 });
         }
     }
-    let said = Sps::parse(sps.first().map_or(&[], |set| set))?;
+    let parsed = Sps::parse(sps.first().map_or(&[], |set| set))?;
     Ok(H264Config {
         sps,
         pps,
-        profile: said.profile,
-        constraints: said.constraints,
-        level: said.level,
-        resolution: said.resolution,
-        frame_rate: said.frame_rate,
-        reorder_frames: said.reorder_frames,
+        profile: parsed.profile,
+        constraints: parsed.constraints,
+        level: parsed.level,
+        resolution: parsed.resolution,
+        frame_rate: parsed.frame_rate,
+        reorder_frames: parsed.reorder_frames,
     })
 }
 

@@ -34,7 +34,7 @@ impl Slice {
 
 /// The frame number, field and picture order count of a slice header (§7.3.3).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Numbered {
+pub(super) struct Numbering {
     pub(super) frame: u32,
     /// For a single field: whether it is the bottom one.
     pub(super) field: Option<bool>,
@@ -42,7 +42,7 @@ pub(super) struct Numbered {
     pub(super) order: u32,
 }
 
-impl Numbered {
+impl Numbering {
     pub(super) fn parse(unit: &[u8], sps: &Sps) -> Result<Self, CodecError> {
         let rbsp = unescape(unit, HEAD_BYTES);
         let mut r = BitReader::new(&rbsp, "H.264 slice header");

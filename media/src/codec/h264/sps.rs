@@ -41,12 +41,12 @@ pub struct Sps {
     pub reorder_frames: u8,
     /// Whether `max_num_reorder_frames` was present.
     pub reorder_declared: bool,
-    pub(super) numbers: PictureNumbers,
+    pub(super) numbers: NumberingFormat,
 }
 
 /// The SPS fields needed to read a slice header's numbering.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct PictureNumbers {
+pub(super) struct NumberingFormat {
     /// `separate_colour_plane_flag`.
     pub(super) separate_planes: bool,
     /// Bits of `frame_num`.
@@ -78,10 +78,10 @@ impl Sps {
         let id = r.ue_byte("seq_parameter_set_id", 31)?;
         let format = Format::parse(&mut r, profile)?;
         let frame_bits = r.ue_max("log2_max_frame_num_minus4", 12)? + 4;
-        let (order_type, order_bits) = picture_order(&mut r)?;
+        let (order_type, order_bits) = picture_order_count(&mut r)?;
         r.ue_max("max_num_ref_frames", 16)?;
         r.skip(1)?; // gaps_in_frame_num_value_allowed_flag
-        let picture = Picture::parse(&mut r, &format)?;
+        let size = FrameSize::parse(&mut r, &format)?;
         // The VUI is last, so a truncated one does not affect the other fields.
         let vui = if r.flag()? { vui::parse(&mut r).unwrap_or_default() } else { Vui::default() };
         let inferred = || {
@@ -91,7 +91,7 @@ impl Sps {
             if baseline || intra_only || order_type == 2 {
                 0
             } else {
-                dpb_frames(level, profile, constraints, picture.macroblocks)
+                dpb_frames(level, profile, constraints, size.macroblocks)
             }
         };
         Ok(Self {
@@ -102,14 +102,14 @@ impl Sps {
             chroma_format: format.chroma,
             bit_depth_luma: format.depth_luma,
             bit_depth_chroma: format.depth_chroma,
-            resolution: picture.resolution,
-            interlaced: picture.interlaced,
+            resolution: size.resolution,
+            interlaced: size.interlaced,
             pixels: vui.pixels,
             frame_rate: vui.frame_rate,
             fixed_frame_rate: vui.fixed_frame_rate,
             reorder_frames: vui.reorder_frames.unwrap_or_else(inferred),
             reorder_declared: vui.reorder_frames.is_some(),
-            numbers: PictureNumbers {
+            numbers: NumberingFormat {
                 separate_planes: format.separate_planes,
                 frame_bits,
                 order_type,
@@ -168,7 +168,7 @@ fn skip_scaling_list(r: &mut BitReader<'_>, size: usize) -> Result<(), CodecErro
 
 /// Reads the picture order count fields; returns `pic_order_cnt_type` and the width of
 /// `pic_order_cnt_lsb`.
-fn picture_order(r: &mut BitReader<'_>) -> Result<(u32, u32), CodecError> {
+fn picture_order_count(r: &mut BitReader<'_>) -> Result<(u32, u32), CodecError> {
     let order_type = r.ue_max("pic_order_cnt_type", 2)?;
     let mut order_bits = 0;
     match order_type {
@@ -186,13 +186,13 @@ fn picture_order(r: &mut BitReader<'_>) -> Result<(u32, u32), CodecError> {
     Ok((order_type, order_bits))
 }
 
-struct Picture {
+struct FrameSize {
     macroblocks: u32,
     resolution: Resolution,
     interlaced: bool,
 }
 
-impl Picture {
+impl FrameSize {
     fn parse(r: &mut BitReader<'_>, format: &Format) -> Result<Self, CodecError> {
         let columns = r.ue_max("pic_width_in_mbs_minus1", SIDE_MACROBLOCKS_MAX - 1)? + 1;
         let map_units = r.ue_max("pic_height_in_map_units_minus1", SIDE_MACROBLOCKS_MAX - 1)? + 1;
@@ -205,7 +205,7 @@ impl Picture {
         let macroblocks = columns * rows;
         if rows > SIDE_MACROBLOCKS_MAX || macroblocks > MACROBLOCKS_MAX {
             let value = macroblocks.into();
-            return Err(CodecError::Invalid { what: "macroblocks of a picture", value });
+            return Err(CodecError::Invalid { what: "macroblocks per frame", value });
         }
         r.skip(1)?; // direct_8x8_inference_flag
         let (mut width, mut height) = (columns * 16, rows * 16);

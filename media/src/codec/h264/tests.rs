@@ -40,7 +40,7 @@ fn parameter_sets_of_real_encoders_are_read() {
 }
 
 #[test]
-fn wide_pixels_count_in_the_size_that_is_shown() {
+fn the_display_size_applies_the_pixel_aspect_ratio() {
     // x264, 720x576 with pixels of 64:45.
     let wide = "6764001eacd940b4126ffc010000b440000003004000000c83c58b6580";
     let sets = |sps: &str| (vec![hex(sps).into()], vec![hex(HIGH_PPS).into()]);
@@ -107,7 +107,7 @@ fn changed_sets_wait_in_the_payload_for_the_next_keyframe() {
 }
 
 #[test]
-fn all_sets_there_may_be_are_told_apart_and_more_are_refused() {
+fn every_pps_id_is_stored_and_too_many_sets_are_rejected() {
     // A PPS for every id, each for SPS 0: ue(id), ue(0) and trailing bits.
     let pps = |id: u32| {
         let zeros = (id + 1).ilog2();
@@ -125,11 +125,11 @@ fn all_sets_there_may_be_are_told_apart_and_more_are_refused() {
     let again = track.annex_b(&first).unwrap();
     assert_eq!((again.keyframe, again.config_changed), (true, None));
     assert_eq!(again.payload, payload(&[IDR]));
-    assert!(track.annex_b(&[all, first].concat()).is_err(), "some came twice");
+    assert!(track.annex_b(&[all, first].concat()).is_err(), "duplicate sets exceed the limit");
 }
 
 #[test]
-fn a_vui_that_is_cut_short_takes_nothing_else_with_it() {
+fn a_truncated_vui_does_not_affect_other_fields() {
     let whole = hex(HIGH_SPS);
     let expected = Sps::parse(&whole).unwrap();
     for length in 15..whole.len() {
@@ -140,7 +140,7 @@ fn a_vui_that_is_cut_short_takes_nothing_else_with_it() {
 }
 
 #[test]
-fn an_idr_picture_without_its_sets_is_no_keyframe() {
+fn an_idr_frame_without_its_sets_is_not_a_keyframe() {
     let mut track = AccessUnits::new();
     assert!(!track.annex_b(&annex_b(&[IDR])).unwrap().keyframe);
     assert!(!track.annex_b(&annex_b(&[HIGH_PPS, IDR])).unwrap().keyframe);
@@ -174,7 +174,7 @@ fn an_open_gop_is_entered_at_its_recovery_point_only() {
 }
 
 #[test]
-fn intra_refresh_is_seen_where_no_keyframe_follows() {
+fn intra_refresh_is_detected_until_a_keyframe_follows() {
     let mut track = AccessUnits::new();
     let refresh = annex_b(&["0606015080", P]);
     track.annex_b(&annex_b(&[HIGH_SPS, HIGH_PPS, IDR])).unwrap();
@@ -187,7 +187,7 @@ fn intra_refresh_is_seen_where_no_keyframe_follows() {
 }
 
 #[test]
-fn an_access_unit_without_a_picture_has_no_payload() {
+fn an_access_unit_without_slices_has_no_payload() {
     let mut track = AccessUnits::new();
     for data in [annex_b(&[HIGH_SPS, HIGH_PPS]), annex_b(&["0910"]), vec![1, 2], vec![]] {
         assert!(track.annex_b(&data).unwrap().payload.is_empty());
@@ -240,7 +240,7 @@ fn hostile_bytes_never_panic() {
 }
 
 #[test]
-fn units_hidden_behind_one_length_are_found_where_there_is_no_picture_otherwise() {
+fn units_under_one_length_are_split_if_no_slice_is_found_otherwise() {
     let mut track = AccessUnits::new();
     track.set_config(H264Config::from_avcc(&hex(HIGH_AVCC)).unwrap().0).unwrap();
     let prefixed = |units: &[Vec<u8>]| {

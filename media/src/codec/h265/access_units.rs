@@ -61,7 +61,7 @@ pub(super) fn slice_order(unit: &[u8], pps: &[u8], sps: &Sps) -> Result<u32, Cod
 ///
 /// # Errors
 /// The lengths do not fit the data.
-pub fn begins_its_picture(access_unit: &[u8]) -> Result<bool, CodecError> {
+pub fn has_first_slice(access_unit: &[u8]) -> Result<bool, CodecError> {
     let units = length_prefixed_units(access_unit, 4)?;
     let first = units.iter().find(|unit| is_slice(unit));
     // `first_slice_segment_in_pic_flag` directly follows the NAL header (§7.3.6.1).

@@ -6,9 +6,12 @@ mod sps;
 #[cfg(test)]
 mod tests;
 
-pub use access_units::{AccessUnits, begins_its_picture, is_keyframe};
+pub use access_units::{AccessUnits, has_first_slice, is_keyframe};
 pub use sets::ParameterSets;
 pub use sps::Sps;
+
+#[doc(hidden)]
+pub use crate::deprecated::h265::*;
 
 use bytes::Bytes;
 
@@ -118,8 +121,8 @@ impl H265Config {
     /// The `HEVCDecoderConfigurationRecord` with 4-byte length prefixes.
     #[must_use]
     pub fn to_hvcc(&self) -> Vec<u8> {
-        let said = self.sps.first().and_then(|set| Sps::parse(set).ok());
-        let (layers, nested) = said.map_or((1, true), |sps| (sps.layers, sps.nested));
+        let parsed = self.sps.first().and_then(|set| Sps::parse(set).ok());
+        let (layers, nested) = parsed.map_or((1, true), |sps| (sps.layers, sps.nested));
         let mut out = vec![1];
         out.extend(self.profile_tier_level);
         // No spatial segmentation and no parallelism declared.

@@ -9,7 +9,7 @@ use super::sps::{check, parse_vps};
 use super::{H265Config, Sps, nal_type, unit_type};
 use crate::codec::bits::BitReader;
 use crate::codec::nal::unescape;
-use crate::codec::{CodecError, DisplayOrder, InBandSets, UnitKind, UnitPlace};
+use crate::codec::{CodecError, DisplayOrder, InBandSets, UnitKind, UnitPosition};
 
 /// Parameter sets by id: at most 16 video, 16 sequence and 64 picture parameter sets (the ids'
 /// ranges) of [`crate::codec::nal::PARAMETER_SET_BYTES_MAX`] bytes each.
@@ -46,8 +46,8 @@ impl ParameterSets {
 
     /// Inserts the sets of an `hvcC` record, ignoring SEI units, and returns its length size.
     pub(super) fn insert_hvcc(&mut self, record: &[u8]) -> Result<u8, CodecError> {
-        const CUT: CodecError = CodecError::Truncated("hvcC");
-        let (head, mut rest) = record.split_first_chunk::<23>().ok_or(CUT)?;
+        const TRUNCATED: CodecError = CodecError::Truncated("hvcC");
+        let (head, mut rest) = record.split_first_chunk::<23>().ok_or(TRUNCATED)?;
         let [version, .., sizes, arrays] = *head;
         // Some encoders write version 0.
         if version > 1 {
@@ -58,11 +58,11 @@ impl ParameterSets {
             return Err(CodecError::Invalid { what: "NAL length size", value: 3 });
         }
         for _ in 0..arrays {
-            let ([_, high, low], mut sets) = rest.split_first_chunk::<3>().ok_or(CUT)?;
+            let ([_, high, low], mut sets) = rest.split_first_chunk::<3>().ok_or(TRUNCATED)?;
             for _ in 0..u16::from_be_bytes([*high, *low]) {
-                let (length, after) = sets.split_first_chunk::<2>().ok_or(CUT)?;
+                let (length, after) = sets.split_first_chunk::<2>().ok_or(TRUNCATED)?;
                 let length = usize::from(u16::from_be_bytes(*length));
-                let (set, next) = after.split_at_checked(length).ok_or(CUT)?;
+                let (set, next) = after.split_at_checked(length).ok_or(TRUNCATED)?;
                 self.observe(set)?;
                 sets = next;
             }
@@ -108,8 +108,8 @@ impl InBandSets for ParameterSets {
             nal_type::VPS => self.vps.values().any(|set| set == unit),
             nal_type::SPS => self.sps.values().any(|(_, set)| set == unit),
             nal_type::PPS => {
-                let held = pps_ids(unit).ok().and_then(|(id, _)| self.pps.get(&id));
-                held.is_some_and(|(_, set)| set == unit)
+                let stored = pps_ids(unit).ok().and_then(|(id, _)| self.pps.get(&id));
+                stored.is_some_and(|(_, set)| set == unit)
             }
             _ => false,
         }
@@ -143,18 +143,18 @@ impl InBandSets for ParameterSets {
         }
     }
 
-    fn place(unit: &[u8]) -> UnitPlace {
+    fn position(unit: &[u8]) -> UnitPosition {
         match unit_type(unit) {
-            _ if !is_base(unit) => UnitPlace::Anywhere,
+            _ if !is_base(unit) => UnitPosition::Anywhere,
             // `first_slice_segment_in_pic_flag` directly follows the NAL header (§7.3.6.1).
             0..=nal_type::SLICE_LAST if unit.get(2).is_some_and(|flags| flags & 0x80 != 0) => {
-                UnitPlace::First
+                UnitPosition::First
             }
-            0..=nal_type::SLICE_LAST => UnitPlace::Further,
+            0..=nal_type::SLICE_LAST => UnitPosition::Continuation,
             nal_type::VPS..=nal_type::AUD | nal_type::PREFIX_SEI | 41..=44 | 48..=55 => {
-                UnitPlace::Before
+                UnitPosition::Prefix
             }
-            _ => UnitPlace::Anywhere,
+            _ => UnitPosition::Anywhere,
         }
     }
 
@@ -179,18 +179,18 @@ impl InBandSets for ParameterSets {
 }
 
 fn config(vps: Vec<Bytes>, sps: Vec<Bytes>, pps: Vec<Bytes>) -> Result<H265Config, CodecError> {
-    let said = Sps::parse(sps.first().map_or(&[], |set| set))?;
+    let parsed = Sps::parse(sps.first().map_or(&[], |set| set))?;
     let (_, vps_rate) = parse_vps(vps.first().map_or(&[], |set| set))?;
     Ok(H265Config {
         vps,
         sps,
         pps,
-        profile_tier_level: said.profile_tier_level,
-        chroma_format: said.chroma_format,
-        bit_depth_luma: said.bit_depth_luma,
-        bit_depth_chroma: said.bit_depth_chroma,
-        resolution: said.resolution,
-        frame_rate: said.frame_rate.or(vps_rate),
+        profile_tier_level: parsed.profile_tier_level,
+        chroma_format: parsed.chroma_format,
+        bit_depth_luma: parsed.bit_depth_luma,
+        bit_depth_chroma: parsed.bit_depth_chroma,
+        resolution: parsed.resolution,
+        frame_rate: parsed.frame_rate.or(vps_rate),
     })
 }
 

@@ -159,7 +159,7 @@ fn resolution(r: &mut BitReader<'_>, chroma_format: u8) -> Result<Resolution, Co
     let mut height = r.ue_max("pic_height_in_luma_samples", SIDE_MAX)?;
     let samples = u64::from(width) * u64::from(height);
     if samples == 0 || samples > LUMA_SAMPLES_MAX {
-        return Err(CodecError::Invalid { what: "samples of a picture", value: samples });
+        return Err(CodecError::Invalid { what: "luma samples per frame", value: samples });
     }
     if r.flag()? {
         let (unit_x, unit_y) = match chroma_format {
@@ -200,7 +200,7 @@ fn skip_scaling_lists(r: &mut BitReader<'_>) -> Result<(), CodecError> {
 
 /// Skips the short-term reference picture sets (§7.3.7).
 fn skip_reference_sets(r: &mut BitReader<'_>) -> Result<(), CodecError> {
-    const PICTURES_MAX: u32 = 16;
+    const REFERENCES_MAX: u32 = 16;
     let count = r.ue_max("num_short_term_ref_pic_sets", 64)?;
     let mut previous = 0;
     for index in 0..count {
@@ -208,26 +208,26 @@ fn skip_reference_sets(r: &mut BitReader<'_>) -> Result<(), CodecError> {
         if predicted {
             r.skip(1)?; // delta_rps_sign
             r.ue()?;
-            let mut pictures = 0;
+            let mut references = 0;
             for _ in 0..=previous {
                 // used_by_curr_pic_flag, else use_delta_flag: either adds one reference.
                 if r.flag()? || r.flag()? {
-                    pictures += 1;
+                    references += 1;
                 }
             }
-            previous = pictures;
+            previous = references;
         } else {
-            let negative = r.ue_max("num_negative_pics", PICTURES_MAX)?;
-            let positive = r.ue_max("num_positive_pics", PICTURES_MAX)?;
+            let negative = r.ue_max("num_negative_pics", REFERENCES_MAX)?;
+            let positive = r.ue_max("num_positive_pics", REFERENCES_MAX)?;
             previous = negative + positive;
             for _ in 0..previous {
                 r.ue()?;
                 r.skip(1)?;
             }
         }
-        if previous > PICTURES_MAX {
+        if previous > REFERENCES_MAX {
             let value = previous.into();
-            return Err(CodecError::Invalid { what: "pictures of a reference set", value });
+            return Err(CodecError::Invalid { what: "size of a reference picture set", value });
         }
     }
     Ok(())

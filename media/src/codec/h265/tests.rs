@@ -43,7 +43,7 @@ fn parameter_sets_of_a_real_encoder_are_read() {
 }
 
 #[test]
-fn a_high_dynamic_range_is_read_and_what_follows_it() {
+fn the_dynamic_range_and_the_frame_rate_after_it_are_read() {
     for (transfer, range) in
         [("8804", VideoRange::Pq), ("8904", VideoRange::Hlg), ("8084", VideoRange::Sdr)]
     {

@@ -33,12 +33,12 @@ impl OpusConfig {
     /// # Errors
     /// It is malformed, or its mapping family is not 0 (mono and stereo).
     pub fn from_opus_head(head: &[u8]) -> Result<Self, CodecError> {
-        const CUT: CodecError = CodecError::Truncated("OpusHead");
-        let (magic, rest) = head.split_first_chunk::<8>().ok_or(CUT)?;
+        const TRUNCATED: CodecError = CodecError::Truncated("OpusHead");
+        let (magic, rest) = head.split_first_chunk::<8>().ok_or(TRUNCATED)?;
         if magic != MAGIC {
             return Err(CodecError::Unsupported("an Opus header without its magic"));
         }
-        let fields = rest.first_chunk::<11>().ok_or(CUT)?;
+        let fields = rest.first_chunk::<11>().ok_or(TRUNCATED)?;
         let [version, channels, skip_low, skip_high, r0, r1, r2, r3, _, _, family] = *fields;
         if version >> 4 != 0 {
             return Err(CodecError::Invalid { what: "OpusHead version", value: version.into() });
@@ -47,7 +47,7 @@ impl OpusConfig {
             return Err(CodecError::Unsupported("an Opus mapping family other than 0"));
         }
         if !matches!(channels, 1 | 2) {
-            return Err(CodecError::Invalid { what: "channels of Opus", value: channels.into() });
+            return Err(CodecError::Invalid { what: "Opus channel count", value: channels.into() });
         }
         Ok(Self {
             channels,
@@ -83,8 +83,8 @@ impl OpusConfig {
 /// # Errors
 /// The packet is empty, has no frames, or lasts longer than 120 ms.
 pub fn packet_duration_samples(packet: &[u8]) -> Result<u32, CodecError> {
-    const CUT: CodecError = CodecError::Truncated("Opus packet");
-    let toc = *packet.first().ok_or(CUT)?;
+    const TRUNCATED: CodecError = CodecError::Truncated("Opus packet");
+    let toc = *packet.first().ok_or(TRUNCATED)?;
     let config = toc >> 3;
     let frame = match config {
         0..=11 => [480, 960, 1_920, 2_880][usize::from(config % 4)],
@@ -94,7 +94,7 @@ pub fn packet_duration_samples(packet: &[u8]) -> Result<u32, CodecError> {
     let frames = match toc & 3 {
         0 => 1,
         1 | 2 => 2,
-        _ => u32::from(*packet.get(1).ok_or(CUT)? & 0x3f),
+        _ => u32::from(*packet.get(1).ok_or(TRUNCATED)? & 0x3f),
     };
     let samples: u32 = frame * frames;
     if samples == 0 || samples > PACKET_SAMPLES_MAX {

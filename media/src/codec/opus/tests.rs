@@ -24,7 +24,7 @@ fn malformed_identification_headers_are_errors() {
         ),
         (
             "4f70757348656164 01 00 3801 80bb0000 0000 00",
-            CodecError::Invalid { what: "channels of Opus", value: 0 },
+            CodecError::Invalid { what: "Opus channel count", value: 0 },
         ),
         (
             "4f70757348656164 01 06 3801 80bb0000 0000 01",
@@ -36,7 +36,7 @@ fn malformed_identification_headers_are_errors() {
 }
 
 #[test]
-fn packets_tell_their_duration() {
+fn packet_durations_are_read() {
     for (packet, samples) in [
         (&[0xfc, 0xff][..], Ok(960)), // CELT, 20 ms
         (&[0x80], Ok(120)),           // CELT, 2.5 ms

@@ -33,7 +33,7 @@ fn a_pes_of_fifty_megabytes_is_refused_in_bounded_memory() {
 }
 
 #[test]
-fn streams_under_way_share_one_limit() {
+fn pending_pes_share_one_limit() {
     let options = DemuxOptions { pes_bytes_max: 10_000, buffered_bytes_max: 12_000 };
     let mut demuxer = Demuxer::new(options);
     let tables = mux(&[h264(), h264()], &[(0, video(0, 0, true, 10))]);
@@ -52,7 +52,7 @@ fn streams_under_way_share_one_limit() {
 }
 
 #[test]
-fn a_hundred_thousand_tiny_pes_all_come() {
+fn a_hundred_thousand_tiny_pes_are_all_emitted() {
     let frames: Vec<_> =
         (0..100_000).map(|i| (0, frame(ClockRate::OPUS, i * 120, 0, true, vec![1; 3]))).collect();
     let events = demux(&mux(&[opus()], &frames), CHUNK_BYTES);
@@ -60,9 +60,9 @@ fn a_hundred_thousand_tiny_pes_all_come() {
 }
 
 /// A seeded xorshift generator, so that failures are reproducible.
-struct Noise(u64);
+struct XorShift(u64);
 
-impl Noise {
+impl XorShift {
     fn next(&mut self) -> u64 {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
@@ -76,22 +76,22 @@ impl Noise {
 }
 
 #[test]
-fn damage_of_every_kind_makes_events_and_never_a_panic() {
-    let frames = show(WRAP - 50_000);
+fn corruption_never_panics() {
+    let frames = sample_frames(WRAP - 50_000);
     let clean = mux(&[h264(), aac()], &frames);
     for seed in 1..400u64 {
-        let mut noise = Noise(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        let mut random = XorShift(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let mut bytes = clean.to_vec();
-        for _ in 0..noise.below(60) {
-            let at = noise.below(bytes.len());
-            match noise.below(4) {
-                0 => bytes[at] = noise.next() as u8,
+        for _ in 0..random.below(60) {
+            let at = random.below(bytes.len());
+            match random.below(4) {
+                0 => bytes[at] = random.next() as u8,
                 1 => bytes.truncate((at + 1).max(bytes.len() / 2)),
-                2 => drop(bytes.drain(at..(at + noise.below(400)).min(bytes.len() - 1))),
+                2 => drop(bytes.drain(at..(at + random.below(400)).min(bytes.len() - 1))),
                 // Corrupt a header, where damage has the most effect.
                 _ => {
-                    let header = at / PACKET_BYTES * PACKET_BYTES + noise.below(20);
-                    let value = noise.next() as u8;
+                    let header = at / PACKET_BYTES * PACKET_BYTES + random.below(20);
+                    let value = random.next() as u8;
                     bytes.get_mut(header).into_iter().for_each(|byte| *byte = value);
                 }
             }
@@ -99,7 +99,7 @@ fn damage_of_every_kind_makes_events_and_never_a_panic() {
         let mut demuxer = Demuxer::new(DemuxOptions::default());
         let mut rest = bytes.as_slice();
         while !rest.is_empty() {
-            let (chunk, after) = rest.split_at((1 + noise.below(2_000)).min(rest.len()));
+            let (chunk, after) = rest.split_at((1 + random.below(2_000)).min(rest.len()));
             demuxer.push(chunk);
             rest = after;
             assert!(demuxer.buffered() <= bytes.len());
@@ -112,11 +112,11 @@ fn damage_of_every_kind_makes_events_and_never_a_panic() {
 
 #[test]
 fn garbage_gives_no_media() {
-    let mut noise = Noise(7);
+    let mut random = XorShift(7);
     let mut demuxer = Demuxer::new(DemuxOptions::default());
     let mut lost = 0;
     for round in 0..2_000 {
-        let mut bytes: Vec<u8> = (0..CHUNK_BYTES).map(|_| noise.next() as u8).collect();
+        let mut bytes: Vec<u8> = (0..CHUNK_BYTES).map(|_| random.next() as u8).collect();
         if round % 2 == 0 {
             bytes.chunks_mut(PACKET_BYTES).for_each(|packet| packet[0] = 0x47);
         }
@@ -130,14 +130,14 @@ fn garbage_gives_no_media() {
 }
 
 #[test]
-fn tables_with_sound_crc_and_senseless_contents_are_survived() {
-    let mut noise = Noise(11);
+fn random_tables_with_a_valid_crc_never_panic() {
+    let mut random = XorShift(11);
     let mut demuxer = Demuxer::new(DemuxOptions::default());
     let (mut tracks, mut most) = (0i64, 0);
     for round in 0..20_000 {
         // Alternate between a PAT that lists PIDs 0x20 to 0x2f and a PMT on one of them.
-        let length = noise.below(160);
-        let mut body: Vec<u8> = (0..length).map(|_| noise.next() as u8).collect();
+        let length = random.below(160);
+        let mut body: Vec<u8> = (0..length).map(|_| random.next() as u8).collect();
         let bytes = if round % 2 == 0 {
             for entry in body.chunks_mut(4).filter(|entry| entry.len() == 4) {
                 entry.copy_from_slice(&[0, 1 + entry[1] % 2, 0xe0, 0x20 | entry[3] & 0x0f]);
@@ -146,14 +146,14 @@ fn tables_with_sound_crc_and_senseless_contents_are_survived() {
         } else {
             // A valid stream list, with one byte corrupted in every second PMT on average.
             body = vec![0xe1, 0, 0xf0, 0];
-            for _ in 0..noise.below(30) {
-                let stream_type = [0x1b, 0x24, 0x0f, 0x06, 0x03][noise.below(5)];
-                body.extend([stream_type, 0xe0, noise.below(256) as u8, 0xf0, 0]);
+            for _ in 0..random.below(30) {
+                let stream_type = [0x1b, 0x24, 0x0f, 0x06, 0x03][random.below(5)];
+                body.extend([stream_type, 0xe0, random.below(256) as u8, 0xf0, 0]);
             }
-            let (at, value) = (noise.below(2 * body.len()), noise.next() as u8);
+            let (at, value) = (random.below(2 * body.len()), random.next() as u8);
             body.get_mut(at).into_iter().for_each(|byte| *byte = value);
-            let program = 1 + noise.below(2) as u16;
-            table(0x20 | noise.below(16) as u16, 2, program, &body)
+            let program = 1 + random.below(2) as u16;
+            table(0x20 | random.below(16) as u16, 2, program, &body)
         };
         demuxer.push(&bytes);
         for event in drain(&mut demuxer) {
@@ -166,5 +166,5 @@ fn tables_with_sound_crc_and_senseless_contents_are_survived() {
         assert!((0..=32).contains(&tracks), "{tracks} tracks in round {round}");
         most = most.max(tracks);
     }
-    assert!(most > 10, "no map was believed: the test reaches nothing");
+    assert!(most > 10, "no PMT was accepted: the test is ineffective");
 }
