@@ -262,7 +262,10 @@ mod tests {
             2 * modulus + 3,
         ];
         assert_eq!(widened(32, &times), expected);
-        assert_eq!(widened(33, &[0x1_ffff_ffff, 0, 5]), [2 * modulus - 1, 2 * modulus, 2 * modulus + 5]);
+        assert_eq!(
+            widened(33, &[0x1_ffff_ffff, 0, 5]),
+            [2 * modulus - 1, 2 * modulus, 2 * modulus + 5]
+        );
     }
 
     #[test]

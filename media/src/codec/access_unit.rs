@@ -30,7 +30,8 @@ pub struct AccessUnit<C> {
 /// resemble a start code, so a valid NAL header (first bit 0) must follow each.
 fn has_embedded_units(unit: &[u8]) -> bool {
     let mut embedded = annex_b_units(unit).peekable();
-    embedded.peek().is_some() && embedded.all(|unit| unit.first().is_some_and(|first| *first < 0x80))
+    embedded.peek().is_some()
+        && embedded.all(|unit| unit.first().is_some_and(|first| *first < 0x80))
 }
 
 /// How [`AccessUnits`] treats a NAL unit.
@@ -94,16 +95,24 @@ pub trait InBandSets: Clone + Default + Debug {
     /// Classifies a NAL unit.
     fn kind(unit: &[u8]) -> UnitKind;
 
-    /// A NAL unit's position in its access unit.
-    fn position(unit: &[u8]) -> UnitPosition;
+    /// A NAL unit's position in its access unit. The default assumes one slice per frame.
+    fn position(unit: &[u8]) -> UnitPosition {
+        match Self::kind(unit) {
+            UnitKind::Slice => UnitPosition::First,
+            UnitKind::Set | UnitKind::Other => UnitPosition::Prefix,
+            UnitKind::Useless => UnitPosition::Anywhere,
+        }
+    }
 
     /// Whether a NAL unit signals a gradual recovery point (intra refresh).
     fn recovers_gradually(_unit: &[u8]) -> bool {
         false
     }
 
-    /// The display order of the frame that starts with `slice`.
-    fn display_order(&self, slice: &[u8]) -> DisplayOrder;
+    /// The display order of the frame that starts with this slice.
+    fn display_order(&self, _slice: &[u8]) -> DisplayOrder {
+        DisplayOrder::Unknown
+    }
 
     /// Whether this first slice belongs to a single field.
     fn is_field(&self, _slice: &[u8]) -> bool {
@@ -149,7 +158,14 @@ const INTRA_REFRESH_MIN: u32 = 2;
 impl<S: InBandSets> Default for AccessUnits<S> {
     fn default() -> Self {
         let (sets, config_sets) = (S::default(), S::default());
-        Self { sets, config: None, config_sets, checked_pps: None, gradual_recoveries: 0, units: Vec::new() }
+        Self {
+            sets,
+            config: None,
+            config_sets,
+            checked_pps: None,
+            gradual_recoveries: 0,
+            units: Vec::new(),
+        }
     }
 }
 
@@ -233,7 +249,8 @@ impl<S: InBandSets> AccessUnits<S> {
     ) -> Result<Option<Vec<u8>>, CodecError> {
         split_length_prefixed(data, length_size, &mut self.units)?;
         let units = || self.units.iter().filter_map(|range| data.get(range.clone()));
-        if units().any(|unit| S::kind(unit) == UnitKind::Slice) || !units().any(has_embedded_units) {
+        if units().any(|unit| S::kind(unit) == UnitKind::Slice) || !units().any(has_embedded_units)
+        {
             return Ok(None);
         }
         let mut annex_b = Vec::with_capacity(data.len() + START_CODE.len() * self.units.len());
@@ -249,10 +266,12 @@ impl<S: InBandSets> AccessUnits<S> {
         source.split(&mut self.units)?;
         let mut first = None;
         for range in &self.units {
-            let position = source.data().get(range.clone()).map_or(UnitPosition::Anywhere, S::position);
+            let position =
+                source.data().get(range.clone()).map_or(UnitPosition::Anywhere, S::position);
             match (position, &first) {
                 (UnitPosition::First, None) => first = Some(range.clone()),
-                (UnitPosition::Continuation, None) | (UnitPosition::First | UnitPosition::Prefix, Some(_)) => {
+                (UnitPosition::Continuation, None)
+                | (UnitPosition::First | UnitPosition::Prefix, Some(_)) => {
                     return Ok(None);
                 }
                 _ => {}
@@ -290,7 +309,9 @@ impl<S: InBandSets> AccessUnits<S> {
         let pps = S::start(units(), first)?;
         self.gradual_recoveries = match pps {
             Some(_) => 0,
-            None => self.gradual_recoveries.saturating_add(units().any(S::recovers_gradually).into()),
+            None => {
+                self.gradual_recoveries.saturating_add(units().any(S::recovers_gradually).into())
+            }
         };
         let mut keyframe = pps.is_some();
         let mut config_changed = None;

@@ -271,7 +271,9 @@ impl<S: InBandSets> Assembler<S> {
             self.alignment = Alignment::Aligned;
             self.end_tail();
         }
-        let Some(slice) = self.pending.slice.clone().filter(|_| self.alignment == Alignment::Aligned) else {
+        let Some(slice) =
+            self.pending.slice.clone().filter(|_| self.alignment == Alignment::Aligned)
+        else {
             return;
         };
         let slice = self.pending.data.get(slice).unwrap_or_default();
@@ -336,7 +338,9 @@ impl<S: InBandSets> Assembler<S> {
         }
         self.checked = chunk.number;
         match (position, self.alignment) {
-            (UnitPosition::Continuation, _) if !self.is_lost => self.alignment = Alignment::Unaligned,
+            (UnitPosition::Continuation, _) if !self.is_lost => {
+                self.alignment = Alignment::Unaligned
+            }
             (UnitPosition::Prefix | UnitPosition::First, Alignment::Unproven(count)) => {
                 self.alignment = Alignment::Unproven(count.saturating_add(1));
             }
@@ -381,9 +385,12 @@ impl<S: InBandSets> Assembler<S> {
         let at = self.pending.data.len() + LENGTH_SIZE;
         self.pending.data.put_u32(u32::try_from(unit.len()).unwrap_or(u32::MAX));
         self.pending.data.put_slice(unit);
-        if matches!(position, UnitPosition::First | UnitPosition::Continuation) && self.pending.slice.is_none() {
+        if matches!(position, UnitPosition::First | UnitPosition::Continuation)
+            && self.pending.slice.is_none()
+        {
             self.pending.slice = Some(at..at + unit.len());
-            self.pending.slice_chunk = Some(chunk).filter(|chunk| chunk.number > self.pending.first_chunk);
+            self.pending.slice_chunk =
+                Some(chunk).filter(|chunk| chunk.number > self.pending.first_chunk);
             self.is_lost &= position == UnitPosition::Continuation;
         }
     }

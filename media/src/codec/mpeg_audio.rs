@@ -59,7 +59,8 @@ impl MpegAudioHeader {
         };
         let frequencies = [44_100u32, 48_000, 32_000];
         let frequency_of = frequencies.get(usize::from(frequency));
-        let sample_rate = frequency_of.ok_or(invalid("MPEG audio sample rate code", frequency))? >> halved;
+        let sample_rate =
+            frequency_of.ok_or(invalid("MPEG audio sample rate code", frequency))? >> halved;
         let low = LOW_RATES.get(usize::from(layer.min(2)).saturating_sub(1));
         let rates = if halved == 0 { RATES.get(usize::from(layer) - 1) } else { low };
         let bitrate = rates.and_then(|rates| rates.get(usize::from(rate).checked_sub(1)?));

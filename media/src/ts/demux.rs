@@ -11,7 +11,7 @@ use super::event::{DemuxOptions, Event, LostReason};
 use super::packet::Packet;
 use super::pes::{Assembler, Chunk, Pes, RawPes};
 use super::psi::{self, Elementary, PROGRAMS_MAX, Pat, Pmt, Program, SectionBuffer};
-use super::{PACKET_BYTES, PID_FIRST, PID_NULL, PID_PAT, SYNC_BYTE, StreamCodec};
+use super::{PACKET_BYTES, PID_FIRST, PID_NULL, PID_PAT, SYNC_BYTE, StreamCodec, StreamFormat};
 use crate::language::Language;
 use crate::time::widen;
 
@@ -28,6 +28,8 @@ const REPORTED_MAX: usize = 256;
 #[derive(Debug)]
 pub struct Demuxer {
     options: DemuxOptions,
+    /// See [`Self::with_all_formats`].
+    all_formats: bool,
     /// A partial packet, or bytes to search for sync.
     carry: Vec<u8>,
     synced: bool,
@@ -54,7 +56,7 @@ struct PidState {
 #[derive(Debug)]
 enum Role {
     Table(SectionBuffer),
-    Media { codec: StreamCodec, assembler: Assembler, scrambled: bool },
+    Media { format: StreamFormat, assembler: Assembler, scrambled: bool },
 }
 
 impl PidState {
@@ -63,9 +65,9 @@ impl PidState {
         Self { pid, continuity: Continuity::default(), role }
     }
 
-    fn media(pid: u16, codec: StreamCodec) -> Self {
+    fn media(pid: u16, format: StreamFormat) -> Self {
         let role =
-            Role::Media { codec, assembler: Assembler::new(codec.is_video()), scrambled: false };
+            Role::Media { format, assembler: Assembler::new(format.is_video()), scrambled: false };
         Self { pid, continuity: Continuity::default(), role }
     }
 
@@ -82,11 +84,13 @@ impl PidState {
 }
 
 impl Demuxer {
-    /// Creates a demultiplexer.
+    /// Creates a demultiplexer for the formats of [`StreamCodec`], which reports them as
+    /// [`Event::Track`].
     #[must_use]
     pub fn new(options: DemuxOptions) -> Self {
         Self {
             options,
+            all_formats: false,
             carry: Vec::with_capacity(RESYNC_BYTES),
             synced: true,
             pids: vec![PidState::table(PID_PAT)],
@@ -98,6 +102,13 @@ impl Demuxer {
             buffered: 0,
             events: VecDeque::new(),
         }
+    }
+
+    /// Creates a demultiplexer for every [`StreamFormat`], which reports streams as
+    /// [`Event::Stream`] and [`Event::Data`].
+    #[must_use]
+    pub fn with_all_formats(options: DemuxOptions) -> Self {
+        Self { all_formats: true, ..Self::new(options) }
     }
 
     /// Adds bytes of the stream, cut anywhere. Poll afterwards.
@@ -315,7 +326,13 @@ impl Demuxer {
         }
     }
 
-    fn program_map(&mut self, pid: u16, pmt: Pmt) {
+    fn program_map(&mut self, pid: u16, mut pmt: Pmt) {
+        if !self.all_formats {
+            for stream in &mut pmt.streams {
+                stream.format =
+                    stream.format.and_then(|format| StreamCodec::of(format).map(|_| format));
+            }
+        }
         let listed = self.programs().any(|p| p.number == pmt.program && p.pmt_pid == pid);
         let other = self.selected.as_ref().is_some_and(|selected| selected.program != pmt.program);
         if !listed || other || self.selected.as_ref() == Some(&pmt) {
@@ -332,14 +349,14 @@ impl Demuxer {
             }
         }
         for stream in &pmt.streams {
-            let Elementary { pid, stream_type, codec, .. } = *stream;
+            let Elementary { pid, stream_type, format, .. } = *stream;
             let known = self.reported.contains(&(pid, stream_type));
-            if let Err(name) = codec
+            if let Err(name) = format
                 && !known
                 && self.reported.len() < REPORTED_MAX
             {
                 self.reported.push((pid, stream_type));
-                self.events.push_back(match psi::is_data(name) {
+                self.events.push_back(match self.all_formats && psi::is_data(name) {
                     true => Event::Data { pid, name },
                     false => Event::Unsupported { pid, stream_type, name },
                 });
@@ -352,28 +369,31 @@ impl Demuxer {
 
     /// Ends the tracks that are not in `streams` and starts the new ones.
     fn set_streams(&mut self, streams: &[Elementary]) {
-        let wanted: Vec<(u16, StreamCodec)> = streams
+        let wanted: Vec<(u16, StreamFormat)> = streams
             .iter()
-            .filter_map(|stream| stream.codec.ok().map(|codec| (stream.pid, codec)))
+            .filter_map(|stream| stream.format.ok().map(|format| (stream.pid, format)))
             .filter(|(pid, _)| (PID_FIRST..PID_NULL).contains(pid))
             .collect();
         let (events, buffered) = (&mut self.events, &mut self.buffered);
         self.pids.retain(|state| match &state.role {
-            Role::Media { codec, assembler, .. } if !wanted.contains(&(state.pid, *codec)) => {
+            Role::Media { format, assembler, .. } if !wanted.contains(&(state.pid, *format)) => {
                 *buffered = buffered.saturating_sub(assembler.len());
                 events.push_back(Event::TrackEnded { pid: state.pid });
                 false
             }
             _ => true,
         });
-        for (pid, codec) in wanted {
+        for (pid, format) in wanted {
             if !self.pids.iter().any(|state| state.pid == pid) {
-                self.pids.push(PidState::media(pid, codec));
+                self.pids.push(PidState::media(pid, format));
                 let stream = streams.iter().find(|stream| stream.pid == pid);
                 let language = stream.and_then(|stream| stream.language);
                 let language =
                     language.and_then(|code| Language::parse(str::from_utf8(&code).ok()?));
-                self.events.push_back(Event::Track { pid, codec, language });
+                self.events.push_back(match StreamCodec::of(format) {
+                    Ok(codec) if !self.all_formats => Event::Track { pid, codec },
+                    _ => Event::Stream { pid, format, language },
+                });
             }
         }
     }

@@ -1,7 +1,7 @@
 //! The demultiplexer's options and events.
 
-use super::StreamCodec;
 use super::pes::Pes;
+use super::{StreamCodec, StreamFormat};
 use crate::language::Language;
 
 /// Limits of a demultiplexer.
@@ -24,12 +24,21 @@ impl Default for DemuxOptions {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Event {
-    /// A supported elementary stream starts; its PES follow.
+    /// A supported elementary stream starts; its PES follow. Only from
+    /// [`Demuxer::new`](super::Demuxer::new).
     Track {
         /// Its PID.
         pid: u16,
         /// Its codec.
         codec: StreamCodec,
+    },
+    /// Replaces [`Self::Track`] with
+    /// [`Demuxer::with_all_formats`](super::Demuxer::with_all_formats).
+    Stream {
+        /// Its PID.
+        pid: u16,
+        /// Its format.
+        format: StreamFormat,
         /// The spoken language, if the PMT declares it.
         language: Option<Language>,
     },
@@ -47,14 +56,15 @@ pub enum Event {
         /// Why.
         reason: LostReason,
     },
-    /// An elementary stream that is neither video nor audio, such as SCTE-35; reported once.
+    /// An elementary stream that is neither video nor audio, such as SCTE-35; reported once. Only
+    /// from [`Demuxer::with_all_formats`](super::Demuxer::with_all_formats).
     Data {
         /// Its PID.
         pid: u16,
         /// The format's name, for a warning.
         name: &'static str,
     },
-    /// An unsupported video or audio stream; reported once.
+    /// Any other unsupported elementary stream; reported once.
     Unsupported {
         /// Its PID.
         pid: u16,

@@ -1,7 +1,7 @@
 //! MPEG-TS (ISO/IEC 13818-1) without I/O: a demultiplexer for SRT publishers and a multiplexer for
 //! SRT viewers.
 //!
-//! Both support H.264, H.265, AAC in ADTS and Opus. The demultiplexer also accepts AAC in LATM,
+//! Both support H.264, H.265, AAC in ADTS and Opus. The demultiplexer can also accept AAC in LATM,
 //! MPEG audio and AC-3. Parsing of PES payloads is in `codec`.
 
 mod continuity;
@@ -32,9 +32,9 @@ const PID_NULL: u16 = 0x1fff;
 /// Lower PIDs are reserved for system tables.
 const PID_FIRST: u16 = 0x10;
 
-/// The codec of an elementary stream.
+/// The format of an elementary stream, as [`Event::Stream`] reports it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum StreamCodec {
+pub enum StreamFormat {
     /// H.264 as an Annex B byte stream; access units need not be aligned with PES.
     H264,
     /// H.265 as an Annex B byte stream; access units need not be aligned with PES.
@@ -54,7 +54,7 @@ pub enum StreamCodec {
     },
 }
 
-impl StreamCodec {
+impl StreamFormat {
     /// Whether it is video.
     #[must_use]
     pub fn is_video(self) -> bool {
@@ -64,3 +64,40 @@ impl StreamCodec {
 
 /// The descriptors of an elementary stream.
 struct Descriptors<'a>(&'a [u8]);
+
+/// The formats that [`Event::Track`] reports: those that [`Muxer`] also writes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StreamCodec {
+    /// See [`StreamFormat::H264`].
+    H264,
+    /// See [`StreamFormat::H265`].
+    H265,
+    /// See [`StreamFormat::AacAdts`].
+    AacAdts,
+    /// See [`StreamFormat::Opus`].
+    Opus {
+        /// 1 or 2.
+        channels: u8,
+    },
+}
+
+impl StreamCodec {
+    /// Whether it is video.
+    #[must_use]
+    pub fn is_video(self) -> bool {
+        matches!(self, Self::H264 | Self::H265)
+    }
+
+    /// The codec of `format`, or the format's name if it has none.
+    fn of(format: StreamFormat) -> Result<Self, &'static str> {
+        match format {
+            StreamFormat::H264 => Ok(Self::H264),
+            StreamFormat::H265 => Ok(Self::H265),
+            StreamFormat::AacAdts => Ok(Self::AacAdts),
+            StreamFormat::Opus { channels } => Ok(Self::Opus { channels }),
+            StreamFormat::AacLatm => Err("AAC in LATM"),
+            StreamFormat::MpegAudio => Err("MPEG audio"),
+            StreamFormat::Ac3 => Err("AC-3 or E-AC-3"),
+        }
+    }
+}

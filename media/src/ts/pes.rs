@@ -133,7 +133,8 @@ impl Assembler {
 
     /// Drops the current frame after packet loss or damage. Returns false if there was none.
     pub(super) fn damage(&mut self) -> bool {
-        let open = self.pending.is_some() || matches!(self.state, State::Header | State::Payload(_));
+        let open =
+            self.pending.is_some() || matches!(self.state, State::Header | State::Payload(_));
         self.skip_frame();
         open
     }

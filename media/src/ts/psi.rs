@@ -1,7 +1,7 @@
 //! Program tables: reassembles and checks sections, and parses PAT and PMT (ISO/IEC 13818-1
 //! §2.4.4).
 
-use super::{Descriptors, StreamCodec};
+use super::{Descriptors, StreamFormat};
 
 /// Longest section of a PAT or PMT, header and CRC included.
 pub(super) const SECTION_BYTES_MAX: usize = 1_024;
@@ -147,8 +147,8 @@ pub(super) struct Pat {
 pub(super) struct Elementary {
     pub(super) pid: u16,
     pub(super) stream_type: u8,
-    /// A supported codec, or the name of an unsupported one.
-    pub(super) codec: Result<StreamCodec, &'static str>,
+    /// A supported format, or the name of an unsupported one.
+    pub(super) format: Result<StreamFormat, &'static str>,
     /// ISO 639-2 code.
     pub(super) language: Option<[u8; 3]>,
 }
@@ -201,24 +201,24 @@ pub(super) fn pmt(pid: u16, section: &[u8]) -> Option<Pmt> {
         if streams.len() < STREAMS_MAX && !known {
             let descriptors = Descriptors(descriptors);
             let (language, stream_type) = (descriptors.language(), *stream_type);
-            let codec = codec(stream_type, descriptors);
-            streams.push(Elementary { pid: stream, stream_type, codec, language });
+            let format = format(stream_type, descriptors);
+            streams.push(Elementary { pid: stream, stream_type, format, language });
         }
     }
     Some(Pmt { pid, program, streams })
 }
 
-/// The codec of a stream type (ISO/IEC 13818-1 table 2-34, ATSC A/53, ETSI EN 300 468 Annex D).
-fn codec(stream_type: u8, descriptors: Descriptors<'_>) -> Result<StreamCodec, &'static str> {
+/// The format of a stream type (ISO/IEC 13818-1 table 2-34, ATSC A/53, ETSI EN 300 468 Annex D).
+fn format(stream_type: u8, descriptors: Descriptors<'_>) -> Result<StreamFormat, &'static str> {
     Err(match stream_type {
-        0x1b => return Ok(StreamCodec::H264),
-        0x24 => return Ok(StreamCodec::H265),
-        0x0f => return Ok(StreamCodec::AacAdts),
-        0x11 => return Ok(StreamCodec::AacLatm),
-        0x03 | 0x04 => return Ok(StreamCodec::MpegAudio),
-        0x81 | 0x84 | 0x87 => return Ok(StreamCodec::Ac3),
+        0x1b => return Ok(StreamFormat::H264),
+        0x24 => return Ok(StreamFormat::H265),
+        0x0f => return Ok(StreamFormat::AacAdts),
+        0x11 => return Ok(StreamFormat::AacLatm),
+        0x03 | 0x04 => return Ok(StreamFormat::MpegAudio),
+        0x81 | 0x84 | 0x87 => return Ok(StreamFormat::Ac3),
         0x06 => match descriptors.private() {
-            Ok(codec) => return Ok(codec),
+            Ok(format) => return Ok(format),
             Err(name) => name,
         },
         0x01 => "MPEG-1 video",
@@ -270,14 +270,14 @@ impl Descriptors<'_> {
 
     /// Identifies private data: Opus (registration descriptor `Opus`, channels in extension
     /// descriptor 0x80), AC-3, or else the name of an unsupported format.
-    fn private(&self) -> Result<StreamCodec, &'static str> {
+    fn private(&self) -> Result<StreamFormat, &'static str> {
         let (mut opus, mut channels, mut name) = (false, 2, "private data");
         for (tag, body) in self.iter() {
             match (tag, body) {
                 (0x05, [b'O', b'p', b'u', b's', ..]) => opus = true,
                 (0x05, [b'A', b'V', b'0', b'1', ..]) => name = "AV1",
                 (0x05, [b'A', b'C', b'-', b'3', ..] | [b'E', b'A', b'C', b'3', ..])
-                | (0x6a | 0x7a, _) => return Ok(StreamCodec::Ac3),
+                | (0x6a | 0x7a, _) => return Ok(StreamFormat::Ac3),
                 (0x7f, [0x80, code, ..]) => channels = *code,
                 (0x56, _) => name = "teletext",
                 (0x59, _) => name = "DVB subtitles",
@@ -286,9 +286,9 @@ impl Descriptors<'_> {
         }
         match channels {
             _ if !opus => Err(name),
-            1 | 2 => Ok(StreamCodec::Opus { channels }),
+            1 | 2 => Ok(StreamFormat::Opus { channels }),
             // 0 is dual mono; more channels need a mapping that no output supports.
-            0 => Ok(StreamCodec::Opus { channels: 2 }),
+            0 => Ok(StreamFormat::Opus { channels: 2 }),
             _ => Err("Opus with more than two channels"),
         }
     }

@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use super::mux::DECODING_LEAD_TICKS;
 use super::{
     CHUNK_BYTES, DemuxOptions, Demuxer, Event, LostReason, MuxError, Muxer, OpusUnits,
-    PACKET_BYTES, Pes, StreamCodec, TIME_OFFSET_TICKS,
+    PACKET_BYTES, Pes, StreamCodec, StreamFormat, TIME_OFFSET_TICKS,
 };
 use crate::codec::aac::AacConfig;
 use crate::codec::h264::H264Config;
@@ -26,7 +26,7 @@ const VIDEO_PID: u16 = 0x100;
 const AUDIO_PID: u16 = 0x101;
 
 fn track(pid: u16, codec: StreamCodec) -> Event {
-    Event::Track { pid, codec, language: None }
+    Event::Track { pid, codec }
 }
 
 fn config(codec: Codec, hz: u32) -> TrackConfig {
@@ -124,7 +124,14 @@ fn drain(demuxer: &mut Demuxer) -> Vec<Event> {
 }
 
 fn demux(bytes: &[u8], cut: usize) -> Vec<Event> {
-    let mut demuxer = Demuxer::new(DemuxOptions::default());
+    run(Demuxer::new(DemuxOptions::default()), bytes, cut)
+}
+
+fn demux_all_formats(bytes: &[u8]) -> Vec<Event> {
+    run(Demuxer::with_all_formats(DemuxOptions::default()), bytes, PACKET_BYTES)
+}
+
+fn run(mut demuxer: Demuxer, bytes: &[u8], cut: usize) -> Vec<Event> {
     let mut events = Vec::new();
     for chunk in bytes.chunks(cut) {
         demuxer.push(chunk);
@@ -450,15 +457,16 @@ fn the_first_program_with_media_is_selected_and_other_codecs_are_named() {
     bytes.extend(table(0x21, 2, 2, &media));
     let unsupported = |pid, stream_type, name| Event::Unsupported { pid, stream_type, name };
     assert_eq!(
-        demux(&bytes, 188),
+        demux_all_formats(&bytes),
         [
             Event::Data { pid: 0x41, name: "SCTE-35" },
             unsupported(0x42, 0x02, "MPEG-2 video"),
             unsupported(0x50, 0x82, "DTS"),
             unsupported(0x52, 0x1c, "raw MPEG-4 audio"),
-            track(0x51, StreamCodec::H264),
+            Event::Stream { pid: 0x51, format: StreamFormat::H264, language: None },
         ]
     );
+    assert_eq!(demux(&bytes, 188)[0], unsupported(0x41, 0x86, "SCTE-35"));
 }
 
 #[test]
@@ -475,10 +483,17 @@ fn mpeg_audio_and_latm_are_announced_with_their_language_on_request() {
     bytes.extend(table(0x20, 2, 1, &streams.concat()));
     let language = crate::language::Language::parse("de");
     assert_eq!(
+        demux_all_formats(&bytes),
+        [
+            Event::Stream { pid: 0x51, format: StreamFormat::MpegAudio, language },
+            Event::Stream { pid: 0x52, format: StreamFormat::AacLatm, language: None }
+        ]
+    );
+    assert_eq!(
         demux(&bytes, 188),
         [
-            Event::Track { pid: 0x51, codec: StreamCodec::MpegAudio, language },
-            track(0x52, StreamCodec::AacLatm),
+            Event::Unsupported { pid: 0x51, stream_type: 0x03, name: "MPEG audio" },
+            Event::Unsupported { pid: 0x52, stream_type: 0x11, name: "AAC in LATM" },
         ]
     );
 }

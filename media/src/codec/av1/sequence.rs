@@ -63,7 +63,12 @@ fn read(payload: &[u8], obu: Bytes) -> Result<(Av1Config, VideoRange), CodecErro
 fn operating_points(bits: &mut BitReader<'_>) -> Result<OperatingPoints, CodecError> {
     if bits.flag()? {
         // reduced_still_picture_header.
-        return Ok(OperatingPoints { level: bits.byte(5)?, tier: 0, frame_rate: None, reduced: true });
+        return Ok(OperatingPoints {
+            level: bits.byte(5)?,
+            tier: 0,
+            frame_rate: None,
+            reduced: true,
+        });
     }
     let (mut frame_rate, mut decoder_model) = (None, None);
     if bits.flag()? {

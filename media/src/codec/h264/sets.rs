@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::access_units::starts_decoding;
 use super::slice::{Numbering, Slice, is_slice, recovery_frames};
+use super::sps::NumberingFormat;
 use super::{AVCC_PPS_MAX, AVCC_SPS_MAX, H264Config, Sps, nal_type, unit_type};
 use crate::codec::bits::BitReader;
 use crate::codec::nal::{PARAMETER_SET_BYTES_MAX, unescape};
@@ -21,12 +22,12 @@ pub struct ParameterSets {
 }
 
 impl ParameterSets {
-    /// A slice's SPS and the numbering fields of its header.
-    fn numbering(&self, slice: &[u8]) -> Option<(Sps, Numbering)> {
+    /// The numbering fields of a slice header, and their format.
+    fn numbering(&self, slice: &[u8]) -> Option<(NumberingFormat, Numbering)> {
         let (sps, _) = self.pps.get(&Slice::parse(slice).ok()?.pps)?;
-        let sps = Sps::parse(self.sps.get(sps)?).ok()?;
-        let numbering = Numbering::parse(slice, &sps).ok()?;
-        Some((sps, numbering))
+        let (_, format) = Sps::parse_with_numbering(self.sps.get(sps)?).ok()?;
+        let numbering = Numbering::parse(slice, &format).ok()?;
+        Some((format, numbering))
     }
 
     pub(super) fn insert(&mut self, unit: Bytes) -> Result<bool, CodecError> {
@@ -146,11 +147,11 @@ impl InBandSets for ParameterSets {
     }
 
     fn display_order(&self, slice: &[u8]) -> DisplayOrder {
-        let Some((sps, numbering)) = self.numbering(slice) else { return DisplayOrder::Unknown };
-        match sps.numbers.order_type {
+        let Some((format, numbering)) = self.numbering(slice) else { return DisplayOrder::Unknown };
+        match format.order_type {
             0 => DisplayOrder::Count {
                 count: numbering.order,
-                bits: sps.numbers.order_bits,
+                bits: format.order_bits,
                 restarts: unit_type(slice) == nal_type::IDR,
                 per_frame: 2,
             },

@@ -1,6 +1,7 @@
 //! The start of an H.264 slice header, and the recovery point SEI message.
 
-use super::{Sps, nal_type};
+use super::nal_type;
+use super::sps::NumberingFormat;
 use crate::codec::CodecError;
 use crate::codec::bits::BitReader;
 use crate::codec::nal::unescape;
@@ -43,23 +44,23 @@ pub(super) struct Numbering {
 }
 
 impl Numbering {
-    pub(super) fn parse(unit: &[u8], sps: &Sps) -> Result<Self, CodecError> {
+    pub(super) fn parse(unit: &[u8], format: &NumberingFormat) -> Result<Self, CodecError> {
         let rbsp = unescape(unit, HEAD_BYTES);
         let mut r = BitReader::new(&rbsp, "H.264 slice header");
         r.skip(8)?;
         for _ in 0..3 {
             r.ue()?; // first_mb_in_slice, slice_type, pic_parameter_set_id
         }
-        if sps.numbers.separate_planes {
+        if format.separate_planes {
             r.skip(2)?; // colour_plane_id
         }
-        let frame = r.bits(sps.numbers.frame_bits)?;
-        let is_field = sps.interlaced && r.flag()?;
+        let frame = r.bits(format.frame_bits)?;
+        let is_field = format.interlaced && r.flag()?;
         let field = if is_field { Some(r.flag()?) } else { None };
         if super::unit_type(unit) == nal_type::IDR {
             r.ue()?; // idr_pic_id
         }
-        Ok(Self { frame, field, order: r.bits(sps.numbers.order_bits)? })
+        Ok(Self { frame, field, order: r.bits(format.order_bits)? })
     }
 }
 

@@ -41,7 +41,6 @@ pub struct Sps {
     pub reorder_frames: u8,
     /// Whether `max_num_reorder_frames` was present.
     pub reorder_declared: bool,
-    pub(super) numbers: NumberingFormat,
 }
 
 /// The SPS fields needed to read a slice header's numbering.
@@ -49,6 +48,7 @@ pub struct Sps {
 pub(super) struct NumberingFormat {
     /// `separate_colour_plane_flag`.
     pub(super) separate_planes: bool,
+    pub(super) interlaced: bool,
     /// Bits of `frame_num`.
     pub(super) frame_bits: u32,
     /// `pic_order_cnt_type`.
@@ -63,6 +63,10 @@ impl Sps {
     /// # Errors
     /// It is truncated, too long, or violates the specification.
     pub fn parse(unit: &[u8]) -> Result<Self, CodecError> {
+        Self::parse_with_numbering(unit).map(|(sps, _)| sps)
+    }
+
+    pub(super) fn parse_with_numbering(unit: &[u8]) -> Result<(Self, NumberingFormat), CodecError> {
         if unit.len() > PARAMETER_SET_BYTES_MAX {
             let value = unit.len() as u64;
             return Err(CodecError::Invalid { what: "length of H.264 SPS", value });
@@ -94,7 +98,7 @@ impl Sps {
                 dpb_frames(level, profile, constraints, size.macroblocks)
             }
         };
-        Ok(Self {
+        let sps = Self {
             id,
             profile,
             constraints,
@@ -109,13 +113,18 @@ impl Sps {
             fixed_frame_rate: vui.fixed_frame_rate,
             reorder_frames: vui.reorder_frames.unwrap_or_else(inferred),
             reorder_declared: vui.reorder_frames.is_some(),
-            numbers: NumberingFormat {
-                separate_planes: format.separate_planes,
+        };
+        let separate_planes = format.separate_planes;
+        Ok((
+            sps,
+            NumberingFormat {
+                separate_planes,
+                interlaced: size.interlaced,
                 frame_bits,
                 order_type,
                 order_bits,
             },
-        })
+        ))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Finds H.265 keyframes and reads slice headers.
 
-use super::{ParameterSets, Sps, nal_type, unit_type};
+use super::sps::NumberingFormat;
+use super::{ParameterSets, nal_type, unit_type};
 use crate::codec::CodecError;
 use crate::codec::bits::BitReader;
 use crate::codec::nal::{length_prefixed_units, unescape};
@@ -34,7 +35,11 @@ pub(super) fn slice_pps(unit: &[u8]) -> Result<u8, CodecError> {
 }
 
 /// `slice_pic_order_cnt_lsb` of a frame's first slice (§7.3.6.1); 0 for an IDR frame.
-pub(super) fn slice_order(unit: &[u8], pps: &[u8], sps: &Sps) -> Result<u32, CodecError> {
+pub(super) fn slice_order(
+    unit: &[u8],
+    pps: &[u8],
+    format: &NumberingFormat,
+) -> Result<u32, CodecError> {
     if matches!(unit_type(unit), nal_type::IDR_W_RADL | nal_type::IDR_N_LP) {
         return Ok(0);
     }
@@ -52,8 +57,8 @@ pub(super) fn slice_order(unit: &[u8], pps: &[u8], sps: &Sps) -> Result<u32, Cod
     r.ue()?; // slice_pic_parameter_set_id
     r.skip(extra_bits as usize)?;
     r.ue()?; // slice_type
-    r.skip(usize::from(has_output_flag) + 2 * usize::from(sps.separate_planes))?;
-    r.bits(sps.order_bits)
+    r.skip(usize::from(has_output_flag) + 2 * usize::from(format.separate_planes))?;
+    r.bits(format.order_bits)
 }
 
 /// Whether an access unit (4-byte length prefixes, as on the bus) starts with its frame's first

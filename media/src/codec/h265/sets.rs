@@ -161,11 +161,11 @@ impl InBandSets for ParameterSets {
     fn display_order(&self, slice: &[u8]) -> DisplayOrder {
         let found = || {
             let (sps, pps) = self.pps.get(&slice_pps(slice).ok()?)?;
-            let sps = Sps::parse(&self.sps.get(sps)?.1).ok()?;
-            let count = slice_order(slice, pps, &sps).ok()?;
+            let (_, format) = Sps::parse_with_numbering(&self.sps.get(sps)?.1).ok()?;
+            let count = slice_order(slice, pps, &format).ok()?;
             // BLA and IDR frames.
             let restarts = (nal_type::IRAP_FIRST..=nal_type::IDR_N_LP).contains(&unit_type(slice));
-            Some(DisplayOrder::Count { count, bits: sps.order_bits, restarts, per_frame: 1 })
+            Some(DisplayOrder::Count { count, bits: format.order_bits, restarts, per_frame: 1 })
         };
         found().unwrap_or(DisplayOrder::Unknown)
     }

@@ -39,6 +39,10 @@ pub struct Sps {
     pub range: VideoRange,
     /// From the VUI's timing information.
     pub frame_rate: Option<FrameRate>,
+}
+
+/// The SPS fields needed to read a slice header's picture order count.
+pub(super) struct NumberingFormat {
     /// `separate_colour_plane_flag`.
     pub(super) separate_planes: bool,
     /// Bits of `slice_pic_order_cnt_lsb`.
@@ -51,6 +55,10 @@ impl Sps {
     /// # Errors
     /// It is truncated, too long, or violates the specification.
     pub fn parse(unit: &[u8]) -> Result<Self, CodecError> {
+        Self::parse_with_numbering(unit).map(|(sps, _)| sps)
+    }
+
+    pub(super) fn parse_with_numbering(unit: &[u8]) -> Result<(Self, NumberingFormat), CodecError> {
         let rbsp = rbsp(unit, super::nal_type::SPS)?;
         let mut r = BitReader::new(&rbsp, "H.265 SPS");
         r.skip(16)?;
@@ -96,7 +104,7 @@ impl Sps {
         r.skip(2)?; // sps_temporal_mvp_enabled_flag, strong_intra_smoothing_enabled_flag
         // The VUI is last, so a truncated one does not affect the other fields.
         let vui = if r.flag()? { Vui::parse(&mut r) } else { Vui::default() };
-        Ok(Self {
+        let sps = Self {
             id,
             vps,
             layers,
@@ -109,9 +117,8 @@ impl Sps {
             pixels: vui.pixels,
             range: vui.range,
             frame_rate: vui.frame_rate,
-            separate_planes,
-            order_bits,
-        })
+        };
+        Ok((sps, NumberingFormat { separate_planes, order_bits }))
     }
 }
 

@@ -132,7 +132,7 @@ fn garbage_gives_no_media() {
 #[test]
 fn random_tables_with_a_valid_crc_never_panic() {
     let mut random = XorShift(11);
-    let mut demuxer = Demuxer::new(DemuxOptions::default());
+    let mut demuxer = Demuxer::with_all_formats(DemuxOptions::default());
     let (mut tracks, mut most) = (0i64, 0);
     for round in 0..20_000 {
         // Alternate between a PAT that lists PIDs 0x20 to 0x2f and a PMT on one of them.
@@ -158,7 +158,7 @@ fn random_tables_with_a_valid_crc_never_panic() {
         demuxer.push(&bytes);
         for event in drain(&mut demuxer) {
             match event {
-                Event::Track { .. } => tracks += 1,
+                Event::Stream { .. } => tracks += 1,
                 Event::TrackEnded { .. } => tracks -= 1,
                 _ => {}
             }
