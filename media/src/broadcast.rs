@@ -7,11 +7,11 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use thiserror::Error;
 use tokio::sync::watch;
 
-use crate::bus::{TrackShared, TrackWriter};
+use crate::bus::{Track, TrackShared, TrackWriter};
 use crate::codec::MediaKind;
 use crate::id::{StreamName, TrackName};
 use crate::limits::BusLimits;
-use crate::track::{Labels, Track};
+use crate::track::Labels;
 
 /// Whether a broadcast has a publisher.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -2,8 +2,19 @@
 
 use tokio::sync::watch;
 
+use crate::bus::{Group, Track, TrackWriter};
+use crate::id::TrackName;
 use crate::ts::Muxer;
-use crate::{Group, Track, TrackName, TrackWriter};
+
+pub(crate) mod frame {
+    #[deprecated(note = "moved to `bus`")]
+    pub use crate::bus::{FrameSlot, Group, GroupHeader};
+}
+
+pub(crate) mod track {
+    #[deprecated(note = "moved to `bus`")]
+    pub use crate::bus::Track;
+}
 
 pub(crate) mod h264 {
     #[deprecated(note = "use `has_first_slice`")]

@@ -1,14 +1,15 @@
-//! A track's handle and configuration, and the rule that cuts its groups into parts.
+//! A track's configuration and labels, and the rule that cuts its groups into parts.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use crate::bus::TrackShared;
 use crate::codec::{Codec, MediaKind, VideoRange};
 use crate::frame::Frame;
-use crate::id::{ConfigVersion, TrackName};
+use crate::id::ConfigVersion;
 use crate::language::Language;
 use crate::time::{ClockRate, MediaDuration, MediaTime};
+
+#[doc(hidden)]
+pub use crate::deprecated::track::*;
 
 /// How a group is cut into parts. The owner chooses it when the stream starts and it travels with
 /// the track, so every node cuts identically; the cuts depend only on frame durations.
@@ -132,51 +133,6 @@ pub struct Labels {
     pub language: Option<Language>,
     /// The dynamic range of video.
     pub range: VideoRange,
-}
-
-/// A reader's handle on a track, from which cursors are created. Cheap to clone.
-#[derive(Clone)]
-pub struct Track {
-    pub(crate) shared: Arc<TrackShared>,
-}
-
-impl Track {
-    /// The track's name, which is its rendition's name.
-    #[must_use]
-    pub fn name(&self) -> &TrackName {
-        &self.shared.name
-    }
-
-    /// Video or audio.
-    #[must_use]
-    pub fn kind(&self) -> MediaKind {
-        self.shared.kind
-    }
-
-    /// Whether both handles refer to the same track.
-    #[must_use]
-    pub fn is(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.shared, &other.shared)
-    }
-
-    /// The metadata supplied by the publisher.
-    #[must_use]
-    pub fn labels(&self) -> Arc<Labels> {
-        self.shared.labels.load_full()
-    }
-
-    /// The spoken language, if known.
-    #[must_use]
-    pub fn language(&self) -> Option<Language> {
-        self.shared.labels.load().language.clone()
-    }
-
-    /// The video's dynamic range: from the codec headers, else from the labels.
-    #[must_use]
-    pub fn range(&self) -> VideoRange {
-        let declared = self.config().map_or(VideoRange::Sdr, |config| config.codec.range());
-        if declared == VideoRange::Sdr { self.shared.labels.load().range } else { declared }
-    }
 }
 
 #[cfg(test)]

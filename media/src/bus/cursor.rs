@@ -5,8 +5,9 @@ use std::sync::atomic::Ordering;
 
 use tokio::sync::watch;
 
-use super::{Progress, TrackShared};
-use crate::frame::{Frame, FrameSlot, Group};
+use super::group::{FrameSlot, Group};
+use super::track::{Progress, TrackShared};
+use crate::frame::Frame;
 use crate::id::GroupSeq;
 
 /// Where a cursor starts.

@@ -1,15 +1,17 @@
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 
 use super::*;
 use crate::broadcast::{AddTrackError, Broadcast, BroadcastState};
-use crate::codec::Codec;
 use crate::codec::opus::OpusConfig;
-use crate::frame::{Frame, GroupHeader};
-use crate::id::{ConfigVersion, DiscontinuitySeq, Epoch, StreamName};
+use crate::codec::{Codec, MediaKind};
+use crate::frame::Frame;
+use crate::id::{ConfigVersion, DiscontinuitySeq, Epoch, GroupSeq, StreamName, TrackName};
+use crate::limits::BusLimits;
 use crate::time::{ClockRate, MediaDuration, MediaTime, WallTime};
-use crate::track::PartPlan;
+use crate::track::{PartPlan, TrackConfig};
 
 fn limits() -> BusLimits {
     BusLimits { window: Duration::from_secs(3), track_bytes: 10_000, ..BusLimits::default() }

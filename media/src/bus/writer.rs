@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use thiserror::Error;
 
-use super::{Progress, TrackShared};
+use super::group::{Group, GroupHeader};
+use super::track::{Progress, Track, TrackShared};
 use crate::codec::Codec;
-use crate::frame::{Frame, Group, GroupHeader};
+use crate::frame::Frame;
 use crate::id::GroupSeq;
 use crate::time::{MediaDuration, WallTime};
-use crate::track::{PartCount, Track};
+use crate::track::PartCount;
 
 /// Why a write was rejected. Nothing was written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
@@ -134,7 +135,7 @@ impl TrackWriter {
     /// # Errors
     /// See [`Self::append`].
     ///
-    /// [`FrameSlot::arrived`]: crate::frame::FrameSlot::arrived
+    /// [`FrameSlot::arrived`]: super::FrameSlot::arrived
     pub fn append_arrived(
         &mut self,
         frame: Frame,

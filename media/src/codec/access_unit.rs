@@ -56,7 +56,7 @@ pub enum UnitPosition {
     First,
     /// Any later slice.
     Continuation,
-    /// Says nothing about access unit boundaries.
+    /// Does not mark access unit boundaries.
     Anywhere,
 }
 
@@ -218,7 +218,9 @@ impl<S: InBandSets> AccessUnits<S> {
     /// A parameter set is malformed, or there are too many sets or NAL units. The access unit is
     /// dropped; the converter remains usable.
     pub fn annex_b(&mut self, data: &[u8]) -> Result<AccessUnit<S::Config>, CodecError> {
-        self.take(Source::AnnexB(data))
+        let source = Source::AnnexB(data);
+        source.split(&mut self.units)?;
+        self.finish(source)
     }
 
     /// Converts a length-prefixed access unit. The payload is shared if the prefixes have four
@@ -283,11 +285,6 @@ impl<S: InBandSets> AccessUnits<S> {
     /// The NAL units of `source`, which must be the last one split.
     pub(super) fn units_of<'a>(&self, source: Source<'a>) -> impl Iterator<Item = &'a [u8]> {
         self.units.iter().filter_map(move |range| source.data().get(range.clone()))
-    }
-
-    fn take(&mut self, source: Source<'_>) -> Result<AccessUnit<S::Config>, CodecError> {
-        source.split(&mut self.units)?;
-        self.finish(source)
     }
 
     /// Converts `source`, which must be the last one split.

@@ -1,26 +1,23 @@
 //! Sample entries: the box that names the codec and contains its configuration record.
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 
+use super::Fmp4Error;
 use super::boxes::BoxWriter;
-use super::{Fmp4Error, record};
 use crate::codec::aac::ASC_BYTES_MAX;
+use crate::codec::h264::{AVCC_PPS_MAX, AVCC_SPS_MAX, H264Config};
+use crate::codec::h265::H265Config;
+use crate::codec::vp9::Vp9Config;
 use crate::codec::{Codec, CodecError, PixelAspect, Resolution};
 
 /// The complete sample entry box of `codec`.
 pub(super) fn sample_entry(codec: &Codec) -> Result<BytesMut, Fmp4Error> {
     let shape = |size| (size, codec.pixels());
     Ok(match codec {
-        Codec::H264(config) => {
-            visual(b"avc1", shape(config.resolution), b"avcC", &record::avcc(config)?)
-        }
-        Codec::H265(config) => {
-            visual(b"hvc1", shape(config.resolution), b"hvcC", &record::hvcc(config)?)
-        }
+        Codec::H264(config) => visual(b"avc1", shape(config.resolution), b"avcC", &avcc(config)?),
+        Codec::H265(config) => visual(b"hvc1", shape(config.resolution), b"hvcC", &hvcc(config)?),
         Codec::Av1(config) => visual(b"av01", shape(config.resolution), b"av1C", &config.to_av1c()),
-        Codec::Vp9(config) => {
-            visual(b"vp09", shape(config.resolution), b"vpcC", &record::vpcc(config))
-        }
+        Codec::Vp9(config) => visual(b"vp09", shape(config.resolution), b"vpcC", &vpcc(config)),
         Codec::Aac(config) => {
             let length = config.asc.len();
             let specific = u32::try_from(length).ok().filter(|_| length <= ASC_BYTES_MAX);
@@ -37,6 +34,43 @@ pub(super) fn sample_entry(codec: &Codec) -> Result<BytesMut, Fmp4Error> {
         }),
         Codec::Vp8(_) => return Err(Fmp4Error::Codec(codec.name())),
     })
+}
+
+/// Maximum parameter sets of one kind in an `hvcC`: the count has 16 bits.
+const HVCC_SETS_MAX: usize = 65_535;
+/// Maximum size of a parameter set: the length has 16 bits.
+const SET_BYTES_MAX: usize = 65_535;
+
+/// Checks that the sets fit a record with room for `max`.
+fn check_sets(sets: &[Bytes], max: usize) -> Result<(), CodecError> {
+    let invalid = |what, value: usize| Err(CodecError::Invalid { what, value: value as u64 });
+    if sets.len() > max {
+        return invalid("number of parameter sets", sets.len());
+    }
+    match sets.iter().find(|set| set.len() > SET_BYTES_MAX) {
+        Some(set) => invalid("length of a parameter set", set.len()),
+        None => Ok(()),
+    }
+}
+
+/// `avcC` (ISO/IEC 14496-15 §5.3.3.1).
+fn avcc(config: &H264Config) -> Result<Vec<u8>, CodecError> {
+    check_sets(&config.sps, AVCC_SPS_MAX)?;
+    check_sets(&config.pps, AVCC_PPS_MAX)?;
+    Ok(config.to_avcc())
+}
+
+/// `hvcC` (ISO/IEC 14496-15 §8.3.3.1).
+fn hvcc(config: &H265Config) -> Result<Vec<u8>, CodecError> {
+    for sets in [&config.vps, &config.sps, &config.pps] {
+        check_sets(sets, HVCC_SETS_MAX)?;
+    }
+    Ok(config.to_hvcc())
+}
+
+/// `vpcC`, which is a full box of version 1.
+fn vpcc(config: &Vp9Config) -> Vec<u8> {
+    [&[1, 0, 0, 0], config.to_vpcc().as_slice()].concat()
 }
 
 /// `VisualSampleEntry` (ISO/IEC 14496-12 §12.1.3).

@@ -12,7 +12,6 @@ mod fragment;
 mod init;
 #[cfg(any(test, feature = "test-reader"))]
 pub mod read;
-mod record;
 #[cfg(test)]
 mod tests;
 

@@ -7,9 +7,9 @@
 use std::collections::VecDeque;
 
 use super::continuity::{Continuity, Order};
-use super::event::{DemuxOptions, Event, LostReason};
+use super::event::{DemuxOptions, Event, LostReason, Pes};
 use super::packet::Packet;
-use super::pes::{Assembler, Chunk, Pes, RawPes};
+use super::pes::{Assembler, Chunk, RawPes};
 use super::psi::{self, Elementary, PROGRAMS_MAX, Pat, Pmt, Program, SectionBuffer};
 use super::{PACKET_BYTES, PID_FIRST, PID_NULL, PID_PAT, SYNC_BYTE, StreamCodec, StreamFormat};
 use crate::language::Language;
@@ -69,17 +69,6 @@ impl PidState {
         let role =
             Role::Media { format, assembler: Assembler::new(format.is_video()), scrambled: false };
         Self { pid, continuity: Continuity::default(), role }
-    }
-
-    /// Drops the partial section or PES. Returns false if no PES was pending.
-    fn damage(&mut self) -> bool {
-        match &mut self.role {
-            Role::Table(sections) => {
-                sections.reset();
-                false
-            }
-            Role::Media { assembler, .. } => assembler.damage(),
-        }
     }
 }
 
@@ -252,12 +241,16 @@ impl Demuxer {
         }
     }
 
+    /// Drops a PID's partial section or frame.
     fn damage(&mut self, index: usize) {
         let Some(state) = self.pids.get_mut(index) else { return };
-        if let Role::Media { assembler, .. } = &state.role {
-            self.buffered = self.buffered.saturating_sub(assembler.len());
+        match &mut state.role {
+            Role::Table(sections) => sections.reset(),
+            Role::Media { assembler, .. } => {
+                self.buffered = self.buffered.saturating_sub(assembler.len());
+                assembler.skip_frame();
+            }
         }
-        state.damage();
     }
 
     /// Runs `work` on a track's assembler, queues its output and updates `buffered`.

@@ -1,6 +1,7 @@
 //! The demultiplexer's options and events.
 
-use super::pes::Pes;
+use bytes::Bytes;
+
 use super::{StreamCodec, StreamFormat};
 use crate::language::Language;
 
@@ -73,6 +74,21 @@ pub enum Event {
         /// The codec's name, for a warning.
         name: &'static str,
     },
+}
+
+/// A packetized elementary stream packet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Pes {
+    /// The elementary stream's PID.
+    pub pid: u16,
+    /// Presentation time in 90 kHz ticks, unwrapped beyond 33 bits.
+    pub pts: Option<i64>,
+    /// Decoding time in 90 kHz ticks, unwrapped beyond 33 bits; `pts` if the header has none.
+    pub dts: Option<i64>,
+    /// The payload.
+    pub data: Bytes,
+    /// `random_access_indicator`: decoding can start here.
+    pub random_access: bool,
 }
 
 /// Why data was dropped.

@@ -16,10 +16,9 @@ mod psi;
 mod tests;
 
 pub use demux::Demuxer;
-pub use event::{DemuxOptions, Event, LostReason};
+pub use event::{DemuxOptions, Event, LostReason, Pes};
 pub use mux::{MuxError, Muxer, TIME_OFFSET_TICKS};
 pub use opus::{OpusUnitError, OpusUnits};
-pub use pes::Pes;
 
 /// Size of a transport packet.
 pub const PACKET_BYTES: usize = 188;
@@ -61,9 +60,6 @@ impl StreamFormat {
         matches!(self, Self::H264 | Self::H265)
     }
 }
-
-/// The descriptors of an elementary stream.
-struct Descriptors<'a>(&'a [u8]);
 
 /// The formats that [`Event::Track`] reports: those that [`Muxer`] also writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

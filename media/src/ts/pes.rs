@@ -25,21 +25,6 @@ const AUDIO_BYTES_MAX: usize = 6 + 0xffff + PACKET_BYTES;
 /// A buffer that has grown beyond this is not reused for the next PES.
 const REUSE_BYTES_MAX: usize = 64 << 10;
 
-/// A packetized elementary stream packet.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Pes {
-    /// The elementary stream's PID.
-    pub pid: u16,
-    /// Presentation time in 90 kHz ticks, unwrapped beyond 33 bits.
-    pub pts: Option<i64>,
-    /// Decoding time in 90 kHz ticks, unwrapped beyond 33 bits; `pts` if the header has none.
-    pub dts: Option<i64>,
-    /// The payload.
-    pub data: Bytes,
-    /// `random_access_indicator`: decoding can start here.
-    pub random_access: bool,
-}
-
 /// A PES with 33-bit timestamps.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct RawPes {
@@ -131,16 +116,8 @@ impl Assembler {
         self.buffer.len() + self.pending.as_ref().map_or(0, |unit| unit.data.len())
     }
 
-    /// Drops the current frame after packet loss or damage. Returns false if there was none.
-    pub(super) fn damage(&mut self) -> bool {
-        let open =
-            self.pending.is_some() || matches!(self.state, State::Header | State::Payload(_));
-        self.skip_frame();
-        open
-    }
-
     /// Drops the current frame.
-    fn skip_frame(&mut self) {
+    pub(super) fn skip_frame(&mut self) {
         self.pending = None;
         self.skip_pes();
     }
@@ -495,7 +472,7 @@ mod tests {
         assert_eq!(push_pes(&mut assembler, &timed(false, 65_500, 2), 100_000), [(false, 0)]);
         assert_eq!(assembler.len(), 0);
         assert_eq!(push_pes(&mut assembler, &timed(true, 65_500, 3), 100_000), []);
-        assert!(assembler.damage());
+        assembler.skip_frame();
         assert_eq!(assembler.len(), 0);
         assert_eq!(push_pes(&mut assembler, &timed(true, 100, 4), 100_000), [(true, 100)]);
     }

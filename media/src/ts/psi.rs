@@ -1,7 +1,7 @@
 //! Program tables: reassembles and checks sections, and parses PAT and PMT (ISO/IEC 13818-1
 //! §2.4.4).
 
-use super::{Descriptors, StreamFormat};
+use super::StreamFormat;
 
 /// Longest section of a PAT or PMT, header and CRC included.
 pub(super) const SECTION_BYTES_MAX: usize = 1_024;
@@ -249,6 +249,9 @@ pub(super) fn is_data(name: &str) -> bool {
     ];
     DATA.contains(&name)
 }
+
+/// The descriptors of an elementary stream.
+struct Descriptors<'a>(&'a [u8]);
 
 impl Descriptors<'_> {
     /// Tag and body of each descriptor.

@@ -1,6 +1,7 @@
 //! The demultiplexer with malformed input: endless frames, corruption and garbage.
 
 use super::*;
+use crate::codec::testing::XorShift;
 
 /// The start of a PES without a length on the video PID, then `count` full packets.
 fn endless(count: usize) -> impl Iterator<Item = Vec<u8>> {
@@ -57,22 +58,6 @@ fn a_hundred_thousand_tiny_pes_are_all_emitted() {
         (0..100_000).map(|i| (0, frame(ClockRate::OPUS, i * 120, 0, true, vec![1; 3]))).collect();
     let events = demux(&mux(&[opus()], &frames), CHUNK_BYTES);
     assert_eq!(pes(&events, VIDEO_PID).len(), frames.len());
-}
-
-/// A seeded xorshift generator, so that failures are reproducible.
-struct XorShift(u64);
-
-impl XorShift {
-    fn next(&mut self) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        self.0
-    }
-
-    fn below(&mut self, limit: usize) -> usize {
-        (self.next() % limit as u64) as usize
-    }
 }
 
 #[test]
