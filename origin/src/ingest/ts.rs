@@ -11,7 +11,7 @@ mod synced;
 use std::collections::HashSet;
 
 use headwater_media::codec::{CodecError, FrameStamp};
-use headwater_media::ts::{DemuxOptions, Demuxer, Event, LostReason, Pes, StreamCodec};
+use headwater_media::ts::{DemuxOptions, Demuxer, Event, LostReason, Pes, StreamFormat};
 use headwater_media::{Labels, Language, MediaKind, WallTime};
 use metrics::counter;
 
@@ -47,7 +47,7 @@ pub struct TsIngest {
 
 struct Stream {
     pid: u16,
-    codec: StreamCodec,
+    codec: StreamFormat,
     track: TrackId,
     parser: Parser,
     /// The program map no longer lists it; a stream of its kind may take its track over.
@@ -61,7 +61,7 @@ impl TsIngest {
     #[must_use]
     pub fn new(publisher: Publisher) -> Self {
         Self {
-            demuxer: Demuxer::new(DemuxOptions::default()),
+            demuxer: Demuxer::with_all_formats(DemuxOptions::default()),
             publisher,
             streams: Vec::new(),
             counts: TsCounts::default(),
@@ -109,7 +109,7 @@ impl TsIngest {
     fn drain(&mut self, now: WallTime) -> Result<(), PushError> {
         while let Some(event) = self.demuxer.poll() {
             match event {
-                Event::Track { pid, codec, language } => {
+                Event::Stream { pid, format: codec, language } => {
                     self.begin(pid, codec)?;
                     self.label(pid, language);
                 }
@@ -137,7 +137,7 @@ impl TsIngest {
         Ok(())
     }
 
-    fn begin(&mut self, pid: u16, codec: StreamCodec) -> Result<(), PushError> {
+    fn begin(&mut self, pid: u16, codec: StreamFormat) -> Result<(), PushError> {
         let is_same = |stream: &Stream| stream.ended && stream.codec == codec;
         let is_alike =
             |stream: &Stream| stream.ended && stream.codec.is_video() == codec.is_video();

@@ -7,7 +7,7 @@ use headwater_media::ts::{DemuxOptions, Demuxer};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|data: &[u8]| {
-    let mut demuxer = Demuxer::new(DemuxOptions::default());
+    let mut demuxer = Demuxer::with_all_formats(DemuxOptions::default());
     for piece in data.chunks(1_316) {
         demuxer.push(piece);
         while demuxer.poll().is_some() {}

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use headwater_media::codec::{
     Assembler, CodecError, FrameStamp, InBandSets, TimedUnit, h264, h265,
 };
-use headwater_media::ts::{Pes, StreamCodec};
+use headwater_media::ts::{Pes, StreamFormat};
 use headwater_media::{ClockRate, Codec, MediaTime};
 
 use super::audio::{AdtsStream, AudioFound, opus};
@@ -38,14 +38,14 @@ pub(super) struct Unit {
 pub(super) type Units = Vec<Result<Unit, CodecError>>;
 
 impl Parser {
-    pub(super) fn new(codec: StreamCodec) -> Self {
+    pub(super) fn new(codec: StreamFormat) -> Self {
         match codec {
-            StreamCodec::H264 => Self::H264(Box::default()),
-            StreamCodec::H265 => Self::H265(Box::default()),
-            StreamCodec::AacAdts => Self::Aac(AdtsStream::default()),
-            StreamCodec::Opus { channels } => Self::Opus(channels, false),
-            StreamCodec::AacLatm => Self::Latm(LatmAudio::default()),
-            StreamCodec::MpegAudio | StreamCodec::Ac3 => {
+            StreamFormat::H264 => Self::H264(Box::default()),
+            StreamFormat::H265 => Self::H265(Box::default()),
+            StreamFormat::AacAdts => Self::Aac(AdtsStream::default()),
+            StreamFormat::Opus { channels } => Self::Opus(channels, false),
+            StreamFormat::AacLatm => Self::Latm(LatmAudio::default()),
+            StreamFormat::MpegAudio | StreamFormat::Ac3 => {
                 Self::Recoded(Box::new(RecodedAudio::new(codec)))
             }
         }

@@ -11,7 +11,7 @@ use headwater_media::codec::aac::AacConfig;
 use headwater_media::codec::aac::latm::{self, LatmStream};
 use headwater_media::codec::ac3::Ac3Header;
 use headwater_media::codec::mpeg_audio::MpegAudioHeader;
-use headwater_media::ts::{Pes, StreamCodec};
+use headwater_media::ts::{Pes, StreamFormat};
 use headwater_media::{ClockRate, Codec, MediaDuration, MediaTime};
 
 use super::audio::AudioFound;
@@ -122,9 +122,9 @@ enum Header {
 }
 
 impl Header {
-    fn parse(codec: StreamCodec, data: &[u8]) -> Result<Self, CodecError> {
+    fn parse(codec: StreamFormat, data: &[u8]) -> Result<Self, CodecError> {
         match codec {
-            StreamCodec::Ac3 => Ac3Header::parse(data).map(Self::Ac3),
+            StreamFormat::Ac3 => Ac3Header::parse(data).map(Self::Ac3),
             _ => MpegAudioHeader::parse(data).map(Self::Mpeg),
         }
     }
@@ -173,7 +173,7 @@ impl Header {
 
 /// MPEG audio or AC-3, made into AAC.
 pub(super) struct RecodedAudio {
-    codec: StreamCodec,
+    codec: StreamFormat,
     frames: SyncedFrames,
     /// With the header of what it takes.
     recoder: Option<(Header, Recoder)>,
@@ -182,7 +182,7 @@ pub(super) struct RecodedAudio {
 }
 
 impl RecodedAudio {
-    pub(super) fn new(codec: StreamCodec) -> Self {
+    pub(super) fn new(codec: StreamFormat) -> Self {
         Self { codec, frames: SyncedFrames::default(), recoder: None, next: None }
     }
 
@@ -261,7 +261,7 @@ mod tests {
 
     #[test]
     fn mp2_becomes_aac_that_follows_its_times() {
-        let mut audio = RecodedAudio::new(StreamCodec::MpegAudio);
+        let mut audio = RecodedAudio::new(StreamFormat::MpegAudio);
         let bytes = silence(100);
         let (mut frames, mut codecs) = (Vec::new(), 0);
         for (number, piece) in bytes.chunks(1_000).enumerate() {
@@ -281,7 +281,7 @@ mod tests {
 
     #[test]
     fn garbage_between_frames_is_passed_over() {
-        let mut audio = RecodedAudio::new(StreamCodec::MpegAudio);
+        let mut audio = RecodedAudio::new(StreamFormat::MpegAudio);
         let bytes = [&silence(3)[..], &[0x55; 700], &silence(3)].concat();
         let found = audio.push(&pes(Some(0), &bytes));
         assert!(matches!(found.damage, Some(CodecError::Invalid { value: 700, .. })));
