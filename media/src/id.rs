@@ -1,6 +1,4 @@
-//! Names and numbers that identify things across the cluster, each its own type.
-//!
-//! Not here: times (`time`), who allots a number (the directory does).
+//! Typed names and numbers that identify things across the cluster.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,9 +7,9 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use thiserror::Error;
 
-/// Most segments a stream name may have.
+/// Maximum number of segments in a stream name.
 pub const STREAM_NAME_SEGMENTS_MAX: usize = 8;
-/// Most bytes one segment of a stream name may have.
+/// Maximum size of one segment of a stream name.
 pub const STREAM_NAME_SEGMENT_BYTES_MAX: usize = 64;
 
 /// The name of a broadcast: 1 to 8 segments of `[A-Za-z0-9._~-]{1,64}` joined by `/`, none of
@@ -19,11 +17,11 @@ pub const STREAM_NAME_SEGMENT_BYTES_MAX: usize = 64;
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct StreamName(Arc<str>);
 
-/// Why a text is not a stream name.
+/// Why a string is not a valid stream name.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum StreamNameError {
-    /// No characters at all.
+    /// The string is empty.
     #[error("a stream name may not be empty")]
     Empty,
     /// More than [`STREAM_NAME_SEGMENTS_MAX`] segments.
@@ -38,10 +36,10 @@ pub enum StreamNameError {
 }
 
 impl StreamName {
-    /// Checks `text` against the rules above.
+    /// Validates `text`.
     ///
     /// # Errors
-    /// Says which segment is wrong and what is allowed.
+    /// The error names the invalid segment and the allowed characters.
     pub fn parse(text: &str) -> Result<Self, StreamNameError> {
         if text.is_empty() {
             return Err(StreamNameError::Empty);
@@ -65,7 +63,7 @@ impl StreamName {
         Ok(Self(text.into()))
     }
 
-    /// The name as text.
+    /// The name as a string.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
@@ -97,7 +95,7 @@ impl fmt::Debug for StreamName {
 pub struct TrackName(Arc<str>);
 
 impl TrackName {
-    /// Checks `text`.
+    /// Validates `text`.
     ///
     /// # Errors
     /// As for one segment of a [`StreamName`].
@@ -108,34 +106,35 @@ impl TrackName {
         StreamName::parse(text).map(|name| Self(name.0))
     }
 
-    /// The picture that it is an encoding of: `video` for `video-360p` too. Another camera is `video-2`.
+    /// The name of the source track that this is a rendition of: `video` for both `video` and
+    /// `video-360p`. A second camera is `video-2`.
     #[must_use]
-    pub fn picture(&self) -> &str {
+    pub fn source_name(&self) -> &str {
         let is_size =
             |part: &str| part.strip_suffix('p').is_some_and(|it| it.parse::<u32>().is_ok());
-        let mut before = 0;
+        let mut offset = 0;
         for part in self.0.split('-') {
-            if before > 0 && is_size(part) {
-                return self.0.get(..before - 1).unwrap_or(&self.0);
+            if offset > 0 && is_size(part) {
+                return self.0.get(..offset - 1).unwrap_or(&self.0);
             }
-            before += part.len() + 1;
+            offset += part.len() + 1;
         }
         &self.0
     }
 
-    /// The source's own video: `video`.
+    /// The source video track: `video`.
     #[must_use]
     pub fn video() -> Self {
         Self("video".into())
     }
 
-    /// The source's own audio: `audio`.
+    /// The source audio track: `audio`.
     #[must_use]
     pub fn audio() -> Self {
         Self("audio".into())
     }
 
-    /// The name as text.
+    /// The name as a string.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
@@ -179,22 +178,22 @@ macro_rules! number {
 }
 
 number! {
-    /// Number of a group, and of the segment made of it; counts up for the life of the stream's
-    /// name, across publishers and owners. The tracks of a broadcast share the numbering.
+    /// Number of a group and its segment. Increases for the life of the stream name, across
+    /// publishers and owners. All tracks of a broadcast share the numbering.
     GroupSeq(u64)
 }
 number! {
-    /// Fencing number of an ownership of a stream. It only rises.
+    /// Fencing token for the ownership of a stream. It only increases.
     Epoch(u64)
 }
 number! {
-    /// `EXT-X-DISCONTINUITY-SEQUENCE` of a group: rises by one with every change of publisher or
-    /// break of the timeline.
+    /// `EXT-X-DISCONTINUITY-SEQUENCE` of a group: incremented on every change of publisher or break
+    /// in the timeline.
     DiscontinuitySeq(u64)
 }
 number! {
-    /// The `n` of `init-{n}.mp4`: rises with every change of a track's configuration, for the
-    /// life of the stream's name.
+    /// The `n` of `init-{n}.mp4`: increases with every change of a track's configuration, for the
+    /// life of the stream name.
     ConfigVersion(u32)
 }
 
@@ -203,7 +202,7 @@ number! {
 pub struct SessionId(u128);
 
 impl SessionId {
-    /// Makes an id of 16 random bytes (the caller has the randomness).
+    /// Creates an id from 16 random bytes.
     #[must_use]
     pub fn from_random(bytes: [u8; 16]) -> Self {
         Self(u128::from_be_bytes(bytes))
@@ -222,7 +221,7 @@ impl fmt::Debug for SessionId {
     }
 }
 
-/// A text that is not 32 hexadecimal digits.
+/// The string is not 32 hexadecimal digits.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("a session id is 32 hexadecimal digits")]
 pub struct SessionIdError;

@@ -1,6 +1,4 @@
-//! Languages of tracks, by the codes of BCP 47, which playlists use.
-//!
-//! Not here: which language a track has (`track`).
+//! Track languages as BCP 47 tags, which playlists use.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,12 +7,12 @@ use std::sync::Arc;
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Language(Arc<str>);
 
-/// Bytes of a tag at most: the longest usual ones have 35 (RFC 5646 §4.4.1).
+/// Maximum size of a tag (RFC 5646 §4.4.1).
 const BYTES_MAX: usize = 35;
 
-/// The languages that have a code of two letters, which BCP 47 prefers to that of three (ISO 639-1; ISO 639-2 with
-/// both codes where there are two).
-const SHORT: &str = "aa:aar ab:abk ae:ave af:afr ak:aka am:amh an:arg ar:ara as:asm av:ava ay:aym az:aze ba:bak \
+/// ISO 639-1 codes, which BCP 47 prefers, with their ISO 639-2 equivalents (both, if there are
+/// two).
+const TWO_LETTER_CODES: &str = "aa:aar ab:abk ae:ave af:afr ak:aka am:amh an:arg ar:ara as:asm av:ava ay:aym az:aze ba:bak \
     be:bel bg:bul bh:bih bi:bis bm:bam bn:ben bo:bod bo:tib br:bre bs:bos ca:cat ce:che ch:cha co:cos cr:cre \
     cs:ces cs:cze cu:chu cv:chv cy:cym cy:wel da:dan de:deu de:ger dv:div dz:dzo ee:ewe el:ell el:gre en:eng \
     eo:epo es:spa et:est eu:eus eu:baq fa:fas fa:per ff:ful fi:fin fj:fij fo:fao fr:fra fr:fre fy:fry ga:gle \
@@ -29,11 +27,12 @@ const SHORT: &str = "aa:aar ab:abk ae:ave af:afr ak:aka am:amh an:arg ar:ara as:
     ti:tir tk:tuk tl:tgl tn:tsn to:ton tr:tur ts:tso tt:tat tw:twi ty:tah ug:uig uk:ukr ur:urd uz:uzb ve:ven \
     vi:vie vo:vol wa:wln wo:wol xh:xho yi:yid yo:yor za:zha zh:zho zh:chi zu:zul";
 
-/// Codes that name no language: undetermined, several, none, and what MPEG-TS multiplexers write for original audio.
-const NONE: [&str; 5] = ["und", "mul", "zxx", "mis", "qaa"];
+/// Codes that name no language: undetermined, multiple, none, uncoded, and MPEG-TS muxers' code for
+/// original audio.
+const NOT_LANGUAGES: [&str; 5] = ["und", "mul", "zxx", "mis", "qaa"];
 
 impl Language {
-    /// Reads a tag of BCP 47 or a code of ISO 639; none where it is malformed or names no language.
+    /// Parses a BCP 47 tag or an ISO 639 code; `None` if it is malformed or names no language.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let (first, rest) = text.split_once('-').map_or((text, None), |(a, b)| (a, Some(b)));
@@ -41,13 +40,13 @@ impl Language {
         let is_word = |word: &str| {
             (1..=8).contains(&word.len()) && word.bytes().all(|byte| byte.is_ascii_alphanumeric())
         };
-        let is_sound = (2..=8).contains(&first.len())
+        let is_valid = (2..=8).contains(&first.len())
             && first.bytes().all(|byte| byte.is_ascii_lowercase())
             && rest.is_none_or(|rest| rest.split('-').all(is_word));
-        if !is_sound || text.len() > BYTES_MAX || NONE.contains(&first.as_str()) {
+        if !is_valid || text.len() > BYTES_MAX || NOT_LANGUAGES.contains(&first.as_str()) {
             return None;
         }
-        let pairs = SHORT.split(' ').filter_map(|pair| pair.split_once(':'));
+        let pairs = TWO_LETTER_CODES.split(' ').filter_map(|pair| pair.split_once(':'));
         let short = pairs.clone().find_map(|(short, long)| (long == first).then_some(short));
         let first = short.unwrap_or(&first);
         Some(Self(rest.map_or(first.into(), |rest| format!("{first}-{rest}").into())))
@@ -71,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn codes_are_written_as_playlists_want_them() {
+    fn codes_are_normalized_to_bcp_47() {
         for (text, tag) in [
             ("eng", Some("en")),
             ("ger", Some("de")),

@@ -1,35 +1,34 @@
-//! The writing end of a track.
-//!
-//! Keeps the window's bounds. Not here: times and group boundaries (the publisher decides them).
+//! The writing end of a track, which also enforces the window's limits.
 
 use std::sync::Arc;
 
 use thiserror::Error;
 
-use super::{Progress, TrackShared};
+use super::group::{Group, GroupHeader};
+use super::track::{Progress, Track, TrackShared};
 use crate::codec::Codec;
-use crate::frame::{Frame, Group, GroupHeader};
+use crate::frame::Frame;
 use crate::id::GroupSeq;
 use crate::time::{MediaDuration, WallTime};
-use crate::track::{PartCount, Track};
+use crate::track::PartCount;
 
-/// What a writer did wrong; nothing was written.
+/// Why a write was rejected. Nothing was written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum WriteError {
-    /// Group numbers only rise.
+    /// Group numbers must increase.
     #[error("group {next} does not come after group {last}")]
     GroupNotAfter {
         /// The newest group.
         last: GroupSeq,
-        /// The group that was to begin.
+        /// The rejected group.
         next: GroupSeq,
     },
-    /// A frame came while no group was open.
+    /// A frame was appended while no group was open.
     #[error("no group is open")]
     NoGroup,
-    /// The group holds `[limits] group_frames` frames, or many times the bytes that its track keeps: begin
-    /// another.
+    /// The group has reached `[limits] group_frames`, or several times `[limits] track_bytes`:
+    /// begin a new one.
     #[error("the group is full at {0} frames")]
     GroupFull(u32),
     /// The payload is over `[limits] frame_bytes`.
@@ -42,17 +41,16 @@ pub enum WriteError {
     },
 }
 
-/// A group may be larger than what is kept of ended ones, by this factor: a node that sends one without end
-/// must not take all memory.
-const GROUP_TRACKS_MAX: u64 = 8;
+/// Size limit of an open group, as a multiple of `track_bytes`: an endless group from another node
+/// must not exhaust memory.
+const GROUP_BYTES_FACTOR: u64 = 8;
 
-/// The one writer of a track. Dropping it leaves the track as it is; [`TrackWriter::finish`]
-/// ends it.
+/// The only writer of a track. Dropping it leaves the track open; [`TrackWriter::finish`] ends it.
 pub struct TrackWriter {
     shared: Arc<TrackShared>,
     current: Option<Arc<Group>>,
     parts: PartCount,
-    /// The oldest group whose frames may still have what was derived from them.
+    /// The oldest group whose frames may still have derived values.
     derived_from: GroupSeq,
 }
 
@@ -87,13 +85,13 @@ impl TrackWriter {
         if let Some(open) = self.current.take() {
             open.close();
         }
-        // The numbers of VP8's and VP9's pictures go on from those before.
-        let counts = matches!(header.config.codec, Codec::Vp8(_) | Codec::Vp9(_));
-        if header.independent && !counts {
-            // Nobody begins with what is older, and who is still behind makes it anew.
+        // VP8 and VP9 keep their derived values: picture ids continue from earlier frames.
+        let has_picture_ids = matches!(header.config.codec, Codec::Vp8(_) | Codec::Vp9(_));
+        if header.independent && !has_picture_ids {
+            // New readers do not start in older groups, and lagging ones derive the values again.
             let older = window.split_last().map_or(&[][..], |(_, older)| older);
-            let made = older.iter().rev().take_while(|group| group.seq() >= self.derived_from);
-            made.for_each(|group| group.forget_derived());
+            let cached = older.iter().rev().take_while(|group| group.seq() >= self.derived_from);
+            cached.for_each(|group| group.forget_derived());
             self.derived_from = window.last().map_or(header.seq, |last| last.seq());
         }
         let group = Arc::new(Group::new(header));
@@ -106,7 +104,7 @@ impl TrackWriter {
         Ok(())
     }
 
-    /// The newest ended groups that `window` and `track_bytes` allow to keep.
+    /// The newest ended groups that fit within `window` and `track_bytes`.
     fn within_limits<'a>(&self, ended: &'a [Arc<Group>]) -> &'a [Arc<Group>] {
         let limits = &self.shared.limits;
         let (mut bytes, mut kept_micros, mut keep) = (0u64, 0i64, 0usize);
@@ -131,13 +129,13 @@ impl TrackWriter {
         self.append_arrived(frame, None)
     }
 
-    /// The same, with the moment at which the frame had come to this node: see
+    /// Like [`Self::append`], and records when the frame arrived at this node: see
     /// [`FrameSlot::arrived`].
     ///
     /// # Errors
     /// See [`Self::append`].
     ///
-    /// [`FrameSlot::arrived`]: crate::frame::FrameSlot::arrived
+    /// [`FrameSlot::arrived`]: super::FrameSlot::arrived
     pub fn append_arrived(
         &mut self,
         frame: Frame,
@@ -149,7 +147,7 @@ impl TrackWriter {
             return Err(WriteError::FrameTooLarge { size, limit: limits.frame_bytes });
         }
         let group = self.current.as_ref().ok_or(WriteError::NoGroup)?;
-        let bytes_max = (limits.track_bytes as u64).saturating_mul(GROUP_TRACKS_MAX);
+        let bytes_max = (limits.track_bytes as u64).saturating_mul(GROUP_BYTES_FACTOR);
         if group.len() >= limits.group_frames || group.bytes() > bytes_max {
             return Err(WriteError::GroupFull(group.len()));
         }
@@ -159,9 +157,9 @@ impl TrackWriter {
             return Err(WriteError::GroupFull(group.len()));
         }
         self.parts = parts;
-        self.tell(false);
+        self.notify_cursors(false);
         if ends.before || ends.with {
-            self.tell_part();
+            self.notify_parts();
         }
         Ok(())
     }
@@ -175,8 +173,8 @@ impl TrackWriter {
         }
     }
 
-    /// Ends the open group after `frames` frames, although it may have more: what came beyond that
-    /// counts no more. Readers that have had it are told of the end all the same.
+    /// Ends the open group after `frames` frames; any later frames no longer count. Readers that
+    /// have already read past that point still get the group's end.
     pub fn end_group_at(&mut self, frames: u32) {
         if let Some(open) = self.current.take() {
             open.close_at(frames);
@@ -184,52 +182,53 @@ impl TrackWriter {
         }
     }
 
-    /// Ends a group after `frames` frames that had ended already: see [`Track::shortened`]. It may be so long ago
-    /// that the bus has let it go, and its readers not what they made of it. Says whether that is news.
+    /// Shortens an ended group to `frames` frames: see [`Track::shortened`]. The group may have
+    /// left the window while readers still keep what they built from it. Returns whether anything
+    /// changed.
     pub fn shorten_group(&mut self, seq: GroupSeq, frames: u32) -> bool {
         let group = self.track().group(seq);
-        let is_news = match &group {
+        let changed = match &group {
             Some(group) => group.final_len().is_some_and(|len| len > frames),
             None => {
                 let oldest = self.shared.window.load().first().map(|group| group.seq());
-                let told = self.track().shortened();
-                oldest.is_some_and(|oldest| seq < oldest) && told < Some((seq, frames))
+                let reported = self.track().shortened();
+                oldest.is_some_and(|oldest| seq < oldest) && reported < Some((seq, frames))
             }
         };
-        if is_news {
+        if changed {
             group.inspect(|group| group.close_at(frames));
             self.shared.shortened.store(Some(Arc::new((seq, frames))));
             self.wake(false);
         }
-        is_news
+        changed
     }
 
-    /// Ends the open group although it has further frames elsewhere, which will not come: see
-    /// [`Group::is_torn`].
-    pub fn tear_group(&mut self) {
+    /// Ends the open group as incomplete: its remaining frames will not reach this node. See
+    /// [`Group::is_incomplete`].
+    pub fn abort_group(&mut self) {
         if let Some(open) = self.current.take() {
-            open.tear();
+            open.abort();
             self.wake(false);
         }
     }
 
-    /// Ends the track for good.
+    /// Ends the track.
     pub fn finish(mut self) {
         self.end_group();
         self.wake(true);
     }
 
-    /// A group or the track begins or ends.
+    /// Wakes all readers at a group boundary or the end of the track.
     fn wake(&self, finished: bool) {
-        self.tell(finished);
-        self.tell_part();
+        self.notify_cursors(finished);
+        self.notify_parts();
     }
 
-    fn tell_part(&self) {
+    fn notify_parts(&self) {
         self.shared.parts.send_modify(|parts| *parts += 1);
     }
 
-    fn tell(&self, finished: bool) {
+    fn notify_cursors(&self, finished: bool) {
         self.shared.changes.send_modify(|progress| {
             *progress = Progress { version: progress.version + 1, finished };
         });

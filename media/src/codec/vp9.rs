@@ -1,10 +1,8 @@
 //! VP9 headers (VP9 Bitstream & Decoding Process Specification; VP9 in ISOBMFF).
-//!
-//! Not here: the RTP payload descriptor.
 
 use super::{BitReader, CodecError, Resolution};
 
-/// What a VP9 keyframe's uncompressed header says.
+/// A parsed uncompressed header of a VP9 keyframe.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Vp9Config {
     /// 0 to 3.
@@ -21,8 +19,8 @@ pub struct Vp9Config {
     pub resolution: Resolution,
 }
 
-/// The levels' largest pictures and luma sample rates (specification, annex A); a stream's rate is
-/// not known from its header, so 60 frames a second are assumed.
+/// Each level's maximum frame size and luma sample rate (Annex A). The header has no frame rate, so
+/// 60 fps is assumed.
 const LEVELS: [(u8, u64, u64); 14] = [
     (10, 36_864, 829_440),
     (11, 73_728, 2_764_800),
@@ -51,11 +49,11 @@ impl Vp9Config {
         format!("vp09.{:02}.{:02}.{:02}", self.profile, self.level, self.bit_depth)
     }
 
-    /// Reads a frame's (or a superframe's first frame's) uncompressed header, §6.2: the
-    /// configuration of a keyframe, none for others.
+    /// Reads the uncompressed header (§6.2) of a frame, or of a superframe's first frame; returns
+    /// the configuration for a keyframe, else `None`.
     ///
     /// # Errors
-    /// A keyframe's header that is cut short or breaks the specification.
+    /// The keyframe header is truncated or violates the specification.
     pub fn from_keyframe(frame: &[u8]) -> Result<Option<Self>, CodecError> {
         let mut bits = BitReader::new(frame, "VP9 frame header");
         let marker = bits.bits(2)?;
@@ -120,7 +118,7 @@ fn colour(bits: &mut BitReader<'_>, profile: u8) -> Result<(u8, bool), CodecErro
             });
         }
         (true, false) => 2,
-        // 4:4:0 has no number of its own.
+        // `vpcC` has no value for 4:4:0.
         (false, _) => 3,
     };
     bits.skip(1)?;
@@ -128,8 +126,8 @@ fn colour(bits: &mut BitReader<'_>, profile: u8) -> Result<(u8, bool), CodecErro
 }
 
 fn level_of(resolution: Resolution) -> u8 {
-    let picture = u64::from(resolution.width) * u64::from(resolution.height);
-    let fits = |level: &&(u8, u64, u64)| picture <= level.1 && picture * FPS_ASSUMED <= level.2;
+    let samples = u64::from(resolution.width) * u64::from(resolution.height);
+    let fits = |level: &&(u8, u64, u64)| samples <= level.1 && samples * FPS_ASSUMED <= level.2;
     LEVELS.iter().find(fits).map_or(62, |level| level.0)
 }
 
@@ -138,11 +136,11 @@ mod tests {
     use super::*;
     use crate::codec::testing::torture;
 
-    /// The first bytes of a keyframe by libvpx, 640x360, profile 0.
+    /// The first bytes of a keyframe from libvpx, 640x360, profile 0.
     const KEYFRAME: [u8; 10] = [0x82, 0x49, 0x83, 0x42, 0x00, 0x27, 0xf0, 0x16, 0x76, 0x04];
 
     #[test]
-    fn a_keyframe_tells_its_profile_depth_and_size() {
+    fn a_keyframe_gives_profile_depth_and_size() {
         let config = Vp9Config::from_keyframe(&KEYFRAME).unwrap().unwrap();
         assert_eq!(config.resolution, Resolution { width: 640, height: 360 });
         assert_eq!((config.profile, config.bit_depth, config.full_range), (0, 8, false));
@@ -151,13 +149,13 @@ mod tests {
     }
 
     #[test]
-    fn inter_frames_and_shown_existing_frames_tell_nothing() {
+    fn inter_frames_and_shown_existing_frames_have_no_configuration() {
         assert_eq!(Vp9Config::from_keyframe(&[0x86, 0x00, 0x40]), Ok(None));
         assert_eq!(Vp9Config::from_keyframe(&[0x88]), Ok(None));
     }
 
     #[test]
-    fn levels_grow_with_the_picture() {
+    fn levels_grow_with_the_resolution() {
         let level = |width, height| level_of(Resolution { width, height });
         assert_eq!(level(320, 180), 20);
         assert_eq!(level(1_280, 720), 40);

@@ -1,28 +1,23 @@
-//! Sample entries: one box that names the codec and holds its configuration record.
-//!
-//! Not here: the records' contents (`record`).
+//! Sample entries: the box that names the codec and contains its configuration record.
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 
+use super::Fmp4Error;
 use super::boxes::BoxWriter;
-use super::{Fmp4Error, record};
 use crate::codec::aac::ASC_BYTES_MAX;
+use crate::codec::h264::{AVCC_PPS_MAX, AVCC_SPS_MAX, H264Config};
+use crate::codec::h265::H265Config;
+use crate::codec::vp9::Vp9Config;
 use crate::codec::{Codec, CodecError, PixelAspect, Resolution};
 
-/// The sample entry of `codec`, a whole box.
+/// The complete sample entry box of `codec`.
 pub(super) fn sample_entry(codec: &Codec) -> Result<BytesMut, Fmp4Error> {
     let shape = |size| (size, codec.pixels());
     Ok(match codec {
-        Codec::H264(config) => {
-            visual(b"avc1", shape(config.resolution), b"avcC", &record::avcc(config)?)
-        }
-        Codec::H265(config) => {
-            visual(b"hvc1", shape(config.resolution), b"hvcC", &record::hvcc(config)?)
-        }
+        Codec::H264(config) => visual(b"avc1", shape(config.resolution), b"avcC", &avcc(config)?),
+        Codec::H265(config) => visual(b"hvc1", shape(config.resolution), b"hvcC", &hvcc(config)?),
         Codec::Av1(config) => visual(b"av01", shape(config.resolution), b"av1C", &config.to_av1c()),
-        Codec::Vp9(config) => {
-            visual(b"vp09", shape(config.resolution), b"vpcC", &record::vpcc(config))
-        }
+        Codec::Vp9(config) => visual(b"vp09", shape(config.resolution), b"vpcC", &vpcc(config)),
         Codec::Aac(config) => {
             let length = config.asc.len();
             let specific = u32::try_from(length).ok().filter(|_| length <= ASC_BYTES_MAX);
@@ -39,6 +34,43 @@ pub(super) fn sample_entry(codec: &Codec) -> Result<BytesMut, Fmp4Error> {
         }),
         Codec::Vp8(_) => return Err(Fmp4Error::Codec(codec.name())),
     })
+}
+
+/// Maximum parameter sets of one kind in an `hvcC`: the count has 16 bits.
+const HVCC_SETS_MAX: usize = 65_535;
+/// Maximum size of a parameter set: the length has 16 bits.
+const SET_BYTES_MAX: usize = 65_535;
+
+/// Checks that the sets fit a record with room for `max`.
+fn check_sets(sets: &[Bytes], max: usize) -> Result<(), CodecError> {
+    let invalid = |what, value: usize| Err(CodecError::Invalid { what, value: value as u64 });
+    if sets.len() > max {
+        return invalid("number of parameter sets", sets.len());
+    }
+    match sets.iter().find(|set| set.len() > SET_BYTES_MAX) {
+        Some(set) => invalid("length of a parameter set", set.len()),
+        None => Ok(()),
+    }
+}
+
+/// `avcC` (ISO/IEC 14496-15 §5.3.3.1).
+fn avcc(config: &H264Config) -> Result<Vec<u8>, CodecError> {
+    check_sets(&config.sps, AVCC_SPS_MAX)?;
+    check_sets(&config.pps, AVCC_PPS_MAX)?;
+    Ok(config.to_avcc())
+}
+
+/// `hvcC` (ISO/IEC 14496-15 §8.3.3.1).
+fn hvcc(config: &H265Config) -> Result<Vec<u8>, CodecError> {
+    for sets in [&config.vps, &config.sps, &config.pps] {
+        check_sets(sets, HVCC_SETS_MAX)?;
+    }
+    Ok(config.to_hvcc())
+}
+
+/// `vpcC`, which is a full box of version 1.
+fn vpcc(config: &Vp9Config) -> Vec<u8> {
+    [&[1, 0, 0, 0], config.to_vpcc().as_slice()].concat()
 }
 
 /// `VisualSampleEntry` (ISO/IEC 14496-12 §12.1.3).
@@ -58,12 +90,12 @@ fn visual(
         w.u32(0x0048_0000); // 72 dpi
         w.u32(0x0048_0000);
         w.u32(0);
-        w.u16(1); // a frame a sample
+        w.u16(1); // frames per sample
         w.zeros(32); // compressor name
         w.u16(24); // depth
         w.u16(0xffff);
         w.boxed(record, |w| w.bytes(body));
-        // Browsers that decode in hardware do not look for it in the bitstream.
+        // Browsers that decode in hardware ignore the bitstream's pixel aspect ratio.
         if let Some(pixels) = pixels {
             w.boxed(b"pasp", |w| {
                 w.u32(pixels.width.into());
@@ -87,7 +119,7 @@ fn audio(
         w.u16(1); // data reference
         w.zeros(8);
         w.u16(u16::from(channels));
-        w.u16(16); // bits a sample
+        w.u16(16); // bits per sample
         w.zeros(4);
         // 16.16; a rate above 65535 Hz is written as 0 and read from the record.
         w.u32(u16::try_from(rate).map_or(0, |rate| u32::from(rate) << 16));
@@ -107,20 +139,20 @@ mod esds {
     pub(super) const STREAM_AUDIO: u8 = 5 << 2 | 1;
     /// The `SLConfigDescriptor` that ISO/IEC 14496-14 prescribes.
     pub(super) const SL_MP4: u8 = 2;
-    /// Bytes of a tag with a length of four bytes.
+    /// Size of a tag and its four-byte length.
     pub(super) const HEAD: u32 = 5;
 }
 
 fn elementary_stream_descriptor(w: &mut BoxWriter, asc: &[u8], specific: u32) {
     let decoder = 13 + esds::HEAD + specific;
     descriptor(w, esds::ES, 3 + esds::HEAD + decoder + esds::HEAD + 1);
-    w.u16(0); // ES_ID: the track's number stands in
+    w.u16(0); // ES_ID: the track id is used instead
     w.u8(0);
     descriptor(w, esds::DECODER_CONFIG, decoder);
     w.u8(esds::OBJECT_TYPE_MPEG4_AUDIO);
     w.u8(esds::STREAM_AUDIO);
     w.zeros(3); // buffer size
-    w.zeros(8); // maximum and average bit rate: unknown
+    w.zeros(8); // maximum and average bitrate: unknown
     descriptor(w, esds::DECODER_SPECIFIC, specific);
     w.bytes(asc);
     descriptor(w, esds::SL_CONFIG, 1);

@@ -1,47 +1,46 @@
-//! The demultiplexer: packets in, elementary streams and their PES out.
+//! The demultiplexer: transport packets in, elementary streams and their PES out.
 //!
-//! Call [`Demuxer::push`] with bytes as they come (any cut), then [`Demuxer::poll`] until it gives
-//! nothing. What waits to be polled is never more than what the last pushes carried, and what is
-//! kept beyond that is bounded by [`DemuxOptions`].
-//!
-//! Of several programs the first that has media is taken, in the order in which they are listed. Not here: what a PES
-//! contains (`codec`), gaps and jumps of the times (the publisher mends them).
+//! Call [`Demuxer::push`] with bytes cut anywhere, then [`Demuxer::poll`] until it returns `None`.
+//! Queued events hold only what was pushed since the last poll; [`DemuxOptions`] bounds all other
+//! buffering. Of several programs, the first one in the PAT that has media is selected.
 
 use std::collections::VecDeque;
 
 use super::continuity::{Continuity, Order};
-use super::event::{DemuxOptions, Event, LostReason};
+use super::event::{DemuxOptions, Event, LostReason, Pes};
 use super::packet::Packet;
-use super::pes::{Assembler, Chunk, Pes, RawPes};
+use super::pes::{Assembler, Chunk, RawPes};
 use super::psi::{self, Elementary, PROGRAMS_MAX, Pat, Pmt, Program, SectionBuffer};
-use super::{PACKET_BYTES, PID_FIRST, PID_NULL, PID_PAT, SYNC_BYTE, StreamCodec};
+use super::{PACKET_BYTES, PID_FIRST, PID_NULL, PID_PAT, SYNC_BYTE, StreamCodec, StreamFormat};
 use crate::language::Language;
 use crate::time::widen;
 
-/// Packets are found again where two sync bytes stand a packet apart.
-const HUNT_BYTES: usize = 2 * PACKET_BYTES;
-/// Bits of a PES's times.
+/// Bytes needed to resynchronize: two sync bytes one packet apart.
+const RESYNC_BYTES: usize = 2 * PACKET_BYTES;
+/// Width of PES timestamps.
 const TIME_BITS: u32 = 33;
-/// Sections of a PAT that are kept.
+/// Maximum PAT sections retained.
 const PAT_SECTIONS_MAX: usize = 8;
-/// Streams that are not carried and have been reported.
+/// Maximum number of unsupported streams reported.
 const REPORTED_MAX: usize = 256;
 
 /// A demultiplexer of one transport stream.
 #[derive(Debug)]
 pub struct Demuxer {
     options: DemuxOptions,
-    /// The beginning of a packet, or bytes to search.
+    /// See [`Self::with_all_formats`].
+    all_formats: bool,
+    /// A partial packet, or bytes to search for sync.
     carry: Vec<u8>,
     synced: bool,
     pids: Vec<PidState>,
     pat: Vec<Pat>,
-    /// The program taken, with its streams.
+    /// The selected program.
     selected: Option<Pmt>,
-    /// Programs of the list whose streams have been told.
-    told: Vec<u16>,
+    /// Programs of the current PAT whose PMT has been seen.
+    seen_pmts: Vec<u16>,
     reported: Vec<(u16, u8)>,
-    /// The last decoding time of any track.
+    /// The last DTS of any track.
     reference: Option<i64>,
     buffered: usize,
     events: VecDeque<Event>,
@@ -57,7 +56,7 @@ struct PidState {
 #[derive(Debug)]
 enum Role {
     Table(SectionBuffer),
-    Media { codec: StreamCodec, assembler: Assembler, scrambled: bool },
+    Media { format: StreamFormat, assembler: Assembler, scrambled: bool },
 }
 
 impl PidState {
@@ -66,36 +65,27 @@ impl PidState {
         Self { pid, continuity: Continuity::default(), role }
     }
 
-    fn media(pid: u16, codec: StreamCodec) -> Self {
+    fn media(pid: u16, format: StreamFormat) -> Self {
         let role =
-            Role::Media { codec, assembler: Assembler::new(codec.is_video()), scrambled: false };
+            Role::Media { format, assembler: Assembler::new(format.is_video()), scrambled: false };
         Self { pid, continuity: Continuity::default(), role }
-    }
-
-    /// Drops what is under way. False when nothing was.
-    fn damage(&mut self) -> bool {
-        match &mut self.role {
-            Role::Table(sections) => {
-                sections.reset();
-                false
-            }
-            Role::Media { assembler, .. } => assembler.damage(),
-        }
     }
 }
 
 impl Demuxer {
-    /// A demultiplexer that has seen nothing.
+    /// Creates a demultiplexer for the formats of [`StreamCodec`], which reports them as
+    /// [`Event::Track`].
     #[must_use]
     pub fn new(options: DemuxOptions) -> Self {
         Self {
             options,
-            carry: Vec::with_capacity(HUNT_BYTES),
+            all_formats: false,
+            carry: Vec::with_capacity(RESYNC_BYTES),
             synced: true,
             pids: vec![PidState::table(PID_PAT)],
             pat: Vec::new(),
             selected: None,
-            told: Vec::new(),
+            seen_pmts: Vec::new(),
             reported: Vec::new(),
             reference: None,
             buffered: 0,
@@ -103,7 +93,14 @@ impl Demuxer {
         }
     }
 
-    /// Takes bytes of the stream, cut anywhere. Poll afterwards.
+    /// Creates a demultiplexer for every [`StreamFormat`], which reports streams as
+    /// [`Event::Stream`] and [`Event::Data`].
+    #[must_use]
+    pub fn with_all_formats(options: DemuxOptions) -> Self {
+        Self { all_formats: true, ..Self::new(options) }
+    }
+
+    /// Adds bytes of the stream, cut anywhere. Poll afterwards.
     pub fn push(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             if self.synced && self.carry.is_empty() {
@@ -120,28 +117,28 @@ impl Demuxer {
                     return;
                 }
             }
-            let want = if self.synced { PACKET_BYTES } else { HUNT_BYTES };
+            let want = if self.synced { PACKET_BYTES } else { RESYNC_BYTES };
             let room = want.saturating_sub(self.carry.len()).min(bytes.len());
-            let (taken, rest) = bytes.split_at(room);
-            self.carry.extend_from_slice(taken);
+            let (head, rest) = bytes.split_at(room);
+            self.carry.extend_from_slice(head);
             bytes = rest;
             self.drain_carry();
         }
     }
 
-    /// The next thing found.
+    /// The next event.
     pub fn poll(&mut self) -> Option<Event> {
         self.events.pop_front()
     }
 
-    /// The stream has ended: gives out the PES that only a next one would have ended.
+    /// Flushes the pending PES at the end of the stream.
     pub fn finish(&mut self) {
         for index in 0..self.pids.len() {
             self.with_assembler(index, |assembler, out| assembler.finish(out));
         }
     }
 
-    /// Bytes of the PES under way.
+    /// Total size of the pending PES.
     #[must_use]
     pub fn buffered(&self) -> usize {
         self.buffered
@@ -156,7 +153,7 @@ impl Demuxer {
         self.events.push_back(Event::Lost { pid, reason });
     }
 
-    /// Reads the packet that the carried bytes have come to, or searches them for one.
+    /// Processes the packet in `carry` once it is complete, or searches `carry` for sync.
     fn drain_carry(&mut self) {
         if self.synced {
             let Some(&packet) = self.carry.first_chunk::<PACKET_BYTES>() else { return };
@@ -180,7 +177,7 @@ impl Demuxer {
                     self.drain_carry();
                 }
             }
-            None if self.carry.len() >= HUNT_BYTES => self.skip(PACKET_BYTES),
+            None if self.carry.len() >= RESYNC_BYTES => self.skip(PACKET_BYTES),
             None => {}
         }
     }
@@ -202,8 +199,8 @@ impl Demuxer {
         let pid = Some(packet.pid);
         let Some(state) = self.pids.get_mut(index) else { return };
         if packet.error {
-            // Its counter may be wrong too: the next packet of the PID is taken as it comes.
-            state.continuity.forget();
+            // The counter may be corrupt too.
+            state.continuity.reset();
             self.damage(index);
             return self.lost(pid, LostReason::TransportError);
         }
@@ -244,15 +241,19 @@ impl Demuxer {
         }
     }
 
+    /// Drops a PID's partial section or frame.
     fn damage(&mut self, index: usize) {
         let Some(state) = self.pids.get_mut(index) else { return };
-        if let Role::Media { assembler, .. } = &state.role {
-            self.buffered = self.buffered.saturating_sub(assembler.len());
+        match &mut state.role {
+            Role::Table(sections) => sections.reset(),
+            Role::Media { assembler, .. } => {
+                self.buffered = self.buffered.saturating_sub(assembler.len());
+                assembler.skip_frame();
+            }
         }
-        state.damage();
     }
 
-    /// Lets a track's assembler work, keeps account of its bytes and gives out what it gives.
+    /// Runs `work` on a track's assembler, queues its output and updates `buffered`.
     fn with_assembler(
         &mut self,
         index: usize,
@@ -291,7 +292,7 @@ impl Demuxer {
         if self.pat.contains(&pat) {
             return;
         }
-        self.told.clear();
+        self.seen_pmts.clear();
         let last = pat.last_section;
         self.pat.retain(|known| known.section != pat.section && known.section <= last);
         if self.pat.len() < PAT_SECTIONS_MAX {
@@ -311,38 +312,44 @@ impl Demuxer {
             !table || state.pid == PID_PAT || wanted.contains(&state.pid)
         });
         for pid in wanted {
-            let taken = self.pids.iter().any(|state| state.pid == pid);
-            if !taken && (PID_FIRST..PID_NULL).contains(&pid) {
+            let in_use = self.pids.iter().any(|state| state.pid == pid);
+            if !in_use && (PID_FIRST..PID_NULL).contains(&pid) {
                 self.pids.push(PidState::table(pid));
             }
         }
     }
 
-    fn program_map(&mut self, pid: u16, pmt: Pmt) {
+    fn program_map(&mut self, pid: u16, mut pmt: Pmt) {
+        if !self.all_formats {
+            for stream in &mut pmt.streams {
+                stream.format =
+                    stream.format.and_then(|format| StreamCodec::of(format).map(|_| format));
+            }
+        }
         let listed = self.programs().any(|p| p.number == pmt.program && p.pmt_pid == pid);
-        let other = self.selected.as_ref().is_some_and(|taken| taken.program != pmt.program);
+        let other = self.selected.as_ref().is_some_and(|selected| selected.program != pmt.program);
         if !listed || other || self.selected.as_ref() == Some(&pmt) {
             return;
         }
-        if !self.told.contains(&pmt.program) {
+        if !self.seen_pmts.contains(&pmt.program) {
             let mut before = self.programs().take_while(|program| program.number != pmt.program);
-            let waits = before.any(|program| !self.told.contains(&program.number));
+            let waits = before.any(|program| !self.seen_pmts.contains(&program.number));
             drop(before);
-            self.told.push(pmt.program);
-            // If it comes again, it has waited long enough for those before it.
+            self.seen_pmts.push(pmt.program);
+            // Wait for the PMTs of earlier programs, but only until this one repeats.
             if waits && self.selected.is_none() {
                 return;
             }
         }
         for stream in &pmt.streams {
-            let Elementary { pid, stream_type, codec, .. } = *stream;
+            let Elementary { pid, stream_type, format, .. } = *stream;
             let known = self.reported.contains(&(pid, stream_type));
-            if let Err(name) = codec
+            if let Err(name) = format
                 && !known
                 && self.reported.len() < REPORTED_MAX
             {
                 self.reported.push((pid, stream_type));
-                self.events.push_back(match psi::is_data(name) {
+                self.events.push_back(match self.all_formats && psi::is_data(name) {
                     true => Event::Data { pid, name },
                     false => Event::Unsupported { pid, stream_type, name },
                 });
@@ -353,36 +360,39 @@ impl Demuxer {
         self.selected = media.then_some(pmt);
     }
 
-    /// Makes the tracks those of the list: ends the others, begins the new ones.
+    /// Ends the tracks that are not in `streams` and starts the new ones.
     fn set_streams(&mut self, streams: &[Elementary]) {
-        let wanted: Vec<(u16, StreamCodec)> = streams
+        let wanted: Vec<(u16, StreamFormat)> = streams
             .iter()
-            .filter_map(|stream| stream.codec.ok().map(|codec| (stream.pid, codec)))
+            .filter_map(|stream| stream.format.ok().map(|format| (stream.pid, format)))
             .filter(|(pid, _)| (PID_FIRST..PID_NULL).contains(pid))
             .collect();
         let (events, buffered) = (&mut self.events, &mut self.buffered);
         self.pids.retain(|state| match &state.role {
-            Role::Media { codec, assembler, .. } if !wanted.contains(&(state.pid, *codec)) => {
+            Role::Media { format, assembler, .. } if !wanted.contains(&(state.pid, *format)) => {
                 *buffered = buffered.saturating_sub(assembler.len());
                 events.push_back(Event::TrackEnded { pid: state.pid });
                 false
             }
             _ => true,
         });
-        for (pid, codec) in wanted {
+        for (pid, format) in wanted {
             if !self.pids.iter().any(|state| state.pid == pid) {
-                self.pids.push(PidState::media(pid, codec));
+                self.pids.push(PidState::media(pid, format));
                 let stream = streams.iter().find(|stream| stream.pid == pid);
                 let language = stream.and_then(|stream| stream.language);
                 let language =
                     language.and_then(|code| Language::parse(str::from_utf8(&code).ok()?));
-                self.events.push_back(Event::Track { pid, codec, language });
+                self.events.push_back(match StreamCodec::of(format) {
+                    Ok(codec) if !self.all_formats => Event::Track { pid, codec },
+                    _ => Event::Stream { pid, format, language },
+                });
             }
         }
     }
 }
 
-/// A table in force.
+/// A currently applicable table.
 #[derive(Debug)]
 enum Table {
     Pat(Pat),
@@ -399,8 +409,8 @@ impl Table {
     }
 }
 
-/// A PES with its times widened: nearest to the last decoding time of any track, so that all
-/// tracks wrap together.
+/// Unwraps a PES's timestamps relative to the last DTS of any track, so that all tracks wrap
+/// together.
 fn widened(pid: u16, raw: RawPes, reference: &mut Option<i64>) -> Pes {
     let dts = raw.dts.map(|dts| widen(dts, TIME_BITS, *reference));
     *reference = dts.or(*reference);

@@ -1,5 +1,4 @@
-//! The multiplexer and the demultiplexer against each other, and the demultiplexer against losses
-//! and tables of every kind.
+//! Round trips through the multiplexer and the demultiplexer, packet loss, and program tables.
 
 mod hostile;
 
@@ -8,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use super::mux::DECODING_LEAD_TICKS;
 use super::{
     CHUNK_BYTES, DemuxOptions, Demuxer, Event, LostReason, MuxError, Muxer, OpusUnits,
-    PACKET_BYTES, Pes, StreamCodec, TIME_OFFSET_TICKS,
+    PACKET_BYTES, Pes, StreamCodec, StreamFormat, TIME_OFFSET_TICKS,
 };
 use crate::codec::aac::AacConfig;
 use crate::codec::h264::H264Config;
@@ -27,7 +26,7 @@ const VIDEO_PID: u16 = 0x100;
 const AUDIO_PID: u16 = 0x101;
 
 fn track(pid: u16, codec: StreamCodec) -> Event {
-    Event::Track { pid, codec, language: None }
+    Event::Track { pid, codec }
 }
 
 fn config(codec: Codec, hz: u32) -> TrackConfig {
@@ -125,7 +124,14 @@ fn drain(demuxer: &mut Demuxer) -> Vec<Event> {
 }
 
 fn demux(bytes: &[u8], cut: usize) -> Vec<Event> {
-    let mut demuxer = Demuxer::new(DemuxOptions::default());
+    run(Demuxer::new(DemuxOptions::default()), bytes, cut)
+}
+
+fn demux_all_formats(bytes: &[u8]) -> Vec<Event> {
+    run(Demuxer::with_all_formats(DemuxOptions::default()), bytes, PACKET_BYTES)
+}
+
+fn run(mut demuxer: Demuxer, bytes: &[u8], cut: usize) -> Vec<Event> {
     let mut events = Vec::new();
     for chunk in bytes.chunks(cut) {
         demuxer.push(chunk);
@@ -151,8 +157,8 @@ fn lost(events: &[Event]) -> Vec<(Option<u16>, LostReason)> {
     events.iter().filter_map(of).collect()
 }
 
-/// Forty frames of video of growing size, two of audio for each.
-fn show(start: i64) -> Vec<(usize, Frame)> {
+/// Forty video frames of growing size, each with two audio frames.
+fn sample_frames(start: i64) -> Vec<(usize, Frame)> {
     let mut frames = Vec::new();
     for index in 0..40i64 {
         let dts = start + index * 3_000;
@@ -168,27 +174,27 @@ fn show(start: i64) -> Vec<(usize, Frame)> {
 }
 
 #[test]
-fn what_is_multiplexed_demultiplexes_to_the_same_frames_however_it_is_cut() {
-    let frames = show(500);
+fn frames_round_trip_with_any_chunk_size() {
+    let frames = sample_frames(500);
     let bytes = mux(&[h264(), aac()], &frames);
     for cut in [1, 187, 188, 189, 377, CHUNK_BYTES, bytes.len()] {
         let events = demux(&bytes, cut);
         assert_eq!(events[0], track(VIDEO_PID, StreamCodec::H264));
         assert_eq!(events[1], track(AUDIO_PID, StreamCodec::AacAdts));
         assert_eq!(lost(&events), []);
-        let given = pes(&events, VIDEO_PID);
+        let received = pes(&events, VIDEO_PID);
         let sent: Vec<_> = frames.iter().filter(|(track, _)| *track == 0).collect();
-        assert_eq!(given.len(), sent.len(), "cut {cut}");
-        for (pes, (_, frame)) in given.into_iter().zip(sent) {
+        assert_eq!(received.len(), sent.len(), "cut {cut}");
+        for (pes, (_, frame)) in received.into_iter().zip(sent) {
             assert_eq!(pes.pts, Some(frame.pts.ticks() + TIME_OFFSET_TICKS));
             assert_eq!(pes.dts, Some(frame.dts.ticks() + TIME_OFFSET_TICKS - DECODING_LEAD_TICKS));
             assert_eq!(pes.data, annex_b(frame));
             assert_eq!(pes.random_access, frame.keyframe);
         }
-        let given = pes(&events, AUDIO_PID);
+        let received = pes(&events, AUDIO_PID);
         let sent: Vec<_> = frames.iter().filter(|(track, _)| *track == 1).collect();
-        assert_eq!(given.len(), sent.len());
-        for (pes, (_, frame)) in given.into_iter().zip(sent) {
+        assert_eq!(received.len(), sent.len());
+        for (pes, (_, frame)) in received.into_iter().zip(sent) {
             let want = frame.pts.to_rate(ClockRate::VIDEO).ticks() + TIME_OFFSET_TICKS;
             assert_eq!(pes.pts, Some(want));
             let length = frame.payload.len() + 7;
@@ -206,18 +212,18 @@ fn every_size_of_frame_survives_the_packets() {
     let frames: Vec<_> =
         (1..800).map(|size| (0, video(size as i64 * 3_000, 0, false, size))).collect();
     let events = demux(&mux(&[h264()], &frames), CHUNK_BYTES);
-    let given = pes(&events, VIDEO_PID);
-    assert_eq!(given.len(), frames.len());
-    assert!(given.iter().zip(&frames).all(|(pes, (_, frame))| pes.data == annex_b(frame)));
+    let received = pes(&events, VIDEO_PID);
+    assert_eq!(received.len(), frames.len());
+    assert!(received.iter().zip(&frames).all(|(pes, (_, frame))| pes.data == annex_b(frame)));
 }
 
 #[test]
-fn a_frame_is_given_out_with_its_last_packet() {
+fn a_frame_is_emitted_with_its_last_packet() {
     let config = h264();
     let mut muxer = Muxer::new([&config]).unwrap();
     let mut demuxer = Demuxer::new(DemuxOptions::default());
     let mut late = 0;
-    // Frames beyond 64 KiB have no length; their end shows by the stuffing alone.
+    // Frames above 64 KiB have no length; only stuffing marks their end.
     for index in 0..60i64 {
         let size = if index % 2 == 0 { 500 } else { 70_000 + index as usize };
         let mut bytes = BytesMut::new();
@@ -233,7 +239,7 @@ fn a_frame_is_given_out_with_its_last_packet() {
 }
 
 #[test]
-fn a_program_that_changes_says_so_by_its_version() {
+fn changing_the_program_increments_the_pmt_version() {
     let mut muxer = Muxer::new([&aac()]).unwrap();
     let versions = [0, 1, 2].map(|_| {
         let mut out = BytesMut::new();
@@ -255,9 +261,9 @@ fn opus_keeps_its_packets_and_channels() {
     let events = demux(&mux(&[config], &frames), CHUNK_BYTES);
     let codec = StreamCodec::Opus { channels: 2 };
     assert_eq!(events[0], track(VIDEO_PID, codec));
-    let given = pes(&events, VIDEO_PID);
-    assert_eq!(given.len(), 4);
-    for (pes, (_, frame)) in given.into_iter().zip(&frames) {
+    let received = pes(&events, VIDEO_PID);
+    assert_eq!(received.len(), 4);
+    for (pes, (_, frame)) in received.into_iter().zip(&frames) {
         let units: Vec<_> = OpusUnits::new(pes.data.clone()).collect();
         assert_eq!(units, [Ok(frame.payload.clone())]);
     }
@@ -279,16 +285,16 @@ fn h265_begins_keyframes_with_delimiter_and_parameter_sets() {
 }
 
 #[test]
-fn times_run_on_across_the_wrap_on_all_tracks_together() {
-    let frames = show(WRAP - 60_000);
+fn timestamps_of_all_tracks_unwrap_together() {
+    let frames = sample_frames(WRAP - 60_000);
     let events = demux(&mux(&[h264(), aac()], &frames), CHUNK_BYTES);
     for (pid, track) in [(VIDEO_PID, 0), (AUDIO_PID, 1)] {
         let sent = frames.iter().filter(|(of, _)| *of == track);
         let want: Vec<_> = sent
             .map(|(_, frame)| Some(frame.pts.to_rate(ClockRate::VIDEO).ticks() + TIME_OFFSET_TICKS))
             .collect();
-        let given: Vec<_> = pes(&events, pid).iter().map(|pes| pes.pts).collect();
-        assert_eq!(given, want);
+        let received: Vec<_> = pes(&events, pid).iter().map(|pes| pes.pts).collect();
+        assert_eq!(received, want);
         assert!(want.last().unwrap().unwrap() > WRAP);
     }
 }
@@ -304,7 +310,7 @@ fn a_track_that_begins_before_the_first_time_wraps_below_zero() {
     assert_eq!(pes(&events, AUDIO_PID)[0].pts, Some(-5));
 }
 
-/// The index of the packets of a PID, in order.
+/// The indices of a PID's packets.
 fn packets_of(bytes: &[u8], pid: u16) -> Vec<usize> {
     let is = |packet: &[u8]| u16::from_be_bytes([packet[1] & 0x1f, packet[2]]) == pid;
     let packets = bytes.chunks(PACKET_BYTES).enumerate();
@@ -323,16 +329,16 @@ fn a_lost_packet_costs_the_pes_it_belonged_to_and_no_other() {
     let whole: Vec<_> = demux(&bytes, CHUNK_BYTES);
     for index in packets_of(&bytes, VIDEO_PID) {
         let events = demux(&without(&bytes, index), CHUNK_BYTES);
-        let given = pes(&events, VIDEO_PID);
-        assert_eq!(given.len(), 3, "without packet {index}");
-        assert!(given.iter().all(|pes| pes_among(pes, &whole)), "without packet {index}");
+        let received = pes(&events, VIDEO_PID);
+        assert_eq!(received.len(), 3, "without packet {index}");
+        assert!(received.iter().all(|pes| pes_among(pes, &whole)), "without packet {index}");
         let last = *packets_of(&bytes, VIDEO_PID).last().unwrap();
         let first = packets_of(&bytes, VIDEO_PID)[0];
         match index {
             _ if index == last => {
                 assert_eq!(lost(&events), [(Some(VIDEO_PID), LostReason::Truncated)]);
             }
-            // Nothing came before, so nothing is known to be missing.
+            // The loss of the very first packet cannot be detected.
             _ if index == first => assert_eq!(lost(&events), []),
             _ => assert!(lost(&events).contains(&(Some(VIDEO_PID), LostReason::Continuity))),
         }
@@ -351,7 +357,7 @@ fn a_repeated_packet_is_ignored_and_sixteen_lost_are_noticed() {
     let twice: Vec<u8> =
         bytes.chunks(PACKET_BYTES).flat_map(|packet| [packet, packet].concat()).collect();
     assert_eq!(pes(&demux(&twice, CHUNK_BYTES), VIDEO_PID), pes(&whole, VIDEO_PID));
-    // Sixteen packets less leave the counter as it was.
+    // Losing sixteen packets wraps the counter.
     let gone = packets_of(&bytes, VIDEO_PID)[5..21].to_vec();
     let packets = bytes.chunks(PACKET_BYTES).enumerate();
     let rest: Vec<u8> = packets
@@ -367,19 +373,19 @@ fn a_repeated_packet_is_ignored_and_sixteen_lost_are_noticed() {
 }
 
 #[test]
-fn bytes_between_packets_are_passed_over() {
-    let frames = show(0);
+fn garbage_between_packets_is_skipped() {
+    let frames = sample_frames(0);
     let bytes = mux(&[h264(), aac()], &frames);
-    let mut spoilt = bytes.to_vec();
-    let noise: Vec<u8> = (0..1_000u32).map(|i| if i % 3 == 0 { 0x47 } else { i as u8 }).collect();
+    let mut corrupt = bytes.to_vec();
+    let garbage: Vec<u8> = (0..1_000u32).map(|i| if i % 3 == 0 { 0x47 } else { i as u8 }).collect();
     let at = 50 * PACKET_BYTES;
-    spoilt.splice(at..at, noise);
+    corrupt.splice(at..at, garbage);
     for cut in [1, 188, CHUNK_BYTES] {
-        let events = demux(&spoilt, cut);
+        let events = demux(&corrupt, cut);
         let (pid, reason) = (None, LostReason::Sync);
         assert!(lost(&events).contains(&(pid, reason)), "cut {cut}");
-        let given = pes(&events, VIDEO_PID).len() + pes(&events, AUDIO_PID).len();
-        assert!(given >= frames.len() - 3, "cut {cut}: {given} of {}", frames.len());
+        let received = pes(&events, VIDEO_PID).len() + pes(&events, AUDIO_PID).len();
+        assert!(received >= frames.len() - 3, "cut {cut}: {received} of {}", frames.len());
     }
     let mut late = vec![0u8; 777];
     late.extend_from_slice(&bytes);
@@ -405,11 +411,11 @@ fn marked_and_encrypted_packets_are_dropped_and_reported() {
 }
 
 #[test]
-fn a_table_with_a_wrong_crc_is_not_believed() {
+fn a_table_with_a_wrong_crc_is_rejected() {
     let bytes = mux(&[h264()], &[(0, video(0, 0, true, 100))]);
-    let mut spoilt = bytes.to_vec();
-    spoilt[PACKET_BYTES + 20] ^= 1;
-    let events = demux(&spoilt, CHUNK_BYTES);
+    let mut corrupt = bytes.to_vec();
+    corrupt[PACKET_BYTES + 20] ^= 1;
+    let events = demux(&corrupt, CHUNK_BYTES);
     assert_eq!(events, [Event::Lost { pid: Some(0x1000), reason: LostReason::Table }]);
 }
 
@@ -425,7 +431,7 @@ fn a_new_program_map_ends_and_begins_tracks() {
     assert_eq!(pes(&events, VIDEO_PID).len(), 2);
 }
 
-/// A packet with one section: the table's number, its extension and its body.
+/// A packet with one section: table id, extension and body.
 fn table(pid: u16, id: u8, extension: u16, body: &[u8]) -> Vec<u8> {
     let mut section = vec![id];
     section.extend((0xb000 | (9 + body.len()) as u16).to_be_bytes());
@@ -440,7 +446,7 @@ fn table(pid: u16, id: u8, extension: u16, body: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn the_first_program_with_media_is_taken_and_other_codecs_are_named() {
+fn the_first_program_with_media_is_selected_and_other_codecs_are_named() {
     let mut bytes = table(0, 0, 1, &[0, 0, 0xe0, 0x10, 0, 1, 0xe0, 0x20, 0, 2, 0xe0, 0x21]);
     let none = [0xff, 0xff, 0xf0, 0, 0x86, 0xe0, 0x41, 0xf0, 0, 0x02, 0xe0, 0x42, 0xf0, 0];
     let media = [
@@ -451,19 +457,20 @@ fn the_first_program_with_media_is_taken_and_other_codecs_are_named() {
     bytes.extend(table(0x21, 2, 2, &media));
     let unsupported = |pid, stream_type, name| Event::Unsupported { pid, stream_type, name };
     assert_eq!(
-        demux(&bytes, 188),
+        demux_all_formats(&bytes),
         [
             Event::Data { pid: 0x41, name: "SCTE-35" },
             unsupported(0x42, 0x02, "MPEG-2 video"),
             unsupported(0x50, 0x82, "DTS"),
             unsupported(0x52, 0x1c, "raw MPEG-4 audio"),
-            track(0x51, StreamCodec::H264),
+            Event::Stream { pid: 0x51, format: StreamFormat::H264, language: None },
         ]
     );
+    assert_eq!(demux(&bytes, 188)[0], unsupported(0x41, 0x86, "SCTE-35"));
 }
 
 #[test]
-fn audio_that_the_node_converts_is_told_with_its_language() {
+fn mpeg_audio_and_latm_are_announced_with_their_language_on_request() {
     let mut bytes = table(0, 0, 1, &[0, 1, 0xe0, 0x20]);
     let german = [0x0a, 4, b'g', b'e', b'r', 0];
     let unknown = [0x0a, 4, b'u', b'n', b'd', 0];
@@ -476,22 +483,29 @@ fn audio_that_the_node_converts_is_told_with_its_language() {
     bytes.extend(table(0x20, 2, 1, &streams.concat()));
     let language = crate::language::Language::parse("de");
     assert_eq!(
+        demux_all_formats(&bytes),
+        [
+            Event::Stream { pid: 0x51, format: StreamFormat::MpegAudio, language },
+            Event::Stream { pid: 0x52, format: StreamFormat::AacLatm, language: None }
+        ]
+    );
+    assert_eq!(
         demux(&bytes, 188),
         [
-            Event::Track { pid: 0x51, codec: StreamCodec::MpegAudio, language },
-            track(0x52, StreamCodec::AacLatm),
+            Event::Unsupported { pid: 0x51, stream_type: 0x03, name: "MPEG audio" },
+            Event::Unsupported { pid: 0x52, stream_type: 0x11, name: "AAC in LATM" },
         ]
     );
 }
 
 #[test]
-fn of_two_programs_with_media_the_first_of_the_list_is_taken_whichever_comes_first() {
+fn the_first_program_of_the_pat_is_selected_in_any_pmt_order() {
     let list = table(0, 0, 1, &[0, 1, 0xe0, 0x20, 0, 2, 0xe0, 0x21]);
     let one = table(0x20, 2, 1, &[0xe0, 0x51, 0xf0, 0, 0x1b, 0xe0, 0x51, 0xf0, 0]);
     let mut two = table(0x21, 2, 2, &[0xe0, 0x52, 0xf0, 0, 0x1b, 0xe0, 0x52, 0xf0, 0]);
     let track = |pid| track(pid, StreamCodec::H264);
     assert_eq!(demux(&[&list[..], &two, &one].concat(), 188), [track(0x51)]);
-    // The first may never say what it has.
+    // The first program's PMT may never arrive.
     assert_eq!(demux(&[&list[..], &two].concat(), 188), []);
     let again = two.clone();
     two[3] += 1;
@@ -499,7 +513,7 @@ fn of_two_programs_with_media_the_first_of_the_list_is_taken_whichever_comes_fir
 }
 
 #[test]
-fn what_cannot_be_multiplexed_is_an_error_and_writes_nothing() {
+fn invalid_input_to_the_muxer_is_an_error_and_writes_nothing() {
     let vp8 = config(Codec::Vp8(Vp8Config { resolution: SIZE }), 90_000);
     assert_eq!(Muxer::new([&vp8]).err(), Some(MuxError::Codec("vp8")));
     assert_eq!(Muxer::new([]).err(), Some(MuxError::Tracks(0)));
@@ -534,7 +548,7 @@ fn tables_come_before_keyframes_and_often_enough() {
 }
 
 #[test]
-fn a_jump_of_the_clock_is_announced() {
+fn a_clock_jump_sets_the_discontinuity_indicator() {
     let times = [0, 3_000, 6_000, 200_000, 203_000, 10];
     let frames: Vec<_> = times.iter().map(|&dts| (0, video(dts, 0, false, 50))).collect();
     let bytes = mux(&[h264()], &frames);
@@ -548,7 +562,7 @@ fn a_jump_of_the_clock_is_announced() {
 }
 
 #[test]
-fn a_picture_shown_before_its_decoding_on_the_bus_keeps_its_time() {
+fn a_frame_with_pts_before_dts_on_the_bus_keeps_its_pts() {
     let frames = [(0, video(90_000, 0, true, 100)), (0, video(93_000, -450, false, 100))];
     let events = demux(&mux(&[h264()], &frames), CHUNK_BYTES);
     let times: Vec<_> = pes(&events, VIDEO_PID).iter().map(|pes| (pes.pts, pes.dts)).collect();

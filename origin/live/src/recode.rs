@@ -4,7 +4,7 @@ use bytes::Bytes;
 use headwater_media::codec::CodecError;
 use headwater_media::codec::ac3::Ac3Header;
 use headwater_media::codec::mpeg_audio::MpegAudioHeader;
-use headwater_media::ts::StreamCodec;
+use headwater_media::ts::StreamFormat;
 use headwater_media::{Codec, MediaTime};
 
 /// Why audio cannot be decoded or encoded.
@@ -27,9 +27,9 @@ impl SourceHeader {
     ///
     /// # Errors
     /// No frame of `codec` starts there.
-    pub fn parse(codec: StreamCodec, data: &[u8]) -> Result<Self, CodecError> {
+    pub fn parse(codec: StreamFormat, data: &[u8]) -> Result<Self, CodecError> {
         match codec {
-            StreamCodec::Ac3 => Ac3Header::parse(data).map(Self::Ac3),
+            StreamFormat::Ac3 => Ac3Header::parse(data).map(Self::Ac3),
             _ => MpegAudioHeader::parse(data).map(Self::Mpeg),
         }
     }

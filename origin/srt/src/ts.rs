@@ -13,7 +13,7 @@ use std::collections::HashSet;
 use headwater_live::ingest::{Publisher, PushError, RawFrame, TrackId};
 use headwater_live::recode::{NewRecoder, no_recoder};
 use headwater_media::codec::{CodecError, FrameStamp};
-use headwater_media::ts::{DemuxOptions, Demuxer, Event, LostReason, Pes, StreamCodec};
+use headwater_media::ts::{DemuxOptions, Demuxer, Event, LostReason, Pes, StreamFormat};
 use headwater_media::{Labels, Language, MediaKind, WallTime};
 use metrics::counter;
 
@@ -49,7 +49,7 @@ pub struct TsIngest {
 
 struct Stream {
     pid: u16,
-    codec: StreamCodec,
+    codec: StreamFormat,
     track: TrackId,
     parser: Parser,
     /// The program map no longer lists it; a stream of its kind may take its track over.
@@ -63,7 +63,7 @@ impl TsIngest {
     #[must_use]
     pub fn new(publisher: Publisher) -> Self {
         Self {
-            demuxer: Demuxer::new(DemuxOptions::default()),
+            demuxer: Demuxer::with_all_formats(DemuxOptions::default()),
             publisher,
             new_recoder: no_recoder,
             streams: Vec::new(),
@@ -118,7 +118,7 @@ impl TsIngest {
     fn drain(&mut self, now: WallTime) -> Result<(), PushError> {
         while let Some(event) = self.demuxer.poll() {
             match event {
-                Event::Track { pid, codec, language } => {
+                Event::Stream { pid, format: codec, language } => {
                     self.begin(pid, codec)?;
                     self.label(pid, language);
                 }
@@ -146,7 +146,7 @@ impl TsIngest {
         Ok(())
     }
 
-    fn begin(&mut self, pid: u16, codec: StreamCodec) -> Result<(), PushError> {
+    fn begin(&mut self, pid: u16, codec: StreamFormat) -> Result<(), PushError> {
         let is_same = |stream: &Stream| stream.ended && stream.codec == codec;
         let is_alike =
             |stream: &Stream| stream.ended && stream.codec.is_video() == codec.is_video();

@@ -1,7 +1,7 @@
-//! AAC in LATM with LOAS headers (ISO/IEC 14496-3 §1.7), as broadcasters send it in MPEG-TS: the same raw data
-//! blocks as elsewhere, at any bit, with their AudioSpecificConfig repeated in the stream.
+//! AAC in LATM with LOAS headers (ISO/IEC 14496-3 §1.7), as broadcasters send it in MPEG-TS.
 //!
-//! One program with one layer, as all known encoders make it. Not here: putting together what spans packets.
+//! Raw data blocks are not byte-aligned, and the AudioSpecificConfig is repeated in band. Only one
+//! program with one layer is supported, which is what all known encoders produce.
 
 use bytes::Bytes;
 
@@ -9,10 +9,11 @@ use super::{AacConfig, OBJECT_LC, OBJECT_PS, OBJECT_SBR, object_type_of, sample_
 use crate::codec::CodecError;
 use crate::codec::bits::BitReader;
 
-/// Bytes of a LOAS header.
+/// Size of a LOAS header.
 pub const HEADER_BYTES: usize = 3;
 
-/// Bytes of the LOAS frame at the start of `data`, with its header; none where none begins there.
+/// Size of the LOAS frame at the start of `data`, including its header; `None` if no frame starts
+/// there.
 #[must_use]
 pub fn frame_bytes(data: &[u8]) -> Option<usize> {
     let [first, second, third, ..] = *data else { return None };
@@ -20,40 +21,41 @@ pub fn frame_bytes(data: &[u8]) -> Option<usize> {
     is_sync.then_some(HEADER_BYTES + (usize::from(second & 0x1f) << 8 | usize::from(third)))
 }
 
-/// How the stream's frames are packed.
+/// The stream's `StreamMuxConfig`.
 #[derive(Clone, Debug)]
-struct Layout {
+struct MuxConfig {
     config: AacConfig,
-    /// Blocks in a frame.
+    /// Blocks per frame.
     blocks: u8,
 }
 
-/// Follows the configuration of a LATM stream.
+/// Parses a LATM stream and tracks its configuration.
 #[derive(Debug, Default)]
 pub struct LatmStream {
-    layout: Option<Layout>,
+    mux_config: Option<MuxConfig>,
 }
 
 impl LatmStream {
-    /// The configuration in force.
+    /// The current configuration.
     #[must_use]
     pub fn config(&self) -> Option<&AacConfig> {
-        self.layout.as_ref().map(|layout| &layout.config)
+        self.mux_config.as_ref().map(|mux_config| &mux_config.config)
     }
 
-    /// Takes a whole LOAS frame; gives its raw data blocks. None before the configuration has come.
+    /// Returns the raw data blocks of a complete LOAS frame; empty until a configuration has
+    /// arrived.
     ///
     /// # Errors
-    /// It is cut short, or packed in a way that this server does not read.
+    /// The frame is truncated or uses an unsupported form of LATM.
     pub fn take(&mut self, frame: &[u8]) -> Result<Vec<Bytes>, CodecError> {
         let element = frame.get(HEADER_BYTES..).unwrap_or_default();
         let mut r = BitReader::new(element, "LATM frame");
         let is_same = r.flag()?;
         if !is_same {
-            self.layout = Some(layout(&mut r)?);
+            self.mux_config = Some(mux_config(&mut r)?);
         }
-        let Some(layout) = &self.layout else { return Ok(Vec::new()) };
-        (0..layout.blocks).map(|_| block(&mut r)).collect()
+        let Some(mux_config) = &self.mux_config else { return Ok(Vec::new()) };
+        (0..mux_config.blocks).map(|_| block(&mut r)).collect()
     }
 }
 
@@ -74,23 +76,23 @@ fn block(r: &mut BitReader<'_>) -> Result<Bytes, CodecError> {
 }
 
 /// `StreamMuxConfig` (§1.7.3).
-fn layout(r: &mut BitReader<'_>) -> Result<Layout, CodecError> {
-    const OTHER: CodecError = CodecError::Unsupported("this form of LATM: send AAC in ADTS");
+fn mux_config(r: &mut BitReader<'_>) -> Result<MuxConfig, CodecError> {
+    const UNSUPPORTED: CodecError = CodecError::Unsupported("this form of LATM: send AAC in ADTS");
     let version = r.flag()?;
     if version {
         if r.flag()? {
-            return Err(OTHER);
+            return Err(UNSUPPORTED);
         }
-        number(r)?; // taraBufferFullness
+        latm_value(r)?; // taraBufferFullness
     }
     let is_aligned = r.flag()?;
     let blocks = r.byte(6)? + 1;
     let (programs, layers) = (r.byte(4)?, r.byte(3)?);
     if !is_aligned || programs != 0 || layers != 0 {
-        return Err(OTHER);
+        return Err(UNSUPPORTED);
     }
     let config = if version {
-        let bits = number(r)? as usize;
+        let bits = latm_value(r)? as usize;
         let config = specific_config(&mut r.clone(), bits)?;
         r.skip(bits)?;
         config
@@ -101,13 +103,13 @@ fn layout(r: &mut BitReader<'_>) -> Result<Layout, CodecError> {
         specific_config(r, bits)?
     };
     if r.byte(3)? != 0 {
-        return Err(OTHER); // frames of fixed length
+        return Err(UNSUPPORTED); // fixed-length frames
     }
     r.skip(8)?; // latmBufferFullness
     if r.flag()? {
-        // otherDataLenBits: the data itself follows the blocks, where nobody looks.
+        // otherDataLenBits: the data itself follows the blocks and is ignored.
         if version {
-            number(r)?;
+            latm_value(r)?;
         } else {
             while r.flag()? {
                 r.skip(8)?;
@@ -118,16 +120,16 @@ fn layout(r: &mut BitReader<'_>) -> Result<Layout, CodecError> {
     if r.flag()? {
         r.skip(8)?; // crcCheckSum
     }
-    Ok(Layout { config, blocks })
+    Ok(MuxConfig { config, blocks })
 }
 
 /// `LatmGetValue`.
-fn number(r: &mut BitReader<'_>) -> Result<u32, CodecError> {
+fn latm_value(r: &mut BitReader<'_>) -> Result<u32, CodecError> {
     let bytes = r.bits(2)? + 1;
     r.bits(8 * bytes)
 }
 
-/// Reads an AudioSpecificConfig of so many bits, which need not begin with a byte.
+/// Reads an AudioSpecificConfig of length `bits`, which need not be byte-aligned.
 fn specific_config(r: &mut BitReader<'_>, bits: usize) -> Result<AacConfig, CodecError> {
     if bits > 8 * super::ASC_BYTES_MAX {
         let value = bits as u64;
@@ -141,7 +143,7 @@ fn specific_config(r: &mut BitReader<'_>, bits: usize) -> Result<AacConfig, Code
     AacConfig::from_asc(&asc)
 }
 
-/// Passes over an AudioSpecificConfig whose length nobody says.
+/// Skips an AudioSpecificConfig whose length is not signalled.
 fn skip_specific_config(r: &mut BitReader<'_>) -> Result<(), CodecError> {
     let mut object_type = object_type_of(r)?;
     sample_rate_of(r)?;
@@ -171,7 +173,7 @@ mod tests {
         if let Some(config) = config {
             bits = bits.bits(0b01, 2).bits(blocks.len() as u32 - 1, 6).bits(0, 7);
             let asc = config.to_asc();
-            // AAC-LC: five bits, a rate's index, channels and three flags.
+            // AAC-LC: object type, sample rate index, channels and three flags.
             bits = bits.bits(u32::from(asc[0]), 8).bits(u32::from(asc[1]), 8);
             bits = bits.bits(0, 3).bits(0xff, 8).bits(0, 2);
         }
@@ -188,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn blocks_come_out_as_they_went_in() {
+    fn blocks_round_trip() {
         let config = AacConfig::lc(48_000, 2).unwrap();
         let long: Vec<u8> = (0..600).map(|n| n as u8).collect();
         let mut stream = LatmStream::default();

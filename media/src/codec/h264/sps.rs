@@ -1,18 +1,16 @@
 //! The H.264 sequence parameter set (ITU-T H.264 §7.3.2.1.1).
-//!
-//! Not here: the VUI at its end (`vui`), picture parameter sets (`sets`).
 
 use super::vui::{self, Vui};
 use crate::codec::bits::BitReader;
 use crate::codec::nal::{PARAMETER_SET_BYTES_MAX, unescape};
 use crate::codec::{CodecError, FrameRate, PixelAspect, Resolution};
 
-/// Macroblocks of a picture at most: `MaxFS` of level 6.2 (Table A-1).
+/// Maximum macroblocks per frame: `MaxFS` of level 6.2 (Table A-1).
 const MACROBLOCKS_MAX: u32 = 139_264;
-/// Macroblocks of a row or column at most: `Sqrt(MaxFS * 8)` (§A.3.1).
+/// Maximum macroblocks per row or column: `Sqrt(MaxFS * 8)` (§A.3.1).
 const SIDE_MACROBLOCKS_MAX: u32 = 1_055;
 
-/// What a sequence parameter set says, as far as this server needs it.
+/// The fields of a sequence parameter set that Headwater uses.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Sps {
     /// `seq_parameter_set_id`, 0 to 31.
@@ -25,32 +23,32 @@ pub struct Sps {
     pub level: u8,
     /// `chroma_format_idc`, 0 to 3.
     pub chroma_format: u8,
-    /// Bits a luma sample, 8 to 14.
+    /// Bits per luma sample, 8 to 14.
     pub bit_depth_luma: u8,
-    /// Bits a chroma sample, 8 to 14.
+    /// Bits per chroma sample, 8 to 14.
     pub bit_depth_chroma: u8,
     /// After cropping.
     pub resolution: Resolution,
-    /// Pictures may be of two fields (`frame_mbs_only_flag` is not set).
+    /// Frames may be coded as two fields (`frame_mbs_only_flag` is not set).
     pub interlaced: bool,
-    /// The shape of its pixels, if they are not square.
+    /// Pixel aspect ratio, unless square.
     pub pixels: Option<PixelAspect>,
     /// From the VUI's timing information.
     pub frame_rate: Option<FrameRate>,
-    /// `fixed_frame_rate_flag`: the frame rate is kept.
+    /// `fixed_frame_rate_flag`.
     pub fixed_frame_rate: bool,
     /// `max_num_reorder_frames`, or what §E.2.1 infers without it.
     pub reorder_frames: u8,
-    /// `max_num_reorder_frames` was there.
+    /// Whether `max_num_reorder_frames` was present.
     pub reorder_declared: bool,
-    pub(super) numbers: PictureNumbers,
 }
 
-/// What it takes to read how a slice header numbers its picture.
+/// The SPS fields needed to read a slice header's numbering.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct PictureNumbers {
+pub(super) struct NumberingFormat {
     /// `separate_colour_plane_flag`.
     pub(super) separate_planes: bool,
+    pub(super) interlaced: bool,
     /// Bits of `frame_num`.
     pub(super) frame_bits: u32,
     /// `pic_order_cnt_type`.
@@ -63,8 +61,12 @@ impl Sps {
     /// Reads a sequence parameter set, a NAL unit with its header byte.
     ///
     /// # Errors
-    /// It is cut short, too long, or says what the specification forbids.
+    /// It is truncated, too long, or violates the specification.
     pub fn parse(unit: &[u8]) -> Result<Self, CodecError> {
+        Self::parse_with_numbering(unit).map(|(sps, _)| sps)
+    }
+
+    pub(super) fn parse_with_numbering(unit: &[u8]) -> Result<(Self, NumberingFormat), CodecError> {
         if unit.len() > PARAMETER_SET_BYTES_MAX {
             let value = unit.len() as u64;
             return Err(CodecError::Invalid { what: "length of H.264 SPS", value });
@@ -80,11 +82,11 @@ impl Sps {
         let id = r.ue_byte("seq_parameter_set_id", 31)?;
         let format = Format::parse(&mut r, profile)?;
         let frame_bits = r.ue_max("log2_max_frame_num_minus4", 12)? + 4;
-        let (order_type, order_bits) = picture_order(&mut r)?;
+        let (order_type, order_bits) = picture_order_count(&mut r)?;
         r.ue_max("max_num_ref_frames", 16)?;
         r.skip(1)?; // gaps_in_frame_num_value_allowed_flag
-        let picture = Picture::parse(&mut r, &format)?;
-        // It comes last: one that is cut short takes nothing else with it.
+        let size = FrameSize::parse(&mut r, &format)?;
+        // The VUI is last, so a truncated one does not affect the other fields.
         let vui = if r.flag()? { vui::parse(&mut r).unwrap_or_default() } else { Vui::default() };
         let inferred = || {
             let baseline = profile == 66;
@@ -93,10 +95,10 @@ impl Sps {
             if baseline || intra_only || order_type == 2 {
                 0
             } else {
-                dpb_frames(level, profile, constraints, picture.macroblocks)
+                dpb_frames(level, profile, constraints, size.macroblocks)
             }
         };
-        Ok(Self {
+        let sps = Self {
             id,
             profile,
             constraints,
@@ -104,20 +106,25 @@ impl Sps {
             chroma_format: format.chroma,
             bit_depth_luma: format.depth_luma,
             bit_depth_chroma: format.depth_chroma,
-            resolution: picture.resolution,
-            interlaced: picture.interlaced,
+            resolution: size.resolution,
+            interlaced: size.interlaced,
             pixels: vui.pixels,
             frame_rate: vui.frame_rate,
             fixed_frame_rate: vui.fixed_frame_rate,
             reorder_frames: vui.reorder_frames.unwrap_or_else(inferred),
             reorder_declared: vui.reorder_frames.is_some(),
-            numbers: PictureNumbers {
-                separate_planes: format.separate_planes,
+        };
+        let separate_planes = format.separate_planes;
+        Ok((
+            sps,
+            NumberingFormat {
+                separate_planes,
+                interlaced: size.interlaced,
                 frame_bits,
                 order_type,
                 order_bits,
             },
-        })
+        ))
     }
 }
 
@@ -168,8 +175,9 @@ fn skip_scaling_list(r: &mut BitReader<'_>, size: usize) -> Result<(), CodecErro
     Ok(())
 }
 
-/// Reads the picture order count fields; gives `pic_order_cnt_type` and the bits of `pic_order_cnt_lsb`.
-fn picture_order(r: &mut BitReader<'_>) -> Result<(u32, u32), CodecError> {
+/// Reads the picture order count fields; returns `pic_order_cnt_type` and the width of
+/// `pic_order_cnt_lsb`.
+fn picture_order_count(r: &mut BitReader<'_>) -> Result<(u32, u32), CodecError> {
     let order_type = r.ue_max("pic_order_cnt_type", 2)?;
     let mut order_bits = 0;
     match order_type {
@@ -187,13 +195,13 @@ fn picture_order(r: &mut BitReader<'_>) -> Result<(u32, u32), CodecError> {
     Ok((order_type, order_bits))
 }
 
-struct Picture {
+struct FrameSize {
     macroblocks: u32,
     resolution: Resolution,
     interlaced: bool,
 }
 
-impl Picture {
+impl FrameSize {
     fn parse(r: &mut BitReader<'_>, format: &Format) -> Result<Self, CodecError> {
         let columns = r.ue_max("pic_width_in_mbs_minus1", SIDE_MACROBLOCKS_MAX - 1)? + 1;
         let map_units = r.ue_max("pic_height_in_map_units_minus1", SIDE_MACROBLOCKS_MAX - 1)? + 1;
@@ -206,7 +214,7 @@ impl Picture {
         let macroblocks = columns * rows;
         if rows > SIDE_MACROBLOCKS_MAX || macroblocks > MACROBLOCKS_MAX {
             let value = macroblocks.into();
-            return Err(CodecError::Invalid { what: "macroblocks of a picture", value });
+            return Err(CodecError::Invalid { what: "macroblocks per frame", value });
         }
         r.skip(1)?; // direct_8x8_inference_flag
         let (mut width, mut height) = (columns * 16, rows * 16);
@@ -231,7 +239,7 @@ impl Picture {
     }
 }
 
-/// `MaxDpbFrames` (§A.3.1): what a decoder must hold back without `max_num_reorder_frames`.
+/// `MaxDpbFrames` (§A.3.1): the reorder depth to assume without `max_num_reorder_frames`.
 fn dpb_frames(level: u8, profile: u8, constraints: u8, macroblocks: u32) -> u8 {
     let level_1b = level == 11 && constraints & 0x10 != 0 && matches!(profile, 66 | 77 | 88);
     let dpb_macroblocks = match level {

@@ -1,6 +1,5 @@
-//! The H.265 sequence parameter set (ITU-T H.265 §7.3.2.2) and the timing of a VPS.
-//!
-//! Not here: tools of range, multilayer and screen content extensions.
+//! The H.265 sequence parameter set (ITU-T H.265 §7.3.2.2), without its extensions, and the timing
+//! of a VPS.
 
 use crate::codec::aspect::{self, PixelAspect};
 use crate::codec::bits::BitReader;
@@ -8,12 +7,12 @@ use crate::codec::nal::{PARAMETER_SET_BYTES_MAX, unescape};
 use crate::codec::range::VideoRange;
 use crate::codec::{CodecError, FrameRate, Resolution};
 
-/// Samples of a picture at most: `MaxLumaPs` of level 6.2 (Table A.8).
+/// Maximum luma samples per frame: `MaxLumaPs` of level 6.2 (Table A.8).
 const LUMA_SAMPLES_MAX: u64 = 35_651_584;
-/// Columns or rows at most: `Sqrt(MaxLumaPs * 8)`.
+/// Maximum width or height: `Sqrt(MaxLumaPs * 8)`.
 const SIDE_MAX: u32 = 16_888;
 
-/// What a sequence parameter set says, as far as this server needs it.
+/// The fields of a sequence parameter set that Headwater uses.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Sps {
     /// `sps_seq_parameter_set_id`, 0 to 15.
@@ -28,18 +27,22 @@ pub struct Sps {
     pub profile_tier_level: [u8; 12],
     /// `chroma_format_idc`, 0 to 3.
     pub chroma_format: u8,
-    /// Bits a luma sample, 8 to 16.
+    /// Bits per luma sample, 8 to 16.
     pub bit_depth_luma: u8,
-    /// Bits a chroma sample, 8 to 16.
+    /// Bits per chroma sample, 8 to 16.
     pub bit_depth_chroma: u8,
     /// After the conformance window.
     pub resolution: Resolution,
-    /// The shape of its pixels, if they are not square.
+    /// Pixel aspect ratio, unless square.
     pub pixels: Option<PixelAspect>,
     /// From the VUI's transfer characteristics.
     pub range: VideoRange,
     /// From the VUI's timing information.
     pub frame_rate: Option<FrameRate>,
+}
+
+/// The SPS fields needed to read a slice header's picture order count.
+pub(super) struct NumberingFormat {
     /// `separate_colour_plane_flag`.
     pub(super) separate_planes: bool,
     /// Bits of `slice_pic_order_cnt_lsb`.
@@ -50,8 +53,12 @@ impl Sps {
     /// Reads a sequence parameter set, a NAL unit with its two header bytes.
     ///
     /// # Errors
-    /// It is cut short, too long, or says what the specification forbids.
+    /// It is truncated, too long, or violates the specification.
     pub fn parse(unit: &[u8]) -> Result<Self, CodecError> {
+        Self::parse_with_numbering(unit).map(|(sps, _)| sps)
+    }
+
+    pub(super) fn parse_with_numbering(unit: &[u8]) -> Result<(Self, NumberingFormat), CodecError> {
         let rbsp = rbsp(unit, super::nal_type::SPS)?;
         let mut r = BitReader::new(&rbsp, "H.265 SPS");
         r.skip(16)?;
@@ -95,9 +102,9 @@ impl Sps {
             }
         }
         r.skip(2)?; // sps_temporal_mvp_enabled_flag, strong_intra_smoothing_enabled_flag
-        // The VUI comes last: one that is cut short takes nothing else with it.
+        // The VUI is last, so a truncated one does not affect the other fields.
         let vui = if r.flag()? { Vui::parse(&mut r) } else { Vui::default() };
-        Ok(Self {
+        let sps = Self {
             id,
             vps,
             layers,
@@ -110,9 +117,8 @@ impl Sps {
             pixels: vui.pixels,
             range: vui.range,
             frame_rate: vui.frame_rate,
-            separate_planes,
-            order_bits,
-        })
+        };
+        Ok((sps, NumberingFormat { separate_planes, order_bits }))
     }
 }
 
@@ -122,7 +128,7 @@ fn rbsp(unit: &[u8], kind: u8) -> Result<Vec<u8>, CodecError> {
     Ok(unescape(unit, PARAMETER_SET_BYTES_MAX))
 }
 
-/// Whether a unit may be a parameter set of `kind`.
+/// Checks the size and NAL type of a parameter set.
 pub(super) fn check(unit: &[u8], kind: u8) -> Result<(), CodecError> {
     if unit.len() > PARAMETER_SET_BYTES_MAX {
         let value = unit.len() as u64;
@@ -136,7 +142,7 @@ pub(super) fn check(unit: &[u8], kind: u8) -> Result<(), CodecError> {
     Ok(())
 }
 
-/// `profile_tier_level` (§7.3.3): the general 12 bytes; those of sub-layers are left out.
+/// `profile_tier_level` (§7.3.3): returns the general 12 bytes and skips the sub-layers.
 fn profile_tier_level(r: &mut BitReader<'_>, layers: u8) -> Result<[u8; 12], CodecError> {
     let mut general = [0; 12];
     for byte in &mut general {
@@ -160,7 +166,7 @@ fn resolution(r: &mut BitReader<'_>, chroma_format: u8) -> Result<Resolution, Co
     let mut height = r.ue_max("pic_height_in_luma_samples", SIDE_MAX)?;
     let samples = u64::from(width) * u64::from(height);
     if samples == 0 || samples > LUMA_SAMPLES_MAX {
-        return Err(CodecError::Invalid { what: "samples of a picture", value: samples });
+        return Err(CodecError::Invalid { what: "luma samples per frame", value: samples });
     }
     if r.flag()? {
         let (unit_x, unit_y) = match chroma_format {
@@ -199,9 +205,9 @@ fn skip_scaling_lists(r: &mut BitReader<'_>) -> Result<(), CodecError> {
     Ok(())
 }
 
-/// The short-term reference picture sets (§7.3.7): only their lengths matter here.
+/// Skips the short-term reference picture sets (§7.3.7).
 fn skip_reference_sets(r: &mut BitReader<'_>) -> Result<(), CodecError> {
-    const PICTURES_MAX: u32 = 16;
+    const REFERENCES_MAX: u32 = 16;
     let count = r.ue_max("num_short_term_ref_pic_sets", 64)?;
     let mut previous = 0;
     for index in 0..count {
@@ -209,32 +215,32 @@ fn skip_reference_sets(r: &mut BitReader<'_>) -> Result<(), CodecError> {
         if predicted {
             r.skip(1)?; // delta_rps_sign
             r.ue()?;
-            let mut pictures = 0;
+            let mut references = 0;
             for _ in 0..=previous {
-                // used_by_curr_pic_flag, else use_delta_flag: each means one picture.
+                // used_by_curr_pic_flag, else use_delta_flag: either adds one reference.
                 if r.flag()? || r.flag()? {
-                    pictures += 1;
+                    references += 1;
                 }
             }
-            previous = pictures;
+            previous = references;
         } else {
-            let negative = r.ue_max("num_negative_pics", PICTURES_MAX)?;
-            let positive = r.ue_max("num_positive_pics", PICTURES_MAX)?;
+            let negative = r.ue_max("num_negative_pics", REFERENCES_MAX)?;
+            let positive = r.ue_max("num_positive_pics", REFERENCES_MAX)?;
             previous = negative + positive;
             for _ in 0..previous {
                 r.ue()?;
                 r.skip(1)?;
             }
         }
-        if previous > PICTURES_MAX {
+        if previous > REFERENCES_MAX {
             let value = previous.into();
-            return Err(CodecError::Invalid { what: "pictures of a reference set", value });
+            return Err(CodecError::Invalid { what: "size of a reference picture set", value });
         }
     }
     Ok(())
 }
 
-/// What is used of `vui_parameters` (§E.2.1).
+/// The fields used from `vui_parameters` (§E.2.1).
 #[derive(Default)]
 struct Vui {
     pixels: Option<PixelAspect>,
@@ -243,15 +249,14 @@ struct Vui {
 }
 
 impl Vui {
-    /// One that is cut short says what it says until there.
+    /// A truncated VUI yields the fields read so far.
     fn parse(r: &mut BitReader<'_>) -> Self {
         let mut vui = Self::default();
-        // What could not be read leaves the rest as it is.
         let _ = vui.read(r);
         vui
     }
 
-    /// What follows the timing is not read.
+    /// Stops after the timing information.
     fn read(&mut self, r: &mut BitReader<'_>) -> Result<(), CodecError> {
         self.pixels = aspect::read(r)?;
         if r.flag()? {
@@ -270,7 +275,7 @@ impl Vui {
     }
 }
 
-/// The frame rate, from what follows the colours.
+/// Reads the frame rate from the fields after the colour description.
 fn frame_rate(r: &mut BitReader<'_>) -> Result<Option<FrameRate>, CodecError> {
     if r.flag()? {
         r.ue()?;

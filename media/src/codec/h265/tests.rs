@@ -12,7 +12,7 @@ const TEN_VPS: &str = "40010c01ffff02200000030090000003000003003f959409";
 const TEN_SPS: &str = "42010102200000030090000003000003003fa005020171f2b6595952930bc05a020000030002\
                        000003003210";
 const IDR: &str = "2801ac7460bac8c8dbfb";
-// The same slice under the type of a CRA picture.
+// The same slice with the CRA type.
 const CRA: &str = "2a01ac7460bac8c8dbfb";
 const TRAIL: &str = "0201d02149883a3053c6";
 
@@ -43,7 +43,7 @@ fn parameter_sets_of_a_real_encoder_are_read() {
 }
 
 #[test]
-fn a_high_dynamic_range_is_read_and_what_follows_it() {
+fn the_dynamic_range_and_the_frame_rate_after_it_are_read() {
     for (transfer, range) in
         [("8804", VideoRange::Pq), ("8904", VideoRange::Hlg), ("8084", VideoRange::Sdr)]
     {

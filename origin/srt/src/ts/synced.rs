@@ -10,7 +10,7 @@ use headwater_live::recode::{NewRecoder, Recoder, SourceHeader};
 use headwater_media::codec::CodecError;
 use headwater_media::codec::aac::AacConfig;
 use headwater_media::codec::aac::latm::{self, LatmStream};
-use headwater_media::ts::{Pes, StreamCodec};
+use headwater_media::ts::{Pes, StreamFormat};
 use headwater_media::{ClockRate, Codec, MediaDuration, MediaTime};
 
 use super::audio::AudioFound;
@@ -114,7 +114,7 @@ impl LatmAudio {
 
 /// MPEG audio or AC-3, made into AAC.
 pub(super) struct RecodedAudio {
-    codec: StreamCodec,
+    codec: StreamFormat,
     frames: SyncedFrames,
     /// With the header of what it takes.
     recoder: Option<(SourceHeader, Box<dyn Recoder>)>,
@@ -124,7 +124,7 @@ pub(super) struct RecodedAudio {
 }
 
 impl RecodedAudio {
-    pub(super) fn new(codec: StreamCodec, new_recoder: NewRecoder) -> Self {
+    pub(super) fn new(codec: StreamFormat, new_recoder: NewRecoder) -> Self {
         Self { codec, frames: SyncedFrames::default(), recoder: None, new_recoder, next: None }
     }
 
@@ -208,7 +208,7 @@ mod tests {
     #[test]
     fn mp2_becomes_aac_that_follows_its_times() {
         let mut audio =
-            RecodedAudio::new(StreamCodec::MpegAudio, headwater_transcode::audio::aac_recoder);
+            RecodedAudio::new(StreamFormat::MpegAudio, headwater_transcode::audio::aac_recoder);
         let bytes = silence(100);
         let (mut frames, mut codecs) = (Vec::new(), 0);
         for (number, piece) in bytes.chunks(1_000).enumerate() {
@@ -229,7 +229,7 @@ mod tests {
     #[test]
     fn garbage_between_frames_is_passed_over() {
         let mut audio =
-            RecodedAudio::new(StreamCodec::MpegAudio, headwater_transcode::audio::aac_recoder);
+            RecodedAudio::new(StreamFormat::MpegAudio, headwater_transcode::audio::aac_recoder);
         let bytes = [&silence(3)[..], &[0x55; 700], &silence(3)].concat();
         let found = audio.push(&pes(Some(0), &bytes));
         assert!(matches!(found.damage, Some(CodecError::Invalid { value: 700, .. })));
