@@ -1,6 +1,4 @@
-//! The handle that the node holds: starts the workers and passes requests to them.
-//!
-//! Not here: anything about media.
+//! The SFU's public handle: starts the workers and forwards requests to them.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
@@ -20,27 +18,27 @@ use crate::shared::Shared;
 use crate::stats::SessionStats;
 use crate::worker::{self, Command, Setup};
 
-/// Requests that wait for a worker; more are refused.
+/// Capacity of a worker's command queue; further callers wait.
 const COMMANDS_MAX: usize = 256;
-/// How often a free port is looked for that is free for UDP and TCP alike.
+/// Attempts to find an ephemeral port that is free for both UDP and TCP.
 const PORT_TRIES: usize = 16;
-/// Connections the kernel holds until they are accepted.
+/// TCP listen backlog.
 const BACKLOG: i32 = 256;
 
-/// What a client gets for its offer: 201 with `sdp` as body and `etag` as entity tag.
+/// The response to an accepted offer: 201 with `sdp` as body and `etag` as entity tag.
 #[derive(Debug)]
 pub struct Answer {
     /// The SDP answer.
     pub sdp: String,
-    /// Names the session's ICE generation (RFC 9725 §4.4.1), without quotes.
+    /// Identifies the session's ICE generation (RFC 9725 §4.4.1), without quotes.
     pub etag: String,
-    /// What the client goes without, and what would help; to be logged and shown.
+    /// Media that the client will not get, each with a remedy; meant to be logged and shown.
     pub warnings: Vec<String>,
-    /// What a viewer asked for and the stream does not have now.
+    /// Media kinds that a viewer requested and the stream currently lacks.
     pub lacks: Vec<MediaKind>,
-    /// The place of the m-line on which a viewer is sent video.
+    /// Index of the m-line that carries a viewer's video.
     pub video_line: Option<usize>,
-    /// Resolves when the session is over, with the reason.
+    /// Resolves with the reason when the session ends.
     pub closed: oneshot::Receiver<CloseReason>,
 }
 
@@ -51,7 +49,7 @@ impl From<Accepted> for Answer {
     }
 }
 
-/// What became of an ICE `PATCH`.
+/// The result of an ICE `PATCH`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PatchOutcome {
     /// Candidates were trickled: 204.
@@ -78,10 +76,10 @@ pub struct Sfu {
 }
 
 impl Sfu {
-    /// Binds every worker's UDP and TCP port and starts the workers, a thread each.
+    /// Binds each worker's UDP and TCP port and starts one thread per worker.
     ///
     /// # Errors
-    /// An option is out of range, a port is taken, or a thread cannot be made.
+    /// An option is out of range, a port is in use, or a thread cannot be spawned.
     pub fn start(config: SfuConfig) -> Result<Self, SfuError> {
         if !(1..=256).contains(&config.workers) {
             return Err(SfuError::Config { option: "workers", allowed: "1 to 256" });
@@ -100,7 +98,8 @@ impl Sfu {
         Ok(Self { shared, workers })
     }
 
-    /// Whether a worker has ended by an error: its sessions are gone, and new ones that fall to it are refused.
+    /// Whether a worker has exited with an error. Its sessions are lost, and new sessions assigned
+    /// to it are refused.
     #[must_use]
     pub fn has_failed(&self) -> bool {
         self.workers.iter().any(|worker| worker.commands.is_closed())
@@ -112,8 +111,7 @@ impl Sfu {
         self.workers.iter().map(|worker| worker.address).collect()
     }
 
-    /// Answers the offer of a publisher of `stream` (WHIP). Frames go to `sink`, from a worker's
-    /// thread.
+    /// Answers a WHIP offer to publish `stream`. `sink` receives the frames on a worker thread.
     ///
     /// # Errors
     /// The offer cannot be used, or a limit is reached.
@@ -131,7 +129,7 @@ impl Sfu {
         self.ask(worker, make).await?.map(Answer::from)
     }
 
-    /// Answers the offer of a viewer of `stream` (WHEP) and sends it the tracks.
+    /// Answers a WHEP offer to play `stream` and sends `tracks` to the viewer.
     ///
     /// # Errors
     /// The offer cannot be used, nothing can be sent, or a limit is reached.
@@ -149,31 +147,31 @@ impl Sfu {
         self.ask(worker, make).await?.map(Answer::from)
     }
 
-    /// Sends a viewer another track in the place of its video, such as another simulcast layer: from that
-    /// one's newest keyframe on, within the same stream of RTP.
+    /// Switches a viewer's video to another track, such as another simulcast layer. The same RTP
+    /// stream continues from that track's newest keyframe.
     ///
     /// # Errors
-    /// There is no such viewer, or it gets no video.
+    /// The viewer does not exist or receives no video.
     pub async fn show(&self, session: SessionId, track: Track) -> Result<(), SfuError> {
         let worker = self.shared.worker_of(session).ok_or(SfuError::UnknownSession)?;
         self.ask(worker, |reply| Command::Show { session, track, reply }).await?
     }
 
-    /// Sends a viewer whose line cannot bear the stream its video's keyframes alone, so that the sound stays
-    /// whole; or all of it again, from the last keyframe on.
+    /// Turns keyframe-only mode on or off for a viewer. The mode keeps audio intact on a link too
+    /// slow for the stream. Full video resumes from the last keyframe.
     ///
     /// # Errors
-    /// There is no such viewer, or it gets no video.
+    /// The viewer does not exist or receives no video.
     pub async fn thin(&self, session: SessionId, keyframes_only: bool) -> Result<(), SfuError> {
         let worker = self.shared.worker_of(session).ok_or(SfuError::UnknownSession)?;
         self.ask(worker, |reply| Command::Thin { session, keyframes_only, reply }).await?
     }
 
-    /// Takes trickled candidates or restarts ICE (RFC 9725 §4.4). `etag` is what `If-Match`
-    /// names, without quotes; none for `*`.
+    /// Accepts trickled candidates or restarts ICE (RFC 9725 §4.4). `etag` is the `If-Match` value
+    /// without quotes, or `None` for `*`.
     ///
     /// # Errors
-    /// No such session, a wrong fragment, a stale entity tag.
+    /// The session is unknown, the fragment is malformed, or the entity tag is stale.
     pub async fn patch(
         &self,
         session: SessionId,
@@ -190,19 +188,19 @@ impl Sfu {
         })
     }
 
-    /// Takes trickled candidates from a client that names no entity tag. They must belong to the session's
-    /// current ICE generation.
+    /// Accepts trickled candidates from a client that sends no entity tag. They must belong to the
+    /// session's current ICE generation.
     ///
     /// # Errors
-    /// No such session, a wrong fragment, or one that would restart ICE.
+    /// The session is unknown, or the fragment is malformed or would restart ICE.
     pub async fn trickle(&self, session: SessionId, fragment: &str) -> Result<(), SfuError> {
         let worker = self.shared.worker_of(session).ok_or(SfuError::UnknownSession)?;
         let fragment = fragment.to_owned();
         self.ask(worker, |reply| Command::Trickle { session, fragment, reply }).await?
     }
 
-    /// Ends a session: the peer is told, and its sink. False when there is none of that id. Waits for its turn
-    /// where a worker has much to do: what ends a session must not get lost.
+    /// Closes a session and notifies its peer and sink. Returns false if the session is unknown.
+    /// Waits if the worker's queue is full, because a close must not be lost.
     pub async fn close(&self, session: SessionId, reason: CloseReason) -> bool {
         let worker = self.shared.worker_of(session).and_then(|at| self.workers.get(at));
         let Some(worker) = worker else { return false };
@@ -211,25 +209,25 @@ impl Sfu {
         told.is_ok() && answer.await.unwrap_or(false)
     }
 
-    /// All sessions as they are now.
+    /// A snapshot of all sessions.
     #[must_use]
     pub fn stats(&self) -> Vec<SessionStats> {
         self.shared.stats()
     }
 
-    /// One session as it is now.
+    /// A snapshot of one session.
     #[must_use]
     pub fn session(&self, session: SessionId) -> Option<SessionStats> {
         self.shared.session_stats(session)
     }
 
-    /// Ends all sessions and the workers; waits at most `deadline`. False when a worker took
-    /// longer.
+    /// Closes all sessions and stops the workers. Returns false if that takes longer than
+    /// `deadline`.
     pub async fn shutdown(self, deadline: Duration) -> bool {
         let ended: Vec<_> = self.workers.into_iter().map(|worker| worker.ended).collect();
         let all = async {
             for worker in ended {
-                // An error means that the worker's thread is gone, which is what is waited for.
+                // An error also means that the worker's thread has exited.
                 let _ = worker.await;
             }
         };
@@ -243,7 +241,8 @@ impl Sfu {
     ) -> Result<R, SfuError> {
         let worker = self.workers.get(worker).ok_or(SfuError::UnknownSession)?;
         let (reply, answer) = oneshot::channel();
-        // All who waited for a stream ask at once when it begins. They are as many as may be half open.
+        // Wait for queue space: when a stream starts, all its waiting viewers send offers at once,
+        // up to the half-open limit.
         worker.commands.send(make(reply)).await.map_err(|_| SfuError::ShuttingDown)?;
         answer.await.map_err(|_| SfuError::ShuttingDown)
     }
@@ -280,7 +279,7 @@ fn start_worker(
         if let Err(error) = worker::run(setup) {
             tracing::error!(worker = index, %error, "a WebRTC worker failed");
         }
-        // The handle may be gone: then nobody waits.
+        // The handle may already have been dropped.
         let _ = end.send(());
     };
     std::thread::Builder::new()
@@ -292,7 +291,7 @@ fn start_worker(
 
 type Bound = (UdpSocket, Option<std::net::TcpListener>, SocketAddr);
 
-/// Binds UDP and TCP to one port; for port 0, one that is free for both.
+/// Binds UDP and TCP to the same port. Port 0 picks one that is free for both.
 fn bind(listen: SocketAddr, with_tcp: bool) -> io::Result<Bound> {
     let mut tries = if listen.port() == 0 { PORT_TRIES } else { 1 };
     loop {
@@ -329,9 +328,8 @@ fn socket(address: SocketAddr, kind: Type, protocol: Protocol) -> io::Result<Soc
     Ok(socket)
 }
 
-/// The addresses of this machine's interfaces that are up: some that are not bear hundreds, as that of
-/// Kubernetes' proxy for all its services. Without them the loopback address is advertised
-/// alone, which the operator is told.
+/// Addresses of the interfaces that are up. A down interface can have hundreds, such as
+/// kube-proxy's, with one per service. On failure only loopback is advertised, with a warning.
 fn machine_addresses() -> Vec<IpAddr> {
     match if_addrs::get_if_addrs() {
         Ok(interfaces) => {

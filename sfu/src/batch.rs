@@ -1,6 +1,4 @@
-//! Sends runs of datagrams by UDP, each in one system call.
-//!
-//! Not here: what is sent, and how it is gathered (`egress`).
+//! Sends batches of UDP datagrams, one system call per batch (GSO).
 #![allow(clippy::disallowed_methods, reason = "driver: owns the socket")]
 
 use std::cell::Cell;
@@ -17,22 +15,22 @@ use crate::egress::{Run, Runs};
 use crate::metrics;
 use crate::stats::DropReason;
 
-/// Bytes that wait while the socket's buffer is full, half a second of a gigabit a second; beyond,
-/// the oldest media is worth nothing and is dropped.
+/// Maximum bytes queued while the socket buffer is full: 0.5 s at 1 Gb/s. Beyond it the oldest
+/// media is dropped as stale.
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
-/// Segmentation that failed is tried again after so long: it may have been one viewer's way alone, or a moment
-/// without memory.
+/// Delay before GSO is retried: the failure may have been limited to one viewer's path or to a
+/// brief memory shortage.
 const GSO_AGAIN: Duration = Duration::from_secs(30);
 
-/// A worker's UDP socket.
+/// The sending side of a worker's UDP socket.
 pub(crate) struct Batch {
     socket: Rc<UdpSocket>,
     state: UdpSocketState,
-    /// By the kernel's first word: `state` gives it up at the first failure.
+    /// The kernel's initial GSO limit; `state` lowers its own for good after one failure.
     segments_max: usize,
     dual_stack: bool,
-    /// The path refuses segmentation: every datagram is a run of its own from now on.
+    /// When GSO last failed. While set, datagrams are sent one by one.
     gso_fails: Cell<Option<Instant>>,
     sent: metrics::Sent,
 }
@@ -40,7 +38,7 @@ pub(crate) struct Batch {
 impl Batch {
     pub(crate) fn new(socket: Rc<UdpSocket>, buffer_bytes: usize) -> io::Result<Self> {
         let state = UdpSocketState::new((&*socket).into())?;
-        // The kernel gives what its own limit allows; less is no error.
+        // The kernel caps these at its own limit, which is not an error.
         for result in [
             state.set_recv_buffer_size((&*socket).into(), buffer_bytes),
             state.set_send_buffer_size((&*socket).into(), buffer_bytes),
@@ -56,13 +54,13 @@ impl Batch {
         Ok(Self { socket, state, segments_max, dual_stack, gso_fails, sent })
     }
 
-    /// Datagrams that the kernel takes in one call.
+    /// Maximum datagrams per system call.
     pub(crate) fn segments_max(&self) -> usize {
         self.segments_max
     }
 
-    /// Sends what waits until the socket is full; of what is left then, the oldest is dropped
-    /// beyond a limit.
+    /// Sends queued batches until the socket would block, then drops the oldest ones beyond
+    /// [`WAITING_BYTES_MAX`].
     pub(crate) fn flush(&self, runs: &mut Runs) {
         let (mut packets, mut bytes, mut calls) = (0, 0, 0);
         while let Some(run) = runs.udp.front() {
@@ -70,7 +68,7 @@ impl Batch {
             match self.send_run(run) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
                 Err(error) => {
-                    // An address that cannot be reached is the peer's problem; it will time out.
+                    // An unreachable address affects only that peer, which will time out.
                     tracing::debug!(%error, to = %run.path.destination, "cannot send");
                     metrics::dropped(DropReason::SocketFull, run.count as u64);
                 }
@@ -100,7 +98,7 @@ impl Batch {
     }
 
     fn send_run(&self, run: &Run) -> io::Result<()> {
-        // A dual-stack socket takes IPv4 addresses in their mapped form, both ends.
+        // A dual-stack socket needs IPv4 source and destination in IPv4-mapped form.
         let mapped = |ip: IpAddr| match ip {
             IpAddr::V4(ip) if self.dual_stack => ip.to_ipv6_mapped().into(),
             other => other,
@@ -122,7 +120,7 @@ impl Batch {
         };
         match send(&transmit(run.bytes())) {
             Err(error) if run.count > 1 && error.kind() != io::ErrorKind::WouldBlock => {
-                // The path does not do segmentation: one by one.
+                // GSO failed on this path: send one by one.
                 for contents in run.datagrams() {
                     send(&Transmit { segment_size: None, ..transmit(contents) })?;
                 }
@@ -136,7 +134,7 @@ impl Batch {
     }
 }
 
-/// Says once when the kernel grants less of a send buffer than was asked for.
+/// Warns once if the kernel grants a smaller send buffer than requested.
 fn told_of_buffer(socket: &UdpSocket, state: &UdpSocketState, asked: usize) {
     static TOLD: std::sync::Once = std::sync::Once::new();
     match state.send_buffer_size(socket.into()) {

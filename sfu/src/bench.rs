@@ -1,6 +1,4 @@
-//! Workloads of the packet path, for benchmarks and for the guard that counts instructions.
-//!
-//! Not here: measuring. Not part of the interface.
+//! Packet-path workloads for benchmarks and the instruction-count check. Not a stable API.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,7 +10,7 @@ use crate::egress::stream::{Egress, FrameOut, Identity, PayloadTypes, Stream};
 use crate::egress::{ExtensionIds, Path, Resends, Runs, Sealer};
 use crate::packetize::{Held, Packets};
 
-/// AES-256-GCM: what browsers and we agree on.
+/// Keying material for AES-256-GCM, the profile negotiated with browsers.
 const MATERIAL_BYTES: usize = 88;
 
 fn sealer() -> Sealer {
@@ -28,7 +26,7 @@ fn payloads(count: usize, bytes: usize) -> Vec<Arc<[u8]>> {
     (0..count).map(|n| Arc::from(vec![n as u8; bytes])).collect()
 }
 
-/// One frame after the other to many viewers: headers, sealing, runs; all but the system call.
+/// Sends frames to many viewers: RTP headers, SRTP and batching, without the system call.
 pub struct Fanout {
     viewers: Vec<(Stream, Sealer, Path)>,
     packets: Arc<Held>,
@@ -38,7 +36,7 @@ pub struct Fanout {
 }
 
 impl Fanout {
-    /// So many viewers of frames of so many packets with payloads of so many bytes.
+    /// A workload of `viewers` viewers and frames of `packets` packets, `payload_bytes` each.
     #[must_use]
     pub fn new(viewers: usize, packets: usize, payload_bytes: usize, now: Instant) -> Self {
         let viewer = |n: usize| {
@@ -66,7 +64,7 @@ impl Fanout {
         }
     }
 
-    /// Writes one more frame to everybody; gives the bytes that would leave.
+    /// Writes one frame to every viewer. Returns the bytes that would be sent.
     pub fn frame(&mut self) -> usize {
         self.frame += 1;
         self.now += Duration::from_millis(33);
@@ -92,7 +90,7 @@ impl Fanout {
     }
 }
 
-/// The floor of [`Fanout`]: encryption alone, packet by packet, by the same cipher.
+/// The baseline for [`Fanout`]: SRTP encryption alone, with the same cipher.
 pub struct Sealing {
     sealer: Sealer,
     payload: Arc<[u8]>,
@@ -101,7 +99,7 @@ pub struct Sealing {
 }
 
 impl Sealing {
-    /// Packets with payloads of so many bytes.
+    /// A workload of packets with `payload_bytes` of payload.
     #[must_use]
     pub fn new(payload_bytes: usize) -> Self {
         const HEADER_BYTES: usize = 12;
@@ -110,7 +108,7 @@ impl Sealing {
         Self { sealer, payload: Arc::from(vec![1; payload_bytes]), packet, index: 0 }
     }
 
-    /// Seals one packet.
+    /// Encrypts one packet.
     pub fn packet(&mut self) {
         self.index += 1;
         let header = self.packet.len() - self.payload.len() - self.sealer.tag_bytes();
@@ -118,7 +116,7 @@ impl Sealing {
     }
 }
 
-/// Packetizes an H.264 access unit of length-prefixed NAL units; gives the number of packets.
+/// Packetizes an H.264 access unit of length-prefixed NAL units. Returns the packet count.
 #[must_use]
 pub fn packetize_h264(access_unit: &[u8], payload_bytes: usize) -> usize {
     crate::packetize::h264_payloads(access_unit, payload_bytes).len()

@@ -1,6 +1,4 @@
-//! Options and limits of the SFU, and which ICE candidates follow from them.
-//!
-//! Not here: parsing of the node's config file (`origin`), binding (`api`).
+//! SFU options and limits, and the ICE candidates derived from them.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
@@ -19,46 +17,46 @@ pub struct SfuConfig {
     pub public_addresses: Vec<IpAddr>,
     /// Whether ICE-TCP is offered too (RFC 6544 passive candidates, RFC 4571 framing).
     pub tcp: bool,
-    /// Publishers and viewers at once, all workers together.
+    /// Maximum concurrent publishers and viewers, across all workers.
     pub sessions_max: usize,
-    /// Sessions that have an answer but no DTLS yet, all workers together. A client that only
-    /// posts offers fills this, not the sessions.
+    /// Maximum sessions that have an answer but no DTLS connection yet, across all workers. A
+    /// client that only posts offers hits this limit before `sessions_max`.
     pub half_open_max: usize,
-    /// How long a session may take from its answer to DTLS.
+    /// Maximum time from the answer to a completed DTLS handshake.
     pub handshake_timeout: Duration,
-    /// A connected peer that sends nothing for this long is gone. Full ICE agents send a consent
-    /// check about every 5 s (RFC 7675).
+    /// Maximum time a connected peer may be silent. Full ICE agents send a consent check about
+    /// every 5 s (RFC 7675).
     pub idle_timeout: Duration,
-    /// How often publishers are asked for a keyframe; the length of groups and of segments.
+    /// Interval of keyframe requests to publishers, which sets the group and segment duration.
     pub keyframe_interval: Duration,
-    /// Shortest time between keyframe requests made because viewers ask.
+    /// Minimum interval between keyframe requests forwarded for viewers.
     pub keyframe_spacing: Duration,
-    /// Bits a second that a publisher is told to stay under (REMB, where the publisher does no
-    /// estimation of its own).
+    /// Bitrate limit signalled to publishers by REMB, in bits per second. Affects publishers that
+    /// do no bandwidth estimation of their own.
     pub publisher_bitrate_max: u64,
-    /// Bytes of RTP payload in a packet. All packets of a frame but the last are this long, so
-    /// that they leave in one GSO batch; with headers they must fit the path's MTU.
+    /// RTP payload bytes per packet. All but the last packet of a frame have this size, so they
+    /// form one GSO batch. Payload plus headers must fit the path MTU.
     pub payload_bytes: usize,
-    /// Frames that wait for one viewer, over all its tracks. A viewer that has more waiting skips
-    /// to a keyframe.
+    /// Maximum frames queued per viewer, across its tracks. On overflow the viewer skips to the
+    /// next keyframe.
     pub viewer_queue_frames: usize,
-    /// Packets kept for resending, a viewer's track.
+    /// Packets kept for retransmission, per viewer and track.
     pub rtx_packets: usize,
-    /// Age at which a packet is not resent any more.
+    /// Maximum age of a packet that is still retransmitted.
     pub rtx_age: Duration,
-    /// Part of the bytes sent that may be resent packets; above it resends are dropped.
+    /// Retransmission budget as a fraction of the bytes sent; requests beyond it are dropped.
     pub rtx_ratio: f32,
-    /// TCP connections of a worker that have not proved to belong to a session.
+    /// Maximum TCP connections per worker that are not yet matched to a session.
     pub tcp_half_open_max: usize,
-    /// Longest datagram, or RFC 4571 frame over TCP, that is taken from a peer, in bytes.
+    /// Maximum size of an incoming datagram or RFC 4571 frame, in bytes.
     pub tcp_frame_bytes_max: usize,
-    /// Frames waiting to be written to one TCP peer; further ones are dropped.
+    /// Maximum frames queued for one TCP peer; further ones are dropped.
     pub tcp_queue_frames: usize,
     /// `SO_RCVBUF` and `SO_SNDBUF` of the UDP sockets, in bytes.
     pub socket_buffer_bytes: usize,
-    /// Bytes of an SDP offer or of an ICE fragment.
+    /// Maximum size of an SDP offer or ICE fragment, in bytes.
     pub sdp_bytes_max: usize,
-    /// Remote addresses one session may use at once; packets from further ones are dropped.
+    /// Maximum remote addresses per session; a further one evicts the oldest unused address.
     pub peer_addresses_max: usize,
 }
 
@@ -92,7 +90,7 @@ impl Default for SfuConfig {
 }
 
 /// The addresses that a worker bound to `bound` advertises: the configured ones, else the bound
-/// one, else every address in `machine` of a fitting family. None twice, loopback last.
+/// one, else every address in `machine` of a matching family. Deduplicated, loopback last.
 pub(crate) fn candidate_addresses(
     bound: SocketAddr,
     public: &[IpAddr],
@@ -122,7 +120,7 @@ pub(crate) fn candidate_addresses(
     addresses.into_iter().map(|ip| SocketAddr::new(ip, bound.port())).collect()
 }
 
-/// Link-local addresses need a zone to be of use, which ICE candidates cannot carry.
+/// Link-local addresses need a zone id, which ICE candidates cannot carry.
 fn is_link_local(ip: IpAddr) -> bool {
     match ip {
         IpAddr::V4(ip) => ip.is_link_local(),

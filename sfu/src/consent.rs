@@ -1,18 +1,15 @@
-//! Whether a viewer's address receives what is sent there. The node asks before it sends media to one, and only
-//! who gets the question can answer it, as RFC 7675 has it: checks with a forged source could aim a stream at
-//! anybody else.
-//!
-//! Not here: which way ICE has chosen (`peer`).
+//! Consent checks (RFC 7675): media goes to a new address only after it answers a STUN request.
+//! Otherwise a spoofed source address could direct a stream at a third party.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use str0m::config::CryptoProvider;
 
-/// Over TCP or not, and the peer's address.
+/// Whether the transport is TCP, and the peer's address.
 pub(crate) type Way = (bool, SocketAddr);
 
-/// A question that was lost is asked again after so long.
+/// Retransmission interval of an unanswered check.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
 
 const BINDING_REQUEST: [u8; 2] = [0, 1];
@@ -24,7 +21,7 @@ const PRIORITY: u16 = 0x0024;
 const FINGERPRINT: u16 = 0x8028;
 const ICE_CONTROLLED: u16 = 0x8029;
 const FINGERPRINT_XOR: u32 = 0x5354_554e;
-/// Type, length, cookie and transaction.
+/// STUN header: type, length, cookie and transaction id.
 const HEADER_BYTES: usize = 20;
 const HEAD_BYTES: u16 = 4;
 const INTEGRITY_BYTES: u16 = 20;
@@ -44,7 +41,7 @@ pub(crate) struct Consent {
     asked: Option<Asked>,
 }
 
-/// ICE's names and the other's password, by which it knows its peer (RFC 8445 §7.2.2).
+/// Both ICE ufrags and the remote password, which authenticate a check (RFC 8445 §7.2.2).
 pub(crate) struct Names<'a> {
     pub(crate) ours: &'a str,
     pub(crate) theirs: &'a str,
@@ -52,29 +49,29 @@ pub(crate) struct Names<'a> {
 }
 
 impl Consent {
-    /// The handshake goes that way.
+    /// Records that DTLS handshake packets are sent to this address.
     pub(crate) fn shake(&mut self, way: Way) {
         self.mixed |= self.handshake.is_some_and(|before| before != way);
         self.handshake = Some(way);
     }
 
-    /// Whether the handshake has shown that its way leads to the peer: nobody can end it who has not received
-    /// all that was sent.
+    /// Whether the whole handshake used one address. Completing it then proves that the peer
+    /// receives there.
     pub(crate) fn is_shaken(&self) -> bool {
         !self.mixed
     }
 
-    /// The way that was asked about last, or that the handshake took.
+    /// The address of the pending check, or else that of the handshake.
     pub(crate) fn sought(&self) -> Option<Way> {
         self.asked.map(|asked| asked.way).or(self.handshake)
     }
 
-    /// When the question is to be asked again.
+    /// When the pending check is due for retransmission.
     pub(crate) fn again_at(&self) -> Option<Instant> {
         self.asked.map(|asked| asked.at + ASK_AGAIN)
     }
 
-    /// The question to send that way; none where it was asked a moment ago.
+    /// The check to send to this address, or `None` if one was sent within [`ASK_AGAIN`].
     pub(crate) fn ask(
         &mut self,
         way: Way,
@@ -94,7 +91,7 @@ impl Consent {
         request(id, names, crypto)
     }
 
-    /// Whether this answers the question, from where it was asked.
+    /// Whether `data` answers the pending check and arrived from the checked address.
     pub(crate) fn is_answer(&mut self, way: Way, data: &[u8]) -> bool {
         let Some(asked) = self.asked.filter(|asked| asked.way == way) else { return false };
         let answers = data.starts_with(&BINDING_SUCCESS) && data.get(8..20) == Some(&asked.id[..]);
@@ -105,7 +102,7 @@ impl Consent {
     }
 }
 
-/// A STUN Binding request (RFC 8489 §5) of an agent that is controlled.
+/// A STUN Binding request (RFC 8489 §5) from the controlled agent.
 fn request(id: [u8; 12], names: &Names<'_>, crypto: &CryptoProvider) -> Option<Vec<u8>> {
     let mut out = Vec::with_capacity(128);
     out.extend(BINDING_REQUEST);
@@ -113,10 +110,10 @@ fn request(id: [u8; 12], names: &Names<'_>, crypto: &CryptoProvider) -> Option<V
     out.extend(MAGIC_COOKIE);
     out.extend(id);
     attribute(&mut out, USERNAME, format!("{}:{}", names.theirs, names.ours).as_bytes())?;
-    // That of a peer-reflexive candidate, which this one never becomes.
+    // Peer-reflexive priority, although this never becomes a candidate.
     attribute(&mut out, PRIORITY, &(110_u32 << 24).to_be_bytes())?;
     attribute(&mut out, ICE_CONTROLLED, &[0; 8])?;
-    // Each of the last two counts itself into the length that it covers, and nothing after it.
+    // For each of the last two attributes, the length covers the message up to its own end.
     set_length(&mut out, HEAD_BYTES + INTEGRITY_BYTES)?;
     let integrity = crypto.sha1_hmac_provider.sha1_hmac(names.password.as_bytes(), &[&out]);
     attribute(&mut out, MESSAGE_INTEGRITY, &integrity)?;
@@ -134,7 +131,7 @@ fn attribute(out: &mut Vec<u8>, kind: u16, value: &[u8]) -> Option<()> {
     Some(())
 }
 
-/// Says that so many bytes follow what is there.
+/// Sets the message length to the current body plus `more` bytes.
 fn set_length(out: &mut [u8], more: u16) -> Option<()> {
     let length = u16::try_from(out.len() - HEADER_BYTES).ok()?.checked_add(more)?;
     out.get_mut(2..4)?.copy_from_slice(&length.to_be_bytes());

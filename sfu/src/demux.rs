@@ -1,6 +1,4 @@
-//! Whose datagram is it? A cheap look into STUN, and RFC 4571 frames.
-//!
-//! Not here: checking integrity (the peer's ICE agent does).
+//! Finds a datagram's session by the STUN user name. The session's ICE agent checks integrity.
 
 /// `0x0001` is a Binding request (RFC 8489 §5).
 const BINDING_REQUEST: u16 = 0x0001;
@@ -8,8 +6,8 @@ const MAGIC_COOKIE: u32 = 0x2112_A442;
 const ATTRIBUTE_USERNAME: u16 = 0x0006;
 const HEADER_BYTES: usize = 20;
 
-/// The receiver's user name fragment of a STUN Binding request: what stands before the colon of
-/// USERNAME (RFC 8445 §7.2.2). None for anything else.
+/// The receiver's ufrag in a STUN Binding request: USERNAME up to the colon (RFC 8445 §7.2.2).
+/// `None` for any other datagram.
 pub(crate) fn binding_ufrag(datagram: &[u8]) -> Option<&str> {
     let header = datagram.get(..HEADER_BYTES)?;
     let u16_at =

@@ -1,6 +1,4 @@
-//! How str0m is set up for publishers and for viewers.
-//!
-//! Not here: one peer (`peer`).
+//! Configures str0m, the WebRTC engine, for publishers and viewers.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,32 +12,32 @@ use str0m::{Rtc, RtcConfig};
 use crate::egress::keys;
 use crate::error::SfuError;
 
-/// Of the engine's reports to viewers, whose packets it does not send.
+/// Disables str0m's reports to viewers, since it does not send their media.
 const NEVER: Duration = Duration::from_secs(1 << 31);
 
-/// How often the engine reports what it counted.
+/// Interval of str0m's statistics events.
 const STATS_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How often the sound's sender reports go out; until the first has come a player cannot line up
-/// sound and picture.
+/// Interval of audio RTCP reports. A player cannot synchronize audio and video before the first
+/// one.
 const AUDIO_REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Sound is not sent again, so a hole in it is only waited for as long as packets overtake each
-/// other: three packets of 20 ms.
+/// Audio is not retransmitted, so a gap is awaited only long enough to cover reordering: three
+/// packets of 20 ms.
 const AUDIO_REORDER_PACKETS: usize = 3;
 const AUDIO_REORDER_TIMEOUT: Duration = Duration::from_millis(60);
 
-/// What all peers of a worker share.
+/// The crypto provider and DTLS certificate that all peers share.
 pub(crate) struct Engine {
     pub(crate) crypto: Arc<CryptoProvider>,
     certificate: DtlsCert,
 }
 
 impl Engine {
-    /// An engine with a certificate of its own.
+    /// An engine with a new certificate.
     ///
     /// # Errors
-    /// [`SfuError::Start`] when no certificate can be made.
+    /// [`SfuError::Start`] if no certificate can be generated.
     pub(crate) fn new() -> Result<Self, SfuError> {
         let crypto = Arc::new(keys::provider());
         let certificate = crypto
@@ -49,13 +47,13 @@ impl Engine {
         Ok(Self { crypto, certificate })
     }
 
-    /// A peer that sends to us: whole frames come out of it.
+    /// A str0m instance for a publisher; it outputs whole frames.
     ///
-    /// `urn:3gpp:video-orientation` is not among the extensions: a browser that may send the angle
-    /// leaves the pixels of a phone held upright as they are, and frames here have no angle.
+    /// `urn:3gpp:video-orientation` is deliberately not negotiated: with it, a browser signals the
+    /// rotation instead of rotating the pixels, and our frames carry no rotation.
     pub(crate) fn publisher(&self, now: Instant) -> Rtc {
         let mut config = self.base();
-        // High of mode 0, which is not among the engine's own.
+        // High profile with packetization mode 0, which str0m's defaults lack.
         config.codec_config().add_h264(37.into(), Some(38.into()), false, 0x64_00_1f);
         config
             .set_extension(1, Extension::AudioLevel)
@@ -69,8 +67,8 @@ impl Engine {
             .build(now)
     }
 
-    /// A peer that takes from us. Packets are ours, and so are the answers to what it reports; it
-    /// is asked for no feedback that nobody reads (transport-wide congestion control).
+    /// A str0m instance for a viewer. We write the RTP packets and handle the feedback ourselves.
+    /// Transport-wide congestion control is not negotiated, as nothing would read it.
     pub(crate) fn viewer(&self, now: Instant) -> Rtc {
         self.base()
             .set_stats_interval(None)
@@ -83,7 +81,7 @@ impl Engine {
             .build(now)
     }
 
-    /// What publishers and viewers have in common; no header extensions yet.
+    /// Settings common to publishers and viewers, without header extensions.
     fn base(&self) -> RtcConfig {
         let mut config = RtcConfig::new()
             .set_crypto_provider(Arc::clone(&self.crypto))

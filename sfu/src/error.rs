@@ -1,43 +1,40 @@
-//! What can go wrong between the node and the SFU, and why a session ends.
-//!
-//! Not here: HTTP status codes (`origin` maps these values to them).
+//! Errors of the SFU's API, and the reasons why a session ends.
 
 use std::net::SocketAddr;
 
 use thiserror::Error;
 
-/// An error of the SFU's interface. The text is fit for the client that caused it.
+/// An error of the SFU's API. The message is safe to show to the client.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum SfuError {
-    /// The offer is not SDP, or breaks a rule that every WebRTC offer must keep. The client's
-    /// fault: 400.
+    /// The offer is not SDP or not a valid WebRTC offer: 400.
     #[error("the SDP offer cannot be used: {0}")]
     MalformedSdp(String),
-    /// The offer is correct but has nothing this server could send or receive: 406.
+    /// The offer is valid but has nothing this server can send or receive: 406.
     #[error("nothing in the offer can be served: {0}")]
     NotAcceptable(String),
-    /// The ICE fragment (RFC 8840 `application/trickle-ice-sdpfrag`) is not one: 400.
+    /// The ICE fragment (RFC 8840 `application/trickle-ice-sdpfrag`) is invalid: 400.
     #[error("the ICE fragment cannot be used: {0}")]
     MalformedFragment(String),
-    /// The entity tag is not the one of the session's current ICE generation: 412.
+    /// The entity tag does not match the session's current ICE generation: 412.
     #[error("the entity tag is not the current one, {current}")]
     StaleEtag {
         /// The current tag, without quotes.
         current: String,
     },
-    /// The fragment would restart ICE, and the client has not said that it may: 428.
+    /// The fragment would restart ICE, but the client sent no `If-Match`: 428.
     #[error(
         "the fragment has another a=ice-ufrag or a=ice-pwd than the offer: to restart ICE, send If-Match: *"
     )]
     TagRequired,
-    /// No session of that id: 404.
+    /// The session id is unknown: 404.
     #[error("there is no such session")]
     UnknownSession,
     /// The id is in use.
     #[error("the session id is in use")]
     SessionExists,
-    /// A limit is reached; trying later may help: 503.
+    /// A limit is reached; a later retry may succeed: 503.
     #[error("the limit of {limit} {what} is reached")]
     LimitReached {
         /// What is limited.
@@ -48,15 +45,15 @@ pub enum SfuError {
     /// The SFU is shutting down: 503.
     #[error("the server is shutting down")]
     ShuttingDown,
-    /// A socket cannot be had at start-up.
+    /// A socket cannot be bound at start-up.
     #[error("cannot listen on {address}: {source}")]
     Bind {
-        /// Where.
+        /// The listen address.
         address: SocketAddr,
-        /// Why not.
+        /// The cause.
         source: std::io::Error,
     },
-    /// A thread or a certificate cannot be made at start-up.
+    /// A thread or the certificate cannot be created at start-up.
     #[error("cannot start the SFU: {0}")]
     Start(String),
     /// An option is out of its range.
@@ -64,7 +61,7 @@ pub enum SfuError {
     Config {
         /// The option.
         option: &'static str,
-        /// What is allowed.
+        /// The allowed values.
         allowed: &'static str,
     },
 }
@@ -73,34 +70,34 @@ pub enum SfuError {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum CloseReason {
-    /// The node asked for it: `DELETE`, a kick, a replaced publisher.
+    /// Closed by the node: a `DELETE`, a kick or a replaced publisher.
     #[error("closed by request")]
     Requested,
-    /// The peer said goodbye.
+    /// The peer closed the connection.
     #[error("the peer closed the connection")]
     PeerClosed,
-    /// No DTLS within `handshake_timeout`.
+    /// No DTLS connection within `handshake_timeout`.
     #[error("the connection was not made in time")]
     HandshakeTimeout,
-    /// No DTLS within `handshake_timeout`, though the peer tried.
+    /// The peer attempted DTLS, but it failed and `handshake_timeout` expired.
     #[error(
         "the DTLS handshake failed: {0}; the client's certificate must have an ECDSA key, or an RSA key of 2048 \
          bits at least"
     )]
     HandshakeFailed(String),
-    /// Nothing came from the peer for `idle_timeout`.
+    /// Nothing arrived from the peer for `idle_timeout`.
     #[error("nothing was heard from the peer")]
     IdleTimeout,
-    /// All tracks that the viewer was given have ended.
+    /// All of the viewer's tracks have ended.
     #[error("the stream ended")]
     Ended,
-    /// The publisher's sink takes no more frames.
+    /// The publisher's sink accepts no more frames.
     #[error("the stream takes no more frames")]
     SinkClosed,
-    /// A track changed to something that this viewer did not negotiate.
+    /// A track changed to a codec that this viewer did not negotiate.
     #[error("{0}")]
     Renegotiate(String),
-    /// The peer broke the protocol.
+    /// The peer violated the protocol.
     #[error("protocol error: {0}")]
     Protocol(String),
     /// The SFU is shutting down.
@@ -109,12 +106,12 @@ pub enum CloseReason {
 }
 
 impl CloseReason {
-    /// The handshake did not yield what media is sealed with.
+    /// The handshake produced no usable SRTP keys.
     pub(crate) fn no_keys() -> Self {
         Self::Protocol(String::from("DTLS gave no keys for SRTP"))
     }
 
-    /// A short stable word for metrics and logs.
+    /// A stable label for metrics and logs.
     #[must_use]
     pub fn label(&self) -> &'static str {
         match self {

@@ -1,6 +1,4 @@
-//! From the bus to a shard's viewers: one reader a track, whoever watches it.
-//!
-//! Not here: waiting for the bus (`worker`), what a viewer does with a frame (`viewer`).
+//! Fan-out from the bus to a shard's viewers: one reader per track, shared by all its viewers.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,25 +13,25 @@ use crate::sdp;
 use crate::shard::{Key, Shard};
 use crate::viewer::Viewer;
 
-/// A track's number within a shard.
+/// Identifies a feed within a shard.
 pub(crate) type FeedId = u64;
 
-/// Where a viewer stands in its feed's list: its key and the place of its outlet.
+/// A subscriber of a feed: the viewer's key and the index of its down track.
 pub(crate) type Target = (Key, usize);
 
-/// A track that somebody in this shard watches.
+/// A track with at least one viewer in this shard.
 struct Feed {
     track: Track,
     viewers: Vec<Target>,
-    /// Where the reader is: the group, and the next frame's index.
+    /// The reader's position: the group and the index of the next frame.
     place: Option<(Arc<Group>, u32)>,
-    /// All that the track has was read, and nothing will come: who watches it has been told.
+    /// The track has ended and its viewers have been notified.
     over: bool,
 }
 
 impl Feed {
-    /// The frames from the newest independent group's start to where the reader is; nothing where
-    /// there is no such group. None where it has not begun.
+    /// The frames from the start of the newest independent group to the reader's position. Empty if
+    /// there is no such group; `None` if the feed has not started.
     fn so_far(&self) -> Option<Vec<FrameRef>> {
         let (current, end) = self.place.as_ref()?;
         let window = self.track.window();
@@ -53,19 +51,19 @@ impl Feed {
     }
 }
 
-/// What the worker has to do for feeds.
+/// An action for the worker, which runs the readers.
 pub(crate) enum FeedChange {
-    /// Read this cursor and hand over what it gives.
+    /// Start reading this cursor.
     Begin(FeedId, Cursor),
-    /// Stop.
+    /// Stop reading.
     End(FeedId),
 }
 
-/// What is to be told to the targets.
+/// An event for a feed's subscribers.
 pub(crate) enum News {
     Frame(FrameRef, Arc<Held>),
     Gap,
-    /// Its publisher has returned with a codec that WebRTC does not carry.
+    /// The publisher has reconnected with a codec that WebRTC does not support.
     Foreign,
     End,
 }
@@ -79,7 +77,7 @@ pub(crate) struct Feeds {
 }
 
 impl Feeds {
-    /// Adds a viewer to a track's feed; begins one if there is none yet.
+    /// Subscribes a viewer to a track, and starts a feed if there is none.
     pub(crate) fn subscribe(&mut self, track: &Track, target: Target) {
         let goes_on = |feed: &&mut Feed| !feed.over && feed.track.is(track);
         if let Some(feed) = self.feeds.values_mut().find(goes_on) {
@@ -88,8 +86,7 @@ impl Feeds {
         }
         let id = self.next_id;
         self.next_id += 1;
-        // A picture's feed begins with the present: what came before goes to each viewer at a pace
-        // of its own.
+        // A video feed starts at the live edge; each viewer gets the backlog at its own pace.
         let newest = track.newest().filter(|_| track.kind() == MediaKind::Video);
         let place = newest.map(|group| (Arc::clone(&group), group.len()));
         let start =
@@ -99,12 +96,12 @@ impl Feeds {
         self.changes.push(FeedChange::Begin(id, track.read(start)));
     }
 
-    /// Takes a viewer out of all feeds; those that nobody watches end.
+    /// Removes a viewer from all feeds. Feeds without viewers end.
     pub(crate) fn unsubscribe(&mut self, key: Key) {
         self.retain(|(viewer, _)| *viewer != key);
     }
 
-    /// Takes one of a viewer's outlets out of its feed, which ends if nobody watches it.
+    /// Removes one down track from its feed, which ends if it has no other viewers.
     pub(crate) fn leave(&mut self, target: Target) {
         self.retain(|viewer| *viewer != target);
     }
@@ -119,7 +116,8 @@ impl Feeds {
         });
     }
 
-    /// Takes what a feed's cursor gave: what is to be told, and to whom. None: the feed is over.
+    /// Handles an item from a feed's cursor. Returns the event and its recipients, or `None` if the
+    /// feed no longer exists.
     pub(crate) fn take(
         &mut self,
         id: FeedId,
@@ -132,8 +130,8 @@ impl Feeds {
                 let header = group.header();
                 let gap = (skipped > 0 && !header.independent).then_some(News::Gap);
                 let foreign = sdp::is_foreign(&header.config.codec).then_some(News::Foreign);
-                // The first one may have been there before the feed. What it has is numbered first:
-                // pictures to come count on from there.
+                // The first group may predate the feed. Packetize its frames first, so that later
+                // picture ids continue from theirs.
                 if feed.place.as_ref().is_some_and(|(known, _)| known.seq() == group.seq()) {
                     for frame in feed.so_far().iter().flatten() {
                         packets(&feed.track, frame, payload_bytes);
@@ -158,9 +156,9 @@ impl Feeds {
         Some((news, targets))
     }
 
-    /// The frames from the newest independent group's start to where the feed of a viewer's
-    /// outlet is. At most `frames_max`, else none: that would not be an instant start. None where the
-    /// feed has not begun: then it brings the same frames itself.
+    /// The frames from the start of the newest independent group to the position of the
+    /// subscriber's feed. Empty if there are more than `frames_max`, too many for a fast start.
+    /// `None` if the feed has not started, as it will then deliver these frames itself.
     fn backlog(
         &self,
         target: Target,
@@ -181,7 +179,7 @@ impl Feeds {
 }
 
 impl Shard {
-    /// Tells some viewers of a feed what is new.
+    /// Delivers a feed's event to the given subscribers.
     pub(crate) fn tell(&mut self, news: &News, targets: &[Target], now: Now) {
         for (key, outlet) in targets {
             self.with(*key, now, None, |peer, out| match news {
@@ -193,10 +191,10 @@ impl Shard {
         }
     }
 
-    /// Sends a viewer another track in the place of its video.
+    /// Switches a viewer's video to another track.
     ///
     /// # Errors
-    /// There is no such viewer, or it gets no video.
+    /// The viewer does not exist or receives no video.
     pub(crate) fn show(
         &mut self,
         session: SessionId,
@@ -213,10 +211,10 @@ impl Shard {
         Ok(())
     }
 
-    /// Sends a viewer its video's keyframes alone, or all of it again.
+    /// Turns keyframe-only mode on or off for a viewer.
     ///
     /// # Errors
-    /// There is no such viewer, or it gets no video.
+    /// The viewer does not exist or receives no video.
     pub(crate) fn thin(
         &mut self,
         session: SessionId,
@@ -230,8 +228,7 @@ impl Shard {
         Ok(())
     }
 
-    /// Gives a viewer that has just connected, or changed to another track, its backlog: pictures
-    /// only, sound starts with the present.
+    /// Sends the video backlog to a viewer that has just connected or switched tracks.
     pub(crate) fn start_viewer(&mut self, key: Key, outlet: usize, now: Now) {
         let (frames_max, payload_bytes) =
             (self.config.viewer_queue_frames / 2, self.config.payload_bytes);

@@ -1,7 +1,4 @@
-//! What the node and the sessions hand to each other: a publisher's frames, a viewer's tracks.
-//!
-//! Not here: what becomes of a frame (the node's ingest gives it final times and puts it on the
-//! bus).
+//! The media that the node and the SFU exchange: a publisher's frames and a viewer's tracks.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -16,9 +13,9 @@ use crate::error::CloseReason;
 pub struct TrackSlot {
     /// Video or audio.
     pub kind: MediaKind,
-    /// Place of the m-line in the offer, from 0.
+    /// Zero-based index of the m-line in the offer.
     pub line: usize,
-    /// Simulcast layer (RFC 8851), where the publisher sends several.
+    /// Simulcast layer (RFC 8851), if the publisher sends several.
     pub rid: Option<Arc<str>>,
 }
 
@@ -41,7 +38,7 @@ pub enum IncomingCodec {
 }
 
 impl IncomingCodec {
-    /// A short name, as [`headwater_media::Codec::name`] gives it.
+    /// A short name that matches [`headwater_media::Codec::name`].
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -57,60 +54,59 @@ impl IncomingCodec {
 /// One encoded frame from a publisher, in decoding order within its track.
 #[derive(Clone, Debug)]
 pub struct IncomingFrame {
-    /// Its encoded stream.
+    /// The encoded stream that it belongs to.
     pub track: TrackSlot,
-    /// Its codec; may change from one frame to the next if the publisher wants.
+    /// The publisher may change the codec from one frame to the next.
     pub codec: IncomingCodec,
-    /// The RTP time stamp, widened to 64 bits; its zero means nothing, and differs from track to
-    /// track.
+    /// The RTP timestamp, extended to 64 bits. Its origin is arbitrary and differs between tracks.
     pub time: MediaTime,
-    /// When it was captured, by this machine's clock. All tracks of a session share this
-    /// timeline (see [`Self::synced`]), so differences of `capture` between tracks are lip sync.
+    /// Capture time by this machine's clock. All tracks of a session share this timeline (see
+    /// [`Self::synced`]), so it determines lip sync.
     pub capture: WallTime,
-    /// Whether `capture` comes from the sender's own clock (RTCP sender reports or
-    /// abs-capture-time). False in the first second or so, when arrival times stand in; the
-    /// change from one to the other is slewed, never a jump.
+    /// Whether `capture` is based on the sender's clock (RTCP sender reports or abs-capture-time).
+    /// False for about the first second, when arrival times are used instead. The transition is
+    /// slewed, never stepped.
     pub synced: bool,
-    /// Whether decoding can start here, as far as the RTP payload tells.
+    /// Whether decoding can start here, according to the RTP payload.
     pub keyframe: bool,
-    /// False when packets before this frame were lost for good: unless it is a keyframe, its
-    /// picture may be broken. A keyframe has been asked for already.
+    /// False after unrecovered packet loss: unless this is a keyframe, it may not decode correctly.
+    /// A keyframe has already been requested.
     pub contiguous: bool,
     /// The encoded frame.
     pub data: Bytes,
-    /// When its first packet came.
+    /// Arrival time of its first packet.
     pub received: Instant,
 }
 
-/// The tracks that a viewer is to get. The node chooses them (a layer, the Opus rendition of the
-/// sound); what WebRTC or the player cannot take is left out with a warning.
+/// The tracks to send to a viewer, chosen by the node (a simulcast layer, the Opus rendition). A
+/// track that WebRTC or the player does not support is omitted with a warning.
 #[derive(Clone, Debug, Default)]
 pub struct PlayTracks {
-    /// The picture.
+    /// The video track.
     pub video: Option<Track>,
-    /// The sound; should be Opus.
+    /// The audio track; should be Opus.
     pub audio: Option<Track>,
 }
 
-/// The stream takes no more frames; the session will be closed.
+/// The sink accepts no more frames; the session will be closed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SinkClosed;
 
-/// Takes what a publisher sends. Called on a worker's thread: it must not block.
+/// Receives a publisher's media. Called on a worker thread, so it must not block.
 pub trait PublisherSink: Send {
-    /// Takes a frame.
+    /// Receives a frame.
     ///
     /// # Errors
     /// [`SinkClosed`] ends the session.
     fn frame(&mut self, frame: IncomingFrame) -> Result<(), SinkClosed>;
 
-    /// Whether somebody has wished for a keyframe since the last call; asked about every 50 ms.
-    /// Wishes are coalesced to one request in `keyframe_spacing`.
+    /// Whether a keyframe was requested since the last call; polled about every 50 ms. Requests are
+    /// coalesced to one per `keyframe_spacing`.
     fn wants_keyframe(&mut self, now: Instant) -> bool;
 
-    /// The publisher's media flows: ICE and DTLS are up.
+    /// ICE and DTLS are connected.
     fn connected(&mut self) {}
 
-    /// The session is over. Called once, last.
+    /// The session has ended. Called once, after all other calls.
     fn closed(&mut self, reason: CloseReason);
 }

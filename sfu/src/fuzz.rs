@@ -1,6 +1,4 @@
-//! Entry points for fuzzing: everything of this crate that parses strangers' bytes.
-//!
-//! Not here: the engine's own parsers. Not part of the interface.
+//! Fuzzing entry points for this crate's parsers of untrusted input. Not a stable API.
 
 use str0m::crypto::dtls::SrtpProfile;
 
@@ -14,12 +12,12 @@ const BYTES_MAX: usize = 64 << 10;
 /// Two keys and two salts (RFC 7714 §12).
 const GCM_MATERIAL_BYTES: usize = 56;
 
-/// An SDP offer, as a publisher's and as a viewer's; what is accepted must be accepted again
-/// after it was rewritten.
+/// Parses and plans an SDP offer as a publisher's and as a viewer's. An accepted offer must still
+/// parse after rewriting.
 pub fn offer(text: &str) {
     let Ok(offer) = Offer::parse(text, BYTES_MAX) else { return };
     let rendered = offer.render();
-    // What is written anew may take an offer of a thousand lines over the limit.
+    // Rewriting adds lines, which can push an offer of 1,000 lines over the limit.
     let small = text.lines().count() < 1_000;
     assert!(!small || Offer::parse(&rendered, usize::MAX).is_ok(), "{rendered}");
     let accepted = plan_publisher(&mut offer.clone()).is_ok();
@@ -27,14 +25,14 @@ pub fn offer(text: &str) {
     assert!(!played, "a viewer was given tracks that do not exist (published: {accepted})");
 }
 
-/// A trickle-ICE fragment.
+/// Parses a trickle-ICE fragment.
 pub fn fragment(text: &str) {
     if let Ok(fragment) = Fragment::parse(text, BYTES_MAX) {
         assert!(fragment.ufrag.len() >= 4 && fragment.password.len() >= 22);
     }
 }
 
-/// A datagram's first look, and whether a peer with keys may bring it.
+/// Passes a datagram through demultiplexing and the SSRC filter.
 pub fn datagram(bytes: &[u8]) {
     if let Some(ufrag) = binding_ufrag(bytes) {
         assert!(ufrag.len() < bytes.len());
@@ -46,7 +44,7 @@ pub fn datagram(bytes: &[u8]) {
     gate.admits(bytes);
 }
 
-/// An access unit from the bus, as every codec; packets stay within their limit.
+/// Packetizes an access unit as every codec. Payloads must stay within the size limit.
 pub fn access_unit(bytes: &[u8]) {
     const LIMIT: usize = 200;
     for payload in packetize_any(bytes, LIMIT) {

@@ -1,35 +1,33 @@
-//! Lets through to the engine only those RTP packets that its peer has sent.
+//! Authenticates the first RTP packet of each SSRC before str0m sees it.
 //!
-//! The engine looks a packet's stream up by its header, and takes note of new streams, before it
-//! decrypts anything: a forged packet with a publisher's `mid` would make it take the forger's
-//! stream for the publisher's. So the first packet of each stream is checked here, by the peer's
-//! keys; later ones the engine checks itself.
-//! Not here: reports and everything else that is not RTP, how a packet is checked (`egress::seal`).
+//! str0m registers a new stream from the header, before it decrypts the packet, so a forged packet
+//! with a publisher's `mid` could replace the publisher's stream. Later packets of an accepted SSRC
+//! are authenticated by str0m.
 
 use str0m::config::CryptoProvider;
 
 use crate::egress::{Opener, SrtpKeys};
 
-/// Streams of one peer that are let through: layers of a few cameras with their repair, begun anew
-/// some times.
+/// Maximum SSRCs per peer: the simulcast layers and RTX streams of a few cameras, restarted a few
+/// times.
 const STREAMS_MAX: usize = 64;
-/// First bytes of SRTP and SRTCP packets (RFC 7983 §7).
+/// Range of the first byte of SRTP and SRTCP packets (RFC 7983 §7).
 pub(crate) const SRTP_FIRST_BYTES: std::ops::RangeInclusive<u8> = 128..=191;
-/// Second bytes of reports among them, without their highest bit (RFC 5761 §4).
+/// Range of the second byte of RTCP packets, without the highest bit (RFC 5761 §4).
 const REPORT_TYPES: std::ops::RangeInclusive<u8> = 64..=95;
-/// Chromium probes the bandwidth on a stream of its own before there is media.
+/// Chromium sends bandwidth probes on this SSRC before any media.
 const PROBES: u32 = 0;
 
-/// What RTP a peer may bring.
+/// The SSRCs accepted from one peer.
 #[derive(Default)]
 pub(crate) struct Gate {
     opener: Option<Opener>,
     streams: Vec<u32>,
-    /// The stream that was let in last, until it is asked for.
+    /// The most recently accepted stream, until it is taken.
     new: Option<NewStream>,
 }
 
-/// A stream of RTP by its first packet.
+/// An RTP stream, as identified by its first packet.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct NewStream {
     pub(crate) ssrc: u32,
@@ -37,14 +35,14 @@ pub(crate) struct NewStream {
 }
 
 impl Gate {
-    /// The peer's handshake has come to its end: from now on it may bring what it has sealed. False
-    /// where the handshake gave no keys.
+    /// Starts accepting authentic RTP after the handshake. Returns false if it produced no usable
+    /// keys.
     pub(crate) fn open(&mut self, crypto: &CryptoProvider, keys: Option<&SrtpKeys>) -> bool {
         self.opener = keys.and_then(|keys| Opener::new(crypto, keys).ok());
         self.opener.is_some()
     }
 
-    /// Whether the engine may see a datagram.
+    /// Whether a datagram may be passed to str0m.
     pub(crate) fn admits(&mut self, packet: &[u8]) -> bool {
         let [first, second, ..] = packet else { return true };
         if !SRTP_FIRST_BYTES.contains(first) || REPORT_TYPES.contains(&(second & 0x7f)) {
@@ -64,13 +62,13 @@ impl Gate {
         new
     }
 
-    /// The stream whose first packet has just been let in.
+    /// The stream whose first packet was just accepted.
     pub(crate) fn take_new(&mut self) -> Option<NewStream> {
         self.new.take()
     }
 }
 
-/// What of an RTP header tells how its packet was sealed (RFC 3550 §5.1).
+/// The RTP header fields needed to authenticate a packet (RFC 3550 §5.1).
 #[derive(Debug, PartialEq)]
 struct Header {
     bytes: usize,

@@ -4,7 +4,8 @@
 
 use std::hash::Hasher;
 
-/// Spreads keys, which we count up ourselves: nobody can choose them to collide.
+/// A fast, unseeded hasher. Safe because peer keys come from our own counter, so an attacker cannot
+/// choose colliding ones.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct KeyHasher(u64);
 

@@ -1,24 +1,22 @@
-//! Decides when a publisher is asked for a keyframe.
+//! Schedules keyframe requests to a publisher.
 //!
-//! Browsers send keyframes only when asked, and the distance between keyframes is the length of
-//! groups and segments: so one is asked for every `interval`, on all simulcast layers at once so
-//! that their groups line up. Viewers' wishes come on top, coalesced.
-//! Not here: sending the request (`publisher`).
+//! Browsers send keyframes only on request, and the keyframe interval sets the group and segment
+//! duration. So one is requested every `interval`, on all simulcast layers at once to keep their
+//! groups aligned. Viewers' requests are coalesced and sent in addition.
 
 use std::time::{Duration, Instant};
 
-/// An encoder with a keyframe interval of its own gets this much longer before it is asked, so
-/// that a request does not arrive just as it makes one anyway.
+/// Extra wait for an encoder with its own keyframe interval, so that a request does not coincide
+/// with a keyframe that it produces anyway.
 const OWN_RHYTHM_SLACK: Duration = Duration::from_millis(250);
 
-/// A loss is answered by a request no sooner than this after the last request: one that is on
-/// its way already must have time to be answered.
+/// Minimum time from the last request to one caused by loss: the last one may still be answered.
 const LOSS_SPACING: Duration = Duration::from_millis(250);
 
-/// Tracks that can be told apart.
+/// Capacity of [`Tracks`].
 pub(crate) const TRACKS_MAX: usize = u32::BITS as usize;
 
-/// Encoded streams (cameras, simulcast layers) of one publisher, as bits.
+/// A bit set of one publisher's encoded streams (cameras, simulcast layers).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Tracks(u32);
 
@@ -39,29 +37,29 @@ impl Tracks {
         self.0 != 0
     }
 
-    /// Nothing beyond the bits there are: such a track is never missed.
+    /// An index out of range yields the empty set, so such a track is never awaited.
     fn of(track: usize) -> Self {
         Self(u32::try_from(track).ok().and_then(|track| 1_u32.checked_shl(track)).unwrap_or(0))
     }
 }
 
-/// When keyframes were asked for and came, by the tracks' places.
+/// Keyframe request state of one publisher. Tracks are identified by index.
 #[derive(Debug)]
 pub(crate) struct Keyframes {
     interval: Duration,
     spacing: Duration,
     last_request: Option<Instant>,
-    /// Tracks that have sent something.
+    /// Tracks that have sent a keyframe.
     seen: Tracks,
-    /// Tracks that have sent something since the last request: a browser short of bandwidth stops
-    /// its largest layer, which then answers nothing.
+    /// Tracks that have sent a frame since the last request. A browser short of bandwidth pauses
+    /// its largest layer, which then answers no request.
     active: Tracks,
-    /// Tracks whose keyframe has not come since the last request.
+    /// Tracks that have not answered the last request.
     pending: Tracks,
-    /// The last keyframe that came without a request.
+    /// Arrival of the last unrequested keyframe.
     last_own: Option<Instant>,
     wished: bool,
-    /// Tracks that have lost packets for good since their last keyframe.
+    /// Tracks with unrecovered loss since their last keyframe.
     lost: Tracks,
 }
 
@@ -80,33 +78,33 @@ impl Keyframes {
         }
     }
 
-    /// A viewer wishes for a keyframe.
+    /// Records a viewer's keyframe request.
     pub(crate) fn wish(&mut self) {
         self.wished = true;
     }
 
-    /// Packets of a track are lost for good.
+    /// Records unrecovered packet loss on a track.
     pub(crate) fn loss(&mut self, track: usize) {
         self.lost = self.lost.with(track);
     }
 
-    /// A frame of a track came, of whatever kind.
+    /// Records the arrival of any frame.
     pub(crate) fn came(&mut self, track: usize) {
         self.active = self.active.with(track);
     }
 
-    /// A track's keyframe came.
+    /// Records the arrival of a keyframe.
     pub(crate) fn arrived(&mut self, track: usize, now: Instant) {
         if self.seen.has(track) && !self.pending.has(track) {
             self.last_own = Some(now);
         }
         self.seen = self.seen.with(track);
         self.came(track);
-        // An encoder begins with a keyframe: as good as one that was asked for.
+        // An encoder's initial keyframe counts as a requested one.
         self.last_request.get_or_insert(now);
         self.pending = self.pending.without(track);
         self.lost = self.lost.without(track);
-        // A wish is for some track: it is met when none is awaited any more.
+        // A viewer's request names no track, so it is satisfied once no track is pending.
         self.wished &= self.pending.any();
     }
 
@@ -128,13 +126,13 @@ impl Keyframes {
         Some(due)
     }
 
-    /// Whether to ask now; if so, the request counts as sent.
+    /// Whether to send a request now; if so, it is recorded as sent.
     pub(crate) fn poll(&mut self, now: Instant) -> bool {
         if self.due().is_some_and(|due| due > now) {
             return false;
         }
         self.last_request = Some(now);
-        // One of them at least is asked, though nothing has come yet.
+        // Expect an answer from one track even if none has sent a keyframe yet.
         let silent = !self.seen.any();
         self.pending = if silent { Tracks::of(0) } else { Tracks(self.seen.0 & self.active.0) };
         self.active = Tracks::default();
@@ -156,7 +154,7 @@ mod tests {
         (Keyframes::new(2_000 * MS, 1_000 * MS), start)
     }
 
-    /// Requests in the given span, as milliseconds; every one is answered after `answer` ms.
+    /// Times of the requests within `span` ms, if each is answered after `answer` ms.
     fn requests(k: &mut Keyframes, start: Instant, span: u32, answer: Option<u32>) -> Vec<u32> {
         let (mut asked, mut answers) = (Vec::new(), Vec::new());
         for ms in 0..span {
@@ -247,7 +245,7 @@ mod tests {
                 k.arrived(1, now);
             }
         }
-        // The second layer was still there when it was first asked.
+        // The stopped layer was still active at the first request.
         assert_eq!(asked, [2_000, 3_000, 5_000, 7_000]);
     }
 

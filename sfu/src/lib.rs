@@ -1,12 +1,11 @@
 //! WebRTC for Headwater: WHIP publishers in, WHEP viewers out.
 //!
-//! Start an [`Sfu`] and hand it SDP offers: [`Sfu::publish`] gives a publisher's frames to a
-//! [`PublisherSink`], [`Sfu::play`] sends tracks of the bus to a viewer. Workers are threads with
-//! a UDP and a TCP port each; a session lives on one of them from its answer to its end.
+//! Start an [`Sfu`] and pass it SDP offers: [`Sfu::publish`] delivers a publisher's frames to a
+//! [`PublisherSink`], and [`Sfu::play`] sends tracks from the bus to a viewer. Each worker is a
+//! thread with one UDP and one TCP port; a session stays on one worker for its lifetime.
 //!
-//! The crate is the only one that names str0m, which does ICE, DTLS, SDP and what comes in; what
-//! viewers are sent is `egress`. Decisions (`sdp`, `keyframes`, `timeline`, `packetize`) are pure.
-//! Not here: HTTP, authorisation, names of streams, final frame times (all `origin`).
+//! This is the only crate that uses str0m, which handles ICE, DTLS, SDP and incoming media.
+//! Outgoing media is written by `egress`. HTTP and authorization are in `origin`.
 
 mod api;
 mod batch;

@@ -1,31 +1,30 @@
-//! What share of a stream's packets a viewer loses, by its receiver reports.
+//! Estimates a viewer's packet loss from the cumulative counts in its receiver reports.
 //!
-//! The share that a report gives itself (`fraction lost`) jumps between much and nothing on a bad line: browsers
-//! send a report with each request for lost packets, so that it speaks of a packet or two, or of none. And what
-//! some players get again counts as received, in the next report. The sums tell the truth.
-//!
-//! Not here: what follows from it (the origin), sending again (`egress`).
+//! `fraction lost` is too noisy on a lossy link: browsers send a report with every NACK, so each
+//! covers at most a few packets. Some players also count retransmissions as received in the next
+//! report.
 
 use std::time::{Duration, Instant};
 
 use str0m::rtp::rtcp::ReceptionReport;
 
-/// Of so many packets and so much time a share speaks at least.
+/// Minimum packets and time that one estimate covers.
 const PACKETS_MIN: u32 = 20;
 const TIME_MIN: Duration = Duration::from_millis(900);
 
-/// One stream's reports so far.
+/// Loss state of one RTP stream.
 #[derive(Debug, Default)]
 pub(crate) struct Losses {
-    /// The highest sequence number, widened, and the packets missing, when a share was last given.
+    /// Extended highest sequence number, cumulative loss and time of the last estimate.
     last: Option<(u32, i32, Instant)>,
 }
 
 impl Losses {
-    /// Takes a report (RFC 3550 §6.4.1). Gives the share of packets that was lost since the last share, in
-    /// thousandths; negative where more has come late than was lost. None while there is too little to speak of.
+    /// Handles a report block (RFC 3550 §6.4.1). Returns the loss since the last estimate, per
+    /// mille; negative if more packets arrived late than were lost. `None` while the sample is too
+    /// small.
     pub(crate) fn take(&mut self, report: &ReceptionReport, now: Instant) -> Option<i32> {
-        // Of 24 bits, with a sign.
+        // A signed 24-bit field.
         let missing = (report.packets_lost << 8).cast_signed() >> 8;
         let newest = (report.max_seq, missing, now);
         let Some((highest, before, at)) = self.last else {
@@ -38,7 +37,7 @@ impl Losses {
         }
         self.last = Some(newest);
         let share = i64::from(missing - before) * 1_000 / i64::from(sent);
-        // A player that counts otherwise, or anew, has lost no more than all.
+        // A player may count differently or reset its counters.
         Some(share.clamp(-1_000, 1_000) as i32)
     }
 }

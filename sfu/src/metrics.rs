@@ -1,6 +1,4 @@
-//! Prometheus names of what the SFU counts.
-//!
-//! Not here: per-session counters (`stats`), the exporter (the node).
+//! The SFU's Prometheus metrics. Per-session counters are in `stats`.
 
 use metrics::{Counter, Histogram, counter, gauge, histogram};
 
@@ -37,7 +35,7 @@ pub(crate) fn received(packets: u64, bytes: u64) {
     counter!("headwater_webrtc_received_bytes_total").increment(bytes);
 }
 
-/// Counters of what a worker sends, looked up once.
+/// Cached handles of a worker's send counters.
 pub(crate) struct Sent {
     packets: Counter,
     bytes: Counter,
@@ -60,7 +58,7 @@ impl Sent {
     }
 }
 
-/// How long frames take through this node, looked up once.
+/// Cached handle of the histogram of frame latency through this node.
 pub(crate) struct SendDelay(Histogram);
 
 impl SendDelay {
@@ -68,10 +66,9 @@ impl SendDelay {
         Self(histogram!("headwater_webrtc_send_delay_seconds"))
     }
 
-    /// Some viewers' share of a frame went to the kernel so many microseconds after the frame had
-    /// come.
+    /// Records the time from a frame's arrival until it was sent to one group of viewers.
     pub(crate) fn record(&self, micros: i64) {
-        // A clock that was set back between the two makes it negative.
+        // Negative if the clock was set back in between.
         self.0.record(micros.max(0) as f64 / 1e6);
     }
 }

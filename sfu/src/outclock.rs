@@ -1,10 +1,8 @@
-//! RTP time stamps towards a viewer, and the moments they stand for.
+//! Maps frame times to the RTP timestamps sent to a viewer.
 //!
-//! Within one discontinuity a track's time stamps keep the exact distances of its frames. Where
-//! a new one begins (a publisher came back, the timeline jumped) they are set anew from the
-//! frames' wall-clock times, which all tracks share; so picture and sound stay together, and a
-//! time stamp never goes back.
-//! Not here: sender reports (`egress::stream`, in the form of `egress::rtcp`).
+//! Between discontinuities, timestamps keep the exact frame spacing. After one (a publisher
+//! reconnected, the timeline jumped) they are rebased on the frames' wall-clock times, which all
+//! tracks share. So audio and video stay in sync, and timestamps never decrease.
 
 use std::time::{Duration, Instant};
 
@@ -12,44 +10,43 @@ use headwater_media::{ClockRate, DiscontinuitySeq, MediaTime, WallTime};
 
 use crate::peer::Now;
 
-/// Time stamps begin this far from zero, so that nothing before the first frame is negative.
+/// Offset of the first timestamp, so that frames older than the first are not negative.
 const ORIGIN_MICROS: i64 = 60_000_000;
 
-/// A track whose frames' times and wall-clock times have come apart by more than this is set
-/// anew: half of what lip sync bears.
+/// Drift between media time and wall-clock time at which a track is rebased: half the lip sync
+/// tolerance.
 const DRIFT_MAX_MICROS: i64 = 40_000;
 
-/// How far behind the last time stamp the frames of a track may be that takes another one's place:
-/// longer than any group.
+/// How far a track that was switched to may lag behind the last timestamp: longer than any group.
 const CATCH_UP_MAX_SECONDS: i64 = 60;
 
-/// Sound that begins by less than this beside the last packet's end, or half a packet, begins at it: a
-/// hundredth of a second.
+/// An audio packet that starts within 1/100 s (at most half a packet) of the previous one's end is
+/// treated as contiguous.
 const SOUND_SLACK_PER_SECOND: i64 = 100;
 
-/// The step to the next time stamp where the wall clock gives none: a hundredth of a second.
+/// Timestamp step when the wall clock has not advanced: 1/100 s.
 const STEPS_PER_SECOND: i64 = 100;
 
-/// The origin that all tracks of a viewer share.
+/// The time origin that all tracks of a viewer share.
 #[derive(Debug, Default)]
 pub(crate) struct Origin {
     wall: Option<WallTime>,
-    /// How far the owner's clock is known to be ahead of this machine's.
+    /// Known offset of the stream owner's clock from this machine's.
     known_micros: i64,
-    /// How far frames' wall-clock times run ahead nevertheless; taken off, since nothing can have been
-    /// captured later than now.
+    /// Remaining amount by which frames' wall-clock times are ahead. It is subtracted, since no
+    /// frame can be captured in the future.
     ahead_micros: i64,
 }
 
 impl Origin {
-    /// Microseconds from the origin, positive for any frame that may come.
+    /// Microseconds since the origin; positive for every frame that can be sent.
     fn since(&mut self, wall: WallTime) -> i64 {
         let origin = *self.wall.get_or_insert(wall.plus_micros(-ORIGIN_MICROS));
         wall.micros_since(origin)
     }
 
-    /// The moment of this machine's clock that a frame's wall-clock time stands for; not later
-    /// than now. The clock by which that was told is `known_micros` ahead.
+    /// The local instant of a frame's wall-clock time, at most now. `known_micros` is how far the
+    /// clock that stamped the frame is ahead.
     pub(crate) fn moment(&mut self, wall: WallTime, known_micros: i64, now: Now) -> Instant {
         if self.known_micros != known_micros {
             (self.known_micros, self.ahead_micros) = (known_micros, 0);
@@ -63,25 +60,25 @@ impl Origin {
     }
 }
 
-/// One track's time stamps.
+/// Generates one track's RTP timestamps.
 #[derive(Debug)]
 pub(crate) struct OutClock {
     rate: ClockRate,
     base: Option<Base>,
     last: Option<i64>,
-    /// The frames are of another track than the last ones were, and may be older.
+    /// The track was switched, and its frames may be older than the last one sent.
     catches_up: bool,
-    /// The last packet of sound.
+    /// The last audio packet.
     sound: Option<Sound>,
 }
 
 #[derive(Debug, Clone, Copy)]
 struct Sound {
-    /// The time stamp by its frame's times, and the one that it was given.
+    /// The timestamp derived from the frame's time, and the one actually assigned.
     wanted: i64,
     given: i64,
     samples: i64,
-    /// Where it is on the broadcast's timeline.
+    /// Position on the broadcast's timeline.
     pts: MediaTime,
     discontinuity: DiscontinuitySeq,
 }
@@ -91,7 +88,7 @@ struct Base {
     discontinuity: DiscontinuitySeq,
     pts: MediaTime,
     out: i64,
-    /// How far the time stamps run ahead of the wall clock, where it stepped back.
+    /// How far the timestamps are ahead of the wall clock after it stepped back.
     ahead: i64,
 }
 
@@ -100,18 +97,18 @@ impl OutClock {
         Self { rate, base: None, last: None, catches_up: false, sound: None }
     }
 
-    /// Another track takes this one's place. What the viewer has seen of the time before it, is passed by
-    /// at once.
+    /// Prepares for a track switch. Frames older than the last one sent get consecutive timestamps,
+    /// so the player skips through them at once.
     pub(crate) fn change_track(&mut self) {
         (self.base, self.catches_up) = (None, self.last.is_some());
     }
 
-    /// Whether the last time stamp was not the frame's own, but followed the one before.
+    /// Whether the last timestamp was synthetic: the previous one plus one tick.
     pub(crate) fn catches_up(&self) -> bool {
         self.catches_up
     }
 
-    /// The time stamp of a frame, widened.
+    /// The extended RTP timestamp of a frame.
     pub(crate) fn stamp(
         &mut self,
         origin: &mut Origin,
@@ -134,7 +131,7 @@ impl OutClock {
         });
         let out = kept.unwrap_or_else(|| {
             let out = match self.last {
-                // The wall clock stepped back: go on after the last.
+                // The wall clock stepped back: continue after the last timestamp.
                 Some(last) if by_wall <= last => {
                     last.saturating_add(i64::from(self.rate.hz()) / STEPS_PER_SECOND)
                 }
@@ -146,9 +143,9 @@ impl OutClock {
         self.after_last(out)
     }
 
-    /// The time stamp of a packet of sound that lasts `samples`. They count samples: a sound card is a little
-    /// faster or slower than time, which frames' times follow, and a receiver drops or stretches what does
-    /// not begin where the last packet ended. What time it is, sender reports tell.
+    /// The timestamp of an audio packet of `samples` samples. Audio timestamps count samples: a
+    /// capture device's clock drifts against the frame times, and a receiver drops or stretches
+    /// packets that are not contiguous. Sender reports carry the actual time.
     pub(crate) fn stamp_sound(
         &mut self,
         origin: &mut Origin,
@@ -161,8 +158,7 @@ impl OutClock {
         let given = self.sound.map_or(wanted, |last| {
             let step = wanted.saturating_sub(last.wanted);
             let slack = (i64::from(self.rate.hz()) / SOUND_SLACK_PER_SECOND).min(last.samples / 2);
-            // What is set anew by the wall clock now and then, since a publisher's runs otherwise,
-            // is no pause.
+            // An occasional rebase due to the publisher's clock drift is not a gap.
             let passed = pts.since(last.pts).to_rate(self.rate).ticks();
             let follows =
                 last.discontinuity == discontinuity && (passed - last.samples).abs() <= slack;
@@ -174,14 +170,14 @@ impl OutClock {
         given
     }
 
-    /// The time stamp for a wall-clock time alone, for frames that are not shown at their own
-    /// time.
+    /// A timestamp from a wall-clock time alone, for backlog frames, which are not shown at their
+    /// own time.
     pub(crate) fn stamp_by_wall(&mut self, origin: &mut Origin, wall: WallTime) -> i64 {
         let by_wall = MediaTime::new(origin.since(wall), ClockRate::MICROS).to_rate(self.rate);
         self.after_last(by_wall.ticks())
     }
 
-    /// Two frames never share a time stamp: receivers would join them into one.
+    /// Keeps timestamps strictly increasing: receivers would merge two frames that share one.
     fn after_last(&mut self, out: i64) -> i64 {
         let out = self.last.map_or(out, |last| out.max(last.saturating_add(1)));
         self.last = Some(out);
@@ -257,7 +253,7 @@ mod tests {
 
     #[test]
     fn sound_counts_samples_though_its_card_is_not_in_time() {
-        // Now and then a frame is a little shorter, or longer, to keep the time.
+        // An occasional frame is slightly shorter or longer, to compensate for drift.
         for other in [884, 1_036] {
             let (mut origin, mut clock) = (Origin::default(), OutClock::new(ClockRate::OPUS));
             let (mut pts, mut last) = (0, None);
@@ -271,7 +267,7 @@ mod tests {
                 last = Some(stamp);
                 pts += if n % 100 == 0 { other } else { 960 };
             }
-            // A pause stays one.
+            // A real gap is preserved.
             assert_eq!(next(pts + 48_000) - last.unwrap(), 48_960);
         }
     }
@@ -282,7 +278,7 @@ mod tests {
         let mut last = None;
         for n in 0..10_000 {
             let time = MediaTime::new(n * 960, ClockRate::OPUS);
-            // A thousandth: by far more than real ones.
+            // 0.1 % drift, far more than real clocks have.
             let wall = WallTime(n * 20_020);
             let stamp = clock.stamp_sound(&mut origin, time, wall, DiscontinuitySeq(0), 960);
             assert!(last.is_none_or(|last| stamp - last == 960), "packet {n}");
@@ -316,7 +312,7 @@ mod tests {
             origin.moment(WallTime(11_000_000), 0, now),
             now.instant - Duration::from_secs(1)
         );
-        // Until the owner's clock is known to be ahead.
+        // A known clock offset resets the shift.
         let known = origin.moment(WallTime(11_500_000), 2_000_000, now);
         assert_eq!(known, now.instant - Duration::from_millis(500));
     }

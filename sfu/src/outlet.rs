@@ -1,6 +1,4 @@
-//! One of a viewer's tracks: its clock, its stream, and the payload type that fits its codec.
-//!
-//! Not here: the viewer's queue (`viewer`), the stream's packets (`egress`).
+//! A down track: one track as sent to one viewer, with its clock, RTP stream and payload types.
 
 use std::sync::Arc;
 
@@ -19,36 +17,35 @@ use crate::outclock::OutClock;
 use crate::sdp;
 use crate::thirst::Thirst;
 
-/// One of the viewer's tracks.
+/// One track as sent to one viewer.
 pub(crate) struct Outlet {
     pub(crate) track: Track,
     pub(crate) mid: Mid,
-    /// The m-line's name as it was offered, which packets bear.
+    /// The MID as written in the offer, which packets carry.
     offered_mid: String,
     pub(crate) clock: OutClock,
     rate: ClockRate,
     first_sequence: u16,
-    /// There once the viewer is connected.
+    /// Set once the viewer is connected.
     pub(crate) stream: Option<Stream>,
-    /// The configuration last seen, and the payload types it is sent with.
+    /// The last configuration seen, and its payload types.
     config: Option<(Arc<TrackConfig>, Option<PayloadTypes>)>,
-    /// Frames are no use until a keyframe comes.
+    /// Frames are dropped until the next keyframe.
     pub(crate) waits_for_keyframe: bool,
-    /// Of its pictures keyframes alone are sent.
     pub(crate) keyframes_only: bool,
-    /// The time of the last that was sent so.
+    /// Wall-clock time of the last frame sent in keyframe-only mode.
     pub(crate) alone: Option<WallTime>,
     pub(crate) thirst: Thirst,
     pub(crate) losses: Losses,
-    /// It is to begin again with the newest keyframe.
+    /// Restart from the newest keyframe.
     pub(crate) again: bool,
     pub(crate) ended: bool,
 }
 
 impl Outlet {
-    /// A track on the m-line of the given name. Its packets are numbered from `first_sequence`,
-    /// of which 15 bits are used: the viewer takes the roll-over counter to be 0 (RFC 3711
-    /// §3.3.1), and must still do so when the first packets were lost.
+    /// A down track on the m-line `mid`. Only 15 bits of `first_sequence` are used: the viewer
+    /// assumes a roll-over counter of 0 (RFC 3711 §3.3.1), which must hold even if the first
+    /// packets are lost.
     pub(crate) fn new(track: Track, mid: &str, first_sequence: u16) -> Self {
         let rate = match track.kind() {
             MediaKind::Video => ClockRate::VIDEO,
@@ -73,7 +70,7 @@ impl Outlet {
         }
     }
 
-    /// Sends another track from its next keyframe on.
+    /// Switches to another track, starting at a keyframe.
     pub(crate) fn change(&mut self, track: Track) {
         self.clock.change_track();
         self.waits_for_keyframe = track.kind() == MediaKind::Video;
@@ -88,12 +85,11 @@ impl Outlet {
         self.track.kind() == MediaKind::Video
     }
 
-    /// Whether next to nothing is sent of it but sound.
     pub(crate) fn is_thin_or_sound(&self) -> bool {
         self.keyframes_only || !self.is_video()
     }
 
-    /// Makes the stream that the answer described.
+    /// Creates the RTP stream that the answer described.
     pub(crate) fn open(&mut self, rtc: &mut Rtc, config: &SfuConfig, cname: &str) {
         let mut direct = rtc.direct_api();
         let Some(stream) = direct.stream_tx_by_mid(self.mid, None) else { return };
@@ -115,7 +111,7 @@ impl Outlet {
         self.stream = Some(Stream::new(identity, self.first_sequence, resends));
     }
 
-    /// The payload types for a configuration; looked up when the configuration changes.
+    /// The payload types for a configuration, cached until it changes.
     pub(crate) fn payload_types(
         &mut self,
         rtc: &Rtc,
@@ -136,24 +132,23 @@ impl Outlet {
         types
     }
 
-    /// The payload type that packets have now.
     pub(crate) fn current_payload_type(&self) -> Option<u8> {
         self.config.as_ref().and_then(|(_, types)| *types).map(|types| types.first)
     }
 
-    /// Nothing (more) can be sent.
+    /// Whether the track has ended or its codec cannot be sent to this viewer.
     pub(crate) fn is_refused(&self) -> bool {
         matches!(&self.config, Some((_, None))) || self.ended
     }
 
-    /// No player can be sent what there is now.
+    /// Whether the current codec cannot be sent to any WebRTC player.
     pub(crate) fn is_uncarried(&self) -> bool {
         let config = self.config.as_ref().map(|(config, _)| config);
         config.is_some_and(|config| sdp::cannot_carry(&self.track, &config.codec).is_some())
     }
 }
 
-/// The negotiated payload types that fit a codec best.
+/// The negotiated payload types that best match a codec.
 fn choose(rtc: &Rtc, mid: Mid, codec: &Codec) -> Option<PayloadTypes> {
     let media = rtc.media(mid)?;
     let wanted = match codec {

@@ -1,36 +1,32 @@
-//! How fast packets leave towards one viewer: a token bucket of bytes.
-//!
-//! Not here: which packets (`viewer`).
+//! Paces the packets to one viewer with a token bucket.
 
 use std::time::{Duration, Instant};
 
-/// Bytes a second that leave towards one viewer: above any stream's rate, so that only large
-/// keyframes are spread out, which overflow queues on the way otherwise.
+/// Default pacing rate. It exceeds any stream's bitrate, so it only spreads out large keyframes,
+/// which would otherwise overflow queues on the path.
 const BYTES_PER_SECOND: u64 = 12_500_000;
-/// A backlog leaves this many times as fast as it was made: a line that carries the stream has some
-/// room above it, and not much more can be known before the viewer's first reports.
+/// A backlog is sent at this multiple of its bitrate. A link that carries the stream has some
+/// headroom, and little more is known before the first receiver reports.
 const CATCH_UP: u64 = 4;
-/// A backlog leaves within this time, in milliseconds, however long its group has been: the sound is at the
-/// present already.
+/// Maximum time to send a backlog of any length, because audio is already live.
 const CATCH_UP_MS: u64 = 1_500;
-/// A backlog leaves at least this fast, in bytes a second: the keyframe of a picture that hardly moves is
-/// most of it.
+/// Minimum rate for a backlog, in bytes per second: with static video it is mostly one keyframe.
 const CATCH_UP_MIN: u64 = 1_000_000;
-/// A keyframe takes so long to leave, in milliseconds, towards a line that cannot bear the stream.
+/// Time over which a keyframe is spread in keyframe-only mode.
 const TRICKLE_MS: u64 = 500;
-/// Bytes that may leave at once: browsers' sockets hold 64 KiB.
+/// Maximum burst: browsers' socket buffers hold 64 KiB.
 const BURST_BYTES: i64 = 40 << 10;
-/// Bytes that must have gathered until more leave, for a millisecond or so: packets go in batches.
+/// Budget needed before sending resumes, about 1 ms worth, so that packets go out in batches.
 const QUANTUM_BYTES: i64 = 12 << 10;
 
 const _: () = assert!(QUANTUM_BYTES < BURST_BYTES);
 
 /// A token bucket of bytes.
 pub(crate) struct Pace {
-    /// Bytes that may leave; what is sent is taken from it.
+    /// Bytes that may be sent now.
     pub(crate) budget: i64,
     at: Instant,
-    /// Bytes a second, and until when it may be less than usual.
+    /// Bytes per second, and when a reduced rate expires.
     rate: u64,
     until: Option<Instant>,
 }
@@ -41,26 +37,26 @@ impl Pace {
         Self { budget: BURST_BYTES, at: now, rate: BYTES_PER_SECOND, until: None }
     }
 
-    /// A backlog of so many bytes, made in `span`, is to leave.
+    /// Sets the rate for a backlog of `bytes` that covers `span` of media time.
     pub(crate) fn catch_up(&mut self, bytes: usize, span: Duration) {
         let micros = span.as_micros().max(1);
         let rate = (bytes as u128).saturating_mul((CATCH_UP * 1_000_000).into()) / micros;
         let in_time = (bytes as u64).saturating_mul(1_000) / CATCH_UP_MS;
         let rate = u64::try_from(rate).unwrap_or(u64::MAX).max(in_time);
         self.rate = rate.clamp(CATCH_UP_MIN, BYTES_PER_SECOND);
-        // What comes meanwhile may be much more than there was.
+        // Limit the duration: new frames may have a much higher bitrate than the backlog.
         let micros = (bytes as u64).saturating_mul(2_000_000) / self.rate;
         self.until = Some(self.at + Duration::from_micros(micros));
     }
 
-    /// One large frame of so many bytes is to leave towards a slow line.
+    /// Sets the rate for one large frame of `bytes` on a slow link.
     pub(crate) fn trickle(&mut self, bytes: usize) {
         let rate = (bytes as u64).saturating_mul(1_000) / TRICKLE_MS;
         self.rate = rate.clamp(1, BYTES_PER_SECOND);
         self.until = Some(self.at + 2 * Duration::from_millis(TRICKLE_MS));
     }
 
-    /// The backlog has left.
+    /// Restores the default rate.
     pub(crate) fn caught_up(&mut self) {
         (self.rate, self.until) = (BYTES_PER_SECOND, None);
     }
@@ -76,7 +72,7 @@ impl Pace {
         }
     }
 
-    /// When bytes may leave again.
+    /// When sending may resume.
     pub(crate) fn ready(&self) -> Instant {
         let missing = QUANTUM_BYTES.saturating_sub(self.budget);
         let missing = u64::try_from(missing).unwrap_or_default();
@@ -88,7 +84,7 @@ impl Pace {
 mod tests {
     use super::*;
 
-    /// How long it takes until so many bytes have left.
+    /// The time it takes to send `bytes`.
     fn leaves(pace: &mut Pace, bytes: i64, start: Instant) -> Duration {
         let (mut now, mut sent) = (start, 0);
         while sent < bytes {
@@ -121,7 +117,7 @@ mod tests {
         pace.catch_up(1_250_000, Duration::from_secs(2));
         let took = leaves(&mut pace, 1_250_000, start).as_millis();
         assert!((470..=500).contains(&took), "{took} ms");
-        // A keyframe, and ten seconds in which nothing moves.
+        // A keyframe and ten seconds of static video.
         let mut pace = Pace::new(start);
         pace.catch_up(100_000, Duration::from_secs(10));
         let took = leaves(&mut pace, 100_000, start).as_millis();
@@ -131,7 +127,7 @@ mod tests {
         pace.trickle(200_000);
         let took = leaves(&mut pace, 160_000, start + Duration::from_secs(1)).as_millis();
         assert!((270..=420).contains(&took), "{took} ms, as some may leave at once");
-        // One frame goes as every frame does.
+        // A backlog of one frame is sent at the default rate.
         pace.catch_up(100_000, Duration::ZERO);
         assert_eq!(pace.rate, BYTES_PER_SECOND);
     }

@@ -1,9 +1,7 @@
-//! One WebRTC peer as a state machine around str0m: bytes and time in, datagrams out.
+//! One WebRTC peer as a sans-I/O state machine around str0m.
 //!
-//! Keeps str0m's contract: one mutation, then its output drained to the next timeout. A viewer's
-//! media and reports do not come from str0m but from `egress`, under the keys of str0m's
-//! handshake, on the way that str0m's ICE has chosen.
-//! Not here: what publishers and viewers do with media (`publisher`, `viewer`), sockets (`worker`).
+//! str0m requires its output to be drained after every mutation. A viewer's RTP and RTCP are
+//! written by `egress`, with the keys from str0m's handshake, on the path that its ICE selected.
 
 mod way;
 
@@ -34,7 +32,7 @@ use crate::stats::{SessionCounters, SessionKind};
 use crate::tallies::{BadFrames, Totals};
 use crate::viewer::{Fresh, Viewer};
 
-/// The two clocks, read together by a driver.
+/// The monotonic clock and the wall clock, read together.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Now {
     pub(crate) instant: Instant,
@@ -42,7 +40,7 @@ pub(crate) struct Now {
 }
 
 impl Now {
-    /// The wall-clock time of an earlier (or later) moment.
+    /// The wall-clock time of another instant.
     pub(crate) fn wall_at(&self, instant: Instant) -> WallTime {
         let micros = |d: Duration| i64::try_from(d.as_micros()).unwrap_or(i64::MAX);
         if instant <= self.instant {
@@ -53,27 +51,26 @@ impl Now {
     }
 }
 
-/// First bytes of STUN messages.
+/// Range of the first byte of STUN messages (RFC 7983 §7).
 const STUN_FIRST_BYTES: std::ops::RangeInclusive<u8> = 0..=3;
 
-/// A datagram (or TCP frame) that the engine sends.
+/// A datagram or TCP frame from str0m.
 pub(crate) struct Outgoing {
     pub(crate) tcp: bool,
     pub(crate) destination: SocketAddr,
     pub(crate) contents: DatagramSend,
 }
 
-/// Where a peer puts what is to leave.
+/// Collects a peer's output.
 pub(crate) struct Out<'a> {
-    /// What the engine sends.
+    /// Packets from str0m.
     pub(crate) engine: Vec<Outgoing>,
-    /// A viewer's media and reports.
+    /// A viewer's RTP and RTCP.
     pub(crate) runs: &'a mut Runs,
-    /// From which of our addresses a peer's address is answered.
+    /// Looks up the local address from which to send to a remote one.
     pub(crate) from: &'a dyn Fn(bool, SocketAddr) -> Option<IpAddr>,
 }
 
-/// What a peer is for.
 pub(crate) enum Role {
     Publisher(Box<Publisher>),
     Viewer(Box<Viewer>),
@@ -85,25 +82,25 @@ enum State {
         until: Instant,
     },
     Connected,
-    /// Goodbyes are being sent.
+    /// Closing packets may still be sent.
     Closed(CloseReason),
 }
 
 /// One WebRTC peer.
 pub(crate) struct Peer {
-    /// Ten kilobytes: peers lie in a table that grows.
+    /// Boxed because it is 10 kB and peers are stored in a growing table.
     rtc: Box<Rtc>,
     crypto: Arc<CryptoProvider>,
     role: Role,
-    /// A viewer's never opens: it brings no media.
+    /// Never opened for a viewer, which sends no media.
     gate: Gate,
-    /// The way to the peer: over TCP or not, and its address. It is the one that ICE has chosen;
-    /// a peer is followed to wherever its reports or media come from, which ICE may learn of later.
+    /// The peer's current address. ICE selects it first; then it follows the source of
+    /// authenticated RTCP or media, which ICE may notice only later.
     path: Option<Way>,
     consent: Consent,
-    /// When a viewer's report, or a publisher's media, last came that way.
+    /// When a viewer's RTCP or a publisher's media last arrived on `path`.
     reported: Option<Instant>,
-    /// What is being received is the peer's beyond doubt: it was decrypted.
+    /// The datagram being handled was authenticated by SRTP.
     proved: bool,
     counters: Arc<SessionCounters>,
     offer: Offer,
@@ -114,23 +111,23 @@ pub(crate) struct Peer {
     last_heard: Instant,
     totals: Totals,
     bad_frames: BadFrames,
-    /// What first went wrong in the DTLS handshake.
+    /// The first error of the DTLS handshake.
     handshake_error: Option<String>,
 }
 
-/// A peer that has just been made, with its answer.
+/// A new peer with its answer.
 pub(crate) struct Made {
     pub(crate) peer: Peer,
     pub(crate) sdp: String,
-    /// What the client goes without, and what would help.
+    /// Media that the client will not get, each with a remedy.
     pub(crate) warnings: Vec<String>,
 }
 
 impl Peer {
-    /// Accepts an offer whose directions have been planned already.
+    /// Accepts an offer whose directions have already been planned.
     ///
     /// # Errors
-    /// The engine refuses the offer.
+    /// str0m rejects the offer.
     pub(crate) fn accept(
         engine: &Engine,
         config: &SfuConfig,
@@ -173,16 +170,16 @@ impl Peer {
         };
         let sdp = peer.answer()?;
         if matches!(peer.role, Role::Publisher(_)) {
-            // Else it would remember every packet for a report that it never makes, where the offer does not
-            // ask for reports and packets bear their numbers all the same.
+            // If packets carry transport-wide sequence numbers but the offer did not ask for
+            // feedback, str0m would otherwise record them forever.
             peer.rtc.direct_api().enable_twcc_feedback();
         }
         let warnings = peer.check(&sdp)?;
         Ok(Made { peer, sdp, warnings })
     }
 
-    /// Whether the engine has accepted what was planned: it knows the codecs' profiles. Gives
-    /// what the client goes without.
+    /// Checks that str0m, which also matches codec profiles, accepted the planned m-lines. Returns
+    /// warnings for those that it rejected.
     fn check(&self, answer: &str) -> Result<Vec<String>, SfuError> {
         let accepted = sdp::accepted(answer);
         let planned = self.offer.lines.iter().zip(accepted).filter(|(line, _)| {
@@ -205,7 +202,7 @@ impl Peer {
         }
     }
 
-    /// Gives the current offer to the engine.
+    /// Passes the current offer to str0m and returns the answer.
     fn answer(&mut self) -> Result<String, SfuError> {
         let refused = |error: &dyn std::fmt::Display| SfuError::MalformedSdp(error.to_string());
         let offer = SdpOffer::from_sdp_string(&self.offer.render()).map_err(|e| refused(&e))?;
@@ -222,8 +219,7 @@ impl Peer {
         Ok(sdp)
     }
 
-    /// The ICE user name that checks for this session bear, and the entity tag of its ICE
-    /// generation.
+    /// The local ICE ufrag, which is also the entity tag of the ICE generation.
     pub(crate) fn etag(&self) -> &str {
         &self.etag
     }
@@ -239,7 +235,7 @@ impl Peer {
         matches!(self.state, State::HalfOpen { .. })
     }
 
-    /// Why it is over, once it is.
+    /// The close reason, once the session has ended.
     pub(crate) fn closed(&self) -> Option<&CloseReason> {
         match &self.state {
             State::Closed(reason) => Some(reason),
@@ -252,11 +248,11 @@ impl Peer {
         self.offer.credentials() == (fragment.ufrag.as_str(), fragment.password.as_str())
     }
 
-    /// Trickled candidates or an ICE restart (RFC 9725 §4.4). Gives the fragment of the answer
-    /// when the peer restarted.
+    /// Handles trickled candidates or an ICE restart (RFC 9725 §4.4). Returns the answer fragment
+    /// for a restart.
     ///
     /// # Errors
-    /// The engine refuses the new generation.
+    /// str0m rejects the new ICE generation.
     pub(crate) fn patch(
         &mut self,
         fragment: &Fragment,
@@ -268,16 +264,16 @@ impl Peer {
         }
         let before = self.offer.clone();
         self.offer.restart(&fragment.ufrag, &fragment.password);
-        // A restart that failed has not been: the next attempt is one again.
+        // Roll back on failure, so that a retry counts as a restart again.
         let answer = self.answer().inspect_err(|_| self.offer = before)?;
-        // It may be elsewhere now, and what it reported from there says nothing any more.
+        // The peer may have moved, so the old path is no longer confirmed.
         self.reported = None;
         self.drain(now, out);
         Ok(Some(sdp::answer_fragment(&answer)))
     }
 
-    /// Takes a datagram from the peer. Wrong ones are ignored. Says whether it is the peer's
-    /// beyond doubt, being media or a report that was decrypted.
+    /// Handles a datagram; invalid ones are ignored. Returns whether it was authenticated:
+    /// decrypted media or RTCP, or the response to a consent check.
     pub(crate) fn receive(
         &mut self,
         now: Now,
@@ -299,7 +295,7 @@ impl Peer {
         self.counters.packets_in.fetch_add(1, Ordering::Relaxed);
         self.counters.bytes_in.fetch_add(data.len() as u64, Ordering::Relaxed);
         let way = (tcp, source);
-        // Who has left its address must not keep media going there by checks from another.
+        // Checks from another address must not keep media flowing to one that the viewer has left.
         if !self.is_viewer() || self.is_half_open() || self.path == Some(way) {
             self.last_heard = now.instant;
         }
@@ -323,7 +319,7 @@ impl Peer {
         self.proved
     }
 
-    /// Tells the engine of a stream that it cannot place by itself: it goes by SSRC and MID alone.
+    /// Declares a stream that str0m cannot map to an m-line itself, as it uses only SSRC and MID.
     fn expect(&mut self, NewStream { ssrc, payload_type }: NewStream) {
         let Some(line) = self.offer.line_by_payload_type(payload_type) else { return };
         let mid = line.engine_mid();
@@ -332,7 +328,7 @@ impl Peer {
         }
         let mut direct = self.rtc.direct_api();
         if !line.repairs(payload_type) {
-            // Whether lost packets are asked for is the publisher's (`ask_for_resends`).
+            // `Publisher::ask_for_resends` enables NACKs if they were offered.
             direct.expect_stream_rx(ssrc.into(), None, mid, None).suppress_nack(true);
         } else if let Some(main) = direct.stream_rx_by_mid(mid, None).map(|stream| stream.ssrc()) {
             direct.expect_stream_rx(main, Some(ssrc.into()), mid, None);
@@ -343,7 +339,7 @@ impl Peer {
         matches!(self.role, Role::Viewer(_))
     }
 
-    /// Does what is due.
+    /// Handles expired timers.
     pub(crate) fn timeout(&mut self, now: Now, out: &mut Out<'_>) {
         match self.state {
             State::HalfOpen { until } if until <= now.instant => {
@@ -363,7 +359,7 @@ impl Peer {
         if let Role::Publisher(publisher) = &mut self.role {
             match publisher.timeout(&mut self.rtc, now) {
                 Ok(false) => {}
-                // Lets time pass in the engine, so that what was written leaves.
+                // str0m sends what was written only on a timeout.
                 Ok(true) => self.input(Input::Timeout(now.instant), now, out),
                 Err(reason) => self.close(reason, now, out),
             }
@@ -372,14 +368,14 @@ impl Peer {
         self.pump(now, out);
     }
 
-    /// Gives a viewer's session something and lets it write.
+    /// Applies a change to the viewer, then lets it send.
     pub(crate) fn feed(&mut self, now: Now, out: &mut Out<'_>, give: impl FnOnce(&mut Viewer)) {
         let Role::Viewer(viewer) = &mut self.role else { return };
         give(viewer);
         self.pump(now, out);
     }
 
-    /// Gives a viewer's session a new frame of one of its tracks.
+    /// Passes a new frame of one of its tracks to the viewer.
     pub(crate) fn offer(
         &mut self,
         now: Now,
@@ -392,7 +388,7 @@ impl Peer {
         self.pump_with(Some(fresh), now, out);
     }
 
-    /// Lets a viewer's session write what may leave now.
+    /// Lets the viewer send what is due.
     fn pump(&mut self, now: Now, out: &mut Out<'_>) {
         self.pump_with(None, now, out);
     }
@@ -405,7 +401,7 @@ impl Peer {
         }
     }
 
-    /// Whether a viewer has just connected and wants its backlog.
+    /// Whether the viewer needs its backlog now. Clears the flag.
     pub(crate) fn take_wants_start(&mut self) -> bool {
         match &mut self.role {
             Role::Viewer(viewer) => self.path.is_some() && viewer.take_wants_start(),
@@ -415,7 +411,7 @@ impl Peer {
 
     fn input(&mut self, input: Input<'_>, now: Now, out: &mut Out<'_>) {
         if let Err(error) = self.rtc.handle_input(input) {
-            // A single bad packet is not the end of a session; a dead engine is noticed below.
+            // One bad packet does not end a session; `drain` detects fatal errors.
             tracing::debug!(%error, "the engine refused an input");
             if let (RtcError::Dtls(error), true) = (error, self.is_half_open()) {
                 self.handshake_error.get_or_insert_with(|| error.to_string());
@@ -425,7 +421,7 @@ impl Peer {
     }
 
     fn drain(&mut self, now: Now, out: &mut Out<'_>) {
-        // Keys of another peer, whose handshake ended with its session, are nobody's.
+        // Discard keys left by another peer whose session ended during its handshake.
         drop(keys::take());
         let mut verdict = Ok(());
         loop {
@@ -459,11 +455,11 @@ impl Peer {
         }
     }
 
-    /// Passes on what the engine sends, but for a viewer's SRTP, which is ours.
+    /// Queues a packet from str0m, except SRTP for a viewer, which `egress` writes instead.
     fn transmit(&mut self, transmit: Transmit, now: Now, out: &mut Out<'_>) {
         let first = transmit.contents.first().copied().unwrap_or_default();
         let mut way = (transmit.proto != Protocol::Udp, transmit.destination);
-        // Checks are answered whence they came; all else takes the way that ICE has chosen.
+        // STUN responses go to the request's source; all else shows the path that ICE selected.
         if !STUN_FIRST_BYTES.contains(&first) && !self.is_found(now) {
             self.go(way, now, out);
         }
@@ -471,7 +467,7 @@ impl Peer {
             if self.is_viewer() {
                 return;
             }
-            // What a publisher is told of its media goes where that comes from.
+            // RTCP for a publisher goes to the source of its media.
             way = self.path.unwrap_or(way);
         }
         self.counters.packets_out.fetch_add(1, Ordering::Relaxed);
@@ -543,7 +539,7 @@ impl Peer {
         crate::metrics::feedback(self.kind(), nacks, plis);
     }
 
-    /// Says goodbye (RTCP BYE, DTLS close) and ends the session.
+    /// Sends RTCP BYE and DTLS `close_notify`, and ends the session.
     pub(crate) fn close(&mut self, reason: CloseReason, now: Now, out: &mut Out<'_>) {
         if self.closed().is_some() {
             return;
@@ -566,7 +562,7 @@ impl Peer {
         self.rtc.disconnect();
     }
 
-    /// Ends the session without a word to the peer.
+    /// Ends the session without notifying the peer.
     pub(crate) fn finish(&mut self, reason: CloseReason) {
         if self.closed().is_some() {
             return;
@@ -578,7 +574,7 @@ impl Peer {
         self.state = State::Closed(reason);
     }
 
-    /// When [`Self::timeout`] is to be called.
+    /// The deadline for calling [`Self::timeout`].
     pub(crate) fn deadline(&self) -> Instant {
         let own = match &self.state {
             State::HalfOpen { until } => *until,

@@ -1,7 +1,4 @@
-//! A publisher's session: RTP in, frames out to the node's sink.
-//!
-//! Not here: the peer's connection (`peer`), when keyframes are due (`keyframes`), the timeline
-//! (`timeline`), what becomes of a frame (the node).
+//! A publisher's session: passes depacketized frames to the sink and requests keyframes.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -21,18 +18,18 @@ use crate::peer::Now;
 use crate::stats::SessionCounters;
 use crate::timeline::{SenderPoint, Timeline, TrackTimeline};
 
-/// Encoded streams taken from one publisher: three layers of a few cameras.
+/// Maximum encoded streams per publisher: three layers each for a few cameras.
 const TRACKS_MAX: usize = 16;
 const _: () = assert!(TRACKS_MAX <= crate::keyframes::TRACKS_MAX);
-/// How often the sink is asked for wishes.
+/// How often the sink is polled for keyframe requests.
 const WISH_POLL: Duration = Duration::from_millis(50);
-/// How often a bitrate limit is told.
+/// How often the bitrate limit is sent.
 const REMB_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An m-line of the offer.
 pub(crate) struct IncomingLine {
     pub(crate) mid: Mid,
-    /// The publisher sends lost packets again when it is asked to.
+    /// The publisher supports NACK.
     pub(crate) resends: bool,
 }
 
@@ -48,7 +45,7 @@ struct IncomingTrack {
 /// A publisher's session.
 pub(crate) struct Publisher {
     sink: Box<dyn PublisherSink>,
-    /// The offer's m-lines, by place.
+    /// The offer's m-lines, in order.
     lines: Vec<IncomingLine>,
     tracks: Vec<IncomingTrack>,
     timeline: Timeline,
@@ -154,8 +151,8 @@ impl Publisher {
         self.sink.frame(frame).map_err(|_| CloseReason::SinkClosed)
     }
 
-    /// Has the engine ask for what is lost of a stream, which has begun. By itself it asks those alone who
-    /// offer RTX; others, OBS among them, send it again in the stream itself.
+    /// Enables NACKs for a stream that has started. By default str0m sends them only with RTX, but
+    /// some publishers, such as OBS, retransmit in the media stream itself.
     fn ask_for_resends(&self, rtc: &mut Rtc, mid: Mid, rid: Option<Rid>) {
         if self.lines.iter().any(|line| line.mid == mid && line.resends)
             && let Some(stream) = rtc.direct_api().stream_rx_by_mid(mid, rid)
@@ -181,14 +178,14 @@ impl Publisher {
         self.request_if_due(rtc, now);
     }
 
-    /// A frame of some track could not be put together: pictures go on from a keyframe.
+    /// A frame of an unknown track could not be depacketized, so all video needs a keyframe.
     pub(crate) fn frame_lost(&mut self) {
         let tracks = self.tracks.iter().enumerate();
         let videos = tracks.filter(|(_, track)| track.slot.kind == MediaKind::Video);
         videos.for_each(|(at, _)| self.keyframes.loss(at));
     }
 
-    /// The place of the frame's track; a new one is made for a new stream.
+    /// The index of the frame's track, which is added if it is new.
     fn track(&mut self, data: &MediaData, codec: IncomingCodec) -> Option<usize> {
         let known = self.tracks.iter().position(|t| t.mid == data.mid && t.rid == data.rid);
         if known.is_some() || self.tracks.len() >= TRACKS_MAX {
@@ -210,7 +207,7 @@ impl Publisher {
         Some(self.tracks.len() - 1)
     }
 
-    /// Asks all layers for a keyframe if it is time; says whether it did.
+    /// Requests a keyframe on all layers if one is due. Returns whether a request was written.
     fn request_if_due(&mut self, rtc: &mut Rtc, now: Now) -> bool {
         let video = |t: &&IncomingTrack| t.slot.kind == MediaKind::Video;
         if !self.tracks.iter().any(|t| video(&t)) || !self.keyframes.poll(now.instant) {
@@ -225,7 +222,7 @@ impl Publisher {
         asked
     }
 
-    /// Does what is due; says whether the engine was changed.
+    /// Handles expired timers. Returns whether str0m has something new to send.
     pub(crate) fn timeout(&mut self, rtc: &mut Rtc, now: Now) -> Result<bool, CloseReason> {
         let mut changed = false;
         if let Some(at) = self.next_wish_poll
@@ -273,8 +270,8 @@ fn media_time(time: str0m::media::MediaTime) -> MediaTime {
     MediaTime::new(i64::try_from(time.numer()).unwrap_or(i64::MAX), rate)
 }
 
-/// None for the time that senders without a clock report, which is none, or that since they began: the engine
-/// says 1970 for all of it.
+/// `None` for senders without a wall clock, which report zero or their uptime; str0m maps both to
+/// the Unix epoch.
 fn sender_point(ntp: SystemTime, rtp: MediaTime) -> Option<SenderPoint> {
     let since = ntp.duration_since(SystemTime::UNIX_EPOCH).ok().filter(|since| !since.is_zero())?;
     Some(SenderPoint { ntp: WallTime(i64::try_from(since.as_micros()).ok()?), rtp })

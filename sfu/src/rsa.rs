@@ -1,5 +1,5 @@
-//! DTLS for clients whose certificate may have an RSA key, which the engine's own DTLS refuses: GStreamer before
-//! 1.28, and small devices.
+//! Fallback DTLS server for clients that may have an RSA certificate, which str0m's DTLS rejects:
+//! GStreamer before 1.28, and embedded devices.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -19,14 +19,14 @@ use str0m::crypto::dtls::{
 };
 use tokio::sync::Mutex;
 
-/// The label of SRTP's keys (RFC 5764 §4.2).
+/// Exporter label for SRTP keys (RFC 5764 §4.2).
 const KEYS: &str = "EXTRACTOR-dtls_srtp";
-/// When nothing is due.
+/// Timeout returned when no timer is running.
 const IDLE: Duration = Duration::from_secs(60);
 /// The extension `encrypt_then_mac` (RFC 7366). OpenSSL and mbedTLS offer it, browsers never do.
 const ENCRYPT_THEN_MAC: u16 = 22;
 
-/// Whether the client that begins with this datagram is of a kind that may have an RSA key.
+/// Whether a client's first datagram suggests that it may have an RSA key.
 pub(crate) fn may_be_needed(datagram: &[u8]) -> bool {
     extensions(datagram).is_some_and(|mut list| {
         std::iter::from_fn(|| {
@@ -38,7 +38,7 @@ pub(crate) fn may_be_needed(datagram: &[u8]) -> bool {
     })
 }
 
-/// The extensions of a `ClientHello` in one datagram (RFC 6347 §4.2.1, RFC 5246 §7.4.1.2).
+/// The extensions of an unfragmented `ClientHello` (RFC 6347 §4.2.1, RFC 5246 §7.4.1.2).
 fn extensions(mut hello: &[u8]) -> Option<&[u8]> {
     const HANDSHAKE: u8 = 22;
     const CLIENT_HELLO: u8 = 1;
@@ -70,7 +70,7 @@ fn number(bytes: &mut &[u8]) -> Option<u16> {
     take(bytes, 2)?.try_into().ok().map(u16::from_be_bytes)
 }
 
-/// What the engine is to be told.
+/// An event waiting to be polled by str0m.
 enum Told {
     Certificate(Vec<u8>),
     Keys(Vec<u8>, SrtpProfile),
@@ -79,14 +79,14 @@ enum Told {
     Closed,
 }
 
-/// The server's side of one connection.
+/// The server side of one connection.
 pub(crate) struct Server {
-    /// Never locked: the engine wants what can be shared between threads.
+    /// Never locked; the mutex only provides the `Sync` that str0m requires.
     endpoint: Mutex<Endpoint>,
     now: Instant,
     told: VecDeque<Told>,
     closed: bool,
-    /// The goodbye has been given out.
+    /// All output after closing has been polled.
     drained: bool,
 }
 
@@ -97,10 +97,10 @@ impl fmt::Debug for Server {
 }
 
 impl Server {
-    /// The endpoint tells connections apart by their addresses. Here is one.
+    /// Placeholder address: the endpoint keys connections by address, and there is only one.
     const PEER: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 9);
 
-    /// A server with a certificate of an ECDSA key.
+    /// A server with an ECDSA certificate.
     pub(crate) fn new(certificate: &DtlsCert, now: Instant) -> Result<Self, String> {
         let provider = default_provider().map_err(|error| error.to_string())?;
         let key = provider
@@ -116,7 +116,7 @@ impl Server {
                 SrtpProtectionProfile::Srtp_Aes128_Cm_Hmac_Sha1_80,
             ])
             .with_extended_master_secret(ExtendedMasterSecretType::Require)
-            // The engine compares its fingerprint with the offer's; there is no chain to check.
+            // str0m checks the fingerprint against the offer; there is no chain to verify.
             .with_client_auth(ClientAuthType::RequireAnyClientCert)
             .with_insecure_skip_verify(true)
             .build(false, None)
@@ -167,7 +167,7 @@ impl Server {
         Ok(())
     }
 
-    /// Does something with the endpoint. A defect of it ends one connection, not a worker with all of its.
+    /// Runs `act`, catching panics so that a library bug ends one connection and not the worker.
     fn attempt<T>(
         &mut self,
         act: impl FnOnce(&mut Self) -> Result<T, String>,
@@ -213,7 +213,7 @@ impl DtlsInstance for Server {
                     }
                 }
             };
-        // The engine's buffer has room for any datagram; a certificate that has none is no client's.
+        // str0m's buffer fits any datagram; only an implausibly large certificate is truncated.
         let length = given.len().min(buffer.len());
         let (buffer, _) = buffer.split_at_mut(length);
         buffer.copy_from_slice(given.get(..length).unwrap_or_default());

@@ -1,9 +1,7 @@
-//! A worker's share of the sessions, as a state machine: who gets a datagram, who is due, who
-//! comes and goes.
+//! One worker's sessions as a sans-I/O state machine: datagram routing, timers, session lifecycle.
 //!
-//! Addresses are learned from what a peer *answers*: only a STUN request with the right password
-//! is answered, so a flood of wrong ones makes no state.
-//! Not here: sockets and clocks (`worker`), one peer's protocol (`peer`).
+//! Addresses are learned from the responses that a session sends. Only a STUN request with the
+//! right password gets one, so a flood of invalid requests creates no state.
 
 use std::cmp::Reverse;
 use std::collections::hash_map::RandomState;
@@ -34,25 +32,24 @@ use crate::stats::SessionCounters;
 use crate::unreached::Unreached;
 use crate::viewer::Viewer;
 
-/// Addresses one session may be answered at in its whole life; a peer that keeps changing ports
-/// beyond this must make a new session.
+/// Maximum addresses that a session may use per ICE generation. A peer that changes ports more
+/// often must restart ICE or reconnect.
 const ADDRESSES_LEARNED_MAX: usize = 256;
 
-/// A peer that wants to run at once runs this much later, so that one that always does cannot
-/// hold the shard.
+/// Minimum timer delay, so that a peer that is always due cannot monopolize the shard.
 const TIMER_STEP: Duration = Duration::from_micros(200);
 
-/// A session that sent media or reports from an address this lately keeps it, whatever checks
-/// for other sessions come from there: a source address is easily forged.
+/// How long after its last authenticated packet a session keeps an address, even if checks for
+/// other sessions arrive from it: source addresses are easy to spoof.
 const ADDRESS_HELD: Duration = Duration::from_secs(5);
 
-/// A peer's place in its shard.
+/// Identifies a peer within its shard.
 pub(crate) type Key = u64;
 
-/// Browsers send their first check within some milliseconds of the answer; phones on bad lines need longer to get
-/// that.
+/// Grace period for a session's first ICE check. Browsers send it within milliseconds of the
+/// answer, but a phone on a bad link may get the answer late.
 const CHECK_WITHIN: Duration = Duration::from_secs(3);
-/// And have their keys soon after that, even where packets are lost.
+/// Grace period for the DTLS handshake, enough even with packet loss.
 const KEYS_WITHIN: Duration = Duration::from_secs(5);
 
 /// What a client gets for its offer.
@@ -65,12 +62,12 @@ pub(crate) struct Accepted {
     pub(crate) closed: oneshot::Receiver<CloseReason>,
 }
 
-/// Where datagrams from an address go, and from which of our addresses they are answered.
+/// The session that a remote address belongs to, and the local address to reply from.
 #[derive(Clone, Copy)]
 struct Route {
     key: Key,
     local: Option<IpAddr>,
-    /// When media or reports that were that session's beyond doubt last came this way.
+    /// When that session last received an authenticated packet from this address.
     heard: Option<Instant>,
 }
 
@@ -81,14 +78,14 @@ struct Slot {
     addresses: Vec<(bool, SocketAddr)>,
     learned: usize,
     half_open: bool,
-    /// The earliest entry of this peer in the timers.
+    /// This peer's earliest entry in `timers`.
     scheduled: Option<Instant>,
     closed: Option<oneshot::Sender<CloseReason>>,
-    /// The outlet of a viewer that carries video.
+    /// Index of a viewer's video down track.
     video: Option<usize>,
 }
 
-/// Datagrams that belong to nobody, counted until the worker reports them.
+/// Counts of discarded datagrams, until the worker reports them.
 #[derive(Default)]
 pub(crate) struct Strays {
     pub(crate) unknown_address: u64,
@@ -110,14 +107,13 @@ pub(crate) struct Shard {
     ufrags: HashMap<String, Key>,
     routes: HashMap<(bool, SocketAddr), Route>,
     timers: BinaryHeap<Reverse<(Instant, Key)>>,
-    /// Sessions that are half open, and since when.
+    /// Half-open sessions and their start times.
     half_open: BTreeMap<Key, Instant>,
-    /// Seeds first sequence numbers.
+    /// Seeds initial sequence numbers.
     hasher: RandomState,
     pub(crate) feeds: Feeds,
-    /// What is to leave.
     pub(crate) runs: Runs,
-    /// TCP peers whose session is over.
+    /// TCP connections to close.
     pub(crate) hangups: Vec<SocketAddr>,
     pub(crate) strays: Strays,
     unreached: Unreached,
@@ -153,7 +149,7 @@ impl Shard {
         }
     }
 
-    /// Takes a publisher's offer.
+    /// Accepts a publisher's offer.
     ///
     /// # Errors
     /// The offer cannot be used, or a limit is reached.
@@ -174,7 +170,7 @@ impl Shard {
             .map(|(_, accepted)| accepted)
     }
 
-    /// Takes a viewer's offer.
+    /// Accepts a viewer's offer.
     ///
     /// # Errors
     /// The offer cannot be used, or a limit is reached.
@@ -212,13 +208,13 @@ impl Shard {
         Ok(accepted)
     }
 
-    /// A viewer and its outlet of video.
+    /// A viewer's key and the index of its video down track.
     pub(crate) fn video_of(&self, session: SessionId) -> Option<Target> {
         let key = *self.sessions.get(&session)?;
         Some((key, self.slots.get(&key)?.video?))
     }
 
-    /// Makes the session and lists it.
+    /// Reserves capacity, then creates and registers the session.
     fn accept(
         &mut self,
         offer: Offer,
@@ -264,9 +260,9 @@ impl Shard {
         Ok((key, accepted))
     }
 
-    /// Makes room by ending the oldest session that has its answer for a while and from which nothing
-    /// has come, or else that should long have its keys: whoever posts offers and never connects must not
-    /// keep others out.
+    /// Evicts the oldest half-open session that has sent no check within its grace period, or else
+    /// has not completed DTLS within it. Clients that post offers and never connect must not lock
+    /// others out.
     fn make_room(&mut self, now: Now) -> bool {
         let older = |than: Duration| {
             let waits = self.half_open.iter();
@@ -280,7 +276,7 @@ impl Shard {
         idle.is_some()
     }
 
-    /// Lets the engine accept the offer, and lists the session.
+    /// Creates the peer from the offer and adds it to the shared session table.
     fn make(
         &self,
         offer: Offer,
@@ -305,8 +301,8 @@ impl Shard {
         }
     }
 
-    /// Runs `work` on a peer and takes care of what follows. A panic in the engine ends that
-    /// session alone.
+    /// Runs `work` on a peer, then queues its output and updates its state. A panic ends only that
+    /// session.
     pub(crate) fn with<R>(
         &mut self,
         key: Key,
@@ -325,7 +321,7 @@ impl Shard {
             Err(_) => {
                 tracing::error!(session = %slot.session, "the engine panicked; session dropped");
                 let reason = CloseReason::Protocol(String::from("the engine failed"));
-                // The sink hears of the end, unless it is what panics.
+                // Notify the sink, unless it is the sink that panics.
                 let finish = || slot.peer.finish(reason.clone());
                 if catch_unwind(AssertUnwindSafe(finish)).is_err() {
                     tracing::error!(session = %slot.session, "the session's sink panicked");
@@ -339,7 +335,7 @@ impl Shard {
         result
     }
 
-    /// Learns addresses from what leaves, and queues it.
+    /// Queues a peer's packets and learns routes from their destinations.
     fn depart(&mut self, key: Key, local: Option<IpAddr>, out: Vec<Outgoing>, now: Now) {
         for outgoing in out {
             let way = (outgoing.tcp, outgoing.destination);
@@ -361,7 +357,7 @@ impl Shard {
         }
     }
 
-    /// Whether an address still belongs to the session that it leads to.
+    /// Whether a route is still reserved for its session.
     fn holds(&self, route: &Route, now: Now) -> bool {
         let lately = route.heard.is_some_and(|heard| now.instant < heard + ADDRESS_HELD);
         lately && self.slots.contains_key(&route.key)
@@ -369,14 +365,14 @@ impl Shard {
 
     fn learn(&mut self, key: Key, path: (bool, SocketAddr)) {
         let Some(slot) = self.slots.get_mut(&key) else { return };
-        // Two sessions of one client may take turns at an address.
+        // Two sessions of one client may alternate on an address.
         if slot.addresses.contains(&path) {
             return;
         }
         slot.learned += 1;
         slot.addresses.push(path);
         if slot.addresses.len() > self.config.peer_addresses_max {
-            // The way that media takes stays.
+            // Never evict the current media path.
             let used = |way: &(bool, SocketAddr)| slot.peer.path() == Some(*way);
             let spare = slot.addresses.iter().position(|way| !used(way)).unwrap_or_default();
             let oldest = slot.addresses.remove(spare);
@@ -384,7 +380,7 @@ impl Shard {
         }
     }
 
-    /// Forgets the way to an address, unless another session has it by now.
+    /// Removes a route, unless another session has taken it over.
     fn forget(&mut self, key: Key, path: (bool, SocketAddr)) {
         if self.routes.get(&path).is_some_and(|route| route.key == key) {
             self.routes.remove(&path);
@@ -394,7 +390,8 @@ impl Shard {
         }
     }
 
-    /// After anything happened to a peer: is it open, over, or due at another time?
+    /// Updates the shard after a peer has run: it may have connected, closed or changed its
+    /// deadline.
     fn after(&mut self, key: Key, now: Now) {
         let Some(slot) = self.slots.get_mut(&key) else { return };
         if let Some(reason) = slot.peer.closed().cloned() {
@@ -411,7 +408,7 @@ impl Shard {
             self.half_open.remove(&key);
             self.shared.opened(self.index);
         }
-        // Sound alone starts with the present.
+        // Only video has a backlog; audio starts at the live edge.
         if slot.peer.take_wants_start()
             && let Some(outlet) = slot.video
         {
@@ -441,12 +438,12 @@ impl Shard {
         self.shared.unlist(slot.session);
         self.shared.release(self.index, slot.half_open);
         if let Some(closed) = slot.closed {
-            // Nobody needs to wait for the end of a session.
+            // The receiver may have been dropped.
             let _ = closed.send(reason);
         }
     }
 
-    /// Takes a datagram or a TCP frame; false when it belongs to no session.
+    /// Handles a datagram or TCP frame. Returns false if it belongs to no session.
     pub(crate) fn datagram(
         &mut self,
         now: Now,
@@ -487,15 +484,15 @@ impl Shard {
         known
     }
 
-    /// The candidate that stands for the local address a datagram came to: behind a one-to-one
-    /// NAT that is not the address the client knows.
+    /// The candidate for the local address that a datagram arrived at. Behind a 1:1 NAT the two
+    /// differ.
     fn candidate_for(&self, local: IpAddr, source: SocketAddr) -> SocketAddr {
         let exact = self.candidates.iter().find(|candidate| candidate.ip() == local);
         let family = || self.candidates.iter().find(|c| c.is_ipv4() == source.is_ipv4());
         exact.or_else(family).copied().unwrap_or(SocketAddr::new(local, 0))
     }
 
-    /// Does what is due, for so many peers at most; says whether more are due.
+    /// Runs the expired timers of at most `peers_max` peers. Returns whether more are due.
     pub(crate) fn run_timers(&mut self, now: Now, peers_max: usize) -> bool {
         let mut peers = 0;
         while let Some(Reverse((at, key))) = self.timers.peek().copied() {
@@ -521,15 +518,15 @@ impl Shard {
         false
     }
 
-    /// When [`Self::run_timers`] is to be called.
+    /// The deadline for calling [`Self::run_timers`].
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.timers.peek().map(|Reverse((at, _))| *at)
     }
 
-    /// Trickle or restart.
+    /// Handles trickled candidates or an ICE restart. An `etag` of `None` matches any generation.
     ///
     /// # Errors
-    /// No such session, a wrong fragment, or a stale entity tag (None: any will do).
+    /// The session is unknown, the fragment is malformed, or the entity tag is stale.
     pub(crate) fn patch(
         &mut self,
         session: SessionId,
@@ -554,7 +551,7 @@ impl Shard {
         if let Some((_, etag)) = &answer
             && let Some(slot) = self.slots.get_mut(&key)
         {
-            // Checks of the old generation are on their way still: it is known once more.
+            // Keep the previous ufrag: its checks may still be in flight.
             while slot.ufrags.len() > 1 {
                 self.ufrags.remove(&slot.ufrags.remove(0));
             }
@@ -565,7 +562,7 @@ impl Shard {
         Ok(answer)
     }
 
-    /// Takes candidates of the session's current ICE generation.
+    /// Accepts candidates of the session's current ICE generation.
     pub(crate) fn trickle(&self, session: SessionId, fragment: &str) -> Result<(), SfuError> {
         let key = self.sessions.get(&session).ok_or(SfuError::UnknownSession)?;
         let slot = self.slots.get(key).ok_or(SfuError::UnknownSession)?;
@@ -573,20 +570,20 @@ impl Shard {
         if slot.peer.is_current(&fragment) { Ok(()) } else { Err(SfuError::TagRequired) }
     }
 
-    /// Ends a session; false when there is none of that id.
+    /// Closes a session. Returns false if it is unknown.
     pub(crate) fn close(&mut self, session: SessionId, reason: CloseReason, now: Now) -> bool {
         let Some(key) = self.sessions.get(&session).copied() else { return false };
         self.with(key, now, None, |peer, out| peer.close(reason, now, out));
         true
     }
 
-    /// A TCP peer's queue is full: its viewer skips to a keyframe.
+    /// Makes a viewer whose TCP queue is full skip to the next keyframe.
     pub(crate) fn congested(&mut self, peer: SocketAddr, now: Now) {
         let Some(route) = self.routes.get(&(true, peer)).copied() else { return };
         self.with(route.key, now, None, |peer, out| peer.feed(now, out, Viewer::skip));
     }
 
-    /// Ends all sessions.
+    /// Closes all sessions.
     pub(crate) fn close_all(&mut self, reason: &CloseReason, now: Now) {
         let keys: Vec<Key> = self.slots.keys().copied().collect();
         for key in keys {

@@ -1,7 +1,5 @@
-//! What the workers and the handle share: limits, loads, and the list of sessions.
-//!
-//! Touched when sessions come and go and when somebody asks, never on the packet path.
-//! Not here: the sessions themselves (`shard`).
+//! State shared by the workers and the handle: limits, worker loads and the session table. Never
+//! used on the packet path.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -13,7 +11,7 @@ use headwater_media::{SessionId, StreamName};
 use crate::error::SfuError;
 use crate::stats::{SessionCounters, SessionKind, SessionStats};
 
-/// A session in the list.
+/// An entry of the session table.
 pub(crate) struct Listed {
     pub(crate) kind: SessionKind,
     pub(crate) worker: usize,
@@ -25,10 +23,10 @@ pub(crate) struct Shared {
     sessions_max: usize,
     half_open_max: usize,
     sessions: AtomicUsize,
-    /// Of each worker, which has its share of the limit: it can make room among its own alone.
+    /// Per worker. Each has its own share of the limit, as it can evict only its own sessions.
     half_open: Vec<AtomicUsize>,
     loads: Vec<AtomicUsize>,
-    /// Offers that are on their way to a worker, which counts them when it takes them up.
+    /// Offers in transit to each worker, which `loads` does not include yet.
     coming: Vec<AtomicUsize>,
     list: Mutex<HashMap<SessionId, Listed>>,
 }
@@ -44,17 +42,17 @@ impl Drop for Expected<'_> {
     }
 }
 
-/// By how many sessions, and by what share of the least loaded worker's, a stream's own worker may
-/// be ahead and still get the stream's next publisher.
+/// A stream's home worker gets its next publisher unless it exceeds the least loaded worker by more
+/// than this many sessions plus that worker's load divided by [`HOME_AHEAD_SHARE`].
 const HOME_AHEAD: usize = 16;
-/// Sessions up to which a worker takes all that its streams bring. A frame wakes every worker that
-/// has a viewer of it, and a thread that wakes for a few viewers costs more than they do: with 100
-/// viewers on one worker a packet costs a seventh less than on two. So many viewers' packets of a
-/// usual frame leave within one or two milliseconds.
+/// Load up to which a worker takes all sessions of its streams. A frame wakes every worker that has
+/// a viewer of it, and for a few viewers the wake-up dominates: with 100 viewers, a packet costs a
+/// seventh less on one worker than on two. A typical frame is sent to this many viewers in 1 to 2
+/// ms.
 const PACKED: usize = 128;
 const HOME_AHEAD_SHARE: usize = 4;
 
-/// Counts up unless `limit` is reached.
+/// Increments `counter` unless it has reached `limit`.
 fn take(counter: &AtomicUsize, limit: usize) -> bool {
     let up = |count: usize| (count < limit).then_some(count + 1);
     counter.fetch_update(Ordering::Relaxed, Ordering::Relaxed, up).is_ok()
@@ -74,16 +72,16 @@ impl Shared {
     }
 
     fn list(&self) -> MutexGuard<'_, HashMap<SessionId, Listed>> {
-        // A panic elsewhere leaves a map that is still a map.
+        // The map stays consistent even if a thread panicked with the lock.
         self.list.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A worker's share of sessions that are still connecting.
+    /// One worker's limit of half-open sessions.
     fn half_open_share(&self) -> usize {
         self.half_open_max.div_ceil(self.half_open.len().max(1))
     }
 
-    /// Whether a worker would take one more session that is still connecting.
+    /// Whether a worker has capacity for another half-open session.
     fn has_room(&self, worker: usize) -> bool {
         let count = self.half_open.get(worker).map(|count| count.load(Ordering::Relaxed));
         count.is_some_and(|count| count + self.coming(worker) < self.half_open_share())
@@ -93,13 +91,13 @@ impl Shared {
         self.coming.get(worker).map_or(0, |count| count.load(Ordering::Relaxed))
     }
 
-    /// Sessions of a worker, with those that are on their way.
+    /// A worker's sessions, including offers in transit.
     fn load(&self, worker: usize) -> usize {
         let load = self.loads.get(worker).map_or(0, |load| load.load(Ordering::Relaxed));
         load + self.coming(worker)
     }
 
-    /// An offer is on its way to a worker for as long as the answer lives.
+    /// Counts an offer as in transit to a worker until the guard is dropped.
     pub(crate) fn expect(&self, worker: usize) -> Expected<'_> {
         let count = self.coming.get(worker);
         if let Some(count) = count {
@@ -108,14 +106,14 @@ impl Shared {
         Expected(count)
     }
 
-    /// The worker with the fewest sessions, of those that have room for one more.
+    /// The worker with the fewest sessions, preferring those with capacity.
     pub(crate) fn least_loaded(&self) -> usize {
         let by = |at: &usize| (!self.has_room(*at), self.load(*at));
         (0..self.loads.len()).min_by_key(by).unwrap_or(0)
     }
 
-    /// The worker for a publisher of the stream: always the same one unless it is far ahead of the
-    /// others, so that a publisher who returns finds the memory that it left there.
+    /// The worker for a publisher: the stream's home worker unless that is overloaded, so that a
+    /// reconnecting publisher reuses the memory that it freed there.
     pub(crate) fn home(&self, stream: &StreamName) -> usize {
         let least = self.least_loaded();
         let mut hasher = DefaultHasher::new();
@@ -126,14 +124,14 @@ impl Shared {
         if self.load(home) <= room.max(PACKED) && self.has_room(home) { home } else { least }
     }
 
-    /// The worker for a viewer of the stream: its own one, where its publisher is too, while that
-    /// has room; then all share alike.
+    /// The worker for a viewer: the publisher's while its load is below [`PACKED`], then the least
+    /// loaded one.
     pub(crate) fn seat(&self, stream: &StreamName) -> usize {
         let home = self.home(stream);
         if self.load(home) < PACKED { home } else { self.least_loaded() }
     }
 
-    /// Reserves room for a session on a worker, half open.
+    /// Reserves capacity for a half-open session on a worker.
     ///
     /// # Errors
     /// [`SfuError::LimitReached`].
@@ -155,14 +153,14 @@ impl Shared {
         Ok(())
     }
 
-    /// A session of a worker is connected: it is not half open any more.
+    /// Records that a session is no longer half open.
     pub(crate) fn opened(&self, worker: usize) {
         if let Some(count) = self.half_open.get(worker) {
             count.fetch_sub(1, Ordering::Relaxed);
         }
     }
 
-    /// A session's room is free again.
+    /// Releases a session's capacity.
     pub(crate) fn release(&self, worker: usize, half_open: bool) {
         self.sessions.fetch_sub(1, Ordering::Relaxed);
         if half_open {
@@ -173,7 +171,7 @@ impl Shared {
         }
     }
 
-    /// Puts a session on the list; false when its id is there already.
+    /// Adds a session to the table. Returns false if its id is in use.
     pub(crate) fn list_session(&self, session: SessionId, listed: Listed) -> bool {
         let mut list = self.list();
         if list.contains_key(&session) {

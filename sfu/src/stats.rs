@@ -1,32 +1,29 @@
-//! Counters of one session, written by its worker and read by anybody.
-//!
-//! Not here: Prometheus names (`metrics`).
+//! Per-session counters, written by the session's worker and readable from any thread.
 
 use std::sync::atomic::{AtomicI32, AtomicU32, AtomicU64, Ordering};
 
 use headwater_media::SessionId;
 
-/// What a session does.
+/// A session's role.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SessionKind {
-    /// Sends to us, by WHIP.
+    /// Sends media, by WHIP.
     Publisher,
-    /// Takes from us, by WHEP.
+    /// Receives media, by WHEP.
     Viewer,
 }
 
-/// Why media was not sent or not taken.
+/// Why media was dropped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DropReason {
     /// Frames skipped because a viewer was too slow.
     SlowViewer,
-    /// Datagrams dropped because the socket or connection took no more.
+    /// Datagrams dropped because the socket or connection was full.
     SocketFull,
     /// Frames of a codec the viewer did not negotiate.
     Codec,
 }
 
-/// How many [`DropReason`]s there are.
 const DROP_REASONS: usize = 3;
 
 impl DropReason {
@@ -44,7 +41,7 @@ impl DropReason {
     }
 }
 
-/// A session's counters. Written without order by one thread.
+/// A session's counters. One thread writes them, with relaxed ordering.
 #[derive(Debug, Default)]
 pub(crate) struct SessionCounters {
     pub(crate) packets_in: AtomicU64,
@@ -56,7 +53,7 @@ pub(crate) struct SessionCounters {
     pub(crate) nacks: AtomicU64,
     pub(crate) plis: AtomicU64,
     pub(crate) rtt_micros: AtomicU64,
-    /// Loss as the peer or we report it, in thousandths.
+    /// Packet loss, as reported by the peer or measured by us.
     pub(crate) loss_per_mille: AtomicI32,
     pub(crate) reports: AtomicU64,
     pub(crate) connected: AtomicU32,
@@ -91,20 +88,21 @@ pub struct SessionStats {
     pub bytes_in: u64,
     /// Bytes of datagrams to the peer.
     pub bytes_out: u64,
-    /// Frames taken or sent.
+    /// Frames received or sent.
     pub frames: u64,
     /// Keyframes among them.
     pub keyframes: u64,
-    /// Resend requests: made to a publisher, or made by a viewer.
+    /// NACKs sent to a publisher or received from a viewer.
     pub nacks: u64,
-    /// Keyframe requests: made to a publisher, or made by a viewer.
+    /// Keyframe requests sent to a publisher or received from a viewer.
     pub plis: u64,
-    /// Round trip in microseconds; 0 while not known.
+    /// Round-trip time in microseconds; 0 if unknown.
     pub rtt_micros: u64,
-    /// Share of packets lost, by the last reports. Browsers count those that were sent again, too; others give a
-    /// share below 0 where more came late than was lost.
+    /// Fraction of packets lost, from the latest reports. Browsers include packets recovered by
+    /// retransmission; other players can report a negative value if more arrived late than were
+    /// lost.
     pub loss: f64,
-    /// Reports of a viewer that said so.
+    /// How often a viewer's receiver reports have updated `loss`.
     pub reports: u64,
     /// Drops by reason, in the order of [`DropReason::ALL`].
     pub drops: [u64; DROP_REASONS],

@@ -1,15 +1,12 @@
-//! What a peer counts of its engine's words: totals turned into news, frames that failed.
-//!
-//! Not here: the session's counters (`stats`).
+//! Counts a publisher's bad frames, and turns str0m's cumulative feedback totals into deltas.
 
 use std::time::{Duration, Instant};
 
-/// Frames of a publisher that could not be put together, in a [`BAD_FRAMES_SPAN`]: more, and
-/// nothing of what it sends is of use.
+/// Maximum depacketization failures per [`BAD_FRAMES_SPAN`]. Beyond it the stream is unusable.
 const BAD_FRAMES_MAX: u32 = 100;
 const BAD_FRAMES_SPAN: Duration = Duration::from_secs(10);
 
-/// Frames that the engine could not put together, since a moment.
+/// Depacketization failures in the current window.
 pub(crate) struct BadFrames {
     since: Instant,
     count: u32,
@@ -20,7 +17,7 @@ impl BadFrames {
         Self { since: now, count: 0 }
     }
 
-    /// Counts one; false when there are too many.
+    /// Counts a failure. Returns false if the limit is exceeded.
     pub(crate) fn count(&mut self, now: Instant) -> bool {
         if now.saturating_duration_since(self.since) > BAD_FRAMES_SPAN {
             *self = Self::new(now);
@@ -30,14 +27,14 @@ impl BadFrames {
     }
 }
 
-/// The engine's totals by track, summed over tracks since the last report.
+/// The last NACK and PLI totals that str0m reported for each track.
 #[derive(Default)]
 pub(crate) struct Totals {
     per_track: Vec<(String, u64, u64)>,
 }
 
 impl Totals {
-    /// What is new in a track's totals: NACKs, and PLIs and FIRs.
+    /// Stores a track's totals and returns their increase: NACKs, and PLIs plus FIRs.
     pub(crate) fn news(&mut self, track: String, nacks: u64, plis: u64) -> (u64, u64) {
         let at = match self.per_track.iter().position(|(name, ..)| *name == track) {
             Some(at) => at,

@@ -1,8 +1,5 @@
-//! ICE over TCP (RFC 6544, passive side): connections that carry RFC 4571 frames.
-//!
-//! A connection must prove at once that it belongs to a session: its first frame has to be a
-//! STUN check that a session answers. Until then it counts against `tcp_half_open_max`.
-//! Not here: what the frames mean (`shard`).
+//! Passive ICE-TCP (RFC 6544) with RFC 4571 framing. A connection counts against
+//! `tcp_half_open_max` until its first frame, which must be a valid STUN check for a session.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap};
@@ -23,27 +20,27 @@ use crate::metrics;
 use crate::stats::DropReason;
 use crate::worker::{Context, unmapped};
 
-/// A peer that does not take a frame within this time is given up.
+/// A connection is closed if a write takes longer than this.
 const WRITE_PATIENCE: Duration = Duration::from_secs(10);
-/// A peer's first frame is on its way with its connection: one that is silent for so long gives way to
-/// others.
+/// Grace period before a silent connection may be evicted. A real peer sends its first frame right
+/// after connecting.
 const FIRST_WITHIN: Duration = Duration::from_secs(1);
-/// Media that would wait behind older media for longer is not queued: live beats complete, and the viewer goes
-/// on from a keyframe once the line has room.
+/// Maximum queueing delay. Beyond it new media is dropped, and the viewer resumes at a keyframe
+/// once the link has capacity.
 const BEHIND_MAX: Duration = Duration::from_millis(500);
-/// What the system may hold of a connection: 20 Mb/s at a round trip of 100 ms (Linux doubles it). Left to itself
-/// it grows to megabytes, which take a thin line half a minute.
+/// `SO_SNDBUF`: enough for 20 Mb/s at 100 ms round-trip time, as Linux doubles it. Autotuning grows
+/// it to megabytes, which take a slow link half a minute to drain.
 const SYSTEM_BYTES: usize = 128 << 10;
-/// Frames that are written at a time.
+/// Maximum frames per write.
 const WRITTEN_AT_ONCE: usize = 64;
-/// How long what is queued may still be written once the connection is to end.
+/// Time allowed for flushing the queue when a connection closes.
 const LAST_WORDS: Duration = Duration::from_secs(1);
 
-/// The connections of a worker by the peer's address.
+/// A worker's connections, by peer address.
 #[derive(Default)]
 pub(crate) struct Connections {
     writers: RefCell<HashMap<SocketAddr, Writer>>,
-    /// Those that have proved nothing yet, in the order in which they came.
+    /// Connections not yet matched to a session, oldest first.
     half_open: RefCell<BTreeMap<u64, HalfOpen>>,
     accepted: Cell<u64>,
 }
@@ -53,20 +50,20 @@ struct Writer {
     behind: Behind,
 }
 
-/// A frame with its length before it, and when it was queued.
+/// When a frame was queued, and the frame with its length prefix.
 type Queued = (Instant, Vec<u8>);
 
-/// When the oldest frame was queued that the peer has no room for, while there is one.
+/// When the oldest frame of the write in progress was queued.
 type Behind = Rc<Cell<Option<Instant>>>;
 
 struct HalfOpen {
     since: Instant,
-    /// Dropped when it must give way.
+    /// Dropped to evict the connection.
     _place: oneshot::Sender<()>,
 }
 
 impl Connections {
-    /// Queues a frame; false when the peer is too far behind and the frame is lost.
+    /// Queues a frame. Returns false if it was dropped because the peer is too far behind.
     pub(crate) fn send(&self, to: SocketAddr, frame: &[u8]) -> bool {
         let Ok(size) = u16::try_from(frame.len()) else { return true };
         let writers = self.writers.borrow();
@@ -82,8 +79,8 @@ impl Connections {
         !full
     }
 
-    /// A place for a connection that has proved nothing yet: its number, and what resolves when it must
-    /// give way. A full house ends the oldest that has been silent for longer than any honest peer.
+    /// Reserves a half-open slot. Returns its number and a receiver that resolves on eviction. At
+    /// the limit, evicts the oldest connection if its grace period is over.
     fn enter(&self, limit: usize) -> Option<(u64, oneshot::Receiver<()>)> {
         let (mut half_open, now) = (self.half_open.borrow_mut(), Instant::now());
         if half_open.len() >= limit {
@@ -100,24 +97,24 @@ impl Connections {
         Some((number, gone))
     }
 
-    /// Ends a connection once what is queued has been written.
+    /// Closes a connection after flushing its queue.
     pub(crate) fn hang_up(&self, peer: SocketAddr) {
         self.writers.borrow_mut().remove(&peer);
     }
 }
 
-/// Whether it is RTP or RTCP, and no check or handshake (RFC 7983 §7).
+/// Whether a frame is RTP or RTCP rather than STUN or DTLS (RFC 7983 §7).
 fn is_media(frame: &[u8]) -> bool {
     matches!(frame.first(), Some(128..=191))
 }
 
-/// Accepts connections for ever.
+/// Accepts connections forever.
 pub(crate) async fn accept(listener: TcpListener, context: Rc<Context>) {
     loop {
         let (stream, peer) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
-                // Out of descriptors: the next attempt must not come at once.
+                // Probably out of file descriptors: back off.
                 tracing::warn!(%error, "cannot accept a TCP connection");
                 tokio::time::sleep(Duration::from_millis(100)).await;
                 continue;
@@ -169,7 +166,7 @@ async fn serve(
             tokio::task::spawn_local(read_frames(reader, peer, local, Rc::clone(context)));
         let stop_reading = reading.abort_handle();
         tokio::select! {
-            // Either end may finish first; each takes the other along.
+            // Whichever half finishes first ends the other.
             _ = reading => {}
             _ = &mut writing => stop_reading.abort(),
         }
@@ -228,7 +225,7 @@ async fn write_frames(
             Ok(Err(_)) | Err(_) => return,
         }
     }
-    // The peer may be gone already; then there is nothing to shut down.
+    // Fails harmlessly if the peer has already disconnected.
     let _ = writer.shutdown().await;
 }
 
@@ -245,7 +242,7 @@ mod tests {
         let (sender, queue) = mpsc::channel(1);
         let behind = Behind::default();
         let writing = write_frames(writer, queue, Rc::clone(&behind), Duration::from_millis(200));
-        // Until the peer's buffer and ours are full, and the frames have waited in vain.
+        // Fills both socket buffers until the write times out.
         let filling =
             async { while sender.send((Instant::now(), vec![0; 1 << 20])).await.is_ok() {} };
         tokio::join!(writing, filling);

@@ -1,42 +1,40 @@
-//! When a viewer that asks for a keyframe in vain is given the last one again.
-//!
-//! Not here: sending it (`viewer`), asking publishers for a new one (`keyframes`).
+//! Decides when to replay the last keyframe to a viewer whose keyframe requests go unanswered.
 
 use std::time::{Duration, Instant};
 
-/// A viewer that has asked for a keyframe for so long will not be given a new one soon: publishers are asked
-/// for one a second (`keyframe_spacing`).
+/// After requests have gone unanswered for this time, no new keyframe is expected soon: they are
+/// forwarded to the publisher once per second (`keyframe_spacing`).
 const THIRST: Duration = Duration::from_millis(1_100);
-/// Who asks less often than this does not ask in vain.
+/// A longer gap between two requests starts a new series.
 const ASKS_EVERY: Duration = Duration::from_millis(1_500);
-/// Between two keyframes that it is given again, at first; twice as long after each: where a line cannot bear
-/// the stream, what comes with them makes it worse.
+/// Initial interval between replays, doubled after each: on a congested link the replayed frames
+/// add to the congestion.
 const AGAIN_AFTER: Duration = Duration::from_secs(1);
 const AGAIN_AFTER_MAX: Duration = Duration::from_secs(16);
 
-/// Since when a viewer asks for a keyframe in vain.
+/// Tracks a viewer's unanswered keyframe requests.
 #[derive(Debug, Default)]
 pub(crate) struct Thirst {
     since: Option<Instant>,
     last: Option<Instant>,
-    /// When it was last given an old one, and how long it has to do with that.
+    /// Time of the last replay, and the backoff until the next.
     again: Option<(Instant, Duration)>,
-    /// It was just given a keyframe and all that followed, which may take their time.
+    /// A backlog was just sent and may take a while to arrive.
     begun: bool,
 }
 
 impl Thirst {
-    /// A new keyframe is on its way.
+    /// Records that a new keyframe is being sent.
     pub(crate) fn quench(&mut self) {
         self.since = None;
     }
 
-    /// A keyframe of before is on its way, with all that came after it.
+    /// Records that an earlier keyframe and all frames since are being sent.
     pub(crate) fn begin(&mut self) {
         (self.since, self.begun) = (None, true);
     }
 
-    /// It asks (again): whether it is to be given the last keyframe that there was.
+    /// Records a keyframe request. Returns whether to replay the last keyframe.
     pub(crate) fn asks(&mut self, now: Instant) -> bool {
         if self.last.replace(now).is_none_or(|last| now > last + ASKS_EVERY) {
             self.since = None;
@@ -68,7 +66,7 @@ mod tests {
         #[allow(clippy::disallowed_methods, reason = "an origin for virtual time")]
         let start = Instant::now();
         let mut thirst = Thirst::default();
-        // It asks every 200 ms.
+        // The viewer requests a keyframe every 200 ms.
         let mut given = |from: u64, to: u64| {
             let asks = (from..to).step_by(200);
             asks.filter(|ms| thirst.asks(start + Duration::from_millis(*ms))).collect::<Vec<_>>()

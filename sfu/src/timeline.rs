@@ -1,30 +1,28 @@
-//! One timeline for all tracks of a publisher: from RTP time stamps to wall-clock time.
+//! Maps the RTP timestamps of all tracks of a publisher to one wall-clock timeline.
 //!
-//! A track's capture time is `rtp + offset`. At first the offset comes from arrivals: the
-//! smallest transit seen so far, for the least delayed packet tells most. Once RTCP sender
-//! reports (or abs-capture-time) tie the track's RTP clock to the sender's NTP clock, the target
-//! is `sender's time + transit`, where `transit` is the smallest of *all* synced tracks: what one
-//! track lags behind another in the network or the encoder then no longer shifts it.
-//! The offset in use moves towards its target by at most [`SLEW_PER_MILLE`] of the time that
-//! passes, so that a track's times never jump; only an error above [`JUMP_MICROS`] (a sender
-//! that changed its clock) is taken at once.
-//! Not here: frames' final times (the node's ingest).
+//! Capture time is `rtp + offset`. At first the offset comes from arrival times, using the least
+//! delayed packet. Once RTCP sender reports (or abs-capture-time) map the RTP clock to the sender's
+//! NTP clock, the target is `sender time + transit`. `transit` is the minimum over *all* synced
+//! tracks, so extra network or encoder delay on one track does not shift it.
+//!
+//! The offset slews towards its target by at most [`SLEW_PER_MILLE`] of the elapsed time. Only an
+//! error above [`JUMP_MICROS`] (the sender's clock was set) is corrected at once.
 
 use headwater_media::{MediaTime, WallTime};
 
-/// 2 %: a first guess that was 40 ms off is right after two seconds.
+/// 2 %: an initial error of 40 ms is corrected in two seconds.
 const SLEW_PER_MILLE: i64 = 20;
-/// Above this the timeline follows at once.
+/// A larger error is stepped instead of slewed.
 const JUMP_MICROS: i64 = 1_000_000;
-/// What ties the two clocks of a sender moves by less than this, unless one of them stood still.
+/// The sender's RTP-to-NTP offset changes by less than this unless one of its clocks paused.
 const PAUSED_MICROS: u64 = 100_000;
-/// So long frames must come as late as a sender says that they are.
+/// How long arrival times must agree with a changed offset before it is accepted.
 const DOUBT_MICROS: i64 = 1_000_000;
-/// How fast the smallest transit is forgotten, as clocks drift apart: 100 µs a second, above any
-/// quartz.
+/// Rate at which the minimum transit time ages to follow clock drift: 500 ppm, more than any
+/// crystal drifts.
 const FORGET_PER_MILLION: i64 = 500;
 
-/// A point where the sender ties its RTP clock to its wall clock.
+/// A sender's mapping between its RTP clock and its wall clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SenderPoint {
     /// The sender's wall clock.
@@ -34,13 +32,13 @@ pub(crate) struct SenderPoint {
 }
 
 impl SenderPoint {
-    /// From RTP time to the sender's, in microseconds.
+    /// Offset from RTP time to the sender's wall clock, in microseconds.
     fn offset(self) -> i64 {
         self.ntp.micros().saturating_sub(self.rtp.micros())
     }
 }
 
-/// The smallest value of late, slowly forgotten.
+/// A running minimum that slowly rises with age.
 #[derive(Clone, Copy, Debug)]
 struct Smallest {
     micros: i64,
@@ -52,8 +50,7 @@ impl Smallest {
         let aged = current.map(|smallest| {
             let age = now.micros_since(smallest.at).max(0);
             let forgotten = age.saturating_mul(FORGET_PER_MILLION) / 1_000_000;
-            // Whole microseconds alone: what is left of the time counts the next time, or frames that come
-            // close to each other would never have anything forgotten.
+            // Carry the remainder over, or closely spaced frames would never age the minimum.
             let accounted = forgotten * (1_000_000 / FORGET_PER_MILLION);
             Self {
                 micros: smallest.micros.saturating_add(forgotten),
@@ -66,12 +63,12 @@ impl Smallest {
     }
 }
 
-/// A point that ties the clocks otherwise than the last one.
+/// An unconfirmed mapping that disagrees with the current one.
 #[derive(Clone, Copy, Debug)]
 struct Doubt {
     point: SenderPoint,
     since: WallTime,
-    /// The least of the lags since.
+    /// The minimum lag since then.
     least: i64,
 }
 
@@ -81,16 +78,16 @@ pub(crate) struct TrackTimeline {
     point: Option<SenderPoint>,
     doubt: Option<Doubt>,
     by_arrival: Option<Smallest>,
-    /// What is in use, and when it was last moved.
+    /// The current offset and when it was last updated.
     offset: Option<(i64, WallTime)>,
-    /// Of which [`Timeline::ties`] all this is.
+    /// The value of [`Timeline::ties`] that this state belongs to.
     ties: u32,
 }
 
 impl TrackTimeline {
-    /// Takes the newest point. One that says that a clock stood still, as that of a microphone does which gives
-    /// nothing, is believed when the next one agrees, or the frames go on coming as late as it says: a sender
-    /// that was stopped for a while says the same while it sends what it had kept.
+    /// Handles the newest mapping. One that implies a paused clock (a stalled microphone) is
+    /// accepted only if the next one agrees or frames keep arriving correspondingly late: a sender
+    /// that was suspended reports the same while it flushes its buffer.
     fn take(&mut self, point: Option<SenderPoint>, lag: i64, arrival: WallTime) {
         let (Some(old), Some(new)) = (self.point, point) else {
             self.point = point.or(self.point);
@@ -109,10 +106,10 @@ impl TrackTimeline {
             self.by_arrival.is_some_and(|known| least.saturating_sub(known.micros) > moved / 2);
         let lasts = arrival.micros_since(before.since) >= DOUBT_MICROS && late;
         if same && (before.point != new || lasts) {
-            // What came before says no more of the time since.
+            // Earlier arrival times no longer apply.
             (self.point, self.doubt, self.by_arrival) = (point, None, None);
             if moved > 0 {
-                // It stood still, and did not drift: there is nothing to slew.
+                // The clock paused rather than drifted: step instead of slewing.
                 self.offset = None;
             }
         } else {
@@ -121,17 +118,17 @@ impl TrackTimeline {
     }
 }
 
-/// What all tracks of a session share.
+/// State shared by all tracks of a session.
 #[derive(Debug, Default)]
 pub(crate) struct Timeline {
     transit: Option<Smallest>,
-    /// How often the sender's clock was tied anew to this one.
+    /// How often the sender's clock was resynchronized with ours.
     ties: u32,
 }
 
 impl Timeline {
-    /// The capture time of a frame that arrived at `arrival`, and whether it rests on the
-    /// sender's clock. `point` is the newest known one.
+    /// The capture time of a frame that arrived at `arrival`, and whether it is based on the
+    /// sender's clock. `point` is the newest known mapping.
     pub(crate) fn capture(
         &mut self,
         track: &mut TrackTimeline,
@@ -142,7 +139,7 @@ impl Timeline {
         let rtp_micros = rtp.micros();
         let lag = arrival.micros().saturating_sub(rtp_micros);
         if std::mem::replace(&mut track.ties, self.ties) != self.ties {
-            // One track has found that the sender's clock was set, or stood still: so it was for all.
+            // A step or pause of the sender's clock, detected on one track, applies to all.
             track.by_arrival = None;
         }
         track.take(point, lag, arrival);
@@ -172,7 +169,7 @@ impl Timeline {
     }
 
     fn smallest_transit(&mut self, transit: i64, arrival: WallTime) -> i64 {
-        // A sender that set its clock makes every earlier transit meaningless.
+        // A step of the sender's clock invalidates all earlier transit times.
         if self.transit.is_some_and(|s| transit.saturating_sub(s.micros) > JUMP_MICROS) {
             self.transit = None;
             self.ties = self.ties.wrapping_add(1);
@@ -187,7 +184,7 @@ mod tests {
     use headwater_media::ClockRate;
 
     const SECOND: i64 = 1_000_000;
-    /// The sender's clock is years off.
+    /// The sender's clock is two months off.
     const SENDER_AHEAD: i64 = -5_000_000 * SECOND;
 
     struct Source {
@@ -202,7 +199,7 @@ mod tests {
             MediaTime::new(self.rtp_base + at * i64::from(self.rate.hz()) / SECOND, self.rate)
         }
 
-        /// The error of the capture time of what was captured at `at`.
+        /// The error in the estimated capture time of a frame captured at `at`.
         fn error(&mut self, timeline: &mut Timeline, at: i64, synced: bool) -> i64 {
             let rtp = self.rtp(at);
             let point = synced.then(|| SenderPoint { ntp: WallTime(at + SENDER_AHEAD), rtp });
@@ -266,7 +263,7 @@ mod tests {
                 let at = 100 * SECOND + step * 20_000;
                 last.0 = video.error(&mut timeline, at, true);
                 if step == 1_000 {
-                    // Its time stamps count what was captured.
+                    // Audio timestamps count only captured samples.
                     audio.rtp_base -= pause * 48 / 1_000;
                 }
                 if step < 1_000 || step * 20_000 >= 1_000 * 20_000 + pause {
@@ -311,7 +308,7 @@ mod tests {
         for step in 0..2_000 {
             let at = 100 * SECOND + step * 20_000;
             let stopped = (1_000..1_150).contains(&step);
-            // What was kept for three seconds comes at once, and a report between says that it is of now.
+            // Three seconds of buffered media arrive at once, with a report that dates them to now.
             let late = if stopped { 103 * SECOND + 20 * SECOND - at } else { 0 };
             let (rtp_v, rtp_a) = (video.rtp(at), audio.rtp(at));
             let wrong = |rtp| SenderPoint { ntp: WallTime(at + late + SENDER_AHEAD), rtp };

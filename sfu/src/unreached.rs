@@ -1,17 +1,15 @@
-//! Tells the operator when offers are answered and no packet ever comes: a firewall, or addresses that players
-//! cannot reach.
-//!
-//! Not here: ending such sessions (`shard`).
+//! Warns the operator when offers are answered but no packets arrive, which points to a firewall or
+//! unreachable candidate addresses.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-/// One may have closed its page; so many in a row have not.
+/// Consecutive failures before a warning; a single one may just be a closed tab.
 const SUSPICIOUS: u32 = 3;
-/// Between two such warnings.
+/// Minimum interval between warnings.
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
-/// Sessions in a row of which no packet came.
+/// Counts consecutive sessions that received no packet.
 #[derive(Debug, Default)]
 pub(crate) struct Unreached {
     in_a_row: u32,
@@ -19,12 +17,12 @@ pub(crate) struct Unreached {
 }
 
 impl Unreached {
-    /// A session has connected.
+    /// Records that a session has connected.
     pub(crate) fn reached(&mut self) {
         self.in_a_row = 0;
     }
 
-    /// A session has ended without a packet. Says whether that was told.
+    /// Records that a session ended without a packet. Returns whether a warning was logged.
     pub(crate) fn missed(&mut self, candidates: &[SocketAddr], now: Instant) -> bool {
         self.in_a_row = self.in_a_row.saturating_add(1);
         let silent = self.warned.is_some_and(|at| now < at + WARN_EVERY);

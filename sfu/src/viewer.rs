@@ -1,10 +1,8 @@
-//! A viewer's session: frames in, RTP out.
+//! A viewer's session: queues and paces frames, and handles RTCP feedback.
 //!
-//! A viewer starts at once with the newest group, from its keyframe. The frames of that backlog
-//! get time stamps a millisecond apart, ending at the newest frame's own: the player decodes
-//! them as fast as it can and shows the present, instead of playing the past at normal speed.
-//! Sound starts with the present.
-//! Not here: reading the bus (`fanout`), payloads (`packetize`), packets (`egress`).
+//! Video starts immediately from the newest keyframe. The frames of that backlog get timestamps 1
+//! ms apart, ending at the newest frame's, so the player decodes them at full speed and shows the
+//! live edge. Audio starts at the live edge.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -32,16 +30,16 @@ use crate::packetize::Held;
 use crate::peer::Now;
 use crate::stats::{DropReason, SessionCounters, SessionKind};
 
-/// Distance of backlog frames' time stamps.
+/// Timestamp spacing of backlog frames.
 const BACKLOG_STEP_MICROS: i64 = 1_000;
 
-/// Keyframes that are sent alone are so far apart at least: some streams have nothing else.
+/// Minimum frame interval in keyframe-only mode, since some streams are all keyframes.
 const ALONE_MICROS: i64 = 900_000;
 
-/// Sequence numbers that wait to be sent again; what is asked for beyond is asked for again.
+/// Maximum pending retransmissions. The viewer will repeat NACKs that are dropped.
 const RESENDS_MAX: usize = 512;
 
-/// A frame that has just come.
+/// A borrowed frame with its packets.
 #[derive(Clone, Copy)]
 pub(crate) struct Fresh<'a> {
     pub(crate) outlet: usize,
@@ -50,25 +48,24 @@ pub(crate) struct Fresh<'a> {
 }
 
 impl Fresh<'_> {
-    /// What is left of it, to wait; only then are references to it counted.
+    /// An owned copy for the queue. Frames sent at once avoid these reference count updates.
     fn queued(&self, progress: Progress) -> Queued {
         let (frame, packets) = (self.frame.clone(), Arc::clone(self.packets));
         Queued { outlet: self.outlet, frame, packets, progress }
     }
 }
 
-/// What has become of a frame.
+/// Send progress of a frame.
 #[derive(Clone, Copy, Default)]
 struct Progress {
-    /// How many of its packets have left.
+    /// Packets sent so far.
     sent: usize,
-    /// The time stamp of those that have left.
+    /// The RTP timestamp, fixed when the first packet is sent.
     stamp: i64,
-    /// For a frame of the backlog: the time it is given, shortly before the newest frame's.
+    /// For a backlog frame, its compressed time, shortly before the newest frame's.
     squeezed: Option<WallTime>,
 }
 
-/// A frame that waits.
 struct Queued {
     outlet: usize,
     frame: FrameRef,
@@ -87,23 +84,23 @@ pub(crate) struct Viewer {
     config: Arc<SfuConfig>,
     outlets: Vec<Outlet>,
     queue: VecDeque<Queued>,
-    /// SSRCs and sequence numbers that the viewer missed.
+    /// SSRCs and sequence numbers to retransmit.
     missed: Vec<(u32, u16)>,
-    /// Names the sender of all its tracks.
+    /// The CNAME of all its tracks.
     cname: String,
     origin: Origin,
     pace: Pace,
-    /// There once the viewer is connected.
+    /// Set once the viewer is connected.
     sealer: Option<Sealer>,
-    /// Connected, and the backlog has not been given yet.
+    /// The viewer is connected and waiting for its backlog.
     wants_start: bool,
-    /// A new session could get more than this one.
+    /// The session must be closed so that the viewer renegotiates.
     outdated: bool,
     counters: Arc<SessionCounters>,
 }
 
 impl Viewer {
-    /// A viewer of tracks by the mids of their m-lines.
+    /// A viewer of `tracks`, each with the MID of its m-line.
     pub(crate) fn new(
         config: Arc<SfuConfig>,
         tracks: Vec<(Track, String)>,
@@ -112,7 +109,7 @@ impl Viewer {
         counters: Arc<SessionCounters>,
     ) -> Self {
         let outlets = tracks.into_iter().enumerate().map(|(index, (track, mid))| {
-            // Other bits of the seed for each.
+            // Different bits of the seed for each track.
             Outlet::new(track, &mid, (seed >> (16 * (index % 4))) as u16)
         });
         Self {
@@ -130,15 +127,15 @@ impl Viewer {
         }
     }
 
-    /// The name that its tracks' sources have in the answer and in reports (RFC 7022 §4.2).
+    /// The CNAME of its tracks in the answer and in RTCP (RFC 7022 §4.2).
     pub(crate) fn cname(&self) -> &str {
         &self.cname
     }
 
-    /// The handshake is done: from now on packets can be sent.
+    /// Sets up SRTP and the RTP streams after the handshake.
     ///
     /// # Errors
-    /// [`CloseReason::Protocol`]: the keys are of no use.
+    /// [`CloseReason::Protocol`] if the keys are unusable.
     pub(crate) fn connected(
         &mut self,
         rtc: &mut Rtc,
@@ -157,7 +154,7 @@ impl Viewer {
         Ok(())
     }
 
-    /// Takes a report or a wish of the viewer.
+    /// Handles RTCP from the viewer.
     pub(crate) fn feedback(&mut self, feedback: &Rtcp, now: Now) {
         match feedback {
             Rtcp::Nack(nack) => {
@@ -181,7 +178,7 @@ impl Viewer {
                     if let Some(stream) = &mut outlet.stream {
                         stream.acknowledged();
                     }
-                    // Of few pictures there is little to tell.
+                    // Keyframe-only video has too few packets, so audio loss counts as well.
                     let tells = is_video || self.outlets.iter().all(Outlet::is_thin_or_sound);
                     if let Some(loss) = loss.filter(|_| tells) {
                         self.counters.loss_per_mille.store(loss, Ordering::Relaxed);
@@ -200,15 +197,15 @@ impl Viewer {
         self.outlets.iter_mut().find(|outlet| outlet.has_ssrc(ssrc))
     }
 
-    /// The viewer cannot go on without a keyframe.
+    /// Handles a PLI or FIR.
     fn wish(&mut self, ssrc: u32, now: Now) {
         let Some(outlet) = self.outlet_of(ssrc) else { return };
-        // Who gets no other frames asks again and again: others would pay for it.
+        // A keyframe-only viewer asks constantly, and extra keyframes cost all other viewers.
         if !outlet.keyframes_only {
             outlet.track.request_keyframe();
         }
         if outlet.is_video() && outlet.thirst.asks(now.instant) {
-            // No encoder makes one on request: the last one is still on the bus.
+            // The encoder ignores requests, but its last keyframe is still on the bus.
             outlet.again = true;
             self.wants_start = self.sealer.is_some();
         }
@@ -216,21 +213,21 @@ impl Viewer {
         self.counters.plis.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Whether the backlog is wanted; said once.
+    /// Whether the viewer needs its backlog. Clears the flag.
     pub(crate) fn take_wants_start(&mut self) -> bool {
         std::mem::take(&mut self.wants_start)
     }
 
-    /// Sends another track in the place of one, from its newest group's start.
+    /// Switches a down track to another track, starting at its newest group.
     pub(crate) fn change(&mut self, at: usize, track: Track) {
         let Some(outlet) = self.outlets.get_mut(at) else { return };
         outlet.change(track);
-        // A frame that has begun to leave must leave whole.
+        // A partly sent frame must be completed.
         self.queue.retain(|queued| queued.outlet != at || queued.progress.sent > 0);
         self.wants_start = self.sealer.is_some();
     }
 
-    /// Sends the keyframes alone of a picture from the next one on, or all of it again from the last one on.
+    /// Turns keyframe-only mode on from the next keyframe, or off from the last one.
     pub(crate) fn thin(&mut self, at: usize, keyframes_only: bool) {
         let Some(outlet) = self.outlets.get_mut(at) else { return };
         if std::mem::replace(&mut outlet.keyframes_only, keyframes_only) == keyframes_only {
@@ -247,8 +244,8 @@ impl Viewer {
         }
     }
 
-    /// Takes the frames from the newest independent group's start to the present. Empty when
-    /// there are none, or too many: then a keyframe is asked for.
+    /// Queues the backlog: the frames from the newest independent group to the live edge. Requests
+    /// a keyframe instead if it is empty or too long.
     pub(crate) fn start(&mut self, at: usize, mut backlog: Vec<(FrameRef, Arc<Held>)>) {
         let Some(outlet) = self.outlets.get_mut(at) else { return };
         if outlet.keyframes_only {
@@ -256,7 +253,7 @@ impl Viewer {
         }
         let again = std::mem::take(&mut outlet.again);
         if backlog.is_empty() || backlog.len() > self.config.viewer_queue_frames / 2 {
-            // Who has a picture, however bad, goes on with it.
+            // A viewer that is already playing continues, even with artifacts.
             outlet.track.request_keyframe();
             return;
         }
@@ -285,8 +282,7 @@ impl Viewer {
         }
     }
 
-    /// Whether a new frame is of use: a viewer begins with a keyframe, and so does one that could
-    /// not keep up.
+    /// Whether to send a new frame. Video starts at a keyframe, also after a viewer fell behind.
     fn admits(&mut self, fresh: &Fresh<'_>) -> bool {
         let Some(outlet) = self.outlets.get_mut(fresh.outlet) else { return false };
         if self.sealer.is_none() || self.wants_start {
@@ -305,7 +301,7 @@ impl Viewer {
             let wall = wall_time(fresh.frame);
             let since = wall.zip(outlet.alone).map(|(wall, last)| wall.micros_since(last));
             let soon = since.is_some_and(|since| (0..ALONE_MICROS).contains(&since));
-            // The last one may still be leaving.
+            // The previous keyframe may still be queued.
             if soon || self.queue.iter().any(|queued| queued.outlet == fresh.outlet) {
                 return false;
             }
@@ -318,7 +314,7 @@ impl Viewer {
         true
     }
 
-    /// Drops what waits and goes on with the next keyframe: live beats complete.
+    /// Drops the queue and resumes at the next keyframe, to keep latency low.
     pub(crate) fn skip(&mut self) {
         let dropped = self.queue.len() as u64;
         self.queue.clear();
@@ -332,7 +328,7 @@ impl Viewer {
         metrics::dropped(DropReason::SlowViewer, dropped);
     }
 
-    /// Groups of a track went missing before they were read.
+    /// Handles groups that were evicted from the bus before they were read.
     pub(crate) fn gap(&mut self, at: usize) {
         if let Some(outlet) = self.outlets.get_mut(at)
             && outlet.is_video()
@@ -341,23 +337,22 @@ impl Viewer {
         }
     }
 
-    /// One of its tracks goes on in a codec that it cannot get here: a new session may be given the
-    /// same in another one.
+    /// A track changed to an unsupported codec. A new session may get another rendition of it.
     pub(crate) fn renegotiate(&mut self) {
         self.outdated = true;
     }
 
-    /// A track has ended for good.
+    /// Marks a track as ended.
     pub(crate) fn end(&mut self, at: usize) {
         if let Some(outlet) = self.outlets.get_mut(at) {
             outlet.ended = true;
         }
     }
 
-    /// Writes what may leave now: what waits, then the frame that has just come.
+    /// Sends what the pacer allows: queued frames first, then the new one.
     ///
     /// # Errors
-    /// The session is over: everything has been played, or nothing can be.
+    /// The session is over: all tracks have ended or none can be sent.
     pub(crate) fn pump(
         &mut self,
         rtc: &Rtc,
@@ -371,7 +366,7 @@ impl Viewer {
         let mut out = Egress { sealer: &mut sealer, runs, path };
         let mut sent = self.resend(&mut out, now);
         let verdict = self.send(rtc, &mut out, fresh, &mut sent, now);
-        // Reports last: the first one follows the first frame.
+        // Reports go last, so that the first one follows the first frame.
         for stream in self.outlets.iter_mut().filter_map(|outlet| outlet.stream.as_mut()) {
             sent += stream.report(&mut out, now.instant, now.wall);
         }
@@ -381,7 +376,7 @@ impl Viewer {
         verdict
     }
 
-    /// Sends again what the viewer missed.
+    /// Retransmits the packets that the viewer requested.
     fn resend(&mut self, out: &mut Egress<'_>, now: Now) -> Sent {
         let mut sent = Sent::default();
         let round_trip = Duration::from_micros(self.counters.rtt_micros.load(Ordering::Relaxed));
@@ -438,8 +433,8 @@ impl Viewer {
         Ok(())
     }
 
-    /// Writes a frame's packets, as many as the pace allows. What cannot be sent at all counts as
-    /// sent.
+    /// Writes as many of a frame's packets as the pacer allows. A frame that cannot be sent at all
+    /// is marked as sent.
     fn write(
         &mut self,
         rtc: &Rtc,
@@ -490,12 +485,12 @@ impl Viewer {
         let frame_out = FrameOut {
             packets: fresh.packets,
             from,
-            // The low 32 bits are the RTP time stamp.
+            // The low 32 bits are the RTP timestamp.
             time: progress.stamp as u32,
             marked: video,
             keyframe: frame.keyframe,
         };
-        // Sound is small and would be late behind pictures.
+        // Audio is not paced: it is small and would be delayed behind video.
         let mut unpaced = i64::MAX;
         let budget = if video { &mut self.pace.budget } else { &mut unpaced };
         let (next, sent) = stream.send(out, &frame_out, types, moment, now.instant, budget);
@@ -509,8 +504,8 @@ impl Viewer {
         Ok(sent)
     }
 
-    /// A track that cannot go on is dropped. A viewer without any is to connect anew, and so is one whose picture
-    /// no viewer can have, since it is told when that is mended.
+    /// An unsendable track is dropped. The viewer must reconnect if no track is left, or if no
+    /// player can receive the video: a new session is notified when that is fixed.
     fn all_refused(&self) -> Result<(), CloseReason> {
         let is_dark = self.outlets.iter().any(|outlet| outlet.is_video() && outlet.is_uncarried());
         if is_dark || self.outlets.iter().all(Outlet::is_refused) {
@@ -520,7 +515,7 @@ impl Viewer {
         }
     }
 
-    /// Says goodbye (RTCP BYE).
+    /// Sends RTCP BYE.
     pub(crate) fn goodbye(&mut self, path: Path, runs: &mut Runs) {
         let streams = self.outlets.iter().filter_map(|outlet| outlet.stream.as_ref());
         let sources: Vec<u32> = streams.map(|stream| stream.ssrc()).collect();
@@ -531,8 +526,8 @@ impl Viewer {
         }
     }
 
-    /// Has the engine write a packet that will not leave: where it would have gone is the way to
-    /// the viewer that ICE has chosen. False while nothing has been sent.
+    /// Makes str0m write a dummy packet, which is never sent; its destination reveals the path that
+    /// ICE selected. Returns false if no media has been sent yet.
     pub(crate) fn probe_path(&mut self, rtc: &mut Rtc, now: Now) -> bool {
         let Some((mid, payload_type)) =
             self.outlets.iter().find_map(|o| Some((o.mid, o.current_payload_type()?)))
@@ -546,7 +541,7 @@ impl Viewer {
         true
     }
 
-    /// When [`Self::pump`] is to be called.
+    /// The deadline for calling [`Self::pump`].
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.sealer.as_ref()?;
         let streams = self.outlets.iter().filter_map(|outlet| outlet.stream.as_ref());
@@ -562,14 +557,14 @@ fn codec_changed() -> CloseReason {
     ))
 }
 
-/// The round trip in microseconds that a receiver report tells of (RFC 3550 §6.4.1), where it has
-/// seen a sender report.
+/// The round-trip time in microseconds from a receiver report (RFC 3550 §6.4.1), if it refers to a
+/// sender report.
 fn round_trip(last_report: u32, delay: u32, now: Now) -> Option<u64> {
     if last_report == 0 {
         return None;
     }
     let units = rtcp::ntp_middle(now.wall).wrapping_sub(last_report).wrapping_sub(delay);
-    // A clock that stepped makes it negative.
+    // Negative after a clock step.
     let units = u64::try_from(units.cast_signed()).ok()?;
     Some(units * 1_000_000 / 65_536)
 }

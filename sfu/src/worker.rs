@@ -1,7 +1,5 @@
-//! A worker: one thread, one UDP socket, one TCP listener, its share of the sessions.
-//!
-//! Everything of a worker runs on its thread; it shares no lock with others on the packet path.
-//! Not here: decisions (`shard`, `peer`).
+//! The I/O driver of a shard: one thread with one UDP socket and one TCP listener. Workers share no
+//! lock on the packet path.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clocks")]
 
 use std::cell::RefCell;
@@ -33,15 +31,15 @@ use crate::tcp::{self, Connections};
 
 /// Buffers filled by one receive call.
 const RECEIVE_BUFFERS: usize = 8;
-/// Bytes of a receive buffer: the kernel may join many datagrams into one (UDP GRO).
+/// Size of a receive buffer: the kernel may coalesce many datagrams into one (UDP GRO).
 const RECEIVE_BYTES: usize = 64 << 10;
-/// Receive calls in a row before others have their turn.
+/// Maximum consecutive receive calls before other work runs.
 const RECEIVE_CALLS_MAX: usize = 8;
 
-/// Viewers that are served before what was written for them is sent.
+/// Viewers served between two flushes of the send queue.
 const VIEWERS_A_TURN: usize = 16;
 
-/// What the handle asks of a worker.
+/// A request from the handle to a worker.
 pub(crate) enum Command {
     Publish {
         offer: String,
@@ -83,7 +81,7 @@ pub(crate) enum Command {
     },
 }
 
-/// What a worker is started with.
+/// A worker's start-up resources.
 pub(crate) struct Setup {
     pub(crate) shard: Shard,
     pub(crate) udp: std::net::UdpSocket,
@@ -91,7 +89,7 @@ pub(crate) struct Setup {
     pub(crate) commands: mpsc::Receiver<Command>,
 }
 
-/// What the tasks of a worker share.
+/// State shared by a worker's tasks.
 pub(crate) struct Context {
     pub(crate) config: Arc<SfuConfig>,
     pub(crate) shard: RefCell<Shard>,
@@ -99,12 +97,12 @@ pub(crate) struct Context {
     batch: Batch,
     send_delay: metrics::SendDelay,
     readers: RefCell<HashMap<FeedId, AbortHandle>>,
-    /// Something happened outside the main loop: send what waits and look at the timers.
+    /// Wakes the main loop to flush the send queue and recheck the timers.
     pub(crate) wake: Notify,
 }
 
 impl Context {
-    /// Takes a TCP frame; false when it belongs to no session.
+    /// Handles a TCP frame. Returns false if it belongs to no session.
     pub(crate) fn tcp_frame(&self, peer: SocketAddr, local: IpAddr, frame: &[u8]) -> bool {
         metrics::received(1, frame.len() as u64);
         let known = self.shard.borrow_mut().datagram(now(), true, peer, local, frame);
@@ -112,7 +110,8 @@ impl Context {
         known
     }
 
-    /// Sends what waits, hangs up, starts and stops readers, and reports strays.
+    /// Carries out the shard's output: sends packets, closes connections, starts and stops readers,
+    /// and reports stray packets.
     fn depart(self: &Rc<Self>) {
         let mut shard = self.shard.borrow_mut();
         self.send(&mut shard);
@@ -146,8 +145,8 @@ impl Context {
         self.batch.flush(&mut shard.runs);
     }
 
-    /// Notes how long a frame that has just been sent was in this node, if it came after `begun`: a feed
-    /// begins with what is older.
+    /// Records the send delay of a frame. Frames that arrived before the feed started (`begun`) are
+    /// backlog and do not count.
     fn note_delay(&self, news: &News, begun: WallTime, at: Now) {
         if let News::Frame(frame, _) = news
             && let Some(arrived) = frame.slot().and_then(FrameSlot::arrived)
@@ -173,7 +172,7 @@ impl Context {
     }
 }
 
-/// Hands over what a track's cursor gives until nobody watches it, or it ends.
+/// Delivers a track's frames to its viewers until the track ends or has none left.
 async fn read_feed(id: FeedId, mut cursor: Cursor, context: Rc<Context>) {
     let begun = now().wall;
     loop {
@@ -185,8 +184,8 @@ async fn read_feed(id: FeedId, mut cursor: Cursor, context: Rc<Context>) {
             return;
         };
         if let Some(news) = news {
-            // What is written for a few viewers leaves before the next ones are served, so that
-            // the first do not wait for the last and little memory is used.
+            // Flush after every few viewers, so that the first do not wait for the last and the
+            // queue stays small.
             let mut at = now();
             for some in targets.chunks(VIEWERS_A_TURN) {
                 let mut shard = context.shard.borrow_mut();
@@ -203,8 +202,8 @@ async fn read_feed(id: FeedId, mut cursor: Cursor, context: Rc<Context>) {
     }
 }
 
-/// Reads both clocks. That of the wall is read once and then goes on steadily, as the node's does by which
-/// frames arrive: a step of the system's clock is no delay.
+/// Reads both clocks. Wall time is read once and then advanced monotonically, like the clock that
+/// stamps arriving frames, so a system clock step does not appear as delay.
 pub(crate) fn now() -> Now {
     static START: OnceLock<Now> = OnceLock::new();
     let instant = Instant::now();
@@ -215,7 +214,7 @@ pub(crate) fn now() -> Now {
     Now { instant, wall: start.wall_at(instant) }
 }
 
-/// Runs a worker until its commands end; then closes its sessions.
+/// Runs a worker until its command channel closes, then closes its sessions.
 ///
 /// # Errors
 /// The runtime or a socket fails.
@@ -246,7 +245,7 @@ async fn serve(setup: Setup) -> io::Result<()> {
     }
     let mut receiver = Receiver::new(Rc::clone(&socket))?;
     loop {
-        // One moment for all, so that nobody is due twice.
+        // One instant for the whole pass, so that no peer is due twice.
         let due = now();
         while context.shard.borrow_mut().run_timers(due, VIEWERS_A_TURN) {
             context.depart();
@@ -282,8 +281,8 @@ async fn serve(setup: Setup) -> io::Result<()> {
     Ok(())
 }
 
-/// Carries out a command. Whoever asked may have gone: then the answer is for nobody, and a
-/// session that was made for them times out.
+/// Executes a command. If the caller is gone, the reply is dropped and a session created for it
+/// times out.
 fn perform(command: Command, context: &Rc<Context>) {
     let mut shard = context.shard.borrow_mut();
     match command {
@@ -340,7 +339,7 @@ impl Receiver {
             });
             let count = match received {
                 Ok(count) => count,
-                // An ICMP answer to something sent shows up here; it concerns one peer only.
+                // Includes ICMP errors for earlier sends, which affect only one peer.
                 Err(_) => return,
             };
             self.hand_over(count, context);
@@ -356,8 +355,7 @@ impl Receiver {
             let data = buffer.get(..meta.len).unwrap_or_default();
             for datagram in data.chunks(meta.stride.max(1)) {
                 packets += 1;
-                // What a TCP peer may not send in a frame is no more welcome here, and nobody can
-                // be answered at port 0.
+                // The TCP frame size limit applies to UDP too. Port 0 cannot be replied to.
                 if datagram.len() > context.config.tcp_frame_bytes_max {
                     shard.strays.too_long += 1;
                     continue;
@@ -379,7 +377,7 @@ fn unmap(ip: IpAddr) -> IpAddr {
     ip.to_canonical()
 }
 
-/// The same for an address with a port.
+/// Converts an IPv4-mapped address from a dual-stack socket to IPv4.
 pub(crate) fn unmapped(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(unmap(address.ip()), address.port())
 }

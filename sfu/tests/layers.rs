@@ -1,5 +1,4 @@
-//! A viewer is sent another layer, or keyframes alone, within one session.
-//! Not here: who decides that (the origin).
+//! Layer switching and keyframe-only mode within one session.
 #![allow(
     clippy::disallowed_methods,
     clippy::unwrap_used,
@@ -29,7 +28,7 @@ async fn a_viewer_goes_over_to_another_layer_without_a_gap() {
     });
     let video = Some(layers[0].track());
     let (mut client, ..) = join(&server, 1, &RECEIVE[..1], video, None, RtcConfig::new()).await;
-    // Somebody else may watch the other layer already.
+    // The other layer already has a viewer.
     let video = Some(layers[1].track());
     let (mut other, ..) = join(&server, 2, &RECEIVE[..1], video, None, RtcConfig::new()).await;
     let wishes = layers.each_ref().map(|layer| layer.track().keyframe_wishes());
@@ -49,7 +48,7 @@ async fn a_viewer_goes_over_to_another_layer_without_a_gap() {
     assert!(got.iter().all(|frame| frame.contiguous), "nothing is lost on the way");
     let times: Vec<_> = got.iter().map(|frame| frame.time.numer()).collect();
     assert!(times.is_sorted_by(|one, next| one < next), "{times:?}");
-    // Each stretch of one layer begins with a keyframe.
+    // Each run of frames from one layer starts with a keyframe.
     let is_large = |frame: &MediaData| frame.data.len() > 1_000;
     let stretches: Vec<_> = got.chunk_by(|one, next| is_large(one) == is_large(next)).collect();
     assert_eq!(stretches.len(), 4, "large, small, large, small");
@@ -75,7 +74,7 @@ async fn a_viewer_whose_line_bears_no_more_gets_keyframes_alone_until_it_does() 
     for n in 1..=150 {
         match n {
             40 => server.thin(session(1), true).await.unwrap(),
-            // It asks for more, in vain, so that no publisher is bothered.
+            // This request must not reach the publisher.
             65 => {
                 let mut writer = client.rtc.writer(mids[0]).unwrap();
                 writer.request_keyframe(None, KeyframeRequestKind::Pli).unwrap();

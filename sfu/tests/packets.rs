@@ -1,5 +1,4 @@
-//! Publishers packet by packet: what they should not send, and what others send in their name.
-//! Not here: well-behaved publishers (`publish`).
+//! Publishers at the packet level: malformed payloads and spoofed packets.
 #![allow(
     clippy::disallowed_methods,
     clippy::unwrap_used,
@@ -36,7 +35,7 @@ impl PublisherSink for Sink {
     }
 }
 
-/// A publisher of H.264 whose every packet is made by the test.
+/// An H.264 publisher whose packets the test builds by hand.
 struct Publisher {
     client: Client,
     heard: Receiver<Result<IncomingFrame, CloseReason>>,
@@ -66,7 +65,7 @@ impl Publisher {
         Self { client, heard, mid: mids[0], pt, sequence: 100, time: 0 }
     }
 
-    /// Sends one access unit, a packet for each payload.
+    /// Sends one access unit, one packet per payload.
     async fn unit(&mut self, payloads: &[&[u8]]) {
         for (at, payload) in payloads.iter().enumerate() {
             let mut direct = self.client.rtc.direct_api();
@@ -85,14 +84,14 @@ impl Publisher {
         self.unit(&[SETS, IDR]).await;
     }
 
-    /// How many frames have come to the sink; the session must be on.
+    /// Frames that reached the sink since the last call. Panics if the session has closed.
     fn frames(&self) -> usize {
         let heard: Result<Vec<_>, _> = self.heard.try_iter().collect();
         heard.expect("the session goes on").len()
     }
 }
 
-/// A STAP-A with parameter sets, and a slice of an IDR picture (RFC 6184).
+/// A STAP-A with parameter sets, and an IDR slice (RFC 6184).
 const SETS: &[u8] = &[0x78, 0, 4, 0x67, 0x42, 0xe0, 0x1f, 0, 2, 0x68, 0xce];
 const IDR: &[u8] = &[0x65, 0x80, 1];
 
@@ -104,7 +103,7 @@ async fn a_frame_that_cannot_be_put_together_costs_itself_and_not_the_session() 
         (1, &[&[0x7e, 1, 2][..]][..]),
         // A packet without a payload between two slices.
         (2, &[&[0x41, 0x9a, 1], &[], &[0x41, 0x9a, 2]]),
-        // A STAP-A whose first length reaches beyond its end.
+        // A STAP-A whose first length exceeds the packet.
         (3, &[&[0x78, 0, 9, 0x41]]),
     ] {
         let mut publisher = Publisher::start(&server, n).await;
@@ -121,7 +120,7 @@ async fn a_frame_that_cannot_be_put_together_costs_itself_and_not_the_session() 
     }
 }
 
-/// A session of an attacker, and the check with which its client would prove its address.
+/// An attacker's session, with its first ICE check and that check's destination.
 async fn stranger(server: &Sfu) -> (Rtc, Vec<u8>, SocketAddr) {
     let mut rtc = RtcConfig::new().build(Instant::now());
     rtc.add_local_candidate(Candidate::host("127.0.0.1:9".parse().unwrap(), "udp").unwrap());
@@ -202,7 +201,7 @@ async fn an_offer_of_profiles_that_nobody_takes_is_not_acceptable() {
     let (_, offer, _) = client.offer(&[(MediaKind::Video, Direction::SendOnly)]);
     let offer = offer.to_sdp_string();
     let (lines, formats) = (offer.lines(), "96");
-    // One H.264 format alone, of High 4:4:4 Predictive profile.
+    // A single H.264 format, with the High 4:4:4 Predictive profile.
     let only = lines.filter_map(|line| {
         if line.starts_with("m=video") {
             return Some(format!("m=video 9 UDP/TLS/RTP/SAVPF {formats}"));

@@ -1,5 +1,4 @@
-//! Viewers over real loopback sockets: frames on the bus, the same frames at the player.
-//! Not here: publishers (`publish`).
+//! Viewers on loopback sockets: frames written to the bus reach the player unchanged.
 #![allow(
     clippy::disallowed_methods,
     clippy::unwrap_used,
@@ -60,7 +59,7 @@ async fn every_codec_is_played_from_the_newest_keyframe_and_then_live() {
         }
         assert!(video_got[0].is_keyframe(), "codec {n}");
         assert!(audio_got.len() >= 38, "{} packets of sound", audio_got.len());
-        // The backlog is squeezed, what follows has its own distances.
+        // Backlog timestamps are compressed; live frames keep their spacing.
         let times: Vec<u64> = video_got.iter().map(|d| d.time.numer()).collect();
         assert!(times[20] - times[0] <= 20 * 91, "{times:?}");
         for pair in times[22..].windows(2) {
@@ -102,7 +101,7 @@ async fn dropped_packets_come(config: RtcConfig) {
     video.write(true);
     let (mut client, mids, _) =
         join(&server, 1, &RECEIVE[..1], Some(video.track()), None, config).await;
-    // This engine asks for nothing again where there is no RTX, unless it is told to.
+    // Without RTX, str0m sends NACKs only if they are enabled explicitly.
     client
         .run_until("a stream", |c| c.rtc.direct_api().stream_rx_by_mid(mids[0], None).is_some())
         .await;
@@ -111,7 +110,7 @@ async fn dropped_packets_come(config: RtcConfig) {
     let (mut got, mut written) = (Vec::new(), 1);
     let end = Instant::now() + PATIENCE;
     while got.len() < 151 && Instant::now() < end {
-        // The engine gives up a packet after a hundred newer ones: a busy machine gets time for it.
+        // str0m gives up on a packet after 100 newer ones, so throttle for busy machines.
         if written < got.len() + 10 {
             video.write(false);
             written += 1;
@@ -237,7 +236,7 @@ async fn a_returning_publisher_goes_on_without_a_step_back() {
     let mut got = Vec::new();
     for i in 0..60 {
         if i == 30 {
-            // The new publisher's clock begins somewhere else.
+            // The new publisher's clock has a different origin.
             pass(&mut client, 10 * FRAME).await;
             video.discontinuity += 1;
             video.frames = 1_000_000;
@@ -331,7 +330,7 @@ async fn picture_and_sound_share_a_clock_in_sender_reports() {
         for data in media(&mut client) {
             let Some(info) = data.last_sender_info else { continue };
             let at = usize::from(data.mid == mids[1]);
-            // When this frame was captured, by its track's sender report.
+            // This frame's capture time according to its track's sender report.
             let since = data.time.as_seconds() - info.rtp_time.as_seconds();
             let ntp = info.ntp_time.duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs_f64();
             let written = video.zero + (video.frames as i64 - 1) * 20_000;
@@ -369,7 +368,7 @@ async fn a_viewer_over_tcp_gets_every_frame() {
         .await;
 }
 
-/// A viewer that has a picture, whose source is written by the test.
+/// A viewer that has received its first frame, and the source that feeds it.
 async fn watching() -> (Sfu, Source, Client) {
     let server = sfu(|_| {});
     let mut video = Source::new(&broadcast(), "video", h264(0));
@@ -384,7 +383,7 @@ async fn watching() -> (Sfu, Source, Client) {
 async fn a_viewer_whose_port_changes_is_followed_there() {
     let (_server, mut video, mut client) = watching().await;
     client.rebind().await;
-    // By its reports; ICE itself holds the old address for 15 s.
+    // The SFU follows the RTCP; ICE alone would keep the old address for 15 s.
     let end = Instant::now() + PATIENCE / 2;
     let mut newest = None;
     // What was sent to the old port is lost, so a keyframe is needed.

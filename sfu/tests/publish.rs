@@ -1,5 +1,4 @@
-//! Publishers over real loopback sockets: offer, ICE, DTLS, frames at the sink.
-//! Not here: viewers (`play`).
+//! Publishers on loopback sockets: offer, ICE, DTLS, and frames at the sink.
 #![allow(
     clippy::disallowed_methods,
     clippy::unwrap_used,
@@ -62,7 +61,7 @@ fn frames(heard: &Receiver<Heard>) -> Vec<IncomingFrame> {
 const AV: [(MediaKind, Direction); 2] =
     [(MediaKind::Audio, Direction::SendOnly), (MediaKind::Video, Direction::SendOnly)];
 
-/// A frame of `size` bytes that the codec's packetizer takes, marked with `n`.
+/// A frame of `size` bytes that the codec's packetizer accepts, filled with `n`.
 fn encoded(codec: Codec, n: u8, key: bool, size: usize) -> Vec<u8> {
     let mut data = match codec {
         Codec::H264 if key => {
@@ -91,7 +90,7 @@ impl Publishing {
         Self::offering(server, config, n, str::to_owned).await
     }
 
-    /// A publisher whose offer is changed on its way.
+    /// A publisher whose offer is modified before it is sent.
     async fn offering(
         server: &headwater_sfu::Sfu,
         config: RtcConfig,
@@ -218,7 +217,7 @@ async fn a_publisher_is_asked_for_a_keyframe_at_the_interval() {
 async fn a_publisher_whose_port_changes_is_followed_there() {
     let server = sfu(|c| c.keyframe_interval = Duration::from_millis(300));
     let mut publishing = Publishing::start(&server, RtcConfig::new(), 1).await;
-    // ICE itself holds the old address for 15 s.
+    // ICE alone would keep the old address for 15 s.
     for (whither, patience) in [("where it was", PATIENCE), ("to the new port", PATIENCE / 2)] {
         let end = Instant::now() + patience;
         while publishing.keyframe_requests() == 0 {
@@ -399,7 +398,7 @@ async fn garbage_makes_no_state_and_disturbs_nobody() {
                 (seed >> 56) as u8
             })
             .collect();
-        // A STUN request with a user name that nobody has, now and then.
+        // Every third one is a STUN request with an unknown user name.
         if n % 3 == 0 {
             datagram = vec![0, 1, 0, 12, 0x21, 0x12, 0xa4, 0x42];
             datagram.extend([n as u8; 12]);

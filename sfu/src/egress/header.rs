@@ -1,18 +1,16 @@
-//! RTP headers with the extensions that viewers are sent (RFC 3550 §5.1, RFC 8285 §4.2).
-//!
-//! Not here: which values they bear (`stream`).
+//! Writes RTP headers and their extensions for viewers (RFC 3550 §5.1, RFC 8285 §4.2).
 
-/// Bytes of a header without extensions.
+/// Size of a header without extensions.
 const FIXED_BYTES: usize = 12;
-/// Bytes that begin a block of extensions.
+/// Size of the extension block's own header.
 const BLOCK_BYTES: usize = 4;
-/// Extension ids that one-byte headers can bear (RFC 8285 §4.2).
+/// Highest extension id in the one-byte format (RFC 8285 §4.2).
 const ONE_BYTE_ID_MAX: u8 = 14;
 /// Longest value of a one-byte extension.
 const ONE_BYTE_VALUE_MAX: usize = 16;
-/// Begins a block of one-byte extensions.
+/// Marks a block of one-byte extensions.
 const ONE_BYTE_PROFILE: u16 = 0xbede;
-/// A playout delay of 0 to 0: show at once.
+/// Minimum and maximum playout delay of 0: render immediately.
 const PLAYOUT_DELAY_NONE: [u8; 3] = [0; 3];
 
 /// The extension ids that were negotiated for a track.
@@ -29,12 +27,12 @@ pub(crate) struct Header<'a> {
     pub(crate) payload_type: u8,
     pub(crate) marker: bool,
     pub(crate) sequence: u16,
-    /// Ticks of the payload's clock.
+    /// RTP timestamp.
     pub(crate) time: u32,
     pub(crate) ssrc: u32,
-    /// The m-line's name, while the viewer may not know the SSRC yet.
+    /// Id and value of the MID extension, sent while the viewer may not know the SSRC.
     pub(crate) mid: Option<(u8, &'a str)>,
-    /// The id of the extension that tells the viewer not to wait before it shows.
+    /// Id of the playout-delay extension, if zero delay is signalled.
     pub(crate) no_delay: Option<u8>,
 }
 
@@ -90,7 +88,7 @@ fn fits(id: u8, bytes: usize) -> bool {
     (1..=ONE_BYTE_ID_MAX).contains(&id) && (1..=ONE_BYTE_VALUE_MAX).contains(&bytes)
 }
 
-/// What is left of a packet to write to.
+/// The unwritten rest of a packet.
 struct Writer<'a>(&'a mut [u8]);
 
 impl Writer<'_> {
@@ -102,7 +100,7 @@ impl Writer<'_> {
     }
 
     fn value(&mut self, id: u8, value: &[u8]) {
-        // One to sixteen bytes, as `fits` has seen to.
+        // `fits` guarantees 1 to 16 bytes.
         self.put(&[id << 4 | (value.len().saturating_sub(1) as u8) & 0x0f]);
         self.put(value);
     }
@@ -125,7 +123,7 @@ mod tests {
     }
 
     fn written(header: &Header<'_>) -> Vec<u8> {
-        // An earlier packet was there.
+        // Simulates a reused buffer.
         let mut out = vec![0xff; header.bytes()];
         header.write(&mut out);
         out

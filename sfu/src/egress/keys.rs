@@ -1,10 +1,8 @@
-//! The SRTP keys that a DTLS handshake yields, for an egress of our own.
+//! Captures the SRTP keys of a DTLS handshake for our own egress.
 //!
-//! The engine keeps its keys to itself, but takes the crypto it works with as a value: ours is
-//! the engine's own, whose DTLS connections also put their keys where the peer that was just
-//! driven finds them. A handshake runs on its worker's thread alone, so that is a place of the
-//! thread's.
-//! Not here: what is done with keys (`seal`).
+//! str0m does not expose its keys, so its DTLS provider is wrapped: the wrapper stores them in a
+//! thread-local, where the peer that was just polled picks them up. A handshake runs on a single
+//! worker thread. The wrapper also limits data channel traffic.
 
 use std::cell::RefCell;
 use std::sync::OnceLock;
@@ -18,7 +16,7 @@ use str0m::crypto::{CryptoProvider, from_feature_flags};
 
 use crate::rsa;
 
-/// What a handshake agreed on (RFC 5764 §4.2): client key, server key, client salt, server salt.
+/// Negotiated keying material (RFC 5764 §4.2): client key, server key, client salt, server salt.
 pub(crate) struct SrtpKeys {
     pub(crate) profile: SrtpProfile,
     pub(crate) material: Vec<u8>,
@@ -30,12 +28,12 @@ thread_local! {
     static HEARD: RefCell<Option<SrtpKeys>> = const { RefCell::new(None) };
 }
 
-/// The keys of the handshake that has come to its end on this thread since the last call.
+/// The keys of the handshake that completed on this thread since the last call, if any.
 pub(crate) fn take() -> Option<SrtpKeys> {
     HEARD.take()
 }
 
-/// The engine's crypto, whose handshakes leave their keys for [`take`].
+/// str0m's crypto provider, wrapped so that handshakes store their keys for [`take`].
 pub(crate) fn provider() -> CryptoProvider {
     static LISTENING: OnceLock<Listening> = OnceLock::new();
     let own = from_feature_flags();
@@ -67,26 +65,26 @@ impl DtlsProvider for Listening {
     }
 }
 
-/// Bytes of data channels that a peer may send at once, and a second for good: enough to open some and to
-/// keep them, which some clients ask for before they count as connected. Nothing here uses them, and the
-/// engine's work for many has no limit that we could set.
+/// Token bucket for incoming data channel traffic: burst size, and refill per second. Enough to
+/// open a few channels and keep them alive, which some clients need to consider themselves
+/// connected. We do not use them, and str0m has no limit on its work for them.
 const DATA_BYTES: u64 = 16 << 10;
 const DATA_BYTES_SECOND: u64 = 100;
 
-/// Streams of data channels that a peer may use: two each. The engine looks at all of them all the time.
+/// Maximum SCTP streams per peer, two per data channel. str0m polls all of them constantly.
 const STREAMS_MAX: usize = 16;
 
 #[derive(Debug)]
 struct Connection {
     dtls: Box<dyn DtlsInstance>,
-    /// Ours, until the peer has shown what kind of client it is.
+    /// Our certificate, kept until the first packet decides whether the RSA fallback is needed.
     certificate: Option<DtlsCert>,
     now: Instant,
-    /// Bytes of data channels that may still come, and since when nothing was added to them.
+    /// Remaining data channel budget in bytes, and the time of its last refill.
     left: (u64, Instant),
-    /// Some were too many: it is to be looked again soon.
+    /// The budget is exhausted, so a timeout must fire soon to refill it.
     is_over: bool,
-    /// Of data channels, in use so far.
+    /// SCTP streams seen so far.
     streams: Vec<u16>,
 }
 
@@ -103,7 +101,7 @@ impl Connection {
         }
     }
 
-    /// Whether a packet of data channels may come to the engine.
+    /// Whether an SCTP packet is within the limits and may be passed to str0m.
     fn lets_in(&mut self, packet: &[u8]) -> bool {
         let new: Vec<_> = streams(packet).filter(|it| !self.streams.contains(it)).collect();
         let few = self.streams.len() + new.len() <= STREAMS_MAX;
@@ -114,7 +112,7 @@ impl Connection {
         takes
     }
 
-    /// Whether so many bytes more are within what a peer may send.
+    /// Takes `bytes` from the budget. Returns false if it does not cover them.
     fn takes(&mut self, bytes: usize) -> bool {
         let (left, since) = self.left;
         let seconds = self.now.saturating_duration_since(since).as_secs();
@@ -126,7 +124,7 @@ impl Connection {
     }
 }
 
-/// The streams that the chunks of an SCTP packet name that carry data (RFC 9260 §3.3.1, RFC 8260 §2.1).
+/// The stream ids of an SCTP packet's DATA and I-DATA chunks (RFC 9260 §3.3.1, RFC 8260 §2.1).
 fn streams(packet: &[u8]) -> impl Iterator<Item = u16> {
     const HEADER: usize = 12;
     let mut rest = packet.get(HEADER..).unwrap_or_default();
@@ -149,7 +147,7 @@ impl DtlsInstance for Connection {
             HEARD.set(Some(keys));
         }
         match output {
-            // The engine passes over a packet that is too short.
+            // str0m ignores an empty packet.
             DtlsOutput::ApplicationData(data) if !self.lets_in(data) => {
                 DtlsOutput::ApplicationData(&[])
             }
@@ -234,7 +232,7 @@ mod tests {
     #[test]
     fn the_streams_of_data_channels_are_few_however_little_they_carry() {
         let mut connection = connection();
-        // A SACK, then data of 17 bytes with padding on each of two streams.
+        // A SACK, then a padded 17-byte DATA chunk on each of two streams.
         let packet = |first: u8| {
             let mut packet = vec![0; 12];
             packet.extend([3, 0, 0, 16, 0, 0, 0, 9, 0, 9, 0, 9, 0, 0, 0, 0]);

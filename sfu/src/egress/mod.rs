@@ -1,9 +1,7 @@
-//! What leaves towards viewers: RTP, resent packets and reports, sealed and written straight into
-//! the send buffers of their worker.
+//! Writes encrypted RTP, retransmissions and RTCP for viewers directly into the send buffers.
 //!
-//! The engine (`peer`) keeps ICE, DTLS and what comes in; nothing that it would send under SRTP
-//! leaves. `docs/decisions/0001-own-egress.md` says why.
-//! Not here: which frames a viewer gets and when (`viewer`), sockets (`batch`).
+//! str0m handles ICE, DTLS and incoming packets; its own SRTP output for viewers is discarded. See
+//! `docs/decisions/0001-own-egress.md`.
 
 mod header;
 pub(crate) mod keys;

@@ -1,8 +1,5 @@
-//! What was sent lately, to be sent again to a viewer that missed it.
-//!
-//! Kept by reference: a frame's payloads are shared by all its viewers, so that a viewer's
-//! history costs some bytes a frame and no copy of media.
-//! Not here: the packets' form (`stream`).
+//! Recently sent packets, kept for retransmission. Entries reference the payloads that all viewers
+//! share, so they cost a few bytes per frame and copy no media.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,71 +7,71 @@ use std::time::{Duration, Instant};
 
 use crate::packetize::Held;
 
-/// Bytes that may be sent again before any have been sent: a keyframe's worth.
+/// Initial and maximum retransmission budget: about one keyframe.
 const ALLOWANCE_MAX_BYTES: i64 = 256 << 10;
-/// Of keyframes alone, which are little, so many times their bytes may be sent again.
+/// Budget ratio in keyframe-only mode, which sends few bytes.
 const MORE_RATIO: f32 = 3.0;
 
-/// Packets sent again that are told apart from those asked for once more; and the longest round trip for
-/// which they are: who says more may have reasons of its own.
+/// Limits of duplicate NACK suppression: packets tracked, and the highest round-trip time that is
+/// trusted, since the viewer controls that figure.
 const AGAIN_MAX: usize = 256;
 const ROUND_TRIP_MAX: Duration = Duration::from_millis(500);
 
-/// A stretch of a frame's packets with consecutive sequence numbers.
+/// A range of one frame's packets with consecutive sequence numbers.
 #[derive(Clone, Debug)]
 pub(crate) struct Stretch {
-    /// Sequence number of its first packet, widened.
+    /// Extended sequence number of the first packet.
     pub(crate) first: u64,
-    /// The frame's packets, and the place of the first among them.
+    /// All packets of the frame; `from` and `count` select the range.
     pub(crate) packets: Arc<Held>,
     pub(crate) from: usize,
     pub(crate) count: usize,
-    /// RTP time stamp.
+    /// RTP timestamp.
     pub(crate) time: u32,
     pub(crate) again: Again,
     /// When it was sent.
     pub(crate) at: Instant,
 }
 
-/// How packets are sent again.
+/// How packets are retransmitted.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Again {
-    /// In a stream of their own, with a payload type of its own (RFC 4588 §4).
+    /// In an RTX stream with its own SSRC and payload type (RFC 4588 §4).
     Apart { payload_type: u8 },
-    /// Bit for bit as they were, to a viewer that takes no such stream. Nothing else may ever be
-    /// sealed under a sequence number that has been used.
+    /// As identical copies, for a viewer without RTX. Different content must never be encrypted
+    /// under a used sequence number.
     AsTheyWere(Form),
 }
 
-/// What the headers of a stretch have in common beside the stream's own values.
+/// Header fields that are the same within a range but can vary within a stream.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Form {
     pub(crate) payload_type: u8,
-    /// They name the m-line.
+    /// Whether the MID extension is present.
     pub(crate) mid: bool,
-    /// The id of the extension that tells the viewer not to wait before it shows.
+    /// Id of the playout-delay extension, if zero delay is signalled.
     pub(crate) no_delay: Option<u8>,
 }
 
-/// A viewer's history of one track.
+/// The retransmission buffer of one track of a viewer.
 #[derive(Debug)]
 pub(crate) struct Resends {
     stretches: VecDeque<Stretch>,
-    /// What was sent again within the last round trip, the oldest first.
+    /// Packets retransmitted within the last round trip, oldest first.
     again: VecDeque<(u64, Instant)>,
     packets: usize,
     packets_max: usize,
     age_max: Duration,
-    /// Bytes that may be sent again; a part of what is sent is added to it.
+    /// Bytes that may be retransmitted; grows by `ratio` of the bytes sent.
     allowance: i64,
     ratio: f32,
-    /// As much may be sent again as [`MORE_RATIO`] says.
+    /// Use [`MORE_RATIO`] instead of `ratio`.
     more: bool,
 }
 
 impl Resends {
-    /// A history of at most so many packets, no older than `age_max`. Of all bytes sent a part of
-    /// `ratio` may be sent again.
+    /// A buffer of at most `packets_max` packets no older than `age_max`. The fraction `ratio` of
+    /// the bytes sent may be retransmitted.
     pub(crate) fn new(packets_max: usize, age_max: Duration, ratio: f32) -> Self {
         Self {
             stretches: VecDeque::new(),
@@ -88,16 +85,16 @@ impl Resends {
         }
     }
 
-    /// Whether a large part of what is sent may be sent again: of keyframes alone.
+    /// Turns the larger budget of keyframe-only mode on or off.
     pub(crate) fn allow_more(&mut self, more: bool) {
         self.more = more;
         if more {
-            // It is spent where a line has become so bad.
+            // A link this bad has already used up its budget.
             self.allowance = ALLOWANCE_MAX_BYTES;
         }
     }
 
-    /// Remembers what was just sent.
+    /// Records packets that were just sent.
     pub(crate) fn record(&mut self, stretch: Stretch, bytes: usize) {
         let ratio = if self.more { MORE_RATIO } else { self.ratio };
         let earned = (bytes as f32 * ratio) as i64;
@@ -120,10 +117,10 @@ impl Resends {
         oldest.is_some()
     }
 
-    /// The packet that had this sequence number: its stretch, its place among the frame's
-    /// packets, and the number widened. None when it is not known (any more), when it was sent again so
-    /// lately that it may not have arrived yet (viewers ask more often than that), or when too much has been
-    /// sent again already.
+    /// Looks up a packet to retransmit and charges the budget. Returns its range, its index in the
+    /// frame and its extended sequence number. `None` if the packet is unknown or expired, if a
+    /// retransmission may still be in flight (viewers repeat NACKs within a round trip), or if the
+    /// budget is exhausted.
     pub(crate) fn take(
         &mut self,
         sequence: u16,
@@ -137,7 +134,7 @@ impl Resends {
         }
         let newest = self.stretches.back()?;
         let newest = newest.first + newest.count.saturating_sub(1) as u64;
-        // The last number of these 16 bits that has been used.
+        // Extend to the most recent sequence number with these low 16 bits.
         let sequence = newest.checked_sub(u64::from((newest as u16).wrapping_sub(sequence)))?;
         let at = self.stretches.partition_point(|stretch| stretch.first <= sequence);
         let stretch = self.stretches.get(at.checked_sub(1)?)?;

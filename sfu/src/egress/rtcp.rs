@@ -1,6 +1,4 @@
-//! The RTCP that viewers are sent: sender reports, names, goodbyes (RFC 3550 §6).
-//!
-//! Not here: when they leave (`viewer`), sealing (`seal`), what viewers send (the engine reads it).
+//! Builds RTCP for viewers: sender reports, SDES and BYE (RFC 3550 §6).
 
 use headwater_media::WallTime;
 
@@ -9,12 +7,12 @@ const SENDER_REPORT: u8 = 200;
 const SOURCE_DESCRIPTION: u8 = 202;
 const GOODBYE: u8 = 203;
 const CNAME: u8 = 1;
-/// Sources that one goodbye can name.
+/// Maximum SSRCs in one BYE.
 const SOURCES_MAX: usize = 31;
 /// Seconds from 1900 to 1970.
 const NTP_EPOCH_S: u64 = 2_208_988_800;
 
-/// A wall-clock time in the 64 bits of NTP (RFC 5905 §6).
+/// A wall-clock time as a 64-bit NTP timestamp (RFC 5905 §6).
 pub(crate) fn ntp(wall: WallTime) -> u64 {
     let micros = u64::try_from(wall.0).unwrap_or_default();
     let seconds = (micros / 1_000_000).wrapping_add(NTP_EPOCH_S);
@@ -22,24 +20,24 @@ pub(crate) fn ntp(wall: WallTime) -> u64 {
     (seconds << 32) | fraction
 }
 
-/// The middle 32 bits of an NTP time, in 65,536ths of a second, as receiver reports echo them.
+/// The middle 32 bits of an NTP timestamp, in 1/65,536 s, as echoed in receiver reports.
 pub(crate) fn ntp_middle(wall: WallTime) -> u32 {
     (ntp(wall) >> 16) as u32
 }
 
-/// What a sender report says.
+/// The contents of a sender report.
 pub(crate) struct SenderInfo {
     pub(crate) ssrc: u32,
-    /// The moment of the report.
+    /// The time of the report.
     pub(crate) wall: WallTime,
-    /// The same moment in ticks of the payload's clock.
+    /// The same time as an RTP timestamp.
     pub(crate) time: u32,
     pub(crate) packets: u32,
     /// Payload bytes.
     pub(crate) bytes: u32,
 }
 
-/// A sender report with the sender's name: a whole compound packet.
+/// A compound packet of a sender report and the CNAME.
 pub(crate) fn report(info: &SenderInfo, cname: &str) -> Vec<u8> {
     let mut out = vec![VERSION, SENDER_REPORT, 0, 6];
     out.extend_from_slice(&info.ssrc.to_be_bytes());
@@ -47,7 +45,7 @@ pub(crate) fn report(info: &SenderInfo, cname: &str) -> Vec<u8> {
     for word in [info.time, info.packets, info.bytes] {
         out.extend_from_slice(&word.to_be_bytes());
     }
-    // A name has at most 255 bytes; a longer one is cut, being no more than a label.
+    // SDES items hold at most 255 bytes. The CNAME is only a label, so truncating is harmless.
     let name = cname.as_bytes();
     let name = name.get(..usize::from(u8::MAX)).unwrap_or(name);
     // The chunk ends with one to four zeros (RFC 3550 §6.5).
@@ -62,7 +60,7 @@ pub(crate) fn report(info: &SenderInfo, cname: &str) -> Vec<u8> {
     out
 }
 
-/// A goodbye for some sources, after the empty receiver report that a compound begins with.
+/// A BYE for `sources`, after the empty receiver report that must start a compound packet.
 pub(crate) fn goodbye(sources: &[u32]) -> Vec<u8> {
     const RECEIVER_REPORT: u8 = 201;
     let sources = sources.get(..SOURCES_MAX).unwrap_or(sources);

@@ -1,51 +1,49 @@
-//! What waits to leave: datagrams gathered into runs of equal size to one destination, each of
-//! which goes to the kernel in one call (UDP GSO).
+//! The send queue: equal-sized datagrams to one destination form a batch, sent in one system call
+//! (UDP GSO).
 //!
-//! The call is what costs: a datagram sent alone takes ten times one in a batch of sixteen. So
-//! packets are written into a run's own buffer from the start; nothing is copied into it later.
-//! Not here: the sockets (`batch`, `tcp`), which packets are written (`stream`, the engine).
+//! The system call dominates the cost: a datagram sent alone costs ten times as much as one in a
+//! batch of sixteen. Packets are written directly into the batch's buffer, without a later copy.
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 
-/// A kernel's limits for one call: `UDP_MAX_SEGMENTS`, and an IP packet's length.
+/// Kernel limits per call: `UDP_MAX_SEGMENTS` and the size of an IP packet.
 const SEGMENTS_MAX: usize = 64;
 const RUN_BYTES_MAX: usize = 65_000;
-/// Buffers kept for the next runs, 4 MB at most.
+/// Buffers kept for reuse, 4 MB at most.
 const SPARE_MAX: usize = 64;
 
-/// The way to a peer.
+/// The network path to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Path {
-    /// Over the peer's TCP connection; a datagram is a frame there.
+    /// Sent over the peer's TCP connection, one frame per datagram.
     pub(crate) tcp: bool,
     pub(crate) destination: SocketAddr,
-    /// The address of ours that the peer knows.
+    /// The local address that the peer knows.
     pub(crate) from: Option<IpAddr>,
 }
 
-/// Equal datagrams (the last may be shorter: UDP GSO's rule) on one way.
+/// Datagrams of equal size on one path. GSO allows the last one to be shorter.
 #[derive(Debug)]
 pub(crate) struct Run {
     pub(crate) path: Path,
-    /// Bytes of a datagram.
+    /// Size of each datagram.
     pub(crate) segment: usize,
     pub(crate) count: usize,
-    /// As long as it has ever been: to zero it anew for each datagram would cost a hundredth of all.
+    /// Never truncated: zeroing it for each datagram would add 1 % of CPU time.
     bytes: Vec<u8>,
-    /// Bytes of whole datagrams; what lies beyond is of datagrams that have left, or was never finished.
+    /// Length of the complete datagrams; bytes beyond it are stale or unfinished.
     filled: usize,
-    /// A shorter datagram closed it.
+    /// A shorter datagram has ended the batch.
     closed: bool,
 }
 
 impl Run {
-    /// The datagrams, one after the other.
+    /// The datagrams, concatenated.
     pub(crate) fn bytes(&self) -> &[u8] {
         self.bytes.get(..self.filled).unwrap_or_default()
     }
 
-    /// The datagrams, each alone.
     pub(crate) fn datagrams(&self) -> impl Iterator<Item = &[u8]> {
         self.bytes().chunks(self.segment.max(1))
     }
@@ -59,7 +57,7 @@ impl Run {
     }
 }
 
-/// Runs in the order in which they are to leave.
+/// Batches in sending order.
 #[derive(Debug)]
 pub(crate) struct Runs {
     pub(crate) udp: VecDeque<Run>,
@@ -71,7 +69,7 @@ pub(crate) struct Runs {
 }
 
 impl Default for Runs {
-    /// No runs; one datagram a run until more are allowed.
+    /// An empty queue, with one datagram per batch until the limit is raised.
     fn default() -> Self {
         let (udp, tcp) = Default::default();
         Self { udp, tcp, waiting_bytes: 0, spare: Vec::new(), segments_max: 1 }
@@ -79,13 +77,13 @@ impl Default for Runs {
 }
 
 impl Runs {
-    /// Sets how many datagrams the kernel takes in one call.
+    /// Sets the maximum datagrams per system call.
     pub(crate) fn set_segments_max(&mut self, segments_max: usize) {
         self.segments_max = segments_max.clamp(1, SEGMENTS_MAX);
     }
 
-    /// Appends a datagram of `size` bytes, all of which `fill` must write: there may be an earlier
-    /// datagram's.
+    /// Appends a datagram of `size` bytes. `fill` must write all of them, as the buffer may hold an
+    /// earlier datagram.
     pub(crate) fn append(&mut self, path: Path, size: usize, fill: impl FnOnce(&mut [u8])) {
         let queue = if path.tcp { &mut self.tcp } else { &mut self.udp };
         if queue.back().is_none_or(|run| !run.takes(&path, size, self.segments_max)) {
@@ -94,7 +92,7 @@ impl Runs {
             queue.push_back(Run { path, segment: size, count: 0, bytes, filled, closed });
         }
         let Some(run) = queue.back_mut() else { return };
-        // What a writer that panicked left behind is overwritten.
+        // Overwrites anything left by a writer that panicked.
         let end = run.filled + size;
         if run.bytes.len() < end {
             run.bytes.resize(end, 0);
@@ -108,14 +106,14 @@ impl Runs {
         }
     }
 
-    /// Takes the oldest run that is to leave by UDP.
+    /// Takes the oldest UDP batch.
     pub(crate) fn pop_udp(&mut self) -> Option<Run> {
         let run = self.udp.pop_front()?;
         self.waiting_bytes = self.waiting_bytes.saturating_sub(run.filled);
         Some(run)
     }
 
-    /// Bytes that wait to leave by UDP.
+    /// Bytes queued for UDP.
     pub(crate) fn waiting_bytes(&self) -> usize {
         self.waiting_bytes
     }
@@ -125,7 +123,7 @@ impl Runs {
         self.append(path, contents.len(), |bytes| bytes.copy_from_slice(contents));
     }
 
-    /// Takes back the buffer of a run that has left.
+    /// Keeps a sent batch's buffer for reuse.
     pub(crate) fn recycle(&mut self, run: Run) {
         if self.spare.len() < SPARE_MAX {
             self.spare.push(run.bytes);

@@ -1,9 +1,7 @@
-//! SRTP and SRTCP protection of what leaves (RFC 3711, RFC 7714), in place, in the send buffer.
+//! In-place SRTP and SRTCP protection (RFC 3711, RFC 7714), and authentication of incoming RTP.
 //!
-//! One [`Sealer`] is all that is ever encrypted with a session's sending keys: a packet index is
-//! used for one packet, and what the engine would send under them is thrown away.
-//! An [`Opener`] says of what comes whether the peer has sealed it.
-//! Not here: headers (`header`), numbers (`stream`), unsealing for good (the engine).
+//! Only the session's one [`Sealer`] sends under its keys, so no packet index is reused: whatever
+//! str0m encrypts with them is discarded.
 
 use str0m::crypto::dtls::SrtpProfile;
 use str0m::crypto::{
@@ -13,15 +11,15 @@ use str0m::crypto::{
 
 use super::keys::SrtpKeys;
 
-/// Labels of the key derivation (RFC 3711 §4.3.2).
+/// Key derivation labels (RFC 3711 §4.3.2).
 const LABELS_RTP: Labels = Labels { key: 0, authentication: 1, salt: 2 };
 const LABELS_RTCP: Labels = Labels { key: 3, authentication: 4, salt: 5 };
 
-/// Bytes of an RTCP packet that stay in the clear: its header and the sender's SSRC.
+/// Unencrypted prefix of an RTCP packet: the header and the sender's SSRC.
 const RTCP_CLEAR: usize = 8;
-/// The bit before an SRTCP index that says: encrypted (RFC 3711 §3.4).
+/// The E flag before the SRTCP index (RFC 3711 §3.4).
 const RTCP_ENCRYPTED: u32 = 1 << 31;
-/// Length of the blocks that the counter mode's implementation may write.
+/// AES block size. The counter-mode implementation may write whole blocks.
 const BLOCK: usize = 16;
 
 struct Labels {
@@ -30,7 +28,7 @@ struct Labels {
     salt: u8,
 }
 
-/// The keys do not have the length that their profile asks for, or the profile is unknown.
+/// The profile is unknown, or the keying material has the wrong length for it.
 #[derive(Debug)]
 pub(crate) struct BadKeys;
 
@@ -50,7 +48,7 @@ pub(crate) struct Sealer {
 }
 
 impl Sealer {
-    /// A sealer with the keys of our side.
+    /// Uses the local side's keys.
     ///
     /// # Errors
     /// [`BadKeys`].
@@ -61,14 +59,14 @@ impl Sealer {
         Ok(Self { rtp, rtcp, sha1: crypto.sha1_hmac_provider, rtcp_index: 0 })
     }
 
-    /// Bytes that sealing adds to an RTP packet.
+    /// Size of an RTP packet's authentication tag.
     pub(crate) fn tag_bytes(&self) -> usize {
         self.rtp.tag_bytes()
     }
 
-    /// Seals an RTP packet. `packet` begins with the finished header, which `header_bytes` counts;
-    /// the sealed `payload` and the tag fill the rest exactly. `index` is the packet's sequence
-    /// number, widened; each is for one packet of an SSRC, which may be sealed again as it was.
+    /// Protects an RTP packet. `packet` starts with a finished header of `header_bytes`; the
+    /// encrypted `payload` and the tag fill the rest exactly. `index` is the extended sequence
+    /// number. Within an SSRC it may be reused only for an identical packet.
     pub(crate) fn rtp(
         &mut self,
         packet: &mut [u8],
@@ -92,7 +90,7 @@ impl Sealer {
             }
             Cipher::Counter { salt, hmac, cipher } => {
                 let iv = Aes128CmSha1_80::rtp_iv(*salt, ssrc, index);
-                // The authentication's room takes what the cipher writes beyond the payload.
+                // The cipher may write past the payload, into the space for the tag.
                 let sealed = cipher.encrypt(&iv, payload, body);
                 let end = header_bytes + payload.len();
                 let sha1 = |key: &[u8], data: &[&[u8]]| self.sha1.sha1_hmac(key, data);
@@ -101,13 +99,13 @@ impl Sealer {
             }
         };
         debug_assert!(sealed.is_ok(), "a packet cannot be sealed: {sealed:?}");
-        // The cipher copies before it seals: nothing may leave in the clear.
+        // The cipher copies before it encrypts, and plaintext must never be sent.
         if sealed.is_err() {
             packet.fill(0);
         }
     }
 
-    /// Seals a compound RTCP packet; gives the datagram, which is empty if that cannot be done.
+    /// Protects a compound RTCP packet. Returns the datagram, which is empty on failure.
     pub(crate) fn rtcp(&mut self, plain: &[u8]) -> Vec<u8> {
         let Some((clear, rest)) = plain.split_first_chunk::<RTCP_CLEAR>() else {
             return Vec::new();
@@ -152,16 +150,16 @@ impl Sealer {
 
 const _: () = assert!(AeadAes128Gcm::TAG_LEN == BLOCK && AeadAes256Gcm::TAG_LEN == BLOCK);
 
-/// Checks what one session receives.
+/// Authenticates the RTP packets that one session receives.
 pub(crate) struct Opener {
     rtp: Cipher,
     sha1: &'static dyn Sha1HmacProvider,
-    /// Where a packet is unsealed to; nobody reads it.
+    /// Scratch buffer for the plaintext, which is not used.
     opened: Vec<u8>,
 }
 
 impl Opener {
-    /// An opener with the keys of the peer's side.
+    /// Uses the remote side's keys.
     ///
     /// # Errors
     /// [`BadKeys`].
@@ -171,8 +169,8 @@ impl Opener {
         Ok(Self { rtp, sha1: crypto.sha1_hmac_provider, opened: Vec::new() })
     }
 
-    /// Whether the peer has sealed an RTP packet whose header is `header_bytes` long, as one of the
-    /// first 65,536 of its stream.
+    /// Whether an RTP packet with a header of `header_bytes` is authentic, assuming a roll-over
+    /// counter of 0.
     pub(crate) fn is_sealed(
         &mut self,
         packet: &[u8],
@@ -219,7 +217,7 @@ struct Master<'a> {
 }
 
 impl<'a> Master<'a> {
-    /// One side's share of the keying material: the DTLS client's, or the server's.
+    /// The DTLS client's or server's part of the keying material.
     fn of(keys: &'a SrtpKeys, client: bool) -> Result<Self, BadKeys> {
         let (key, salt) = match keys.profile {
             SrtpProfile::AES128_CM_SHA1_80 => (Aes128CmSha1_80::KEY_LEN, Aes128CmSha1_80::SALT_LEN),
@@ -267,8 +265,8 @@ impl<'a> Master<'a> {
         })
     }
 
-    /// A session key or salt (RFC 3711 §4.3.1, with no key derivation rate): AES in counter mode
-    /// over the salt with the label.
+    /// Derives a session key or salt (RFC 3711 §4.3.1, key derivation rate 0): AES in counter mode
+    /// over the master salt and the label.
     fn derive<const N: usize>(&self, provider: &dyn SrtpProvider, label: u8) -> [u8; N] {
         let mut input = [0; BLOCK];
         for (to, from) in input.iter_mut().zip(self.salt) {
@@ -301,7 +299,7 @@ mod tests {
     use super::*;
     use crate::egress::keys;
 
-    /// RFC 3711 §B.3: the session keys that follow from a master key and salt.
+    /// Test vectors from RFC 3711 §B.3.
     #[test]
     fn keys_are_derived_as_the_rfc_shows() {
         let hex = |text: &str| -> Vec<u8> {

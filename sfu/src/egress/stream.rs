@@ -1,6 +1,4 @@
-//! One track's RTP stream towards a viewer: numbers, headers, resent packets, reports.
-//!
-//! Not here: which frames are sent and when (`viewer`), time stamps (`outclock`).
+//! One track's RTP stream to a viewer: sequence numbers, headers, retransmissions, sender reports.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,52 +12,49 @@ use super::runs::{Path, Runs};
 use super::seal::Sealer;
 use crate::packetize::Held;
 
-/// Bytes of the original sequence number that begin a resent payload (RFC 4588 §4).
+/// Size of the original sequence number that starts an RTX payload (RFC 4588 §4).
 const ORIGINAL_BYTES: usize = 2;
-/// Headers of a packet for the pace: IP, UDP, RTP with extensions, and the authentication tag.
+/// Per-packet overhead charged to the pacer: IP, UDP, RTP with extensions, authentication tag.
 const OVERHEAD_BYTES: usize = 80;
 
-/// How often a stream's sender reports leave. Until the first has come a player cannot line up
-/// sound and picture.
+/// Interval of sender reports. A player cannot synchronize audio and video before the first one.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
-/// A report that is due waits so long for a frame to leave with: a wake-up and a call of its own
-/// cost more than the report.
+/// How long a due report may wait to be sent with a frame: a separate wake-up and system call cost
+/// more than the report.
 const REPORT_SLACK: Duration = Duration::from_millis(100);
 
-/// The payload type of a track's packets, and that of resent ones where the viewer takes them.
+/// A track's payload type, and its RTX payload type if negotiated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PayloadTypes {
     pub(crate) first: u8,
     pub(crate) resent: Option<u8>,
 }
 
-/// What identifies a stream, as the answer said.
+/// A stream's parameters, as negotiated in the answer.
 #[derive(Clone, Debug)]
 pub(crate) struct Identity {
     pub(crate) ssrc: u32,
-    /// The SSRC of resent packets.
     pub(crate) resent_ssrc: Option<u32>,
     pub(crate) mid: String,
     pub(crate) extensions: ExtensionIds,
-    /// The stream's name in reports.
     pub(crate) cname: String,
-    /// Ticks a second of time stamps.
+    /// RTP clock rate.
     pub(crate) rate_hz: u32,
 }
 
-/// A frame, or what is left of one, to be sent.
+/// A frame to send, possibly partly sent already.
 pub(crate) struct FrameOut<'a> {
     pub(crate) packets: &'a Arc<Held>,
-    /// The first packet that has not been sent.
+    /// Index of the first unsent packet.
     pub(crate) from: usize,
-    /// RTP time stamp.
+    /// RTP timestamp.
     pub(crate) time: u32,
-    /// The last packet bears the marker: pictures, not sound.
+    /// Video gets the marker bit on its last packet and can be retransmitted.
     pub(crate) marked: bool,
     pub(crate) keyframe: bool,
 }
 
-/// Where packets are written: the sending keys and the way to the viewer.
+/// Where packets are written: the SRTP context, the send queue and the path to the viewer.
 pub(crate) struct Egress<'a> {
     pub(crate) sealer: &'a mut Sealer,
     pub(crate) runs: &'a mut Runs,
@@ -67,7 +62,7 @@ pub(crate) struct Egress<'a> {
 }
 
 impl Egress<'_> {
-    /// Writes a packet, sealed under its sequence number, widened. Gives the datagram's bytes.
+    /// Writes a packet, encrypted under its extended sequence number. Returns the datagram's size.
     fn packet(&mut self, header: &Header<'_>, payload: &[u8], sequence: u64) -> usize {
         let header_bytes = header.bytes();
         let size = header_bytes + payload.len() + self.sealer.tag_bytes();
@@ -80,7 +75,7 @@ impl Egress<'_> {
     }
 }
 
-/// Packets and their bytes as datagrams.
+/// Counts of datagrams and their bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Sent {
     pub(crate) packets: u64,
@@ -104,22 +99,22 @@ impl std::ops::AddAssign for Sent {
 /// An RTP stream.
 pub(crate) struct Stream {
     identity: Identity,
-    /// The next sequence number, widened.
+    /// The next extended sequence number.
     sequence: u64,
     resent_sequence: u64,
     resends: Resends,
-    /// A receiver report has come: the viewer knows the SSRC.
+    /// A receiver report has arrived, so the viewer knows the SSRC.
     known: bool,
     packets: u32,
     payload_bytes: u32,
-    /// The last frame's time stamp and the moment it stands for.
+    /// The last frame's RTP timestamp and the instant that it corresponds to.
     last: Option<(u32, Instant)>,
     report_at: Option<Instant>,
 }
 
 impl Stream {
-    /// A stream that begins at `sequence`, which must be below 65,536: a late joiner's roll-over
-    /// counter is 0 (RFC 3711 §3.3.1).
+    /// A stream that starts at `sequence`, with the roll-over counter of 0 that a new receiver
+    /// assumes (RFC 3711 §3.3.1).
     pub(crate) fn new(identity: Identity, sequence: u16, resends: Resends) -> Self {
         Self {
             identity,
@@ -138,9 +133,9 @@ impl Stream {
         self.identity.ssrc
     }
 
-    /// Sends a frame's packets while `budget` is above 0, and takes what they cost from it. Gives
-    /// the place of the first packet that has not left. Its time stamp stands for `moment`; for none,
-    /// where it is not the frame's own.
+    /// Sends a frame's packets while `budget` is positive, and charges them to it. Returns the
+    /// index of the first unsent packet. `moment` is the instant that the RTP timestamp corresponds
+    /// to, or `None` if the timestamp is synthetic.
     pub(crate) fn send(
         &mut self,
         out: &mut Egress<'_>,
@@ -168,7 +163,7 @@ impl Stream {
         self.payload_bytes = self.payload_bytes.wrapping_add(bytes as u32);
         self.last = moment.map(|moment| (frame.time, moment)).or(self.last);
         self.report_at.get_or_insert(now);
-        // Sound is not sent again: it would come too late.
+        // Audio is not retransmitted: it would arrive too late.
         if frame.marked && next > frame.from {
             let apart = types.resent.filter(|_| self.identity.resent_ssrc.is_some());
             let stretch = Stretch {
@@ -186,12 +181,13 @@ impl Stream {
         (next, sent)
     }
 
-    /// Whether as much may be sent again as keyframes alone need on a line that loses most of them.
+    /// Turns on or off the larger retransmission budget that keyframe-only mode needs under heavy
+    /// loss.
     pub(crate) fn resend_more(&mut self, more: bool) {
         self.resends.allow_more(more);
     }
 
-    /// Sends the packet of a sequence number again, if it is still known.
+    /// Retransmits a packet if it is still buffered.
     pub(crate) fn resend(
         &mut self,
         out: &mut Egress<'_>,
@@ -238,7 +234,7 @@ impl Stream {
         }
     }
 
-    /// Sends a sender report where one is due.
+    /// Sends a sender report if one is due.
     pub(crate) fn report(&mut self, out: &mut Egress<'_>, now: Instant, wall: WallTime) -> Sent {
         let mut sent = Sent::default();
         let Some((time, moment)) = self.last.filter(|_| self.report_at.is_some_and(|at| at <= now))
@@ -251,7 +247,7 @@ impl Stream {
         let info = SenderInfo {
             ssrc: self.identity.ssrc,
             wall,
-            // Time stamps wrap.
+            // RTP timestamps wrap.
             time: time.wrapping_add(ticks as u32),
             packets: self.packets,
             bytes: self.payload_bytes,
@@ -262,12 +258,12 @@ impl Stream {
         sent
     }
 
-    /// When [`Self::report`] is to be called at the latest.
+    /// The deadline for calling [`Self::report`].
     pub(crate) fn report_at(&self) -> Option<Instant> {
         self.report_at.map(|at| at + REPORT_SLACK)
     }
 
-    /// A receiver report about this stream has come.
+    /// Records that a receiver report for this stream has arrived.
     pub(crate) fn acknowledged(&mut self) {
         self.known = true;
     }

@@ -1,7 +1,6 @@
 //! AV1 payloads (RTP Payload Format For AV1, v1.0): aggregation header and OBU elements.
 //!
-//! Every element has its length in front (W = 0), and OBUs lose their own size fields.
-//! Not here: what OBUs mean, beyond their types.
+//! Every element is length-prefixed (W = 0), and the OBUs' own size fields are removed.
 
 use std::sync::Arc;
 
@@ -17,8 +16,8 @@ const TEMPORAL_DELIMITER: u8 = 2;
 const TILE_LIST: u8 = 8;
 const PADDING: u8 = 15;
 
-/// The payloads of a temporal unit. A keyframe gets the given sequence header in
-/// front, unless it carries one. What follows a malformed OBU is left out.
+/// The payloads of a temporal unit. `sequence_header` is prepended to a keyframe that has none.
+/// Everything from a malformed OBU on is dropped.
 pub(super) fn packetize(
     unit: &[u8],
     keyframe: bool,

@@ -1,6 +1,4 @@
 //! H.264 payloads (RFC 6184, packetization-mode 1): single NAL units, STAP-A, FU-A.
-//!
-//! Not here: which frames are sent.
 
 use std::sync::Arc;
 
@@ -13,9 +11,9 @@ const FU_A: u8 = 28;
 const FU_START: u8 = 0x80;
 const FU_END: u8 = 0x40;
 
-/// The payloads of a frame of length-prefixed NAL units. A keyframe gets the given
-/// parameter sets in front: those that it carries itself are not in force, or change nothing. What follows
-/// a malformed length is left out.
+/// The payloads of a frame of length-prefixed NAL units. `parameter_sets` are prepended to every
+/// keyframe; any that it carries itself are inactive or identical. Everything from a malformed
+/// length on is dropped.
 pub(super) fn packetize(
     frame: &[u8],
     keyframe: bool,
@@ -56,7 +54,7 @@ struct Payloads<'a> {
     done: Vec<Arc<[u8]>>,
     /// NAL units that may share a packet.
     small: Vec<&'a [u8]>,
-    /// Length of the STAP-A that they would make.
+    /// Size of the STAP-A that they would form.
     small_bytes: usize,
 }
 
@@ -79,7 +77,7 @@ impl<'a> Payloads<'a> {
             [] => {}
             [one] => self.done.push((*one).into()),
             several => {
-                // F is the or, NRI the highest of all (RFC 6184 §5.7.1).
+                // F is the OR and NRI the maximum over all units (RFC 6184 §5.7.1).
                 let headers = || several.iter().filter_map(|nal| nal.first());
                 let nri = headers().map(|b| b & NRI_MASK).max().unwrap_or_default();
                 let forbidden = headers().fold(0, |all, b| all | (b & 0x80));

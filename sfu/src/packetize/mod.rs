@@ -1,8 +1,7 @@
-//! RTP payloads of a frame, made once for a track and shared by all viewers of all workers.
+//! Packetizes a frame into RTP payloads once, for all viewers of all workers.
 //!
-//! The payloads live in the frame's slot on the bus ([`FrameSlot::derived`]). All payloads of a
-//! frame but the last are equally long where the format allows, so that they leave in one batch.
-//! Not here: RTP headers (`egress::header`) and their numbers (`egress::stream`), encryption, sending.
+//! The payloads are cached in the frame's slot on the bus ([`FrameSlot::derived`]). Where the
+//! format allows, all but the last have the same size, so they form one GSO batch.
 //!
 //! [`FrameSlot::derived`]: headwater_media::frame::FrameSlot::derived
 
@@ -24,8 +23,8 @@ pub(crate) struct Packets {
     picture: u16,
 }
 
-/// A worker's own hold of a frame's payloads. Its viewers count their references here, so that
-/// workers do not contend for one counter with every packet's frame.
+/// A worker's own handle to a frame's payloads. Viewers clone this `Arc`, so workers do not contend
+/// for one reference count.
 #[derive(Debug)]
 pub(crate) struct Held(Arc<Packets>);
 
@@ -52,16 +51,15 @@ impl Packets {
 /// Picture ids have 15 bits.
 const PICTURE_MASK: u16 = 0x7fff;
 
-/// The distance between the picture ids of two groups when nothing is known about the frames
-/// between them: more than the frames of a usual group, and small against half the range, which
-/// receivers take for a step back.
+/// Picture id distance between two groups when the frames in between are unknown. Larger than a
+/// typical group, and far below half the range, which receivers treat as a step back.
 const PICTURES_PER_GROUP: u64 = 1_024;
 
-/// The payloads of a frame; made if nobody has yet. None for a codec that WebRTC cannot carry.
+/// The payloads of a frame, packetized on first use. `None` for a codec that WebRTC does not
+/// support.
 ///
-/// Receivers of VP8 and VP9 tell from picture ids which frames depend on each other, so ids count
-/// up from frame to frame. They are one more than the id of the frame before, which is kept with
-/// its payloads; where nobody has sent that one, nobody notices a step.
+/// VP8 and VP9 receivers derive frame dependencies from picture ids, so each id is the previous
+/// frame's plus one. If the previous frame was never sent, no receiver notices a jump.
 pub(crate) fn packets(
     track: &Track,
     frame: &FrameRef,
@@ -123,7 +121,7 @@ pub(crate) fn h264_payloads(data: &[u8], payload_bytes: usize) -> Vec<Arc<[u8]>>
     h264::packetize(data, false, &[], payload_bytes)
 }
 
-/// One frame as H.264, VP8, VP9 and AV1, a keyframe and not.
+/// Packetizes `data` as H.264, VP8, VP9 and AV1, both as keyframe and as delta frame.
 pub(crate) fn packetize_any(data: &[u8], payload_bytes: usize) -> Vec<Arc<[u8]>> {
     let mut payloads = Vec::new();
     for keyframe in [true, false] {

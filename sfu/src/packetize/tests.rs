@@ -13,7 +13,7 @@ fn nals(nals: &[Vec<u8>]) -> Vec<u8> {
     nals.iter().flat_map(|n| [&(n.len() as u32).to_be_bytes()[..], n].concat()).collect()
 }
 
-/// A reader of RFC 6184 payloads, written for the tests.
+/// An independent RFC 6184 depacketizer.
 fn h264_units(payloads: &[Arc<[u8]>]) -> Vec<Vec<u8>> {
     let (mut units, mut open) = (Vec::new(), Vec::new());
     for payload in payloads {
@@ -88,8 +88,7 @@ fn malformed_frames_give_what_can_be_read_and_never_panic() {
     }
 }
 
-/// A reader of AV1 payloads with W = 0, written for the tests: elements, and whether each packet
-/// begins a sequence.
+/// An independent AV1 depacketizer for W = 0. Returns the OBU elements.
 fn av1_elements(payloads: &[Arc<[u8]>]) -> Vec<Vec<u8>> {
     let mut elements: Vec<Vec<u8>> = Vec::new();
     let mut continues = false;
@@ -146,7 +145,7 @@ fn av1_units_of_any_size_come_back_in_order_and_keyframes_begin_a_sequence() {
                 obu(0x30, &body(size)),
                 obu(0x34, &[&[0x20][..], &body(3)].concat()[..]),
             ];
-            // The extension byte stands before the size: built by hand.
+            // Built by hand, because the extension byte precedes the size.
             let extended = [&[0x36, 0x20, 3][..], &body(3)].concat();
             let unit = [unit[0].clone(), unit[1].clone(), extended].concat();
             let payloads = av1::packetize(&unit, true, SEQUENCE_HEADER, limit);
@@ -207,7 +206,7 @@ fn any_bytes_at_all_make_packets_within_the_limit() {
         let bytes: Vec<u8> = (0..size % 700)
             .map(|_| {
                 seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-                // Small numbers are lengths more often than not.
+                // Favour small values, which are more often valid lengths.
                 (seed >> 56) as u8 >> (seed >> 40 & 7)
             })
             .collect();

@@ -1,6 +1,4 @@
 //! VP8 (RFC 7741) and VP9 (RFC 9628) payloads.
-//!
-//! Not here: where picture ids come from (`super`).
 
 use std::sync::Arc;
 
@@ -17,7 +15,7 @@ const VP9_FLEXIBLE: u8 = 0x10;
 const VP9_BEGIN: u8 = 0x08;
 const VP9_END: u8 = 0x04;
 
-/// A picture id of 15 bits, marked as such.
+/// A 15-bit picture id with the M bit set.
 fn picture_bytes(picture: u16) -> [u8; 2] {
     (0x8000 | picture).to_be_bytes()
 }
@@ -30,8 +28,8 @@ pub(super) fn packetize_vp8(frame: &[u8], picture: u16, payload_bytes: usize) ->
     })
 }
 
-/// Flexible mode: a frame that is not a keyframe names the one before it as its reference, so
-/// that receivers never decode past a hole.
+/// Flexible mode: each delta frame references the previous frame, so receivers never decode across
+/// a gap.
 pub(super) fn packetize_vp9(
     frame: &[u8],
     keyframe: bool,
@@ -54,7 +52,7 @@ pub(super) fn packetize_vp9(
     })
 }
 
-/// Cuts a frame into payloads that begin with what `header(first, last)` gives.
+/// Splits a frame into payloads, each prefixed with `header(first, last)`.
 fn split(
     frame: &[u8],
     header_bytes: usize,

@@ -1,6 +1,5 @@
-//! The way that media takes to a viewer, and what is told a publisher.
-//!
-//! Not here: whether it leads there (`consent`).
+//! Selects the network path for a viewer's media or a publisher's RTCP, and follows address
+//! changes.
 
 use std::time::Duration;
 
@@ -10,14 +9,14 @@ use super::{Now, Out, Outgoing, Peer, Role, State};
 use crate::consent::{Names, Way};
 use crate::egress::Path;
 
-/// A viewer whose reports do not come for so long is looked for where ICE says: reports on sound
-/// alone come every 2.5 to 7.5 s.
+/// Time without RTCP after which a viewer's path is taken from ICE again. Audio-only reports arrive
+/// every 2.5 to 7.5 s.
 const REPORTS_AWAITED: Duration = Duration::from_secs(10);
-/// A publisher's media comes all the time: where there is none for so long, ICE knows better.
+/// Time without media after which a publisher's path is taken from ICE again.
 const MEDIA_AWAITED: Duration = Duration::from_secs(1);
 
 impl Peer {
-    /// Has media take that way; a viewer's only once it has shown that it leads there.
+    /// Switches to this path. A connected viewer on UDP must first answer a consent check there.
     pub(super) fn go(&mut self, way: Way, now: Now, out: &mut Out<'_>) {
         if self.is_half_open() {
             self.consent.shake(way);
@@ -27,7 +26,7 @@ impl Peer {
         self.path = Some(way);
     }
 
-    /// Asks whether the peer is there.
+    /// Sends a consent check.
     fn ask(&mut self, way: Way, now: Now, out: &mut Out<'_>) {
         let (tcp, destination) = way;
         let (theirs, password) = self.offer.credentials();
@@ -37,7 +36,7 @@ impl Peer {
         }
     }
 
-    /// What is the peer's beyond doubt has come from there: that is where it is, whatever ICE holds on to.
+    /// Follows the peer to the source of an authenticated packet, whatever ICE has selected.
     pub(super) fn follow(&mut self, way: Way, now: Now, out: &mut Out<'_>) {
         if self.is_viewer() || way.0 || self.path == Some(way) {
             self.go(way, now, out);
@@ -49,12 +48,12 @@ impl Peer {
         }
     }
 
-    /// Whether it is known where the peer is, so that ICE's choice does not count.
+    /// Whether authenticated packets have confirmed the path, which overrides ICE's selection.
     pub(super) fn is_found(&self, now: Now) -> bool {
         self.reported.is_some_and(|at| self.is_viewer() || now.instant < at + MEDIA_AWAITED)
     }
 
-    /// While no way is known to lead to a viewer, asks about the likeliest.
+    /// While a viewer has no verified path, sends consent checks to the most likely one.
     pub(super) fn seek(&mut self, now: Now, out: &mut Out<'_>) {
         if self.is_lost()
             && let Some(way) = self.consent.sought()
@@ -67,12 +66,12 @@ impl Peer {
         self.path.is_none() && self.state == State::Connected && self.is_viewer()
     }
 
-    /// Whether a viewer's reports tell where it is.
+    /// Whether the path was confirmed within [`REPORTS_AWAITED`].
     pub(super) fn is_followed(&self, now: Now) -> bool {
         self.reported.is_some_and(|at| now.instant < at + REPORTS_AWAITED)
     }
 
-    /// After a check from another address than the one in use: has ICE chosen another way?
+    /// Finds out whether ICE has selected a new path, after a check from another address.
     pub(super) fn look_for_path(&mut self, now: Now, out: &mut Out<'_>) {
         if let Role::Viewer(viewer) = &mut self.role
             && viewer.probe_path(&mut self.rtc, now)
@@ -82,12 +81,11 @@ impl Peer {
         }
     }
 
-    /// The way to the peer that ICE has chosen: over TCP or not, and its address.
     pub(crate) fn path(&self) -> Option<Way> {
         self.path
     }
 
-    /// The way that media takes, while the session is on.
+    /// The path for media, while connected.
     pub(super) fn media_path(&self, out: &Out<'_>) -> Option<Path> {
         let (tcp, destination) = self.path.filter(|_| self.state == State::Connected)?;
         Some(Path { tcp, destination, from: (out.from)(tcp, destination) })

@@ -1,19 +1,18 @@
-//! The payload types of an m-line: what is passed on of them, and which of our codecs they are.
+//! Sanitizes an m-line's payload types and finds the supported codecs among them.
 //!
-//! The engine's work over an offer grows by the cube of how many lines tell of payload types. So each type
-//! that is listed is told of once, and others not at all.
-//! Not here: m-lines (`offer`).
+//! str0m's work on an offer is cubic in the number of payload type attributes. So each listed type
+//! is described once, and attributes of unlisted types are dropped.
 
 use super::offer::{Codecs, malformed};
 use crate::error::SfuError;
 
-/// Payload types of an m-line: there are no more numbers that may be given out freely, and some fixed ones.
+/// Maximum payload types per m-line: all dynamic numbers plus a few static ones.
 const FORMATS_MAX: usize = 72;
 
-/// The attributes to pass on of a section that lists `formats`.
+/// The attributes to keep for a section that lists `formats`.
 ///
 /// # Errors
-/// A payload type is no number below 128 or has two meanings, or there are too many.
+/// A payload type is not a number below 128 or is mapped twice, or there are too many.
 pub(super) fn described<'a>(
     attributes: impl Iterator<Item = &'a String>,
     formats: &[&str],
@@ -30,7 +29,7 @@ pub(super) fn described<'a>(
         listed |= of;
     }
     let mut kept: Vec<String> = Vec::new();
-    // Where parameters are kept, by their types.
+    // Index in `kept` of each payload type's `fmtp` line.
     let mut parameters: Vec<(u128, usize)> = Vec::new();
     for attribute in attributes {
         let (name, value) = attribute.split_once(':').unwrap_or((attribute, ""));
@@ -46,7 +45,8 @@ pub(super) fn described<'a>(
                 }
                 mapped |= of;
                 if rest.trim().eq_ignore_ascii_case("opus/48000") {
-                    // Opus always has two channels here (RFC 7587 §7); GStreamer leaves them out.
+                    // Opus is always declared with two channels (RFC 7587 §7); GStreamer omits
+                    // them.
                     kept.push(format!("{}/2", attribute.trim_end()));
                     continue;
                 }
@@ -71,7 +71,7 @@ pub(super) fn described<'a>(
     Ok(kept)
 }
 
-/// The codecs of a section, by the attributes that are passed on.
+/// The supported codecs in a section's sanitized attributes.
 pub(super) fn codecs(attributes: &[String]) -> Codecs {
     let mut codecs = Codecs::default();
     for attribute in attributes {
@@ -100,7 +100,7 @@ fn parameters<'a>(attributes: &'a [String], payload_type: &str) -> &'a str {
     own.next().map(|(_, parameters)| parameters).unwrap_or_default()
 }
 
-/// A payload type as the bit of its number, which must be below 128.
+/// A payload type as a bit mask. Its number must be below 128.
 fn payload_type(text: &str) -> Result<u128, SfuError> {
     let number = text.parse::<u32>().ok();
     let bit = number.and_then(|number| 1_u128.checked_shl(number));

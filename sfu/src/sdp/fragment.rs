@@ -1,15 +1,14 @@
-//! `application/trickle-ice-sdpfrag` (RFC 8840), as WHIP and WHEP PATCH it (RFC 9725 §4.4).
-//!
-//! Not here: what a restart does to the session (`peer`).
+//! `application/trickle-ice-sdpfrag` (RFC 8840), the body of a WHIP or WHEP `PATCH` (RFC 9725
+//! §4.4).
 
 use super::offer::check_credentials;
 use crate::error::SfuError;
 
-/// Most candidates in one fragment.
+/// Maximum candidates in one fragment.
 const CANDIDATES_MAX: usize = 256;
 
-/// What a client sends. Its candidates are only counted: an ICE-lite agent learns addresses from
-/// the checks that come from them.
+/// A client's fragment. Candidates are only counted: an ICE-lite agent learns addresses from
+/// incoming checks.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Fragment {
     pub(crate) ufrag: String,
@@ -18,10 +17,10 @@ pub(crate) struct Fragment {
 }
 
 impl Fragment {
-    /// Reads a fragment.
+    /// Parses a fragment.
     ///
     /// # Errors
-    /// [`SfuError::MalformedFragment`] says what is wrong.
+    /// [`SfuError::MalformedFragment`] with the cause.
     pub(crate) fn parse(text: &str, bytes_max: usize) -> Result<Self, SfuError> {
         let malformed = |why: &str| SfuError::MalformedFragment(why.to_owned());
         if text.len() > bytes_max {

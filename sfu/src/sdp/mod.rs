@@ -1,9 +1,7 @@
-//! Offer and answer policy: what clients may offer, and what they are answered.
+//! Offer/answer policy: validates offers, assigns tracks to m-lines and adjusts str0m's answers.
 //!
-//! Offers are read leniently, line by line, and written again in the one strict shape that the
-//! engine below takes: one bundle over all m-lines, one direction each, no candidates (an
-//! ICE-lite agent learns the peer's addresses from its checks).
-//! Not here: building the answer (str0m does, in `peer`), HTTP.
+//! Offers are parsed leniently and rewritten in the strict form that str0m accepts: one bundle of
+//! all m-lines, one direction each, and no candidates (ICE-lite learns addresses from checks).
 
 mod formats;
 mod fragment;
@@ -18,32 +16,32 @@ use headwater_media::{MediaKind, Track};
 
 use crate::error::SfuError;
 
-/// What each m-line of a viewer's offer is given.
+/// The assignment of tracks to a viewer's m-lines.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct ViewerPlan {
     /// The m-line that carries video.
     pub(crate) video: Option<usize>,
     /// The m-line that carries audio.
     pub(crate) audio: Option<usize>,
-    /// What the viewer goes without, and what would help.
+    /// Media that the viewer will not get, each with a remedy.
     pub(crate) warnings: Vec<String>,
-    /// The kinds that the viewer would take and of which there is no track.
+    /// Media kinds that the viewer requested and the stream lacks.
     pub(crate) lacks: Vec<MediaKind>,
 }
 
-/// Which m-lines an answer has accepted: those with a port.
+/// For each m-line of an answer, whether it was accepted (its port is not 0).
 pub(crate) fn accepted(answer: &str) -> Vec<bool> {
     let lines = answer.lines().filter_map(|line| line.strip_prefix("m="));
     lines.map(|line| line.split_ascii_whitespace().nth(1).is_some_and(|port| port != "0")).collect()
 }
 
-/// An answer as it is given: without a bundle, where the offer had none (RFC 9143 §7.3).
+/// Removes the BUNDLE group from an answer, for an offer that had none (RFC 9143 §7.3).
 pub(crate) fn unbundled(answer: &str) -> String {
     let kept = answer.split_inclusive('\n').filter(|line| !line.starts_with("a=group:BUNDLE"));
     kept.collect()
 }
 
-/// An answer that calls the m-lines and their protocols as they were offered, and not as the engine does.
+/// Restores the offer's MIDs and protocol names in an answer; str0m normalizes both.
 pub(crate) fn as_offered(answer: &str, offered: &[Line]) -> String {
     let name = |engine: &'_ str| {
         let line = offered.iter().find(|line| *line.engine_mid() == *engine);
@@ -67,8 +65,8 @@ pub(crate) fn as_offered(answer: &str, offered: &[Line]) -> String {
     renamed.collect()
 }
 
-/// An answer whose candidates stand in the first m-section that was accepted: browsers leave those of a rejected
-/// one aside, and the engine gives them to the first of all.
+/// Moves an answer's candidates to the first accepted section. str0m puts them in the very first
+/// one, and browsers ignore them if that is rejected.
 pub(crate) fn reachable(answer: &str) -> String {
     let open = accepted(answer).iter().position(|is_open| *is_open);
     let Some(open) = open.filter(|open| *open > 0) else { return answer.to_owned() };
@@ -92,8 +90,8 @@ pub(crate) fn reachable(answer: &str) -> String {
     out
 }
 
-/// An answer whose sources all bear one CNAME: it names who sends, and players line up sound and
-/// picture by it (RFC 8834 §4.9).
+/// Gives all sources in an answer one CNAME, by which players synchronize audio and video (RFC 8834
+/// §4.9).
 pub(crate) fn from_one(answer: &str, cname: &str) -> String {
     let renamed = answer.lines().map(|line| match line.split_once(" cname:") {
         Some((source, _)) if source.starts_with("a=ssrc:") => format!("{source} cname:{cname}\r\n"),
@@ -102,11 +100,12 @@ pub(crate) fn from_one(answer: &str, cname: &str) -> String {
     renamed.collect()
 }
 
-/// Turns a publisher's offer into one that is answered with receiving m-lines. A session that brings a part of
-/// what was offered would mislead whoever publishes (RFC 9725 §4.4.3).
+/// Prepares a publisher's offer so that it is answered with receiving m-lines. Accepting only part
+/// of the offered media would mislead the publisher (RFC 9725 §4.4.3).
 ///
 /// # Errors
-/// [`SfuError::NotAcceptable`] when no m-line would send anything, or one in no codec that we take.
+/// [`SfuError::NotAcceptable`] if no m-line sends, one sends only unsupported codecs, or two cannot
+/// be demultiplexed.
 pub(crate) fn plan_publisher(offer: &mut Offer) -> Result<(), SfuError> {
     let mut usable = false;
     for line in &mut offer.lines {
@@ -142,8 +141,8 @@ pub(crate) fn plan_publisher(offer: &mut Offer) -> Result<(), SfuError> {
     )))
 }
 
-/// Decides which m-lines of a viewer's offer carry which track: the first fitting one of each
-/// kind; all others are answered inactive.
+/// Assigns each track to the first matching m-line of a viewer's offer. All other m-lines are
+/// answered as inactive.
 ///
 /// # Errors
 /// [`SfuError::NotAcceptable`] when nothing can be sent at all.
@@ -169,7 +168,7 @@ pub(crate) fn plan_viewer(
         let codec = config.as_ref().map(|config| &config.codec);
         if let Some(warning) = codec.and_then(|codec| cannot_carry(track, codec)) {
             plan.warnings.push(warning);
-            // The publisher may mend it. Sound is another matter: it is transcoded where it can be.
+            // The publisher may fix its video. Audio is transcoded instead, where possible.
             if asked && kind == MediaKind::Video {
                 plan.lacks.push(kind);
             }
@@ -221,7 +220,7 @@ pub(crate) fn cannot_carry(track: &Track, codec: &Codec) -> Option<String> {
     }
 }
 
-/// Whether no WebRTC player takes a codec: another track may have the same in one that they take.
+/// Whether no WebRTC player supports a codec. Another rendition may have a supported one.
 pub(crate) fn is_foreign(codec: &Codec) -> bool {
     matches!(codec, Codec::H265(_) | Codec::Aac(_))
 }

@@ -1,6 +1,4 @@
-//! An SDP offer as this server reads and rewrites it (RFC 8866, RFC 8829, RFC 9143).
-//!
-//! Not here: which m-line is used for what (`super`).
+//! Parses and rewrites SDP offers (RFC 8866, RFC 8829, RFC 9143).
 
 use headwater_media::MediaKind;
 use headwater_media::codec::Codec;
@@ -8,16 +6,16 @@ use str0m::media::Mid;
 
 use crate::error::SfuError;
 
-/// Most m-lines in an offer. Browsers that renegotiate a lot have some tens.
+/// Maximum m-lines in an offer. Browsers that renegotiate often reach a few dozen.
 const LINES_MAX: usize = 32;
-/// Most attribute lines in one section: a browser's video section has about 150.
+/// Maximum attributes in one section. A browser's video section has about 150.
 const ATTRIBUTES_MAX: usize = 1_024;
-/// Longest line taken; data in SDP (fingerprints, fmtp) is far shorter.
+/// Maximum line length; real values (fingerprints, fmtp) are far shorter.
 const LINE_BYTES_MAX: usize = 4_096;
 
-/// What the engine calls the protocol of sound and picture.
+/// The protocol name that str0m expects for audio and video.
 pub(super) const PROTOCOL: &str = "UDP/TLS/RTP/SAVPF";
-/// What others call the same (RFC 8829 §5.1.2).
+/// Equivalent protocol names (RFC 8829 §5.1.2).
 const PROTOCOLS: [&str; 6] = [
     PROTOCOL,
     "UDP/TLS/RTP/SAVP",
@@ -27,13 +25,13 @@ const PROTOCOLS: [&str; 6] = [
     "RTP/SAVP",
 ];
 
-/// Packets that bear the name of their m-line (RFC 9143 §15).
+/// The RTP header extension that carries the MID (RFC 9143 §15).
 pub(super) const MID_EXTENSION: &str = "urn:ietf:params:rtp-hdrext:sdes:mid";
 
-/// The name of the media stream that all tracks belong to.
+/// The id of the media stream that all tracks belong to.
 const STREAM_ID: &str = "headwater";
 
-/// What an m-line is for.
+/// An m-line's media type.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum LineKind {
     Media(MediaKind),
@@ -41,7 +39,7 @@ pub(crate) enum LineKind {
     Application,
 }
 
-/// The offerer's side of an m-line.
+/// An m-line's direction, as seen by the offerer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Direction {
     SendRecv,
@@ -79,12 +77,12 @@ impl Direction {
     }
 }
 
-/// Which of our codecs an m-line offers.
+/// The supported codecs that an m-line offers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Codecs {
     pub(crate) h264: bool,
-    /// H.264 that does not exclude packetization-mode 1 (RFC 6184), without which large frames cannot
-    /// be sent. Who says nothing means mode 0 by the letter, and takes both in fact (GStreamer).
+    /// H.264 that does not exclude packetization-mode 1 (RFC 6184), which large frames need. An
+    /// absent mode formally means 0, but such clients (GStreamer) accept both.
     pub(crate) h264_mode_1: bool,
     pub(crate) vp8: bool,
     pub(crate) vp9: bool,
@@ -98,8 +96,8 @@ impl Codecs {
         self.h264 || self.vp8 || self.vp9 || self.av1 || self.opus
     }
 
-    /// Whether a track of `codec` can be sent; while the codec is not known, whether anything
-    /// of that kind can.
+    /// Whether a track of `codec` can be sent or, if the codec is not yet known, any track of
+    /// `kind`.
     pub(crate) fn fits(self, codec: Option<&Codec>, kind: MediaKind) -> bool {
         match (codec, kind) {
             (Some(Codec::H264(_)), _) => self.h264_mode_1,
@@ -119,15 +117,15 @@ impl Codecs {
 pub(crate) struct Line {
     pub(crate) kind: LineKind,
     pub(crate) mid: String,
-    /// Port 0 and not in the bundle.
+    /// Answered with port 0 and left out of the bundle.
     pub(crate) rejected: bool,
     pub(crate) direction: Direction,
     pub(crate) codecs: Codecs,
-    /// The protocol, as the offerer calls it.
+    /// The protocol name as offered.
     pub(super) protocol: String,
-    /// The `m=` line without its prefix, its protocol as the engine calls it.
+    /// The `m=` line without its prefix, with the protocol name that str0m expects.
     media: String,
-    /// Attributes without `a=`, but for those that are written anew.
+    /// Attributes without `a=`, except those that `render` generates.
     attributes: Vec<String>,
 }
 
@@ -136,12 +134,12 @@ impl Line {
         matches!(self.kind, LineKind::Media(_))
     }
 
-    /// The m-line's name as the engine has it: it keeps letters, digits and `_` alone.
+    /// The MID as normalized by str0m, which keeps only letters, digits and `_`.
     pub(crate) fn engine_mid(&self) -> Mid {
         Mid::from(self.mid.as_str())
     }
 
-    /// Whether the offerer sends lost packets again when it is asked to (RFC 4585 §4.2, `nack`).
+    /// Whether the offerer supports generic NACK (RFC 4585 §4.2).
     pub(crate) fn resends(&self) -> bool {
         let feedback = self.attributes.iter().filter_map(|a| a.strip_prefix("rtcp-fb:"));
         feedback.filter_map(|a| a.split_once(' ')).any(|(_, kind)| kind.trim() == "nack")
@@ -156,7 +154,7 @@ impl Line {
         self.attributes.iter().map(String::as_str)
     }
 
-    /// The beginnings of the `fmtp` lines of a codec's formats.
+    /// The `fmtp` line prefixes of a codec's payload types.
     fn formats(&self, codec: &str) -> Vec<String> {
         let of_it = |attribute: &String| {
             let (pt, coding) = attribute.strip_prefix("rtpmap:")?.split_once(' ')?;
@@ -166,7 +164,7 @@ impl Line {
         self.attributes.iter().filter_map(of_it).collect()
     }
 
-    /// Has AV1 be of any level: the engine would have its own alone, and Firefox offers another.
+    /// Removes AV1 levels and tiers: str0m accepts only its own level, and Firefox offers another.
     pub(crate) fn drop_av1_levels(&mut self) {
         let formats = self.formats("av1");
         let is_of_av1 =
@@ -182,8 +180,8 @@ impl Line {
         }
     }
 
-    /// Has H.264 be of a profile and level that the engine knows, where it knows those of no format:
-    /// what is sent is told by its parameter sets, whatever the offer says (ffmpeg says `422001f`).
+    /// If str0m knows none of the offered H.264 profile-level-ids, replaces them with known ones
+    /// (ffmpeg offers `422001f`). The parameter sets describe the actual stream anyway.
     pub(crate) fn name_h264_profiles(&mut self) {
         const KEY: &str = "profile-level-id=";
         let formats = self.formats("h264");
@@ -212,21 +210,21 @@ impl Line {
         }
     }
 
-    /// Whether a payload type carries repairs of another one (RFC 4588).
+    /// Whether a payload type is RTX (RFC 4588).
     pub(crate) fn repairs(&self, payload_type: u8) -> bool {
         let of_it = format!("rtpmap:{payload_type} ");
         let mut coding = self.attributes.iter().filter_map(|it| it.strip_prefix(&of_it));
         coding.any(|coding| coding.trim_start().to_ascii_lowercase().starts_with("rtx/"))
     }
 
-    /// Its payload types, as the bits of their numbers.
+    /// The payload types as a bit set.
     fn payload_types(&self) -> u128 {
         let formats = self.media.split_ascii_whitespace().skip(3).filter(|_| self.is_media());
         let bits = formats.filter_map(|it| 1_u128.checked_shl(it.parse().ok()?));
         bits.fold(0, |all, bit| all | bit)
     }
 
-    /// Whether the offer says by which packets the m-line is known: by their SSRC, or by a MID in them.
+    /// Whether the offer identifies this m-line's packets by SSRC or by the MID extension.
     fn names_packets(&self, session: &[String]) -> bool {
         let says = |it: &String| {
             it.starts_with("ssrc:") || it.starts_with("extmap:") && it.contains(MID_EXTENSION)
@@ -234,8 +232,9 @@ impl Line {
         self.attributes.iter().any(says) || session.iter().any(says)
     }
 
-    /// Has H.264 of which no packetization mode is said be of mode 1, where no format says that it is: the
-    /// engine would take it for mode 0, which it is beside others (Firefox offers both).
+    /// If no H.264 format declares packetization-mode 1, adds it where the mode is absent. str0m
+    /// reads an absent mode as 0, which is right only next to a mode 1 format (Firefox offers
+    /// both).
     pub(crate) fn name_h264_modes(&mut self) {
         let formats = self.formats("h264");
         let says_1 = |attribute: &String| {
@@ -273,7 +272,7 @@ fn is_known_profile(id: &str) -> bool {
     id.len() == 6 && fits && level <= 52
 }
 
-/// A whole offer.
+/// A parsed offer.
 #[derive(Clone, Debug)]
 pub(crate) struct Offer {
     attributes: Vec<String>,
@@ -289,10 +288,10 @@ pub(super) fn malformed(why: impl Into<String>) -> SfuError {
 }
 
 impl Offer {
-    /// Reads an offer.
+    /// Parses an offer.
     ///
     /// # Errors
-    /// [`SfuError::MalformedSdp`] says what is wrong.
+    /// [`SfuError::MalformedSdp`] with the cause.
     pub(crate) fn parse(text: &str, bytes_max: usize) -> Result<Self, SfuError> {
         if text.len() > bytes_max {
             return Err(malformed(format!("it is longer than {bytes_max} bytes")));
@@ -375,8 +374,8 @@ impl Offer {
         (&self.ufrag, &self.password)
     }
 
-    /// The m-line whose packets are known by nothing but their payload type, which no other m-line has
-    /// (RFC 8843 §9.2).
+    /// The m-line whose packets can be identified only by this payload type, provided that no other
+    /// m-line uses it (RFC 8843 §9.2).
     pub(crate) fn line_by_payload_type(&self, payload_type: u8) -> Option<&Line> {
         let bit = 1_u128.checked_shl(payload_type.into())?;
         let mut lines = self.lines.iter().filter(|line| line.payload_types() & bit != 0);
@@ -384,7 +383,7 @@ impl Offer {
         (line.direction.sends() && !line.names_packets(&self.attributes)).then_some(line)
     }
 
-    /// Two m-lines whose packets nothing tells apart.
+    /// Two m-lines whose packets cannot be distinguished.
     pub(crate) fn alike(&self) -> Option<(&Line, &Line)> {
         let sending =
             |line: &&Line| line.direction.sends() && !line.names_packets(&self.attributes);
@@ -399,13 +398,13 @@ impl Offer {
         None
     }
 
-    /// Takes the credentials of a new ICE generation.
+    /// Sets the credentials of a new ICE generation.
     pub(crate) fn restart(&mut self, ufrag: &str, password: &str) {
         ufrag.clone_into(&mut self.ufrag);
         password.clone_into(&mut self.password);
     }
 
-    /// Writes the offer in the strict shape the engine takes.
+    /// Writes the offer in the strict form that str0m accepts.
     pub(crate) fn render(&self) -> String {
         let mut text = String::from("v=0\r\no=- 1 2 IN IP4 127.0.0.1\r\ns=-\r\nt=0 0\r\n");
         let mut put = |parts: &[&str]| {
@@ -428,8 +427,8 @@ impl Offer {
             put(&["a=mid:", &line.mid]);
             if line.is_media() {
                 put(&["a=", line.direction.word()]);
-                // The engine answers with the same: players line up the sound and the picture of
-                // one stream (RFC 8830).
+                // str0m answers with the same msid; players synchronize the audio and video of one
+                // stream (RFC 8830).
                 put(&["a=msid:", STREAM_ID, " ", &line.mid]);
             }
             for attribute in &line.attributes {
@@ -440,16 +439,16 @@ impl Offer {
     }
 }
 
-/// An m-line and its attributes, as read.
+/// An m-line and its attributes, unvalidated.
 struct Section {
     media: String,
     attributes: Vec<String>,
 }
 
 impl Section {
-    /// `group` names the m-lines of the offer's first bundle; only those share the one transport
-    /// that an answer has (RFC 9143 §7.3), so any other is rejected.
-    /// A line among others whose protocol is not one of WebRTC is rejected, too (RFC 3264 §6).
+    /// `group` lists the MIDs of the offer's first bundle. The answer has a single transport, so
+    /// m-lines outside it are rejected (RFC 9143 §7.3), as are those with a non-WebRTC protocol
+    /// (RFC 3264 §6).
     fn line(&self, index: usize, group: Option<&[&str]>) -> Result<Line, SfuError> {
         let mut words = self.media.split_ascii_whitespace();
         let kind = match words.next() {
@@ -505,7 +504,7 @@ impl Section {
     }
 }
 
-/// Whether an attribute is passed on as it is; the others are written anew or not needed.
+/// Whether an attribute is passed on unchanged; the others are regenerated or not needed.
 fn keeps(attribute: &str) -> bool {
     const DROPPED: [&str; 16] = [
         "group",
@@ -529,7 +528,7 @@ fn keeps(attribute: &str) -> bool {
     !DROPPED.contains(&name)
 }
 
-/// ICE credentials as RFC 8839 §5.4 allows them.
+/// Validates ICE credentials (RFC 8839 §5.4).
 pub(super) fn check_credentials(ufrag: &str, password: &str) -> Result<(), &'static str> {
     let ice_char = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'+' | b'/' | b'-' | b'_');
     // `-` and `_` are outside the grammar, yet some clients use base64url.

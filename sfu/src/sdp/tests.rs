@@ -60,7 +60,7 @@ fn a_publisher_of_which_only_a_part_could_be_taken_is_refused() {
     let sound = audio("sendonly").replace("opus/48000/2", "PCMU/8000");
     let sound = refused(head() + &sound + &video("sendonly", "VP8")).unwrap();
     assert!(sound.contains("m-line 0") && sound.contains("Opus"), "{sound}");
-    // What it would not send is nothing that it misses.
+    // The codecs of an m-line that does not send are irrelevant.
     assert_eq!(refused(head() + &audio("sendonly") + &video("recvonly", "H265")), None);
 }
 
@@ -136,7 +136,7 @@ fn h264_is_played_unless_packetization_mode_1_is_excluded() {
 
 #[test]
 fn firefox_is_sent_h264_in_its_first_mode_and_av1_of_any_level() {
-    // It offers both modes of H.264, and says the second one by saying nothing.
+    // Firefox offers both H.264 modes, and signals mode 0 by omitting the parameter.
     let more = "a=fmtp:96 profile-level-id=42e01f;level-asymmetry-allowed=1;packetization-mode=1\r\n\
                 a=rtpmap:97 H264/90000\r\na=fmtp:97 profile-level-id=42e01f;level-asymmetry-allowed=1\r\n\
                 a=rtpmap:99 AV1/90000\r\na=fmtp:99 profile=0;level-idx=9;tier=0\r\n";
@@ -245,7 +245,7 @@ fn a_publishers_formats_are_named_so_that_the_engine_takes_them() {
     };
     let known = "profile-level-id=42e01f;packetization-mode=1";
     assert_eq!(named(known), known);
-    // What ffmpeg, makers of cameras and Safari say.
+    // As offered by ffmpeg, cameras and Safari.
     assert_eq!(
         named("packetization-mode=1;profile-level-id=422001f"),
         "packetization-mode=1;profile-level-id=42e01f"

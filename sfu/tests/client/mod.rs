@@ -1,5 +1,4 @@
-//! A WebRTC client for tests: a second str0m engine over a real loopback socket.
-//! Not here: what is tested.
+//! A WebRTC test client: a second str0m instance on a loopback socket.
 #![allow(
     dead_code,
     clippy::disallowed_methods,
@@ -25,14 +24,14 @@ use str0m::{Candidate, Event, Input, Output, Rtc, RtcConfig};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 
-/// How long a test waits for what must come.
+/// Timeout for events that must happen.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 
 pub(crate) fn session(n: u8) -> SessionId {
     SessionId::from_random([n; 16])
 }
 
-/// The name under which the publishers of the tests come.
+/// The stream name that test publishers use.
 pub(crate) fn stream() -> StreamName {
     StreamName::parse("cam").unwrap()
 }
@@ -45,7 +44,7 @@ pub(crate) fn sfu(change: impl FnOnce(&mut SfuConfig)) -> Sfu {
     Sfu::start(config).unwrap()
 }
 
-/// A client that knows H.264 and Opus, and no RTX.
+/// A client with H.264 and Opus, without RTX.
 pub(crate) fn without_rtx() -> RtcConfig {
     let mut config = RtcConfig::new().clear_codecs().enable_opus(true, false);
     let format = FormatParams {
@@ -60,7 +59,7 @@ pub(crate) fn without_rtx() -> RtcConfig {
 
 enum Link {
     Udp(UdpSocket),
-    /// A connection, and what came of a frame that is not whole yet.
+    /// A connection and its partly received frame.
     Tcp(TcpStream, Vec<u8>),
 }
 
@@ -84,7 +83,7 @@ impl Link {
         }
     }
 
-    /// The next datagram; loses nothing when it is dropped while waiting.
+    /// The next datagram. Cancel-safe.
     async fn receive(&mut self) -> (Vec<u8>, SocketAddr) {
         match self {
             Self::Udp(socket) => {
@@ -116,13 +115,13 @@ pub(crate) struct Client {
     address: SocketAddr,
     pub(crate) events: VecDeque<Event>,
     pub(crate) connected: bool,
-    /// Sends from there, and goes on receiving where it was: as if with a forged address.
+    /// Sends from this socket but receives on the original one, like a spoofed source address.
     pub(crate) elsewhere: Option<Arc<UdpSocket>>,
-    /// Of every so many datagrams received, one is dropped; 0 drops none.
+    /// Drops every nth received datagram; 0 drops none.
     pub(crate) drop_every: u32,
     received: u32,
     pub(crate) dropped: u32,
-    /// Of every so many datagrams sent once connected, one is lost; 0 loses none.
+    /// Drops every nth sent datagram; 0 drops none.
     pub(crate) lose_every: u32,
     sent: u32,
     pub(crate) lost: u32,
@@ -163,12 +162,12 @@ impl Client {
         }
     }
 
-    /// Sends a datagram of somebody else's making from this client's address.
+    /// Sends an arbitrary datagram from this client's address.
     pub(crate) async fn forge(&mut self, datagram: &[u8], to: SocketAddr) {
         self.link.send(datagram, to).await;
     }
 
-    /// Goes on from another port, as behind a NAT that has forgotten the old one.
+    /// Moves to another port, as after a NAT rebinding.
     pub(crate) async fn rebind(&mut self) {
         self.link = Link::Udp(UdpSocket::bind("127.0.0.1:0").await.unwrap());
     }
@@ -216,7 +215,7 @@ impl Client {
         }
     }
 
-    /// Runs for at most `span`, or until something came from the network.
+    /// Runs for at most `span`, or until a datagram arrives.
     pub(crate) async fn step(&mut self, span: Duration) {
         let at = self.drain().await.min(Instant::now() + span);
         let received = tokio::time::timeout_at(at.into(), self.link.receive()).await;
@@ -232,7 +231,7 @@ impl Client {
             }
             let receive =
                 Receive::new(self.link.protocol(), source, self.address, &datagram).unwrap();
-            // An answer to what was forged in this client's name is none of its own.
+            // Responses to forged requests are rejected here.
             let _ = self.rtc.handle_input(Input::Receive(now, receive));
         } else {
             self.rtc.handle_input(Input::Timeout(now)).unwrap();
@@ -240,7 +239,7 @@ impl Client {
         self.drain().await;
     }
 
-    /// Runs until `done` says so.
+    /// Runs until `done` returns true.
     pub(crate) async fn run_until(&mut self, what: &str, mut done: impl FnMut(&mut Self) -> bool) {
         let end = Instant::now() + PATIENCE;
         while !done(self) {

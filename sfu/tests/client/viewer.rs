@@ -1,5 +1,4 @@
-//! Viewers of the tests: they join, and gather what they are sent.
-//! Not here: the socket and the engine (`client`).
+//! Helpers that connect test viewers and collect their frames.
 
 use std::time::{Duration, Instant};
 
@@ -29,7 +28,7 @@ pub(crate) async fn join(
     let mut client = Client::new(config).await;
     let (mids, offer, pending) = client.offer(lines);
     let tracks = PlayTracks { video, audio };
-    // The name chooses the worker: another one for each viewer.
+    // The stream name selects the worker, so this spreads the viewers.
     let name = StreamName::parse(&format!("viewer-{n}")).unwrap();
     let answer = server.play(&offer.to_sdp_string(), session(n), &name, tracks).await.unwrap();
     client.answer(pending, &answer.sdp);

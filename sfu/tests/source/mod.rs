@@ -1,5 +1,4 @@
-//! A live stream for tests of viewers: tracks on a bus, written at 50 frames a second.
-//! Not here: reading it.
+//! A live source for viewer tests: tracks on a bus, written at 50 fps.
 #![allow(
     dead_code,
     clippy::disallowed_methods,
@@ -84,7 +83,7 @@ pub(crate) fn aac() -> Codec {
     })
 }
 
-/// A frame's payload on the bus and what a player gets to see of it.
+/// A frame's payload on the bus, and the bytes that a player should receive.
 fn payload(codec: &Codec, n: u8, key: bool, size: usize) -> (Bytes, Vec<u8>) {
     let mut body = vec![n.max(1); size];
     match codec {
@@ -106,7 +105,7 @@ fn payload(codec: &Codec, n: u8, key: bool, size: usize) -> (Bytes, Vec<u8>) {
             (body.clone().into(), body)
         }
         Codec::Vp9(_) => {
-            // RFC 9628 leaves the frame alone; the first bits say keyframe or not.
+            // RFC 9628 does not modify the frame; its first bits mark a keyframe.
             body[0] = if key { 0x82 } else { 0x86 };
             (body.clone().into(), body)
         }
@@ -124,7 +123,7 @@ fn payload(codec: &Codec, n: u8, key: bool, size: usize) -> (Bytes, Vec<u8>) {
     }
 }
 
-/// One track of a live stream, written in real time: 50 frames a second.
+/// One track of a live stream at 50 fps.
 pub(crate) struct Source {
     pub(crate) writer: TrackWriter,
     pub(crate) codec: Codec,
@@ -192,7 +191,7 @@ impl Source {
         self.group += 1;
     }
 
-    /// Writes a frame; gives what a player is to see of it.
+    /// Writes a frame. Returns the bytes that a player should receive.
     pub(crate) fn write(&mut self, key: bool) -> Vec<u8> {
         if key {
             self.begin_group();
