@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
-use headwater_media::{MediaKind, SessionId, StreamName, Track};
+use headwater_media::{SessionId, StreamName, Track};
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::sync::{mpsc, oneshot};
 
@@ -13,7 +13,7 @@ use crate::config::{SfuConfig, candidate_addresses};
 use crate::engine::Engine;
 use crate::error::{CloseReason, SfuError};
 use crate::frames::{PlayTracks, PublisherSink};
-use crate::shard::{Accepted, Shard};
+use crate::shard::{Answer, Shard};
 use crate::shared::Shared;
 use crate::stats::SessionStats;
 use crate::worker::{self, Command, Setup};
@@ -21,33 +21,9 @@ use crate::worker::{self, Command, Setup};
 /// Capacity of a worker's command queue; further callers wait.
 const COMMANDS_MAX: usize = 256;
 /// Attempts to find an ephemeral port that is free for both UDP and TCP.
-const PORT_TRIES: usize = 16;
+const PORT_ATTEMPTS: usize = 16;
 /// TCP listen backlog.
 const BACKLOG: i32 = 256;
-
-/// The response to an accepted offer: 201 with `sdp` as body and `etag` as entity tag.
-#[derive(Debug)]
-pub struct Answer {
-    /// The SDP answer.
-    pub sdp: String,
-    /// Identifies the session's ICE generation (RFC 9725 §4.4.1), without quotes.
-    pub etag: String,
-    /// Media that the client will not get, each with a remedy; meant to be logged and shown.
-    pub warnings: Vec<String>,
-    /// Media kinds that a viewer requested and the stream currently lacks.
-    pub lacks: Vec<MediaKind>,
-    /// Index of the m-line that carries a viewer's video.
-    pub video_line: Option<usize>,
-    /// Resolves with the reason when the session ends.
-    pub closed: oneshot::Receiver<CloseReason>,
-}
-
-impl From<Accepted> for Answer {
-    fn from(accepted: Accepted) -> Self {
-        let Accepted { sdp, etag, warnings, lacks, video_line, closed } = accepted;
-        Self { sdp, etag, warnings, lacks, video_line, closed }
-    }
-}
 
 /// The result of an ICE `PATCH`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -122,11 +98,11 @@ impl Sfu {
         stream: &StreamName,
         sink: Box<dyn PublisherSink>,
     ) -> Result<Answer, SfuError> {
-        let worker = self.shared.home(stream);
-        let _expected = self.shared.expect(worker);
+        let worker = self.shared.publisher_worker(stream);
+        let _pending = self.shared.pending_offer(worker);
         let offer = offer.to_owned();
         let make = |reply| Command::Publish { offer, session, sink, reply };
-        self.ask(worker, make).await?.map(Answer::from)
+        self.request(worker, make).await?
     }
 
     /// Answers a WHEP offer to play `stream` and sends `tracks` to the viewer.
@@ -140,11 +116,11 @@ impl Sfu {
         stream: &StreamName,
         tracks: PlayTracks,
     ) -> Result<Answer, SfuError> {
-        let worker = self.shared.seat(stream);
-        let _expected = self.shared.expect(worker);
+        let worker = self.shared.viewer_worker(stream);
+        let _pending = self.shared.pending_offer(worker);
         let offer = offer.to_owned();
         let make = |reply| Command::Play { offer, session, tracks, reply };
-        self.ask(worker, make).await?.map(Answer::from)
+        self.request(worker, make).await?
     }
 
     /// Switches a viewer's video to another track, such as another simulcast layer. The same RTP
@@ -152,9 +128,9 @@ impl Sfu {
     ///
     /// # Errors
     /// The viewer does not exist or receives no video.
-    pub async fn show(&self, session: SessionId, track: Track) -> Result<(), SfuError> {
+    pub async fn switch_video(&self, session: SessionId, track: Track) -> Result<(), SfuError> {
         let worker = self.shared.worker_of(session).ok_or(SfuError::UnknownSession)?;
-        self.ask(worker, |reply| Command::Show { session, track, reply }).await?
+        self.request(worker, |reply| Command::SwitchVideo { session, track, reply }).await?
     }
 
     /// Turns keyframe-only mode on or off for a viewer. The mode keeps audio intact on a link too
@@ -162,9 +138,14 @@ impl Sfu {
     ///
     /// # Errors
     /// The viewer does not exist or receives no video.
-    pub async fn thin(&self, session: SessionId, keyframes_only: bool) -> Result<(), SfuError> {
+    pub async fn set_keyframes_only(
+        &self,
+        session: SessionId,
+        keyframes_only: bool,
+    ) -> Result<(), SfuError> {
         let worker = self.shared.worker_of(session).ok_or(SfuError::UnknownSession)?;
-        self.ask(worker, |reply| Command::Thin { session, keyframes_only, reply }).await?
+        self.request(worker, |reply| Command::SetKeyframesOnly { session, keyframes_only, reply })
+            .await?
     }
 
     /// Accepts trickled candidates or restarts ICE (RFC 9725 §4.4). `etag` is the `If-Match` value
@@ -181,7 +162,7 @@ impl Sfu {
         let worker = self.shared.worker_of(session).ok_or(SfuError::UnknownSession)?;
         let (fragment, etag) = (fragment.to_owned(), etag.map(str::to_owned));
         let make = |reply| Command::Patch { session, fragment, etag, reply };
-        let outcome = self.ask(worker, make).await??;
+        let outcome = self.request(worker, make).await??;
         Ok(match outcome {
             None => PatchOutcome::NoContent,
             Some((fragment, etag)) => PatchOutcome::Restarted { fragment, etag },
@@ -196,7 +177,7 @@ impl Sfu {
     pub async fn trickle(&self, session: SessionId, fragment: &str) -> Result<(), SfuError> {
         let worker = self.shared.worker_of(session).ok_or(SfuError::UnknownSession)?;
         let fragment = fragment.to_owned();
-        self.ask(worker, |reply| Command::Trickle { session, fragment, reply }).await?
+        self.request(worker, |reply| Command::Trickle { session, fragment, reply }).await?
     }
 
     /// Closes a session and notifies its peer and sink. Returns false if the session is unknown.
@@ -205,8 +186,8 @@ impl Sfu {
         let worker = self.shared.worker_of(session).and_then(|at| self.workers.get(at));
         let Some(worker) = worker else { return false };
         let (reply, answer) = oneshot::channel();
-        let told = worker.commands.send(Command::Close { session, reason, reply }).await;
-        told.is_ok() && answer.await.unwrap_or(false)
+        let sent = worker.commands.send(Command::Close { session, reason, reply }).await;
+        sent.is_ok() && answer.await.unwrap_or(false)
     }
 
     /// A snapshot of all sessions.
@@ -234,7 +215,7 @@ impl Sfu {
         tokio::time::timeout(deadline, all).await.is_ok()
     }
 
-    async fn ask<R>(
+    async fn request<R>(
         &self,
         worker: usize,
         make: impl FnOnce(oneshot::Sender<R>) -> Command,
@@ -264,7 +245,7 @@ fn start_worker(
     let mut listen = config.listen;
     if listen.port() != 0 {
         let port = u16::try_from(index).ok().and_then(|n| listen.port().checked_add(n));
-        let allowed = "low enough for a port for every worker";
+        let allowed = "low enough to leave one port per worker";
         listen.set_port(port.ok_or(SfuError::Config { option: "listen", allowed })?);
     }
     let (udp, tcp, address) =
@@ -293,7 +274,7 @@ type Bound = (UdpSocket, Option<std::net::TcpListener>, SocketAddr);
 
 /// Binds UDP and TCP to the same port. Port 0 picks one that is free for both.
 fn bind(listen: SocketAddr, with_tcp: bool) -> io::Result<Bound> {
-    let mut tries = if listen.port() == 0 { PORT_TRIES } else { 1 };
+    let mut tries = if listen.port() == 0 { PORT_ATTEMPTS } else { 1 };
     loop {
         let udp = socket(listen, Type::DGRAM, Protocol::UDP)?;
         udp.bind(&listen.into())?;

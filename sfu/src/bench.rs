@@ -7,17 +7,17 @@ use str0m::crypto::dtls::SrtpProfile;
 
 use crate::egress::keys::{SrtpKeys, provider};
 use crate::egress::stream::{Egress, FrameOut, Identity, PayloadTypes, Stream};
-use crate::egress::{ExtensionIds, Path, Resends, Runs, Sealer};
-use crate::packetize::{Held, Packets};
+use crate::egress::{ExtensionIds, Path, RtxBuffer, SendQueue, SrtpSender};
+use crate::packetize::{LocalPackets, Packets};
 
 /// Keying material for AES-256-GCM, the profile negotiated with browsers.
 const MATERIAL_BYTES: usize = 88;
 
-fn sealer() -> Sealer {
+fn srtp() -> SrtpSender {
     let material = (0..MATERIAL_BYTES).map(|byte| byte as u8).collect();
     let keys = SrtpKeys { profile: SrtpProfile::AEAD_AES_256_GCM, material, active: false };
-    match Sealer::new(&provider(), &keys) {
-        Ok(sealer) => sealer,
+    match SrtpSender::new(&provider(), &keys) {
+        Ok(srtp) => srtp,
         Err(_) => unreachable!("the material has the profile's length"),
     }
 }
@@ -28,9 +28,9 @@ fn payloads(count: usize, bytes: usize) -> Vec<Arc<[u8]>> {
 
 /// Sends frames to many viewers: RTP headers, SRTP and batching, without the system call.
 pub struct Fanout {
-    viewers: Vec<(Stream, Sealer, Path)>,
-    packets: Arc<Held>,
-    runs: Runs,
+    viewers: Vec<(Stream, SrtpSender, Path)>,
+    packets: Arc<LocalPackets>,
+    send_queue: SendQueue,
     now: Instant,
     frame: u32,
 }
@@ -42,23 +42,23 @@ impl Fanout {
         let viewer = |n: usize| {
             let identity = Identity {
                 ssrc: n as u32,
-                resent_ssrc: Some(!(n as u32)),
+                rtx_ssrc: Some(!(n as u32)),
                 mid: String::from("0"),
                 extensions: ExtensionIds { mid: Some(4), playout_delay: Some(12) },
                 cname: String::from("bench"),
                 rate_hz: 90_000,
             };
-            let resends = Resends::new(512, Duration::from_secs(1), 0.15);
+            let rtx_buffer = RtxBuffer::new(512, Duration::from_secs(1), 0.15);
             let destination = ([127, 0, 0, 1], n as u16).into();
             let path = Path { tcp: false, destination, from: None };
-            (Stream::new(identity, 1, resends), sealer(), path)
+            (Stream::new(identity, 1, rtx_buffer), srtp(), path)
         };
-        let mut runs = Runs::default();
-        runs.set_segments_max(usize::MAX);
+        let mut send_queue = SendQueue::default();
+        send_queue.set_segments_max(usize::MAX);
         Self {
             viewers: (0..viewers).map(viewer).collect(),
-            packets: Held::new(Arc::new(Packets::of(payloads(packets, payload_bytes)))),
-            runs,
+            packets: LocalPackets::new(Arc::new(Packets::of(payloads(packets, payload_bytes)))),
+            send_queue,
             now,
             frame: 0,
         }
@@ -69,21 +69,21 @@ impl Fanout {
         self.frame += 1;
         self.now += Duration::from_millis(33);
         let mut bytes = 0;
-        for (stream, sealer, path) in &mut self.viewers {
-            let mut out = Egress { sealer, runs: &mut self.runs, path: *path };
+        for (stream, srtp, path) in &mut self.viewers {
+            let mut out = Egress { srtp, send_queue: &mut self.send_queue, path: *path };
             let frame = FrameOut {
                 packets: &self.packets,
                 from: 0,
                 time: self.frame.wrapping_mul(3_000),
-                marked: true,
+                video: true,
                 keyframe: false,
             };
-            let types = PayloadTypes { first: 96, resent: Some(97) };
+            let types = PayloadTypes { media: 96, rtx: Some(97) };
             let mut budget = i64::MAX;
             stream.send(&mut out, &frame, types, Some(self.now), self.now, &mut budget);
-            while let Some(run) = self.runs.pop_udp() {
-                bytes += run.bytes().len();
-                self.runs.recycle(run);
+            while let Some(batch) = self.send_queue.pop_udp() {
+                bytes += batch.bytes().len();
+                self.send_queue.recycle(batch);
             }
         }
         bytes
@@ -92,7 +92,7 @@ impl Fanout {
 
 /// The baseline for [`Fanout`]: SRTP encryption alone, with the same cipher.
 pub struct Sealing {
-    sealer: Sealer,
+    srtp: SrtpSender,
     payload: Arc<[u8]>,
     packet: Vec<u8>,
     index: u64,
@@ -103,16 +103,16 @@ impl Sealing {
     #[must_use]
     pub fn new(payload_bytes: usize) -> Self {
         const HEADER_BYTES: usize = 12;
-        let sealer = sealer();
-        let packet = vec![0; HEADER_BYTES + payload_bytes + sealer.tag_bytes()];
-        Self { sealer, payload: Arc::from(vec![1; payload_bytes]), packet, index: 0 }
+        let srtp = srtp();
+        let packet = vec![0; HEADER_BYTES + payload_bytes + srtp.tag_bytes()];
+        Self { srtp, payload: Arc::from(vec![1; payload_bytes]), packet, index: 0 }
     }
 
     /// Encrypts one packet.
     pub fn packet(&mut self) {
         self.index += 1;
-        let header = self.packet.len() - self.payload.len() - self.sealer.tag_bytes();
-        self.sealer.rtp(&mut self.packet, header, &self.payload, 1, self.index);
+        let header = self.packet.len() - self.payload.len() - self.srtp.tag_bytes();
+        self.srtp.rtp(&mut self.packet, header, &self.payload, 1, self.index);
     }
 }
 

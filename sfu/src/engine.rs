@@ -43,7 +43,7 @@ impl Engine {
         let certificate = crypto
             .dtls_provider
             .generate_certificate()
-            .ok_or_else(|| SfuError::Start(String::from("no DTLS certificate can be made")))?;
+            .ok_or_else(|| SfuError::Start(String::from("cannot generate a DTLS certificate")))?;
         Ok(Self { crypto, certificate })
     }
 
@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_publisher_is_told_that_it_may_send_the_angle_of_its_camera() {
+    fn video_orientation_is_not_negotiated_with_publishers() {
         let offer = "v=0\r\no=- 1 2 IN IP4 127.0.0.1\r\ns=-\r\nt=0 0\r\na=group:BUNDLE 0\r\n\
             m=video 9 UDP/TLS/RTP/SAVPF 96\r\nc=IN IP4 0.0.0.0\r\na=ice-ufrag:abcd\r\n\
             a=ice-pwd:0123456789012345678901\r\na=fingerprint:sha-256 \
@@ -126,7 +126,7 @@ mod tests {
             a=setup:actpass\r\na=mid:0\r\na=sendonly\r\na=rtcp-mux\r\na=rtpmap:96 VP8/90000\r\n\
             a=extmap:3 urn:3gpp:video-orientation\r\n\
             a=extmap:5 urn:ietf:params:rtp-hdrext:sdes:mid\r\n";
-        #[allow(clippy::disallowed_methods, reason = "the engine wants some time")]
+        #[allow(clippy::disallowed_methods, reason = "an origin for virtual time")]
         let mut rtc = Engine::new().unwrap().publisher(Instant::now());
         let offer = SdpOffer::from_sdp_string(offer).unwrap();
         let answer = rtc.sdp_api().accept_offer(offer).unwrap().to_sdp_string();

@@ -25,7 +25,7 @@ pub enum SfuError {
     },
     /// The fragment would restart ICE, but the client sent no `If-Match`: 428.
     #[error(
-        "the fragment has another a=ice-ufrag or a=ice-pwd than the offer: to restart ICE, send If-Match: *"
+        "the fragment's a=ice-ufrag or a=ice-pwd differs from the offer's: to restart ICE, send If-Match: *"
     )]
     TagRequired,
     /// The session id is unknown: 404.
@@ -77,7 +77,7 @@ pub enum CloseReason {
     #[error("the peer closed the connection")]
     PeerClosed,
     /// No DTLS connection within `handshake_timeout`.
-    #[error("the connection was not made in time")]
+    #[error("the peer did not connect in time")]
     HandshakeTimeout,
     /// The peer attempted DTLS, but it failed and `handshake_timeout` expired.
     #[error(
@@ -86,13 +86,13 @@ pub enum CloseReason {
     )]
     HandshakeFailed(String),
     /// Nothing arrived from the peer for `idle_timeout`.
-    #[error("nothing was heard from the peer")]
+    #[error("no packets from the peer within the idle timeout")]
     IdleTimeout,
     /// All of the viewer's tracks have ended.
     #[error("the stream ended")]
     Ended,
     /// The publisher's sink accepts no more frames.
-    #[error("the stream takes no more frames")]
+    #[error("the stream accepts no more frames")]
     SinkClosed,
     /// A track changed to a codec that this viewer did not negotiate.
     #[error("{0}")]
@@ -108,7 +108,7 @@ pub enum CloseReason {
 impl CloseReason {
     /// The handshake produced no usable SRTP keys.
     pub(crate) fn no_keys() -> Self {
-        Self::Protocol(String::from("DTLS gave no keys for SRTP"))
+        Self::Protocol(String::from("the DTLS handshake produced no SRTP keys"))
     }
 
     /// A stable label for metrics and logs.

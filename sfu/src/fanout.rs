@@ -4,36 +4,33 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use headwater_media::bus::FrameRef;
-use headwater_media::{Cursor, Group, Item, MediaKind, SessionId, Start, Track};
+use headwater_media::{Cursor, Group, Item, MediaKind, Start, Track};
 
-use crate::error::SfuError;
-use crate::packetize::{Held, packets};
-use crate::peer::Now;
+use crate::packetize::{LocalPackets, packets};
+use crate::peer::PeerKey;
 use crate::sdp;
-use crate::shard::{Key, Shard};
-use crate::viewer::Viewer;
 
 /// Identifies a feed within a shard.
 pub(crate) type FeedId = u64;
 
 /// A subscriber of a feed: the viewer's key and the index of its down track.
-pub(crate) type Target = (Key, usize);
+pub(crate) type Subscriber = (PeerKey, usize);
 
 /// A track with at least one viewer in this shard.
 struct Feed {
     track: Track,
-    viewers: Vec<Target>,
+    viewers: Vec<Subscriber>,
     /// The reader's position: the group and the index of the next frame.
-    place: Option<(Arc<Group>, u32)>,
+    position: Option<(Arc<Group>, u32)>,
     /// The track has ended and its viewers have been notified.
-    over: bool,
+    ended: bool,
 }
 
 impl Feed {
     /// The frames from the start of the newest independent group to the reader's position. Empty if
     /// there is no such group; `None` if the feed has not started.
-    fn so_far(&self) -> Option<Vec<FrameRef>> {
-        let (current, end) = self.place.as_ref()?;
+    fn frames_since_keyframe(&self) -> Option<Vec<FrameRef>> {
+        let (current, end) = self.position.as_ref()?;
         let window = self.track.window();
         let until = window.partition_point(|group| group.seq() < current.seq());
         let mut groups = vec![(Arc::clone(current), *end)];
@@ -60,11 +57,11 @@ pub(crate) enum FeedChange {
 }
 
 /// An event for a feed's subscribers.
-pub(crate) enum News {
-    Frame(FrameRef, Arc<Held>),
+pub(crate) enum FeedEvent {
+    Frame(FrameRef, Arc<LocalPackets>),
     Gap,
     /// The publisher has reconnected with a codec that WebRTC does not support.
-    Foreign,
+    UnsupportedCodec,
     End,
 }
 
@@ -78,37 +75,37 @@ pub(crate) struct Feeds {
 
 impl Feeds {
     /// Subscribes a viewer to a track, and starts a feed if there is none.
-    pub(crate) fn subscribe(&mut self, track: &Track, target: Target) {
-        let goes_on = |feed: &&mut Feed| !feed.over && feed.track.is(track);
-        if let Some(feed) = self.feeds.values_mut().find(goes_on) {
-            feed.viewers.push(target);
+    pub(crate) fn subscribe(&mut self, track: &Track, subscriber: Subscriber) {
+        let is_live = |feed: &&mut Feed| !feed.ended && feed.track.is(track);
+        if let Some(feed) = self.feeds.values_mut().find(is_live) {
+            feed.viewers.push(subscriber);
             return;
         }
         let id = self.next_id;
         self.next_id += 1;
         // A video feed starts at the live edge; each viewer gets the backlog at its own pace.
         let newest = track.newest().filter(|_| track.kind() == MediaKind::Video);
-        let place = newest.map(|group| (Arc::clone(&group), group.len()));
+        let position = newest.map(|group| (Arc::clone(&group), group.len()));
         let start =
-            place.as_ref().map_or(Start::Newest, |(group, end)| Start::At(group.seq(), *end));
-        let feed = Feed { track: track.clone(), viewers: vec![target], place, over: false };
+            position.as_ref().map_or(Start::Newest, |(group, end)| Start::At(group.seq(), *end));
+        let feed = Feed { track: track.clone(), viewers: vec![subscriber], position, ended: false };
         self.feeds.insert(id, feed);
         self.changes.push(FeedChange::Begin(id, track.read(start)));
     }
 
     /// Removes a viewer from all feeds. Feeds without viewers end.
-    pub(crate) fn unsubscribe(&mut self, key: Key) {
+    pub(crate) fn unsubscribe(&mut self, key: PeerKey) {
         self.retain(|(viewer, _)| *viewer != key);
     }
 
     /// Removes one down track from its feed, which ends if it has no other viewers.
-    pub(crate) fn leave(&mut self, target: Target) {
-        self.retain(|viewer| *viewer != target);
+    pub(crate) fn leave(&mut self, subscriber: Subscriber) {
+        self.retain(|viewer| *viewer != subscriber);
     }
 
-    fn retain(&mut self, stays: impl Fn(&Target) -> bool) {
+    fn retain(&mut self, keep: impl Fn(&Subscriber) -> bool) {
         self.feeds.retain(|id, feed| {
-            feed.viewers.retain(&stays);
+            feed.viewers.retain(&keep);
             if feed.viewers.is_empty() {
                 self.changes.push(FeedChange::End(*id));
             }
@@ -123,120 +120,59 @@ impl Feeds {
         id: FeedId,
         item: Item,
         payload_bytes: usize,
-    ) -> Option<(Option<News>, Vec<Target>)> {
+    ) -> Option<(Option<FeedEvent>, Vec<Subscriber>)> {
         let feed = self.feeds.get_mut(&id)?;
-        let news = match item {
+        let event = match item {
             Item::Group { group, skipped } => {
                 let header = group.header();
-                let gap = (skipped > 0 && !header.independent).then_some(News::Gap);
-                let foreign = sdp::is_foreign(&header.config.codec).then_some(News::Foreign);
+                let gap = (skipped > 0 && !header.independent).then_some(FeedEvent::Gap);
+                let unsupported = sdp::is_unsupported(&header.config.codec)
+                    .then_some(FeedEvent::UnsupportedCodec);
                 // The first group may predate the feed. Packetize its frames first, so that later
                 // picture ids continue from theirs.
-                if feed.place.as_ref().is_some_and(|(known, _)| known.seq() == group.seq()) {
-                    for frame in feed.so_far().iter().flatten() {
+                if feed.position.as_ref().is_some_and(|(known, _)| known.seq() == group.seq()) {
+                    for frame in feed.frames_since_keyframe().iter().flatten() {
                         packets(&feed.track, frame, payload_bytes);
                     }
                 } else {
-                    feed.place = Some((group, 0));
+                    feed.position = Some((group, 0));
                 }
-                foreign.or(gap)
+                unsupported.or(gap)
             }
             Item::Frame(frame) => {
-                feed.place = Some((Arc::clone(&frame.group), frame.index + 1));
+                feed.position = Some((Arc::clone(&frame.group), frame.index + 1));
                 let packets = packets(&feed.track, &frame, payload_bytes);
-                packets.map(|packets| News::Frame(frame, Held::new(packets)))
+                packets.map(|packets| FeedEvent::Frame(frame, LocalPackets::new(packets)))
             }
             Item::GroupEnd(_) => None,
             Item::End => {
-                feed.over = true;
-                Some(News::End)
+                feed.ended = true;
+                Some(FeedEvent::End)
             }
         };
-        let targets = if news.is_some() { feed.viewers.clone() } else { Vec::new() };
-        Some((news, targets))
+        let subscribers = if event.is_some() { feed.viewers.clone() } else { Vec::new() };
+        Some((event, subscribers))
     }
 
     /// The frames from the start of the newest independent group to the position of the
     /// subscriber's feed. Empty if there are more than `frames_max`, too many for a fast start.
     /// `None` if the feed has not started, as it will then deliver these frames itself.
-    fn backlog(
+    pub(crate) fn backlog(
         &self,
-        target: Target,
+        subscriber: Subscriber,
         frames_max: usize,
         payload_bytes: usize,
-    ) -> Option<Vec<(FrameRef, Arc<Held>)>> {
-        let feed = self.feeds.values().find(|feed| feed.viewers.contains(&target))?;
-        let frames = feed.so_far()?;
+    ) -> Option<Vec<(FrameRef, Arc<LocalPackets>)>> {
+        let feed = self.feeds.values().find(|feed| feed.viewers.contains(&subscriber))?;
+        let frames = feed.frames_since_keyframe()?;
         if frames.len() > frames_max {
             return Some(Vec::new());
         }
         let packed = frames.into_iter().filter_map(|frame| {
             let packets = packets(&feed.track, &frame, payload_bytes)?;
-            Some((frame, Held::new(packets)))
+            Some((frame, LocalPackets::new(packets)))
         });
         Some(packed.collect())
-    }
-}
-
-impl Shard {
-    /// Delivers a feed's event to the given subscribers.
-    pub(crate) fn tell(&mut self, news: &News, targets: &[Target], now: Now) {
-        for (key, outlet) in targets {
-            self.with(*key, now, None, |peer, out| match news {
-                News::Frame(frame, packets) => peer.offer(now, out, *outlet, frame, packets),
-                News::Gap => peer.feed(now, out, |viewer| viewer.gap(*outlet)),
-                News::Foreign => peer.feed(now, out, Viewer::renegotiate),
-                News::End => peer.feed(now, out, |viewer| viewer.end(*outlet)),
-            });
-        }
-    }
-
-    /// Switches a viewer's video to another track.
-    ///
-    /// # Errors
-    /// The viewer does not exist or receives no video.
-    pub(crate) fn show(
-        &mut self,
-        session: SessionId,
-        track: &Track,
-        now: Now,
-    ) -> Result<(), SfuError> {
-        let target = self.video_of(session).ok_or(SfuError::UnknownSession)?;
-        self.feeds.leave(target);
-        self.feeds.subscribe(track, target);
-        let (key, outlet) = target;
-        self.with(key, now, None, |peer, out| {
-            peer.feed(now, out, |viewer| viewer.change(outlet, track.clone()));
-        });
-        Ok(())
-    }
-
-    /// Turns keyframe-only mode on or off for a viewer.
-    ///
-    /// # Errors
-    /// The viewer does not exist or receives no video.
-    pub(crate) fn thin(
-        &mut self,
-        session: SessionId,
-        keyframes_only: bool,
-        now: Now,
-    ) -> Result<(), SfuError> {
-        let (key, outlet) = self.video_of(session).ok_or(SfuError::UnknownSession)?;
-        self.with(key, now, None, |peer, out| {
-            peer.feed(now, out, |viewer| viewer.thin(outlet, keyframes_only));
-        });
-        Ok(())
-    }
-
-    /// Sends the video backlog to a viewer that has just connected or switched tracks.
-    pub(crate) fn start_viewer(&mut self, key: Key, outlet: usize, now: Now) {
-        let (frames_max, payload_bytes) =
-            (self.config.viewer_queue_frames / 2, self.config.payload_bytes);
-        let backlog = self.feeds.backlog((key, outlet), frames_max, payload_bytes);
-        let Some(backlog) = backlog else { return };
-        self.with(key, now, None, |peer, out| {
-            peer.feed(now, out, |viewer| viewer.start(outlet, backlog));
-        });
     }
 }
 
@@ -254,23 +190,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_comes_to_a_track_that_is_over_is_told_so_too() {
+    fn a_late_subscriber_of_an_ended_track_gets_the_end_event() {
         let broadcast = Broadcast::new(StreamName::parse("cam").unwrap(), BusLimits::default());
         let writer = broadcast.add_track(TrackName::video(), MediaKind::Video).unwrap();
         let (track, mut feeds) = (writer.track(), Feeds::default());
         feeds.subscribe(&track, (1, 0));
         feeds.subscribe(&track, (2, 0));
         assert_eq!(feeds.changes.len(), 1, "one reader for both");
-        let told = feeds.take(0, Item::End, 1_200).unwrap();
-        assert!(matches!(told, (Some(News::End), targets) if targets == [(1, 0), (2, 0)]));
+        let event = feeds.take(0, Item::End, 1_200).unwrap();
+        assert!(
+            matches!(event, (Some(FeedEvent::End), subscribers) if subscribers == [(1, 0), (2, 0)])
+        );
         feeds.subscribe(&track, (3, 0));
         assert!(matches!(feeds.changes.last(), Some(FeedChange::Begin(1, _))));
-        let told = feeds.take(1, Item::End, 1_200).unwrap();
-        assert!(matches!(told, (Some(News::End), targets) if targets == [(3, 0)]));
+        let event = feeds.take(1, Item::End, 1_200).unwrap();
+        assert!(matches!(event, (Some(FeedEvent::End), subscribers) if subscribers == [(3, 0)]));
     }
 
     #[test]
-    fn pictures_of_a_feed_are_numbered_on_from_those_that_were_there_before() {
+    fn picture_ids_continue_from_frames_that_predate_the_feed() {
         let broadcast = Broadcast::new(StreamName::parse("cam").unwrap(), BusLimits::default());
         let mut writer = broadcast.add_track(TrackName::video(), MediaKind::Video).unwrap();
         let (track, mut feeds) = (writer.track(), Feeds::default());

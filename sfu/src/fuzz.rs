@@ -4,9 +4,9 @@ use str0m::crypto::dtls::SrtpProfile;
 
 use crate::demux::binding_ufrag;
 use crate::egress::{SrtpKeys, keys};
-use crate::gate::Gate;
 use crate::packetize::packetize_any;
 use crate::sdp::{Fragment, Offer, plan_publisher, plan_viewer};
+use crate::ssrc_filter::SsrcFilter;
 
 const BYTES_MAX: usize = 64 << 10;
 /// Two keys and two salts (RFC 7714 §12).
@@ -39,9 +39,9 @@ pub fn datagram(bytes: &[u8]) {
     }
     let profile = SrtpProfile::AEAD_AES_128_GCM;
     let keys = SrtpKeys { profile, material: vec![1; GCM_MATERIAL_BYTES], active: true };
-    let mut gate = Gate::default();
-    assert!(gate.open(&keys::provider(), Some(&keys)), "the keys are in order");
-    gate.admits(bytes);
+    let mut ssrc_filter = SsrcFilter::default();
+    assert!(ssrc_filter.open(&keys::provider(), Some(&keys)), "the keys are valid");
+    ssrc_filter.admits(bytes);
 }
 
 /// Packetizes an access unit as every codec. Payloads must stay within the size limit.

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 /// Extra wait for an encoder with its own keyframe interval, so that a request does not coincide
 /// with a keyframe that it produces anyway.
-const OWN_RHYTHM_SLACK: Duration = Duration::from_millis(250);
+const OWN_INTERVAL_SLACK: Duration = Duration::from_millis(250);
 
 /// Minimum time from the last request to one caused by loss: the last one may still be answered.
 const LOSS_SPACING: Duration = Duration::from_millis(250);
@@ -45,7 +45,7 @@ impl Tracks {
 
 /// Keyframe request state of one publisher. Tracks are identified by index.
 #[derive(Debug)]
-pub(crate) struct Keyframes {
+pub(crate) struct KeyframeScheduler {
     interval: Duration,
     spacing: Duration,
     last_request: Option<Instant>,
@@ -57,13 +57,13 @@ pub(crate) struct Keyframes {
     /// Tracks that have not answered the last request.
     pending: Tracks,
     /// Arrival of the last unrequested keyframe.
-    last_own: Option<Instant>,
-    wished: bool,
+    last_unrequested: Option<Instant>,
+    requested: bool,
     /// Tracks with unrecovered loss since their last keyframe.
     lost: Tracks,
 }
 
-impl Keyframes {
+impl KeyframeScheduler {
     pub(crate) fn new(interval: Duration, spacing: Duration) -> Self {
         Self {
             interval,
@@ -72,15 +72,15 @@ impl Keyframes {
             seen: Tracks::default(),
             active: Tracks::default(),
             pending: Tracks::default(),
-            last_own: None,
-            wished: false,
+            last_unrequested: None,
+            requested: false,
             lost: Tracks::default(),
         }
     }
 
     /// Records a viewer's keyframe request.
-    pub(crate) fn wish(&mut self) {
-        self.wished = true;
+    pub(crate) fn request(&mut self) {
+        self.requested = true;
     }
 
     /// Records unrecovered packet loss on a track.
@@ -89,35 +89,35 @@ impl Keyframes {
     }
 
     /// Records the arrival of any frame.
-    pub(crate) fn came(&mut self, track: usize) {
+    pub(crate) fn frame_arrived(&mut self, track: usize) {
         self.active = self.active.with(track);
     }
 
     /// Records the arrival of a keyframe.
-    pub(crate) fn arrived(&mut self, track: usize, now: Instant) {
+    pub(crate) fn keyframe_arrived(&mut self, track: usize, now: Instant) {
         if self.seen.has(track) && !self.pending.has(track) {
-            self.last_own = Some(now);
+            self.last_unrequested = Some(now);
         }
         self.seen = self.seen.with(track);
-        self.came(track);
+        self.frame_arrived(track);
         // An encoder's initial keyframe counts as a requested one.
         self.last_request.get_or_insert(now);
         self.pending = self.pending.without(track);
         self.lost = self.lost.without(track);
         // A viewer's request names no track, so it is satisfied once no track is pending.
-        self.wished &= self.pending.any();
+        self.requested &= self.pending.any();
     }
 
     /// When a request will be due if nothing else happens.
     pub(crate) fn due(&self) -> Option<Instant> {
         let last = self.last_request?;
         let mut due = last + self.interval;
-        if let Some(own) = self.last_own
+        if let Some(own) = self.last_unrequested
             && own > last
         {
-            due = due.max(own + self.interval + OWN_RHYTHM_SLACK);
+            due = due.max(own + self.interval + OWN_INTERVAL_SLACK);
         }
-        if self.pending.any() || self.wished {
+        if self.pending.any() || self.requested {
             due = due.min(last + self.spacing);
         }
         if self.lost.any() {
@@ -136,7 +136,7 @@ impl Keyframes {
         let silent = !self.seen.any();
         self.pending = if silent { Tracks::of(0) } else { Tracks(self.seen.0 & self.active.0) };
         self.active = Tracks::default();
-        self.wished = false;
+        self.requested = false;
         self.lost = Tracks::default();
         true
     }
@@ -148,26 +148,31 @@ mod tests {
 
     const MS: Duration = Duration::from_millis(1);
 
-    fn keyframes() -> (Keyframes, Instant) {
+    fn keyframes() -> (KeyframeScheduler, Instant) {
         #[allow(clippy::disallowed_methods, reason = "an origin for virtual time")]
         let start = Instant::now();
-        (Keyframes::new(2_000 * MS, 1_000 * MS), start)
+        (KeyframeScheduler::new(2_000 * MS, 1_000 * MS), start)
     }
 
     /// Times of the requests within `span` ms, if each is answered after `answer` ms.
-    fn requests(k: &mut Keyframes, start: Instant, span: u32, answer: Option<u32>) -> Vec<u32> {
-        let (mut asked, mut answers) = (Vec::new(), Vec::new());
+    fn requests(
+        k: &mut KeyframeScheduler,
+        start: Instant,
+        span: u32,
+        answer: Option<u32>,
+    ) -> Vec<u32> {
+        let (mut requests, mut answers) = (Vec::new(), Vec::new());
         for ms in 0..span {
             let now = start + ms * MS;
             if answers.contains(&ms) {
-                k.arrived(0, now);
+                k.keyframe_arrived(0, now);
             }
             if k.poll(now) {
-                asked.push(ms);
+                requests.push(ms);
                 answers.extend(answer.map(|after| ms + after));
             }
         }
-        asked
+        requests
     }
 
     #[test]
@@ -179,7 +184,7 @@ mod tests {
     #[test]
     fn a_stream_that_begins_with_a_keyframe_is_not_asked_for_another_at_once() {
         let (mut k, start) = keyframes();
-        k.arrived(0, start);
+        k.keyframe_arrived(0, start);
         assert!(!k.poll(start) && !k.poll(start + 1_999 * MS));
     }
 
@@ -190,24 +195,24 @@ mod tests {
     }
 
     #[test]
-    fn viewers_wishes_are_coalesced_to_one_a_second() {
+    fn viewer_requests_are_coalesced_to_one_per_second() {
         let (mut k, start) = keyframes();
-        let mut asked = Vec::new();
+        let mut requests = Vec::new();
         for ms in 0..1_900 {
-            k.wish();
+            k.request();
             if k.poll(start + ms * MS) {
-                asked.push(ms);
-                k.arrived(0, start + ms * MS);
+                requests.push(ms);
+                k.keyframe_arrived(0, start + ms * MS);
             }
         }
-        assert_eq!(asked, [0, 1_000]);
+        assert_eq!(requests, [0, 1_000]);
     }
 
     #[test]
-    fn a_loss_is_answered_sooner_than_a_wish() {
+    fn loss_triggers_a_request_sooner_than_a_viewer_does() {
         let (mut k, start) = keyframes();
         assert!(k.poll(start));
-        k.arrived(0, start + 50 * MS);
+        k.keyframe_arrived(0, start + 50 * MS);
         k.loss(0);
         assert!(!k.poll(start + 249 * MS));
         assert!(k.poll(start + 250 * MS));
@@ -216,62 +221,62 @@ mod tests {
     #[test]
     fn layers_that_answer_one_after_the_other_keep_the_interval() {
         let (mut k, start) = keyframes();
-        let (mut asked, mut answers) = (Vec::new(), Vec::new());
+        let (mut requests, mut answers) = (Vec::new(), Vec::new());
         for ms in 0..6_500 {
             let now = start + ms * MS;
             for layer in 0..3 {
                 if answers.contains(&(ms, layer)) {
-                    k.arrived(layer, now);
+                    k.keyframe_arrived(layer, now);
                 }
             }
             if k.poll(now) {
-                asked.push(ms);
+                requests.push(ms);
                 answers.extend((0..3).map(|layer| (ms + 40 + 30 * layer as u32, layer)));
             }
         }
-        assert_eq!(asked, [0, 2_000, 4_000, 6_000]);
+        assert_eq!(requests, [0, 2_000, 4_000, 6_000]);
     }
 
     #[test]
     fn a_layer_that_has_stopped_is_not_waited_for() {
         let (mut k, start) = keyframes();
-        (0..2).for_each(|layer| k.arrived(layer, start));
-        let mut asked = Vec::new();
+        (0..2).for_each(|layer| k.keyframe_arrived(layer, start));
+        let mut requests = Vec::new();
         for ms in 1..8_500 {
             let now = start + ms * MS;
-            k.came(1);
+            k.frame_arrived(1);
             if k.poll(now) {
-                asked.push(ms);
-                k.arrived(1, now);
+                requests.push(ms);
+                k.keyframe_arrived(1, now);
             }
         }
         // The stopped layer was still active at the first request.
-        assert_eq!(asked, [2_000, 3_000, 5_000, 7_000]);
+        assert_eq!(requests, [2_000, 3_000, 5_000, 7_000]);
     }
 
     #[test]
-    fn a_layers_keyframe_does_not_mend_another_layers_loss() {
+    fn a_layers_keyframe_does_not_repair_another_layers_loss() {
         let (mut k, start) = keyframes();
         assert!(k.poll(start));
-        (0..2).for_each(|layer| k.arrived(layer, start + 50 * MS));
+        (0..2).for_each(|layer| k.keyframe_arrived(layer, start + 50 * MS));
         k.loss(0);
-        k.arrived(1, start + 100 * MS);
+        k.keyframe_arrived(1, start + 100 * MS);
         assert!(k.poll(start + 250 * MS));
     }
 
     #[test]
     fn an_encoder_that_makes_keyframes_more_often_is_left_alone() {
         let (mut k, start) = keyframes();
-        let mut asked = Vec::new();
+        let mut requests = Vec::new();
         for ms in 0..20_000 {
             let now = start + ms * MS;
             if ms % 1_500 == 100 {
-                k.arrived(0, now);
+                k.keyframe_arrived(0, now);
             }
             if k.poll(now) {
-                asked.push(ms);
+                requests.push(ms);
             }
         }
-        assert_eq!(asked, [0]);
+        assert_eq!(requests, [0]);
     }
 }

@@ -8,12 +8,13 @@
 //! Outgoing media is written by `egress`. HTTP and authorization are in `origin`.
 
 mod api;
-mod batch;
 #[doc(hidden)]
 pub mod bench;
 mod config;
 mod consent;
 mod demux;
+mod deprecated;
+mod down_track;
 mod egress;
 mod engine;
 mod error;
@@ -21,32 +22,30 @@ mod fanout;
 mod frames;
 #[doc(hidden)]
 pub mod fuzz;
-mod gate;
-mod hasher;
+mod keyframe_replay;
 mod keyframes;
-mod losses;
+mod loss;
 mod metrics;
-mod outclock;
-mod outlet;
-mod pace;
+mod now;
+mod pacer;
 mod packetize;
 mod peer;
 mod publisher;
+mod reachability;
 mod rsa;
+mod rtp_clock;
 mod sdp;
 mod shard;
 mod shared;
+mod ssrc_filter;
 mod stats;
-mod tallies;
-mod tcp;
-mod thirst;
 mod timeline;
-mod unreached;
 mod viewer;
 mod worker;
 
-pub use api::{Answer, PatchOutcome, Sfu};
+pub use api::{PatchOutcome, Sfu};
 pub use config::SfuConfig;
 pub use error::{CloseReason, SfuError};
 pub use frames::{IncomingCodec, IncomingFrame, PlayTracks, PublisherSink, SinkClosed, TrackSlot};
+pub use shard::Answer;
 pub use stats::{DropReason, SessionKind, SessionStats};

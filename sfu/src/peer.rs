@@ -3,14 +3,14 @@
 //! str0m requires its output to be drained after every mutation. A viewer's RTP and RTCP are
 //! written by `egress`, with the keys from str0m's handshake, on the path that its ICE selected.
 
-mod way;
+mod counters;
+mod path;
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use headwater_media::WallTime;
 use headwater_media::bus::FrameRef;
 use str0m::change::SdpOffer;
 use str0m::config::CryptoProvider;
@@ -19,37 +19,22 @@ use str0m::net::{DatagramSend, Protocol, Receive, Transmit};
 use str0m::rtp::RawPacket;
 use str0m::{Candidate, Event, IceConnectionState, Input, Output, Rtc};
 
+use self::counters::{BadFrames, FeedbackTotals};
 use crate::config::SfuConfig;
-use crate::consent::{Consent, Way};
-use crate::egress::{Runs, keys};
+use crate::consent::{Consent, Remote};
+use crate::egress::{SendQueue, keys};
 use crate::engine::Engine;
 use crate::error::{CloseReason, SfuError};
-use crate::gate::{Gate, NewStream, SRTP_FIRST_BYTES};
-use crate::packetize::Held;
+use crate::now::Now;
+use crate::packetize::LocalPackets;
 use crate::publisher::Publisher;
 use crate::sdp::{self, Direction, Fragment, Offer};
+use crate::ssrc_filter::{NewStream, SRTP_FIRST_BYTES, SsrcFilter};
 use crate::stats::{SessionCounters, SessionKind};
-use crate::tallies::{BadFrames, Totals};
-use crate::viewer::{Fresh, Viewer};
+use crate::viewer::{FrameView, Viewer};
 
-/// The monotonic clock and the wall clock, read together.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Now {
-    pub(crate) instant: Instant,
-    pub(crate) wall: WallTime,
-}
-
-impl Now {
-    /// The wall-clock time of another instant.
-    pub(crate) fn wall_at(&self, instant: Instant) -> WallTime {
-        let micros = |d: Duration| i64::try_from(d.as_micros()).unwrap_or(i64::MAX);
-        if instant <= self.instant {
-            self.wall.plus_micros(micros(self.instant - instant).saturating_neg())
-        } else {
-            self.wall.plus_micros(micros(instant - self.instant))
-        }
-    }
-}
+/// Identifies a peer within its shard.
+pub(crate) type PeerKey = u64;
 
 /// Range of the first byte of STUN messages (RFC 7983 §7).
 const STUN_FIRST_BYTES: std::ops::RangeInclusive<u8> = 0..=3;
@@ -66,7 +51,7 @@ pub(crate) struct Out<'a> {
     /// Packets from str0m.
     pub(crate) engine: Vec<Outgoing>,
     /// A viewer's RTP and RTCP.
-    pub(crate) runs: &'a mut Runs,
+    pub(crate) send_queue: &'a mut SendQueue,
     /// Looks up the local address from which to send to a remote one.
     pub(crate) from: &'a dyn Fn(bool, SocketAddr) -> Option<IpAddr>,
 }
@@ -93,15 +78,15 @@ pub(crate) struct Peer {
     crypto: Arc<CryptoProvider>,
     role: Role,
     /// Never opened for a viewer, which sends no media.
-    gate: Gate,
+    ssrc_filter: SsrcFilter,
     /// The peer's current address. ICE selects it first; then it follows the source of
     /// authenticated RTCP or media, which ICE may notice only later.
-    path: Option<Way>,
+    path: Option<Remote>,
     consent: Consent,
     /// When a viewer's RTCP or a publisher's media last arrived on `path`.
-    reported: Option<Instant>,
+    confirmed_at: Option<Instant>,
     /// The datagram being handled was authenticated by SRTP.
-    proved: bool,
+    authenticated: bool,
     counters: Arc<SessionCounters>,
     offer: Offer,
     etag: String,
@@ -109,14 +94,14 @@ pub(crate) struct Peer {
     idle_timeout: Duration,
     rtc_deadline: Instant,
     last_heard: Instant,
-    totals: Totals,
+    totals: FeedbackTotals,
     bad_frames: BadFrames,
     /// The first error of the DTLS handshake.
     handshake_error: Option<String>,
 }
 
 /// A new peer with its answer.
-pub(crate) struct Made {
+pub(crate) struct NewPeer {
     pub(crate) peer: Peer,
     pub(crate) sdp: String,
     /// Media that the client will not get, each with a remedy.
@@ -136,7 +121,7 @@ impl Peer {
         role: Role,
         counters: Arc<SessionCounters>,
         now: Now,
-    ) -> Result<Made, SfuError> {
+    ) -> Result<NewPeer, SfuError> {
         let mut rtc = Box::new(match role {
             Role::Publisher(_) => engine.publisher(now.instant),
             Role::Viewer(_) => engine.viewer(now.instant),
@@ -152,11 +137,11 @@ impl Peer {
             rtc,
             crypto: Arc::clone(&engine.crypto),
             role,
-            gate: Gate::default(),
+            ssrc_filter: SsrcFilter::default(),
             path: None,
             consent: Consent::default(),
-            reported: None,
-            proved: false,
+            confirmed_at: None,
+            authenticated: false,
             counters,
             offer,
             etag: String::new(),
@@ -164,7 +149,7 @@ impl Peer {
             idle_timeout: config.idle_timeout,
             rtc_deadline: now.instant,
             last_heard: now.instant,
-            totals: Totals::default(),
+            totals: FeedbackTotals::default(),
             bad_frames: BadFrames::new(now.instant),
             handshake_error: None,
         };
@@ -174,13 +159,13 @@ impl Peer {
             // feedback, str0m would otherwise record them forever.
             peer.rtc.direct_api().enable_twcc_feedback();
         }
-        let warnings = peer.check(&sdp)?;
-        Ok(Made { peer, sdp, warnings })
+        let warnings = peer.check_answer(&sdp)?;
+        Ok(NewPeer { peer, sdp, warnings })
     }
 
     /// Checks that str0m, which also matches codec profiles, accepted the planned m-lines. Returns
     /// warnings for those that it rejected.
-    fn check(&self, answer: &str) -> Result<Vec<String>, SfuError> {
+    fn check_answer(&self, answer: &str) -> Result<Vec<String>, SfuError> {
         let accepted = sdp::accepted(answer);
         let planned = self.offer.lines.iter().zip(accepted).filter(|(line, _)| {
             line.is_media() && !line.rejected && line.direction != Direction::Inactive
@@ -207,13 +192,13 @@ impl Peer {
         let refused = |error: &dyn std::fmt::Display| SfuError::MalformedSdp(error.to_string());
         let offer = SdpOffer::from_sdp_string(&self.offer.render()).map_err(|e| refused(&e))?;
         let answer = self.rtc.sdp_api().accept_offer(offer).map_err(|e| refused(&e))?;
-        let answer = sdp::reachable(&answer.to_sdp_string());
+        let answer = sdp::move_candidates(&answer.to_sdp_string());
         let mut sdp = sdp::as_offered(&answer, &self.offer.lines);
         if !self.offer.bundled {
             sdp = sdp::unbundled(&sdp);
         }
         if let Role::Viewer(viewer) = &self.role {
-            sdp = sdp::from_one(&sdp, viewer.cname());
+            sdp = sdp::with_cname(&sdp, viewer.cname());
         }
         self.etag = sdp::attribute(&sdp, "ice-ufrag").unwrap_or_default().to_owned();
         Ok(sdp)
@@ -267,7 +252,7 @@ impl Peer {
         // Roll back on failure, so that a retry counts as a restart again.
         let answer = self.answer().inspect_err(|_| self.offer = before)?;
         // The peer may have moved, so the old path is no longer confirmed.
-        self.reported = None;
+        self.confirmed_at = None;
         self.drain(now, out);
         Ok(Some(sdp::answer_fragment(&answer)))
     }
@@ -284,51 +269,52 @@ impl Peer {
         out: &mut Out<'_>,
     ) -> bool {
         let protocol = if tcp { Protocol::Tcp } else { Protocol::Udp };
-        if !self.gate.admits(data) {
+        if !self.ssrc_filter.admits(data) {
             crate::metrics::stray("unsealed", 1);
             return false;
         }
-        if let Some(stream) = self.gate.take_new() {
-            self.expect(stream);
+        if let Some(stream) = self.ssrc_filter.take_new() {
+            self.declare_stream(stream);
         }
         let Ok(receive) = Receive::new(protocol, source, local, data) else { return false };
         self.counters.packets_in.fetch_add(1, Ordering::Relaxed);
         self.counters.bytes_in.fetch_add(data.len() as u64, Ordering::Relaxed);
-        let way = (tcp, source);
+        let remote = (tcp, source);
         // Checks from another address must not keep media flowing to one that the viewer has left.
-        if !self.is_viewer() || self.is_half_open() || self.path == Some(way) {
+        if !self.is_viewer() || self.is_half_open() || self.path == Some(remote) {
             self.last_heard = now.instant;
         }
-        if self.consent.is_answer(way, data) {
-            let reported = Some(now.instant).filter(|_| !self.is_viewer());
-            (self.path, self.reported, self.last_heard) = (Some(way), reported, now.instant);
+        if self.consent.is_response(remote, data) {
+            let confirmed_at = Some(now.instant).filter(|_| !self.is_viewer());
+            (self.path, self.confirmed_at, self.last_heard) =
+                (Some(remote), confirmed_at, now.instant);
             self.pump(now, out);
             return true;
         }
-        self.proved = false;
+        self.authenticated = false;
         self.input(Input::Receive(now.instant, receive), now, out);
-        if self.proved && self.state == State::Connected {
-            self.follow(way, now, out);
+        if self.authenticated && self.state == State::Connected {
+            self.follow(remote, now, out);
         }
         let check = data.first().is_some_and(|first| STUN_FIRST_BYTES.contains(first));
-        if check && self.path.is_some_and(|path| path != way) && !self.is_followed(now) {
-            self.look_for_path(now, out);
+        if check && self.path.is_some_and(|path| path != remote) && !self.is_path_fresh(now) {
+            self.probe_ice_path(now, out);
         }
-        self.seek(now, out);
+        self.retry_consent(now, out);
         self.pump(now, out);
-        self.proved
+        self.authenticated
     }
 
     /// Declares a stream that str0m cannot map to an m-line itself, as it uses only SSRC and MID.
-    fn expect(&mut self, NewStream { ssrc, payload_type }: NewStream) {
+    fn declare_stream(&mut self, NewStream { ssrc, payload_type }: NewStream) {
         let Some(line) = self.offer.line_by_payload_type(payload_type) else { return };
         let mid = line.engine_mid();
         if self.rtc.media(mid).is_none() {
             return;
         }
         let mut direct = self.rtc.direct_api();
-        if !line.repairs(payload_type) {
-            // `Publisher::ask_for_resends` enables NACKs if they were offered.
+        if !line.is_rtx(payload_type) {
+            // `Publisher::enable_nack` enables NACKs if they were offered.
             direct.expect_stream_rx(ssrc.into(), None, mid, None).suppress_nack(true);
         } else if let Some(main) = direct.stream_rx_by_mid(mid, None).map(|stream| stream.ssrc()) {
             direct.expect_stream_rx(main, Some(ssrc.into()), mid, None);
@@ -356,36 +342,39 @@ impl Peer {
         if self.rtc_deadline <= now.instant {
             self.input(Input::Timeout(now.instant), now, out);
         }
-        if let Role::Publisher(publisher) = &mut self.role {
-            match publisher.timeout(&mut self.rtc, now) {
-                Ok(false) => {}
-                // str0m sends what was written only on a timeout.
-                Ok(true) => self.input(Input::Timeout(now.instant), now, out),
-                Err(reason) => self.close(reason, now, out),
-            }
+        if let Role::Publisher(publisher) = &mut self.role
+            && publisher.timeout(&mut self.rtc, now)
+        {
+            // str0m sends what was written only on a timeout.
+            self.input(Input::Timeout(now.instant), now, out);
         }
-        self.seek(now, out);
+        self.retry_consent(now, out);
         self.pump(now, out);
     }
 
     /// Applies a change to the viewer, then lets it send.
-    pub(crate) fn feed(&mut self, now: Now, out: &mut Out<'_>, give: impl FnOnce(&mut Viewer)) {
+    pub(crate) fn with_viewer(
+        &mut self,
+        now: Now,
+        out: &mut Out<'_>,
+        change: impl FnOnce(&mut Viewer),
+    ) {
         let Role::Viewer(viewer) = &mut self.role else { return };
-        give(viewer);
+        change(viewer);
         self.pump(now, out);
     }
 
     /// Passes a new frame of one of its tracks to the viewer.
-    pub(crate) fn offer(
+    pub(crate) fn push_frame(
         &mut self,
         now: Now,
         out: &mut Out<'_>,
-        outlet: usize,
+        track_index: usize,
         frame: &FrameRef,
-        packets: &Arc<Held>,
+        packets: &Arc<LocalPackets>,
     ) {
-        let fresh = Fresh { outlet, frame, packets };
-        self.pump_with(Some(fresh), now, out);
+        let view = FrameView { track_index, frame, packets };
+        self.pump_with(Some(view), now, out);
     }
 
     /// Lets the viewer send what is due.
@@ -393,18 +382,18 @@ impl Peer {
         self.pump_with(None, now, out);
     }
 
-    fn pump_with(&mut self, fresh: Option<Fresh<'_>>, now: Now, out: &mut Out<'_>) {
+    fn pump_with(&mut self, view: Option<FrameView<'_>>, now: Now, out: &mut Out<'_>) {
         let Some(path) = self.media_path(out) else { return };
         let Role::Viewer(viewer) = &mut self.role else { return };
-        if let Err(reason) = viewer.pump(&self.rtc, path, out.runs, fresh, now) {
+        if let Err(reason) = viewer.pump(&self.rtc, path, out.send_queue, view, now) {
             self.close(reason, now, out);
         }
     }
 
     /// Whether the viewer needs its backlog now. Clears the flag.
-    pub(crate) fn take_wants_start(&mut self) -> bool {
+    pub(crate) fn take_needs_backlog(&mut self) -> bool {
         match &mut self.role {
-            Role::Viewer(viewer) => self.path.is_some() && viewer.take_wants_start(),
+            Role::Viewer(viewer) => self.path.is_some() && viewer.take_needs_backlog(),
             Role::Publisher(_) => false,
         }
     }
@@ -412,7 +401,7 @@ impl Peer {
     fn input(&mut self, input: Input<'_>, now: Now, out: &mut Out<'_>) {
         if let Err(error) = self.rtc.handle_input(input) {
             // One bad packet does not end a session; `drain` detects fatal errors.
-            tracing::debug!(%error, "the engine refused an input");
+            tracing::debug!(%error, "str0m rejected an input");
             if let (RtcError::Dtls(error), true) = (error, self.is_half_open()) {
                 self.handshake_error.get_or_insert_with(|| error.to_string());
             }
@@ -423,7 +412,7 @@ impl Peer {
     fn drain(&mut self, now: Now, out: &mut Out<'_>) {
         // Discard keys left by another peer whose session ended during its handshake.
         drop(keys::take());
-        let mut verdict = Ok(());
+        let mut outcome = Ok(());
         loop {
             match self.rtc.poll_output() {
                 Ok(Output::Timeout(at)) => {
@@ -433,22 +422,22 @@ impl Peer {
                 Ok(Output::Transmit(transmit)) => self.transmit(transmit, now, out),
                 Ok(Output::Event(event)) => {
                     let result = self.event(event, now);
-                    verdict = verdict.and(result);
+                    outcome = outcome.and(result);
                 }
                 Err(RtcError::Packet(mid, _, error)) if self.bad_frames.count(now.instant) => {
-                    tracing::debug!(%mid, %error, "a frame cannot be put together");
+                    tracing::debug!(%mid, %error, "cannot depacketize a frame");
                     crate::metrics::bad_frame();
                     if let Role::Publisher(publisher) = &mut self.role {
                         publisher.frame_lost();
                     }
                 }
                 Err(error) => {
-                    verdict = verdict.and(Err(CloseReason::Protocol(error.to_string())));
+                    outcome = outcome.and(Err(CloseReason::Protocol(error.to_string())));
                     break;
                 }
             }
         }
-        match verdict {
+        match outcome {
             Err(reason) => self.close(reason, now, out),
             Ok(()) if !self.rtc.is_alive() => self.finish(CloseReason::PeerClosed),
             Ok(()) => {}
@@ -458,21 +447,21 @@ impl Peer {
     /// Queues a packet from str0m, except SRTP for a viewer, which `egress` writes instead.
     fn transmit(&mut self, transmit: Transmit, now: Now, out: &mut Out<'_>) {
         let first = transmit.contents.first().copied().unwrap_or_default();
-        let mut way = (transmit.proto != Protocol::Udp, transmit.destination);
+        let mut remote = (transmit.proto != Protocol::Udp, transmit.destination);
         // STUN responses go to the request's source; all else shows the path that ICE selected.
-        if !STUN_FIRST_BYTES.contains(&first) && !self.is_found(now) {
-            self.go(way, now, out);
+        if !STUN_FIRST_BYTES.contains(&first) && !self.is_path_confirmed(now) {
+            self.use_path(remote, now, out);
         }
         if SRTP_FIRST_BYTES.contains(&first) {
             if self.is_viewer() {
                 return;
             }
             // RTCP for a publisher goes to the source of its media.
-            way = self.path.unwrap_or(way);
+            remote = self.path.unwrap_or(remote);
         }
         self.counters.packets_out.fetch_add(1, Ordering::Relaxed);
         self.counters.bytes_out.fetch_add(transmit.contents.len() as u64, Ordering::Relaxed);
-        let (tcp, destination) = way;
+        let (tcp, destination) = remote;
         out.engine.push(Outgoing { tcp, destination, contents: transmit.contents });
     }
 
@@ -485,15 +474,17 @@ impl Peer {
                 match &mut self.role {
                     Role::Viewer(viewer) => {
                         viewer.connected(&mut self.rtc, &self.crypto, keys.as_ref())?;
-                        self.path = self.path.filter(|(tcp, _)| *tcp || self.consent.is_shaken());
+                        self.path = self
+                            .path
+                            .filter(|(tcp, _)| *tcp || self.consent.is_handshake_verified());
                     }
-                    Role::Publisher(_) if self.gate.open(&self.crypto, keys.as_ref()) => {}
+                    Role::Publisher(_) if self.ssrc_filter.open(&self.crypto, keys.as_ref()) => {}
                     Role::Publisher(_) => return Err(CloseReason::no_keys()),
                 }
             }
             Event::Closed => return Err(CloseReason::PeerClosed),
             Event::IceConnectionStateChange(IceConnectionState::Disconnected) => {
-                tracing::debug!("ICE lost its last pair");
+                tracing::debug!("ICE lost its last candidate pair");
             }
             Event::PeerStats(stats) if self.kind() == SessionKind::Publisher => {
                 let loss = stats.egress_loss_fraction.or(stats.ingress_loss_fraction);
@@ -508,11 +499,11 @@ impl Peer {
             }
             Event::MediaIngressStats(stats) => {
                 let track = format!("{}{:?}", stats.mid, stats.rid);
-                self.count(track, stats.nacks, stats.plis + stats.firs);
+                self.count_feedback(track, stats.nacks, stats.plis + stats.firs);
             }
             _ => {}
         }
-        self.proved |= match &event {
+        self.authenticated |= match &event {
             Event::RawPacket(packet) => matches!(**packet, RawPacket::RtcpRx(_)),
             Event::MediaData(_) | Event::SenderFeedback(_) => true,
             _ => false,
@@ -532,8 +523,8 @@ impl Peer {
         }
     }
 
-    fn count(&mut self, track: String, nacks: u64, plis: u64) {
-        let (nacks, plis) = self.totals.news(track, nacks, plis);
+    fn count_feedback(&mut self, track: String, nacks: u64, plis: u64) {
+        let (nacks, plis) = self.totals.update(track, nacks, plis);
         self.counters.nacks.fetch_add(nacks, Ordering::Relaxed);
         self.counters.plis.fetch_add(plis, Ordering::Relaxed);
         crate::metrics::feedback(self.kind(), nacks, plis);
@@ -547,7 +538,7 @@ impl Peer {
         if let Some(path) = self.media_path(out)
             && let Role::Viewer(viewer) = &mut self.role
         {
-            viewer.goodbye(path, out.runs);
+            viewer.send_bye(path, out.send_queue);
         }
         self.finish(reason);
         if self.rtc.close().is_ok() && self.rtc.handle_input(Input::Timeout(now.instant)).is_ok() {
@@ -583,7 +574,7 @@ impl Peer {
         };
         let role = match &self.role {
             Role::Publisher(publisher) => publisher.deadline(),
-            Role::Viewer(_) if self.is_lost() => self.consent.again_at(),
+            Role::Viewer(_) if self.needs_path() => self.consent.retry_at(),
             Role::Viewer(viewer) => viewer.deadline(),
         };
         role.into_iter().fold(own.min(self.rtc_deadline), Instant::min)

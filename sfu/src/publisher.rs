@@ -13,16 +13,16 @@ use str0m::{Event, Rtc};
 use crate::config::SfuConfig;
 use crate::error::CloseReason;
 use crate::frames::{IncomingCodec, IncomingFrame, PublisherSink, TrackSlot};
-use crate::keyframes::Keyframes;
-use crate::peer::Now;
+use crate::keyframes::KeyframeScheduler;
+use crate::now::Now;
 use crate::stats::SessionCounters;
-use crate::timeline::{SenderPoint, Timeline, TrackTimeline};
+use crate::timeline::{ClockMapping, Timeline, TrackTimeline};
 
 /// Maximum encoded streams per publisher: three layers each for a few cameras.
 const TRACKS_MAX: usize = 16;
 const _: () = assert!(TRACKS_MAX <= crate::keyframes::TRACKS_MAX);
 /// How often the sink is polled for keyframe requests.
-const WISH_POLL: Duration = Duration::from_millis(50);
+const KEYFRAME_POLL: Duration = Duration::from_millis(50);
 /// How often the bitrate limit is sent.
 const REMB_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -30,7 +30,7 @@ const REMB_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct IncomingLine {
     pub(crate) mid: Mid,
     /// The publisher supports NACK.
-    pub(crate) resends: bool,
+    pub(crate) supports_nack: bool,
 }
 
 /// One encoded stream.
@@ -39,7 +39,7 @@ struct IncomingTrack {
     rid: Option<Rid>,
     slot: TrackSlot,
     timeline: TrackTimeline,
-    report: Option<SenderPoint>,
+    report: Option<ClockMapping>,
 }
 
 /// A publisher's session.
@@ -49,9 +49,9 @@ pub(crate) struct Publisher {
     lines: Vec<IncomingLine>,
     tracks: Vec<IncomingTrack>,
     timeline: Timeline,
-    keyframes: Keyframes,
+    keyframes: KeyframeScheduler,
     connected: bool,
-    next_wish_poll: Option<Instant>,
+    next_keyframe_poll: Option<Instant>,
     bitrate_max: u64,
     next_remb: Option<Instant>,
 }
@@ -67,9 +67,9 @@ impl Publisher {
             lines,
             tracks: Vec::new(),
             timeline: Timeline::default(),
-            keyframes: Keyframes::new(config.keyframe_interval, config.keyframe_spacing),
+            keyframes: KeyframeScheduler::new(config.keyframe_interval, config.keyframe_spacing),
             connected: false,
-            next_wish_poll: None,
+            next_keyframe_poll: None,
             bitrate_max: config.publisher_bitrate_max,
             next_remb: None,
         }
@@ -85,7 +85,7 @@ impl Publisher {
         match event {
             Event::Connected if !self.connected => {
                 self.connected = true;
-                self.next_wish_poll = Some(now.instant);
+                self.next_keyframe_poll = Some(now.instant);
                 self.next_remb = Some(now.instant);
                 self.sink.connected();
                 Ok(())
@@ -96,13 +96,13 @@ impl Publisher {
                 let found =
                     self.tracks.iter_mut().find(|t| t.mid == feedback.mid && t.rid == feedback.rid);
                 if let Some(track) = found {
-                    track.report = sender_point(info.ntp_time, media_time(time));
+                    track.report = clock_mapping(info.ntp_time, media_time(time));
                 }
                 Ok(())
             }
             Event::MediaData(data) => self.frame(rtc, data, counters, now),
             Event::StreamPaused(stream) if !stream.paused => {
-                self.ask_for_resends(rtc, stream.mid, stream.rid);
+                self.enable_nack(rtc, stream.mid, stream.rid);
                 Ok(())
             }
             _ => Ok(()),
@@ -129,10 +129,10 @@ impl Publisher {
         let absolute = data.ext_vals.abs_capture_time;
         let report = data
             .last_sender_info
-            .and_then(|info| sender_point(info.ntp_time, media_time(info.rtp_time)));
-        let point =
-            absolute.and_then(|a| sender_point(a.capture_time, time)).or(report).or(track.report);
-        let (capture, synced) = self.timeline.capture(&mut track.timeline, time, arrival, point);
+            .and_then(|info| clock_mapping(info.ntp_time, media_time(info.rtp_time)));
+        let mapping =
+            absolute.and_then(|a| clock_mapping(a.capture_time, time)).or(report).or(track.report);
+        let (capture, synced) = self.timeline.capture(&mut track.timeline, time, arrival, mapping);
         counters.frames.fetch_add(1, Ordering::Relaxed);
         if keyframe && video {
             counters.keyframes.fetch_add(1, Ordering::Relaxed);
@@ -153,8 +153,8 @@ impl Publisher {
 
     /// Enables NACKs for a stream that has started. By default str0m sends them only with RTX, but
     /// some publishers, such as OBS, retransmit in the media stream itself.
-    fn ask_for_resends(&self, rtc: &mut Rtc, mid: Mid, rid: Option<Rid>) {
-        if self.lines.iter().any(|line| line.mid == mid && line.resends)
+    fn enable_nack(&self, rtc: &mut Rtc, mid: Mid, rid: Option<Rid>) {
+        if self.lines.iter().any(|line| line.mid == mid && line.supports_nack)
             && let Some(stream) = rtc.direct_api().stream_rx_by_mid(mid, rid)
         {
             stream.suppress_nack(false);
@@ -169,9 +169,9 @@ impl Publisher {
         contiguous: bool,
         now: Now,
     ) {
-        self.keyframes.came(track);
+        self.keyframes.frame_arrived(track);
         if keyframe {
-            self.keyframes.arrived(track, now.instant);
+            self.keyframes.keyframe_arrived(track, now.instant);
         } else if !contiguous {
             self.keyframes.loss(track);
         }
@@ -213,24 +213,24 @@ impl Publisher {
         if !self.tracks.iter().any(|t| video(&t)) || !self.keyframes.poll(now.instant) {
             return false;
         }
-        let mut asked = false;
+        let mut requested = false;
         for track in self.tracks.iter().filter(video) {
             let Some(mut writer) = rtc.writer(track.mid) else { continue };
             let result = writer.request_keyframe(track.rid, KeyframeRequestKind::Pli);
-            asked |= result.is_ok();
+            requested |= result.is_ok();
         }
-        asked
+        requested
     }
 
     /// Handles expired timers. Returns whether str0m has something new to send.
-    pub(crate) fn timeout(&mut self, rtc: &mut Rtc, now: Now) -> Result<bool, CloseReason> {
+    pub(crate) fn timeout(&mut self, rtc: &mut Rtc, now: Now) -> bool {
         let mut changed = false;
-        if let Some(at) = self.next_wish_poll
+        if let Some(at) = self.next_keyframe_poll
             && at <= now.instant
         {
-            self.next_wish_poll = Some(now.instant + WISH_POLL);
+            self.next_keyframe_poll = Some(now.instant + KEYFRAME_POLL);
             if self.sink.wants_keyframe(now.instant) {
-                self.keyframes.wish();
+                self.keyframes.request();
             }
             changed |= self.request_if_due(rtc, now);
         }
@@ -240,7 +240,7 @@ impl Publisher {
             self.next_remb = Some(now.instant + REMB_INTERVAL);
             changed |= self.limit_bitrate(rtc);
         }
-        Ok(changed)
+        changed
     }
 
     fn limit_bitrate(&self, rtc: &mut Rtc) -> bool {
@@ -257,7 +257,7 @@ impl Publisher {
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let remb = self.next_remb.into_iter();
-        self.next_wish_poll.into_iter().chain(remb).min()
+        self.next_keyframe_poll.into_iter().chain(remb).min()
     }
 
     pub(crate) fn closed(&mut self, reason: CloseReason) {
@@ -272,9 +272,9 @@ fn media_time(time: str0m::media::MediaTime) -> MediaTime {
 
 /// `None` for senders without a wall clock, which report zero or their uptime; str0m maps both to
 /// the Unix epoch.
-fn sender_point(ntp: SystemTime, rtp: MediaTime) -> Option<SenderPoint> {
+fn clock_mapping(ntp: SystemTime, rtp: MediaTime) -> Option<ClockMapping> {
     let since = ntp.duration_since(SystemTime::UNIX_EPOCH).ok().filter(|since| !since.is_zero())?;
-    Some(SenderPoint { ntp: WallTime(i64::try_from(since.as_micros()).ok()?), rtp })
+    Some(ClockMapping { ntp: WallTime(i64::try_from(since.as_micros()).ok()?), rtp })
 }
 
 fn incoming_codec(data: &MediaData) -> Option<IncomingCodec> {

@@ -20,7 +20,7 @@ use str0m::crypto::dtls::{
 use tokio::sync::Mutex;
 
 /// Exporter label for SRTP keys (RFC 5764 §4.2).
-const KEYS: &str = "EXTRACTOR-dtls_srtp";
+const EXPORTER_LABEL: &str = "EXTRACTOR-dtls_srtp";
 /// Timeout returned when no timer is running.
 const IDLE: Duration = Duration::from_secs(60);
 /// The extension `encrypt_then_mac` (RFC 7366). OpenSSL and mbedTLS offer it, browsers never do.
@@ -30,8 +30,8 @@ const ENCRYPT_THEN_MAC: u16 = 22;
 pub(crate) fn may_be_needed(datagram: &[u8]) -> bool {
     extensions(datagram).is_some_and(|mut list| {
         std::iter::from_fn(|| {
-            let kind = number(&mut list)?;
-            let length = number(&mut list)?;
+            let kind = take_u16(&mut list)?;
+            let length = take_u16(&mut list)?;
             take(&mut list, length.into()).map(|_| kind)
         })
         .any(|kind| kind == ENCRYPT_THEN_MAC)
@@ -52,11 +52,11 @@ fn extensions(mut hello: &[u8]) -> Option<&[u8]> {
         let length = take(&mut hello, 1)?.first().copied()?;
         take(&mut hello, length.into())?;
     }
-    let suites = number(&mut hello)?;
+    let suites = take_u16(&mut hello)?;
     take(&mut hello, suites.into())?;
     let compressions = take(&mut hello, 1)?.first().copied()?;
     take(&mut hello, compressions.into())?;
-    let length = number(&mut hello)?;
+    let length = take_u16(&mut hello)?;
     take(&mut hello, length.into())
 }
 
@@ -66,12 +66,12 @@ fn take<'a>(bytes: &mut &'a [u8], count: usize) -> Option<&'a [u8]> {
     Some(taken)
 }
 
-fn number(bytes: &mut &[u8]) -> Option<u16> {
+fn take_u16(bytes: &mut &[u8]) -> Option<u16> {
     take(bytes, 2)?.try_into().ok().map(u16::from_be_bytes)
 }
 
 /// An event waiting to be polled by str0m.
-enum Told {
+enum Event {
     Certificate(Vec<u8>),
     Keys(Vec<u8>, SrtpProfile),
     Connected,
@@ -84,7 +84,7 @@ pub(crate) struct Server {
     /// Never locked; the mutex only provides the `Sync` that str0m requires.
     endpoint: Mutex<Endpoint>,
     now: Instant,
-    told: VecDeque<Told>,
+    events: VecDeque<Event>,
     closed: bool,
     /// All output after closing has been polled.
     drained: bool,
@@ -125,20 +125,20 @@ impl Server {
         Ok(Self {
             endpoint: Mutex::new(endpoint),
             now,
-            told: VecDeque::new(),
+            events: VecDeque::new(),
             closed: false,
             drained: false,
         })
     }
 
-    fn take_events(&mut self, events: Vec<EndpointEvent>) -> Result<(), String> {
+    fn queue_events(&mut self, events: Vec<EndpointEvent>) -> Result<(), String> {
         for event in events {
             match event {
                 EndpointEvent::HandshakeComplete => self.connected()?,
-                EndpointEvent::ApplicationData(data) => self.told.push_back(Told::Data(data)),
+                EndpointEvent::ApplicationData(data) => self.events.push_back(Event::Data(data)),
                 EndpointEvent::PeerClosed => {
                     self.closed = true;
-                    self.told.push_back(Told::Closed);
+                    self.events.push_back(Event::Closed);
                 }
                 _ => {}
             }
@@ -155,26 +155,26 @@ impl Server {
             SrtpProtectionProfile::Srtp_Aes128_Cm_Hmac_Sha1_80 => {
                 (SrtpProfile::AES128_CM_SHA1_80, 60)
             }
-            _ => return Err("no profile of SRTP in common".to_owned()),
+            _ => return Err("no common SRTP profile".to_owned()),
         };
-        let keys = state.export_keying_material(KEYS, &[], length);
+        let keys = state.export_keying_material(EXPORTER_LABEL, &[], length);
         let keys = keys.map_err(|error| error.to_string())?.into_bytes();
-        self.told.extend([
-            Told::Certificate(certificate),
-            Told::Keys(keys, profile),
-            Told::Connected,
+        self.events.extend([
+            Event::Certificate(certificate),
+            Event::Keys(keys, profile),
+            Event::Connected,
         ]);
         Ok(())
     }
 
     /// Runs `act`, catching panics so that a library bug ends one connection and not the worker.
-    fn attempt<T>(
+    fn guarded<T>(
         &mut self,
         act: impl FnOnce(&mut Self) -> Result<T, String>,
     ) -> Result<T, DtlsImplError> {
         let done = catch_unwind(AssertUnwindSafe(|| act(self)));
-        done.unwrap_or_else(|_| Err("a defect in rtc-dtls".to_owned())).map_err(|error| {
-            tracing::debug!(%error, "DTLS with a client that may have an RSA key");
+        done.unwrap_or_else(|_| Err("rtc-dtls panicked".to_owned())).map_err(|error| {
+            tracing::debug!(%error, "the DTLS fallback for RSA clients failed");
             DtlsImplError::ConnectionClosed
         })
     }
@@ -187,9 +187,9 @@ impl DtlsInstance for Server {
         if self.closed {
             return Ok(());
         }
-        self.attempt(|it| {
+        self.guarded(|it| {
             let read = it.endpoint.get_mut().read(it.now, Self::PEER, None, BytesMut::from(packet));
-            it.take_events(read.map_err(|error| error.to_string())?)
+            it.queue_events(read.map_err(|error| error.to_string())?)
         })
     }
 
@@ -198,14 +198,14 @@ impl DtlsInstance for Server {
             if let Some(packet) = self.endpoint.get_mut().poll_transmit() {
                 (packet.message.to_vec(), DtlsOutput::Packet)
             } else {
-                match self.told.pop_front() {
-                    Some(Told::Certificate(der)) => (der, DtlsOutput::PeerCert),
-                    Some(Told::Data(data)) => (data.to_vec(), DtlsOutput::ApplicationData),
-                    Some(Told::Keys(keys, profile)) => {
+                match self.events.pop_front() {
+                    Some(Event::Certificate(der)) => (der, DtlsOutput::PeerCert),
+                    Some(Event::Data(data)) => (data.to_vec(), DtlsOutput::ApplicationData),
+                    Some(Event::Keys(keys, profile)) => {
                         return DtlsOutput::KeyingMaterial(KeyingMaterial::new(&keys), profile);
                     }
-                    Some(Told::Connected) => return DtlsOutput::Connected,
-                    Some(Told::Closed) => return DtlsOutput::CloseNotify,
+                    Some(Event::Connected) => return DtlsOutput::Connected,
+                    Some(Event::Closed) => return DtlsOutput::CloseNotify,
                     None => {
                         self.drained = self.closed;
                         let due = self.endpoint.get_mut().poll_timeout(&Self::PEER);
@@ -225,13 +225,13 @@ impl DtlsInstance for Server {
         if self.endpoint.get_mut().get_connection_state(Self::PEER).is_none() {
             return Ok(());
         }
-        self.attempt(|it| {
+        self.guarded(|it| {
             it.endpoint.get_mut().handle_timeout(Self::PEER, now).map_err(|error| error.to_string())
         })
     }
 
     fn send_application_data(&mut self, data: &[u8]) -> Result<usize, DtlsImplError> {
-        self.attempt(|it| {
+        self.guarded(|it| {
             let sent = it.endpoint.get_mut().write(it.now, Self::PEER, data);
             sent.map(|()| data.len()).map_err(|error| error.to_string())
         })
@@ -287,8 +287,8 @@ mod tests {
             .unwrap();
         let mut client = Endpoint::new(Server::PEER, Default::default(), None);
         client.connect(now, Server::PEER, Arc::new(config), None).unwrap();
-        let (mut buffer, mut told) = (vec![0; 2_000], Vec::new());
-        while !told.contains(&b"connected".to_vec()) {
+        let (mut buffer, mut events) = (vec![0; 2_000], Vec::new());
+        while !events.contains(&b"connected".to_vec()) {
             while let Some(packet) = client.poll_transmit() {
                 server.handle_packet(&packet.message).unwrap();
             }
@@ -297,21 +297,21 @@ mod tests {
                     DtlsOutput::Packet(packet) => {
                         client.read(now, Server::PEER, None, BytesMut::from(packet)).unwrap();
                     }
-                    DtlsOutput::PeerCert(der) => told.push(der.to_vec()),
-                    DtlsOutput::KeyingMaterial(keys, _) => told.push(keys.to_vec()),
-                    DtlsOutput::Connected => told.push(b"connected".to_vec()),
+                    DtlsOutput::PeerCert(der) => events.push(der.to_vec()),
+                    DtlsOutput::KeyingMaterial(keys, _) => events.push(keys.to_vec()),
+                    DtlsOutput::Connected => events.push(b"connected".to_vec()),
                     DtlsOutput::Timeout(_) => break,
                     other => panic!("{other:?}"),
                 }
             }
         }
         let state = client.get_connection_state(Server::PEER).unwrap();
-        let keys = state.export_keying_material(KEYS, &[], 56).unwrap().into_bytes();
-        assert_eq!(told, [shown, keys, b"connected".to_vec()]);
+        let keys = state.export_keying_material(EXPORTER_LABEL, &[], 56).unwrap().into_bytes();
+        assert_eq!(events, [shown, keys, b"connected".to_vec()]);
     }
 
     #[test]
-    fn clients_are_told_apart_by_their_first_datagram() {
+    fn possible_rsa_clients_are_detected_from_the_client_hello() {
         let hello = |extension: u8| {
             let mut hello = vec![22, 0xfe, 0xff, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
             hello.extend([1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]);

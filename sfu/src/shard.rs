@@ -6,30 +6,31 @@
 use std::cmp::Reverse;
 use std::collections::hash_map::RandomState;
 use std::collections::{BTreeMap, BinaryHeap, HashMap};
-use std::hash::{BuildHasher as _, BuildHasherDefault};
+use std::hash::{BuildHasher as _, BuildHasherDefault, Hasher};
 use std::net::{IpAddr, SocketAddr};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use headwater_media::{MediaKind, SessionId};
+use headwater_media::{MediaKind, SessionId, Track};
 use tokio::sync::oneshot;
 
 use crate::config::SfuConfig;
+use crate::consent::Remote;
 use crate::demux::binding_ufrag;
-use crate::egress::{Path, Runs};
+use crate::egress::{Path, SendQueue};
 use crate::engine::Engine;
 use crate::error::{CloseReason, SfuError};
-use crate::fanout::{Feeds, Target};
+use crate::fanout::{FeedEvent, Feeds, Subscriber};
 use crate::frames::{PlayTracks, PublisherSink};
-use crate::hasher::KeyHasher;
 use crate::metrics;
-use crate::peer::{Made, Now, Out, Outgoing, Peer, Role};
+use crate::now::Now;
+use crate::peer::{NewPeer, Out, Outgoing, Peer, PeerKey, Role};
 use crate::publisher::{IncomingLine, Publisher};
+use crate::reachability::Reachability;
 use crate::sdp::{self, Fragment, Offer};
-use crate::shared::{Listed, Shared};
+use crate::shared::{SessionEntry, Shared};
 use crate::stats::SessionCounters;
-use crate::unreached::Unreached;
 use crate::viewer::Viewer;
 
 /// Maximum addresses that a session may use per ICE generation. A peer that changes ports more
@@ -41,41 +42,45 @@ const TIMER_STEP: Duration = Duration::from_micros(200);
 
 /// How long after its last authenticated packet a session keeps an address, even if checks for
 /// other sessions arrive from it: source addresses are easy to spoof.
-const ADDRESS_HELD: Duration = Duration::from_secs(5);
-
-/// Identifies a peer within its shard.
-pub(crate) type Key = u64;
+const ADDRESS_RESERVED_FOR: Duration = Duration::from_secs(5);
 
 /// Grace period for a session's first ICE check. Browsers send it within milliseconds of the
 /// answer, but a phone on a bad link may get the answer late.
-const CHECK_WITHIN: Duration = Duration::from_secs(3);
+const ICE_GRACE: Duration = Duration::from_secs(3);
 /// Grace period for the DTLS handshake, enough even with packet loss.
-const KEYS_WITHIN: Duration = Duration::from_secs(5);
+const DTLS_GRACE: Duration = Duration::from_secs(5);
 
-/// What a client gets for its offer.
-pub(crate) struct Accepted {
-    pub(crate) sdp: String,
-    pub(crate) etag: String,
-    pub(crate) warnings: Vec<String>,
-    pub(crate) lacks: Vec<MediaKind>,
-    pub(crate) video_line: Option<usize>,
-    pub(crate) closed: oneshot::Receiver<CloseReason>,
+/// The response to an accepted offer: 201 with `sdp` as body and `etag` as entity tag.
+#[derive(Debug)]
+pub struct Answer {
+    /// The SDP answer.
+    pub sdp: String,
+    /// Identifies the session's ICE generation (RFC 9725 §4.4.1), without quotes.
+    pub etag: String,
+    /// Media that the client will not get, each with a remedy; meant to be logged and shown.
+    pub warnings: Vec<String>,
+    /// Media kinds that a viewer requested and the stream currently lacks.
+    pub lacks: Vec<MediaKind>,
+    /// Index of the m-line that carries a viewer's video.
+    pub video_line: Option<usize>,
+    /// Resolves with the reason when the session ends.
+    pub closed: oneshot::Receiver<CloseReason>,
 }
 
 /// The session that a remote address belongs to, and the local address to reply from.
 #[derive(Clone, Copy)]
 struct Route {
-    key: Key,
+    key: PeerKey,
     local: Option<IpAddr>,
     /// When that session last received an authenticated packet from this address.
-    heard: Option<Instant>,
+    authenticated_at: Option<Instant>,
 }
 
 struct Slot {
     peer: Peer,
     session: SessionId,
     ufrags: Vec<String>,
-    addresses: Vec<(bool, SocketAddr)>,
+    addresses: Vec<Remote>,
     learned: usize,
     half_open: bool,
     /// This peer's earliest entry in `timers`.
@@ -94,29 +99,47 @@ pub(crate) struct Strays {
     pub(crate) too_long: u64,
 }
 
+/// A fast, unseeded hasher. Safe because peer keys come from our own counter, so an attacker cannot
+/// choose colliding ones.
+#[derive(Clone, Copy, Debug, Default)]
+struct KeyHasher(u64);
+
+impl Hasher for KeyHasher {
+    fn finish(&self) -> u64 {
+        self.0
+    }
+    fn write(&mut self, bytes: &[u8]) {
+        bytes.iter().for_each(|byte| self.write_u64(u64::from(*byte)));
+    }
+    fn write_u64(&mut self, key: u64) {
+        // Fibonacci hashing: 2^64 over the golden ratio.
+        self.0 = (self.0 ^ key).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    }
+}
+
 /// A worker's sessions.
 pub(crate) struct Shard {
     index: usize,
     pub(crate) config: Arc<SfuConfig>,
     engine: Arc<Engine>,
-    pub(crate) shared: Arc<Shared>,
+    shared: Arc<Shared>,
     candidates: Vec<SocketAddr>,
-    next_key: Key,
-    slots: HashMap<Key, Slot, BuildHasherDefault<KeyHasher>>,
-    sessions: HashMap<SessionId, Key>,
-    ufrags: HashMap<String, Key>,
-    routes: HashMap<(bool, SocketAddr), Route>,
-    timers: BinaryHeap<Reverse<(Instant, Key)>>,
+    next_key: PeerKey,
+    slots: HashMap<PeerKey, Slot, BuildHasherDefault<KeyHasher>>,
+    sessions: HashMap<SessionId, PeerKey>,
+    ufrags: HashMap<String, PeerKey>,
+    routes: HashMap<Remote, Route>,
+    timers: BinaryHeap<Reverse<(Instant, PeerKey)>>,
     /// Half-open sessions and their start times.
-    half_open: BTreeMap<Key, Instant>,
+    half_open: BTreeMap<PeerKey, Instant>,
     /// Seeds initial sequence numbers.
     hasher: RandomState,
     pub(crate) feeds: Feeds,
-    pub(crate) runs: Runs,
+    pub(crate) send_queue: SendQueue,
     /// TCP connections to close.
     pub(crate) hangups: Vec<SocketAddr>,
     pub(crate) strays: Strays,
-    unreached: Unreached,
+    reachability: Reachability,
 }
 
 impl Shard {
@@ -142,10 +165,10 @@ impl Shard {
             half_open: BTreeMap::new(),
             hasher: RandomState::new(),
             feeds: Feeds::default(),
-            runs: Runs::default(),
+            send_queue: SendQueue::default(),
             hangups: Vec::new(),
             strays: Strays::default(),
-            unreached: Unreached::default(),
+            reachability: Reachability::default(),
         }
     }
 
@@ -159,12 +182,14 @@ impl Shard {
         session: SessionId,
         sink: Box<dyn PublisherSink>,
         now: Now,
-    ) -> Result<Accepted, SfuError> {
+    ) -> Result<Answer, SfuError> {
         let mut offer = Offer::parse(offer, self.config.sdp_bytes_max)?;
         sdp::plan_publisher(&mut offer)?;
         let lines = offer.lines.iter();
-        let lines =
-            lines.map(|line| IncomingLine { mid: line.engine_mid(), resends: line.resends() });
+        let lines = lines.map(|line| IncomingLine {
+            mid: line.engine_mid(),
+            supports_nack: line.supports_nack(),
+        });
         let publisher = Publisher::new(&self.config, lines.collect(), sink);
         self.accept(offer, Role::Publisher(Box::new(publisher)), session, Arc::default(), now)
             .map(|(_, accepted)| accepted)
@@ -180,20 +205,20 @@ impl Shard {
         session: SessionId,
         tracks: &PlayTracks,
         now: Now,
-    ) -> Result<Accepted, SfuError> {
+    ) -> Result<Answer, SfuError> {
         let mut offer = Offer::parse(offer, self.config.sdp_bytes_max)?;
         let (video, audio) = (tracks.video.as_ref(), tracks.audio.as_ref());
         let plan = sdp::plan_viewer(&mut offer, video, audio)?;
         let chosen = [(plan.video, video), (plan.audio, audio)];
-        let outlets: Vec<_> = chosen
+        let down_tracks: Vec<_> = chosen
             .into_iter()
             .filter_map(|(line, track)| Some((track?.clone(), offer.lines.get(line?)?.mid.clone())))
             .collect();
-        let subscribed: Vec<_> = outlets.iter().map(|(track, _)| track.clone()).collect();
+        let subscribed: Vec<_> = down_tracks.iter().map(|(track, _)| track.clone()).collect();
         let counters = Arc::<SessionCounters>::default();
         let seed = self.hasher.hash_one((session, self.next_key));
         let viewer =
-            Viewer::new(Arc::clone(&self.config), outlets, seed, now, Arc::clone(&counters));
+            Viewer::new(Arc::clone(&self.config), down_tracks, seed, now, Arc::clone(&counters));
         let role = Role::Viewer(Box::new(viewer));
         let (key, mut accepted) = self.accept(offer, role, session, counters, now)?;
         accepted.warnings.extend(plan.warnings);
@@ -202,14 +227,78 @@ impl Shard {
         if let Some(slot) = self.slots.get_mut(&key) {
             slot.video = video;
         }
-        for (outlet, track) in subscribed.iter().enumerate() {
-            self.feeds.subscribe(track, (key, outlet));
+        for (track_index, track) in subscribed.iter().enumerate() {
+            self.feeds.subscribe(track, (key, track_index));
         }
         Ok(accepted)
     }
 
+    /// Delivers a feed's event to the given subscribers.
+    pub(crate) fn deliver(&mut self, event: &FeedEvent, subscribers: &[Subscriber], now: Now) {
+        for (key, track_index) in subscribers {
+            self.with_peer(*key, now, None, |peer, out| match event {
+                FeedEvent::Frame(frame, packets) => {
+                    peer.push_frame(now, out, *track_index, frame, packets)
+                }
+                FeedEvent::Gap => peer.with_viewer(now, out, |viewer| viewer.gap(*track_index)),
+                FeedEvent::UnsupportedCodec => peer.with_viewer(now, out, Viewer::renegotiate),
+                FeedEvent::End => peer.with_viewer(now, out, |viewer| viewer.end(*track_index)),
+            });
+        }
+    }
+
+    /// Switches a viewer's video to another track.
+    ///
+    /// # Errors
+    /// The viewer does not exist or receives no video.
+    pub(crate) fn switch_video(
+        &mut self,
+        session: SessionId,
+        track: &Track,
+        now: Now,
+    ) -> Result<(), SfuError> {
+        let subscriber = self.video_of(session).ok_or(SfuError::UnknownSession)?;
+        self.feeds.leave(subscriber);
+        self.feeds.subscribe(track, subscriber);
+        let (key, track_index) = subscriber;
+        self.with_peer(key, now, None, |peer, out| {
+            peer.with_viewer(now, out, |viewer| viewer.switch_track(track_index, track.clone()));
+        });
+        Ok(())
+    }
+
+    /// Turns keyframe-only mode on or off for a viewer.
+    ///
+    /// # Errors
+    /// The viewer does not exist or receives no video.
+    pub(crate) fn set_keyframes_only(
+        &mut self,
+        session: SessionId,
+        keyframes_only: bool,
+        now: Now,
+    ) -> Result<(), SfuError> {
+        let (key, track_index) = self.video_of(session).ok_or(SfuError::UnknownSession)?;
+        self.with_peer(key, now, None, |peer, out| {
+            peer.with_viewer(now, out, |viewer| {
+                viewer.set_keyframes_only(track_index, keyframes_only)
+            });
+        });
+        Ok(())
+    }
+
+    /// Sends the video backlog to a viewer that has just connected or switched tracks.
+    fn start_viewer(&mut self, key: PeerKey, track_index: usize, now: Now) {
+        let (frames_max, payload_bytes) =
+            (self.config.viewer_queue_frames / 2, self.config.payload_bytes);
+        let backlog = self.feeds.backlog((key, track_index), frames_max, payload_bytes);
+        let Some(backlog) = backlog else { return };
+        self.with_peer(key, now, None, |peer, out| {
+            peer.with_viewer(now, out, |viewer| viewer.start(track_index, backlog));
+        });
+    }
+
     /// A viewer's key and the index of its video down track.
-    pub(crate) fn video_of(&self, session: SessionId) -> Option<Target> {
+    fn video_of(&self, session: SessionId) -> Option<Subscriber> {
         let key = *self.sessions.get(&session)?;
         Some((key, self.slots.get(&key)?.video?))
     }
@@ -222,26 +311,26 @@ impl Shard {
         session: SessionId,
         counters: Arc<SessionCounters>,
         now: Now,
-    ) -> Result<(Key, Accepted), SfuError> {
+    ) -> Result<(PeerKey, Answer), SfuError> {
         if let Err(full) = self.shared.reserve(self.index) {
-            if !self.make_room(now) {
+            if !self.evict_half_open(now) {
                 return Err(full);
             }
             self.shared.reserve(self.index)?;
         }
-        let made = self.make(offer, role, session, &counters, now).inspect_err(|_| {
+        let created = self.create_peer(offer, role, session, &counters, now).inspect_err(|_| {
             self.shared.release(self.index, true);
         })?;
-        let kind = made.peer.kind();
+        let kind = created.peer.kind();
         metrics::session_opened(kind);
         let key = self.next_key;
         self.next_key += 1;
         let (sender, closed) = oneshot::channel();
-        let etag = made.peer.etag().to_owned();
+        let etag = created.peer.etag().to_owned();
         self.ufrags.insert(etag.clone(), key);
         self.sessions.insert(session, key);
         let slot = Slot {
-            peer: made.peer,
+            peer: created.peer,
             session,
             ufrags: vec![etag.clone()],
             addresses: Vec::new(),
@@ -253,23 +342,23 @@ impl Shard {
         };
         self.slots.insert(key, slot);
         self.half_open.insert(key, now.instant);
-        self.with(key, now, None, |peer, out| peer.timeout(now, out));
-        let (sdp, warnings) = (made.sdp, made.warnings);
-        let accepted =
-            Accepted { sdp, etag, warnings, lacks: Vec::new(), video_line: None, closed };
+        self.with_peer(key, now, None, |peer, out| peer.timeout(now, out));
+        let (sdp, warnings) = (created.sdp, created.warnings);
+        let accepted = Answer { sdp, etag, warnings, lacks: Vec::new(), video_line: None, closed };
         Ok((key, accepted))
     }
 
     /// Evicts the oldest half-open session that has sent no check within its grace period, or else
     /// has not completed DTLS within it. Clients that post offers and never connect must not lock
     /// others out.
-    fn make_room(&mut self, now: Now) -> bool {
+    fn evict_half_open(&mut self, now: Now) -> bool {
         let older = |than: Duration| {
             let waits = self.half_open.iter();
             waits.take_while(move |(_, since)| **since + than <= now.instant).map(|(key, _)| *key)
         };
-        let is_silent = |key: &Key| self.slots.get(key).is_some_and(|it| it.addresses.is_empty());
-        let idle = older(CHECK_WITHIN).find(is_silent).or_else(|| older(KEYS_WITHIN).next());
+        let is_silent =
+            |key: &PeerKey| self.slots.get(key).is_some_and(|it| it.addresses.is_empty());
+        let idle = older(ICE_GRACE).find(is_silent).or_else(|| older(DTLS_GRACE).next());
         if let Some(key) = idle {
             self.remove(key, CloseReason::HandshakeTimeout);
         }
@@ -277,25 +366,25 @@ impl Shard {
     }
 
     /// Creates the peer from the offer and adds it to the shared session table.
-    fn make(
+    fn create_peer(
         &self,
         offer: Offer,
         role: Role,
         session: SessionId,
         counters: &Arc<SessionCounters>,
         now: Now,
-    ) -> Result<Made, SfuError> {
+    ) -> Result<NewPeer, SfuError> {
         let accept = || {
             let counters = Arc::clone(counters);
             Peer::accept(&self.engine, &self.config, &self.candidates, offer, role, counters, now)
         };
-        let made = catch_unwind(AssertUnwindSafe(accept)).unwrap_or_else(|_| {
-            tracing::error!(%session, "the engine panicked over an offer");
-            Err(SfuError::MalformedSdp(String::from("the engine cannot take it")))
+        let created = catch_unwind(AssertUnwindSafe(accept)).unwrap_or_else(|_| {
+            tracing::error!(%session, "str0m panicked on an offer");
+            Err(SfuError::MalformedSdp(String::from("the WebRTC engine failed on it")))
         })?;
-        let (kind, counters) = (made.peer.kind(), Arc::clone(counters));
-        if self.shared.list_session(session, Listed { kind, worker: self.index, counters }) {
-            Ok(made)
+        let (kind, counters) = (created.peer.kind(), Arc::clone(counters));
+        if self.shared.register(session, SessionEntry { kind, worker: self.index, counters }) {
+            Ok(created)
         } else {
             Err(SfuError::SessionExists)
         }
@@ -303,9 +392,9 @@ impl Shard {
 
     /// Runs `work` on a peer, then queues its output and updates its state. A panic ends only that
     /// session.
-    pub(crate) fn with<R>(
+    fn with_peer<R>(
         &mut self,
-        key: Key,
+        key: PeerKey,
         now: Now,
         local: Option<IpAddr>,
         work: impl FnOnce(&mut Peer, &mut Out<'_>) -> R,
@@ -313,14 +402,14 @@ impl Shard {
         let slot = self.slots.get_mut(&key)?;
         let routes = &self.routes;
         let from = |tcp, peer| routes.get(&(tcp, peer)).and_then(|route| route.local);
-        let mut out = Out { engine: Vec::new(), runs: &mut self.runs, from: &from };
+        let mut out = Out { engine: Vec::new(), send_queue: &mut self.send_queue, from: &from };
         let result = catch_unwind(AssertUnwindSafe(|| work(&mut slot.peer, &mut out)));
         let out = out.engine;
         let result = match result {
             Ok(result) => Some(result),
             Err(_) => {
-                tracing::error!(session = %slot.session, "the engine panicked; session dropped");
-                let reason = CloseReason::Protocol(String::from("the engine failed"));
+                tracing::error!(session = %slot.session, "a session panicked and was closed");
+                let reason = CloseReason::Protocol(String::from("the WebRTC engine failed"));
                 // Notify the sink, unless it is the sink that panics.
                 let finish = || slot.peer.finish(reason.clone());
                 if catch_unwind(AssertUnwindSafe(finish)).is_err() {
@@ -330,40 +419,44 @@ impl Shard {
                 return None;
             }
         };
-        self.depart(key, local, out, now);
-        self.after(key, now);
+        self.queue_output(key, local, out, now);
+        self.update(key, now);
         result
     }
 
     /// Queues a peer's packets and learns routes from their destinations.
-    fn depart(&mut self, key: Key, local: Option<IpAddr>, out: Vec<Outgoing>, now: Now) {
+    fn queue_output(&mut self, key: PeerKey, local: Option<IpAddr>, out: Vec<Outgoing>, now: Now) {
         for outgoing in out {
-            let way = (outgoing.tcp, outgoing.destination);
-            let known = self.routes.get(&way).copied();
+            let remote = (outgoing.tcp, outgoing.destination);
+            let known = self.routes.get(&remote).copied();
             let from = match known {
                 Some(route) if route.key == key => local.or(route.local),
                 _ => local,
             };
-            let held = known.is_some_and(|route| route.key != key && self.holds(&route, now));
-            if known.is_none_or(|route| route.key != key) && !held {
-                self.learn(key, way);
+            let reserved =
+                known.is_some_and(|route| route.key != key && self.is_reserved(&route, now));
+            if known.is_none_or(|route| route.key != key) && !reserved {
+                self.learn(key, remote);
             }
-            if !held {
-                let heard = known.filter(|route| route.key == key).and_then(|route| route.heard);
-                self.routes.insert(way, Route { key, local: from, heard });
+            if !reserved {
+                let authenticated_at =
+                    known.filter(|route| route.key == key).and_then(|route| route.authenticated_at);
+                self.routes.insert(remote, Route { key, local: from, authenticated_at });
             }
-            let (tcp, destination) = way;
-            self.runs.push(Path { tcp, destination, from }, &outgoing.contents);
+            let (tcp, destination) = remote;
+            self.send_queue.push(Path { tcp, destination, from }, &outgoing.contents);
         }
     }
 
     /// Whether a route is still reserved for its session.
-    fn holds(&self, route: &Route, now: Now) -> bool {
-        let lately = route.heard.is_some_and(|heard| now.instant < heard + ADDRESS_HELD);
-        lately && self.slots.contains_key(&route.key)
+    fn is_reserved(&self, route: &Route, now: Now) -> bool {
+        let recent = route
+            .authenticated_at
+            .is_some_and(|authenticated_at| now.instant < authenticated_at + ADDRESS_RESERVED_FOR);
+        recent && self.slots.contains_key(&route.key)
     }
 
-    fn learn(&mut self, key: Key, path: (bool, SocketAddr)) {
+    fn learn(&mut self, key: PeerKey, path: Remote) {
         let Some(slot) = self.slots.get_mut(&key) else { return };
         // Two sessions of one client may alternate on an address.
         if slot.addresses.contains(&path) {
@@ -373,15 +466,15 @@ impl Shard {
         slot.addresses.push(path);
         if slot.addresses.len() > self.config.peer_addresses_max {
             // Never evict the current media path.
-            let used = |way: &(bool, SocketAddr)| slot.peer.path() == Some(*way);
-            let spare = slot.addresses.iter().position(|way| !used(way)).unwrap_or_default();
+            let used = |remote: &Remote| slot.peer.path() == Some(*remote);
+            let spare = slot.addresses.iter().position(|remote| !used(remote)).unwrap_or_default();
             let oldest = slot.addresses.remove(spare);
             self.forget(key, oldest);
         }
     }
 
     /// Removes a route, unless another session has taken it over.
-    fn forget(&mut self, key: Key, path: (bool, SocketAddr)) {
+    fn forget(&mut self, key: PeerKey, path: Remote) {
         if self.routes.get(&path).is_some_and(|route| route.key == key) {
             self.routes.remove(&path);
             if path.0 {
@@ -392,27 +485,27 @@ impl Shard {
 
     /// Updates the shard after a peer has run: it may have connected, closed or changed its
     /// deadline.
-    fn after(&mut self, key: Key, now: Now) {
+    fn update(&mut self, key: PeerKey, now: Now) {
         let Some(slot) = self.slots.get_mut(&key) else { return };
         if let Some(reason) = slot.peer.closed().cloned() {
             let since = self.half_open.get(&key).filter(|_| slot.addresses.is_empty());
-            if since.is_some_and(|since| *since + KEYS_WITHIN <= now.instant) {
-                self.unreached.missed(&self.candidates, now.instant);
+            if since.is_some_and(|since| *since + DTLS_GRACE <= now.instant) {
+                self.reachability.failed(&self.candidates, now.instant);
             }
             self.remove(key, reason);
             return;
         }
         if slot.half_open && !slot.peer.is_half_open() {
             slot.half_open = false;
-            self.unreached.reached();
+            self.reachability.connected();
             self.half_open.remove(&key);
             self.shared.opened(self.index);
         }
         // Only video has a backlog; audio starts at the live edge.
-        if slot.peer.take_wants_start()
-            && let Some(outlet) = slot.video
+        if slot.peer.take_needs_backlog()
+            && let Some(track_index) = slot.video
         {
-            self.start_viewer(key, outlet, now);
+            self.start_viewer(key, track_index, now);
             return;
         }
         let deadline = slot.peer.deadline().max(now.instant + TIMER_STEP);
@@ -422,7 +515,7 @@ impl Shard {
         }
     }
 
-    fn remove(&mut self, key: Key, reason: CloseReason) {
+    fn remove(&mut self, key: PeerKey, reason: CloseReason) {
         let Some(slot) = self.slots.remove(&key) else { return };
         tracing::info!(session = %slot.session, kind = ?slot.peer.kind(), %reason, "session closed");
         metrics::session_closed(slot.peer.kind(), &reason);
@@ -435,7 +528,7 @@ impl Shard {
             self.forget(key, *path);
         }
         self.feeds.unsubscribe(key);
-        self.shared.unlist(slot.session);
+        self.shared.unregister(slot.session);
         self.shared.release(self.index, slot.half_open);
         if let Some(closed) = slot.closed {
             // The receiver may have been dropped.
@@ -465,21 +558,21 @@ impl Shard {
             *stray += 1;
             return false;
         };
-        let spent = self.slots.get(&key).is_none_or(|s| s.learned >= ADDRESSES_LEARNED_MAX);
-        if known != Some(key) && spent {
+        let exhausted = self.slots.get(&key).is_none_or(|s| s.learned >= ADDRESSES_LEARNED_MAX);
+        if known != Some(key) && exhausted {
             self.strays.too_many_addresses += 1;
             return false;
         }
         let candidate = self.candidate_for(local, source);
-        let proved = self.with(key, now, Some(local), |peer, out| {
+        let authenticated = self.with_peer(key, now, Some(local), |peer, out| {
             peer.receive(now, tcp, source, candidate, data, out)
         });
         let route = self.routes.get_mut(&(tcp, source));
         let known = route.is_some();
-        if proved == Some(true)
+        if authenticated == Some(true)
             && let Some(route) = route.filter(|route| route.key == key)
         {
-            route.heard = Some(now.instant);
+            route.authenticated_at = Some(now.instant);
         }
         known
     }
@@ -510,9 +603,9 @@ impl Shard {
             }
             slot.scheduled = None;
             if slot.peer.deadline() > now.instant {
-                self.after(key, now);
+                self.update(key, now);
             } else {
-                self.with(key, now, None, |peer, out| peer.timeout(now, out));
+                self.with_peer(key, now, None, |peer, out| peer.timeout(now, out));
             }
         }
         false
@@ -543,7 +636,7 @@ impl Shard {
             return Err(SfuError::StaleEtag { current: slot.peer.etag().to_owned() });
         }
         let answer = self
-            .with(key, now, None, |peer, out| {
+            .with_peer(key, now, None, |peer, out| {
                 let answer = peer.patch(&fragment, now, out);
                 answer.map(|answer| answer.map(|answer| (answer, peer.etag().to_owned())))
             })
@@ -573,21 +666,21 @@ impl Shard {
     /// Closes a session. Returns false if it is unknown.
     pub(crate) fn close(&mut self, session: SessionId, reason: CloseReason, now: Now) -> bool {
         let Some(key) = self.sessions.get(&session).copied() else { return false };
-        self.with(key, now, None, |peer, out| peer.close(reason, now, out));
+        self.with_peer(key, now, None, |peer, out| peer.close(reason, now, out));
         true
     }
 
     /// Makes a viewer whose TCP queue is full skip to the next keyframe.
     pub(crate) fn congested(&mut self, peer: SocketAddr, now: Now) {
         let Some(route) = self.routes.get(&(true, peer)).copied() else { return };
-        self.with(route.key, now, None, |peer, out| peer.feed(now, out, Viewer::skip));
+        self.with_peer(route.key, now, None, |peer, out| peer.with_viewer(now, out, Viewer::skip));
     }
 
     /// Closes all sessions.
     pub(crate) fn close_all(&mut self, reason: &CloseReason, now: Now) {
-        let keys: Vec<Key> = self.slots.keys().copied().collect();
+        let keys: Vec<PeerKey> = self.slots.keys().copied().collect();
         for key in keys {
-            self.with(key, now, None, |peer, out| peer.close(reason.clone(), now, out));
+            self.with_peer(key, now, None, |peer, out| peer.close(reason.clone(), now, out));
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::error::SfuError;
 use crate::stats::{SessionCounters, SessionKind, SessionStats};
 
 /// An entry of the session table.
-pub(crate) struct Listed {
+pub(crate) struct SessionEntry {
     pub(crate) kind: SessionKind,
     pub(crate) worker: usize,
     pub(crate) counters: Arc<SessionCounters>,
@@ -27,14 +27,14 @@ pub(crate) struct Shared {
     half_open: Vec<AtomicUsize>,
     loads: Vec<AtomicUsize>,
     /// Offers in transit to each worker, which `loads` does not include yet.
-    coming: Vec<AtomicUsize>,
-    list: Mutex<HashMap<SessionId, Listed>>,
+    pending: Vec<AtomicUsize>,
+    table: Mutex<HashMap<SessionId, SessionEntry>>,
 }
 
-/// See [`Shared::expect`].
-pub(crate) struct Expected<'a>(Option<&'a AtomicUsize>);
+/// See [`Shared::pending_offer`].
+pub(crate) struct PendingOffer<'a>(Option<&'a AtomicUsize>);
 
-impl Drop for Expected<'_> {
+impl Drop for PendingOffer<'_> {
     fn drop(&mut self) {
         if let Some(count) = self.0 {
             count.fetch_sub(1, Ordering::Relaxed);
@@ -43,17 +43,17 @@ impl Drop for Expected<'_> {
 }
 
 /// A stream's home worker gets its next publisher unless it exceeds the least loaded worker by more
-/// than this many sessions plus that worker's load divided by [`HOME_AHEAD_SHARE`].
-const HOME_AHEAD: usize = 16;
+/// than this many sessions plus that worker's load divided by [`HOME_EXCESS_DIVISOR`].
+const HOME_EXCESS: usize = 16;
 /// Load up to which a worker takes all sessions of its streams. A frame wakes every worker that has
 /// a viewer of it, and for a few viewers the wake-up dominates: with 100 viewers, a packet costs a
 /// seventh less on one worker than on two. A typical frame is sent to this many viewers in 1 to 2
 /// ms.
-const PACKED: usize = 128;
-const HOME_AHEAD_SHARE: usize = 4;
+const PACKING_LIMIT: usize = 128;
+const HOME_EXCESS_DIVISOR: usize = 4;
 
 /// Increments `counter` unless it has reached `limit`.
-fn take(counter: &AtomicUsize, limit: usize) -> bool {
+fn try_increment(counter: &AtomicUsize, limit: usize) -> bool {
     let up = |count: usize| (count < limit).then_some(count + 1);
     counter.fetch_update(Ordering::Relaxed, Ordering::Relaxed, up).is_ok()
 }
@@ -66,14 +66,14 @@ impl Shared {
             sessions: AtomicUsize::new(0),
             half_open: (0..workers).map(|_| AtomicUsize::new(0)).collect(),
             loads: (0..workers).map(|_| AtomicUsize::new(0)).collect(),
-            coming: (0..workers).map(|_| AtomicUsize::new(0)).collect(),
-            list: Mutex::default(),
+            pending: (0..workers).map(|_| AtomicUsize::new(0)).collect(),
+            table: Mutex::default(),
         }
     }
 
-    fn list(&self) -> MutexGuard<'_, HashMap<SessionId, Listed>> {
+    fn table(&self) -> MutexGuard<'_, HashMap<SessionId, SessionEntry>> {
         // The map stays consistent even if a thread panicked with the lock.
-        self.list.lock().unwrap_or_else(PoisonError::into_inner)
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// One worker's limit of half-open sessions.
@@ -82,53 +82,57 @@ impl Shared {
     }
 
     /// Whether a worker has capacity for another half-open session.
-    fn has_room(&self, worker: usize) -> bool {
+    fn has_capacity(&self, worker: usize) -> bool {
         let count = self.half_open.get(worker).map(|count| count.load(Ordering::Relaxed));
-        count.is_some_and(|count| count + self.coming(worker) < self.half_open_share())
+        count.is_some_and(|count| count + self.pending(worker) < self.half_open_share())
     }
 
-    fn coming(&self, worker: usize) -> usize {
-        self.coming.get(worker).map_or(0, |count| count.load(Ordering::Relaxed))
+    fn pending(&self, worker: usize) -> usize {
+        self.pending.get(worker).map_or(0, |count| count.load(Ordering::Relaxed))
     }
 
     /// A worker's sessions, including offers in transit.
     fn load(&self, worker: usize) -> usize {
         let load = self.loads.get(worker).map_or(0, |load| load.load(Ordering::Relaxed));
-        load + self.coming(worker)
+        load + self.pending(worker)
     }
 
     /// Counts an offer as in transit to a worker until the guard is dropped.
-    pub(crate) fn expect(&self, worker: usize) -> Expected<'_> {
-        let count = self.coming.get(worker);
+    pub(crate) fn pending_offer(&self, worker: usize) -> PendingOffer<'_> {
+        let count = self.pending.get(worker);
         if let Some(count) = count {
             count.fetch_add(1, Ordering::Relaxed);
         }
-        Expected(count)
+        PendingOffer(count)
     }
 
     /// The worker with the fewest sessions, preferring those with capacity.
     pub(crate) fn least_loaded(&self) -> usize {
-        let by = |at: &usize| (!self.has_room(*at), self.load(*at));
+        let by = |at: &usize| (!self.has_capacity(*at), self.load(*at));
         (0..self.loads.len()).min_by_key(by).unwrap_or(0)
     }
 
     /// The worker for a publisher: the stream's home worker unless that is overloaded, so that a
     /// reconnecting publisher reuses the memory that it freed there.
-    pub(crate) fn home(&self, stream: &StreamName) -> usize {
+    pub(crate) fn publisher_worker(&self, stream: &StreamName) -> usize {
         let least = self.least_loaded();
         let mut hasher = DefaultHasher::new();
         stream.hash(&mut hasher);
         let workers = u64::try_from(self.loads.len().max(1)).unwrap_or(1);
         let home = usize::try_from(hasher.finish() % workers).unwrap_or(least);
-        let room = self.load(least) + HOME_AHEAD + self.load(least) / HOME_AHEAD_SHARE;
-        if self.load(home) <= room.max(PACKED) && self.has_room(home) { home } else { least }
+        let load_max = self.load(least) + HOME_EXCESS + self.load(least) / HOME_EXCESS_DIVISOR;
+        if self.load(home) <= load_max.max(PACKING_LIMIT) && self.has_capacity(home) {
+            home
+        } else {
+            least
+        }
     }
 
-    /// The worker for a viewer: the publisher's while its load is below [`PACKED`], then the least
-    /// loaded one.
-    pub(crate) fn seat(&self, stream: &StreamName) -> usize {
-        let home = self.home(stream);
-        if self.load(home) < PACKED { home } else { self.least_loaded() }
+    /// The worker for a viewer: the publisher's while its load is below [`PACKING_LIMIT`], then the
+    /// least loaded one.
+    pub(crate) fn viewer_worker(&self, stream: &StreamName) -> usize {
+        let home = self.publisher_worker(stream);
+        if self.load(home) < PACKING_LIMIT { home } else { self.least_loaded() }
     }
 
     /// Reserves capacity for a half-open session on a worker.
@@ -136,12 +140,12 @@ impl Shared {
     /// # Errors
     /// [`SfuError::LimitReached`].
     pub(crate) fn reserve(&self, worker: usize) -> Result<(), SfuError> {
-        if !take(&self.sessions, self.sessions_max) {
+        if !try_increment(&self.sessions, self.sessions_max) {
             crate::metrics::refused("sessions");
             return Err(SfuError::LimitReached { what: "sessions", limit: self.sessions_max });
         }
         let share = self.half_open_share();
-        if !self.half_open.get(worker).is_some_and(|count| take(count, share)) {
+        if !self.half_open.get(worker).is_some_and(|count| try_increment(count, share)) {
             self.sessions.fetch_sub(1, Ordering::Relaxed);
             crate::metrics::refused("half_open");
             let (what, limit) = ("sessions that are still connecting", self.half_open_max);
@@ -172,31 +176,31 @@ impl Shared {
     }
 
     /// Adds a session to the table. Returns false if its id is in use.
-    pub(crate) fn list_session(&self, session: SessionId, listed: Listed) -> bool {
-        let mut list = self.list();
-        if list.contains_key(&session) {
+    pub(crate) fn register(&self, session: SessionId, entry: SessionEntry) -> bool {
+        let mut table = self.table();
+        if table.contains_key(&session) {
             return false;
         }
-        list.insert(session, listed);
+        table.insert(session, entry);
         true
     }
 
-    pub(crate) fn unlist(&self, session: SessionId) {
-        self.list().remove(&session);
+    pub(crate) fn unregister(&self, session: SessionId) {
+        self.table().remove(&session);
     }
 
     pub(crate) fn worker_of(&self, session: SessionId) -> Option<usize> {
-        self.list().get(&session).map(|listed| listed.worker)
+        self.table().get(&session).map(|entry| entry.worker)
     }
 
     pub(crate) fn stats(&self) -> Vec<SessionStats> {
-        let list = self.list();
-        list.iter().map(|(id, s)| SessionStats::read(*id, s.kind, s.worker, &s.counters)).collect()
+        let table = self.table();
+        table.iter().map(|(id, s)| SessionStats::read(*id, s.kind, s.worker, &s.counters)).collect()
     }
 
     pub(crate) fn session_stats(&self, session: SessionId) -> Option<SessionStats> {
-        let list = self.list();
-        list.get(&session).map(|s| SessionStats::read(session, s.kind, s.worker, &s.counters))
+        let table = self.table();
+        table.get(&session).map(|s| SessionStats::read(session, s.kind, s.worker, &s.counters))
     }
 }
 
@@ -205,53 +209,54 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_streams_publishers_share_a_worker_until_it_is_far_ahead() {
+    fn a_streams_publishers_share_a_worker_until_it_is_overloaded() {
         let shared = Shared::new(4, 1_000, 1_000);
         let stream = StreamName::parse("auction/lot-7").unwrap();
-        let home = shared.home(&stream);
-        for _ in 0..PACKED {
+        let home = shared.publisher_worker(&stream);
+        for _ in 0..PACKING_LIMIT {
             shared.reserve(home).unwrap();
-            assert_eq!(shared.home(&stream), home);
+            assert_eq!(shared.publisher_worker(&stream), home);
         }
         shared.reserve(home).unwrap();
-        assert_ne!(shared.home(&stream), home);
-        let other = |n: u32| shared.home(&StreamName::parse(&format!("lot-{n}")).unwrap());
+        assert_ne!(shared.publisher_worker(&stream), home);
+        let other =
+            |n: u32| shared.publisher_worker(&StreamName::parse(&format!("lot-{n}")).unwrap());
         let used: std::collections::HashSet<_> = (0..100).map(other).collect();
         assert!(used.len() >= 3, "streams are spread: {used:?}");
     }
 
     #[test]
-    fn a_streams_viewers_share_a_worker_until_it_is_full_and_then_all_share_alike() {
+    fn a_streams_viewers_share_a_worker_until_it_is_full_and_are_then_balanced() {
         let shared = Shared::new(2, 1_000, 1_000);
         let stream = StreamName::parse("auction/lot-7").unwrap();
-        let home = shared.seat(&stream);
-        for _ in 0..PACKED {
-            assert_eq!(shared.seat(&stream), home);
+        let home = shared.viewer_worker(&stream);
+        for _ in 0..PACKING_LIMIT {
+            assert_eq!(shared.viewer_worker(&stream), home);
             shared.reserve(home).unwrap();
         }
-        for _ in 0..PACKED {
-            assert_ne!(shared.seat(&stream), home);
+        for _ in 0..PACKING_LIMIT {
+            assert_ne!(shared.viewer_worker(&stream), home);
             shared.reserve(1 - home).unwrap();
         }
         for _ in 0..100 {
-            shared.reserve(shared.seat(&stream)).unwrap();
+            shared.reserve(shared.viewer_worker(&stream)).unwrap();
         }
         let load = |at: usize| shared.loads[at].load(Ordering::Relaxed);
         assert_eq!(load(0), load(1));
     }
 
     #[test]
-    fn a_worker_that_is_full_of_connecting_sessions_is_passed_over() {
+    fn a_worker_that_is_full_of_connecting_sessions_is_skipped() {
         let shared = Shared::new(64, 1_000, 1_000);
         let stream = StreamName::parse("auction/lot-7").unwrap();
         for _ in 0..1_000 {
-            shared.reserve(shared.seat(&stream)).unwrap();
+            shared.reserve(shared.viewer_worker(&stream)).unwrap();
         }
-        assert!(shared.reserve(shared.seat(&stream)).is_err(), "all are full");
+        assert!(shared.reserve(shared.viewer_worker(&stream)).is_err(), "all are full");
     }
 
     #[test]
-    fn limits_are_kept_and_given_back() {
+    fn limits_are_enforced_and_capacity_is_released() {
         let shared = Shared::new(2, 3, 2);
         shared.reserve(0).unwrap();
         assert_eq!(shared.least_loaded(), 1);

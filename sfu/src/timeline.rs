@@ -17,21 +17,21 @@ const JUMP_MICROS: i64 = 1_000_000;
 /// The sender's RTP-to-NTP offset changes by less than this unless one of its clocks paused.
 const PAUSED_MICROS: u64 = 100_000;
 /// How long arrival times must agree with a changed offset before it is accepted.
-const DOUBT_MICROS: i64 = 1_000_000;
+const CONFIRM_MICROS: i64 = 1_000_000;
 /// Rate at which the minimum transit time ages to follow clock drift: 500 ppm, more than any
 /// crystal drifts.
-const FORGET_PER_MILLION: i64 = 500;
+const DECAY_PPM: i64 = 500;
 
 /// A sender's mapping between its RTP clock and its wall clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct SenderPoint {
+pub(crate) struct ClockMapping {
     /// The sender's wall clock.
     pub(crate) ntp: WallTime,
     /// The RTP time at that moment.
     pub(crate) rtp: MediaTime,
 }
 
-impl SenderPoint {
+impl ClockMapping {
     /// Offset from RTP time to the sender's wall clock, in microseconds.
     fn offset(self) -> i64 {
         self.ntp.micros().saturating_sub(self.rtp.micros())
@@ -40,80 +40,77 @@ impl SenderPoint {
 
 /// A running minimum that slowly rises with age.
 #[derive(Clone, Copy, Debug)]
-struct Smallest {
+struct DecayingMin {
     micros: i64,
     at: WallTime,
 }
 
-impl Smallest {
+impl DecayingMin {
     fn update(current: &mut Option<Self>, micros: i64, now: WallTime) -> i64 {
-        let aged = current.map(|smallest| {
-            let age = now.micros_since(smallest.at).max(0);
-            let forgotten = age.saturating_mul(FORGET_PER_MILLION) / 1_000_000;
+        let aged = current.map(|min| {
+            let age = now.micros_since(min.at).max(0);
+            let decay = age.saturating_mul(DECAY_PPM) / 1_000_000;
             // Carry the remainder over, or closely spaced frames would never age the minimum.
-            let accounted = forgotten * (1_000_000 / FORGET_PER_MILLION);
-            Self {
-                micros: smallest.micros.saturating_add(forgotten),
-                at: smallest.at.plus_micros(accounted),
-            }
+            let accounted = decay * (1_000_000 / DECAY_PPM);
+            Self { micros: min.micros.saturating_add(decay), at: min.at.plus_micros(accounted) }
         });
-        let smallest = aged.filter(|aged| aged.micros < micros).unwrap_or(Self { micros, at: now });
-        *current = Some(smallest);
-        smallest.micros
+        let min = aged.filter(|aged| aged.micros < micros).unwrap_or(Self { micros, at: now });
+        *current = Some(min);
+        min.micros
     }
 }
 
 /// An unconfirmed mapping that disagrees with the current one.
 #[derive(Clone, Copy, Debug)]
-struct Doubt {
-    point: SenderPoint,
+struct Unconfirmed {
+    mapping: ClockMapping,
     since: WallTime,
     /// The minimum lag since then.
-    least: i64,
+    lag_min: i64,
 }
 
 /// The state of one track on the session's [`Timeline`].
 #[derive(Debug, Default)]
 pub(crate) struct TrackTimeline {
-    point: Option<SenderPoint>,
-    doubt: Option<Doubt>,
-    by_arrival: Option<Smallest>,
+    mapping: Option<ClockMapping>,
+    unconfirmed: Option<Unconfirmed>,
+    by_arrival: Option<DecayingMin>,
     /// The current offset and when it was last updated.
     offset: Option<(i64, WallTime)>,
-    /// The value of [`Timeline::ties`] that this state belongs to.
-    ties: u32,
+    /// The value of [`Timeline::resyncs`] that this state belongs to.
+    resyncs: u32,
 }
 
 impl TrackTimeline {
     /// Handles the newest mapping. One that implies a paused clock (a stalled microphone) is
     /// accepted only if the next one agrees or frames keep arriving correspondingly late: a sender
     /// that was suspended reports the same while it flushes its buffer.
-    fn take(&mut self, point: Option<SenderPoint>, lag: i64, arrival: WallTime) {
-        let (Some(old), Some(new)) = (self.point, point) else {
-            self.point = point.or(self.point);
+    fn take(&mut self, mapping: Option<ClockMapping>, lag: i64, arrival: WallTime) {
+        let (Some(old), Some(new)) = (self.mapping, mapping) else {
+            self.mapping = mapping.or(self.mapping);
             return;
         };
         let moved = new.offset().saturating_sub(old.offset());
         if moved.unsigned_abs() <= PAUSED_MICROS {
-            (self.point, self.doubt) = (point, None);
+            (self.mapping, self.unconfirmed) = (mapping, None);
             return;
         }
-        let fresh = Doubt { point: new, since: arrival, least: lag };
-        let before = self.doubt.unwrap_or(fresh);
-        let same = before.point.offset().abs_diff(new.offset()) <= PAUSED_MICROS;
-        let least = before.least.min(lag);
+        let fresh = Unconfirmed { mapping: new, since: arrival, lag_min: lag };
+        let before = self.unconfirmed.unwrap_or(fresh);
+        let same = before.mapping.offset().abs_diff(new.offset()) <= PAUSED_MICROS;
+        let lag_min = before.lag_min.min(lag);
         let late =
-            self.by_arrival.is_some_and(|known| least.saturating_sub(known.micros) > moved / 2);
-        let lasts = arrival.micros_since(before.since) >= DOUBT_MICROS && late;
-        if same && (before.point != new || lasts) {
+            self.by_arrival.is_some_and(|known| lag_min.saturating_sub(known.micros) > moved / 2);
+        let lasts = arrival.micros_since(before.since) >= CONFIRM_MICROS && late;
+        if same && (before.mapping != new || lasts) {
             // Earlier arrival times no longer apply.
-            (self.point, self.doubt, self.by_arrival) = (point, None, None);
+            (self.mapping, self.unconfirmed, self.by_arrival) = (mapping, None, None);
             if moved > 0 {
                 // The clock paused rather than drifted: step instead of slewing.
                 self.offset = None;
             }
         } else {
-            self.doubt = Some(if same { Doubt { least, ..before } } else { fresh });
+            self.unconfirmed = Some(if same { Unconfirmed { lag_min, ..before } } else { fresh });
         }
     }
 }
@@ -121,60 +118,61 @@ impl TrackTimeline {
 /// State shared by all tracks of a session.
 #[derive(Debug, Default)]
 pub(crate) struct Timeline {
-    transit: Option<Smallest>,
+    transit: Option<DecayingMin>,
     /// How often the sender's clock was resynchronized with ours.
-    ties: u32,
+    resyncs: u32,
 }
 
 impl Timeline {
     /// The capture time of a frame that arrived at `arrival`, and whether it is based on the
-    /// sender's clock. `point` is the newest known mapping.
+    /// sender's clock. `mapping` is the newest one known.
     pub(crate) fn capture(
         &mut self,
         track: &mut TrackTimeline,
         rtp: MediaTime,
         arrival: WallTime,
-        point: Option<SenderPoint>,
+        mapping: Option<ClockMapping>,
     ) -> (WallTime, bool) {
         let rtp_micros = rtp.micros();
         let lag = arrival.micros().saturating_sub(rtp_micros);
-        if std::mem::replace(&mut track.ties, self.ties) != self.ties {
+        if std::mem::replace(&mut track.resyncs, self.resyncs) != self.resyncs {
             // A step or pause of the sender's clock, detected on one track, applies to all.
             track.by_arrival = None;
         }
-        track.take(point, lag, arrival);
-        let by_arrival = Smallest::update(&mut track.by_arrival, lag, arrival);
-        let target = match track.point {
+        track.take(mapping, lag, arrival);
+        let by_arrival = DecayingMin::update(&mut track.by_arrival, lag, arrival);
+        let target = match track.mapping {
             None => by_arrival,
-            Some(point) => {
-                let sender = point.offset();
+            Some(mapping) => {
+                let sender = mapping.offset();
                 let transit = by_arrival.saturating_sub(sender);
-                sender.saturating_add(self.smallest_transit(transit, arrival))
+                sender.saturating_add(self.min_transit(transit, arrival))
             }
         };
         let offset = match track.offset {
             None => target,
             Some((offset, at)) => {
                 let error = target.saturating_sub(offset);
-                let most = arrival.micros_since(at).max(0).saturating_mul(SLEW_PER_MILLE) / 1_000;
+                let step_max =
+                    arrival.micros_since(at).max(0).saturating_mul(SLEW_PER_MILLE) / 1_000;
                 if error.saturating_abs() > JUMP_MICROS {
                     target
                 } else {
-                    offset.saturating_add(error.clamp(-most, most))
+                    offset.saturating_add(error.clamp(-step_max, step_max))
                 }
             }
         };
         track.offset = Some((offset, arrival));
-        (WallTime(rtp_micros.saturating_add(offset)), track.point.is_some())
+        (WallTime(rtp_micros.saturating_add(offset)), track.mapping.is_some())
     }
 
-    fn smallest_transit(&mut self, transit: i64, arrival: WallTime) -> i64 {
+    fn min_transit(&mut self, transit: i64, arrival: WallTime) -> i64 {
         // A step of the sender's clock invalidates all earlier transit times.
         if self.transit.is_some_and(|s| transit.saturating_sub(s.micros) > JUMP_MICROS) {
             self.transit = None;
-            self.ties = self.ties.wrapping_add(1);
+            self.resyncs = self.resyncs.wrapping_add(1);
         }
-        Smallest::update(&mut self.transit, transit, arrival)
+        DecayingMin::update(&mut self.transit, transit, arrival)
     }
 }
 
@@ -202,9 +200,9 @@ mod tests {
         /// The error in the estimated capture time of a frame captured at `at`.
         fn error(&mut self, timeline: &mut Timeline, at: i64, synced: bool) -> i64 {
             let rtp = self.rtp(at);
-            let point = synced.then(|| SenderPoint { ntp: WallTime(at + SENDER_AHEAD), rtp });
+            let mapping = synced.then(|| ClockMapping { ntp: WallTime(at + SENDER_AHEAD), rtp });
             let arrival = WallTime(at + self.delay);
-            timeline.capture(&mut self.track, rtp, arrival, point).0.micros() - at
+            timeline.capture(&mut self.track, rtp, arrival, mapping).0.micros() - at
         }
     }
 
@@ -255,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn sound_is_with_its_picture_again_after_the_microphone_gave_nothing() {
+    fn audio_and_video_resynchronize_after_a_microphone_stall() {
         for pause in [3 * SECOND, 10 * SECOND] {
             let (mut timeline, (mut video, mut audio)) = (Timeline::default(), sources());
             let mut last = (0, 0);
@@ -283,9 +281,9 @@ mod tests {
         let at = 100 * 33_333;
         let rtp = MediaTime::new(video.rtp_base + at * 9 / 100, ClockRate::VIDEO);
         for ahead in [3_600 * SECOND, -7_200 * SECOND] {
-            let point = Some(SenderPoint { ntp: WallTime(at + ahead), rtp });
+            let mapping = Some(ClockMapping { ntp: WallTime(at + ahead), rtp });
             let arrival = WallTime(at + 60_000);
-            let (capture, _) = timeline.capture(&mut video.track, rtp, arrival, point);
+            let (capture, _) = timeline.capture(&mut video.track, rtp, arrival, mapping);
             assert!((capture.micros() - at - 60_000).abs() < 2 * JUMP_MICROS, "{capture:?}");
         }
     }
@@ -296,13 +294,13 @@ mod tests {
         let mut track = TrackTimeline::default();
         for (rtp, ntp) in [(i64::MAX, i64::MIN), (i64::MIN, i64::MAX), (0, 0), (i64::MAX, 5)] {
             let rtp = MediaTime::new(rtp, ClockRate::VIDEO);
-            let point = Some(SenderPoint { ntp: WallTime(ntp), rtp });
-            timeline.capture(&mut track, rtp, WallTime(1), point);
+            let mapping = Some(ClockMapping { ntp: WallTime(ntp), rtp });
+            timeline.capture(&mut track, rtp, WallTime(1), mapping);
         }
     }
 
     #[test]
-    fn a_sender_that_was_stopped_keeps_its_time_though_its_next_report_is_wrong() {
+    fn a_suspended_sender_keeps_its_timeline_despite_one_wrong_report() {
         let (mut timeline, (mut video, mut audio)) = (Timeline::default(), sources());
         let mut last = (0, 0);
         for step in 0..2_000 {
@@ -311,12 +309,13 @@ mod tests {
             // Three seconds of buffered media arrive at once, with a report that dates them to now.
             let late = if stopped { 103 * SECOND + 20 * SECOND - at } else { 0 };
             let (rtp_v, rtp_a) = (video.rtp(at), audio.rtp(at));
-            let wrong = |rtp| SenderPoint { ntp: WallTime(at + late + SENDER_AHEAD), rtp };
+            let wrong = |rtp| ClockMapping { ntp: WallTime(at + late + SENDER_AHEAD), rtp };
             let mut capture = |source: &mut Source, rtp| {
-                let point = Some(if stopped { source.track.point.unwrap() } else { wrong(rtp) });
-                let point = if step == 1_100 { Some(wrong(rtp)) } else { point };
+                let mapping =
+                    Some(if stopped { source.track.mapping.unwrap() } else { wrong(rtp) });
+                let mapping = if step == 1_100 { Some(wrong(rtp)) } else { mapping };
                 let arrival = WallTime(at + late + source.delay);
-                timeline.capture(&mut source.track, rtp, arrival, point).0.micros() - at
+                timeline.capture(&mut source.track, rtp, arrival, mapping).0.micros() - at
             };
             last = (capture(&mut video, rtp_v), capture(&mut audio, rtp_a));
             assert!(step < 50 || last.0.abs() < 100_000, "{last:?} at step {step}");

@@ -18,40 +18,40 @@ use str0m::rtp::RtpWrite;
 use str0m::rtp::rtcp::Rtcp;
 
 use crate::config::SfuConfig;
+use crate::down_track::DownTrack;
 use crate::egress::keys::SrtpKeys;
 use crate::egress::stream::{Egress, FrameOut, Sent};
-use crate::egress::{Path, Runs, Sealer, rtcp};
+use crate::egress::{Path, SendQueue, SrtpSender, rtcp};
 use crate::error::CloseReason;
 use crate::metrics;
-use crate::outclock::Origin;
-use crate::outlet::Outlet;
-use crate::pace::Pace;
-use crate::packetize::Held;
-use crate::peer::Now;
+use crate::now::Now;
+use crate::pacer::Pacer;
+use crate::packetize::LocalPackets;
+use crate::rtp_clock::Origin;
 use crate::stats::{DropReason, SessionCounters, SessionKind};
 
 /// Timestamp spacing of backlog frames.
 const BACKLOG_STEP_MICROS: i64 = 1_000;
 
 /// Minimum frame interval in keyframe-only mode, since some streams are all keyframes.
-const ALONE_MICROS: i64 = 900_000;
+const KEYFRAME_ONLY_INTERVAL_MICROS: i64 = 900_000;
 
 /// Maximum pending retransmissions. The viewer will repeat NACKs that are dropped.
 const RESENDS_MAX: usize = 512;
 
 /// A borrowed frame with its packets.
 #[derive(Clone, Copy)]
-pub(crate) struct Fresh<'a> {
-    pub(crate) outlet: usize,
+pub(crate) struct FrameView<'a> {
+    pub(crate) track_index: usize,
     pub(crate) frame: &'a FrameRef,
-    pub(crate) packets: &'a Arc<Held>,
+    pub(crate) packets: &'a Arc<LocalPackets>,
 }
 
-impl Fresh<'_> {
+impl FrameView<'_> {
     /// An owned copy for the queue. Frames sent at once avoid these reference count updates.
     fn queued(&self, progress: Progress) -> Queued {
         let (frame, packets) = (self.frame.clone(), Arc::clone(self.packets));
-        Queued { outlet: self.outlet, frame, packets, progress }
+        Queued { track_index: self.track_index, frame, packets, progress }
     }
 }
 
@@ -63,39 +63,39 @@ struct Progress {
     /// The RTP timestamp, fixed when the first packet is sent.
     stamp: i64,
     /// For a backlog frame, its compressed time, shortly before the newest frame's.
-    squeezed: Option<WallTime>,
+    compressed: Option<WallTime>,
 }
 
 struct Queued {
-    outlet: usize,
+    track_index: usize,
     frame: FrameRef,
-    packets: Arc<Held>,
+    packets: Arc<LocalPackets>,
     progress: Progress,
 }
 
 impl Queued {
-    fn fresh(&self) -> Fresh<'_> {
-        Fresh { outlet: self.outlet, frame: &self.frame, packets: &self.packets }
+    fn view(&self) -> FrameView<'_> {
+        FrameView { track_index: self.track_index, frame: &self.frame, packets: &self.packets }
     }
 }
 
 /// A viewer's session.
 pub(crate) struct Viewer {
     config: Arc<SfuConfig>,
-    outlets: Vec<Outlet>,
+    down_tracks: Vec<DownTrack>,
     queue: VecDeque<Queued>,
     /// SSRCs and sequence numbers to retransmit.
-    missed: Vec<(u32, u16)>,
+    nacked: Vec<(u32, u16)>,
     /// The CNAME of all its tracks.
     cname: String,
     origin: Origin,
-    pace: Pace,
+    pacer: Pacer,
     /// Set once the viewer is connected.
-    sealer: Option<Sealer>,
+    srtp: Option<SrtpSender>,
     /// The viewer is connected and waiting for its backlog.
-    wants_start: bool,
+    needs_backlog: bool,
     /// The session must be closed so that the viewer renegotiates.
-    outdated: bool,
+    must_renegotiate: bool,
     counters: Arc<SessionCounters>,
 }
 
@@ -108,21 +108,21 @@ impl Viewer {
         now: Now,
         counters: Arc<SessionCounters>,
     ) -> Self {
-        let outlets = tracks.into_iter().enumerate().map(|(index, (track, mid))| {
+        let down_tracks = tracks.into_iter().enumerate().map(|(index, (track, mid))| {
             // Different bits of the seed for each track.
-            Outlet::new(track, &mid, (seed >> (16 * (index % 4))) as u16)
+            DownTrack::new(track, &mid, (seed >> (16 * (index % 4))) as u16)
         });
         Self {
-            outlets: outlets.collect(),
+            down_tracks: down_tracks.collect(),
             config,
             queue: VecDeque::new(),
-            missed: Vec::new(),
+            nacked: Vec::new(),
             cname: format!("{seed:016x}"),
             origin: Origin::default(),
-            pace: Pace::new(now.instant),
-            sealer: None,
-            wants_start: false,
-            outdated: false,
+            pacer: Pacer::new(now.instant),
+            srtp: None,
+            needs_backlog: false,
+            must_renegotiate: false,
             counters,
         }
     }
@@ -142,15 +142,15 @@ impl Viewer {
         crypto: &CryptoProvider,
         keys: Option<&SrtpKeys>,
     ) -> Result<(), CloseReason> {
-        let sealer = keys.and_then(|keys| Sealer::new(crypto, keys).ok());
-        if sealer.is_none() {
+        let srtp = keys.and_then(|keys| SrtpSender::new(crypto, keys).ok());
+        if srtp.is_none() {
             return Err(CloseReason::no_keys());
         }
-        self.sealer = sealer;
-        for outlet in &mut self.outlets {
-            outlet.open(rtc, &self.config, &self.cname);
+        self.srtp = srtp;
+        for down_track in &mut self.down_tracks {
+            down_track.open(rtc, &self.config, &self.cname);
         }
-        self.wants_start = true;
+        self.needs_backlog = true;
         Ok(())
     }
 
@@ -163,24 +163,27 @@ impl Viewer {
                 for entry in nack.reports.iter() {
                     let more = (0..16).filter(|bit| entry.blp >> bit & 1 == 1);
                     let numbers = std::iter::once(0).chain(more.map(|bit| bit + 1));
-                    let room = RESENDS_MAX.saturating_sub(self.missed.len());
-                    let missed = numbers.map(|ahead| (*nack.ssrc, entry.pid.wrapping_add(ahead)));
-                    self.missed.extend(missed.take(room));
+                    let capacity = RESENDS_MAX.saturating_sub(self.nacked.len());
+                    let nacked = numbers.map(|ahead| (*nack.ssrc, entry.pid.wrapping_add(ahead)));
+                    self.nacked.extend(nacked.take(capacity));
                 }
             }
-            Rtcp::Pli(pli) => self.wish(*pli.ssrc, now),
-            Rtcp::Fir(fir) => fir.reports.iter().for_each(|entry| self.wish(*entry.ssrc, now)),
+            Rtcp::Pli(pli) => self.keyframe_requested(*pli.ssrc, now),
+            Rtcp::Fir(fir) => {
+                fir.reports.iter().for_each(|entry| self.keyframe_requested(*entry.ssrc, now))
+            }
             Rtcp::ReceiverReport(report) => {
                 for block in report.reports.iter() {
-                    let Some(outlet) = self.outlet_of(*block.ssrc) else { continue };
+                    let Some(down_track) = self.down_track_by_ssrc(*block.ssrc) else { continue };
                     let (is_video, loss) =
-                        (outlet.is_video(), outlet.losses.take(block, now.instant));
-                    if let Some(stream) = &mut outlet.stream {
+                        (down_track.is_video(), down_track.loss.take(block, now.instant));
+                    if let Some(stream) = &mut down_track.stream {
                         stream.acknowledged();
                     }
                     // Keyframe-only video has too few packets, so audio loss counts as well.
-                    let tells = is_video || self.outlets.iter().all(Outlet::is_thin_or_sound);
-                    if let Some(loss) = loss.filter(|_| tells) {
+                    let counts = is_video
+                        || self.down_tracks.iter().all(DownTrack::is_audio_or_keyframe_only);
+                    if let Some(loss) = loss.filter(|_| counts) {
                         self.counters.loss_per_mille.store(loss, Ordering::Relaxed);
                         self.counters.reports.fetch_add(1, Ordering::Relaxed);
                     }
@@ -193,119 +196,126 @@ impl Viewer {
         }
     }
 
-    fn outlet_of(&mut self, ssrc: u32) -> Option<&mut Outlet> {
-        self.outlets.iter_mut().find(|outlet| outlet.has_ssrc(ssrc))
+    fn down_track_by_ssrc(&mut self, ssrc: u32) -> Option<&mut DownTrack> {
+        self.down_tracks.iter_mut().find(|it| it.has_ssrc(ssrc))
     }
 
     /// Handles a PLI or FIR.
-    fn wish(&mut self, ssrc: u32, now: Now) {
-        let Some(outlet) = self.outlet_of(ssrc) else { return };
+    fn keyframe_requested(&mut self, ssrc: u32, now: Now) {
+        let Some(down_track) = self.down_track_by_ssrc(ssrc) else { return };
         // A keyframe-only viewer asks constantly, and extra keyframes cost all other viewers.
-        if !outlet.keyframes_only {
-            outlet.track.request_keyframe();
+        if !down_track.keyframes_only {
+            down_track.track.request_keyframe();
         }
-        if outlet.is_video() && outlet.thirst.asks(now.instant) {
+        if down_track.is_video() && down_track.replay.requested(now.instant) {
             // The encoder ignores requests, but its last keyframe is still on the bus.
-            outlet.again = true;
-            self.wants_start = self.sealer.is_some();
+            down_track.restart = true;
+            self.needs_backlog = self.srtp.is_some();
         }
         metrics::feedback(SessionKind::Viewer, 0, 1);
         self.counters.plis.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Whether the viewer needs its backlog. Clears the flag.
-    pub(crate) fn take_wants_start(&mut self) -> bool {
-        std::mem::take(&mut self.wants_start)
+    pub(crate) fn take_needs_backlog(&mut self) -> bool {
+        std::mem::take(&mut self.needs_backlog)
     }
 
     /// Switches a down track to another track, starting at its newest group.
-    pub(crate) fn change(&mut self, at: usize, track: Track) {
-        let Some(outlet) = self.outlets.get_mut(at) else { return };
-        outlet.change(track);
+    pub(crate) fn switch_track(&mut self, track_index: usize, track: Track) {
+        let Some(down_track) = self.down_tracks.get_mut(track_index) else { return };
+        down_track.switch_track(track);
         // A partly sent frame must be completed.
-        self.queue.retain(|queued| queued.outlet != at || queued.progress.sent > 0);
-        self.wants_start = self.sealer.is_some();
+        self.queue.retain(|queued| queued.track_index != track_index || queued.progress.sent > 0);
+        self.needs_backlog = self.srtp.is_some();
     }
 
     /// Turns keyframe-only mode on from the next keyframe, or off from the last one.
-    pub(crate) fn thin(&mut self, at: usize, keyframes_only: bool) {
-        let Some(outlet) = self.outlets.get_mut(at) else { return };
-        if std::mem::replace(&mut outlet.keyframes_only, keyframes_only) == keyframes_only {
+    pub(crate) fn set_keyframes_only(&mut self, track_index: usize, keyframes_only: bool) {
+        let Some(down_track) = self.down_tracks.get_mut(track_index) else { return };
+        if std::mem::replace(&mut down_track.keyframes_only, keyframes_only) == keyframes_only {
             return;
         }
-        if let Some(stream) = &mut outlet.stream {
-            stream.resend_more(keyframes_only);
+        if let Some(stream) = &mut down_track.stream {
+            stream.set_keyframes_only(keyframes_only);
         }
-        (outlet.waits_for_keyframe, outlet.alone) = (true, None);
-        self.queue.retain(|queued| queued.outlet != at || queued.progress.sent > 0);
+        (down_track.waits_for_keyframe, down_track.last_keyframe) = (true, None);
+        self.queue.retain(|queued| queued.track_index != track_index || queued.progress.sent > 0);
         if !keyframes_only {
-            outlet.again = true;
-            self.wants_start = self.sealer.is_some();
+            down_track.restart = true;
+            self.needs_backlog = self.srtp.is_some();
         }
     }
 
     /// Queues the backlog: the frames from the newest independent group to the live edge. Requests
     /// a keyframe instead if it is empty or too long.
-    pub(crate) fn start(&mut self, at: usize, mut backlog: Vec<(FrameRef, Arc<Held>)>) {
-        let Some(outlet) = self.outlets.get_mut(at) else { return };
-        if outlet.keyframes_only {
+    pub(crate) fn start(
+        &mut self,
+        track_index: usize,
+        mut backlog: Vec<(FrameRef, Arc<LocalPackets>)>,
+    ) {
+        let Some(down_track) = self.down_tracks.get_mut(track_index) else { return };
+        if down_track.keyframes_only {
             backlog.truncate(1);
         }
-        let again = std::mem::take(&mut outlet.again);
+        let restart = std::mem::take(&mut down_track.restart);
         if backlog.is_empty() || backlog.len() > self.config.viewer_queue_frames / 2 {
             // A viewer that is already playing continues, even with artifacts.
-            outlet.track.request_keyframe();
+            down_track.track.request_keyframe();
             return;
         }
-        if again {
-            outlet.clock.change_track();
-            self.queue.retain(|queued| queued.outlet != at || queued.progress.sent > 0);
+        if restart {
+            down_track.clock.change_track();
+            self.queue
+                .retain(|queued| queued.track_index != track_index || queued.progress.sent > 0);
         }
-        outlet.waits_for_keyframe = outlet.keyframes_only;
-        outlet.thirst.begin();
-        tracing::debug!(track = %outlet.track.name(), frames = backlog.len(),
+        down_track.waits_for_keyframe = down_track.keyframes_only;
+        down_track.replay.backlog_sent();
+        tracing::debug!(track = %down_track.track.name(), frames = backlog.len(),
             "a viewer starts with the newest group");
         let newest = backlog.last().and_then(|(frame, _)| wall_time(frame));
         let oldest = backlog.first().and_then(|(frame, _)| wall_time(frame));
         let micros = newest.zip(oldest).map_or(0, |(newest, oldest)| newest.micros_since(oldest));
         let span = Duration::from_micros(micros.max(0).unsigned_abs());
         let sizes = backlog.iter().filter_map(|(frame, _)| Some(frame.frame()?.payload.len()));
-        match outlet.keyframes_only {
-            true => self.pace.trickle(sizes.sum()),
-            false => self.pace.catch_up(sizes.sum(), span),
+        match down_track.keyframes_only {
+            true => self.pacer.spread(sizes.sum()),
+            false => self.pacer.catch_up(sizes.sum(), span),
         }
-        for (places, (frame, packets)) in (0..backlog.len()).rev().zip(backlog) {
-            let squeeze = (places as i64).saturating_neg() * BACKLOG_STEP_MICROS;
-            let squeezed = newest.filter(|_| places > 0).map(|w| w.plus_micros(squeeze));
-            let progress = Progress { squeezed, ..Progress::default() };
-            self.queue.push_back(Queued { outlet: at, frame, packets, progress });
+        for (remaining, (frame, packets)) in (0..backlog.len()).rev().zip(backlog) {
+            let offset = (remaining as i64).saturating_neg() * BACKLOG_STEP_MICROS;
+            let compressed = newest.filter(|_| remaining > 0).map(|w| w.plus_micros(offset));
+            let progress = Progress { compressed, ..Progress::default() };
+            self.queue.push_back(Queued { track_index, frame, packets, progress });
         }
     }
 
     /// Whether to send a new frame. Video starts at a keyframe, also after a viewer fell behind.
-    fn admits(&mut self, fresh: &Fresh<'_>) -> bool {
-        let Some(outlet) = self.outlets.get_mut(fresh.outlet) else { return false };
-        if self.sealer.is_none() || self.wants_start {
+    fn admits(&mut self, view: &FrameView<'_>) -> bool {
+        let Some(down_track) = self.down_tracks.get_mut(view.track_index) else { return false };
+        if self.srtp.is_none() || self.needs_backlog {
             return false;
         }
-        if fresh.frame.frame().is_some_and(|frame| frame.keyframe) {
-            outlet.thirst.quench();
+        if view.frame.frame().is_some_and(|frame| frame.keyframe) {
+            down_track.replay.keyframe_sent();
         }
-        if outlet.waits_for_keyframe {
-            if !fresh.frame.frame().is_some_and(|frame| frame.keyframe) {
+        if down_track.waits_for_keyframe {
+            if !view.frame.frame().is_some_and(|frame| frame.keyframe) {
                 return false;
             }
-            outlet.waits_for_keyframe = outlet.keyframes_only;
+            down_track.waits_for_keyframe = down_track.keyframes_only;
         }
-        if outlet.keyframes_only {
-            let wall = wall_time(fresh.frame);
-            let since = wall.zip(outlet.alone).map(|(wall, last)| wall.micros_since(last));
-            let soon = since.is_some_and(|since| (0..ALONE_MICROS).contains(&since));
+        if down_track.keyframes_only {
+            let wall = wall_time(view.frame);
+            let since =
+                wall.zip(down_track.last_keyframe).map(|(wall, last)| wall.micros_since(last));
+            let soon =
+                since.is_some_and(|since| (0..KEYFRAME_ONLY_INTERVAL_MICROS).contains(&since));
             // The previous keyframe may still be queued.
-            if soon || self.queue.iter().any(|queued| queued.outlet == fresh.outlet) {
+            if soon || self.queue.iter().any(|queued| queued.track_index == view.track_index) {
                 return false;
             }
-            outlet.alone = wall;
+            down_track.last_keyframe = wall;
         }
         if self.queue.len() >= self.config.viewer_queue_frames {
             self.skip();
@@ -318,10 +328,10 @@ impl Viewer {
     pub(crate) fn skip(&mut self) {
         let dropped = self.queue.len() as u64;
         self.queue.clear();
-        for outlet in &mut self.outlets {
-            if outlet.is_video() && !outlet.waits_for_keyframe {
-                outlet.waits_for_keyframe = true;
-                outlet.track.request_keyframe();
+        for down_track in &mut self.down_tracks {
+            if down_track.is_video() && !down_track.waits_for_keyframe {
+                down_track.waits_for_keyframe = true;
+                down_track.track.request_keyframe();
             }
         }
         self.counters.count_drop(DropReason::SlowViewer, dropped);
@@ -329,23 +339,23 @@ impl Viewer {
     }
 
     /// Handles groups that were evicted from the bus before they were read.
-    pub(crate) fn gap(&mut self, at: usize) {
-        if let Some(outlet) = self.outlets.get_mut(at)
-            && outlet.is_video()
+    pub(crate) fn gap(&mut self, track_index: usize) {
+        if let Some(down_track) = self.down_tracks.get_mut(track_index)
+            && down_track.is_video()
         {
-            outlet.waits_for_keyframe = true;
+            down_track.waits_for_keyframe = true;
         }
     }
 
     /// A track changed to an unsupported codec. A new session may get another rendition of it.
     pub(crate) fn renegotiate(&mut self) {
-        self.outdated = true;
+        self.must_renegotiate = true;
     }
 
     /// Marks a track as ended.
-    pub(crate) fn end(&mut self, at: usize) {
-        if let Some(outlet) = self.outlets.get_mut(at) {
-            outlet.ended = true;
+    pub(crate) fn end(&mut self, track_index: usize) {
+        if let Some(down_track) = self.down_tracks.get_mut(track_index) {
+            down_track.ended = true;
         }
     }
 
@@ -357,31 +367,31 @@ impl Viewer {
         &mut self,
         rtc: &Rtc,
         path: Path,
-        runs: &mut Runs,
-        fresh: Option<Fresh<'_>>,
+        send_queue: &mut SendQueue,
+        view: Option<FrameView<'_>>,
         now: Now,
     ) -> Result<(), CloseReason> {
-        let fresh = fresh.filter(|fresh| self.admits(fresh));
-        let Some(mut sealer) = self.sealer.take() else { return Ok(()) };
-        let mut out = Egress { sealer: &mut sealer, runs, path };
+        let view = view.filter(|view| self.admits(view));
+        let Some(mut srtp) = self.srtp.take() else { return Ok(()) };
+        let mut out = Egress { srtp: &mut srtp, send_queue, path };
         let mut sent = self.resend(&mut out, now);
-        let verdict = self.send(rtc, &mut out, fresh, &mut sent, now);
+        let outcome = self.send(rtc, &mut out, view, &mut sent, now);
         // Reports go last, so that the first one follows the first frame.
-        for stream in self.outlets.iter_mut().filter_map(|outlet| outlet.stream.as_mut()) {
+        for stream in self.down_tracks.iter_mut().filter_map(|it| it.stream.as_mut()) {
             sent += stream.report(&mut out, now.instant, now.wall);
         }
-        self.sealer = Some(sealer);
+        self.srtp = Some(srtp);
         self.counters.packets_out.fetch_add(sent.packets, Ordering::Relaxed);
         self.counters.bytes_out.fetch_add(sent.bytes, Ordering::Relaxed);
-        verdict
+        outcome
     }
 
     /// Retransmits the packets that the viewer requested.
     fn resend(&mut self, out: &mut Egress<'_>, now: Now) -> Sent {
         let mut sent = Sent::default();
         let round_trip = Duration::from_micros(self.counters.rtt_micros.load(Ordering::Relaxed));
-        for (ssrc, sequence) in std::mem::take(&mut self.missed) {
-            if let Some(stream) = self.outlet_of(ssrc).and_then(|outlet| outlet.stream.as_mut()) {
+        for (ssrc, sequence) in std::mem::take(&mut self.nacked) {
+            if let Some(stream) = self.down_track_by_ssrc(ssrc).and_then(|it| it.stream.as_mut()) {
                 sent += stream.resend(out, sequence, now.instant, round_trip);
             }
         }
@@ -393,41 +403,41 @@ impl Viewer {
         &mut self,
         rtc: &Rtc,
         out: &mut Egress<'_>,
-        fresh: Option<Fresh<'_>>,
+        view: Option<FrameView<'_>>,
         sent: &mut Sent,
         now: Now,
     ) -> Result<(), CloseReason> {
-        if self.outdated {
+        if self.must_renegotiate {
             return Err(codec_changed());
         }
-        self.pace.refill(now.instant);
-        while self.pace.budget > 0
+        self.pacer.refill(now.instant);
+        while self.pacer.budget > 0
             && let Some(mut queued) = self.queue.pop_front()
         {
             let mut progress = queued.progress;
-            *sent += self.write(rtc, out, &queued.fresh(), &mut progress, now)?;
+            *sent += self.write(rtc, out, &queued.view(), &mut progress, now)?;
             if progress.sent < queued.packets.payloads.len() {
                 queued.progress = progress;
                 self.queue.push_front(queued);
             }
         }
         if self.queue.is_empty() {
-            self.pace.caught_up();
+            self.pacer.caught_up();
         }
-        if let Some(fresh) = fresh {
+        if let Some(view) = view {
             let mut progress = Progress::default();
-            let is_video = self.outlets.get(fresh.outlet).is_some_and(Outlet::is_video);
-            if !is_video || self.queue.is_empty() && self.pace.budget > 0 {
-                *sent += self.write(rtc, out, &fresh, &mut progress, now)?;
+            let is_video = self.down_tracks.get(view.track_index).is_some_and(DownTrack::is_video);
+            if !is_video || self.queue.is_empty() && self.pacer.budget > 0 {
+                *sent += self.write(rtc, out, &view, &mut progress, now)?;
             }
-            if progress.sent < fresh.packets.payloads.len() {
-                if self.outlets.get(fresh.outlet).is_some_and(|outlet| outlet.keyframes_only) {
-                    self.pace.trickle(fresh.frame.frame().map_or(0, |frame| frame.payload.len()));
+            if progress.sent < view.packets.payloads.len() {
+                if self.down_tracks.get(view.track_index).is_some_and(|it| it.keyframes_only) {
+                    self.pacer.spread(view.frame.frame().map_or(0, |frame| frame.payload.len()));
                 }
-                self.queue.push_back(fresh.queued(progress));
+                self.queue.push_back(view.queued(progress));
             }
         }
-        if self.queue.is_empty() && self.outlets.iter().all(|outlet| outlet.ended) {
+        if self.queue.is_empty() && self.down_tracks.iter().all(|it| it.ended) {
             return Err(CloseReason::Ended);
         }
         Ok(())
@@ -439,63 +449,63 @@ impl Viewer {
         &mut self,
         rtc: &Rtc,
         out: &mut Egress<'_>,
-        fresh: &Fresh<'_>,
+        view: &FrameView<'_>,
         progress: &mut Progress,
         now: Now,
     ) -> Result<Sent, CloseReason> {
-        let from = std::mem::replace(&mut progress.sent, fresh.packets.payloads.len());
+        let from = std::mem::replace(&mut progress.sent, view.packets.payloads.len());
         let nothing = Ok(Sent::default());
-        let Some(outlet) = self.outlets.get_mut(fresh.outlet) else { return nothing };
-        let (group, Some(frame)) = (&fresh.frame.group, fresh.frame.frame()) else {
+        let Some(down_track) = self.down_tracks.get_mut(view.track_index) else { return nothing };
+        let (group, Some(frame)) = (&view.frame.group, view.frame.frame()) else {
             return nothing;
         };
         let header = group.header();
-        let Some(types) = outlet.payload_types(rtc, &header.config) else {
+        let Some(types) = down_track.payload_types(rtc, &header.config) else {
             self.counters.count_drop(DropReason::Codec, 1);
             metrics::dropped(DropReason::Codec, 1);
             return self.all_refused().map(|()| Sent::default());
         };
-        let Some(wall) = progress.squeezed.or_else(|| wall_time(fresh.frame)) else {
+        let Some(wall) = progress.compressed.or_else(|| wall_time(view.frame)) else {
             return nothing;
         };
         if from == 0 {
-            progress.stamp = match progress.squeezed {
-                Some(wall) => outlet.clock.stamp_by_wall(&mut self.origin, wall),
+            progress.stamp = match progress.compressed {
+                Some(wall) => down_track.clock.stamp_by_wall(&mut self.origin, wall),
                 None => {
                     let samples = match header.config.codec {
                         Codec::Opus(_) => packet_duration_samples(&frame.payload).ok(),
                         _ => None,
                     };
-                    let (clock, origin) = (&mut outlet.clock, &mut self.origin);
+                    let (clock, origin) = (&mut down_track.clock, &mut self.origin);
                     let (pts, discontinuity) = (frame.pts, header.discontinuity);
                     match samples {
                         None => clock.stamp(origin, pts, wall, discontinuity),
                         Some(samples) => {
-                            clock.stamp_sound(origin, pts, wall, discontinuity, samples.into())
+                            clock.stamp_audio(origin, pts, wall, discontinuity, samples.into())
                         }
                     }
                 }
             };
         }
-        let ahead = outlet.track.clock_ahead_micros();
-        let own = !outlet.clock.catches_up();
-        let moment = own.then(|| self.origin.moment(wall, ahead, now));
-        let video = outlet.is_video();
-        let Some(stream) = &mut outlet.stream else { return nothing };
+        let ahead = down_track.track.clock_ahead_micros();
+        let is_real = !down_track.clock.catches_up();
+        let capture_at = is_real.then(|| self.origin.instant_of(wall, ahead, now));
+        let video = down_track.is_video();
+        let Some(stream) = &mut down_track.stream else { return nothing };
         let frame_out = FrameOut {
-            packets: fresh.packets,
+            packets: view.packets,
             from,
             // The low 32 bits are the RTP timestamp.
             time: progress.stamp as u32,
-            marked: video,
+            video,
             keyframe: frame.keyframe,
         };
         // Audio is not paced: it is small and would be delayed behind video.
         let mut unpaced = i64::MAX;
-        let budget = if video { &mut self.pace.budget } else { &mut unpaced };
-        let (next, sent) = stream.send(out, &frame_out, types, moment, now.instant, budget);
+        let budget = if video { &mut self.pacer.budget } else { &mut unpaced };
+        let (next, sent) = stream.send(out, &frame_out, types, capture_at, now.instant, budget);
         progress.sent = next;
-        if next == fresh.packets.payloads.len() {
+        if next == view.packets.payloads.len() {
             self.counters.frames.fetch_add(1, Ordering::Relaxed);
             if frame.keyframe && video {
                 self.counters.keyframes.fetch_add(1, Ordering::Relaxed);
@@ -507,8 +517,9 @@ impl Viewer {
     /// An unsendable track is dropped. The viewer must reconnect if no track is left, or if no
     /// player can receive the video: a new session is notified when that is fixed.
     fn all_refused(&self) -> Result<(), CloseReason> {
-        let is_dark = self.outlets.iter().any(|outlet| outlet.is_video() && outlet.is_uncarried());
-        if is_dark || self.outlets.iter().all(Outlet::is_refused) {
+        let video_unsupported =
+            self.down_tracks.iter().any(|it| it.is_video() && it.is_unsupported());
+        if video_unsupported || self.down_tracks.iter().all(DownTrack::is_refused) {
             Err(codec_changed())
         } else {
             Ok(())
@@ -516,13 +527,13 @@ impl Viewer {
     }
 
     /// Sends RTCP BYE.
-    pub(crate) fn goodbye(&mut self, path: Path, runs: &mut Runs) {
-        let streams = self.outlets.iter().filter_map(|outlet| outlet.stream.as_ref());
+    pub(crate) fn send_bye(&mut self, path: Path, send_queue: &mut SendQueue) {
+        let streams = self.down_tracks.iter().filter_map(|it| it.stream.as_ref());
         let sources: Vec<u32> = streams.map(|stream| stream.ssrc()).collect();
-        if let Some(sealer) = &mut self.sealer
+        if let Some(srtp) = &mut self.srtp
             && !sources.is_empty()
         {
-            runs.push(path, &sealer.rtcp(&rtcp::goodbye(&sources)));
+            send_queue.push(path, &srtp.rtcp(&rtcp::bye(&sources)));
         }
     }
 
@@ -530,7 +541,7 @@ impl Viewer {
     /// ICE selected. Returns false if no media has been sent yet.
     pub(crate) fn probe_path(&mut self, rtc: &mut Rtc, now: Now) -> bool {
         let Some((mid, payload_type)) =
-            self.outlets.iter().find_map(|o| Some((o.mid, o.current_payload_type()?)))
+            self.down_tracks.iter().find_map(|o| Some((o.mid, o.current_payload_type()?)))
         else {
             return false;
         };
@@ -543,11 +554,11 @@ impl Viewer {
 
     /// The deadline for calling [`Self::pump`].
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.sealer.as_ref()?;
-        let streams = self.outlets.iter().filter_map(|outlet| outlet.stream.as_ref());
+        self.srtp.as_ref()?;
+        let streams = self.down_tracks.iter().filter_map(|it| it.stream.as_ref());
         let report = streams.filter_map(|stream| stream.report_at()).min();
-        let pace = (!self.queue.is_empty()).then(|| self.pace.ready());
-        report.into_iter().chain(pace).min()
+        let pacer = (!self.queue.is_empty()).then(|| self.pacer.ready());
+        report.into_iter().chain(pacer).min()
     }
 }
 

@@ -2,6 +2,9 @@
 //! lock on the packet path.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clocks")]
 
+mod tcp;
+mod udp;
+
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::io::{self, IoSliceMut};
@@ -19,15 +22,15 @@ use tokio::net::{TcpListener, UdpSocket};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::{AbortHandle, LocalSet};
 
-use crate::batch::Batch;
+use self::tcp::Connections;
+use self::udp::UdpSender;
 use crate::config::SfuConfig;
 use crate::error::{CloseReason, SfuError};
-use crate::fanout::{FeedChange, FeedId, News};
+use crate::fanout::{FeedChange, FeedEvent, FeedId};
 use crate::frames::{PlayTracks, PublisherSink};
 use crate::metrics;
-use crate::peer::Now;
-use crate::shard::{Accepted, Shard};
-use crate::tcp::{self, Connections};
+use crate::now::Now;
+use crate::shard::{Answer, Shard};
 
 /// Buffers filled by one receive call.
 const RECEIVE_BUFFERS: usize = 8;
@@ -37,7 +40,7 @@ const RECEIVE_BYTES: usize = 64 << 10;
 const RECEIVE_CALLS_MAX: usize = 8;
 
 /// Viewers served between two flushes of the send queue.
-const VIEWERS_A_TURN: usize = 16;
+const VIEWERS_PER_FLUSH: usize = 16;
 
 /// A request from the handle to a worker.
 pub(crate) enum Command {
@@ -45,20 +48,20 @@ pub(crate) enum Command {
         offer: String,
         session: SessionId,
         sink: Box<dyn PublisherSink>,
-        reply: oneshot::Sender<Result<Accepted, SfuError>>,
+        reply: oneshot::Sender<Result<Answer, SfuError>>,
     },
     Play {
         offer: String,
         session: SessionId,
         tracks: PlayTracks,
-        reply: oneshot::Sender<Result<Accepted, SfuError>>,
+        reply: oneshot::Sender<Result<Answer, SfuError>>,
     },
-    Show {
+    SwitchVideo {
         session: SessionId,
         track: Track,
         reply: oneshot::Sender<Result<(), SfuError>>,
     },
-    Thin {
+    SetKeyframesOnly {
         session: SessionId,
         keyframes_only: bool,
         reply: oneshot::Sender<Result<(), SfuError>>,
@@ -90,20 +93,20 @@ pub(crate) struct Setup {
 }
 
 /// State shared by a worker's tasks.
-pub(crate) struct Context {
-    pub(crate) config: Arc<SfuConfig>,
-    pub(crate) shard: RefCell<Shard>,
-    pub(crate) connections: Connections,
-    batch: Batch,
+struct Context {
+    config: Arc<SfuConfig>,
+    shard: RefCell<Shard>,
+    connections: Connections,
+    udp_sender: UdpSender,
     send_delay: metrics::SendDelay,
     readers: RefCell<HashMap<FeedId, AbortHandle>>,
     /// Wakes the main loop to flush the send queue and recheck the timers.
-    pub(crate) wake: Notify,
+    wake: Notify,
 }
 
 impl Context {
     /// Handles a TCP frame. Returns false if it belongs to no session.
-    pub(crate) fn tcp_frame(&self, peer: SocketAddr, local: IpAddr, frame: &[u8]) -> bool {
+    fn tcp_frame(&self, peer: SocketAddr, local: IpAddr, frame: &[u8]) -> bool {
         metrics::received(1, frame.len() as u64);
         let known = self.shard.borrow_mut().datagram(now(), true, peer, local, frame);
         self.wake.notify_one();
@@ -112,7 +115,7 @@ impl Context {
 
     /// Carries out the shard's output: sends packets, closes connections, starts and stops readers,
     /// and reports stray packets.
-    fn depart(self: &Rc<Self>) {
+    fn flush(self: &Rc<Self>) {
         let mut shard = self.shard.borrow_mut();
         self.send(&mut shard);
         for peer in shard.hangups.drain(..) {
@@ -135,20 +138,20 @@ impl Context {
     }
 
     fn send(&self, shard: &mut Shard) {
-        while let Some(run) = shard.runs.tcp.pop_front() {
-            let to = run.path.destination;
-            if !run.datagrams().all(|frame| self.connections.send(to, frame)) {
+        while let Some(batch) = shard.send_queue.tcp.pop_front() {
+            let to = batch.path.destination;
+            if !batch.datagrams().all(|frame| self.connections.send(to, frame)) {
                 shard.congested(to, now());
             }
-            shard.runs.recycle(run);
+            shard.send_queue.recycle(batch);
         }
-        self.batch.flush(&mut shard.runs);
+        self.udp_sender.flush(&mut shard.send_queue);
     }
 
     /// Records the send delay of a frame. Frames that arrived before the feed started (`begun`) are
     /// backlog and do not count.
-    fn note_delay(&self, news: &News, begun: WallTime, at: Now) {
-        if let News::Frame(frame, _) = news
+    fn record_delay(&self, event: &FeedEvent, begun: WallTime, at: Now) {
+        if let FeedEvent::Frame(frame, _) = event
             && let Some(arrived) = frame.slot().and_then(FrameSlot::arrived)
             && arrived >= begun
         {
@@ -179,20 +182,21 @@ async fn read_feed(id: FeedId, mut cursor: Cursor, context: Rc<Context>) {
         let item = cursor.next().await;
         let ended = matches!(item, Item::End);
         let payload_bytes = context.config.payload_bytes;
-        let Some((news, targets)) = context.shard.borrow_mut().feeds.take(id, item, payload_bytes)
+        let Some((event, subscribers)) =
+            context.shard.borrow_mut().feeds.take(id, item, payload_bytes)
         else {
             return;
         };
-        if let Some(news) = news {
+        if let Some(event) = event {
             // Flush after every few viewers, so that the first do not wait for the last and the
             // queue stays small.
             let mut at = now();
-            for some in targets.chunks(VIEWERS_A_TURN) {
+            for some in subscribers.chunks(VIEWERS_PER_FLUSH) {
                 let mut shard = context.shard.borrow_mut();
-                shard.tell(&news, some, at);
+                shard.deliver(&event, some, at);
                 context.send(&mut shard);
                 at = now();
-                context.note_delay(&news, begun, at);
+                context.record_delay(&event, begun, at);
             }
             context.wake.notify_one();
         }
@@ -204,7 +208,7 @@ async fn read_feed(id: FeedId, mut cursor: Cursor, context: Rc<Context>) {
 
 /// Reads both clocks. Wall time is read once and then advanced monotonically, like the clock that
 /// stamps arriving frames, so a system clock step does not appear as delay.
-pub(crate) fn now() -> Now {
+fn now() -> Now {
     static START: OnceLock<Now> = OnceLock::new();
     let instant = Instant::now();
     let start = START.get_or_init(|| {
@@ -228,13 +232,13 @@ async fn serve(setup: Setup) -> io::Result<()> {
     let Setup { mut shard, udp, tcp, mut commands } = setup;
     let config = Arc::clone(&shard.config);
     let socket = Rc::new(UdpSocket::from_std(udp)?);
-    let batch = Batch::new(Rc::clone(&socket), config.socket_buffer_bytes)?;
-    shard.runs.set_segments_max(batch.segments_max());
+    let udp_sender = UdpSender::new(Rc::clone(&socket), config.socket_buffer_bytes)?;
+    shard.send_queue.set_segments_max(udp_sender.segments_max());
     let context = Rc::new(Context {
         config,
         shard: RefCell::new(shard),
         connections: Connections::default(),
-        batch,
+        udp_sender,
         send_delay: metrics::SendDelay::new(),
         readers: RefCell::default(),
         wake: Notify::new(),
@@ -247,10 +251,10 @@ async fn serve(setup: Setup) -> io::Result<()> {
     loop {
         // One instant for the whole pass, so that no peer is due twice.
         let due = now();
-        while context.shard.borrow_mut().run_timers(due, VIEWERS_A_TURN) {
-            context.depart();
+        while context.shard.borrow_mut().run_timers(due, VIEWERS_PER_FLUSH) {
+            context.flush();
         }
-        context.depart();
+        context.flush();
         let deadline = context.shard.borrow().deadline();
         let sleep = async {
             match deadline {
@@ -258,7 +262,7 @@ async fn serve(setup: Setup) -> io::Result<()> {
                 None => std::future::pending().await,
             }
         };
-        let waiting = !context.shard.borrow().runs.udp.is_empty();
+        let waiting = !context.shard.borrow().send_queue.udp.is_empty();
         tokio::select! {
             ready = socket.readable() => {
                 ready?;
@@ -266,10 +270,10 @@ async fn serve(setup: Setup) -> io::Result<()> {
             }
             ready = socket.writable(), if waiting => {
                 ready?;
-                context.batch.flush(&mut context.shard.borrow_mut().runs);
+                context.udp_sender.flush(&mut context.shard.borrow_mut().send_queue);
             }
             command = commands.recv() => match command {
-                Some(command) => perform(command, &context),
+                Some(command) => execute(command, &context),
                 None => break,
             },
             () = sleep => {}
@@ -277,13 +281,13 @@ async fn serve(setup: Setup) -> io::Result<()> {
         }
     }
     context.shard.borrow_mut().close_all(&CloseReason::Shutdown, now());
-    context.depart();
+    context.flush();
     Ok(())
 }
 
 /// Executes a command. If the caller is gone, the reply is dropped and a session created for it
 /// times out.
-fn perform(command: Command, context: &Rc<Context>) {
+fn execute(command: Command, context: &Rc<Context>) {
     let mut shard = context.shard.borrow_mut();
     match command {
         Command::Publish { offer, session, sink, reply } => {
@@ -292,11 +296,11 @@ fn perform(command: Command, context: &Rc<Context>) {
         Command::Play { offer, session, tracks, reply } => {
             let _ = reply.send(shard.play(&offer, session, &tracks, now()));
         }
-        Command::Show { session, track, reply } => {
-            let _ = reply.send(shard.show(session, &track, now()));
+        Command::SwitchVideo { session, track, reply } => {
+            let _ = reply.send(shard.switch_video(session, &track, now()));
         }
-        Command::Thin { session, keyframes_only, reply } => {
-            let _ = reply.send(shard.thin(session, keyframes_only, now()));
+        Command::SetKeyframesOnly { session, keyframes_only, reply } => {
+            let _ = reply.send(shard.set_keyframes_only(session, keyframes_only, now()));
         }
         Command::Patch { session, fragment, etag, reply } => {
             let _ = reply.send(shard.patch(session, &fragment, etag.as_deref(), now()));
@@ -342,11 +346,11 @@ impl Receiver {
                 // Includes ICMP errors for earlier sends, which affect only one peer.
                 Err(_) => return,
             };
-            self.hand_over(count, context);
+            self.dispatch(count, context);
         }
     }
 
-    fn hand_over(&self, count: usize, context: &Context) {
+    fn dispatch(&self, count: usize, context: &Context) {
         let now = now();
         let (mut packets, mut bytes) = (0, 0);
         let mut shard = context.shard.borrow_mut();
@@ -364,7 +368,7 @@ impl Receiver {
                     shard.strays.unknown_address += 1;
                     continue;
                 }
-                shard.datagram(now, false, unmapped(meta.addr), unmap(local), datagram);
+                shard.datagram(now, false, unmapped(meta.addr), local.to_canonical(), datagram);
             }
             bytes += data.len() as u64;
         }
@@ -372,12 +376,7 @@ impl Receiver {
     }
 }
 
-/// An IPv4 address that came over a dual-stack socket, as IPv4.
-fn unmap(ip: IpAddr) -> IpAddr {
-    ip.to_canonical()
-}
-
 /// Converts an IPv4-mapped address from a dual-stack socket to IPv4.
-pub(crate) fn unmapped(address: SocketAddr) -> SocketAddr {
-    SocketAddr::new(unmap(address.ip()), address.port())
+fn unmapped(address: SocketAddr) -> SocketAddr {
+    SocketAddr::new(address.ip().to_canonical(), address.port())
 }

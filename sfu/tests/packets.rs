@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 
-use client::{Client, PATIENCE, session, sfu, stream};
+use client::{Client, TIMEOUT, session, sfu, stream};
 use headwater_sfu::{CloseReason, IncomingFrame, PublisherSink, Sfu, SinkClosed};
 use str0m::change::SdpAnswer;
 use str0m::format::Codec;
@@ -38,7 +38,7 @@ impl PublisherSink for Sink {
 /// An H.264 publisher whose packets the test builds by hand.
 struct Publisher {
     client: Client,
-    heard: Receiver<Result<IncomingFrame, CloseReason>>,
+    received: Receiver<Result<IncomingFrame, CloseReason>>,
     mid: Mid,
     pt: Pt,
     sequence: u64,
@@ -49,7 +49,7 @@ impl Publisher {
     async fn start(server: &Sfu, n: u8) -> Self {
         let mut client = Client::new(RtcConfig::new().set_rtp_mode(true)).await;
         let (mids, offer, pending) = client.offer(&[(MediaKind::Video, Direction::SendOnly)]);
-        let (sender, heard) = channel();
+        let (sender, received) = channel();
         let sink = Box::new(Sink(sender));
         let answer =
             server.publish(&offer.to_sdp_string(), session(n), &stream(), sink).await.unwrap();
@@ -62,7 +62,7 @@ impl Publisher {
                 && taken.contains(&p.pt())
         };
         let pt = client.rtc.codec_config().params().iter().find(fits).unwrap().pt();
-        Self { client, heard, mid: mids[0], pt, sequence: 100, time: 0 }
+        Self { client, received, mid: mids[0], pt, sequence: 100, time: 0 }
     }
 
     /// Sends one access unit, one packet per payload.
@@ -86,8 +86,8 @@ impl Publisher {
 
     /// Frames that reached the sink since the last call. Panics if the session has closed.
     fn frames(&self) -> usize {
-        let heard: Result<Vec<_>, _> = self.heard.try_iter().collect();
-        heard.expect("the session goes on").len()
+        let received: Result<Vec<_>, _> = self.received.try_iter().collect();
+        received.expect("the session is still open").len()
     }
 }
 
@@ -96,7 +96,7 @@ const SETS: &[u8] = &[0x78, 0, 4, 0x67, 0x42, 0xe0, 0x1f, 0, 2, 0x68, 0xce];
 const IDR: &[u8] = &[0x65, 0x80, 1];
 
 #[tokio::test]
-async fn a_frame_that_cannot_be_put_together_costs_itself_and_not_the_session() {
+async fn a_malformed_frame_does_not_end_the_session() {
     let server = sfu(|_| {});
     for (n, unit) in [
         // A NAL unit of a reserved type.
@@ -110,9 +110,9 @@ async fn a_frame_that_cannot_be_put_together_costs_itself_and_not_the_session() 
         publisher.keyframe().await;
         publisher.unit(unit).await;
         let mut after = 0;
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         while after < 3 {
-            assert!(Instant::now() < end, "nothing comes after case {n}");
+            assert!(Instant::now() < end, "no frames after case {n}");
             publisher.keyframe().await;
             publisher.client.step(Duration::from_millis(5)).await;
             after += publisher.frames();
@@ -121,7 +121,7 @@ async fn a_frame_that_cannot_be_put_together_costs_itself_and_not_the_session() 
 }
 
 /// An attacker's session, with its first ICE check and that check's destination.
-async fn stranger(server: &Sfu) -> (Rtc, Vec<u8>, SocketAddr) {
+async fn attacker_session(server: &Sfu) -> (Rtc, Vec<u8>, SocketAddr) {
     let mut rtc = RtcConfig::new().build(Instant::now());
     rtc.add_local_candidate(Candidate::host("127.0.0.1:9".parse().unwrap(), "udp").unwrap());
     let mut api = rtc.sdp_api();
@@ -132,9 +132,9 @@ async fn stranger(server: &Sfu) -> (Rtc, Vec<u8>, SocketAddr) {
         server.publish(&offer.to_sdp_string(), session(99), &stream(), sink).await.unwrap();
     let answer = SdpAnswer::from_sdp_string(&answer.sdp).unwrap();
     rtc.sdp_api().accept_answer(pending, answer).unwrap();
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     loop {
-        assert!(Instant::now() < end, "no check is made");
+        assert!(Instant::now() < end, "no ICE check was sent");
         rtc.handle_input(Input::Timeout(Instant::now())).unwrap();
         match rtc.poll_output().unwrap() {
             Output::Transmit(check) => return (rtc, check.contents.to_vec(), check.destination),
@@ -149,53 +149,53 @@ async fn a_check_with_a_forged_address_does_not_take_the_address_from_its_sessio
     let server = sfu(|_| {});
     let mut publisher = Publisher::start(&server, 1).await;
     publisher.keyframe().await;
-    let (_session, check, to) = stranger(&server).await;
-    let mut came = 0;
+    let (_session, check, to) = attacker_session(&server).await;
+    let mut arrived = 0;
     for _ in 0..20 {
         publisher.client.forge(&check, to).await;
         publisher.keyframe().await;
-        came += publisher.frames();
+        arrived += publisher.frames();
     }
-    let end = Instant::now() + PATIENCE;
-    while came < 21 {
-        assert!(Instant::now() < end, "{came} of 21 frames came");
+    let end = Instant::now() + TIMEOUT;
+    while arrived < 21 {
+        assert!(Instant::now() < end, "{arrived} of 21 frames arrived");
         publisher.client.step(Duration::from_millis(5)).await;
-        came += publisher.frames();
+        arrived += publisher.frames();
     }
 }
 
 #[tokio::test]
-async fn an_address_taken_before_media_came_goes_back_to_its_session() {
+async fn an_address_taken_before_media_arrived_returns_to_its_session() {
     let server = sfu(|_| {});
     let mut publisher = Publisher::start(&server, 1).await;
-    let (_session, check, to) = stranger(&server).await;
+    let (_session, check, to) = attacker_session(&server).await;
     publisher.client.forge(&check, to).await;
-    let end = Instant::now() + PATIENCE;
-    let mut came = 0;
-    while came < 10 {
-        assert!(Instant::now() < end, "{came} frames came");
+    let end = Instant::now() + TIMEOUT;
+    let mut arrived = 0;
+    while arrived < 10 {
+        assert!(Instant::now() < end, "{arrived} frames arrived");
         publisher.keyframe().await;
         publisher.client.step(Duration::from_millis(20)).await;
-        came += publisher.frames();
+        arrived += publisher.frames();
     }
 }
 
 #[tokio::test]
-async fn a_dual_stack_socket_answers_from_the_address_that_was_asked() {
+async fn a_dual_stack_socket_answers_from_the_address_that_was_contacted() {
     let server = sfu(|config| {
         config.listen = "[::]:0".parse().unwrap();
         config.public_addresses = vec!["127.0.0.2".parse().unwrap()];
     });
     let mut publisher = Publisher::start(&server, 1).await;
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while publisher.frames() == 0 {
-        assert!(Instant::now() < end, "nothing came");
+        assert!(Instant::now() < end, "nothing arrived");
         publisher.keyframe().await;
     }
 }
 
 #[tokio::test]
-async fn an_offer_of_profiles_that_nobody_takes_is_not_acceptable() {
+async fn an_offer_of_unsupported_profiles_is_not_acceptable() {
     let server = sfu(|_| {});
     let mut client = Client::new(RtcConfig::new()).await;
     let (_, offer, _) = client.offer(&[(MediaKind::Video, Direction::SendOnly)]);

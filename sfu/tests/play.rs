@@ -12,8 +12,8 @@ mod source;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use client::viewer::{FRAME, RECEIVE, broadcast, join, media, pass};
-use client::{Client, PATIENCE, session, sfu, stream, without_rtx};
+use client::viewer::{FRAME, RECEIVE, broadcast, join, media, run_for};
+use client::{Client, TIMEOUT, session, sfu, stream, without_rtx};
 use headwater_sfu::{CloseReason, PlayTracks, Sfu, SfuError};
 use source::{Source, aac, av1, h264, opus, vp8, vp9, wall_now};
 use str0m::media::{Direction, KeyframeRequestKind, MediaData, MediaKind};
@@ -41,13 +41,13 @@ async fn every_codec_is_played_from_the_newest_keyframe_and_then_live() {
         for i in 0..40 {
             expected.push(video.write(i == 20));
             audio.write(i == 20);
-            pass(&mut client, FRAME).await;
+            run_for(&mut client, FRAME).await;
             got.extend(media(&mut client));
         }
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         let videos = |got: &[MediaData]| got.iter().filter(|d| d.mid == mids[0]).count();
         while videos(&got) < expected.len() && Instant::now() < end {
-            pass(&mut client, FRAME).await;
+            run_for(&mut client, FRAME).await;
             got.extend(media(&mut client));
         }
         let (video_got, audio_got): (Vec<_>, Vec<_>) =
@@ -58,7 +58,7 @@ async fn every_codec_is_played_from_the_newest_keyframe_and_then_live() {
             assert!(data.contiguous, "codec {n} frame {i}");
         }
         assert!(video_got[0].is_keyframe(), "codec {n}");
-        assert!(audio_got.len() >= 38, "{} packets of sound", audio_got.len());
+        assert!(audio_got.len() >= 38, "{} audio packets", audio_got.len());
         // Backlog timestamps are compressed; live frames keep their spacing.
         let times: Vec<u64> = video_got.iter().map(|d| d.time.numer()).collect();
         assert!(times[20] - times[0] <= 20 * 91, "{times:?}");
@@ -67,10 +67,10 @@ async fn every_codec_is_played_from_the_newest_keyframe_and_then_live() {
         }
         video.writer.finish();
         audio.writer.finish();
-        let reason = tokio::time::timeout(PATIENCE, async {
+        let reason = tokio::time::timeout(TIMEOUT, async {
             let mut closed = answer.closed;
             loop {
-                pass(&mut client, FRAME).await;
+                run_for(&mut client, FRAME).await;
                 if let Ok(reason) = closed.try_recv() {
                     break reason;
                 }
@@ -79,21 +79,23 @@ async fn every_codec_is_played_from_the_newest_keyframe_and_then_live() {
         .await
         .unwrap();
         assert_eq!(reason, CloseReason::Ended);
-        client.run_until("goodbye", |c| c.events.iter().any(|e| matches!(e, Event::Closed))).await;
+        client
+            .run_until("the close event", |c| c.events.iter().any(|e| matches!(e, Event::Closed)))
+            .await;
     }
 }
 
 #[tokio::test]
-async fn dropped_packets_are_sent_again() {
-    Box::pin(dropped_packets_come(RtcConfig::new())).await;
+async fn dropped_packets_are_retransmitted() {
+    Box::pin(dropped_packets_are_recovered(RtcConfig::new())).await;
 }
 
 #[tokio::test]
-async fn dropped_packets_are_sent_again_to_a_viewer_without_rtx() {
-    Box::pin(dropped_packets_come(without_rtx())).await;
+async fn dropped_packets_are_retransmitted_to_a_viewer_without_rtx() {
+    Box::pin(dropped_packets_are_recovered(without_rtx())).await;
 }
 
-async fn dropped_packets_come(config: RtcConfig) {
+async fn dropped_packets_are_recovered(config: RtcConfig) {
     let server = sfu(|_| {});
     let broadcast = broadcast();
     let mut video = Source::new(&broadcast, "video", h264(0));
@@ -108,7 +110,7 @@ async fn dropped_packets_come(config: RtcConfig) {
     client.rtc.direct_api().stream_rx_by_mid(mids[0], None).unwrap().suppress_nack(false);
     client.drop_every = 13;
     let (mut got, mut written) = (Vec::new(), 1);
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while got.len() < 151 && Instant::now() < end {
         // str0m gives up on a packet after 100 newer ones, so throttle for busy machines.
         if written < got.len() + 10 {
@@ -118,16 +120,20 @@ async fn dropped_packets_come(config: RtcConfig) {
         if written > 151 {
             client.drop_every = 0;
         }
-        pass(&mut client, FRAME).await;
+        run_for(&mut client, FRAME).await;
         got.extend(media(&mut client));
     }
     assert!(client.dropped > 50, "{} dropped", client.dropped);
-    let torn = got.iter().filter(|frame| !frame.contiguous).count();
-    assert!(got.len() >= 151 && torn == 0, "{} frames came, {torn} of them after a gap", got.len());
-    let end = Instant::now() + PATIENCE;
+    let gaps = got.iter().filter(|frame| !frame.contiguous).count();
+    assert!(
+        got.len() >= 151 && gaps == 0,
+        "{} frames arrived, {gaps} of them after a gap",
+        got.len()
+    );
+    let end = Instant::now() + TIMEOUT;
     while server.session(session(1)).unwrap().nacks == 0 {
         assert!(Instant::now() < end, "no NACK was counted");
-        pass(&mut client, FRAME).await;
+        run_for(&mut client, FRAME).await;
     }
 }
 
@@ -140,15 +146,15 @@ async fn a_viewers_keyframe_request_reaches_the_track() {
     let (mut client, mids, _) =
         join(&server, 1, &RECEIVE[..1], Some(video.track()), None, RtcConfig::new()).await;
     client.run_until("a frame", |c| !media(c).is_empty()).await;
-    let mut wishes = video.track().keyframe_wishes();
-    wishes.mark_unchanged();
+    let mut requests = video.track().keyframe_wishes();
+    requests.mark_unchanged();
     let mut writer = client.rtc.writer(mids[0]).unwrap();
     writer.request_keyframe(None, KeyframeRequestKind::Pli).unwrap();
-    client.run_until("the wish", |_| wishes.has_changed().unwrap()).await;
+    client.run_until("the keyframe request", |_| requests.has_changed().unwrap()).await;
 }
 
 #[tokio::test]
-async fn a_viewer_that_asks_in_vain_is_given_the_last_keyframe_again() {
+async fn a_viewer_with_unanswered_keyframe_requests_gets_a_replay() {
     let server = sfu(|_| {});
     let broadcast = broadcast();
     let mut video = Source::new(&broadcast, "video", vp8());
@@ -164,11 +170,11 @@ async fn a_viewer_that_asks_in_vain_is_given_the_last_keyframe_again() {
         writer.request_keyframe(None, KeyframeRequestKind::Pli).unwrap();
         for _ in 0..10 {
             video.write(false);
-            pass(&mut client, FRAME).await;
+            run_for(&mut client, FRAME).await;
             got.extend(media(&mut client));
         }
     }
-    assert!(got.iter().all(|frame| frame.contiguous), "nothing is torn");
+    assert!(got.iter().all(|frame| frame.contiguous), "no frame is lost");
     let times: Vec<_> = got.iter().map(|frame| frame.time.numer()).collect();
     assert!(times.is_sorted_by(|one, next| one < next), "{times:?}");
 }
@@ -179,24 +185,24 @@ async fn what_cannot_be_served_is_answered_inactive_with_a_remedy() {
     let broadcast = broadcast();
     let mut plain = Source::new(&broadcast, "video", h264(0));
     let mut reordered = Source::new(&broadcast, "b-frames", h264(2));
-    let mut sound = Source::new(&broadcast, "audio", opus());
+    let mut audio = Source::new(&broadcast, "audio", opus());
     let mut aac = Source::new(&broadcast, "audio-aac", aac());
-    for source in [&mut plain, &mut reordered, &mut sound, &mut aac] {
+    for source in [&mut plain, &mut reordered, &mut audio, &mut aac] {
         source.write(true);
     }
-    let (plain, reordered, sound, aac) =
-        (plain.track(), reordered.track(), sound.track(), aac.track());
+    let (plain, reordered, audio, aac) =
+        (plain.track(), reordered.track(), audio.track(), aac.track());
     let three =
         [RECEIVE[1], RECEIVE[0], RECEIVE[0], (MediaKind::Audio, Direction::SendOnly), RECEIVE[1]];
     let only_vp8 = || RtcConfig::new().clear_codecs().enable_vp8(true).enable_opus(true, false);
     let cases = [
-        (&RECEIVE[..], Some(&plain), Some(&sound), RtcConfig::new(), "ss", ""),
-        (&three[..], Some(&plain), Some(&sound), RtcConfig::new(), "ssiii", ""),
-        (&RECEIVE[..], Some(&reordered), Some(&sound), RtcConfig::new(), "is", "B-frames"),
+        (&RECEIVE[..], Some(&plain), Some(&audio), RtcConfig::new(), "ss", ""),
+        (&three[..], Some(&plain), Some(&audio), RtcConfig::new(), "ssiii", ""),
+        (&RECEIVE[..], Some(&reordered), Some(&audio), RtcConfig::new(), "is", "B-frames"),
         (&RECEIVE[..], Some(&plain), Some(&aac), RtcConfig::new(), "si", "AAC"),
-        (&RECEIVE[..], Some(&plain), Some(&sound), only_vp8(), "is", "h264"),
+        (&RECEIVE[..], Some(&plain), Some(&audio), only_vp8(), "is", "h264"),
         (&RECEIVE[..], Some(&plain), None, RtcConfig::new(), "si", "no audio"),
-        (&RECEIVE[1..], Some(&plain), Some(&sound), RtcConfig::new(), "s", ""),
+        (&RECEIVE[1..], Some(&plain), Some(&audio), RtcConfig::new(), "s", ""),
     ];
     for (n, (lines, video, audio, config, directions, warning)) in cases.into_iter().enumerate() {
         let (_client, _, answer) =
@@ -220,13 +226,13 @@ async fn what_cannot_be_served_is_answered_inactive_with_a_remedy() {
     }
     let mut client = Client::new(RtcConfig::new()).await;
     let (_, offer, _) = client.offer(&RECEIVE[..1]);
-    let tracks = PlayTracks { video: Some(reordered), audio: Some(sound) };
+    let tracks = PlayTracks { video: Some(reordered), audio: Some(audio) };
     let none = server.play(&offer.to_sdp_string(), session(99), &stream(), tracks).await;
     assert!(matches!(none, Err(SfuError::NotAcceptable(why)) if why.contains("B-frames")));
 }
 
 #[tokio::test]
-async fn a_returning_publisher_goes_on_without_a_step_back() {
+async fn timestamps_keep_increasing_when_a_publisher_reconnects() {
     let server = sfu(|_| {});
     let broadcast = broadcast();
     let mut video = Source::new(&broadcast, "video", vp8());
@@ -237,14 +243,14 @@ async fn a_returning_publisher_goes_on_without_a_step_back() {
     for i in 0..60 {
         if i == 30 {
             // The new publisher's clock has a different origin.
-            pass(&mut client, 10 * FRAME).await;
+            run_for(&mut client, 10 * FRAME).await;
             video.discontinuity += 1;
             video.frames = 1_000_000;
             video.zero = wall_now() - 1_000_000 * 20_000;
             video.version += 1;
         }
         video.write(i == 30);
-        pass(&mut client, FRAME).await;
+        run_for(&mut client, FRAME).await;
         got.extend(media(&mut client));
     }
     client
@@ -283,16 +289,16 @@ async fn a_codec_that_was_not_negotiated_ends_the_session_with_a_reason() {
 }
 
 #[tokio::test]
-async fn sound_that_goes_on_as_aac_has_the_viewer_connect_again() {
+async fn audio_that_changes_to_aac_makes_the_viewer_reconnect() {
     let server = sfu(|_| {});
     let broadcast = broadcast();
     let mut video = Source::new(&broadcast, "video", vp8());
     let mut audio = Source::new(&broadcast, "audio", opus());
     video.write(true);
     audio.write(true);
-    let (picture, sound) = (Some(video.track()), Some(audio.track()));
+    let (video_track, audio_track) = (Some(video.track()), Some(audio.track()));
     let (mut client, _, mut answer) =
-        join(&server, 1, &RECEIVE, picture, sound, RtcConfig::new()).await;
+        join(&server, 1, &RECEIVE, video_track, audio_track, RtcConfig::new()).await;
     client.run_until("a frame", |c| !media(c).is_empty()).await;
     audio.codec = aac();
     audio.version += 1;
@@ -309,7 +315,7 @@ async fn sound_that_goes_on_as_aac_has_the_viewer_connect_again() {
 }
 
 #[tokio::test]
-async fn picture_and_sound_share_a_clock_in_sender_reports() {
+async fn video_and_audio_share_a_clock_in_sender_reports() {
     let server = sfu(|_| {});
     let broadcast = broadcast();
     let mut video = Source::new(&broadcast, "video", vp8());
@@ -320,13 +326,13 @@ async fn picture_and_sound_share_a_clock_in_sender_reports() {
         join(&server, 1, &RECEIVE, Some(video.track()), Some(audio.track()), RtcConfig::new())
             .await;
     let mut newest = [None, None];
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while newest.iter().any(Option::is_none) {
         assert!(Instant::now() < end, "no sender reports");
         let key = video.frames.is_multiple_of(50);
         video.write(key);
         audio.write(key);
-        pass(&mut client, FRAME).await;
+        run_for(&mut client, FRAME).await;
         for data in media(&mut client) {
             let Some(info) = data.last_sender_info else { continue };
             let at = usize::from(data.mid == mids[1]);
@@ -339,7 +345,7 @@ async fn picture_and_sound_share_a_clock_in_sender_reports() {
     }
     let (v, a) = (newest[0].unwrap(), newest[1].unwrap());
     assert!((v - a).abs() < 30_000.0, "{} ms apart", (v - a) / 1e3);
-    assert!(v.abs() < 100_000.0, "{} ms from the truth", v / 1e3);
+    assert!(v.abs() < 100_000.0, "{} ms from the actual capture time", v / 1e3);
 }
 
 #[tokio::test]
@@ -357,7 +363,7 @@ async fn a_viewer_over_tcp_gets_every_frame() {
     let mut got = 0;
     for _ in 0..50 {
         video.write(false);
-        pass(&mut client, FRAME).await;
+        run_for(&mut client, FRAME).await;
         got += media(&mut client).len();
     }
     client
@@ -384,33 +390,36 @@ async fn a_viewer_whose_port_changes_is_followed_there() {
     let (_server, mut video, mut client) = watching().await;
     client.rebind().await;
     // The SFU follows the RTCP; ICE alone would keep the old address for 15 s.
-    let end = Instant::now() + PATIENCE / 2;
+    let end = Instant::now() + TIMEOUT / 2;
     let mut newest = None;
     // What was sent to the old port is lost, so a keyframe is needed.
     while newest.is_none() {
-        assert!(Instant::now() < end, "nothing came to the new port");
+        assert!(Instant::now() < end, "nothing arrived at the new port");
         let key = video.frames.is_multiple_of(10);
         video.write(key);
-        pass(&mut client, FRAME).await;
+        run_for(&mut client, FRAME).await;
         newest = media(&mut client).pop();
     }
 }
 
 #[tokio::test]
-async fn media_goes_to_no_address_that_does_not_answer() {
+async fn no_media_is_sent_to_an_address_without_consent() {
     let (_server, mut video, mut client) = watching().await;
     let victim = Arc::new(tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap());
-    client.elsewhere = Some(Arc::clone(&victim));
-    let (mut got, mut asked, mut datagram) = (0, false, [0; 2_048]);
-    let end = Instant::now() + PATIENCE;
-    while !asked || got < 50 {
-        assert!(Instant::now() < end, "{got} frames where it was, asked: {asked}");
+    client.spoofed_source = Some(Arc::clone(&victim));
+    let (mut got, mut requested, mut datagram) = (0, false, [0; 2_048]);
+    let end = Instant::now() + TIMEOUT;
+    while !requested || got < 50 {
+        assert!(
+            Instant::now() < end,
+            "{got} frames at the old address, consent check seen: {requested}"
+        );
         video.write(video.frames.is_multiple_of(10));
-        pass(&mut client, FRAME).await;
+        run_for(&mut client, FRAME).await;
         got += media(&mut client).len();
         while let Ok((length, _)) = victim.try_recv_from(&mut datagram) {
-            assert!(datagram[0] < 4 && length < 200, "media went there");
-            asked |= datagram[..2] == [0, 1];
+            assert!(datagram[0] < 4 && length < 200, "media was sent to the spoofed address");
+            requested |= datagram[..2] == [0, 1];
         }
     }
 }
@@ -422,28 +431,28 @@ async fn tcp_connections_without_a_session_are_closed() {
     for frame in [&b"\x00\x05hello"[..], b"\xff\xff", b"GET / HTTP/1.1\r\n\r\n", b"", b"\x00"] {
         let mut stream = tokio::net::TcpStream::connect(server.addresses()[0]).await.unwrap();
         stream.write_all(frame).await.unwrap();
-        let closed = tokio::time::timeout(PATIENCE, stream.read(&mut [0; 10])).await.unwrap();
+        let closed = tokio::time::timeout(TIMEOUT, stream.read(&mut [0; 10])).await.unwrap();
         assert!(matches!(closed, Ok(0) | Err(_)), "{frame:?}");
     }
 }
 
 #[tokio::test]
-async fn a_backlog_that_is_too_long_is_left_out_and_a_keyframe_asked_for() {
+async fn a_backlog_that_is_too_long_is_skipped_and_a_keyframe_requested() {
     let server = sfu(|c| c.viewer_queue_frames = 20);
     let broadcast = broadcast();
     let mut video = Source::new(&broadcast, "video", vp8());
-    let mut wishes = video.track().keyframe_wishes();
+    let mut requests = video.track().keyframe_wishes();
     video.write(true);
     for _ in 0..30 {
         video.write(false);
     }
-    wishes.mark_unchanged();
+    requests.mark_unchanged();
     let (mut client, _, _) =
         join(&server, 1, &RECEIVE[..1], Some(video.track()), None, RtcConfig::new()).await;
-    client.run_until("the wish", |_| wishes.has_changed().unwrap()).await;
+    client.run_until("the keyframe request", |_| requests.has_changed().unwrap()).await;
     for _ in 0..5 {
         video.write(false);
-        pass(&mut client, FRAME).await;
+        run_for(&mut client, FRAME).await;
     }
     assert!(media(&mut client).is_empty());
     let expected = video.write(true);
@@ -458,14 +467,14 @@ async fn a_backlog_that_is_too_long_is_left_out_and_a_keyframe_asked_for() {
 }
 
 #[tokio::test]
-async fn a_silent_peer_is_let_go() {
+async fn a_silent_peer_times_out() {
     let server = sfu(|c| c.idle_timeout = Duration::from_millis(500));
     let broadcast = broadcast();
     let mut video = Source::new(&broadcast, "video", vp8());
     video.write(true);
     let (_client, _, answer) =
         join(&server, 1, &RECEIVE[..1], Some(video.track()), None, RtcConfig::new()).await;
-    let reason = tokio::time::timeout(PATIENCE, answer.closed).await.unwrap().unwrap();
+    let reason = tokio::time::timeout(TIMEOUT, answer.closed).await.unwrap().unwrap();
     assert_eq!(reason, CloseReason::IdleTimeout);
     assert!(server.stats().is_empty());
 }
@@ -486,7 +495,7 @@ async fn viewers_of_several_workers_see_the_same_stream() {
     for i in 0..40 {
         expected.push(video.write(i == 20));
         for (client, got) in &mut clients {
-            pass(client, Duration::from_millis(3)).await;
+            run_for(client, Duration::from_millis(3)).await;
             got.extend(media(client));
         }
     }

@@ -11,7 +11,7 @@ mod client;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 
-use client::{Client, PATIENCE, session, sfu, stream, without_rtx};
+use client::{Client, TIMEOUT, session, sfu, stream, without_rtx};
 use headwater_media::MediaKind as Kind;
 use headwater_sfu::{
     CloseReason, IncomingCodec, IncomingFrame, PatchOutcome, PublisherSink, SfuError, SinkClosed,
@@ -21,41 +21,41 @@ use str0m::media::{Direction, Frequency, MediaKind, MediaTime};
 use str0m::rtp::{RawPacket, rtcp::Rtcp};
 use str0m::{Event, Rtc, RtcConfig};
 
-enum Heard {
+enum SinkEvent {
     Frame(IncomingFrame),
     Connected,
     Closed(CloseReason),
 }
 
-struct Sink(Sender<Heard>);
+struct Sink(Sender<SinkEvent>);
 
 impl PublisherSink for Sink {
     fn frame(&mut self, frame: IncomingFrame) -> Result<(), SinkClosed> {
-        self.0.send(Heard::Frame(frame)).map_err(|_| SinkClosed)
+        self.0.send(SinkEvent::Frame(frame)).map_err(|_| SinkClosed)
     }
     fn wants_keyframe(&mut self, _: Instant) -> bool {
         false
     }
     fn connected(&mut self) {
-        self.0.send(Heard::Connected).unwrap();
+        self.0.send(SinkEvent::Connected).unwrap();
     }
     fn closed(&mut self, reason: CloseReason) {
-        let _ = self.0.send(Heard::Closed(reason));
+        let _ = self.0.send(SinkEvent::Closed(reason));
     }
 }
 
-fn sink() -> (Box<Sink>, Receiver<Heard>) {
+fn sink() -> (Box<Sink>, Receiver<SinkEvent>) {
     let (sender, receiver) = channel();
     (Box::new(Sink(sender)), receiver)
 }
 
-fn frames(heard: &Receiver<Heard>) -> Vec<IncomingFrame> {
-    let frame = |heard| match heard {
-        Heard::Frame(frame) => Some(frame),
-        Heard::Connected => None,
-        Heard::Closed(reason) => panic!("closed: {reason}"),
+fn frames(received: &Receiver<SinkEvent>) -> Vec<IncomingFrame> {
+    let frame = |received| match received {
+        SinkEvent::Frame(frame) => Some(frame),
+        SinkEvent::Connected => None,
+        SinkEvent::Closed(reason) => panic!("closed: {reason}"),
     };
-    heard.try_iter().filter_map(frame).collect()
+    received.try_iter().filter_map(frame).collect()
 }
 
 const AV: [(MediaKind, Direction); 2] =
@@ -79,7 +79,7 @@ fn encoded(codec: Codec, n: u8, key: bool, size: usize) -> Vec<u8> {
 
 struct Publishing {
     client: Client,
-    heard: Receiver<Heard>,
+    received: Receiver<SinkEvent>,
     mids: Vec<str0m::media::Mid>,
     sent: u32,
     started: Instant,
@@ -99,13 +99,13 @@ impl Publishing {
     ) -> Self {
         let mut client = Client::new(config).await;
         let (mids, offer, pending) = client.offer(&AV);
-        let (sink, heard) = sink();
+        let (sink, received) = sink();
         let offer = change(&offer.to_sdp_string());
         let answer = server.publish(&offer, session(n), &stream(), sink).await.unwrap();
         assert!(answer.sdp.contains("a=ice-lite") && answer.sdp.contains("a=recvonly"));
         client.answer(pending, &answer.sdp);
         client.run_until("connected", |c| c.rtc.is_connected()).await;
-        Self { client, heard, mids, sent: 0, started: Instant::now() }
+        Self { client, received, mids, sent: 0, started: Instant::now() }
     }
 
     fn write(rtc: &mut Rtc, mid: str0m::media::Mid, codec: Codec, time: MediaTime, data: Vec<u8>) {
@@ -132,8 +132,9 @@ impl Publishing {
     }
 
     fn keyframe_requests(&mut self) -> usize {
-        let asked = self.client.events.iter().filter(|e| matches!(e, Event::KeyframeRequest(_)));
-        let count = asked.count();
+        let requested =
+            self.client.events.iter().filter(|e| matches!(e, Event::KeyframeRequest(_)));
+        let count = requested.count();
         self.client.events.clear();
         count
     }
@@ -150,10 +151,10 @@ async fn h264_vp8_and_opus_frames_arrive_whole_and_on_one_timeline() {
             publishing.tick(codec, i % 10 == 0, if i % 10 == 0 { 20_000 } else { 3_000 }).await;
         }
         let mut got = Vec::new();
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         while got.len() < 60 && Instant::now() < end {
             publishing.client.step(Duration::from_millis(5)).await;
-            got.extend(frames(&publishing.heard));
+            got.extend(frames(&publishing.received));
         }
         let (video, audio): (Vec<_>, Vec<_>) =
             got.into_iter().partition(|f| f.track.kind == Kind::Video);
@@ -168,18 +169,18 @@ async fn h264_vp8_and_opus_frames_arrive_whole_and_on_one_timeline() {
         assert_eq!(audio[0].codec, IncomingCodec::Opus { channels: 2 });
         for (v, a) in video.iter().zip(&audio) {
             let apart = v.capture.micros_since(a.capture);
-            assert!(apart.abs() < 20_000, "{apart} µs between picture and sound");
+            assert!(apart.abs() < 20_000, "{apart} µs between video and audio");
         }
         let step = video[29].time.since(video[0].time).ticks();
         assert_eq!(step, 29 * 1_800);
         let stats = server.session(session(n)).unwrap();
         assert!(stats.connected && stats.frames == 60 && stats.keyframes == 3, "{stats:?}");
     }
-    assert!(server.shutdown(PATIENCE).await);
+    assert!(server.shutdown(TIMEOUT).await);
 }
 
 #[tokio::test]
-async fn a_publisher_that_names_its_packets_by_payload_type_alone_is_heard() {
+async fn a_publisher_without_ssrc_and_mid_is_demultiplexed_by_payload_type() {
     let server = sfu(|_| {});
     let config = RtcConfig::new().clear_extension_map();
     let without_ssrc = |offer: &str| {
@@ -191,7 +192,7 @@ async fn a_publisher_that_names_its_packets_by_payload_type_alone_is_heard() {
     for n in 0..20 {
         publishing.client.lose_every = if n > 2 { 9 } else { 0 };
         publishing.tick(Codec::H264, n == 0, 4_000).await;
-        got.extend(frames(&publishing.heard));
+        got.extend(frames(&publishing.received));
     }
     let of = |kind| got.iter().filter(|frame| frame.track.kind == kind).count();
     assert!(of(Kind::Video) > 10 && of(Kind::Audio) > 10, "{} frames", got.len());
@@ -202,15 +203,16 @@ async fn a_publisher_that_names_its_packets_by_payload_type_alone_is_heard() {
 async fn a_publisher_is_asked_for_a_keyframe_at_the_interval() {
     let server = sfu(|c| c.keyframe_interval = Duration::from_millis(300));
     let mut publishing = Publishing::start(&server, RtcConfig::new(), 1).await;
-    let (mut asked, mut key) = (Vec::new(), true);
-    while asked.len() < 8 {
+    let (mut requested, mut key) = (Vec::new(), true);
+    while requested.len() < 8 {
         publishing.tick(Codec::Vp8, key, 500).await;
         key = publishing.keyframe_requests() > 0;
-        asked.extend(key.then(Instant::now));
+        requested.extend(key.then(Instant::now));
     }
-    let mut pauses: Vec<_> = asked.windows(2).map(|pair| (pair[1] - pair[0]).as_millis()).collect();
+    let mut pauses: Vec<_> =
+        requested.windows(2).map(|pair| (pair[1] - pair[0]).as_millis()).collect();
     pauses.sort_unstable();
-    assert!((200..450).contains(&pauses[pauses.len() / 2]), "asked after {pauses:?} ms");
+    assert!((200..450).contains(&pauses[pauses.len() / 2]), "requested after {pauses:?} ms");
 }
 
 #[tokio::test]
@@ -218,10 +220,10 @@ async fn a_publisher_whose_port_changes_is_followed_there() {
     let server = sfu(|c| c.keyframe_interval = Duration::from_millis(300));
     let mut publishing = Publishing::start(&server, RtcConfig::new(), 1).await;
     // ICE alone would keep the old address for 15 s.
-    for (whither, patience) in [("where it was", PATIENCE), ("to the new port", PATIENCE / 2)] {
-        let end = Instant::now() + patience;
+    for (target, timeout) in [("at the old port", TIMEOUT), ("at the new port", TIMEOUT / 2)] {
+        let end = Instant::now() + timeout;
         while publishing.keyframe_requests() == 0 {
-            assert!(Instant::now() < end, "nothing was told {whither}");
+            assert!(Instant::now() < end, "no keyframe request arrived {target}");
             publishing.tick(Codec::Vp8, publishing.sent == 0, 500).await;
         }
         publishing.client.rebind().await;
@@ -229,7 +231,7 @@ async fn a_publisher_whose_port_changes_is_followed_there() {
 }
 
 #[tokio::test]
-async fn lost_packets_are_asked_for_again_and_arrive() {
+async fn lost_packets_are_recovered_by_nack() {
     let server = sfu(|_| {});
     let mut publishing = Publishing::start(&server, RtcConfig::new(), 1).await;
     for i in 0..100 {
@@ -238,27 +240,27 @@ async fn lost_packets_are_asked_for_again_and_arrive() {
     }
     publishing.client.lose_every = 0;
     let mut got = 0;
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while got < 95 && Instant::now() < end {
         publishing.client.step(Duration::from_millis(5)).await;
-        got += frames(&publishing.heard).iter().filter(|f| f.track.kind == Kind::Video).count();
+        got += frames(&publishing.received).iter().filter(|f| f.track.kind == Kind::Video).count();
     }
     assert!(publishing.client.lost > 20, "{} packets lost", publishing.client.lost);
-    assert!(got >= 95, "{got} of 100 frames came");
+    assert!(got >= 95, "{got} of 100 frames arrived");
 }
 
 #[tokio::test]
-async fn a_publisher_without_rtx_is_asked_for_lost_packets_too() {
+async fn a_publisher_without_rtx_gets_nacks_too() {
     let server = sfu(|_| {});
     let config = without_rtx().enable_raw_packets(true);
     let mut publishing = Publishing::start(&server, config, 1).await;
-    let mut asked = Vec::new();
-    let end = Instant::now() + PATIENCE;
-    while asked.is_empty() {
+    let mut requested = Vec::new();
+    let end = Instant::now() + TIMEOUT;
+    while requested.is_empty() {
         assert!(Instant::now() < end, "{} packets lost", publishing.client.lost);
         publishing.client.lose_every = 9;
         publishing.tick(Codec::H264, publishing.sent == 0, 8_000).await;
-        asked.extend(publishing.client.events.drain(..).filter(|event| {
+        requested.extend(publishing.client.events.drain(..).filter(|event| {
             let Event::RawPacket(packet) = event else { return false };
             matches!(&**packet, RawPacket::RtcpRx(Rtcp::Nack(_)))
         }));
@@ -270,7 +272,7 @@ async fn ice_restarts_by_patch_and_a_stale_tag_is_refused() {
     let server = sfu(|_| {});
     let mut client = Client::new(RtcConfig::new()).await;
     let (_, offer, pending) = client.offer(&AV);
-    let (sink, heard) = sink();
+    let (sink, received) = sink();
     let offer = offer.to_sdp_string();
     let answer = server.publish(&offer, session(1), &stream(), sink).await.unwrap();
     client.answer(pending, &answer.sdp);
@@ -311,13 +313,13 @@ async fn ice_restarts_by_patch_and_a_stale_tag_is_refused() {
     client.answer(pending, &renewed);
     client.events.clear();
     client
-        .run_until("ICE is up again", |c| {
+        .run_until("ICE to reconnect", |c| {
             c.events.iter().any(
                 |e| matches!(e, Event::IceConnectionStateChange(state) if state.is_connected()),
             )
         })
         .await;
-    assert!(heard.try_iter().all(|heard| !matches!(heard, Heard::Closed(_))));
+    assert!(received.try_iter().all(|received| !matches!(received, SinkEvent::Closed(_))));
     assert!(server.session(session(1)).unwrap().connected);
 }
 
@@ -330,17 +332,17 @@ async fn a_session_that_never_connects_times_out_and_counts_against_the_limit() 
     let mut client = Client::new(RtcConfig::new()).await;
     let (_, offer, _) = client.offer(&AV);
     let offer = offer.to_sdp_string();
-    let (first, heard) = sink();
+    let (first, received) = sink();
     let answer = server.publish(&offer, session(1), &stream(), first).await.unwrap();
     let same = server.publish(&offer, session(1), &stream(), sink().0).await;
     assert!(matches!(same, Err(SfuError::SessionExists)));
     server.publish(&offer, session(2), &stream(), sink().0).await.unwrap();
     let third = server.publish(&offer, session(3), &stream(), sink().0).await;
     assert!(matches!(third, Err(SfuError::LimitReached { limit: 2, .. })));
-    let reason = tokio::time::timeout(PATIENCE, answer.closed).await.unwrap().unwrap();
+    let reason = tokio::time::timeout(TIMEOUT, answer.closed).await.unwrap().unwrap();
     assert_eq!(reason, CloseReason::HandshakeTimeout);
-    assert!(matches!(heard.try_recv(), Ok(Heard::Closed(CloseReason::HandshakeTimeout))));
-    let end = Instant::now() + PATIENCE;
+    assert!(matches!(received.try_recv(), Ok(SinkEvent::Closed(CloseReason::HandshakeTimeout))));
+    let end = Instant::now() + TIMEOUT;
     while !server.stats().is_empty() {
         assert!(Instant::now() < end);
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -349,17 +351,17 @@ async fn a_session_that_never_connects_times_out_and_counts_against_the_limit() 
 }
 
 #[tokio::test]
-async fn whoever_posts_offers_and_never_connects_keeps_nobody_out() {
+async fn the_oldest_half_open_session_is_evicted_at_the_limit() {
     let server = sfu(|c| c.half_open_max = 2);
     let mut client = Client::new(RtcConfig::new()).await;
     let (_, offer, _) = client.offer(&AV);
     let offer = offer.to_sdp_string();
     let first = server.publish(&offer, session(1), &stream(), sink().0).await.unwrap();
     let second = server.publish(&offer, session(2), &stream(), sink().0).await.unwrap();
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     let mut third = server.publish(&offer, session(3), &stream(), sink().0).await;
     while let Err(SfuError::LimitReached { .. }) = third {
-        assert!(Instant::now() < end, "the oldest never gives way");
+        assert!(Instant::now() < end, "the oldest session was not evicted");
         tokio::time::sleep(Duration::from_millis(20)).await;
         third = server.publish(&offer, session(3), &stream(), sink().0).await;
     }
@@ -370,22 +372,24 @@ async fn whoever_posts_offers_and_never_connects_keeps_nobody_out() {
 }
 
 #[tokio::test]
-async fn closing_tells_the_peer_and_the_sink() {
+async fn closing_notifies_the_peer_and_the_sink() {
     let server = sfu(|_| {});
     let mut publishing = Publishing::start(&server, RtcConfig::new(), 1).await;
     assert!(server.close(session(1), CloseReason::Requested).await);
     assert!(!server.close(session(1), CloseReason::Requested).await);
     publishing
         .client
-        .run_until("the peer hears", |c| c.events.iter().any(|e| matches!(e, Event::Closed)))
+        .run_until("the peer's close event", |c| {
+            c.events.iter().any(|e| matches!(e, Event::Closed))
+        })
         .await;
-    let heard: Vec<_> = publishing.heard.try_iter().collect();
-    assert!(matches!(heard.last(), Some(Heard::Closed(CloseReason::Requested))));
-    assert!(heard.iter().any(|h| matches!(h, Heard::Connected)));
+    let received: Vec<_> = publishing.received.try_iter().collect();
+    assert!(matches!(received.last(), Some(SinkEvent::Closed(CloseReason::Requested))));
+    assert!(received.iter().any(|h| matches!(h, SinkEvent::Connected)));
 }
 
 #[tokio::test]
-async fn garbage_makes_no_state_and_disturbs_nobody() {
+async fn garbage_creates_no_state_and_disturbs_no_session() {
     let server = sfu(|_| {});
     let mut publishing = Publishing::start(&server, RtcConfig::new(), 1).await;
     let target = server.addresses()[0];
@@ -411,10 +415,11 @@ async fn garbage_makes_no_state_and_disturbs_nobody() {
         publishing.tick(Codec::Vp8, i == 0, 2_000).await;
     }
     let mut video = 0;
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while video < 20 && Instant::now() < end {
         publishing.client.step(Duration::from_millis(5)).await;
-        video += frames(&publishing.heard).iter().filter(|f| f.track.kind == Kind::Video).count();
+        video +=
+            frames(&publishing.received).iter().filter(|f| f.track.kind == Kind::Video).count();
     }
     assert_eq!(video, 20);
     assert_eq!(server.stats().len(), 1);
@@ -447,7 +452,7 @@ async fn simulcast_layers_arrive_by_their_rids() {
     let direction = Direction::SendOnly;
     let mid = api.add_media(MediaKind::Video, direction, None, None, Some(layers));
     let (offer, pending) = api.apply().unwrap();
-    let (sink, heard) = sink();
+    let (sink, received) = sink();
     let answer = server.publish(&offer.to_sdp_string(), session(1), &stream(), sink).await.unwrap();
     assert!(answer.sdp.contains("a=simulcast:recv"), "{}", answer.sdp);
     client.answer(pending, &answer.sdp);
@@ -463,12 +468,12 @@ async fn simulcast_layers_arrive_by_their_rids() {
             writer.write(pt, Instant::now(), time, data).unwrap();
             client.step(Duration::from_millis(5)).await;
         }
-        got.extend(frames(&heard));
+        got.extend(frames(&received));
     }
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while got.len() < 60 && Instant::now() < end {
         client.step(Duration::from_millis(5)).await;
-        got.extend(frames(&heard));
+        got.extend(frames(&received));
     }
     for (rid, size) in [("l", 500), ("h", 4_000)] {
         let of = got.iter().filter(|f| f.track.rid.as_deref() == Some(rid));

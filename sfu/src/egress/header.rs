@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn what_one_byte_extensions_cannot_bear_is_left_out() {
+    fn extensions_that_do_not_fit_the_one_byte_format_are_omitted() {
         for mid in [(0, "a"), (15, "a"), (200, "a"), (1, ""), (1, "a-name-of-17-byte")] {
             assert_eq!(written(&Header { mid: Some(mid), ..header() }).len(), 12, "{mid:?}");
         }

@@ -25,26 +25,26 @@ pub(crate) struct SrtpKeys {
 }
 
 thread_local! {
-    static HEARD: RefCell<Option<SrtpKeys>> = const { RefCell::new(None) };
+    static CAPTURED: RefCell<Option<SrtpKeys>> = const { RefCell::new(None) };
 }
 
 /// The keys of the handshake that completed on this thread since the last call, if any.
 pub(crate) fn take() -> Option<SrtpKeys> {
-    HEARD.take()
+    CAPTURED.take()
 }
 
 /// str0m's crypto provider, wrapped so that handshakes store their keys for [`take`].
 pub(crate) fn provider() -> CryptoProvider {
-    static LISTENING: OnceLock<Listening> = OnceLock::new();
+    static PROVIDER: OnceLock<KeyCapture> = OnceLock::new();
     let own = from_feature_flags();
-    let dtls_provider = LISTENING.get_or_init(|| Listening(own.dtls_provider));
+    let dtls_provider = PROVIDER.get_or_init(|| KeyCapture(own.dtls_provider));
     CryptoProvider { dtls_provider, ..own }
 }
 
 #[derive(Debug)]
-struct Listening(&'static dyn DtlsProvider);
+struct KeyCapture(&'static dyn DtlsProvider);
 
-impl DtlsProvider for Listening {
+impl DtlsProvider for KeyCapture {
     fn generate_certificate(&self) -> Option<DtlsCert> {
         self.0.generate_certificate()
     }
@@ -68,8 +68,8 @@ impl DtlsProvider for Listening {
 /// Token bucket for incoming data channel traffic: burst size, and refill per second. Enough to
 /// open a few channels and keep them alive, which some clients need to consider themselves
 /// connected. We do not use them, and str0m has no limit on its work for them.
-const DATA_BYTES: u64 = 16 << 10;
-const DATA_BYTES_SECOND: u64 = 100;
+const DATA_BURST_BYTES: u64 = 16 << 10;
+const DATA_BYTES_PER_SECOND: u64 = 100;
 
 /// Maximum SCTP streams per peer, two per data channel. str0m polls all of them constantly.
 const STREAMS_MAX: usize = 16;
@@ -81,9 +81,9 @@ struct Connection {
     certificate: Option<DtlsCert>,
     now: Instant,
     /// Remaining data channel budget in bytes, and the time of its last refill.
-    left: (u64, Instant),
+    budget: (u64, Instant),
     /// The budget is exhausted, so a timeout must fire soon to refill it.
-    is_over: bool,
+    exhausted: bool,
     /// SCTP streams seen so far.
     streams: Vec<u16>,
 }
@@ -95,31 +95,31 @@ impl Connection {
             dtls,
             certificate,
             now,
-            left: (DATA_BYTES, now),
-            is_over: false,
+            budget: (DATA_BURST_BYTES, now),
+            exhausted: false,
             streams: Vec::new(),
         }
     }
 
     /// Whether an SCTP packet is within the limits and may be passed to str0m.
-    fn lets_in(&mut self, packet: &[u8]) -> bool {
+    fn admits(&mut self, packet: &[u8]) -> bool {
         let new: Vec<_> = streams(packet).filter(|it| !self.streams.contains(it)).collect();
-        let few = self.streams.len() + new.len() <= STREAMS_MAX;
-        let takes = few && self.takes(packet.len());
-        if takes {
+        let within_limit = self.streams.len() + new.len() <= STREAMS_MAX;
+        let admitted = within_limit && self.spend(packet.len());
+        if admitted {
             self.streams.extend(new);
         }
-        takes
+        admitted
     }
 
     /// Takes `bytes` from the budget. Returns false if it does not cover them.
-    fn takes(&mut self, bytes: usize) -> bool {
-        let (left, since) = self.left;
+    fn spend(&mut self, bytes: usize) -> bool {
+        let (budget, since) = self.budget;
         let seconds = self.now.saturating_duration_since(since).as_secs();
-        let left = left.saturating_add(seconds * DATA_BYTES_SECOND).min(DATA_BYTES);
-        let rest = left.checked_sub(bytes as u64);
-        self.left = (rest.unwrap_or(left), since + Duration::from_secs(seconds));
-        self.is_over = rest.is_none();
+        let budget = budget.saturating_add(seconds * DATA_BYTES_PER_SECOND).min(DATA_BURST_BYTES);
+        let rest = budget.checked_sub(bytes as u64);
+        self.budget = (rest.unwrap_or(budget), since + Duration::from_secs(seconds));
+        self.exhausted = rest.is_none();
         rest.is_some()
     }
 }
@@ -144,14 +144,14 @@ impl DtlsInstance for Connection {
         if let DtlsOutput::KeyingMaterial(material, profile) = &output {
             let material = material.as_ref().to_vec();
             let keys = SrtpKeys { profile: *profile, material, active: self.dtls.is_active() };
-            HEARD.set(Some(keys));
+            CAPTURED.set(Some(keys));
         }
         match output {
             // str0m ignores an empty packet.
-            DtlsOutput::ApplicationData(data) if !self.lets_in(data) => {
+            DtlsOutput::ApplicationData(data) if !self.admits(data) => {
                 DtlsOutput::ApplicationData(&[])
             }
-            DtlsOutput::Timeout(at) if self.is_over => {
+            DtlsOutput::Timeout(at) if self.exhausted => {
                 DtlsOutput::Timeout(at.min(self.now + Duration::from_secs(1)))
             }
             other => other,
@@ -169,7 +169,9 @@ impl DtlsInstance for Connection {
         {
             match rsa::Server::new(&certificate, self.now) {
                 Ok(server) => self.dtls = Box::new(server),
-                Err(error) => tracing::warn!(error, "no DTLS for clients with RSA keys"),
+                Err(error) => {
+                    tracing::warn!(error, "cannot start the DTLS fallback for RSA clients")
+                }
             }
         }
         self.dtls.handle_packet(packet)
@@ -220,17 +222,17 @@ mod tests {
     }
 
     #[test]
-    fn data_channels_may_be_opened_and_kept_but_not_filled() {
+    fn data_channel_traffic_is_rate_limited() {
         let mut connection = connection();
-        assert!(connection.takes(10_000) && connection.takes(6_000));
-        assert!(!connection.takes(1_000) && connection.is_over);
+        assert!(connection.spend(10_000) && connection.spend(6_000));
+        assert!(!connection.spend(1_000) && connection.exhausted);
         connection.now += Duration::from_secs(60);
-        assert!(connection.takes(6_000) && !connection.is_over);
-        assert!(!connection.takes(1_000));
+        assert!(connection.spend(6_000) && !connection.exhausted);
+        assert!(!connection.spend(1_000));
     }
 
     #[test]
-    fn the_streams_of_data_channels_are_few_however_little_they_carry() {
+    fn the_number_of_sctp_streams_is_limited() {
         let mut connection = connection();
         // A SACK, then a padded 17-byte DATA chunk on each of two streams.
         let packet = |first: u8| {
@@ -242,9 +244,9 @@ mod tests {
             packet
         };
         assert_eq!(streams(&packet(7)).collect::<Vec<_>>(), [7, 8]);
-        let taken = (0..40).step_by(2).filter(|at| connection.lets_in(&packet(*at))).count();
+        let taken = (0..40).step_by(2).filter(|at| connection.admits(&packet(*at))).count();
         assert_eq!(taken, STREAMS_MAX / 2);
-        assert!(connection.lets_in(&packet(0)), "those in use go on");
+        assert!(connection.admits(&packet(0)), "known streams still pass");
         for hostile in [&[][..], &[0; 12], &[0; 16], &[0xff; 40], &packet(0)[..50]] {
             streams(hostile).for_each(drop);
         }

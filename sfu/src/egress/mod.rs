@@ -5,14 +5,14 @@
 
 mod header;
 pub(crate) mod keys;
-mod resend;
 pub(crate) mod rtcp;
-pub(crate) mod runs;
-mod seal;
+mod rtx;
+mod send_queue;
+mod srtp;
 pub(crate) mod stream;
 
 pub(crate) use header::ExtensionIds;
 pub(crate) use keys::SrtpKeys;
-pub(crate) use resend::Resends;
-pub(crate) use runs::{Path, Run, Runs};
-pub(crate) use seal::{Opener, Sealer};
+pub(crate) use rtx::RtxBuffer;
+pub(crate) use send_queue::{Batch, Path, SendQueue};
+pub(crate) use srtp::{SrtpSender, SrtpVerifier};

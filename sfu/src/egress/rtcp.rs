@@ -5,7 +5,7 @@ use headwater_media::WallTime;
 const VERSION: u8 = 2 << 6;
 const SENDER_REPORT: u8 = 200;
 const SOURCE_DESCRIPTION: u8 = 202;
-const GOODBYE: u8 = 203;
+const BYE: u8 = 203;
 const CNAME: u8 = 1;
 /// Maximum SSRCs in one BYE.
 const SOURCES_MAX: usize = 31;
@@ -61,13 +61,13 @@ pub(crate) fn report(info: &SenderInfo, cname: &str) -> Vec<u8> {
 }
 
 /// A BYE for `sources`, after the empty receiver report that must start a compound packet.
-pub(crate) fn goodbye(sources: &[u32]) -> Vec<u8> {
+pub(crate) fn bye(sources: &[u32]) -> Vec<u8> {
     const RECEIVER_REPORT: u8 = 201;
     let sources = sources.get(..SOURCES_MAX).unwrap_or(sources);
     let first = sources.first().copied().unwrap_or_default();
     let mut out = vec![VERSION, RECEIVER_REPORT, 0, 1];
     out.extend_from_slice(&first.to_be_bytes());
-    out.extend_from_slice(&[VERSION | sources.len() as u8, GOODBYE, 0, sources.len() as u8]);
+    out.extend_from_slice(&[VERSION | sources.len() as u8, BYE, 0, sources.len() as u8]);
     for source in sources {
         out.extend_from_slice(&source.to_be_bytes());
     }
@@ -100,8 +100,8 @@ mod tests {
     }
 
     #[test]
-    fn a_goodbye_names_every_source() {
+    fn a_bye_lists_every_ssrc() {
         let expected = [0x80, 201, 0, 1, 0, 0, 0, 9, 0x82, 203, 0, 2, 0, 0, 0, 9, 0, 0, 0, 8];
-        assert_eq!(goodbye(&[9, 8]), expected);
+        assert_eq!(bye(&[9, 8]), expected);
     }
 }

@@ -20,21 +20,21 @@ use headwater_media::{Frame, Track};
 pub(crate) struct Packets {
     pub(crate) payloads: Vec<Arc<[u8]>>,
     /// The picture id of VP8 and VP9, 15 bits.
-    picture: u16,
+    picture_id: u16,
 }
 
 /// A worker's own handle to a frame's payloads. Viewers clone this `Arc`, so workers do not contend
 /// for one reference count.
 #[derive(Debug)]
-pub(crate) struct Held(Arc<Packets>);
+pub(crate) struct LocalPackets(Arc<Packets>);
 
-impl Held {
+impl LocalPackets {
     pub(crate) fn new(packets: Arc<Packets>) -> Arc<Self> {
         Arc::new(Self(packets))
     }
 }
 
-impl std::ops::Deref for Held {
+impl std::ops::Deref for LocalPackets {
     type Target = Packets;
     fn deref(&self) -> &Packets {
         &self.0
@@ -44,16 +44,16 @@ impl std::ops::Deref for Held {
 impl Packets {
     /// Packets with the given payloads, for tests and benchmarks.
     pub(crate) fn of(payloads: Vec<Arc<[u8]>>) -> Self {
-        Self { payloads, picture: 0 }
+        Self { payloads, picture_id: 0 }
     }
 }
 
 /// Picture ids have 15 bits.
-const PICTURE_MASK: u16 = 0x7fff;
+const PICTURE_ID_MASK: u16 = 0x7fff;
 
 /// Picture id distance between two groups when the frames in between are unknown. Larger than a
 /// typical group, and far below half the range, which receivers treat as a step back.
-const PICTURES_PER_GROUP: u64 = 1_024;
+const PICTURE_IDS_PER_GROUP: u64 = 1_024;
 
 /// The payloads of a frame, packetized on first use. `None` for a codec that WebRTC does not
 /// support.
@@ -67,22 +67,24 @@ pub(crate) fn packets(
 ) -> Option<Arc<Packets>> {
     let slot = frame.slot()?;
     let codec = &frame.group.header().config.codec;
-    let picture = match codec {
+    let picture_id = match codec {
         Codec::Vp8(_) | Codec::Vp9(_) => {
-            let before = before(track, frame).and_then(|before| {
-                let default = default_picture(&before);
-                let codec = &before.group.header().config.codec;
-                before.slot()?.derived(|frame| make(codec, frame, default, payload_bytes))
+            let previous = previous(track, frame).and_then(|previous| {
+                let default = default_picture_id(&previous);
+                let codec = &previous.group.header().config.codec;
+                previous.slot()?.derived(|frame| packetize(codec, frame, default, payload_bytes))
             });
-            before.map_or(default_picture(frame), |b| b.picture.wrapping_add(1) & PICTURE_MASK)
+            previous.map_or(default_picture_id(frame), |b| {
+                b.picture_id.wrapping_add(1) & PICTURE_ID_MASK
+            })
         }
         _ => 0,
     };
-    let packets = slot.derived(|frame| make(codec, frame, picture, payload_bytes))?;
+    let packets = slot.derived(|frame| packetize(codec, frame, picture_id, payload_bytes))?;
     (!packets.payloads.is_empty()).then_some(packets)
 }
 
-fn before(track: &Track, frame: &FrameRef) -> Option<FrameRef> {
+fn previous(track: &Track, frame: &FrameRef) -> Option<FrameRef> {
     if let Some(index) = frame.index.checked_sub(1) {
         return Some(FrameRef { group: Arc::clone(&frame.group), index });
     }
@@ -93,27 +95,27 @@ fn before(track: &Track, frame: &FrameRef) -> Option<FrameRef> {
     Some(FrameRef { group, index })
 }
 
-fn default_picture(frame: &FrameRef) -> u16 {
-    let groups = frame.group.seq().0.wrapping_mul(PICTURES_PER_GROUP);
-    (groups.wrapping_add(u64::from(frame.index)) & u64::from(PICTURE_MASK)) as u16
+fn default_picture_id(frame: &FrameRef) -> u16 {
+    let groups = frame.group.seq().0.wrapping_mul(PICTURE_IDS_PER_GROUP);
+    (groups.wrapping_add(u64::from(frame.index)) & u64::from(PICTURE_ID_MASK)) as u16
 }
 
-fn make(codec: &Codec, frame: &Frame, picture: u16, payload_bytes: usize) -> Packets {
+fn packetize(codec: &Codec, frame: &Frame, picture_id: u16, payload_bytes: usize) -> Packets {
     let data: &[u8] = &frame.payload;
     let payloads = match codec {
         Codec::H264(config) => {
             let sets: Vec<&[u8]> = config.sps.iter().chain(&config.pps).map(|s| &s[..]).collect();
             h264::packetize(data, frame.keyframe, &sets, payload_bytes)
         }
-        Codec::Vp8(_) => vpx::packetize_vp8(data, picture, payload_bytes),
-        Codec::Vp9(_) => vpx::packetize_vp9(data, frame.keyframe, picture, payload_bytes),
+        Codec::Vp8(_) => vpx::packetize_vp8(data, picture_id, payload_bytes),
+        Codec::Vp9(_) => vpx::packetize_vp9(data, frame.keyframe, picture_id, payload_bytes),
         Codec::Av1(config) => {
             av1::packetize(data, frame.keyframe, &config.sequence_header, payload_bytes)
         }
         Codec::Opus(_) if !data.is_empty() => vec![data.into()],
         Codec::Opus(_) | Codec::H265(_) | Codec::Aac(_) => Vec::new(),
     };
-    Packets { payloads, picture }
+    Packets { payloads, picture_id }
 }
 
 /// The payloads of an H.264 frame that needs no parameter sets.

@@ -51,7 +51,7 @@ fn assert_equal_but_the_last(payloads: &[Arc<[u8]>], limit: usize) {
 }
 
 #[test]
-fn h264_units_of_any_size_come_back_in_order() {
+fn h264_units_of_any_size_round_trip_in_order() {
     for size in SIZES {
         let unit = |header: u8| [vec![header], body(size)].concat();
         let frame = nals(&[vec![0x09, 0xf0], vec![0x06, 5], unit(0x65), unit(0x65), vec![12, 1]]);
@@ -66,7 +66,7 @@ fn h264_units_of_any_size_come_back_in_order() {
 }
 
 #[test]
-fn h264_parameter_sets_in_force_come_first_whatever_the_frame_carries() {
+fn active_h264_parameter_sets_come_first_whatever_the_frame_carries() {
     let frame = nals(&[vec![0x67, 9], vec![0x68, 9], vec![0x65, 1]]);
     let units = h264_units(&h264::packetize(&frame, true, &PARAMETER_SETS, 100));
     let own = [vec![0x67, 1, 2], vec![0x68, 3]];
@@ -95,7 +95,7 @@ fn av1_elements(payloads: &[Arc<[u8]>]) -> Vec<Vec<u8>> {
     for payload in payloads {
         let header = payload[0];
         assert_eq!(header & 0x37, 0, "W and reserved bits");
-        assert_eq!(header & 0x80 != 0, continues, "Z answers Y");
+        assert_eq!(header & 0x80 != 0, continues, "Z matches the previous Y");
         let mut rest = &payload[1..];
         let mut first = true;
         while !rest.is_empty() {
@@ -137,7 +137,7 @@ fn obu(header: u8, payload: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn av1_units_of_any_size_come_back_in_order_and_keyframes_begin_a_sequence() {
+fn av1_units_of_any_size_round_trip_in_order_and_keyframes_begin_a_sequence() {
     for limit in [100, 129, 130, 131, 300] {
         for size in SIZES {
             let unit = [
@@ -178,7 +178,7 @@ fn vp8_payloads_carry_one_picture_id_and_mark_the_start() {
 }
 
 #[test]
-fn vp9_frames_name_the_frame_before_as_their_reference() {
+fn vp9_delta_frames_reference_the_previous_frame() {
     for size in SIZES {
         for keyframe in [true, false] {
             let payloads = vpx::packetize_vp9(&body(size), keyframe, 5, 100);
@@ -200,7 +200,7 @@ fn vp9_frames_name_the_frame_before_as_their_reference() {
 }
 
 #[test]
-fn any_bytes_at_all_make_packets_within_the_limit() {
+fn arbitrary_bytes_yield_packets_within_the_limit() {
     let mut seed = 3u64;
     for size in 0..2_000 {
         let bytes: Vec<u8> = (0..size % 700)

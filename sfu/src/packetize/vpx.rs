@@ -16,12 +16,12 @@ const VP9_BEGIN: u8 = 0x08;
 const VP9_END: u8 = 0x04;
 
 /// A 15-bit picture id with the M bit set.
-fn picture_bytes(picture: u16) -> [u8; 2] {
-    (0x8000 | picture).to_be_bytes()
+fn picture_id_bytes(picture_id: u16) -> [u8; 2] {
+    (0x8000 | picture_id).to_be_bytes()
 }
 
-pub(super) fn packetize_vp8(frame: &[u8], picture: u16, payload_bytes: usize) -> Vec<Arc<[u8]>> {
-    let [high, low] = picture_bytes(picture);
+pub(super) fn packetize_vp8(frame: &[u8], picture_id: u16, payload_bytes: usize) -> Vec<Arc<[u8]>> {
+    let [high, low] = picture_id_bytes(picture_id);
     split(frame, 4, payload_bytes, |first, _| {
         let start = if first { VP8_S } else { 0 };
         vec![VP8_X | start, VP8_I, high, low]
@@ -33,10 +33,10 @@ pub(super) fn packetize_vp8(frame: &[u8], picture: u16, payload_bytes: usize) ->
 pub(super) fn packetize_vp9(
     frame: &[u8],
     keyframe: bool,
-    picture: u16,
+    picture_id: u16,
     payload_bytes: usize,
 ) -> Vec<Arc<[u8]>> {
-    let [high, low] = picture_bytes(picture);
+    let [high, low] = picture_id_bytes(picture_id);
     let header_bytes = if keyframe { 3 } else { 4 };
     split(frame, header_bytes, payload_bytes, |first, last| {
         let mut flags = VP9_PICTURE_ID | VP9_FLEXIBLE;

@@ -3,17 +3,55 @@
 //! str0m's work on an offer is cubic in the number of payload type attributes. So each listed type
 //! is described once, and attributes of unlisted types are dropped.
 
-use super::offer::{Codecs, malformed};
+use headwater_media::MediaKind;
+use headwater_media::codec::Codec;
+
+use super::malformed;
 use crate::error::SfuError;
 
 /// Maximum payload types per m-line: all dynamic numbers plus a few static ones.
 const FORMATS_MAX: usize = 72;
 
+/// The supported codecs that an m-line offers.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Codecs {
+    pub(crate) h264: bool,
+    /// H.264 that does not exclude packetization-mode 1 (RFC 6184), which large frames need. An
+    /// absent mode formally means 0, but such clients (GStreamer) accept both.
+    pub(crate) h264_mode_1: bool,
+    pub(crate) vp8: bool,
+    pub(crate) vp9: bool,
+    pub(crate) av1: bool,
+    pub(crate) opus: bool,
+}
+
+impl Codecs {
+    /// Whether there is any codec that a publisher may send.
+    pub(crate) fn any(self) -> bool {
+        self.h264 || self.vp8 || self.vp9 || self.av1 || self.opus
+    }
+
+    /// Whether a track of `codec` can be sent or, if the codec is not yet known, any track of
+    /// `kind`.
+    pub(crate) fn fits(self, codec: Option<&Codec>, kind: MediaKind) -> bool {
+        match (codec, kind) {
+            (Some(Codec::H264(_)), _) => self.h264_mode_1,
+            (Some(Codec::Vp8(_)), _) => self.vp8,
+            (Some(Codec::Vp9(_)), _) => self.vp9,
+            (Some(Codec::Av1(_)), _) => self.av1,
+            (Some(Codec::Opus(_)), _) => self.opus,
+            (Some(Codec::H265(_) | Codec::Aac(_)), _) => false,
+            (None, MediaKind::Video) => self.h264_mode_1 || self.vp8 || self.vp9 || self.av1,
+            (None, MediaKind::Audio) => self.opus,
+        }
+    }
+}
+
 /// The attributes to keep for a section that lists `formats`.
 ///
 /// # Errors
 /// A payload type is not a number below 128 or is mapped twice, or there are too many.
-pub(super) fn described<'a>(
+pub(super) fn sanitize<'a>(
     attributes: impl Iterator<Item = &'a String>,
     formats: &[&str],
 ) -> Result<Vec<String>, SfuError> {
@@ -41,7 +79,7 @@ pub(super) fn described<'a>(
                     continue;
                 }
                 if mapped & of != 0 {
-                    return Err(malformed(format!("a payload type has two meanings: {value}")));
+                    return Err(malformed(format!("a payload type is mapped twice: {value}")));
                 }
                 mapped |= of;
                 if rest.trim().eq_ignore_ascii_case("opus/48000") {

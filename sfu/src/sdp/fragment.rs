@@ -28,7 +28,7 @@ impl Fragment {
         }
         if text.trim_start().starts_with('{') {
             return Err(malformed(
-                "it is JSON; send lines of SDP: a=ice-ufrag, a=ice-pwd, m=, a=mid and a=candidate",
+                "it is JSON; send SDP lines: a=ice-ufrag, a=ice-pwd, m=, a=mid and a=candidate",
             ));
         }
         let (mut ufrag, mut password, mut candidates) = (None, None, 0);
@@ -71,7 +71,7 @@ pub(crate) fn answer_fragment(answer: &str) -> String {
     if let Some(password) = super::attribute(answer, "ice-pwd") {
         keep(&format!("a=ice-pwd:{password}"));
     }
-    // The section that has the candidates (`super::reachable`).
+    // The section that has the candidates (`super::move_candidates`).
     let is_open = |line: &&str| line.starts_with("m=") && line.split(' ').nth(1) != Some("0");
     let mut lines = answer.lines().skip_while(|line| !is_open(line));
     let first = lines.next();

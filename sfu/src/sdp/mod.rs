@@ -67,7 +67,7 @@ pub(crate) fn as_offered(answer: &str, offered: &[Line]) -> String {
 
 /// Moves an answer's candidates to the first accepted section. str0m puts them in the very first
 /// one, and browsers ignore them if that is rejected.
-pub(crate) fn reachable(answer: &str) -> String {
+pub(crate) fn move_candidates(answer: &str) -> String {
     let open = accepted(answer).iter().position(|is_open| *is_open);
     let Some(open) = open.filter(|open| *open > 0) else { return answer.to_owned() };
     let is_candidate =
@@ -92,7 +92,7 @@ pub(crate) fn reachable(answer: &str) -> String {
 
 /// Gives all sources in an answer one CNAME, by which players synchronize audio and video (RFC 8834
 /// §4.9).
-pub(crate) fn from_one(answer: &str, cname: &str) -> String {
+pub(crate) fn with_cname(answer: &str, cname: &str) -> String {
     let renamed = answer.lines().map(|line| match line.split_once(" cname:") {
         Some((source, _)) if source.starts_with("a=ssrc:") => format!("{source} cname:{cname}\r\n"),
         _ => format!("{line}\r\n"),
@@ -115,20 +115,20 @@ pub(crate) fn plan_publisher(offer: &mut Offer) -> Result<(), SfuError> {
         }
         if !line.codecs.any() {
             return Err(SfuError::NotAcceptable(format!(
-                "m-line {} would send {} in no codec that is taken: offer {}",
+                "m-line {} would send {} in no supported codec: offer {}",
                 line.mid,
                 if line.is(MediaKind::Video) { "video" } else { "audio" },
                 if line.is(MediaKind::Video) { "H.264, VP8, VP9 or AV1" } else { "Opus" },
             )));
         }
         line.direction = Direction::SendOnly;
-        line.name_h264_profiles();
+        line.normalize_h264_profiles();
         line.drop_av1_levels();
         usable = true;
     }
-    if let Some((one, other)) = offer.alike() {
+    if let Some((one, other)) = offer.ambiguous_lines() {
         return Err(SfuError::NotAcceptable(format!(
-            "m-lines {} and {} share a payload type, and nothing else tells their packets apart: offer a=ssrc, the \
+            "m-lines {} and {} share a payload type, and their packets cannot be distinguished: offer a=ssrc, the \
              header extension {MID_EXTENSION}, or other payload types",
             one.mid, other.mid
         )));
@@ -152,14 +152,14 @@ pub(crate) fn plan_viewer(
     audio: Option<&Track>,
 ) -> Result<ViewerPlan, SfuError> {
     let mut plan = ViewerPlan::default();
-    for (kind, track, place) in
+    for (kind, track, index) in
         [(MediaKind::Video, video, &mut plan.video), (MediaKind::Audio, audio, &mut plan.audio)]
     {
         let wanted = |line: &Line| line.is(kind) && !line.rejected && line.direction.receives();
-        let asked = offer.lines.iter().any(wanted);
+        let requested = offer.lines.iter().any(wanted);
         let Some(track) = track else {
-            if asked {
-                plan.warnings.push(format!("the stream has no {} to send", word(kind)));
+            if requested {
+                plan.warnings.push(format!("the stream has no {} to send", kind_name(kind)));
                 plan.lacks.push(kind);
             }
             continue;
@@ -169,13 +169,13 @@ pub(crate) fn plan_viewer(
         if let Some(warning) = codec.and_then(|codec| cannot_carry(track, codec)) {
             plan.warnings.push(warning);
             // The publisher may fix its video. Audio is transcoded instead, where possible.
-            if asked && kind == MediaKind::Video {
+            if requested && kind == MediaKind::Video {
                 plan.lacks.push(kind);
             }
             continue;
         }
-        *place = offer.lines.iter().position(|line| wanted(line) && line.codecs.fits(codec, kind));
-        if asked && place.is_none() {
+        *index = offer.lines.iter().position(|line| wanted(line) && line.codecs.fits(codec, kind));
+        if requested && index.is_none() {
             let name = codec.map_or("its codec", |codec| codec.name());
             plan.warnings.push(format!(
                 "track {} is {name}, which the player does not offer to receive; play it by \
@@ -187,7 +187,7 @@ pub(crate) fn plan_viewer(
     for (index, line) in offer.lines.iter_mut().enumerate() {
         let used = plan.video == Some(index) || plan.audio == Some(index);
         line.direction = if used { Direction::RecvOnly } else { Direction::Inactive };
-        line.name_h264_modes();
+        line.normalize_h264_modes();
         line.drop_av1_levels();
     }
     if plan.video.is_none() && plan.audio.is_none() {
@@ -210,7 +210,7 @@ pub(crate) fn cannot_carry(track: &Track, codec: &Codec) -> Option<String> {
              `-bf 0`, OBS `bframes=0`) or play it by LL-HLS"
         )),
         Codec::H265(_) => Some(format!(
-            "track {name} is H.265, which browsers do not take over WebRTC; publish H.264 or \
+            "track {name} is H.265, which browsers do not support over WebRTC; publish H.264 or \
              play it by LL-HLS"
         )),
         Codec::Aac(_) => Some(format!(
@@ -221,11 +221,15 @@ pub(crate) fn cannot_carry(track: &Track, codec: &Codec) -> Option<String> {
 }
 
 /// Whether no WebRTC player supports a codec. Another rendition may have a supported one.
-pub(crate) fn is_foreign(codec: &Codec) -> bool {
+pub(crate) fn is_unsupported(codec: &Codec) -> bool {
     matches!(codec, Codec::H265(_) | Codec::Aac(_))
 }
 
-fn word(kind: MediaKind) -> &'static str {
+fn malformed(why: impl Into<String>) -> SfuError {
+    SfuError::MalformedSdp(why.into())
+}
+
+fn kind_name(kind: MediaKind) -> &'static str {
     match kind {
         MediaKind::Video => "video",
         MediaKind::Audio => "audio",

@@ -1,9 +1,10 @@
 //! Parses and rewrites SDP offers (RFC 8866, RFC 8829, RFC 9143).
 
 use headwater_media::MediaKind;
-use headwater_media::codec::Codec;
 use str0m::media::Mid;
 
+use super::formats::{self, Codecs};
+use super::malformed;
 use crate::error::SfuError;
 
 /// Maximum m-lines in an offer. Browsers that renegotiate often reach a few dozen.
@@ -67,47 +68,12 @@ impl Direction {
         }
     }
 
-    fn word(self) -> &'static str {
+    fn name(self) -> &'static str {
         match self {
             Self::SendRecv => "sendrecv",
             Self::SendOnly => "sendonly",
             Self::RecvOnly => "recvonly",
             Self::Inactive => "inactive",
-        }
-    }
-}
-
-/// The supported codecs that an m-line offers.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Codecs {
-    pub(crate) h264: bool,
-    /// H.264 that does not exclude packetization-mode 1 (RFC 6184), which large frames need. An
-    /// absent mode formally means 0, but such clients (GStreamer) accept both.
-    pub(crate) h264_mode_1: bool,
-    pub(crate) vp8: bool,
-    pub(crate) vp9: bool,
-    pub(crate) av1: bool,
-    pub(crate) opus: bool,
-}
-
-impl Codecs {
-    /// Whether there is any codec that a publisher may send.
-    pub(crate) fn any(self) -> bool {
-        self.h264 || self.vp8 || self.vp9 || self.av1 || self.opus
-    }
-
-    /// Whether a track of `codec` can be sent or, if the codec is not yet known, any track of
-    /// `kind`.
-    pub(crate) fn fits(self, codec: Option<&Codec>, kind: MediaKind) -> bool {
-        match (codec, kind) {
-            (Some(Codec::H264(_)), _) => self.h264_mode_1,
-            (Some(Codec::Vp8(_)), _) => self.vp8,
-            (Some(Codec::Vp9(_)), _) => self.vp9,
-            (Some(Codec::Av1(_)), _) => self.av1,
-            (Some(Codec::Opus(_)), _) => self.opus,
-            (Some(Codec::H265(_) | Codec::Aac(_)), _) => false,
-            (None, MediaKind::Video) => self.h264_mode_1 || self.vp8 || self.vp9 || self.av1,
-            (None, MediaKind::Audio) => self.opus,
         }
     }
 }
@@ -140,7 +106,7 @@ impl Line {
     }
 
     /// Whether the offerer supports generic NACK (RFC 4585 §4.2).
-    pub(crate) fn resends(&self) -> bool {
+    pub(crate) fn supports_nack(&self) -> bool {
         let feedback = self.attributes.iter().filter_map(|a| a.strip_prefix("rtcp-fb:"));
         feedback.filter_map(|a| a.split_once(' ')).any(|(_, kind)| kind.trim() == "nack")
     }
@@ -156,36 +122,35 @@ impl Line {
 
     /// The `fmtp` line prefixes of a codec's payload types.
     fn formats(&self, codec: &str) -> Vec<String> {
-        let of_it = |attribute: &String| {
+        let matching = |attribute: &String| {
             let (pt, coding) = attribute.strip_prefix("rtpmap:")?.split_once(' ')?;
             let name = coding.split('/').next()?;
             name.eq_ignore_ascii_case(codec).then(|| format!("fmtp:{pt} "))
         };
-        self.attributes.iter().filter_map(of_it).collect()
+        self.attributes.iter().filter_map(matching).collect()
     }
 
     /// Removes AV1 levels and tiers: str0m accepts only its own level, and Firefox offers another.
     pub(crate) fn drop_av1_levels(&mut self) {
         let formats = self.formats("av1");
-        let is_of_av1 =
-            |attribute: &str| formats.iter().any(|format| attribute.starts_with(format));
-        for attribute in self.attributes.iter_mut().filter(|attribute| is_of_av1(attribute)) {
-            let Some((format, said)) = attribute.split_once(' ') else { continue };
+        let is_av1 = |attribute: &str| formats.iter().any(|format| attribute.starts_with(format));
+        for attribute in self.attributes.iter_mut().filter(|attribute| is_av1(attribute)) {
+            let Some((format, params)) = attribute.split_once(' ') else { continue };
             let is_kept = |part: &&str| {
                 let part = part.trim_start();
                 !part.starts_with("level-idx=") && !part.starts_with("tier=")
             };
-            let kept: Vec<&str> = said.split(';').filter(is_kept).collect();
+            let kept: Vec<&str> = params.split(';').filter(is_kept).collect();
             *attribute = format!("{format} {}", kept.join(";"));
         }
     }
 
     /// If str0m knows none of the offered H.264 profile-level-ids, replaces them with known ones
     /// (ffmpeg offers `422001f`). The parameter sets describe the actual stream anyway.
-    pub(crate) fn name_h264_profiles(&mut self) {
+    pub(crate) fn normalize_h264_profiles(&mut self) {
         const KEY: &str = "profile-level-id=";
         let formats = self.formats("h264");
-        let mut said: Vec<_> = self
+        let mut params: Vec<_> = self
             .attributes
             .iter_mut()
             .filter(|attribute| formats.iter().any(|format| attribute.starts_with(format)))
@@ -195,10 +160,10 @@ impl Line {
                 Some((attribute, value))
             })
             .collect();
-        if said.len() < formats.len() || said.iter().any(|(_, value)| is_known_profile(value)) {
+        if params.len() < formats.len() || params.iter().any(|(_, value)| is_known_profile(value)) {
             return;
         }
-        for (attribute, value) in &mut said {
+        for (attribute, value) in &mut params {
             let profile = match value.get(..2) {
                 Some("4d" | "4D") => "4d001f",
                 Some("42") => "42e01f",
@@ -211,9 +176,9 @@ impl Line {
     }
 
     /// Whether a payload type is RTX (RFC 4588).
-    pub(crate) fn repairs(&self, payload_type: u8) -> bool {
-        let of_it = format!("rtpmap:{payload_type} ");
-        let mut coding = self.attributes.iter().filter_map(|it| it.strip_prefix(&of_it));
+    pub(crate) fn is_rtx(&self, payload_type: u8) -> bool {
+        let matching = format!("rtpmap:{payload_type} ");
+        let mut coding = self.attributes.iter().filter_map(|it| it.strip_prefix(&matching));
         coding.any(|coding| coding.trim_start().to_ascii_lowercase().starts_with("rtx/"))
     }
 
@@ -225,40 +190,40 @@ impl Line {
     }
 
     /// Whether the offer identifies this m-line's packets by SSRC or by the MID extension.
-    fn names_packets(&self, session: &[String]) -> bool {
-        let says = |it: &String| {
+    fn identifies_packets(&self, session: &[String]) -> bool {
+        let declares = |it: &String| {
             it.starts_with("ssrc:") || it.starts_with("extmap:") && it.contains(MID_EXTENSION)
         };
-        self.attributes.iter().any(says) || session.iter().any(says)
+        self.attributes.iter().any(declares) || session.iter().any(declares)
     }
 
     /// If no H.264 format declares packetization-mode 1, adds it where the mode is absent. str0m
     /// reads an absent mode as 0, which is right only next to a mode 1 format (Firefox offers
     /// both).
-    pub(crate) fn name_h264_modes(&mut self) {
+    pub(crate) fn normalize_h264_modes(&mut self) {
         let formats = self.formats("h264");
-        let says_1 = |attribute: &String| {
+        let is_mode_1 = |attribute: &String| {
             attribute.contains("packetization-mode=1")
                 && formats.iter().any(|format| attribute.starts_with(format))
         };
-        if self.attributes.iter().any(says_1) {
+        if self.attributes.iter().any(is_mode_1) {
             return;
         }
         for format in formats {
             match self.attributes.iter_mut().find(|attribute| attribute.starts_with(&format)) {
-                Some(said) if said.contains("packetization-mode=") => {}
-                Some(said) => said.push_str(";packetization-mode=1"),
+                Some(params) if params.contains("packetization-mode=") => {}
+                Some(params) => params.push_str(";packetization-mode=1"),
                 None => self.attributes.push(format + "packetization-mode=1"),
             }
         }
     }
 }
 
-fn is_of_webrtc(protocol: &str) -> bool {
+fn is_webrtc(protocol: &str) -> bool {
     PROTOCOLS.contains(&protocol) || matches!(protocol, "UDP/DTLS/SCTP" | "DTLS/SCTP")
 }
 
-/// Whether it is H.264 Baseline, Main or High up to level 5.2 (RFC 6184 §8.1), which the engine knows.
+/// Whether str0m knows a profile-level-id: Baseline, Main or High up to level 5.2 (RFC 6184 §8.1).
 fn is_known_profile(id: &str) -> bool {
     let Ok([0, profile, constraints, level]) = u32::from_str_radix(id, 16).map(u32::to_be_bytes)
     else {
@@ -281,10 +246,6 @@ pub(crate) struct Offer {
     pub(crate) bundled: bool,
     ufrag: String,
     password: String,
-}
-
-pub(super) fn malformed(why: impl Into<String>) -> SfuError {
-    SfuError::MalformedSdp(why.into())
 }
 
 impl Offer {
@@ -355,8 +316,8 @@ impl Offer {
             .enumerate()
             .map(|(index, section)| section.line(index, group.as_deref()))
             .collect::<Result<Vec<_>, _>>()?;
-        if !lines.iter().any(|line| is_of_webrtc(&line.protocol)) {
-            return Err(malformed("no m-line has a protocol of WebRTC, such as UDP/TLS/RTP/SAVPF"));
+        if !lines.iter().any(|line| is_webrtc(&line.protocol)) {
+            return Err(malformed("no m-line has a WebRTC protocol, such as UDP/TLS/RTP/SAVPF"));
         }
         for (index, line) in lines.iter().enumerate() {
             let same = |other: &Line| other.engine_mid() == line.engine_mid();
@@ -365,7 +326,7 @@ impl Offer {
             }
         }
         let bundled = group.is_some();
-        let attributes = session.into_iter().filter(|a| keeps(a)).collect();
+        let attributes = session.into_iter().filter(|a| is_passed_on(a)).collect();
         Ok(Self { attributes, lines, bundled, ufrag, password })
     }
 
@@ -380,13 +341,13 @@ impl Offer {
         let bit = 1_u128.checked_shl(payload_type.into())?;
         let mut lines = self.lines.iter().filter(|line| line.payload_types() & bit != 0);
         let line = lines.next().filter(|_| lines.next().is_none())?;
-        (line.direction.sends() && !line.names_packets(&self.attributes)).then_some(line)
+        (line.direction.sends() && !line.identifies_packets(&self.attributes)).then_some(line)
     }
 
     /// Two m-lines whose packets cannot be distinguished.
-    pub(crate) fn alike(&self) -> Option<(&Line, &Line)> {
+    pub(crate) fn ambiguous_lines(&self) -> Option<(&Line, &Line)> {
         let sending =
-            |line: &&Line| line.direction.sends() && !line.names_packets(&self.attributes);
+            |line: &&Line| line.direction.sends() && !line.identifies_packets(&self.attributes);
         let mut seen: Vec<(u128, &Line)> = Vec::new();
         for line in self.lines.iter().filter(sending) {
             let types = line.payload_types();
@@ -426,7 +387,7 @@ impl Offer {
             put(&["c=IN IP4 0.0.0.0"]);
             put(&["a=mid:", &line.mid]);
             if line.is_media() {
-                put(&["a=", line.direction.word()]);
+                put(&["a=", line.direction.name()]);
                 // str0m answers with the same msid; players synchronize the audio and video of one
                 // stream (RFC 8830).
                 put(&["a=msid:", STREAM_ID, " ", &line.mid]);
@@ -464,7 +425,7 @@ impl Section {
         };
         let port = words.next().ok_or_else(|| malformed("an m-line has no port"))?;
         let protocol = words.next().ok_or_else(|| malformed("an m-line has no protocol"))?;
-        let fits = is_of_webrtc(protocol);
+        let fits = is_webrtc(protocol);
         let mid = self.value("mid").map_or_else(|| index.to_string(), str::to_owned);
         if mid.is_empty()
             || mid.len() > 16
@@ -473,10 +434,10 @@ impl Section {
             return Err(malformed("an a=mid is not 1 to 16 letters, digits, '-', '_' and '.'"));
         }
         let formats: Vec<&str> = words.collect();
-        let kept = self.attributes.iter().filter(|attribute| keeps(attribute));
+        let kept = self.attributes.iter().filter(|attribute| is_passed_on(attribute));
         let attributes = match kind {
-            LineKind::Media(_) => super::formats::described(kept, &formats)?,
-            LineKind::Application => super::formats::described(kept, &[])?,
+            LineKind::Media(_) => formats::sanitize(kept, &formats)?,
+            LineKind::Application => formats::sanitize(kept, &[])?,
         };
         let direction = self.attributes.iter().find_map(|a| Direction::parse(a));
         let rejected = !fits
@@ -492,7 +453,7 @@ impl Section {
             rejected,
             mid,
             direction: direction.unwrap_or(Direction::SendRecv),
-            codecs: super::formats::codecs(&attributes),
+            codecs: formats::codecs(&attributes),
             protocol: protocol.to_owned(),
             media,
             attributes,
@@ -505,7 +466,7 @@ impl Section {
 }
 
 /// Whether an attribute is passed on unchanged; the others are regenerated or not needed.
-fn keeps(attribute: &str) -> bool {
+fn is_passed_on(attribute: &str) -> bool {
     const DROPPED: [&str; 16] = [
         "group",
         "mid",

@@ -50,16 +50,16 @@ fn an_offer_without_a_usable_codec_is_not_acceptable() {
 }
 
 #[test]
-fn a_publisher_of_which_only_a_part_could_be_taken_is_refused() {
+fn a_publisher_with_one_unsupported_m_line_is_refused() {
     let refused = |lines: String| match plan_publisher(&mut Offer::parse(&lines, MAX).unwrap()) {
         Err(SfuError::NotAcceptable(why)) => Some(why),
         _ => None,
     };
-    let picture = refused(head() + &audio("sendonly") + &video("sendonly", "H265")).unwrap();
-    assert!(picture.contains("m-line 1") && picture.contains("H.264"), "{picture}");
-    let sound = audio("sendonly").replace("opus/48000/2", "PCMU/8000");
-    let sound = refused(head() + &sound + &video("sendonly", "VP8")).unwrap();
-    assert!(sound.contains("m-line 0") && sound.contains("Opus"), "{sound}");
+    let video_error = refused(head() + &audio("sendonly") + &video("sendonly", "H265")).unwrap();
+    assert!(video_error.contains("m-line 1") && video_error.contains("H.264"), "{video_error}");
+    let pcmu = audio("sendonly").replace("opus/48000/2", "PCMU/8000");
+    let audio_error = refused(head() + &pcmu + &video("sendonly", "VP8")).unwrap();
+    assert!(audio_error.contains("m-line 0") && audio_error.contains("Opus"), "{audio_error}");
     // The codecs of an m-line that does not send are irrelevant.
     assert_eq!(refused(head() + &audio("sendonly") + &video("recvonly", "H265")), None);
 }
@@ -97,7 +97,7 @@ fn bad_offers_are_refused_with_a_reason() {
 }
 
 #[test]
-fn only_payload_types_that_are_listed_reach_the_engine_and_with_one_meaning() {
+fn only_listed_payload_types_are_kept_and_each_is_mapped_once() {
     let lines = video("sendonly", "VP8")
         + "a=rtpmap:9 VP8/1\r\na=fmtp:9 x=1\r\na=rtcp-fb:9 nack\r\na=rtcp-fb:* transport-cc\r\n\
            a=fmtp:96 max-fr=30\r\na=fmtp:96 max-fr=60\r\na=rtcp-fb:96 nack pli\r\n";
@@ -110,7 +110,7 @@ fn only_payload_types_that_are_listed_reach_the_engine_and_with_one_meaning() {
     }
     assert_eq!(offer.matches("fmtp:").count(), 1, "{offer}");
     let twice = head() + &audio("sendonly") + &lines + "a=rtpmap:96 H264/90000\r\n";
-    assert!(Offer::parse(&twice, MAX).unwrap_err().to_string().contains("two meanings"));
+    assert!(Offer::parse(&twice, MAX).unwrap_err().to_string().contains("mapped twice"));
 }
 
 #[test]
@@ -127,15 +127,15 @@ fn h264_is_played_unless_packetization_mode_1_is_excluded() {
         let mut line = offer.lines.into_iter().next().unwrap();
         assert!(line.codecs.h264);
         assert_eq!(line.codecs.h264_mode_1, expected, "{fmtp}");
-        line.name_h264_modes();
-        let said = line.attributes().filter(|it| it.starts_with("fmtp:96 "));
-        let said: Vec<_> = said.map(|it| it.contains("packetization-mode=1")).collect();
-        assert_eq!(said, [expected], "{fmtp}");
+        line.normalize_h264_modes();
+        let params = line.attributes().filter(|it| it.starts_with("fmtp:96 "));
+        let params: Vec<_> = params.map(|it| it.contains("packetization-mode=1")).collect();
+        assert_eq!(params, [expected], "{fmtp}");
     }
 }
 
 #[test]
-fn firefox_is_sent_h264_in_its_first_mode_and_av1_of_any_level() {
+fn firefox_is_sent_h264_in_mode_1_and_av1_of_any_level() {
     // Firefox offers both H.264 modes, and signals mode 0 by omitting the parameter.
     let more = "a=fmtp:96 profile-level-id=42e01f;level-asymmetry-allowed=1;packetization-mode=1\r\n\
                 a=rtpmap:97 H264/90000\r\na=fmtp:97 profile-level-id=42e01f;level-asymmetry-allowed=1\r\n\
@@ -144,12 +144,12 @@ fn firefox_is_sent_h264_in_its_first_mode_and_av1_of_any_level() {
     let text = head() + &line + more;
     let offer = Offer::parse(&text, MAX).unwrap();
     let mut line = offer.lines.into_iter().next().unwrap();
-    line.name_h264_modes();
+    line.normalize_h264_modes();
     line.drop_av1_levels();
-    let said: Vec<_> = line.attributes().filter(|it| it.starts_with("fmtp:9")).collect();
-    assert!(said[0].ends_with("packetization-mode=1"), "{said:?}");
+    let params: Vec<_> = line.attributes().filter(|it| it.starts_with("fmtp:9")).collect();
+    assert!(params[0].ends_with("packetization-mode=1"), "{params:?}");
     assert_eq!(
-        said[1..],
+        params[1..],
         ["fmtp:97 profile-level-id=42e01f;level-asymmetry-allowed=1", "fmtp:99 profile=0"]
     );
 }
@@ -207,17 +207,17 @@ fn all_tracks_of_a_viewer_belong_to_one_stream() {
 }
 
 #[test]
-fn an_answer_calls_the_m_lines_as_they_were_offered() {
+fn an_answer_keeps_the_offered_mids() {
     let rename =
-        |text: String| text.replace("mid:0", "mid:my-sound").replace("BUNDLE 0", "BUNDLE my-sound");
+        |text: String| text.replace("mid:0", "mid:my-audio").replace("BUNDLE 0", "BUNDLE my-audio");
     let text = rename(head() + &audio("sendonly") + &video("sendonly", "VP8"));
     let offer = Offer::parse(&text, MAX).unwrap();
     let answer =
-        "v=0\r\na=group:BUNDLE my_sound 1\r\nm=audio 9 X 1\r\na=mid:my_sound\r\na=mid:1\r\n";
-    let expected = answer.replace("my_sound", "my-sound");
+        "v=0\r\na=group:BUNDLE my_audio 1\r\nm=audio 9 X 1\r\na=mid:my_audio\r\na=mid:1\r\n";
+    let expected = answer.replace("my_audio", "my-audio");
     assert_eq!(as_offered(answer, &offer.lines), expected);
-    let twice = text.replace("mid:1", "mid:my_sound");
-    assert!(Offer::parse(&twice, MAX).is_err(), "one name to the engine");
+    let twice = text.replace("mid:1", "mid:my_audio");
+    assert!(Offer::parse(&twice, MAX).is_err(), "str0m normalizes both to the same MID");
 }
 
 #[test]
@@ -230,18 +230,21 @@ fn an_answers_accepted_lines_have_a_port() {
 fn a_restarts_answer_names_the_mid_before_its_candidates() {
     let answer = "v=0\r\nm=audio 9 UDP/TLS/RTP/SAVPF 111\r\na=candidate:7 1 udp\r\na=mid:0\r\n";
     let fragment = answer_fragment(answer);
-    let place = |what: &str| fragment.find(what).unwrap();
-    assert!(place("m=audio") < place("a=mid:0") && place("a=mid:0") < place("a=candidate:7"));
+    let position = |what: &str| fragment.find(what).unwrap();
+    assert!(
+        position("m=audio") < position("a=mid:0")
+            && position("a=mid:0") < position("a=candidate:7")
+    );
 }
 
 #[test]
-fn a_publishers_formats_are_named_so_that_the_engine_takes_them() {
+fn a_publishers_h264_profiles_are_normalized_for_str0m() {
     let named = |offered: &str| {
         let more = format!("a=fmtp:96 {offered}\r\n");
         let mut offer = Offer::parse(&(head() + &video("sendonly", "H264") + &more), MAX).unwrap();
         plan_publisher(&mut offer).unwrap();
-        let said = offer.lines[0].attributes().find_map(|it| it.strip_prefix("fmtp:96 "));
-        said.unwrap().to_owned()
+        let params = offer.lines[0].attributes().find_map(|it| it.strip_prefix("fmtp:96 "));
+        params.unwrap().to_owned()
     };
     let known = "profile-level-id=42e01f;packetization-mode=1";
     assert_eq!(named(known), known);
@@ -264,26 +267,26 @@ fn a_publishers_formats_are_named_so_that_the_engine_takes_them() {
 }
 
 #[test]
-fn packets_without_ssrc_and_mid_are_told_by_their_payload_type_or_refused() {
+fn packets_without_ssrc_and_mid_are_identified_by_their_payload_type_or_refused() {
     let of = |text: &str| {
         let mut offer = Offer::parse(&(head() + text), MAX).unwrap();
         plan_publisher(&mut offer).map(|()| offer)
     };
-    let apart =
+    let distinct =
         video("sendonly", "H264") + &audio("sendonly").replace("opus/48000/2", "OPUS/48000");
-    let offer = of(&apart).unwrap();
+    let offer = of(&distinct).unwrap();
     let mid = |payload_type| offer.line_by_payload_type(payload_type).map(|line| &*line.mid);
     assert_eq!((mid(96), mid(111), mid(97)), (Some("1"), Some("0"), None));
 
-    let alike = apart.replace("111", "96");
-    let refused = of(&alike).unwrap_err().to_string();
+    let ambiguous = distinct.replace("111", "96");
+    let refused = of(&ambiguous).unwrap_err().to_string();
     assert!(refused.contains("share a payload type"), "{refused}");
-    let named = of(&(alike + "a=ssrc:1 cname:x\r\n")).unwrap();
+    let named = of(&(ambiguous + "a=ssrc:1 cname:x\r\n")).unwrap();
     assert!(named.line_by_payload_type(96).is_none());
 }
 
 #[test]
-fn lines_keep_the_names_of_their_protocols_and_unknown_ones_alone_are_rejected() {
+fn m_lines_keep_their_protocol_names_and_only_unknown_ones_are_rejected() {
     let other = |protocol: &str| {
         let text = head()
             + &video("sendonly", "VP8")
@@ -301,7 +304,7 @@ fn lines_keep_the_names_of_their_protocols_and_unknown_ones_alone_are_rejected()
 }
 
 #[test]
-fn candidates_stand_in_the_first_section_that_is_accepted() {
+fn candidates_move_to_the_first_accepted_section() {
     let section =
         |port: u16, rest: &str| format!("m=video {port} UDP/TLS/RTP/SAVPF 96\r\na=mid:x\r\n{rest}");
     let candidates = "a=candidate:1 1 udp 1 192.0.2.1 9 typ host\r\na=end-of-candidates\r\n";
@@ -312,7 +315,7 @@ fn candidates_stand_in_the_first_section_that_is_accepted() {
         "v=0\r\na=ice-ufrag:u\r\na=ice-pwd:p\r\n".to_owned() + &sections.collect::<String>()
     };
     for (ports, open) in [([9, 0, 9], 0), ([0, 9, 9], 1), ([0, 0, 9], 2), ([0, 0, 0], 0)] {
-        assert_eq!(reachable(&answer(ports, 0)), answer(ports, open), "{ports:?}");
+        assert_eq!(move_candidates(&answer(ports, 0)), answer(ports, open), "{ports:?}");
     }
     let fragment = answer_fragment(&answer([0, 9, 9], 1));
     assert!(fragment.contains("m=video 9 ") && fragment.contains("192.0.2.1"), "{fragment}");

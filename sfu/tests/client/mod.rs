@@ -25,7 +25,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 
 /// Timeout for events that must happen.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(crate) fn session(n: u8) -> SessionId {
     SessionId::from_random([n; 16])
@@ -116,7 +116,7 @@ pub(crate) struct Client {
     pub(crate) events: VecDeque<Event>,
     pub(crate) connected: bool,
     /// Sends from this socket but receives on the original one, like a spoofed source address.
-    pub(crate) elsewhere: Option<Arc<UdpSocket>>,
+    pub(crate) spoofed_source: Option<Arc<UdpSocket>>,
     /// Drops every nth received datagram; 0 drops none.
     pub(crate) drop_every: u32,
     received: u32,
@@ -152,7 +152,7 @@ impl Client {
             address,
             events: VecDeque::new(),
             connected: false,
-            elsewhere: None,
+            spoofed_source: None,
             drop_every: 0,
             received: 0,
             dropped: 0,
@@ -201,8 +201,8 @@ impl Client {
                         self.lost += 1;
                         continue;
                     }
-                    if let Some(elsewhere) = &self.elsewhere {
-                        elsewhere.send_to(&t.contents, t.destination).await.unwrap();
+                    if let Some(spoofed_source) = &self.spoofed_source {
+                        spoofed_source.send_to(&t.contents, t.destination).await.unwrap();
                         continue;
                     }
                     self.link.send(&t.contents, t.destination).await;
@@ -241,9 +241,9 @@ impl Client {
 
     /// Runs until `done` returns true.
     pub(crate) async fn run_until(&mut self, what: &str, mut done: impl FnMut(&mut Self) -> bool) {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         while !done(self) {
-            assert!(Instant::now() < end, "gave up waiting: {what}");
+            assert!(Instant::now() < end, "timed out waiting for: {what}");
             self.step(Duration::from_millis(5)).await;
         }
     }

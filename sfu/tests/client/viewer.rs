@@ -48,7 +48,7 @@ pub(crate) fn media(client: &mut Client) -> Vec<MediaData> {
     media.into_iter().filter_map(data).collect()
 }
 
-pub(crate) async fn pass(client: &mut Client, span: Duration) {
+pub(crate) async fn run_for(client: &mut Client, span: Duration) {
     let end = Instant::now() + span;
     while Instant::now() < end {
         client.step(Duration::from_millis(2)).await;

@@ -6,7 +6,7 @@
 
 use str0m::config::CryptoProvider;
 
-use crate::egress::{Opener, SrtpKeys};
+use crate::egress::{SrtpKeys, SrtpVerifier};
 
 /// Maximum SSRCs per peer: the simulcast layers and RTX streams of a few cameras, restarted a few
 /// times.
@@ -20,8 +20,8 @@ const PROBES: u32 = 0;
 
 /// The SSRCs accepted from one peer.
 #[derive(Default)]
-pub(crate) struct Gate {
-    opener: Option<Opener>,
+pub(crate) struct SsrcFilter {
+    verifier: Option<SrtpVerifier>,
     streams: Vec<u32>,
     /// The most recently accepted stream, until it is taken.
     new: Option<NewStream>,
@@ -34,12 +34,12 @@ pub(crate) struct NewStream {
     pub(crate) payload_type: u8,
 }
 
-impl Gate {
+impl SsrcFilter {
     /// Starts accepting authentic RTP after the handshake. Returns false if it produced no usable
     /// keys.
     pub(crate) fn open(&mut self, crypto: &CryptoProvider, keys: Option<&SrtpKeys>) -> bool {
-        self.opener = keys.and_then(|keys| Opener::new(crypto, keys).ok());
-        self.opener.is_some()
+        self.verifier = keys.and_then(|keys| SrtpVerifier::new(crypto, keys).ok());
+        self.verifier.is_some()
     }
 
     /// Whether a datagram may be passed to str0m.
@@ -48,13 +48,13 @@ impl Gate {
         if !SRTP_FIRST_BYTES.contains(first) || REPORT_TYPES.contains(&(second & 0x7f)) {
             return true;
         }
-        let Some(opener) = &mut self.opener else { return false };
+        let Some(verifier) = &mut self.verifier else { return false };
         let Some(header) = Header::of(packet) else { return false };
         if header.ssrc == PROBES || self.streams.contains(&header.ssrc) {
             return true;
         }
         let new = self.streams.len() < STREAMS_MAX
-            && opener.is_sealed(packet, header.bytes, header.ssrc, header.sequence);
+            && verifier.is_authentic(packet, header.bytes, header.ssrc, header.sequence);
         if new {
             self.streams.push(header.ssrc);
             self.new = Some(NewStream { ssrc: header.ssrc, payload_type: second & 0x7f });
@@ -98,7 +98,7 @@ mod tests {
     use str0m::crypto::dtls::SrtpProfile;
 
     use super::*;
-    use crate::egress::{Sealer, keys};
+    use crate::egress::{SrtpSender, keys};
 
     const HEADER: [u8; 20] =
         [0x90, 96, 0, 7, 0, 0, 0, 0, 0, 0, 0, 9, 0xbe, 0xde, 0, 1, 0x10, b'1', 0, 0];
@@ -109,42 +109,42 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_is_let_in_by_its_first_sealed_packet_and_a_forged_one_never() {
+    fn an_ssrc_is_accepted_only_after_an_authentic_packet() {
         let crypto = keys::provider();
         for (profile, bytes) in [
             (SrtpProfile::AES128_CM_SHA1_80, 60),
             (SrtpProfile::AEAD_AES_128_GCM, 56),
             (SrtpProfile::AEAD_AES_256_GCM, 88),
         ] {
-            let mut gate = Gate::default();
-            let mut peer = Sealer::new(&crypto, &keys_of(profile, bytes, true)).unwrap();
+            let mut ssrc_filter = SsrcFilter::default();
+            let mut peer = SrtpSender::new(&crypto, &keys_of(profile, bytes, true)).unwrap();
             let mut packet = HEADER.to_vec();
             packet.resize(HEADER.len() + 5 + peer.tag_bytes(), 0);
             peer.rtp(&mut packet, HEADER.len(), b"media", 9, 7);
-            assert!(!gate.admits(&packet), "nothing is let in before the handshake");
+            assert!(!ssrc_filter.admits(&packet), "no RTP passes before the handshake");
 
-            assert!(gate.open(&crypto, Some(&keys_of(profile, bytes, false))));
+            assert!(ssrc_filter.open(&crypto, Some(&keys_of(profile, bytes, false))));
             let mut forged = packet.clone();
             forged[11] = 10;
-            assert!(!gate.admits(&forged), "another stream's number is not what was sealed");
-            assert!(gate.admits(&packet), "{profile:?}");
-            assert_eq!(gate.take_new(), Some(NewStream { ssrc: 9, payload_type: 96 }));
+            assert!(!ssrc_filter.admits(&forged), "a modified SSRC fails authentication");
+            assert!(ssrc_filter.admits(&packet), "{profile:?}");
+            assert_eq!(ssrc_filter.take_new(), Some(NewStream { ssrc: 9, payload_type: 96 }));
             packet[30] ^= 1;
-            assert!(gate.admits(&packet), "the engine checks what follows");
-            assert!(!gate.admits(&forged));
+            assert!(ssrc_filter.admits(&packet), "str0m authenticates later packets");
+            assert!(!ssrc_filter.admits(&forged));
         }
     }
 
     #[test]
-    fn what_is_not_rtp_is_not_judged() {
-        let mut gate = Gate::default();
+    fn non_rtp_packets_pass() {
+        let mut ssrc_filter = SsrcFilter::default();
         for packet in [&[][..], &[0x80], &[0, 1, 0, 0], &[22, 254, 253], &[0x81, 201, 0, 1]] {
-            assert!(gate.admits(packet), "{packet:?}");
+            assert!(ssrc_filter.admits(packet), "{packet:?}");
         }
     }
 
     #[test]
-    fn torn_headers_are_refused() {
+    fn truncated_headers_are_refused() {
         assert_eq!(Header::of(&HEADER), Some(Header { bytes: 20, ssrc: 9, sequence: 7 }));
         for length in 0..HEADER.len() {
             assert_eq!(Header::of(&HEADER[..length]), None, "{length}");

@@ -11,19 +11,19 @@ use str0m::rtp::Extension;
 
 use crate::config::SfuConfig;
 use crate::egress::stream::{Identity, PayloadTypes, Stream};
-use crate::egress::{ExtensionIds, Resends};
-use crate::losses::Losses;
-use crate::outclock::OutClock;
+use crate::egress::{ExtensionIds, RtxBuffer};
+use crate::keyframe_replay::KeyframeReplay;
+use crate::loss::LossEstimator;
+use crate::rtp_clock::RtpClock;
 use crate::sdp;
-use crate::thirst::Thirst;
 
 /// One track as sent to one viewer.
-pub(crate) struct Outlet {
+pub(crate) struct DownTrack {
     pub(crate) track: Track,
     pub(crate) mid: Mid,
     /// The MID as written in the offer, which packets carry.
     offered_mid: String,
-    pub(crate) clock: OutClock,
+    pub(crate) clock: RtpClock,
     rate: ClockRate,
     first_sequence: u16,
     /// Set once the viewer is connected.
@@ -34,15 +34,15 @@ pub(crate) struct Outlet {
     pub(crate) waits_for_keyframe: bool,
     pub(crate) keyframes_only: bool,
     /// Wall-clock time of the last frame sent in keyframe-only mode.
-    pub(crate) alone: Option<WallTime>,
-    pub(crate) thirst: Thirst,
-    pub(crate) losses: Losses,
+    pub(crate) last_keyframe: Option<WallTime>,
+    pub(crate) replay: KeyframeReplay,
+    pub(crate) loss: LossEstimator,
     /// Restart from the newest keyframe.
-    pub(crate) again: bool,
+    pub(crate) restart: bool,
     pub(crate) ended: bool,
 }
 
-impl Outlet {
+impl DownTrack {
     /// A down track on the m-line `mid`. Only 15 bits of `first_sequence` are used: the viewer
     /// assumes a roll-over counter of 0 (RFC 3711 §3.3.1), which must hold even if the first
     /// packets are lost.
@@ -52,14 +52,14 @@ impl Outlet {
             MediaKind::Audio => ClockRate::OPUS,
         };
         Self {
-            clock: OutClock::new(rate),
+            clock: RtpClock::new(rate),
             rate,
             waits_for_keyframe: track.kind() == MediaKind::Video,
             keyframes_only: false,
-            alone: None,
-            thirst: Thirst::default(),
-            losses: Losses::default(),
-            again: false,
+            last_keyframe: None,
+            replay: KeyframeReplay::default(),
+            loss: LossEstimator::default(),
+            restart: false,
             track,
             mid: Mid::from(mid),
             offered_mid: mid.to_owned(),
@@ -71,7 +71,7 @@ impl Outlet {
     }
 
     /// Switches to another track, starting at a keyframe.
-    pub(crate) fn change(&mut self, track: Track) {
+    pub(crate) fn switch_track(&mut self, track: Track) {
         self.clock.change_track();
         self.waits_for_keyframe = track.kind() == MediaKind::Video;
         (self.track, self.config, self.ended) = (track, None, false);
@@ -85,7 +85,7 @@ impl Outlet {
         self.track.kind() == MediaKind::Video
     }
 
-    pub(crate) fn is_thin_or_sound(&self) -> bool {
+    pub(crate) fn is_audio_or_keyframe_only(&self) -> bool {
         self.keyframes_only || !self.is_video()
     }
 
@@ -93,12 +93,12 @@ impl Outlet {
     pub(crate) fn open(&mut self, rtc: &mut Rtc, config: &SfuConfig, cname: &str) {
         let mut direct = rtc.direct_api();
         let Some(stream) = direct.stream_tx_by_mid(self.mid, None) else { return };
-        let (ssrc, resent_ssrc) = (*stream.ssrc(), stream.rtx().map(|ssrc| *ssrc));
+        let (ssrc, rtx_ssrc) = (*stream.ssrc(), stream.rtx().map(|ssrc| *ssrc));
         let Some(media) = rtc.media(self.mid) else { return };
         let negotiated = media.remote_extmap();
         let identity = Identity {
             ssrc,
-            resent_ssrc,
+            rtx_ssrc,
             mid: self.offered_mid.clone(),
             extensions: ExtensionIds {
                 mid: negotiated.id_of(Extension::RtpMid),
@@ -107,8 +107,8 @@ impl Outlet {
             cname: cname.to_owned(),
             rate_hz: self.rate.hz(),
         };
-        let resends = Resends::new(config.rtx_packets, config.rtx_age, config.rtx_ratio);
-        self.stream = Some(Stream::new(identity, self.first_sequence, resends));
+        let rtx_buffer = RtxBuffer::new(config.rtx_packets, config.rtx_age, config.rtx_ratio);
+        self.stream = Some(Stream::new(identity, self.first_sequence, rtx_buffer));
     }
 
     /// The payload types for a configuration, cached until it changes.
@@ -126,14 +126,14 @@ impl Outlet {
         let types = if refused.is_none() { choose(rtc, self.mid, &config.codec) } else { None };
         if types.is_none() {
             let why = refused.unwrap_or_else(|| String::from("the codec was not negotiated"));
-            tracing::warn!(track = %self.track.name(), %why, "a viewer's track stops");
+            tracing::warn!(track = %self.track.name(), %why, "cannot send a track to a viewer");
         }
         self.config = Some((Arc::clone(config), types));
         types
     }
 
     pub(crate) fn current_payload_type(&self) -> Option<u8> {
-        self.config.as_ref().and_then(|(_, types)| *types).map(|types| types.first)
+        self.config.as_ref().and_then(|(_, types)| *types).map(|types| types.media)
     }
 
     /// Whether the track has ended or its codec cannot be sent to this viewer.
@@ -142,7 +142,7 @@ impl Outlet {
     }
 
     /// Whether the current codec cannot be sent to any WebRTC player.
-    pub(crate) fn is_uncarried(&self) -> bool {
+    pub(crate) fn is_unsupported(&self) -> bool {
         let config = self.config.as_ref().map(|(config, _)| config);
         config.is_some_and(|config| sdp::cannot_carry(&self.track, &config.codec).is_some())
     }
@@ -178,5 +178,5 @@ fn choose(rtc: &Rtc, mid: Mid, codec: &Codec) -> Option<PayloadTypes> {
         }
     };
     let best = rtc.codec_config().params().iter().filter(fits).min_by_key(rank)?;
-    Some(PayloadTypes { first: *best.pt(), resent: best.resend().map(|pt| *pt) })
+    Some(PayloadTypes { media: *best.pt(), rtx: best.resend().map(|pt| *pt) })
 }

@@ -16,29 +16,29 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use super::{Context, unmapped};
 use crate::metrics;
 use crate::stats::DropReason;
-use crate::worker::{Context, unmapped};
 
 /// A connection is closed if a write takes longer than this.
-const WRITE_PATIENCE: Duration = Duration::from_secs(10);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Grace period before a silent connection may be evicted. A real peer sends its first frame right
 /// after connecting.
-const FIRST_WITHIN: Duration = Duration::from_secs(1);
+const FIRST_FRAME_GRACE: Duration = Duration::from_secs(1);
 /// Maximum queueing delay. Beyond it new media is dropped, and the viewer resumes at a keyframe
 /// once the link has capacity.
-const BEHIND_MAX: Duration = Duration::from_millis(500);
+const QUEUE_DELAY_MAX: Duration = Duration::from_millis(500);
 /// `SO_SNDBUF`: enough for 20 Mb/s at 100 ms round-trip time, as Linux doubles it. Autotuning grows
 /// it to megabytes, which take a slow link half a minute to drain.
-const SYSTEM_BYTES: usize = 128 << 10;
+const SEND_BUFFER_BYTES: usize = 128 << 10;
 /// Maximum frames per write.
-const WRITTEN_AT_ONCE: usize = 64;
+const WRITE_FRAMES_MAX: usize = 64;
 /// Time allowed for flushing the queue when a connection closes.
-const LAST_WORDS: Duration = Duration::from_secs(1);
+const LINGER: Duration = Duration::from_secs(1);
 
 /// A worker's connections, by peer address.
 #[derive(Default)]
-pub(crate) struct Connections {
+pub(super) struct Connections {
     writers: RefCell<HashMap<SocketAddr, Writer>>,
     /// Connections not yet matched to a session, oldest first.
     half_open: RefCell<BTreeMap<u64, HalfOpen>>,
@@ -47,29 +47,30 @@ pub(crate) struct Connections {
 
 struct Writer {
     queue: mpsc::Sender<Queued>,
-    behind: Behind,
+    blocked_since: BlockedSince,
 }
 
 /// When a frame was queued, and the frame with its length prefix.
 type Queued = (Instant, Vec<u8>);
 
 /// When the oldest frame of the write in progress was queued.
-type Behind = Rc<Cell<Option<Instant>>>;
+type BlockedSince = Rc<Cell<Option<Instant>>>;
 
 struct HalfOpen {
     since: Instant,
     /// Dropped to evict the connection.
-    _place: oneshot::Sender<()>,
+    _slot: oneshot::Sender<()>,
 }
 
 impl Connections {
     /// Queues a frame. Returns false if it was dropped because the peer is too far behind.
-    pub(crate) fn send(&self, to: SocketAddr, frame: &[u8]) -> bool {
+    pub(super) fn send(&self, to: SocketAddr, frame: &[u8]) -> bool {
         let Ok(size) = u16::try_from(frame.len()) else { return true };
         let writers = self.writers.borrow();
         let Some(writer) = writers.get(&to) else { return true };
         let now = Instant::now();
-        let is_behind = writer.behind.get().is_some_and(|since| now >= since + BEHIND_MAX);
+        let is_behind =
+            writer.blocked_since.get().is_some_and(|since| now >= since + QUEUE_DELAY_MAX);
         let framed = || size.to_be_bytes().into_iter().chain(frame.iter().copied()).collect();
         let full = (is_behind && is_media(frame))
             || matches!(writer.queue.try_send((now, framed())), Err(TrySendError::Full(_)));
@@ -81,24 +82,24 @@ impl Connections {
 
     /// Reserves a half-open slot. Returns its number and a receiver that resolves on eviction. At
     /// the limit, evicts the oldest connection if its grace period is over.
-    fn enter(&self, limit: usize) -> Option<(u64, oneshot::Receiver<()>)> {
+    fn reserve_half_open(&self, limit: usize) -> Option<(u64, oneshot::Receiver<()>)> {
         let (mut half_open, now) = (self.half_open.borrow_mut(), Instant::now());
         if half_open.len() >= limit {
             let oldest = half_open.first_entry()?;
-            if now < oldest.get().since + FIRST_WITHIN {
+            if now < oldest.get().since + FIRST_FRAME_GRACE {
                 return None;
             }
             oldest.remove();
         }
         let number = self.accepted.get();
         self.accepted.set(number + 1);
-        let (place, gone) = oneshot::channel();
-        half_open.insert(number, HalfOpen { since: now, _place: place });
-        Some((number, gone))
+        let (slot, evicted) = oneshot::channel();
+        half_open.insert(number, HalfOpen { since: now, _slot: slot });
+        Some((number, evicted))
     }
 
     /// Closes a connection after flushing its queue.
-    pub(crate) fn hang_up(&self, peer: SocketAddr) {
+    pub(super) fn hang_up(&self, peer: SocketAddr) {
         self.writers.borrow_mut().remove(&peer);
     }
 }
@@ -109,7 +110,7 @@ fn is_media(frame: &[u8]) -> bool {
 }
 
 /// Accepts connections forever.
-pub(crate) async fn accept(listener: TcpListener, context: Rc<Context>) {
+pub(super) async fn accept(listener: TcpListener, context: Rc<Context>) {
     loop {
         let (stream, peer) = match listener.accept().await {
             Ok(accepted) => accepted,
@@ -121,13 +122,13 @@ pub(crate) async fn accept(listener: TcpListener, context: Rc<Context>) {
             }
         };
         let connections = &context.connections;
-        let Some(place) = connections.enter(context.config.tcp_half_open_max) else {
+        let Some(slot) = connections.reserve_half_open(context.config.tcp_half_open_max) else {
             metrics::refused("tcp_half_open");
             continue;
         };
         let context = Rc::clone(&context);
         tokio::task::spawn_local(
-            async move { serve(stream, unmapped(peer), place, &context).await },
+            async move { serve(stream, unmapped(peer), slot, &context).await },
         );
     }
 }
@@ -135,7 +136,7 @@ pub(crate) async fn accept(listener: TcpListener, context: Rc<Context>) {
 async fn serve(
     stream: TcpStream,
     peer: SocketAddr,
-    (number, gone): (u64, oneshot::Receiver<()>),
+    (number, evicted): (u64, oneshot::Receiver<()>),
     context: &Rc<Context>,
 ) {
     let connections = &context.connections;
@@ -144,24 +145,25 @@ async fn serve(
         return;
     };
     let local = unmapped(local);
-    if let Err(error) = SockRef::from(&stream).set_send_buffer_size(SYSTEM_BYTES) {
-        tracing::debug!(%peer, %error, "cannot set the size of a send buffer");
+    if let Err(error) = SockRef::from(&stream).set_send_buffer_size(SEND_BUFFER_BYTES) {
+        tracing::debug!(%peer, %error, "cannot set the send buffer size");
     }
     let (mut reader, writer) = stream.into_split();
     let (sender, queue) = mpsc::channel(context.config.tcp_queue_frames.max(1));
-    let behind = Behind::default();
-    let entry = Writer { queue: sender, behind: Rc::clone(&behind) };
+    let blocked_since = BlockedSince::default();
+    let entry = Writer { queue: sender, blocked_since: Rc::clone(&blocked_since) };
     connections.writers.borrow_mut().insert(peer, entry);
-    let mut writing = tokio::task::spawn_local(write_frames(writer, queue, behind, WRITE_PATIENCE));
+    let mut writing =
+        tokio::task::spawn_local(write_frames(writer, queue, blocked_since, WRITE_TIMEOUT));
 
     let first = read_frame(&mut reader, context.config.tcp_frame_bytes_max);
     let first = tokio::time::timeout(context.config.handshake_timeout, first);
-    let proved = tokio::select! {
+    let matched = tokio::select! {
         first = first => matches!(first, Ok(Ok(frame)) if context.tcp_frame(peer, local.ip(), &frame)),
-        _ = gone => false,
+        _ = evicted => false,
     };
     connections.half_open.borrow_mut().remove(&number);
-    if proved {
+    if matched {
         let reading =
             tokio::task::spawn_local(read_frames(reader, peer, local, Rc::clone(context)));
         let stop_reading = reading.abort_handle();
@@ -175,7 +177,7 @@ async fn serve(
     }
     connections.hang_up(peer);
     // A peer that does not read must not keep its socket.
-    if !writing.is_finished() && tokio::time::timeout(LAST_WORDS, &mut writing).await.is_err() {
+    if !writing.is_finished() && tokio::time::timeout(LINGER, &mut writing).await.is_err() {
         writing.abort();
     }
 }
@@ -206,22 +208,22 @@ async fn read_frame(reader: &mut OwnedReadHalf, bytes_max: usize) -> io::Result<
 async fn write_frames(
     mut writer: OwnedWriteHalf,
     mut queue: mpsc::Receiver<Queued>,
-    behind: Behind,
-    patience: Duration,
+    blocked_since: BlockedSince,
+    write_timeout: Duration,
 ) {
-    let (mut last_words, mut frames, mut bytes) = (None, Vec::new(), Vec::new());
-    while queue.recv_many(&mut frames, WRITTEN_AT_ONCE).await > 0 {
-        behind.set(frames.first().map(|(queued, _)| *queued));
+    let (mut linger_until, mut frames, mut bytes) = (None, Vec::new(), Vec::new());
+    while queue.recv_many(&mut frames, WRITE_FRAMES_MAX).await > 0 {
+        blocked_since.set(frames.first().map(|(queued, _)| *queued));
         bytes.clear();
         frames.drain(..).for_each(|(_, frame)| bytes.extend_from_slice(&frame));
         let now = Instant::now();
         let until = if queue.is_closed() {
-            *last_words.get_or_insert(now + LAST_WORDS)
+            *linger_until.get_or_insert(now + LINGER)
         } else {
-            now + patience
+            now + write_timeout
         };
         match tokio::time::timeout_at(until, writer.write_all(&bytes)).await {
-            Ok(Ok(())) => behind.set(None),
+            Ok(Ok(())) => blocked_since.set(None),
             Ok(Err(_)) | Err(_) => return,
         }
     }
@@ -234,37 +236,38 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_peer_that_does_not_read_is_given_up() {
+    async fn a_peer_that_does_not_read_is_disconnected() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let peer = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (stream, _) = listener.accept().await.unwrap();
         let (_reader, writer) = stream.into_split();
         let (sender, queue) = mpsc::channel(1);
-        let behind = Behind::default();
-        let writing = write_frames(writer, queue, Rc::clone(&behind), Duration::from_millis(200));
+        let blocked_since = BlockedSince::default();
+        let writing =
+            write_frames(writer, queue, Rc::clone(&blocked_since), Duration::from_millis(200));
         // Fills both socket buffers until the write times out.
         let filling =
             async { while sender.send((Instant::now(), vec![0; 1 << 20])).await.is_ok() {} };
         tokio::join!(writing, filling);
-        assert!(behind.get().is_some());
+        assert!(blocked_since.get().is_some());
         drop(peer);
     }
 
     #[tokio::test]
-    async fn a_peer_that_is_far_behind_gets_no_more_media_but_checks() {
+    async fn a_peer_that_is_far_behind_gets_stun_but_no_media() {
         let connections = Connections::default();
         let (queue, mut queued) = mpsc::channel(9);
         let peer = SocketAddr::from(([127, 0, 0, 1], 9));
-        let behind = Behind::default();
-        let writer = Writer { queue, behind: Rc::clone(&behind) };
+        let blocked_since = BlockedSince::default();
+        let writer = Writer { queue, blocked_since: Rc::clone(&blocked_since) };
         connections.writers.borrow_mut().insert(peer, writer);
         let (rtp, check) = ([128, 96, 0], [0, 1, 0]);
         assert!(connections.send(peer, &rtp));
-        behind.set(Some(Instant::now()));
-        assert!(connections.send(peer, &rtp), "a moment is no matter");
-        behind.set(Instant::now().checked_sub(BEHIND_MAX));
+        blocked_since.set(Some(Instant::now()));
+        assert!(connections.send(peer, &rtp), "a short delay is tolerated");
+        blocked_since.set(Instant::now().checked_sub(QUEUE_DELAY_MAX));
         assert!(!connections.send(peer, &rtp) && connections.send(peer, &check));
-        behind.set(None);
+        blocked_since.set(None);
         assert!(connections.send(peer, &rtp));
         let frames: Vec<_> = std::iter::from_fn(|| queued.try_recv().ok()).collect();
         assert_eq!(frames.len(), 4);

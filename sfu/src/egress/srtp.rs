@@ -1,7 +1,7 @@
 //! In-place SRTP and SRTCP protection (RFC 3711, RFC 7714), and authentication of incoming RTP.
 //!
-//! Only the session's one [`Sealer`] sends under its keys, so no packet index is reused: whatever
-//! str0m encrypts with them is discarded.
+//! Only the session's one [`SrtpSender`] sends under its keys, so no packet index is reused:
+//! whatever str0m encrypts with them is discarded.
 
 use str0m::crypto::dtls::SrtpProfile;
 use str0m::crypto::{
@@ -40,14 +40,14 @@ enum Cipher {
 }
 
 /// Encrypts and authenticates what one session sends.
-pub(crate) struct Sealer {
+pub(crate) struct SrtpSender {
     rtp: Cipher,
     rtcp: Cipher,
     sha1: &'static dyn Sha1HmacProvider,
     rtcp_index: u32,
 }
 
-impl Sealer {
+impl SrtpSender {
     /// Uses the local side's keys.
     ///
     /// # Errors
@@ -79,7 +79,7 @@ impl Sealer {
         debug_assert_eq!(body.len(), payload.len() + self.rtp.tag_bytes());
         // RFC 3711 §3.3.1: the index is the roll-over counter and the sequence number.
         let (roc, sequence) = ((index >> 16) as u32, index as u16);
-        let sealed = match &mut self.rtp {
+        let protected = match &mut self.rtp {
             Cipher::Gcm128 { salt, cipher } => {
                 let iv = AeadAes128Gcm::rtp_iv(*salt, ssrc, roc, sequence);
                 cipher.encrypt(&iv, header, payload, body)
@@ -91,16 +91,16 @@ impl Sealer {
             Cipher::Counter { salt, hmac, cipher } => {
                 let iv = Aes128CmSha1_80::rtp_iv(*salt, ssrc, index);
                 // The cipher may write past the payload, into the space for the tag.
-                let sealed = cipher.encrypt(&iv, payload, body);
+                let protected = cipher.encrypt(&iv, payload, body);
                 let end = header_bytes + payload.len();
                 let sha1 = |key: &[u8], data: &[&[u8]]| self.sha1.sha1_hmac(key, data);
                 Aes128CmSha1_80::rtp_hmac(sha1, hmac, packet, index, end);
-                sealed
+                protected
             }
         };
-        debug_assert!(sealed.is_ok(), "a packet cannot be sealed: {sealed:?}");
+        debug_assert!(protected.is_ok(), "cannot encrypt an RTP packet: {protected:?}");
         // The cipher copies before it encrypts, and plaintext must never be sent.
-        if sealed.is_err() {
+        if protected.is_err() {
             packet.fill(0);
         }
     }
@@ -115,7 +115,7 @@ impl Sealer {
         self.rtcp_index = (self.rtcp_index + 1) & !RTCP_ENCRYPTED;
         let index = self.rtcp_index;
         let trailer = (index | RTCP_ENCRYPTED).to_be_bytes();
-        let mut sealed = clear.to_vec();
+        let mut protected = clear.to_vec();
         let mut body = vec![0; rest.len() + BLOCK];
         let result = match &mut self.rtcp {
             Cipher::Gcm128 { salt, cipher } => {
@@ -133,32 +133,32 @@ impl Sealer {
                 body.extend_from_slice(&trailer);
                 let tag = self.sha1.sha1_hmac(hmac, &[clear, &body]);
                 body.extend_from_slice(tag.get(..Aes128CmSha1_80::HMAC_TAG_LEN).unwrap_or(&tag));
-                sealed.append(&mut body);
-                debug_assert!(result.is_ok(), "a report cannot be sealed: {result:?}");
-                return if result.is_ok() { sealed } else { Vec::new() };
+                protected.append(&mut body);
+                debug_assert!(result.is_ok(), "cannot encrypt an RTCP packet: {result:?}");
+                return if result.is_ok() { protected } else { Vec::new() };
             }
         };
-        debug_assert!(result.is_ok(), "a report cannot be sealed: {result:?}");
+        debug_assert!(result.is_ok(), "cannot encrypt an RTCP packet: {result:?}");
         if result.is_err() {
             return Vec::new();
         }
-        sealed.append(&mut body);
-        sealed.extend_from_slice(&trailer);
-        sealed
+        protected.append(&mut body);
+        protected.extend_from_slice(&trailer);
+        protected
     }
 }
 
 const _: () = assert!(AeadAes128Gcm::TAG_LEN == BLOCK && AeadAes256Gcm::TAG_LEN == BLOCK);
 
 /// Authenticates the RTP packets that one session receives.
-pub(crate) struct Opener {
+pub(crate) struct SrtpVerifier {
     rtp: Cipher,
     sha1: &'static dyn Sha1HmacProvider,
     /// Scratch buffer for the plaintext, which is not used.
-    opened: Vec<u8>,
+    plaintext: Vec<u8>,
 }
 
-impl Opener {
+impl SrtpVerifier {
     /// Uses the remote side's keys.
     ///
     /// # Errors
@@ -166,12 +166,12 @@ impl Opener {
     pub(crate) fn new(crypto: &CryptoProvider, keys: &SrtpKeys) -> Result<Self, BadKeys> {
         let master = Master::of(keys, !keys.active)?;
         let rtp = master.cipher(crypto.srtp_provider, keys.profile, &LABELS_RTP, false)?;
-        Ok(Self { rtp, sha1: crypto.sha1_hmac_provider, opened: Vec::new() })
+        Ok(Self { rtp, sha1: crypto.sha1_hmac_provider, plaintext: Vec::new() })
     }
 
     /// Whether an RTP packet with a header of `header_bytes` is authentic, assuming a roll-over
     /// counter of 0.
-    pub(crate) fn is_sealed(
+    pub(crate) fn is_authentic(
         &mut self,
         packet: &[u8],
         header_bytes: usize,
@@ -180,22 +180,22 @@ impl Opener {
     ) -> bool {
         let Some((header, body)) = packet.split_at_checked(header_bytes) else { return false };
         let Some(media) = body.len().checked_sub(self.rtp.tag_bytes()) else { return false };
-        self.opened.resize(media, 0);
+        self.plaintext.resize(media, 0);
         match &mut self.rtp {
             Cipher::Gcm128 { salt, cipher } => {
                 let iv = AeadAes128Gcm::rtp_iv(*salt, ssrc, 0, sequence);
-                cipher.decrypt(&iv, &[header], body, &mut self.opened).is_ok()
+                cipher.decrypt(&iv, &[header], body, &mut self.plaintext).is_ok()
             }
             Cipher::Gcm256 { salt, cipher } => {
                 let iv = AeadAes256Gcm::rtp_iv(*salt, ssrc, 0, sequence);
-                cipher.decrypt(&iv, &[header], body, &mut self.opened).is_ok()
+                cipher.decrypt(&iv, &[header], body, &mut self.plaintext).is_ok()
             }
             Cipher::Counter { hmac, .. } => {
                 let sha1 = |key: &[u8], data: &[&[u8]]| self.sha1.sha1_hmac(key, data);
-                let Some((sealed, tag)) = packet.split_at_checked(header_bytes + media) else {
+                let Some((protected, tag)) = packet.split_at_checked(header_bytes + media) else {
                     return false;
                 };
-                Aes128CmSha1_80::rtp_verify(sha1, hmac, sealed, sequence.into(), tag)
+                Aes128CmSha1_80::rtp_verify(sha1, hmac, protected, sequence.into(), tag)
             }
         }
     }
@@ -239,7 +239,7 @@ impl<'a> Master<'a> {
         provider: &dyn SrtpProvider,
         profile: SrtpProfile,
         labels: &Labels,
-        seals: bool,
+        encrypts: bool,
     ) -> Result<Cipher, BadKeys> {
         Ok(match profile {
             SrtpProfile::AES128_CM_SHA1_80 => Cipher::Counter {
@@ -247,19 +247,19 @@ impl<'a> Master<'a> {
                 hmac: self.derive(provider, labels.authentication),
                 cipher: provider
                     .aes_128_cm_sha1_80()
-                    .create_cipher(self.derive(provider, labels.key), seals),
+                    .create_cipher(self.derive(provider, labels.key), encrypts),
             },
             SrtpProfile::AEAD_AES_128_GCM => Cipher::Gcm128 {
                 salt: self.derive(provider, labels.salt),
                 cipher: provider
                     .aead_aes_128_gcm()
-                    .create_cipher(self.derive(provider, labels.key), seals),
+                    .create_cipher(self.derive(provider, labels.key), encrypts),
             },
             SrtpProfile::AEAD_AES_256_GCM => Cipher::Gcm256 {
                 salt: self.derive(provider, labels.salt),
                 cipher: provider
                     .aead_aes_256_gcm()
-                    .create_cipher(self.derive(provider, labels.key), seals),
+                    .create_cipher(self.derive(provider, labels.key), encrypts),
             },
             _ => return Err(BadKeys),
         })
@@ -329,7 +329,7 @@ mod tests {
         ] {
             for length in [0, good - 1, good, good + 1, 200] {
                 let keys = SrtpKeys { profile, material: vec![1; length], active: false };
-                assert_eq!(Sealer::new(&keys::provider(), &keys).is_ok(), length == good);
+                assert_eq!(SrtpSender::new(&keys::provider(), &keys).is_ok(), length == good);
             }
         }
     }

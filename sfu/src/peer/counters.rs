@@ -7,18 +7,18 @@ const BAD_FRAMES_MAX: u32 = 100;
 const BAD_FRAMES_SPAN: Duration = Duration::from_secs(10);
 
 /// Depacketization failures in the current window.
-pub(crate) struct BadFrames {
+pub(super) struct BadFrames {
     since: Instant,
     count: u32,
 }
 
 impl BadFrames {
-    pub(crate) fn new(now: Instant) -> Self {
+    pub(super) fn new(now: Instant) -> Self {
         Self { since: now, count: 0 }
     }
 
     /// Counts a failure. Returns false if the limit is exceeded.
-    pub(crate) fn count(&mut self, now: Instant) -> bool {
+    pub(super) fn count(&mut self, now: Instant) -> bool {
         if now.saturating_duration_since(self.since) > BAD_FRAMES_SPAN {
             *self = Self::new(now);
         }
@@ -29,13 +29,13 @@ impl BadFrames {
 
 /// The last NACK and PLI totals that str0m reported for each track.
 #[derive(Default)]
-pub(crate) struct Totals {
+pub(super) struct FeedbackTotals {
     per_track: Vec<(String, u64, u64)>,
 }
 
-impl Totals {
+impl FeedbackTotals {
     /// Stores a track's totals and returns their increase: NACKs, and PLIs plus FIRs.
-    pub(crate) fn news(&mut self, track: String, nacks: u64, plis: u64) -> (u64, u64) {
+    pub(super) fn update(&mut self, track: String, nacks: u64, plis: u64) -> (u64, u64) {
         let at = match self.per_track.iter().position(|(name, ..)| *name == track) {
             Some(at) => at,
             None => {
@@ -44,8 +44,8 @@ impl Totals {
             }
         };
         let Some((_, old_nacks, old_plis)) = self.per_track.get_mut(at) else { return (0, 0) };
-        let news = (nacks.saturating_sub(*old_nacks), plis.saturating_sub(*old_plis));
+        let increase = (nacks.saturating_sub(*old_nacks), plis.saturating_sub(*old_plis));
         (*old_nacks, *old_plis) = (nacks, plis);
-        news
+        increase
     }
 }

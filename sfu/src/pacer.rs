@@ -13,7 +13,7 @@ const CATCH_UP_MS: u64 = 1_500;
 /// Minimum rate for a backlog, in bytes per second: with static video it is mostly one keyframe.
 const CATCH_UP_MIN: u64 = 1_000_000;
 /// Time over which a keyframe is spread in keyframe-only mode.
-const TRICKLE_MS: u64 = 500;
+const SPREAD_MS: u64 = 500;
 /// Maximum burst: browsers' socket buffers hold 64 KiB.
 const BURST_BYTES: i64 = 40 << 10;
 /// Budget needed before sending resumes, about 1 ms worth, so that packets go out in batches.
@@ -22,7 +22,7 @@ const QUANTUM_BYTES: i64 = 12 << 10;
 const _: () = assert!(QUANTUM_BYTES < BURST_BYTES);
 
 /// A token bucket of bytes.
-pub(crate) struct Pace {
+pub(crate) struct Pacer {
     /// Bytes that may be sent now.
     pub(crate) budget: i64,
     at: Instant,
@@ -31,7 +31,7 @@ pub(crate) struct Pace {
     until: Option<Instant>,
 }
 
-impl Pace {
+impl Pacer {
     /// A full bucket.
     pub(crate) fn new(now: Instant) -> Self {
         Self { budget: BURST_BYTES, at: now, rate: BYTES_PER_SECOND, until: None }
@@ -50,10 +50,10 @@ impl Pace {
     }
 
     /// Sets the rate for one large frame of `bytes` on a slow link.
-    pub(crate) fn trickle(&mut self, bytes: usize) {
-        let rate = (bytes as u64).saturating_mul(1_000) / TRICKLE_MS;
+    pub(crate) fn spread(&mut self, bytes: usize) {
+        let rate = (bytes as u64).saturating_mul(1_000) / SPREAD_MS;
         self.rate = rate.clamp(1, BYTES_PER_SECOND);
-        self.until = Some(self.at + 2 * Duration::from_millis(TRICKLE_MS));
+        self.until = Some(self.at + 2 * Duration::from_millis(SPREAD_MS));
     }
 
     /// Restores the default rate.
@@ -85,50 +85,50 @@ mod tests {
     use super::*;
 
     /// The time it takes to send `bytes`.
-    fn leaves(pace: &mut Pace, bytes: i64, start: Instant) -> Duration {
+    fn time_to_send(pacer: &mut Pacer, bytes: i64, start: Instant) -> Duration {
         let (mut now, mut sent) = (start, 0);
         while sent < bytes {
-            pace.refill(now);
-            while pace.budget > 0 {
-                pace.budget -= 1_200;
+            pacer.refill(now);
+            while pacer.budget > 0 {
+                pacer.budget -= 1_200;
                 sent += 1_200;
             }
-            now = pace.ready().max(now + Duration::from_micros(1));
+            now = pacer.ready().max(now + Duration::from_micros(1));
         }
         now - start
     }
 
     #[test]
-    fn a_burst_leaves_at_once_and_the_rest_at_the_rate() {
+    fn a_burst_is_sent_at_once_and_the_rest_at_the_rate() {
         #[allow(clippy::disallowed_methods, reason = "an origin for virtual time")]
         let start = Instant::now();
-        let mut pace = Pace::new(start);
-        let took = leaves(&mut pace, 1_000_000, start);
+        let mut pacer = Pacer::new(start);
+        let took = time_to_send(&mut pacer, 1_000_000, start);
         let expected = Duration::from_micros((1_000_000 - 40_960) * 2 / 25);
         assert!(took.abs_diff(expected) < Duration::from_millis(2), "{took:?} for {expected:?}");
     }
 
     #[test]
-    fn a_backlog_leaves_a_few_times_as_fast_as_it_was_made() {
+    fn a_backlog_is_sent_at_a_multiple_of_its_bitrate() {
         #[allow(clippy::disallowed_methods, reason = "an origin for virtual time")]
         let start = Instant::now();
         // Two seconds at 5 Mb/s.
-        let mut pace = Pace::new(start);
-        pace.catch_up(1_250_000, Duration::from_secs(2));
-        let took = leaves(&mut pace, 1_250_000, start).as_millis();
+        let mut pacer = Pacer::new(start);
+        pacer.catch_up(1_250_000, Duration::from_secs(2));
+        let took = time_to_send(&mut pacer, 1_250_000, start).as_millis();
         assert!((470..=500).contains(&took), "{took} ms");
         // A keyframe and ten seconds of static video.
-        let mut pace = Pace::new(start);
-        pace.catch_up(100_000, Duration::from_secs(10));
-        let took = leaves(&mut pace, 100_000, start).as_millis();
+        let mut pacer = Pacer::new(start);
+        pacer.catch_up(100_000, Duration::from_secs(10));
+        let took = time_to_send(&mut pacer, 100_000, start).as_millis();
         assert!((55..=85).contains(&took), "{took} ms");
-        pace.refill(start + Duration::from_secs(1));
-        assert_eq!(pace.rate, BYTES_PER_SECOND, "also where more and more has come");
-        pace.trickle(200_000);
-        let took = leaves(&mut pace, 160_000, start + Duration::from_secs(1)).as_millis();
-        assert!((270..=420).contains(&took), "{took} ms, as some may leave at once");
+        pacer.refill(start + Duration::from_secs(1));
+        assert_eq!(pacer.rate, BYTES_PER_SECOND, "the reduced rate expires");
+        pacer.spread(200_000);
+        let took = time_to_send(&mut pacer, 160_000, start + Duration::from_secs(1)).as_millis();
+        assert!((270..=420).contains(&took), "{took} ms, including the initial burst");
         // A backlog of one frame is sent at the default rate.
-        pace.catch_up(100_000, Duration::ZERO);
-        assert_eq!(pace.rate, BYTES_PER_SECOND);
+        pacer.catch_up(100_000, Duration::ZERO);
+        assert_eq!(pacer.rate, BYTES_PER_SECOND);
     }
 }

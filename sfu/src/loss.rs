@@ -14,12 +14,12 @@ const TIME_MIN: Duration = Duration::from_millis(900);
 
 /// Loss state of one RTP stream.
 #[derive(Debug, Default)]
-pub(crate) struct Losses {
+pub(crate) struct LossEstimator {
     /// Extended highest sequence number, cumulative loss and time of the last estimate.
     last: Option<(u32, i32, Instant)>,
 }
 
-impl Losses {
+impl LossEstimator {
     /// Handles a report block (RFC 3550 §6.4.1). Returns the loss since the last estimate, per
     /// mille; negative if more packets arrived late than were lost. `None` while the sample is too
     /// small.
@@ -31,14 +31,14 @@ impl Losses {
             self.last = Some(newest);
             return Some(i32::from(report.fraction_lost) * 1_000 / 256);
         };
-        let sent = report.max_seq.wrapping_sub(highest);
-        if sent < PACKETS_MIN || now < at + TIME_MIN {
+        let expected = report.max_seq.wrapping_sub(highest);
+        if expected < PACKETS_MIN || now < at + TIME_MIN {
             return None;
         }
         self.last = Some(newest);
-        let share = i64::from(missing - before) * 1_000 / i64::from(sent);
+        let loss = i64::from(missing - before) * 1_000 / i64::from(expected);
         // A player may count differently or reset its counters.
-        Some(share.clamp(-1_000, 1_000) as i32)
+        Some(loss.clamp(-1_000, 1_000) as i32)
     }
 }
 
@@ -47,8 +47,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_comes_late_is_not_lost() {
-        let mut losses = Losses::default();
+    fn late_packets_offset_earlier_loss() {
+        let mut losses = LossEstimator::default();
         #[allow(clippy::disallowed_methods, reason = "an origin for virtual time")]
         let mut now = Instant::now();
         let report = |max_seq, packets_lost, fraction_lost| ReceptionReport {
@@ -60,7 +60,7 @@ mod tests {
             last_sr_time: 0,
             last_sr_delay: 0,
         };
-        for (highest, missing, fraction, share) in [
+        for (highest, missing, fraction, loss) in [
             (1_000, 10, 64, Some(250)),
             (1_050, 60, 128, None),
             (1_100, 60, 128, Some(500)),
@@ -72,7 +72,7 @@ mod tests {
         ] {
             now += TIME_MIN / if highest == 1_050 { 4 } else { 1 };
             let taken = losses.take(&report(highest, missing, fraction), now);
-            assert_eq!(taken, share, "{highest}");
+            assert_eq!(taken, loss, "{highest}");
         }
     }
 }

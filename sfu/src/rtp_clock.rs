@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use headwater_media::{ClockRate, DiscontinuitySeq, MediaTime, WallTime};
 
-use crate::peer::Now;
+use crate::now::Now;
 
 /// Offset of the first timestamp, so that frames older than the first are not negative.
 const ORIGIN_MICROS: i64 = 60_000_000;
@@ -22,7 +22,7 @@ const CATCH_UP_MAX_SECONDS: i64 = 60;
 
 /// An audio packet that starts within 1/100 s (at most half a packet) of the previous one's end is
 /// treated as contiguous.
-const SOUND_SLACK_PER_SECOND: i64 = 100;
+const AUDIO_SLACK_PER_SECOND: i64 = 100;
 
 /// Timestamp step when the wall clock has not advanced: 1/100 s.
 const STEPS_PER_SECOND: i64 = 100;
@@ -47,7 +47,7 @@ impl Origin {
 
     /// The local instant of a frame's wall-clock time, at most now. `known_micros` is how far the
     /// clock that stamped the frame is ahead.
-    pub(crate) fn moment(&mut self, wall: WallTime, known_micros: i64, now: Now) -> Instant {
+    pub(crate) fn instant_of(&mut self, wall: WallTime, known_micros: i64, now: Now) -> Instant {
         if self.known_micros != known_micros {
             (self.known_micros, self.ahead_micros) = (known_micros, 0);
         }
@@ -62,21 +62,21 @@ impl Origin {
 
 /// Generates one track's RTP timestamps.
 #[derive(Debug)]
-pub(crate) struct OutClock {
+pub(crate) struct RtpClock {
     rate: ClockRate,
     base: Option<Base>,
     last: Option<i64>,
     /// The track was switched, and its frames may be older than the last one sent.
     catches_up: bool,
     /// The last audio packet.
-    sound: Option<Sound>,
+    audio: Option<AudioPacket>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Sound {
+struct AudioPacket {
     /// The timestamp derived from the frame's time, and the one actually assigned.
-    wanted: i64,
-    given: i64,
+    derived: i64,
+    assigned: i64,
     samples: i64,
     /// Position on the broadcast's timeline.
     pts: MediaTime,
@@ -92,9 +92,9 @@ struct Base {
     ahead: i64,
 }
 
-impl OutClock {
+impl RtpClock {
     pub(crate) fn new(rate: ClockRate) -> Self {
-        Self { rate, base: None, last: None, catches_up: false, sound: None }
+        Self { rate, base: None, last: None, catches_up: false, audio: None }
     }
 
     /// Prepares for a track switch. Frames older than the last one sent get consecutive timestamps,
@@ -146,7 +146,7 @@ impl OutClock {
     /// The timestamp of an audio packet of `samples` samples. Audio timestamps count samples: a
     /// capture device's clock drifts against the frame times, and a receiver drops or stretches
     /// packets that are not contiguous. Sender reports carry the actual time.
-    pub(crate) fn stamp_sound(
+    pub(crate) fn stamp_audio(
         &mut self,
         origin: &mut Origin,
         pts: MediaTime,
@@ -154,20 +154,20 @@ impl OutClock {
         discontinuity: DiscontinuitySeq,
         samples: i64,
     ) -> i64 {
-        let wanted = self.stamp(origin, pts, wall, discontinuity);
-        let given = self.sound.map_or(wanted, |last| {
-            let step = wanted.saturating_sub(last.wanted);
-            let slack = (i64::from(self.rate.hz()) / SOUND_SLACK_PER_SECOND).min(last.samples / 2);
+        let derived = self.stamp(origin, pts, wall, discontinuity);
+        let assigned = self.audio.map_or(derived, |last| {
+            let step = derived.saturating_sub(last.derived);
+            let slack = (i64::from(self.rate.hz()) / AUDIO_SLACK_PER_SECOND).min(last.samples / 2);
             // An occasional rebase due to the publisher's clock drift is not a gap.
             let passed = pts.since(last.pts).to_rate(self.rate).ticks();
             let follows =
                 last.discontinuity == discontinuity && (passed - last.samples).abs() <= slack;
             let is_next = follows || (step - last.samples).abs() <= slack;
             let step = if is_next { last.samples } else { step.max(last.samples) };
-            last.given.saturating_add(step)
+            last.assigned.saturating_add(step)
         });
-        self.sound = Some(Sound { wanted, given, samples, pts, discontinuity });
-        given
+        self.audio = Some(AudioPacket { derived, assigned, samples, pts, discontinuity });
+        assigned
     }
 
     /// A timestamp from a wall-clock time alone, for backlog frames, which are not shown at their
@@ -189,14 +189,14 @@ impl OutClock {
 mod tests {
     use super::*;
 
-    fn stamp(clock: &mut OutClock, origin: &mut Origin, pts: i64, wall: i64, d: u64) -> i64 {
+    fn stamp(clock: &mut RtpClock, origin: &mut Origin, pts: i64, wall: i64, d: u64) -> i64 {
         let pts = MediaTime::new(pts, ClockRate::VIDEO);
         clock.stamp(origin, pts, WallTime(wall), DiscontinuitySeq(d))
     }
 
     #[test]
-    fn distances_are_exact_within_a_discontinuity_though_wall_times_wobble() {
-        let (mut origin, mut clock) = (Origin::default(), OutClock::new(ClockRate::VIDEO));
+    fn frame_spacing_is_exact_despite_wall_clock_jitter() {
+        let (mut origin, mut clock) = (Origin::default(), RtpClock::new(ClockRate::VIDEO));
         let first = stamp(&mut clock, &mut origin, 900, 5_000_000, 0);
         for n in 1..100 {
             let wobble = if n % 2 == 0 { 700 } else { -700 };
@@ -206,8 +206,8 @@ mod tests {
     }
 
     #[test]
-    fn a_new_publisher_goes_on_by_the_wall_clock_and_never_back() {
-        let (mut origin, mut clock) = (Origin::default(), OutClock::new(ClockRate::VIDEO));
+    fn a_new_publisher_is_rebased_on_the_wall_clock_and_never_steps_back() {
+        let (mut origin, mut clock) = (Origin::default(), RtpClock::new(ClockRate::VIDEO));
         let first = stamp(&mut clock, &mut origin, 1_000_000, 0, 0);
         let after = stamp(&mut clock, &mut origin, 5, 3_000_000, 1);
         assert_eq!(after, first + 270_000);
@@ -217,8 +217,8 @@ mod tests {
     }
 
     #[test]
-    fn a_wall_clock_that_steps_back_keeps_the_frames_distances() {
-        let (mut origin, mut clock) = (Origin::default(), OutClock::new(ClockRate::VIDEO));
+    fn a_wall_clock_that_steps_back_keeps_the_frame_spacing() {
+        let (mut origin, mut clock) = (Origin::default(), RtpClock::new(ClockRate::VIDEO));
         let mut last = stamp(&mut clock, &mut origin, 0, 1_000_000, 0);
         for n in 1..50 {
             let next = stamp(&mut clock, &mut origin, n * 3_000, n * 33_333, 0);
@@ -228,16 +228,16 @@ mod tests {
     }
 
     #[test]
-    fn a_jump_of_the_timeline_without_a_discontinuity_is_mended() {
-        let (mut origin, mut clock) = (Origin::default(), OutClock::new(ClockRate::VIDEO));
+    fn a_jump_of_the_timeline_without_a_discontinuity_is_corrected() {
+        let (mut origin, mut clock) = (Origin::default(), RtpClock::new(ClockRate::VIDEO));
         let first = stamp(&mut clock, &mut origin, 0, 0, 0);
         let next = stamp(&mut clock, &mut origin, 90_000_000, 33_333, 0);
         assert!((next - first - 3_000).abs() <= 1, "{}", next - first);
     }
 
     #[test]
-    fn another_track_begins_in_the_past_and_goes_on_in_time() {
-        let (mut origin, mut clock) = (Origin::default(), OutClock::new(ClockRate::VIDEO));
+    fn a_switched_track_catches_up_and_then_runs_in_real_time() {
+        let (mut origin, mut clock) = (Origin::default(), RtpClock::new(ClockRate::VIDEO));
         let first = stamp(&mut clock, &mut origin, 0, 0, 0);
         let last = stamp(&mut clock, &mut origin, 90_000, 1_000_000, 0);
         assert_eq!(last, first + 90_000);
@@ -252,14 +252,14 @@ mod tests {
     }
 
     #[test]
-    fn sound_counts_samples_though_its_card_is_not_in_time() {
+    fn audio_timestamps_count_samples_despite_device_clock_drift() {
         // An occasional frame is slightly shorter or longer, to compensate for drift.
         for other in [884, 1_036] {
-            let (mut origin, mut clock) = (Origin::default(), OutClock::new(ClockRate::OPUS));
+            let (mut origin, mut clock) = (Origin::default(), RtpClock::new(ClockRate::OPUS));
             let (mut pts, mut last) = (0, None);
             let mut next = |pts: i64| {
                 let (time, wall) = (MediaTime::new(pts, ClockRate::OPUS), WallTime(pts * 125 / 6));
-                clock.stamp_sound(&mut origin, time, wall, DiscontinuitySeq(0), 960)
+                clock.stamp_audio(&mut origin, time, wall, DiscontinuitySeq(0), 960)
             };
             for n in 0..10_000 {
                 let stamp = next(pts);
@@ -273,14 +273,14 @@ mod tests {
     }
 
     #[test]
-    fn sound_has_no_hole_where_the_publishers_clock_runs_slower_than_ours() {
-        let (mut origin, mut clock) = (Origin::default(), OutClock::new(ClockRate::OPUS));
+    fn audio_has_no_gap_when_the_publishers_clock_runs_slower_than_ours() {
+        let (mut origin, mut clock) = (Origin::default(), RtpClock::new(ClockRate::OPUS));
         let mut last = None;
         for n in 0..10_000 {
             let time = MediaTime::new(n * 960, ClockRate::OPUS);
             // 0.1 % drift, far more than real clocks have.
             let wall = WallTime(n * 20_020);
-            let stamp = clock.stamp_sound(&mut origin, time, wall, DiscontinuitySeq(0), 960);
+            let stamp = clock.stamp_audio(&mut origin, time, wall, DiscontinuitySeq(0), 960);
             assert!(last.is_none_or(|last| stamp - last == 960), "packet {n}");
             last = Some(stamp);
         }
@@ -290,7 +290,7 @@ mod tests {
     fn tracks_of_a_viewer_share_one_origin() {
         let mut origin = Origin::default();
         let (mut video, mut audio) =
-            (OutClock::new(ClockRate::VIDEO), OutClock::new(ClockRate::OPUS));
+            (RtpClock::new(ClockRate::VIDEO), RtpClock::new(ClockRate::OPUS));
         let v = stamp(&mut video, &mut origin, 7, 1_000_000, 0);
         let pts = MediaTime::new(123, ClockRate::OPUS);
         let a = audio.stamp(&mut origin, pts, WallTime(1_500_000), DiscontinuitySeq(0));
@@ -298,22 +298,22 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_of_the_future_is_taken_for_one_of_now() {
+    fn a_capture_time_in_the_future_is_clamped_to_now() {
         #[allow(clippy::disallowed_methods, reason = "an origin for virtual time")]
         let now = Now { instant: Instant::now(), wall: WallTime(10_000_000) };
         let mut origin = Origin::default();
         assert_eq!(
-            origin.moment(WallTime(9_000_000), 0, now),
+            origin.instant_of(WallTime(9_000_000), 0, now),
             now.instant - Duration::from_secs(1)
         );
-        assert_eq!(origin.moment(WallTime(12_000_000), 0, now), now.instant);
+        assert_eq!(origin.instant_of(WallTime(12_000_000), 0, now), now.instant);
         // From then on both tracks are shifted alike.
         assert_eq!(
-            origin.moment(WallTime(11_000_000), 0, now),
+            origin.instant_of(WallTime(11_000_000), 0, now),
             now.instant - Duration::from_secs(1)
         );
         // A known clock offset resets the shift.
-        let known = origin.moment(WallTime(11_500_000), 2_000_000, now);
+        let known = origin.instant_of(WallTime(11_500_000), 2_000_000, now);
         assert_eq!(known, now.instant - Duration::from_millis(500));
     }
 }
