@@ -1,6 +1,4 @@
-//! How str0m is set up for publishers and for viewers.
-//!
-//! Not here: one peer (`peer`).
+//! Configures str0m, the WebRTC engine, for publishers and viewers.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,48 +12,48 @@ use str0m::{Rtc, RtcConfig};
 use crate::egress::keys;
 use crate::error::SfuError;
 
-/// Of the engine's reports to viewers, whose packets it does not send.
+/// Disables str0m's reports to viewers, since it does not send their media.
 const NEVER: Duration = Duration::from_secs(1 << 31);
 
-/// How often the engine reports what it counted.
+/// Interval of str0m's statistics events.
 const STATS_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How often the sound's sender reports go out; until the first has come a player cannot line up
-/// sound and picture.
+/// Interval of audio RTCP reports. A player cannot synchronize audio and video before the first
+/// one.
 const AUDIO_REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Sound is not sent again, so a hole in it is only waited for as long as packets overtake each
-/// other: three packets of 20 ms.
+/// Audio is not retransmitted, so a gap is awaited only long enough to cover reordering: three
+/// packets of 20 ms.
 const AUDIO_REORDER_PACKETS: usize = 3;
 const AUDIO_REORDER_TIMEOUT: Duration = Duration::from_millis(60);
 
-/// What all peers of a worker share.
+/// The crypto provider and DTLS certificate that all peers share.
 pub(crate) struct Engine {
     pub(crate) crypto: Arc<CryptoProvider>,
     certificate: DtlsCert,
 }
 
 impl Engine {
-    /// An engine with a certificate of its own.
+    /// An engine with a new certificate.
     ///
     /// # Errors
-    /// [`SfuError::Start`] when no certificate can be made.
+    /// [`SfuError::Start`] if no certificate can be generated.
     pub(crate) fn new() -> Result<Self, SfuError> {
         let crypto = Arc::new(keys::provider());
         let certificate = crypto
             .dtls_provider
             .generate_certificate()
-            .ok_or_else(|| SfuError::Start(String::from("no DTLS certificate can be made")))?;
+            .ok_or_else(|| SfuError::Start(String::from("cannot generate a DTLS certificate")))?;
         Ok(Self { crypto, certificate })
     }
 
-    /// A peer that sends to us: whole frames come out of it.
+    /// A str0m instance for a publisher; it outputs whole frames.
     ///
-    /// `urn:3gpp:video-orientation` is not among the extensions: a browser that may send the angle
-    /// leaves the pixels of a phone held upright as they are, and frames here have no angle.
+    /// `urn:3gpp:video-orientation` is deliberately not negotiated: with it, a browser signals the
+    /// rotation instead of rotating the pixels, and our frames carry no rotation.
     pub(crate) fn publisher(&self, now: Instant) -> Rtc {
         let mut config = self.base();
-        // High of mode 0, which is not among the engine's own.
+        // High profile with packetization mode 0, which str0m's defaults lack.
         config.codec_config().add_h264(37.into(), Some(38.into()), false, 0x64_00_1f);
         config
             .set_extension(1, Extension::AudioLevel)
@@ -69,8 +67,8 @@ impl Engine {
             .build(now)
     }
 
-    /// A peer that takes from us. Packets are ours, and so are the answers to what it reports; it
-    /// is asked for no feedback that nobody reads (transport-wide congestion control).
+    /// A str0m instance for a viewer. We write the RTP packets and handle the feedback ourselves.
+    /// Transport-wide congestion control is not negotiated, as nothing would read it.
     pub(crate) fn viewer(&self, now: Instant) -> Rtc {
         self.base()
             .set_stats_interval(None)
@@ -83,7 +81,7 @@ impl Engine {
             .build(now)
     }
 
-    /// What publishers and viewers have in common; no header extensions yet.
+    /// Settings common to publishers and viewers, without header extensions.
     fn base(&self) -> RtcConfig {
         let mut config = RtcConfig::new()
             .set_crypto_provider(Arc::clone(&self.crypto))
@@ -119,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_publisher_is_told_that_it_may_send_the_angle_of_its_camera() {
+    fn video_orientation_is_not_negotiated_with_publishers() {
         let offer = "v=0\r\no=- 1 2 IN IP4 127.0.0.1\r\ns=-\r\nt=0 0\r\na=group:BUNDLE 0\r\n\
             m=video 9 UDP/TLS/RTP/SAVPF 96\r\nc=IN IP4 0.0.0.0\r\na=ice-ufrag:abcd\r\n\
             a=ice-pwd:0123456789012345678901\r\na=fingerprint:sha-256 \
@@ -128,7 +126,7 @@ mod tests {
             a=setup:actpass\r\na=mid:0\r\na=sendonly\r\na=rtcp-mux\r\na=rtpmap:96 VP8/90000\r\n\
             a=extmap:3 urn:3gpp:video-orientation\r\n\
             a=extmap:5 urn:ietf:params:rtp-hdrext:sdes:mid\r\n";
-        #[allow(clippy::disallowed_methods, reason = "the engine wants some time")]
+        #[allow(clippy::disallowed_methods, reason = "an origin for virtual time")]
         let mut rtc = Engine::new().unwrap().publisher(Instant::now());
         let offer = SdpOffer::from_sdp_string(offer).unwrap();
         let answer = rtc.sdp_api().accept_offer(offer).unwrap().to_sdp_string();

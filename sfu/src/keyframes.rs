@@ -1,24 +1,22 @@
-//! Decides when a publisher is asked for a keyframe.
+//! Schedules keyframe requests to a publisher.
 //!
-//! Browsers send keyframes only when asked, and the distance between keyframes is the length of
-//! groups and segments: so one is asked for every `interval`, on all simulcast layers at once so
-//! that their groups line up. Viewers' wishes come on top, coalesced.
-//! Not here: sending the request (`publisher`).
+//! Browsers send keyframes only on request, and the keyframe interval sets the group and segment
+//! duration. So one is requested every `interval`, on all simulcast layers at once to keep their
+//! groups aligned. Viewers' requests are coalesced and sent in addition.
 
 use std::time::{Duration, Instant};
 
-/// An encoder with a keyframe interval of its own gets this much longer before it is asked, so
-/// that a request does not arrive just as it makes one anyway.
-const OWN_RHYTHM_SLACK: Duration = Duration::from_millis(250);
+/// Extra wait for an encoder with its own keyframe interval, so that a request does not coincide
+/// with a keyframe that it produces anyway.
+const OWN_INTERVAL_SLACK: Duration = Duration::from_millis(250);
 
-/// A loss is answered by a request no sooner than this after the last request: one that is on
-/// its way already must have time to be answered.
+/// Minimum time from the last request to one caused by loss: the last one may still be answered.
 const LOSS_SPACING: Duration = Duration::from_millis(250);
 
-/// Tracks that can be told apart.
+/// Capacity of [`Tracks`].
 pub(crate) const TRACKS_MAX: usize = u32::BITS as usize;
 
-/// Encoded streams (cameras, simulcast layers) of one publisher, as bits.
+/// A bit set of one publisher's encoded streams (cameras, simulcast layers).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Tracks(u32);
 
@@ -39,33 +37,33 @@ impl Tracks {
         self.0 != 0
     }
 
-    /// Nothing beyond the bits there are: such a track is never missed.
+    /// An index out of range yields the empty set, so such a track is never awaited.
     fn of(track: usize) -> Self {
         Self(u32::try_from(track).ok().and_then(|track| 1_u32.checked_shl(track)).unwrap_or(0))
     }
 }
 
-/// When keyframes were asked for and came, by the tracks' places.
+/// Keyframe request state of one publisher. Tracks are identified by index.
 #[derive(Debug)]
-pub(crate) struct Keyframes {
+pub(crate) struct KeyframeScheduler {
     interval: Duration,
     spacing: Duration,
     last_request: Option<Instant>,
-    /// Tracks that have sent something.
+    /// Tracks that have sent a keyframe.
     seen: Tracks,
-    /// Tracks that have sent something since the last request: a browser short of bandwidth stops
-    /// its largest layer, which then answers nothing.
+    /// Tracks that have sent a frame since the last request. A browser short of bandwidth pauses
+    /// its largest layer, which then answers no request.
     active: Tracks,
-    /// Tracks whose keyframe has not come since the last request.
+    /// Tracks that have not answered the last request.
     pending: Tracks,
-    /// The last keyframe that came without a request.
-    last_own: Option<Instant>,
-    wished: bool,
-    /// Tracks that have lost packets for good since their last keyframe.
+    /// Arrival of the last unrequested keyframe.
+    last_unrequested: Option<Instant>,
+    requested: bool,
+    /// Tracks with unrecovered loss since their last keyframe.
     lost: Tracks,
 }
 
-impl Keyframes {
+impl KeyframeScheduler {
     pub(crate) fn new(interval: Duration, spacing: Duration) -> Self {
         Self {
             interval,
@@ -74,52 +72,52 @@ impl Keyframes {
             seen: Tracks::default(),
             active: Tracks::default(),
             pending: Tracks::default(),
-            last_own: None,
-            wished: false,
+            last_unrequested: None,
+            requested: false,
             lost: Tracks::default(),
         }
     }
 
-    /// A viewer wishes for a keyframe.
-    pub(crate) fn wish(&mut self) {
-        self.wished = true;
+    /// Records a viewer's keyframe request.
+    pub(crate) fn request(&mut self) {
+        self.requested = true;
     }
 
-    /// Packets of a track are lost for good.
+    /// Records unrecovered packet loss on a track.
     pub(crate) fn loss(&mut self, track: usize) {
         self.lost = self.lost.with(track);
     }
 
-    /// A frame of a track came, of whatever kind.
-    pub(crate) fn came(&mut self, track: usize) {
+    /// Records the arrival of any frame.
+    pub(crate) fn frame_arrived(&mut self, track: usize) {
         self.active = self.active.with(track);
     }
 
-    /// A track's keyframe came.
-    pub(crate) fn arrived(&mut self, track: usize, now: Instant) {
+    /// Records the arrival of a keyframe.
+    pub(crate) fn keyframe_arrived(&mut self, track: usize, now: Instant) {
         if self.seen.has(track) && !self.pending.has(track) {
-            self.last_own = Some(now);
+            self.last_unrequested = Some(now);
         }
         self.seen = self.seen.with(track);
-        self.came(track);
-        // An encoder begins with a keyframe: as good as one that was asked for.
+        self.frame_arrived(track);
+        // An encoder's initial keyframe counts as a requested one.
         self.last_request.get_or_insert(now);
         self.pending = self.pending.without(track);
         self.lost = self.lost.without(track);
-        // A wish is for some track: it is met when none is awaited any more.
-        self.wished &= self.pending.any();
+        // A viewer's request names no track, so it is satisfied once no track is pending.
+        self.requested &= self.pending.any();
     }
 
     /// When a request will be due if nothing else happens.
     pub(crate) fn due(&self) -> Option<Instant> {
         let last = self.last_request?;
         let mut due = last + self.interval;
-        if let Some(own) = self.last_own
+        if let Some(own) = self.last_unrequested
             && own > last
         {
-            due = due.max(own + self.interval + OWN_RHYTHM_SLACK);
+            due = due.max(own + self.interval + OWN_INTERVAL_SLACK);
         }
-        if self.pending.any() || self.wished {
+        if self.pending.any() || self.requested {
             due = due.min(last + self.spacing);
         }
         if self.lost.any() {
@@ -128,17 +126,17 @@ impl Keyframes {
         Some(due)
     }
 
-    /// Whether to ask now; if so, the request counts as sent.
+    /// Whether to send a request now; if so, it is recorded as sent.
     pub(crate) fn poll(&mut self, now: Instant) -> bool {
         if self.due().is_some_and(|due| due > now) {
             return false;
         }
         self.last_request = Some(now);
-        // One of them at least is asked, though nothing has come yet.
+        // Expect an answer from one track even if none has sent a keyframe yet.
         let silent = !self.seen.any();
         self.pending = if silent { Tracks::of(0) } else { Tracks(self.seen.0 & self.active.0) };
         self.active = Tracks::default();
-        self.wished = false;
+        self.requested = false;
         self.lost = Tracks::default();
         true
     }
@@ -150,26 +148,31 @@ mod tests {
 
     const MS: Duration = Duration::from_millis(1);
 
-    fn keyframes() -> (Keyframes, Instant) {
+    fn keyframes() -> (KeyframeScheduler, Instant) {
         #[allow(clippy::disallowed_methods, reason = "an origin for virtual time")]
         let start = Instant::now();
-        (Keyframes::new(2_000 * MS, 1_000 * MS), start)
+        (KeyframeScheduler::new(2_000 * MS, 1_000 * MS), start)
     }
 
-    /// Requests in the given span, as milliseconds; every one is answered after `answer` ms.
-    fn requests(k: &mut Keyframes, start: Instant, span: u32, answer: Option<u32>) -> Vec<u32> {
-        let (mut asked, mut answers) = (Vec::new(), Vec::new());
+    /// Times of the requests within `span` ms, if each is answered after `answer` ms.
+    fn requests(
+        k: &mut KeyframeScheduler,
+        start: Instant,
+        span: u32,
+        answer: Option<u32>,
+    ) -> Vec<u32> {
+        let (mut requests, mut answers) = (Vec::new(), Vec::new());
         for ms in 0..span {
             let now = start + ms * MS;
             if answers.contains(&ms) {
-                k.arrived(0, now);
+                k.keyframe_arrived(0, now);
             }
             if k.poll(now) {
-                asked.push(ms);
+                requests.push(ms);
                 answers.extend(answer.map(|after| ms + after));
             }
         }
-        asked
+        requests
     }
 
     #[test]
@@ -181,7 +184,7 @@ mod tests {
     #[test]
     fn a_stream_that_begins_with_a_keyframe_is_not_asked_for_another_at_once() {
         let (mut k, start) = keyframes();
-        k.arrived(0, start);
+        k.keyframe_arrived(0, start);
         assert!(!k.poll(start) && !k.poll(start + 1_999 * MS));
     }
 
@@ -192,24 +195,24 @@ mod tests {
     }
 
     #[test]
-    fn viewers_wishes_are_coalesced_to_one_a_second() {
+    fn viewer_requests_are_coalesced_to_one_per_second() {
         let (mut k, start) = keyframes();
-        let mut asked = Vec::new();
+        let mut requests = Vec::new();
         for ms in 0..1_900 {
-            k.wish();
+            k.request();
             if k.poll(start + ms * MS) {
-                asked.push(ms);
-                k.arrived(0, start + ms * MS);
+                requests.push(ms);
+                k.keyframe_arrived(0, start + ms * MS);
             }
         }
-        assert_eq!(asked, [0, 1_000]);
+        assert_eq!(requests, [0, 1_000]);
     }
 
     #[test]
-    fn a_loss_is_answered_sooner_than_a_wish() {
+    fn loss_triggers_a_request_sooner_than_a_viewer_does() {
         let (mut k, start) = keyframes();
         assert!(k.poll(start));
-        k.arrived(0, start + 50 * MS);
+        k.keyframe_arrived(0, start + 50 * MS);
         k.loss(0);
         assert!(!k.poll(start + 249 * MS));
         assert!(k.poll(start + 250 * MS));
@@ -218,62 +221,62 @@ mod tests {
     #[test]
     fn layers_that_answer_one_after_the_other_keep_the_interval() {
         let (mut k, start) = keyframes();
-        let (mut asked, mut answers) = (Vec::new(), Vec::new());
+        let (mut requests, mut answers) = (Vec::new(), Vec::new());
         for ms in 0..6_500 {
             let now = start + ms * MS;
             for layer in 0..3 {
                 if answers.contains(&(ms, layer)) {
-                    k.arrived(layer, now);
+                    k.keyframe_arrived(layer, now);
                 }
             }
             if k.poll(now) {
-                asked.push(ms);
+                requests.push(ms);
                 answers.extend((0..3).map(|layer| (ms + 40 + 30 * layer as u32, layer)));
             }
         }
-        assert_eq!(asked, [0, 2_000, 4_000, 6_000]);
+        assert_eq!(requests, [0, 2_000, 4_000, 6_000]);
     }
 
     #[test]
     fn a_layer_that_has_stopped_is_not_waited_for() {
         let (mut k, start) = keyframes();
-        (0..2).for_each(|layer| k.arrived(layer, start));
-        let mut asked = Vec::new();
+        (0..2).for_each(|layer| k.keyframe_arrived(layer, start));
+        let mut requests = Vec::new();
         for ms in 1..8_500 {
             let now = start + ms * MS;
-            k.came(1);
+            k.frame_arrived(1);
             if k.poll(now) {
-                asked.push(ms);
-                k.arrived(1, now);
+                requests.push(ms);
+                k.keyframe_arrived(1, now);
             }
         }
-        // The second layer was still there when it was first asked.
-        assert_eq!(asked, [2_000, 3_000, 5_000, 7_000]);
+        // The stopped layer was still active at the first request.
+        assert_eq!(requests, [2_000, 3_000, 5_000, 7_000]);
     }
 
     #[test]
-    fn a_layers_keyframe_does_not_mend_another_layers_loss() {
+    fn a_layers_keyframe_does_not_repair_another_layers_loss() {
         let (mut k, start) = keyframes();
         assert!(k.poll(start));
-        (0..2).for_each(|layer| k.arrived(layer, start + 50 * MS));
+        (0..2).for_each(|layer| k.keyframe_arrived(layer, start + 50 * MS));
         k.loss(0);
-        k.arrived(1, start + 100 * MS);
+        k.keyframe_arrived(1, start + 100 * MS);
         assert!(k.poll(start + 250 * MS));
     }
 
     #[test]
     fn an_encoder_that_makes_keyframes_more_often_is_left_alone() {
         let (mut k, start) = keyframes();
-        let mut asked = Vec::new();
+        let mut requests = Vec::new();
         for ms in 0..20_000 {
             let now = start + ms * MS;
             if ms % 1_500 == 100 {
-                k.arrived(0, now);
+                k.keyframe_arrived(0, now);
             }
             if k.poll(now) {
-                asked.push(ms);
+                requests.push(ms);
             }
         }
-        assert_eq!(asked, [0]);
+        assert_eq!(requests, [0]);
     }
 }

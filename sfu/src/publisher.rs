@@ -1,7 +1,4 @@
-//! A publisher's session: RTP in, frames out to the node's sink.
-//!
-//! Not here: the peer's connection (`peer`), when keyframes are due (`keyframes`), the timeline
-//! (`timeline`), what becomes of a frame (the node).
+//! A publisher's session: passes depacketized frames to the sink and requests keyframes.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -16,24 +13,24 @@ use str0m::{Event, Rtc};
 use crate::config::SfuConfig;
 use crate::error::CloseReason;
 use crate::frames::{IncomingCodec, IncomingFrame, PublisherSink, TrackSlot};
-use crate::keyframes::Keyframes;
-use crate::peer::Now;
+use crate::keyframes::KeyframeScheduler;
+use crate::now::Now;
 use crate::stats::SessionCounters;
-use crate::timeline::{SenderPoint, Timeline, TrackTimeline};
+use crate::timeline::{ClockMapping, Timeline, TrackTimeline};
 
-/// Encoded streams taken from one publisher: three layers of a few cameras.
+/// Maximum encoded streams per publisher: three layers each for a few cameras.
 const TRACKS_MAX: usize = 16;
 const _: () = assert!(TRACKS_MAX <= crate::keyframes::TRACKS_MAX);
-/// How often the sink is asked for wishes.
-const WISH_POLL: Duration = Duration::from_millis(50);
-/// How often a bitrate limit is told.
+/// How often the sink is polled for keyframe requests.
+const KEYFRAME_POLL: Duration = Duration::from_millis(50);
+/// How often the bitrate limit is sent.
 const REMB_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An m-line of the offer.
 pub(crate) struct IncomingLine {
     pub(crate) mid: Mid,
-    /// The publisher sends lost packets again when it is asked to.
-    pub(crate) resends: bool,
+    /// The publisher supports NACK.
+    pub(crate) supports_nack: bool,
 }
 
 /// One encoded stream.
@@ -42,19 +39,19 @@ struct IncomingTrack {
     rid: Option<Rid>,
     slot: TrackSlot,
     timeline: TrackTimeline,
-    report: Option<SenderPoint>,
+    report: Option<ClockMapping>,
 }
 
 /// A publisher's session.
 pub(crate) struct Publisher {
     sink: Box<dyn PublisherSink>,
-    /// The offer's m-lines, by place.
+    /// The offer's m-lines, in order.
     lines: Vec<IncomingLine>,
     tracks: Vec<IncomingTrack>,
     timeline: Timeline,
-    keyframes: Keyframes,
+    keyframes: KeyframeScheduler,
     connected: bool,
-    next_wish_poll: Option<Instant>,
+    next_keyframe_poll: Option<Instant>,
     bitrate_max: u64,
     next_remb: Option<Instant>,
 }
@@ -70,9 +67,9 @@ impl Publisher {
             lines,
             tracks: Vec::new(),
             timeline: Timeline::default(),
-            keyframes: Keyframes::new(config.keyframe_interval, config.keyframe_spacing),
+            keyframes: KeyframeScheduler::new(config.keyframe_interval, config.keyframe_spacing),
             connected: false,
-            next_wish_poll: None,
+            next_keyframe_poll: None,
             bitrate_max: config.publisher_bitrate_max,
             next_remb: None,
         }
@@ -88,7 +85,7 @@ impl Publisher {
         match event {
             Event::Connected if !self.connected => {
                 self.connected = true;
-                self.next_wish_poll = Some(now.instant);
+                self.next_keyframe_poll = Some(now.instant);
                 self.next_remb = Some(now.instant);
                 self.sink.connected();
                 Ok(())
@@ -99,13 +96,13 @@ impl Publisher {
                 let found =
                     self.tracks.iter_mut().find(|t| t.mid == feedback.mid && t.rid == feedback.rid);
                 if let Some(track) = found {
-                    track.report = sender_point(info.ntp_time, media_time(time));
+                    track.report = clock_mapping(info.ntp_time, media_time(time));
                 }
                 Ok(())
             }
             Event::MediaData(data) => self.frame(rtc, data, counters, now),
             Event::StreamPaused(stream) if !stream.paused => {
-                self.ask_for_resends(rtc, stream.mid, stream.rid);
+                self.enable_nack(rtc, stream.mid, stream.rid);
                 Ok(())
             }
             _ => Ok(()),
@@ -132,10 +129,10 @@ impl Publisher {
         let absolute = data.ext_vals.abs_capture_time;
         let report = data
             .last_sender_info
-            .and_then(|info| sender_point(info.ntp_time, media_time(info.rtp_time)));
-        let point =
-            absolute.and_then(|a| sender_point(a.capture_time, time)).or(report).or(track.report);
-        let (capture, synced) = self.timeline.capture(&mut track.timeline, time, arrival, point);
+            .and_then(|info| clock_mapping(info.ntp_time, media_time(info.rtp_time)));
+        let mapping =
+            absolute.and_then(|a| clock_mapping(a.capture_time, time)).or(report).or(track.report);
+        let (capture, synced) = self.timeline.capture(&mut track.timeline, time, arrival, mapping);
         counters.frames.fetch_add(1, Ordering::Relaxed);
         if keyframe && video {
             counters.keyframes.fetch_add(1, Ordering::Relaxed);
@@ -154,10 +151,10 @@ impl Publisher {
         self.sink.frame(frame).map_err(|_| CloseReason::SinkClosed)
     }
 
-    /// Has the engine ask for what is lost of a stream, which has begun. By itself it asks those alone who
-    /// offer RTX; others, OBS among them, send it again in the stream itself.
-    fn ask_for_resends(&self, rtc: &mut Rtc, mid: Mid, rid: Option<Rid>) {
-        if self.lines.iter().any(|line| line.mid == mid && line.resends)
+    /// Enables NACKs for a stream that has started. By default str0m sends them only with RTX, but
+    /// some publishers, such as OBS, retransmit in the media stream itself.
+    fn enable_nack(&self, rtc: &mut Rtc, mid: Mid, rid: Option<Rid>) {
+        if self.lines.iter().any(|line| line.mid == mid && line.supports_nack)
             && let Some(stream) = rtc.direct_api().stream_rx_by_mid(mid, rid)
         {
             stream.suppress_nack(false);
@@ -172,23 +169,23 @@ impl Publisher {
         contiguous: bool,
         now: Now,
     ) {
-        self.keyframes.came(track);
+        self.keyframes.frame_arrived(track);
         if keyframe {
-            self.keyframes.arrived(track, now.instant);
+            self.keyframes.keyframe_arrived(track, now.instant);
         } else if !contiguous {
             self.keyframes.loss(track);
         }
         self.request_if_due(rtc, now);
     }
 
-    /// A frame of some track could not be put together: pictures go on from a keyframe.
+    /// A frame of an unknown track could not be depacketized, so all video needs a keyframe.
     pub(crate) fn frame_lost(&mut self) {
         let tracks = self.tracks.iter().enumerate();
         let videos = tracks.filter(|(_, track)| track.slot.kind == MediaKind::Video);
         videos.for_each(|(at, _)| self.keyframes.loss(at));
     }
 
-    /// The place of the frame's track; a new one is made for a new stream.
+    /// The index of the frame's track, which is added if it is new.
     fn track(&mut self, data: &MediaData, codec: IncomingCodec) -> Option<usize> {
         let known = self.tracks.iter().position(|t| t.mid == data.mid && t.rid == data.rid);
         if known.is_some() || self.tracks.len() >= TRACKS_MAX {
@@ -210,30 +207,30 @@ impl Publisher {
         Some(self.tracks.len() - 1)
     }
 
-    /// Asks all layers for a keyframe if it is time; says whether it did.
+    /// Requests a keyframe on all layers if one is due. Returns whether a request was written.
     fn request_if_due(&mut self, rtc: &mut Rtc, now: Now) -> bool {
         let video = |t: &&IncomingTrack| t.slot.kind == MediaKind::Video;
         if !self.tracks.iter().any(|t| video(&t)) || !self.keyframes.poll(now.instant) {
             return false;
         }
-        let mut asked = false;
+        let mut requested = false;
         for track in self.tracks.iter().filter(video) {
             let Some(mut writer) = rtc.writer(track.mid) else { continue };
             let result = writer.request_keyframe(track.rid, KeyframeRequestKind::Pli);
-            asked |= result.is_ok();
+            requested |= result.is_ok();
         }
-        asked
+        requested
     }
 
-    /// Does what is due; says whether the engine was changed.
-    pub(crate) fn timeout(&mut self, rtc: &mut Rtc, now: Now) -> Result<bool, CloseReason> {
+    /// Handles expired timers. Returns whether str0m has something new to send.
+    pub(crate) fn timeout(&mut self, rtc: &mut Rtc, now: Now) -> bool {
         let mut changed = false;
-        if let Some(at) = self.next_wish_poll
+        if let Some(at) = self.next_keyframe_poll
             && at <= now.instant
         {
-            self.next_wish_poll = Some(now.instant + WISH_POLL);
+            self.next_keyframe_poll = Some(now.instant + KEYFRAME_POLL);
             if self.sink.wants_keyframe(now.instant) {
-                self.keyframes.wish();
+                self.keyframes.request();
             }
             changed |= self.request_if_due(rtc, now);
         }
@@ -243,7 +240,7 @@ impl Publisher {
             self.next_remb = Some(now.instant + REMB_INTERVAL);
             changed |= self.limit_bitrate(rtc);
         }
-        Ok(changed)
+        changed
     }
 
     fn limit_bitrate(&self, rtc: &mut Rtc) -> bool {
@@ -260,7 +257,7 @@ impl Publisher {
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let remb = self.next_remb.into_iter();
-        self.next_wish_poll.into_iter().chain(remb).min()
+        self.next_keyframe_poll.into_iter().chain(remb).min()
     }
 
     pub(crate) fn closed(&mut self, reason: CloseReason) {
@@ -273,11 +270,11 @@ fn media_time(time: str0m::media::MediaTime) -> MediaTime {
     MediaTime::new(i64::try_from(time.numer()).unwrap_or(i64::MAX), rate)
 }
 
-/// None for the time that senders without a clock report, which is none, or that since they began: the engine
-/// says 1970 for all of it.
-fn sender_point(ntp: SystemTime, rtp: MediaTime) -> Option<SenderPoint> {
+/// `None` for senders without a wall clock, which report zero or their uptime; str0m maps both to
+/// the Unix epoch.
+fn clock_mapping(ntp: SystemTime, rtp: MediaTime) -> Option<ClockMapping> {
     let since = ntp.duration_since(SystemTime::UNIX_EPOCH).ok().filter(|since| !since.is_zero())?;
-    Some(SenderPoint { ntp: WallTime(i64::try_from(since.as_micros()).ok()?), rtp })
+    Some(ClockMapping { ntp: WallTime(i64::try_from(since.as_micros()).ok()?), rtp })
 }
 
 fn incoming_codec(data: &MediaData) -> Option<IncomingCodec> {

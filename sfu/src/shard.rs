@@ -1,94 +1,96 @@
-//! A worker's share of the sessions, as a state machine: who gets a datagram, who is due, who
-//! comes and goes.
+//! One worker's sessions as a sans-I/O state machine: datagram routing, timers, session lifecycle.
 //!
-//! Addresses are learned from what a peer *answers*: only a STUN request with the right password
-//! is answered, so a flood of wrong ones makes no state.
-//! Not here: sockets and clocks (`worker`), one peer's protocol (`peer`).
+//! Addresses are learned from the responses that a session sends. Only a STUN request with the
+//! right password gets one, so a flood of invalid requests creates no state.
 
 use std::cmp::Reverse;
 use std::collections::hash_map::RandomState;
 use std::collections::{BTreeMap, BinaryHeap, HashMap};
-use std::hash::{BuildHasher as _, BuildHasherDefault};
+use std::hash::{BuildHasher as _, BuildHasherDefault, Hasher};
 use std::net::{IpAddr, SocketAddr};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use headwater_media::{MediaKind, SessionId};
+use headwater_media::{MediaKind, SessionId, Track};
 use tokio::sync::oneshot;
 
 use crate::config::SfuConfig;
+use crate::consent::Remote;
 use crate::demux::binding_ufrag;
-use crate::egress::{Path, Runs};
+use crate::egress::{Path, SendQueue};
 use crate::engine::Engine;
 use crate::error::{CloseReason, SfuError};
-use crate::fanout::{Feeds, Target};
+use crate::fanout::{FeedEvent, Feeds, Subscriber};
 use crate::frames::{PlayTracks, PublisherSink};
-use crate::hasher::KeyHasher;
 use crate::metrics;
-use crate::peer::{Made, Now, Out, Outgoing, Peer, Role};
+use crate::now::Now;
+use crate::peer::{NewPeer, Out, Outgoing, Peer, PeerKey, Role};
 use crate::publisher::{IncomingLine, Publisher};
+use crate::reachability::Reachability;
 use crate::sdp::{self, Fragment, Offer};
-use crate::shared::{Listed, Shared};
+use crate::shared::{SessionEntry, Shared};
 use crate::stats::SessionCounters;
-use crate::unreached::Unreached;
 use crate::viewer::Viewer;
 
-/// Addresses one session may be answered at in its whole life; a peer that keeps changing ports
-/// beyond this must make a new session.
+/// Maximum addresses that a session may use per ICE generation. A peer that changes ports more
+/// often must restart ICE or reconnect.
 const ADDRESSES_LEARNED_MAX: usize = 256;
 
-/// A peer that wants to run at once runs this much later, so that one that always does cannot
-/// hold the shard.
+/// Minimum timer delay, so that a peer that is always due cannot monopolize the shard.
 const TIMER_STEP: Duration = Duration::from_micros(200);
 
-/// A session that sent media or reports from an address this lately keeps it, whatever checks
-/// for other sessions come from there: a source address is easily forged.
-const ADDRESS_HELD: Duration = Duration::from_secs(5);
+/// How long after its last authenticated packet a session keeps an address, even if checks for
+/// other sessions arrive from it: source addresses are easy to spoof.
+const ADDRESS_RESERVED_FOR: Duration = Duration::from_secs(5);
 
-/// A peer's place in its shard.
-pub(crate) type Key = u64;
+/// Grace period for a session's first ICE check. Browsers send it within milliseconds of the
+/// answer, but a phone on a bad link may get the answer late.
+const ICE_GRACE: Duration = Duration::from_secs(3);
+/// Grace period for the DTLS handshake, enough even with packet loss.
+const DTLS_GRACE: Duration = Duration::from_secs(5);
 
-/// Browsers send their first check within some milliseconds of the answer; phones on bad lines need longer to get
-/// that.
-const CHECK_WITHIN: Duration = Duration::from_secs(3);
-/// And have their keys soon after that, even where packets are lost.
-const KEYS_WITHIN: Duration = Duration::from_secs(5);
-
-/// What a client gets for its offer.
-pub(crate) struct Accepted {
-    pub(crate) sdp: String,
-    pub(crate) etag: String,
-    pub(crate) warnings: Vec<String>,
-    pub(crate) lacks: Vec<MediaKind>,
-    pub(crate) video_line: Option<usize>,
-    pub(crate) closed: oneshot::Receiver<CloseReason>,
+/// The response to an accepted offer: 201 with `sdp` as body and `etag` as entity tag.
+#[derive(Debug)]
+pub struct Answer {
+    /// The SDP answer.
+    pub sdp: String,
+    /// Identifies the session's ICE generation (RFC 9725 §4.4.1), without quotes.
+    pub etag: String,
+    /// Media that the client will not get, each with a remedy; meant to be logged and shown.
+    pub warnings: Vec<String>,
+    /// Media kinds that a viewer requested and the stream currently lacks.
+    pub lacks: Vec<MediaKind>,
+    /// Index of the m-line that carries a viewer's video.
+    pub video_line: Option<usize>,
+    /// Resolves with the reason when the session ends.
+    pub closed: oneshot::Receiver<CloseReason>,
 }
 
-/// Where datagrams from an address go, and from which of our addresses they are answered.
+/// The session that a remote address belongs to, and the local address to reply from.
 #[derive(Clone, Copy)]
 struct Route {
-    key: Key,
+    key: PeerKey,
     local: Option<IpAddr>,
-    /// When media or reports that were that session's beyond doubt last came this way.
-    heard: Option<Instant>,
+    /// When that session last received an authenticated packet from this address.
+    authenticated_at: Option<Instant>,
 }
 
 struct Slot {
     peer: Peer,
     session: SessionId,
     ufrags: Vec<String>,
-    addresses: Vec<(bool, SocketAddr)>,
+    addresses: Vec<Remote>,
     learned: usize,
     half_open: bool,
-    /// The earliest entry of this peer in the timers.
+    /// This peer's earliest entry in `timers`.
     scheduled: Option<Instant>,
     closed: Option<oneshot::Sender<CloseReason>>,
-    /// The outlet of a viewer that carries video.
+    /// Index of a viewer's video down track.
     video: Option<usize>,
 }
 
-/// Datagrams that belong to nobody, counted until the worker reports them.
+/// Counts of discarded datagrams, until the worker reports them.
 #[derive(Default)]
 pub(crate) struct Strays {
     pub(crate) unknown_address: u64,
@@ -97,30 +99,47 @@ pub(crate) struct Strays {
     pub(crate) too_long: u64,
 }
 
+/// A fast, unseeded hasher. Safe because peer keys come from our own counter, so an attacker cannot
+/// choose colliding ones.
+#[derive(Clone, Copy, Debug, Default)]
+struct KeyHasher(u64);
+
+impl Hasher for KeyHasher {
+    fn finish(&self) -> u64 {
+        self.0
+    }
+    fn write(&mut self, bytes: &[u8]) {
+        bytes.iter().for_each(|byte| self.write_u64(u64::from(*byte)));
+    }
+    fn write_u64(&mut self, key: u64) {
+        // Fibonacci hashing: 2^64 over the golden ratio.
+        self.0 = (self.0 ^ key).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    }
+}
+
 /// A worker's sessions.
 pub(crate) struct Shard {
     index: usize,
     pub(crate) config: Arc<SfuConfig>,
     engine: Arc<Engine>,
-    pub(crate) shared: Arc<Shared>,
+    shared: Arc<Shared>,
     candidates: Vec<SocketAddr>,
-    next_key: Key,
-    slots: HashMap<Key, Slot, BuildHasherDefault<KeyHasher>>,
-    sessions: HashMap<SessionId, Key>,
-    ufrags: HashMap<String, Key>,
-    routes: HashMap<(bool, SocketAddr), Route>,
-    timers: BinaryHeap<Reverse<(Instant, Key)>>,
-    /// Sessions that are half open, and since when.
-    half_open: BTreeMap<Key, Instant>,
-    /// Seeds first sequence numbers.
+    next_key: PeerKey,
+    slots: HashMap<PeerKey, Slot, BuildHasherDefault<KeyHasher>>,
+    sessions: HashMap<SessionId, PeerKey>,
+    ufrags: HashMap<String, PeerKey>,
+    routes: HashMap<Remote, Route>,
+    timers: BinaryHeap<Reverse<(Instant, PeerKey)>>,
+    /// Half-open sessions and their start times.
+    half_open: BTreeMap<PeerKey, Instant>,
+    /// Seeds initial sequence numbers.
     hasher: RandomState,
     pub(crate) feeds: Feeds,
-    /// What is to leave.
-    pub(crate) runs: Runs,
-    /// TCP peers whose session is over.
+    pub(crate) send_queue: SendQueue,
+    /// TCP connections to close.
     pub(crate) hangups: Vec<SocketAddr>,
     pub(crate) strays: Strays,
-    unreached: Unreached,
+    reachability: Reachability,
 }
 
 impl Shard {
@@ -146,14 +165,14 @@ impl Shard {
             half_open: BTreeMap::new(),
             hasher: RandomState::new(),
             feeds: Feeds::default(),
-            runs: Runs::default(),
+            send_queue: SendQueue::default(),
             hangups: Vec::new(),
             strays: Strays::default(),
-            unreached: Unreached::default(),
+            reachability: Reachability::default(),
         }
     }
 
-    /// Takes a publisher's offer.
+    /// Accepts a publisher's offer.
     ///
     /// # Errors
     /// The offer cannot be used, or a limit is reached.
@@ -163,18 +182,20 @@ impl Shard {
         session: SessionId,
         sink: Box<dyn PublisherSink>,
         now: Now,
-    ) -> Result<Accepted, SfuError> {
+    ) -> Result<Answer, SfuError> {
         let mut offer = Offer::parse(offer, self.config.sdp_bytes_max)?;
         sdp::plan_publisher(&mut offer)?;
         let lines = offer.lines.iter();
-        let lines =
-            lines.map(|line| IncomingLine { mid: line.engine_mid(), resends: line.resends() });
+        let lines = lines.map(|line| IncomingLine {
+            mid: line.engine_mid(),
+            supports_nack: line.supports_nack(),
+        });
         let publisher = Publisher::new(&self.config, lines.collect(), sink);
         self.accept(offer, Role::Publisher(Box::new(publisher)), session, Arc::default(), now)
             .map(|(_, accepted)| accepted)
     }
 
-    /// Takes a viewer's offer.
+    /// Accepts a viewer's offer.
     ///
     /// # Errors
     /// The offer cannot be used, or a limit is reached.
@@ -184,20 +205,20 @@ impl Shard {
         session: SessionId,
         tracks: &PlayTracks,
         now: Now,
-    ) -> Result<Accepted, SfuError> {
+    ) -> Result<Answer, SfuError> {
         let mut offer = Offer::parse(offer, self.config.sdp_bytes_max)?;
         let (video, audio) = (tracks.video.as_ref(), tracks.audio.as_ref());
         let plan = sdp::plan_viewer(&mut offer, video, audio)?;
         let chosen = [(plan.video, video), (plan.audio, audio)];
-        let outlets: Vec<_> = chosen
+        let down_tracks: Vec<_> = chosen
             .into_iter()
             .filter_map(|(line, track)| Some((track?.clone(), offer.lines.get(line?)?.mid.clone())))
             .collect();
-        let subscribed: Vec<_> = outlets.iter().map(|(track, _)| track.clone()).collect();
+        let subscribed: Vec<_> = down_tracks.iter().map(|(track, _)| track.clone()).collect();
         let counters = Arc::<SessionCounters>::default();
         let seed = self.hasher.hash_one((session, self.next_key));
         let viewer =
-            Viewer::new(Arc::clone(&self.config), outlets, seed, now, Arc::clone(&counters));
+            Viewer::new(Arc::clone(&self.config), down_tracks, seed, now, Arc::clone(&counters));
         let role = Role::Viewer(Box::new(viewer));
         let (key, mut accepted) = self.accept(offer, role, session, counters, now)?;
         accepted.warnings.extend(plan.warnings);
@@ -206,19 +227,83 @@ impl Shard {
         if let Some(slot) = self.slots.get_mut(&key) {
             slot.video = video;
         }
-        for (outlet, track) in subscribed.iter().enumerate() {
-            self.feeds.subscribe(track, (key, outlet));
+        for (track_index, track) in subscribed.iter().enumerate() {
+            self.feeds.subscribe(track, (key, track_index));
         }
         Ok(accepted)
     }
 
-    /// A viewer and its outlet of video.
-    pub(crate) fn video_of(&self, session: SessionId) -> Option<Target> {
+    /// Delivers a feed's event to the given subscribers.
+    pub(crate) fn deliver(&mut self, event: &FeedEvent, subscribers: &[Subscriber], now: Now) {
+        for (key, track_index) in subscribers {
+            self.with_peer(*key, now, None, |peer, out| match event {
+                FeedEvent::Frame(frame, packets) => {
+                    peer.push_frame(now, out, *track_index, frame, packets)
+                }
+                FeedEvent::Gap => peer.with_viewer(now, out, |viewer| viewer.gap(*track_index)),
+                FeedEvent::UnsupportedCodec => peer.with_viewer(now, out, Viewer::renegotiate),
+                FeedEvent::End => peer.with_viewer(now, out, |viewer| viewer.end(*track_index)),
+            });
+        }
+    }
+
+    /// Switches a viewer's video to another track.
+    ///
+    /// # Errors
+    /// The viewer does not exist or receives no video.
+    pub(crate) fn switch_video(
+        &mut self,
+        session: SessionId,
+        track: &Track,
+        now: Now,
+    ) -> Result<(), SfuError> {
+        let subscriber = self.video_of(session).ok_or(SfuError::UnknownSession)?;
+        self.feeds.leave(subscriber);
+        self.feeds.subscribe(track, subscriber);
+        let (key, track_index) = subscriber;
+        self.with_peer(key, now, None, |peer, out| {
+            peer.with_viewer(now, out, |viewer| viewer.switch_track(track_index, track.clone()));
+        });
+        Ok(())
+    }
+
+    /// Turns keyframe-only mode on or off for a viewer.
+    ///
+    /// # Errors
+    /// The viewer does not exist or receives no video.
+    pub(crate) fn set_keyframes_only(
+        &mut self,
+        session: SessionId,
+        keyframes_only: bool,
+        now: Now,
+    ) -> Result<(), SfuError> {
+        let (key, track_index) = self.video_of(session).ok_or(SfuError::UnknownSession)?;
+        self.with_peer(key, now, None, |peer, out| {
+            peer.with_viewer(now, out, |viewer| {
+                viewer.set_keyframes_only(track_index, keyframes_only)
+            });
+        });
+        Ok(())
+    }
+
+    /// Sends the video backlog to a viewer that has just connected or switched tracks.
+    fn start_viewer(&mut self, key: PeerKey, track_index: usize, now: Now) {
+        let (frames_max, payload_bytes) =
+            (self.config.viewer_queue_frames / 2, self.config.payload_bytes);
+        let backlog = self.feeds.backlog((key, track_index), frames_max, payload_bytes);
+        let Some(backlog) = backlog else { return };
+        self.with_peer(key, now, None, |peer, out| {
+            peer.with_viewer(now, out, |viewer| viewer.start(track_index, backlog));
+        });
+    }
+
+    /// A viewer's key and the index of its video down track.
+    fn video_of(&self, session: SessionId) -> Option<Subscriber> {
         let key = *self.sessions.get(&session)?;
         Some((key, self.slots.get(&key)?.video?))
     }
 
-    /// Makes the session and lists it.
+    /// Reserves capacity, then creates and registers the session.
     fn accept(
         &mut self,
         offer: Offer,
@@ -226,26 +311,26 @@ impl Shard {
         session: SessionId,
         counters: Arc<SessionCounters>,
         now: Now,
-    ) -> Result<(Key, Accepted), SfuError> {
+    ) -> Result<(PeerKey, Answer), SfuError> {
         if let Err(full) = self.shared.reserve(self.index) {
-            if !self.make_room(now) {
+            if !self.evict_half_open(now) {
                 return Err(full);
             }
             self.shared.reserve(self.index)?;
         }
-        let made = self.make(offer, role, session, &counters, now).inspect_err(|_| {
+        let created = self.create_peer(offer, role, session, &counters, now).inspect_err(|_| {
             self.shared.release(self.index, true);
         })?;
-        let kind = made.peer.kind();
+        let kind = created.peer.kind();
         metrics::session_opened(kind);
         let key = self.next_key;
         self.next_key += 1;
         let (sender, closed) = oneshot::channel();
-        let etag = made.peer.etag().to_owned();
+        let etag = created.peer.etag().to_owned();
         self.ufrags.insert(etag.clone(), key);
         self.sessions.insert(session, key);
         let slot = Slot {
-            peer: made.peer,
+            peer: created.peer,
             session,
             ufrags: vec![etag.clone()],
             addresses: Vec::new(),
@@ -257,59 +342,59 @@ impl Shard {
         };
         self.slots.insert(key, slot);
         self.half_open.insert(key, now.instant);
-        self.with(key, now, None, |peer, out| peer.timeout(now, out));
-        let (sdp, warnings) = (made.sdp, made.warnings);
-        let accepted =
-            Accepted { sdp, etag, warnings, lacks: Vec::new(), video_line: None, closed };
+        self.with_peer(key, now, None, |peer, out| peer.timeout(now, out));
+        let (sdp, warnings) = (created.sdp, created.warnings);
+        let accepted = Answer { sdp, etag, warnings, lacks: Vec::new(), video_line: None, closed };
         Ok((key, accepted))
     }
 
-    /// Makes room by ending the oldest session that has its answer for a while and from which nothing
-    /// has come, or else that should long have its keys: whoever posts offers and never connects must not
-    /// keep others out.
-    fn make_room(&mut self, now: Now) -> bool {
+    /// Evicts the oldest half-open session that has sent no check within its grace period, or else
+    /// has not completed DTLS within it. Clients that post offers and never connect must not lock
+    /// others out.
+    fn evict_half_open(&mut self, now: Now) -> bool {
         let older = |than: Duration| {
             let waits = self.half_open.iter();
             waits.take_while(move |(_, since)| **since + than <= now.instant).map(|(key, _)| *key)
         };
-        let is_silent = |key: &Key| self.slots.get(key).is_some_and(|it| it.addresses.is_empty());
-        let idle = older(CHECK_WITHIN).find(is_silent).or_else(|| older(KEYS_WITHIN).next());
+        let is_silent =
+            |key: &PeerKey| self.slots.get(key).is_some_and(|it| it.addresses.is_empty());
+        let idle = older(ICE_GRACE).find(is_silent).or_else(|| older(DTLS_GRACE).next());
         if let Some(key) = idle {
             self.remove(key, CloseReason::HandshakeTimeout);
         }
         idle.is_some()
     }
 
-    /// Lets the engine accept the offer, and lists the session.
-    fn make(
+    /// Creates the peer from the offer and adds it to the shared session table.
+    fn create_peer(
         &self,
         offer: Offer,
         role: Role,
         session: SessionId,
         counters: &Arc<SessionCounters>,
         now: Now,
-    ) -> Result<Made, SfuError> {
+    ) -> Result<NewPeer, SfuError> {
         let accept = || {
             let counters = Arc::clone(counters);
             Peer::accept(&self.engine, &self.config, &self.candidates, offer, role, counters, now)
         };
-        let made = catch_unwind(AssertUnwindSafe(accept)).unwrap_or_else(|_| {
-            tracing::error!(%session, "the engine panicked over an offer");
-            Err(SfuError::MalformedSdp(String::from("the engine cannot take it")))
+        let created = catch_unwind(AssertUnwindSafe(accept)).unwrap_or_else(|_| {
+            tracing::error!(%session, "str0m panicked on an offer");
+            Err(SfuError::MalformedSdp(String::from("the WebRTC engine failed on it")))
         })?;
-        let (kind, counters) = (made.peer.kind(), Arc::clone(counters));
-        if self.shared.list_session(session, Listed { kind, worker: self.index, counters }) {
-            Ok(made)
+        let (kind, counters) = (created.peer.kind(), Arc::clone(counters));
+        if self.shared.register(session, SessionEntry { kind, worker: self.index, counters }) {
+            Ok(created)
         } else {
             Err(SfuError::SessionExists)
         }
     }
 
-    /// Runs `work` on a peer and takes care of what follows. A panic in the engine ends that
-    /// session alone.
-    pub(crate) fn with<R>(
+    /// Runs `work` on a peer, then queues its output and updates its state. A panic ends only that
+    /// session.
+    fn with_peer<R>(
         &mut self,
-        key: Key,
+        key: PeerKey,
         now: Now,
         local: Option<IpAddr>,
         work: impl FnOnce(&mut Peer, &mut Out<'_>) -> R,
@@ -317,15 +402,15 @@ impl Shard {
         let slot = self.slots.get_mut(&key)?;
         let routes = &self.routes;
         let from = |tcp, peer| routes.get(&(tcp, peer)).and_then(|route| route.local);
-        let mut out = Out { engine: Vec::new(), runs: &mut self.runs, from: &from };
+        let mut out = Out { engine: Vec::new(), send_queue: &mut self.send_queue, from: &from };
         let result = catch_unwind(AssertUnwindSafe(|| work(&mut slot.peer, &mut out)));
         let out = out.engine;
         let result = match result {
             Ok(result) => Some(result),
             Err(_) => {
-                tracing::error!(session = %slot.session, "the engine panicked; session dropped");
-                let reason = CloseReason::Protocol(String::from("the engine failed"));
-                // The sink hears of the end, unless it is what panics.
+                tracing::error!(session = %slot.session, "a session panicked and was closed");
+                let reason = CloseReason::Protocol(String::from("the WebRTC engine failed"));
+                // Notify the sink, unless it is the sink that panics.
                 let finish = || slot.peer.finish(reason.clone());
                 if catch_unwind(AssertUnwindSafe(finish)).is_err() {
                     tracing::error!(session = %slot.session, "the session's sink panicked");
@@ -334,58 +419,62 @@ impl Shard {
                 return None;
             }
         };
-        self.depart(key, local, out, now);
-        self.after(key, now);
+        self.queue_output(key, local, out, now);
+        self.update(key, now);
         result
     }
 
-    /// Learns addresses from what leaves, and queues it.
-    fn depart(&mut self, key: Key, local: Option<IpAddr>, out: Vec<Outgoing>, now: Now) {
+    /// Queues a peer's packets and learns routes from their destinations.
+    fn queue_output(&mut self, key: PeerKey, local: Option<IpAddr>, out: Vec<Outgoing>, now: Now) {
         for outgoing in out {
-            let way = (outgoing.tcp, outgoing.destination);
-            let known = self.routes.get(&way).copied();
+            let remote = (outgoing.tcp, outgoing.destination);
+            let known = self.routes.get(&remote).copied();
             let from = match known {
                 Some(route) if route.key == key => local.or(route.local),
                 _ => local,
             };
-            let held = known.is_some_and(|route| route.key != key && self.holds(&route, now));
-            if known.is_none_or(|route| route.key != key) && !held {
-                self.learn(key, way);
+            let reserved =
+                known.is_some_and(|route| route.key != key && self.is_reserved(&route, now));
+            if known.is_none_or(|route| route.key != key) && !reserved {
+                self.learn(key, remote);
             }
-            if !held {
-                let heard = known.filter(|route| route.key == key).and_then(|route| route.heard);
-                self.routes.insert(way, Route { key, local: from, heard });
+            if !reserved {
+                let authenticated_at =
+                    known.filter(|route| route.key == key).and_then(|route| route.authenticated_at);
+                self.routes.insert(remote, Route { key, local: from, authenticated_at });
             }
-            let (tcp, destination) = way;
-            self.runs.push(Path { tcp, destination, from }, &outgoing.contents);
+            let (tcp, destination) = remote;
+            self.send_queue.push(Path { tcp, destination, from }, &outgoing.contents);
         }
     }
 
-    /// Whether an address still belongs to the session that it leads to.
-    fn holds(&self, route: &Route, now: Now) -> bool {
-        let lately = route.heard.is_some_and(|heard| now.instant < heard + ADDRESS_HELD);
-        lately && self.slots.contains_key(&route.key)
+    /// Whether a route is still reserved for its session.
+    fn is_reserved(&self, route: &Route, now: Now) -> bool {
+        let recent = route
+            .authenticated_at
+            .is_some_and(|authenticated_at| now.instant < authenticated_at + ADDRESS_RESERVED_FOR);
+        recent && self.slots.contains_key(&route.key)
     }
 
-    fn learn(&mut self, key: Key, path: (bool, SocketAddr)) {
+    fn learn(&mut self, key: PeerKey, path: Remote) {
         let Some(slot) = self.slots.get_mut(&key) else { return };
-        // Two sessions of one client may take turns at an address.
+        // Two sessions of one client may alternate on an address.
         if slot.addresses.contains(&path) {
             return;
         }
         slot.learned += 1;
         slot.addresses.push(path);
         if slot.addresses.len() > self.config.peer_addresses_max {
-            // The way that media takes stays.
-            let used = |way: &(bool, SocketAddr)| slot.peer.path() == Some(*way);
-            let spare = slot.addresses.iter().position(|way| !used(way)).unwrap_or_default();
+            // Never evict the current media path.
+            let used = |remote: &Remote| slot.peer.path() == Some(*remote);
+            let spare = slot.addresses.iter().position(|remote| !used(remote)).unwrap_or_default();
             let oldest = slot.addresses.remove(spare);
             self.forget(key, oldest);
         }
     }
 
-    /// Forgets the way to an address, unless another session has it by now.
-    fn forget(&mut self, key: Key, path: (bool, SocketAddr)) {
+    /// Removes a route, unless another session has taken it over.
+    fn forget(&mut self, key: PeerKey, path: Remote) {
         if self.routes.get(&path).is_some_and(|route| route.key == key) {
             self.routes.remove(&path);
             if path.0 {
@@ -394,28 +483,29 @@ impl Shard {
         }
     }
 
-    /// After anything happened to a peer: is it open, over, or due at another time?
-    fn after(&mut self, key: Key, now: Now) {
+    /// Updates the shard after a peer has run: it may have connected, closed or changed its
+    /// deadline.
+    fn update(&mut self, key: PeerKey, now: Now) {
         let Some(slot) = self.slots.get_mut(&key) else { return };
         if let Some(reason) = slot.peer.closed().cloned() {
             let since = self.half_open.get(&key).filter(|_| slot.addresses.is_empty());
-            if since.is_some_and(|since| *since + KEYS_WITHIN <= now.instant) {
-                self.unreached.missed(&self.candidates, now.instant);
+            if since.is_some_and(|since| *since + DTLS_GRACE <= now.instant) {
+                self.reachability.failed(&self.candidates, now.instant);
             }
             self.remove(key, reason);
             return;
         }
         if slot.half_open && !slot.peer.is_half_open() {
             slot.half_open = false;
-            self.unreached.reached();
+            self.reachability.connected();
             self.half_open.remove(&key);
             self.shared.opened(self.index);
         }
-        // Sound alone starts with the present.
-        if slot.peer.take_wants_start()
-            && let Some(outlet) = slot.video
+        // Only video has a backlog; audio starts at the live edge.
+        if slot.peer.take_needs_backlog()
+            && let Some(track_index) = slot.video
         {
-            self.start_viewer(key, outlet, now);
+            self.start_viewer(key, track_index, now);
             return;
         }
         let deadline = slot.peer.deadline().max(now.instant + TIMER_STEP);
@@ -425,7 +515,7 @@ impl Shard {
         }
     }
 
-    fn remove(&mut self, key: Key, reason: CloseReason) {
+    fn remove(&mut self, key: PeerKey, reason: CloseReason) {
         let Some(slot) = self.slots.remove(&key) else { return };
         tracing::info!(session = %slot.session, kind = ?slot.peer.kind(), %reason, "session closed");
         metrics::session_closed(slot.peer.kind(), &reason);
@@ -438,15 +528,15 @@ impl Shard {
             self.forget(key, *path);
         }
         self.feeds.unsubscribe(key);
-        self.shared.unlist(slot.session);
+        self.shared.unregister(slot.session);
         self.shared.release(self.index, slot.half_open);
         if let Some(closed) = slot.closed {
-            // Nobody needs to wait for the end of a session.
+            // The receiver may have been dropped.
             let _ = closed.send(reason);
         }
     }
 
-    /// Takes a datagram or a TCP frame; false when it belongs to no session.
+    /// Handles a datagram or TCP frame. Returns false if it belongs to no session.
     pub(crate) fn datagram(
         &mut self,
         now: Now,
@@ -468,34 +558,34 @@ impl Shard {
             *stray += 1;
             return false;
         };
-        let spent = self.slots.get(&key).is_none_or(|s| s.learned >= ADDRESSES_LEARNED_MAX);
-        if known != Some(key) && spent {
+        let exhausted = self.slots.get(&key).is_none_or(|s| s.learned >= ADDRESSES_LEARNED_MAX);
+        if known != Some(key) && exhausted {
             self.strays.too_many_addresses += 1;
             return false;
         }
         let candidate = self.candidate_for(local, source);
-        let proved = self.with(key, now, Some(local), |peer, out| {
+        let authenticated = self.with_peer(key, now, Some(local), |peer, out| {
             peer.receive(now, tcp, source, candidate, data, out)
         });
         let route = self.routes.get_mut(&(tcp, source));
         let known = route.is_some();
-        if proved == Some(true)
+        if authenticated == Some(true)
             && let Some(route) = route.filter(|route| route.key == key)
         {
-            route.heard = Some(now.instant);
+            route.authenticated_at = Some(now.instant);
         }
         known
     }
 
-    /// The candidate that stands for the local address a datagram came to: behind a one-to-one
-    /// NAT that is not the address the client knows.
+    /// The candidate for the local address that a datagram arrived at. Behind a 1:1 NAT the two
+    /// differ.
     fn candidate_for(&self, local: IpAddr, source: SocketAddr) -> SocketAddr {
         let exact = self.candidates.iter().find(|candidate| candidate.ip() == local);
         let family = || self.candidates.iter().find(|c| c.is_ipv4() == source.is_ipv4());
         exact.or_else(family).copied().unwrap_or(SocketAddr::new(local, 0))
     }
 
-    /// Does what is due, for so many peers at most; says whether more are due.
+    /// Runs the expired timers of at most `peers_max` peers. Returns whether more are due.
     pub(crate) fn run_timers(&mut self, now: Now, peers_max: usize) -> bool {
         let mut peers = 0;
         while let Some(Reverse((at, key))) = self.timers.peek().copied() {
@@ -513,23 +603,23 @@ impl Shard {
             }
             slot.scheduled = None;
             if slot.peer.deadline() > now.instant {
-                self.after(key, now);
+                self.update(key, now);
             } else {
-                self.with(key, now, None, |peer, out| peer.timeout(now, out));
+                self.with_peer(key, now, None, |peer, out| peer.timeout(now, out));
             }
         }
         false
     }
 
-    /// When [`Self::run_timers`] is to be called.
+    /// The deadline for calling [`Self::run_timers`].
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.timers.peek().map(|Reverse((at, _))| *at)
     }
 
-    /// Trickle or restart.
+    /// Handles trickled candidates or an ICE restart. An `etag` of `None` matches any generation.
     ///
     /// # Errors
-    /// No such session, a wrong fragment, or a stale entity tag (None: any will do).
+    /// The session is unknown, the fragment is malformed, or the entity tag is stale.
     pub(crate) fn patch(
         &mut self,
         session: SessionId,
@@ -546,7 +636,7 @@ impl Shard {
             return Err(SfuError::StaleEtag { current: slot.peer.etag().to_owned() });
         }
         let answer = self
-            .with(key, now, None, |peer, out| {
+            .with_peer(key, now, None, |peer, out| {
                 let answer = peer.patch(&fragment, now, out);
                 answer.map(|answer| answer.map(|answer| (answer, peer.etag().to_owned())))
             })
@@ -554,7 +644,7 @@ impl Shard {
         if let Some((_, etag)) = &answer
             && let Some(slot) = self.slots.get_mut(&key)
         {
-            // Checks of the old generation are on their way still: it is known once more.
+            // Keep the previous ufrag: its checks may still be in flight.
             while slot.ufrags.len() > 1 {
                 self.ufrags.remove(&slot.ufrags.remove(0));
             }
@@ -565,7 +655,7 @@ impl Shard {
         Ok(answer)
     }
 
-    /// Takes candidates of the session's current ICE generation.
+    /// Accepts candidates of the session's current ICE generation.
     pub(crate) fn trickle(&self, session: SessionId, fragment: &str) -> Result<(), SfuError> {
         let key = self.sessions.get(&session).ok_or(SfuError::UnknownSession)?;
         let slot = self.slots.get(key).ok_or(SfuError::UnknownSession)?;
@@ -573,24 +663,24 @@ impl Shard {
         if slot.peer.is_current(&fragment) { Ok(()) } else { Err(SfuError::TagRequired) }
     }
 
-    /// Ends a session; false when there is none of that id.
+    /// Closes a session. Returns false if it is unknown.
     pub(crate) fn close(&mut self, session: SessionId, reason: CloseReason, now: Now) -> bool {
         let Some(key) = self.sessions.get(&session).copied() else { return false };
-        self.with(key, now, None, |peer, out| peer.close(reason, now, out));
+        self.with_peer(key, now, None, |peer, out| peer.close(reason, now, out));
         true
     }
 
-    /// A TCP peer's queue is full: its viewer skips to a keyframe.
+    /// Makes a viewer whose TCP queue is full skip to the next keyframe.
     pub(crate) fn congested(&mut self, peer: SocketAddr, now: Now) {
         let Some(route) = self.routes.get(&(true, peer)).copied() else { return };
-        self.with(route.key, now, None, |peer, out| peer.feed(now, out, Viewer::skip));
+        self.with_peer(route.key, now, None, |peer, out| peer.with_viewer(now, out, Viewer::skip));
     }
 
-    /// Ends all sessions.
+    /// Closes all sessions.
     pub(crate) fn close_all(&mut self, reason: &CloseReason, now: Now) {
-        let keys: Vec<Key> = self.slots.keys().copied().collect();
+        let keys: Vec<PeerKey> = self.slots.keys().copied().collect();
         for key in keys {
-            self.with(key, now, None, |peer, out| peer.close(reason.clone(), now, out));
+            self.with_peer(key, now, None, |peer, out| peer.close(reason.clone(), now, out));
         }
     }
 }

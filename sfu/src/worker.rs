@@ -1,8 +1,9 @@
-//! A worker: one thread, one UDP socket, one TCP listener, its share of the sessions.
-//!
-//! Everything of a worker runs on its thread; it shares no lock with others on the packet path.
-//! Not here: decisions (`shard`, `peer`).
+//! The I/O driver of a shard: one thread with one UDP socket and one TCP listener. Workers share no
+//! lock on the packet path.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clocks")]
+
+mod tcp;
+mod udp;
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -21,46 +22,46 @@ use tokio::net::{TcpListener, UdpSocket};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::{AbortHandle, LocalSet};
 
-use crate::batch::Batch;
+use self::tcp::Connections;
+use self::udp::UdpSender;
 use crate::config::SfuConfig;
 use crate::error::{CloseReason, SfuError};
-use crate::fanout::{FeedChange, FeedId, News};
+use crate::fanout::{FeedChange, FeedEvent, FeedId};
 use crate::frames::{PlayTracks, PublisherSink};
 use crate::metrics;
-use crate::peer::Now;
-use crate::shard::{Accepted, Shard};
-use crate::tcp::{self, Connections};
+use crate::now::Now;
+use crate::shard::{Answer, Shard};
 
 /// Buffers filled by one receive call.
 const RECEIVE_BUFFERS: usize = 8;
-/// Bytes of a receive buffer: the kernel may join many datagrams into one (UDP GRO).
+/// Size of a receive buffer: the kernel may coalesce many datagrams into one (UDP GRO).
 const RECEIVE_BYTES: usize = 64 << 10;
-/// Receive calls in a row before others have their turn.
+/// Maximum consecutive receive calls before other work runs.
 const RECEIVE_CALLS_MAX: usize = 8;
 
-/// Viewers that are served before what was written for them is sent.
-const VIEWERS_A_TURN: usize = 16;
+/// Viewers served between two flushes of the send queue.
+const VIEWERS_PER_FLUSH: usize = 16;
 
-/// What the handle asks of a worker.
+/// A request from the handle to a worker.
 pub(crate) enum Command {
     Publish {
         offer: String,
         session: SessionId,
         sink: Box<dyn PublisherSink>,
-        reply: oneshot::Sender<Result<Accepted, SfuError>>,
+        reply: oneshot::Sender<Result<Answer, SfuError>>,
     },
     Play {
         offer: String,
         session: SessionId,
         tracks: PlayTracks,
-        reply: oneshot::Sender<Result<Accepted, SfuError>>,
+        reply: oneshot::Sender<Result<Answer, SfuError>>,
     },
-    Show {
+    SwitchVideo {
         session: SessionId,
         track: Track,
         reply: oneshot::Sender<Result<(), SfuError>>,
     },
-    Thin {
+    SetKeyframesOnly {
         session: SessionId,
         keyframes_only: bool,
         reply: oneshot::Sender<Result<(), SfuError>>,
@@ -83,7 +84,7 @@ pub(crate) enum Command {
     },
 }
 
-/// What a worker is started with.
+/// A worker's start-up resources.
 pub(crate) struct Setup {
     pub(crate) shard: Shard,
     pub(crate) udp: std::net::UdpSocket,
@@ -91,29 +92,30 @@ pub(crate) struct Setup {
     pub(crate) commands: mpsc::Receiver<Command>,
 }
 
-/// What the tasks of a worker share.
-pub(crate) struct Context {
-    pub(crate) config: Arc<SfuConfig>,
-    pub(crate) shard: RefCell<Shard>,
-    pub(crate) connections: Connections,
-    batch: Batch,
+/// State shared by a worker's tasks.
+struct Context {
+    config: Arc<SfuConfig>,
+    shard: RefCell<Shard>,
+    connections: Connections,
+    udp_sender: UdpSender,
     send_delay: metrics::SendDelay,
     readers: RefCell<HashMap<FeedId, AbortHandle>>,
-    /// Something happened outside the main loop: send what waits and look at the timers.
-    pub(crate) wake: Notify,
+    /// Wakes the main loop to flush the send queue and recheck the timers.
+    wake: Notify,
 }
 
 impl Context {
-    /// Takes a TCP frame; false when it belongs to no session.
-    pub(crate) fn tcp_frame(&self, peer: SocketAddr, local: IpAddr, frame: &[u8]) -> bool {
+    /// Handles a TCP frame. Returns false if it belongs to no session.
+    fn tcp_frame(&self, peer: SocketAddr, local: IpAddr, frame: &[u8]) -> bool {
         metrics::received(1, frame.len() as u64);
         let known = self.shard.borrow_mut().datagram(now(), true, peer, local, frame);
         self.wake.notify_one();
         known
     }
 
-    /// Sends what waits, hangs up, starts and stops readers, and reports strays.
-    fn depart(self: &Rc<Self>) {
+    /// Carries out the shard's output: sends packets, closes connections, starts and stops readers,
+    /// and reports stray packets.
+    fn flush(self: &Rc<Self>) {
         let mut shard = self.shard.borrow_mut();
         self.send(&mut shard);
         for peer in shard.hangups.drain(..) {
@@ -136,20 +138,20 @@ impl Context {
     }
 
     fn send(&self, shard: &mut Shard) {
-        while let Some(run) = shard.runs.tcp.pop_front() {
-            let to = run.path.destination;
-            if !run.datagrams().all(|frame| self.connections.send(to, frame)) {
+        while let Some(batch) = shard.send_queue.tcp.pop_front() {
+            let to = batch.path.destination;
+            if !batch.datagrams().all(|frame| self.connections.send(to, frame)) {
                 shard.congested(to, now());
             }
-            shard.runs.recycle(run);
+            shard.send_queue.recycle(batch);
         }
-        self.batch.flush(&mut shard.runs);
+        self.udp_sender.flush(&mut shard.send_queue);
     }
 
-    /// Notes how long a frame that has just been sent was in this node, if it came after `begun`: a feed
-    /// begins with what is older.
-    fn note_delay(&self, news: &News, begun: WallTime, at: Now) {
-        if let News::Frame(frame, _) = news
+    /// Records the send delay of a frame. Frames that arrived before the feed started (`begun`) are
+    /// backlog and do not count.
+    fn record_delay(&self, event: &FeedEvent, begun: WallTime, at: Now) {
+        if let FeedEvent::Frame(frame, _) = event
             && let Some(arrived) = frame.slot().and_then(FrameSlot::arrived)
             && arrived >= begun
         {
@@ -173,27 +175,28 @@ impl Context {
     }
 }
 
-/// Hands over what a track's cursor gives until nobody watches it, or it ends.
+/// Delivers a track's frames to its viewers until the track ends or has none left.
 async fn read_feed(id: FeedId, mut cursor: Cursor, context: Rc<Context>) {
     let begun = now().wall;
     loop {
         let item = cursor.next().await;
         let ended = matches!(item, Item::End);
         let payload_bytes = context.config.payload_bytes;
-        let Some((news, targets)) = context.shard.borrow_mut().feeds.take(id, item, payload_bytes)
+        let Some((event, subscribers)) =
+            context.shard.borrow_mut().feeds.take(id, item, payload_bytes)
         else {
             return;
         };
-        if let Some(news) = news {
-            // What is written for a few viewers leaves before the next ones are served, so that
-            // the first do not wait for the last and little memory is used.
+        if let Some(event) = event {
+            // Flush after every few viewers, so that the first do not wait for the last and the
+            // queue stays small.
             let mut at = now();
-            for some in targets.chunks(VIEWERS_A_TURN) {
+            for some in subscribers.chunks(VIEWERS_PER_FLUSH) {
                 let mut shard = context.shard.borrow_mut();
-                shard.tell(&news, some, at);
+                shard.deliver(&event, some, at);
                 context.send(&mut shard);
                 at = now();
-                context.note_delay(&news, begun, at);
+                context.record_delay(&event, begun, at);
             }
             context.wake.notify_one();
         }
@@ -203,9 +206,9 @@ async fn read_feed(id: FeedId, mut cursor: Cursor, context: Rc<Context>) {
     }
 }
 
-/// Reads both clocks. That of the wall is read once and then goes on steadily, as the node's does by which
-/// frames arrive: a step of the system's clock is no delay.
-pub(crate) fn now() -> Now {
+/// Reads both clocks. Wall time is read once and then advanced monotonically, like the clock that
+/// stamps arriving frames, so a system clock step does not appear as delay.
+fn now() -> Now {
     static START: OnceLock<Now> = OnceLock::new();
     let instant = Instant::now();
     let start = START.get_or_init(|| {
@@ -215,7 +218,7 @@ pub(crate) fn now() -> Now {
     Now { instant, wall: start.wall_at(instant) }
 }
 
-/// Runs a worker until its commands end; then closes its sessions.
+/// Runs a worker until its command channel closes, then closes its sessions.
 ///
 /// # Errors
 /// The runtime or a socket fails.
@@ -229,13 +232,13 @@ async fn serve(setup: Setup) -> io::Result<()> {
     let Setup { mut shard, udp, tcp, mut commands } = setup;
     let config = Arc::clone(&shard.config);
     let socket = Rc::new(UdpSocket::from_std(udp)?);
-    let batch = Batch::new(Rc::clone(&socket), config.socket_buffer_bytes)?;
-    shard.runs.set_segments_max(batch.segments_max());
+    let udp_sender = UdpSender::new(Rc::clone(&socket), config.socket_buffer_bytes)?;
+    shard.send_queue.set_segments_max(udp_sender.segments_max());
     let context = Rc::new(Context {
         config,
         shard: RefCell::new(shard),
         connections: Connections::default(),
-        batch,
+        udp_sender,
         send_delay: metrics::SendDelay::new(),
         readers: RefCell::default(),
         wake: Notify::new(),
@@ -246,12 +249,12 @@ async fn serve(setup: Setup) -> io::Result<()> {
     }
     let mut receiver = Receiver::new(Rc::clone(&socket))?;
     loop {
-        // One moment for all, so that nobody is due twice.
+        // One instant for the whole pass, so that no peer is due twice.
         let due = now();
-        while context.shard.borrow_mut().run_timers(due, VIEWERS_A_TURN) {
-            context.depart();
+        while context.shard.borrow_mut().run_timers(due, VIEWERS_PER_FLUSH) {
+            context.flush();
         }
-        context.depart();
+        context.flush();
         let deadline = context.shard.borrow().deadline();
         let sleep = async {
             match deadline {
@@ -259,7 +262,7 @@ async fn serve(setup: Setup) -> io::Result<()> {
                 None => std::future::pending().await,
             }
         };
-        let waiting = !context.shard.borrow().runs.udp.is_empty();
+        let waiting = !context.shard.borrow().send_queue.udp.is_empty();
         tokio::select! {
             ready = socket.readable() => {
                 ready?;
@@ -267,10 +270,10 @@ async fn serve(setup: Setup) -> io::Result<()> {
             }
             ready = socket.writable(), if waiting => {
                 ready?;
-                context.batch.flush(&mut context.shard.borrow_mut().runs);
+                context.udp_sender.flush(&mut context.shard.borrow_mut().send_queue);
             }
             command = commands.recv() => match command {
-                Some(command) => perform(command, &context),
+                Some(command) => execute(command, &context),
                 None => break,
             },
             () = sleep => {}
@@ -278,13 +281,13 @@ async fn serve(setup: Setup) -> io::Result<()> {
         }
     }
     context.shard.borrow_mut().close_all(&CloseReason::Shutdown, now());
-    context.depart();
+    context.flush();
     Ok(())
 }
 
-/// Carries out a command. Whoever asked may have gone: then the answer is for nobody, and a
-/// session that was made for them times out.
-fn perform(command: Command, context: &Rc<Context>) {
+/// Executes a command. If the caller is gone, the reply is dropped and a session created for it
+/// times out.
+fn execute(command: Command, context: &Rc<Context>) {
     let mut shard = context.shard.borrow_mut();
     match command {
         Command::Publish { offer, session, sink, reply } => {
@@ -293,11 +296,11 @@ fn perform(command: Command, context: &Rc<Context>) {
         Command::Play { offer, session, tracks, reply } => {
             let _ = reply.send(shard.play(&offer, session, &tracks, now()));
         }
-        Command::Show { session, track, reply } => {
-            let _ = reply.send(shard.show(session, &track, now()));
+        Command::SwitchVideo { session, track, reply } => {
+            let _ = reply.send(shard.switch_video(session, &track, now()));
         }
-        Command::Thin { session, keyframes_only, reply } => {
-            let _ = reply.send(shard.thin(session, keyframes_only, now()));
+        Command::SetKeyframesOnly { session, keyframes_only, reply } => {
+            let _ = reply.send(shard.set_keyframes_only(session, keyframes_only, now()));
         }
         Command::Patch { session, fragment, etag, reply } => {
             let _ = reply.send(shard.patch(session, &fragment, etag.as_deref(), now()));
@@ -340,14 +343,14 @@ impl Receiver {
             });
             let count = match received {
                 Ok(count) => count,
-                // An ICMP answer to something sent shows up here; it concerns one peer only.
+                // Includes ICMP errors for earlier sends, which affect only one peer.
                 Err(_) => return,
             };
-            self.hand_over(count, context);
+            self.dispatch(count, context);
         }
     }
 
-    fn hand_over(&self, count: usize, context: &Context) {
+    fn dispatch(&self, count: usize, context: &Context) {
         let now = now();
         let (mut packets, mut bytes) = (0, 0);
         let mut shard = context.shard.borrow_mut();
@@ -356,8 +359,7 @@ impl Receiver {
             let data = buffer.get(..meta.len).unwrap_or_default();
             for datagram in data.chunks(meta.stride.max(1)) {
                 packets += 1;
-                // What a TCP peer may not send in a frame is no more welcome here, and nobody can
-                // be answered at port 0.
+                // The TCP frame size limit applies to UDP too. Port 0 cannot be replied to.
                 if datagram.len() > context.config.tcp_frame_bytes_max {
                     shard.strays.too_long += 1;
                     continue;
@@ -366,7 +368,7 @@ impl Receiver {
                     shard.strays.unknown_address += 1;
                     continue;
                 }
-                shard.datagram(now, false, unmapped(meta.addr), unmap(local), datagram);
+                shard.datagram(now, false, unmapped(meta.addr), local.to_canonical(), datagram);
             }
             bytes += data.len() as u64;
         }
@@ -374,12 +376,7 @@ impl Receiver {
     }
 }
 
-/// An IPv4 address that came over a dual-stack socket, as IPv4.
-fn unmap(ip: IpAddr) -> IpAddr {
-    ip.to_canonical()
-}
-
-/// The same for an address with a port.
-pub(crate) fn unmapped(address: SocketAddr) -> SocketAddr {
-    SocketAddr::new(unmap(address.ip()), address.port())
+/// Converts an IPv4-mapped address from a dual-stack socket to IPv4.
+fn unmapped(address: SocketAddr) -> SocketAddr {
+    SocketAddr::new(address.ip().to_canonical(), address.port())
 }

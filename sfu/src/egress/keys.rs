@@ -1,10 +1,8 @@
-//! The SRTP keys that a DTLS handshake yields, for an egress of our own.
+//! Captures the SRTP keys of a DTLS handshake for our own egress.
 //!
-//! The engine keeps its keys to itself, but takes the crypto it works with as a value: ours is
-//! the engine's own, whose DTLS connections also put their keys where the peer that was just
-//! driven finds them. A handshake runs on its worker's thread alone, so that is a place of the
-//! thread's.
-//! Not here: what is done with keys (`seal`).
+//! str0m does not expose its keys, so its DTLS provider is wrapped: the wrapper stores them in a
+//! thread-local, where the peer that was just polled picks them up. A handshake runs on a single
+//! worker thread. The wrapper also limits data channel traffic.
 
 use std::cell::RefCell;
 use std::sync::OnceLock;
@@ -18,7 +16,7 @@ use str0m::crypto::{CryptoProvider, from_feature_flags};
 
 use crate::rsa;
 
-/// What a handshake agreed on (RFC 5764 §4.2): client key, server key, client salt, server salt.
+/// Negotiated keying material (RFC 5764 §4.2): client key, server key, client salt, server salt.
 pub(crate) struct SrtpKeys {
     pub(crate) profile: SrtpProfile,
     pub(crate) material: Vec<u8>,
@@ -27,26 +25,26 @@ pub(crate) struct SrtpKeys {
 }
 
 thread_local! {
-    static HEARD: RefCell<Option<SrtpKeys>> = const { RefCell::new(None) };
+    static CAPTURED: RefCell<Option<SrtpKeys>> = const { RefCell::new(None) };
 }
 
-/// The keys of the handshake that has come to its end on this thread since the last call.
+/// The keys of the handshake that completed on this thread since the last call, if any.
 pub(crate) fn take() -> Option<SrtpKeys> {
-    HEARD.take()
+    CAPTURED.take()
 }
 
-/// The engine's crypto, whose handshakes leave their keys for [`take`].
+/// str0m's crypto provider, wrapped so that handshakes store their keys for [`take`].
 pub(crate) fn provider() -> CryptoProvider {
-    static LISTENING: OnceLock<Listening> = OnceLock::new();
+    static PROVIDER: OnceLock<KeyCapture> = OnceLock::new();
     let own = from_feature_flags();
-    let dtls_provider = LISTENING.get_or_init(|| Listening(own.dtls_provider));
+    let dtls_provider = PROVIDER.get_or_init(|| KeyCapture(own.dtls_provider));
     CryptoProvider { dtls_provider, ..own }
 }
 
 #[derive(Debug)]
-struct Listening(&'static dyn DtlsProvider);
+struct KeyCapture(&'static dyn DtlsProvider);
 
-impl DtlsProvider for Listening {
+impl DtlsProvider for KeyCapture {
     fn generate_certificate(&self) -> Option<DtlsCert> {
         self.0.generate_certificate()
     }
@@ -67,26 +65,26 @@ impl DtlsProvider for Listening {
     }
 }
 
-/// Bytes of data channels that a peer may send at once, and a second for good: enough to open some and to
-/// keep them, which some clients ask for before they count as connected. Nothing here uses them, and the
-/// engine's work for many has no limit that we could set.
-const DATA_BYTES: u64 = 16 << 10;
-const DATA_BYTES_SECOND: u64 = 100;
+/// Token bucket for incoming data channel traffic: burst size, and refill per second. Enough to
+/// open a few channels and keep them alive, which some clients need to consider themselves
+/// connected. We do not use them, and str0m has no limit on its work for them.
+const DATA_BURST_BYTES: u64 = 16 << 10;
+const DATA_BYTES_PER_SECOND: u64 = 100;
 
-/// Streams of data channels that a peer may use: two each. The engine looks at all of them all the time.
+/// Maximum SCTP streams per peer, two per data channel. str0m polls all of them constantly.
 const STREAMS_MAX: usize = 16;
 
 #[derive(Debug)]
 struct Connection {
     dtls: Box<dyn DtlsInstance>,
-    /// Ours, until the peer has shown what kind of client it is.
+    /// Our certificate, kept until the first packet decides whether the RSA fallback is needed.
     certificate: Option<DtlsCert>,
     now: Instant,
-    /// Bytes of data channels that may still come, and since when nothing was added to them.
-    left: (u64, Instant),
-    /// Some were too many: it is to be looked again soon.
-    is_over: bool,
-    /// Of data channels, in use so far.
+    /// Remaining data channel budget in bytes, and the time of its last refill.
+    budget: (u64, Instant),
+    /// The budget is exhausted, so a timeout must fire soon to refill it.
+    exhausted: bool,
+    /// SCTP streams seen so far.
     streams: Vec<u16>,
 }
 
@@ -97,36 +95,36 @@ impl Connection {
             dtls,
             certificate,
             now,
-            left: (DATA_BYTES, now),
-            is_over: false,
+            budget: (DATA_BURST_BYTES, now),
+            exhausted: false,
             streams: Vec::new(),
         }
     }
 
-    /// Whether a packet of data channels may come to the engine.
-    fn lets_in(&mut self, packet: &[u8]) -> bool {
+    /// Whether an SCTP packet is within the limits and may be passed to str0m.
+    fn admits(&mut self, packet: &[u8]) -> bool {
         let new: Vec<_> = streams(packet).filter(|it| !self.streams.contains(it)).collect();
-        let few = self.streams.len() + new.len() <= STREAMS_MAX;
-        let takes = few && self.takes(packet.len());
-        if takes {
+        let within_limit = self.streams.len() + new.len() <= STREAMS_MAX;
+        let admitted = within_limit && self.spend(packet.len());
+        if admitted {
             self.streams.extend(new);
         }
-        takes
+        admitted
     }
 
-    /// Whether so many bytes more are within what a peer may send.
-    fn takes(&mut self, bytes: usize) -> bool {
-        let (left, since) = self.left;
+    /// Takes `bytes` from the budget. Returns false if it does not cover them.
+    fn spend(&mut self, bytes: usize) -> bool {
+        let (budget, since) = self.budget;
         let seconds = self.now.saturating_duration_since(since).as_secs();
-        let left = left.saturating_add(seconds * DATA_BYTES_SECOND).min(DATA_BYTES);
-        let rest = left.checked_sub(bytes as u64);
-        self.left = (rest.unwrap_or(left), since + Duration::from_secs(seconds));
-        self.is_over = rest.is_none();
+        let budget = budget.saturating_add(seconds * DATA_BYTES_PER_SECOND).min(DATA_BURST_BYTES);
+        let rest = budget.checked_sub(bytes as u64);
+        self.budget = (rest.unwrap_or(budget), since + Duration::from_secs(seconds));
+        self.exhausted = rest.is_none();
         rest.is_some()
     }
 }
 
-/// The streams that the chunks of an SCTP packet name that carry data (RFC 9260 §3.3.1, RFC 8260 §2.1).
+/// The stream ids of an SCTP packet's DATA and I-DATA chunks (RFC 9260 §3.3.1, RFC 8260 §2.1).
 fn streams(packet: &[u8]) -> impl Iterator<Item = u16> {
     const HEADER: usize = 12;
     let mut rest = packet.get(HEADER..).unwrap_or_default();
@@ -146,14 +144,14 @@ impl DtlsInstance for Connection {
         if let DtlsOutput::KeyingMaterial(material, profile) = &output {
             let material = material.as_ref().to_vec();
             let keys = SrtpKeys { profile: *profile, material, active: self.dtls.is_active() };
-            HEARD.set(Some(keys));
+            CAPTURED.set(Some(keys));
         }
         match output {
-            // The engine passes over a packet that is too short.
-            DtlsOutput::ApplicationData(data) if !self.lets_in(data) => {
+            // str0m ignores an empty packet.
+            DtlsOutput::ApplicationData(data) if !self.admits(data) => {
                 DtlsOutput::ApplicationData(&[])
             }
-            DtlsOutput::Timeout(at) if self.is_over => {
+            DtlsOutput::Timeout(at) if self.exhausted => {
                 DtlsOutput::Timeout(at.min(self.now + Duration::from_secs(1)))
             }
             other => other,
@@ -171,7 +169,9 @@ impl DtlsInstance for Connection {
         {
             match rsa::Server::new(&certificate, self.now) {
                 Ok(server) => self.dtls = Box::new(server),
-                Err(error) => tracing::warn!(error, "no DTLS for clients with RSA keys"),
+                Err(error) => {
+                    tracing::warn!(error, "cannot start the DTLS fallback for RSA clients")
+                }
             }
         }
         self.dtls.handle_packet(packet)
@@ -222,19 +222,19 @@ mod tests {
     }
 
     #[test]
-    fn data_channels_may_be_opened_and_kept_but_not_filled() {
+    fn data_channel_traffic_is_rate_limited() {
         let mut connection = connection();
-        assert!(connection.takes(10_000) && connection.takes(6_000));
-        assert!(!connection.takes(1_000) && connection.is_over);
+        assert!(connection.spend(10_000) && connection.spend(6_000));
+        assert!(!connection.spend(1_000) && connection.exhausted);
         connection.now += Duration::from_secs(60);
-        assert!(connection.takes(6_000) && !connection.is_over);
-        assert!(!connection.takes(1_000));
+        assert!(connection.spend(6_000) && !connection.exhausted);
+        assert!(!connection.spend(1_000));
     }
 
     #[test]
-    fn the_streams_of_data_channels_are_few_however_little_they_carry() {
+    fn the_number_of_sctp_streams_is_limited() {
         let mut connection = connection();
-        // A SACK, then data of 17 bytes with padding on each of two streams.
+        // A SACK, then a padded 17-byte DATA chunk on each of two streams.
         let packet = |first: u8| {
             let mut packet = vec![0; 12];
             packet.extend([3, 0, 0, 16, 0, 0, 0, 9, 0, 9, 0, 9, 0, 0, 0, 0]);
@@ -244,9 +244,9 @@ mod tests {
             packet
         };
         assert_eq!(streams(&packet(7)).collect::<Vec<_>>(), [7, 8]);
-        let taken = (0..40).step_by(2).filter(|at| connection.lets_in(&packet(*at))).count();
+        let taken = (0..40).step_by(2).filter(|at| connection.admits(&packet(*at))).count();
         assert_eq!(taken, STREAMS_MAX / 2);
-        assert!(connection.lets_in(&packet(0)), "those in use go on");
+        assert!(connection.admits(&packet(0)), "known streams still pass");
         for hostile in [&[][..], &[0; 12], &[0; 16], &[0xff; 40], &packet(0)[..50]] {
             streams(hostile).for_each(drop);
         }

@@ -1,20 +1,18 @@
-//! What leaves towards viewers: RTP, resent packets and reports, sealed and written straight into
-//! the send buffers of their worker.
+//! Writes encrypted RTP, retransmissions and RTCP for viewers directly into the send buffers.
 //!
-//! The engine (`peer`) keeps ICE, DTLS and what comes in; nothing that it would send under SRTP
-//! leaves. `docs/decisions/0001-own-egress.md` says why.
-//! Not here: which frames a viewer gets and when (`viewer`), sockets (`batch`).
+//! str0m handles ICE, DTLS and incoming packets; its own SRTP output for viewers is discarded. See
+//! `docs/decisions/0001-own-egress.md`.
 
 mod header;
 pub(crate) mod keys;
-mod resend;
 pub(crate) mod rtcp;
-pub(crate) mod runs;
-mod seal;
+mod rtx;
+mod send_queue;
+mod srtp;
 pub(crate) mod stream;
 
 pub(crate) use header::ExtensionIds;
 pub(crate) use keys::SrtpKeys;
-pub(crate) use resend::Resends;
-pub(crate) use runs::{Path, Run, Runs};
-pub(crate) use seal::{Opener, Sealer};
+pub(crate) use rtx::RtxBuffer;
+pub(crate) use send_queue::{Batch, Path, SendQueue};
+pub(crate) use srtp::{SrtpSender, SrtpVerifier};

@@ -1,6 +1,4 @@
-//! One track's RTP stream towards a viewer: numbers, headers, resent packets, reports.
-//!
-//! Not here: which frames are sent and when (`viewer`), time stamps (`outclock`).
+//! One track's RTP stream to a viewer: sequence numbers, headers, retransmissions, sender reports.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -8,79 +6,76 @@ use std::time::{Duration, Instant};
 use headwater_media::WallTime;
 
 use super::header::{ExtensionIds, Header};
-use super::resend::{Again, Form, Resends, Stretch};
 use super::rtcp::{self, SenderInfo};
-use super::runs::{Path, Runs};
-use super::seal::Sealer;
-use crate::packetize::Held;
+use super::rtx::{HeaderFields, Retransmission, RtxBuffer, SentRange};
+use super::send_queue::{Path, SendQueue};
+use super::srtp::SrtpSender;
+use crate::packetize::LocalPackets;
 
-/// Bytes of the original sequence number that begin a resent payload (RFC 4588 §4).
-const ORIGINAL_BYTES: usize = 2;
-/// Headers of a packet for the pace: IP, UDP, RTP with extensions, and the authentication tag.
+/// Size of the original sequence number that starts an RTX payload (RFC 4588 §4).
+const OSN_BYTES: usize = 2;
+/// Per-packet overhead charged to the pacer: IP, UDP, RTP with extensions, authentication tag.
 const OVERHEAD_BYTES: usize = 80;
 
-/// How often a stream's sender reports leave. Until the first has come a player cannot line up
-/// sound and picture.
+/// Interval of sender reports. A player cannot synchronize audio and video before the first one.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
-/// A report that is due waits so long for a frame to leave with: a wake-up and a call of its own
-/// cost more than the report.
+/// How long a due report may wait to be sent with a frame: a separate wake-up and system call cost
+/// more than the report.
 const REPORT_SLACK: Duration = Duration::from_millis(100);
 
-/// The payload type of a track's packets, and that of resent ones where the viewer takes them.
+/// A track's payload type, and its RTX payload type if negotiated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PayloadTypes {
-    pub(crate) first: u8,
-    pub(crate) resent: Option<u8>,
+    pub(crate) media: u8,
+    pub(crate) rtx: Option<u8>,
 }
 
-/// What identifies a stream, as the answer said.
+/// A stream's parameters, as negotiated in the answer.
 #[derive(Clone, Debug)]
 pub(crate) struct Identity {
     pub(crate) ssrc: u32,
-    /// The SSRC of resent packets.
-    pub(crate) resent_ssrc: Option<u32>,
+    pub(crate) rtx_ssrc: Option<u32>,
     pub(crate) mid: String,
     pub(crate) extensions: ExtensionIds,
-    /// The stream's name in reports.
     pub(crate) cname: String,
-    /// Ticks a second of time stamps.
+    /// RTP clock rate.
     pub(crate) rate_hz: u32,
 }
 
-/// A frame, or what is left of one, to be sent.
+/// A frame to send, possibly partly sent already.
 pub(crate) struct FrameOut<'a> {
-    pub(crate) packets: &'a Arc<Held>,
-    /// The first packet that has not been sent.
+    pub(crate) packets: &'a Arc<LocalPackets>,
+    /// Index of the first unsent packet.
     pub(crate) from: usize,
-    /// RTP time stamp.
+    /// RTP timestamp.
     pub(crate) time: u32,
-    /// The last packet bears the marker: pictures, not sound.
-    pub(crate) marked: bool,
+    /// Video gets the marker bit on its last packet and can be retransmitted.
+    pub(crate) video: bool,
     pub(crate) keyframe: bool,
 }
 
-/// Where packets are written: the sending keys and the way to the viewer.
+/// Where packets are written: the SRTP context, the send queue and the path to the viewer.
 pub(crate) struct Egress<'a> {
-    pub(crate) sealer: &'a mut Sealer,
-    pub(crate) runs: &'a mut Runs,
+    pub(crate) srtp: &'a mut SrtpSender,
+    pub(crate) send_queue: &'a mut SendQueue,
     pub(crate) path: Path,
 }
 
 impl Egress<'_> {
-    /// Writes a packet, sealed under its sequence number, widened. Gives the datagram's bytes.
+    /// Writes a packet, encrypted under its extended sequence number. Returns the datagram's size.
     fn packet(&mut self, header: &Header<'_>, payload: &[u8], sequence: u64) -> usize {
         let header_bytes = header.bytes();
-        let size = header_bytes + payload.len() + self.sealer.tag_bytes();
-        let sealer = &mut *self.sealer;
-        self.runs.append(self.path, size, |packet| {
+        let size = header_bytes + payload.len() + self.srtp.tag_bytes();
+        let srtp = &mut *self.srtp;
+        self.send_queue.append(self.path, size, |packet| {
             header.write(packet);
-            sealer.rtp(packet, header_bytes, payload, header.ssrc, sequence);
+            srtp.rtp(packet, header_bytes, payload, header.ssrc, sequence);
         });
         size
     }
 }
 
-/// Packets and their bytes as datagrams.
+/// Counts of datagrams and their bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Sent {
     pub(crate) packets: u64,
@@ -104,29 +99,29 @@ impl std::ops::AddAssign for Sent {
 /// An RTP stream.
 pub(crate) struct Stream {
     identity: Identity,
-    /// The next sequence number, widened.
+    /// The next extended sequence number.
     sequence: u64,
-    resent_sequence: u64,
-    resends: Resends,
-    /// A receiver report has come: the viewer knows the SSRC.
-    known: bool,
+    rtx_sequence: u64,
+    rtx_buffer: RtxBuffer,
+    /// A receiver report has arrived, so the viewer knows the SSRC.
+    ssrc_known: bool,
     packets: u32,
     payload_bytes: u32,
-    /// The last frame's time stamp and the moment it stands for.
+    /// The last frame's RTP timestamp and the instant that it corresponds to.
     last: Option<(u32, Instant)>,
     report_at: Option<Instant>,
 }
 
 impl Stream {
-    /// A stream that begins at `sequence`, which must be below 65,536: a late joiner's roll-over
-    /// counter is 0 (RFC 3711 §3.3.1).
-    pub(crate) fn new(identity: Identity, sequence: u16, resends: Resends) -> Self {
+    /// A stream that starts at `sequence`, with the roll-over counter of 0 that a new receiver
+    /// assumes (RFC 3711 §3.3.1).
+    pub(crate) fn new(identity: Identity, sequence: u16, rtx_buffer: RtxBuffer) -> Self {
         Self {
             identity,
             sequence: sequence.into(),
-            resent_sequence: 1,
-            resends,
-            known: false,
+            rtx_sequence: 1,
+            rtx_buffer,
+            ssrc_known: false,
             packets: 0,
             payload_bytes: 0,
             last: None,
@@ -138,26 +133,30 @@ impl Stream {
         self.identity.ssrc
     }
 
-    /// Sends a frame's packets while `budget` is above 0, and takes what they cost from it. Gives
-    /// the place of the first packet that has not left. Its time stamp stands for `moment`; for none,
-    /// where it is not the frame's own.
+    /// Sends a frame's packets while `budget` is positive, and charges them to it. Returns the
+    /// index of the first unsent packet. `capture_at` is the instant that the RTP timestamp
+    /// corresponds to, or `None` if the timestamp is synthetic.
     pub(crate) fn send(
         &mut self,
         out: &mut Egress<'_>,
         frame: &FrameOut<'_>,
         types: PayloadTypes,
-        moment: Option<Instant>,
+        capture_at: Option<Instant>,
         now: Instant,
         budget: &mut i64,
     ) -> (usize, Sent) {
         let payloads = &frame.packets.payloads;
         let last = payloads.len().saturating_sub(1);
         let (first, mut sent, mut bytes) = (self.sequence, Sent::default(), 0);
-        let form =
-            Form { payload_type: types.first, mid: !self.known, no_delay: self.no_delay(frame) };
+        let fields = HeaderFields {
+            payload_type: types.media,
+            mid: !self.ssrc_known,
+            no_delay: self.no_delay(frame),
+        };
         let mut next = frame.from;
         while let Some(payload) = payloads.get(next).filter(|_| *budget > 0) {
-            let header = self.header(form, frame.time, self.sequence, frame.marked && next == last);
+            let header =
+                self.header(fields, frame.time, self.sequence, frame.video && next == last);
             sent.add(out.packet(&header, payload, self.sequence));
             *budget -= (payload.len() + OVERHEAD_BYTES) as i64;
             self.sequence += 1;
@@ -166,32 +165,34 @@ impl Stream {
         }
         self.packets = self.packets.wrapping_add(sent.packets as u32);
         self.payload_bytes = self.payload_bytes.wrapping_add(bytes as u32);
-        self.last = moment.map(|moment| (frame.time, moment)).or(self.last);
+        self.last = capture_at.map(|capture_at| (frame.time, capture_at)).or(self.last);
         self.report_at.get_or_insert(now);
-        // Sound is not sent again: it would come too late.
-        if frame.marked && next > frame.from {
-            let apart = types.resent.filter(|_| self.identity.resent_ssrc.is_some());
-            let stretch = Stretch {
+        // Audio is not retransmitted: it would arrive too late.
+        if frame.video && next > frame.from {
+            let rtx = types.rtx.filter(|_| self.identity.rtx_ssrc.is_some());
+            let range = SentRange {
                 first,
                 packets: Arc::clone(frame.packets),
                 from: frame.from,
                 count: next - frame.from,
                 time: frame.time,
-                again: apart
-                    .map_or(Again::AsTheyWere(form), |payload_type| Again::Apart { payload_type }),
+                mode: rtx.map_or(Retransmission::Identical(fields), |payload_type| {
+                    Retransmission::Rtx { payload_type }
+                }),
                 at: now,
             };
-            self.resends.record(stretch, bytes);
+            self.rtx_buffer.record(range, bytes);
         }
         (next, sent)
     }
 
-    /// Whether as much may be sent again as keyframes alone need on a line that loses most of them.
-    pub(crate) fn resend_more(&mut self, more: bool) {
-        self.resends.allow_more(more);
+    /// Turns on or off the larger retransmission budget that keyframe-only mode needs under heavy
+    /// loss.
+    pub(crate) fn set_keyframes_only(&mut self, keyframes_only: bool) {
+        self.rtx_buffer.set_keyframes_only(keyframes_only);
     }
 
-    /// Sends the packet of a sequence number again, if it is still known.
+    /// Retransmits a packet if it is still buffered.
     pub(crate) fn resend(
         &mut self,
         out: &mut Egress<'_>,
@@ -200,79 +201,80 @@ impl Stream {
         round_trip: Duration,
     ) -> Sent {
         let mut sent = Sent::default();
-        let Some((stretch, place, original)) = self.resends.take(sequence, now, round_trip) else {
+        let Some((range, index, original)) = self.rtx_buffer.take(sequence, now, round_trip) else {
             return sent;
         };
-        let Some(payload) = stretch.packets.payloads.get(place) else { return sent };
-        let marker = place + 1 == stretch.packets.payloads.len();
-        match (stretch.again, self.identity.resent_ssrc) {
-            (Again::AsTheyWere(form), _) => {
-                let header = self.header(form, stretch.time, original, marker);
+        let Some(payload) = range.packets.payloads.get(index) else { return sent };
+        let marker = index + 1 == range.packets.payloads.len();
+        match (range.mode, self.identity.rtx_ssrc) {
+            (Retransmission::Identical(fields), _) => {
+                let header = self.header(fields, range.time, original, marker);
                 sent.add(out.packet(&header, payload, original));
             }
-            (Again::Apart { payload_type }, Some(ssrc)) => {
-                let mut body = Vec::with_capacity(ORIGINAL_BYTES + payload.len());
+            (Retransmission::Rtx { payload_type }, Some(ssrc)) => {
+                let mut body = Vec::with_capacity(OSN_BYTES + payload.len());
                 body.extend_from_slice(&(original as u16).to_be_bytes());
                 body.extend_from_slice(payload);
-                let form = Form { payload_type, mid: !self.known, no_delay: None };
-                let header = self.header(form, stretch.time, self.resent_sequence, marker);
+                let fields = HeaderFields { payload_type, mid: !self.ssrc_known, no_delay: None };
+                let header = self.header(fields, range.time, self.rtx_sequence, marker);
                 let header = Header { ssrc, ..header };
-                sent.add(out.packet(&header, &body, self.resent_sequence));
-                self.resent_sequence += 1;
+                sent.add(out.packet(&header, &body, self.rtx_sequence));
+                self.rtx_sequence += 1;
             }
-            (Again::Apart { .. }, None) => {}
+            (Retransmission::Rtx { .. }, None) => {}
         }
         sent
     }
 
-    fn header(&self, form: Form, time: u32, sequence: u64, marker: bool) -> Header<'_> {
-        let mid = self.identity.extensions.mid.filter(|_| form.mid);
+    fn header(&self, fields: HeaderFields, time: u32, sequence: u64, marker: bool) -> Header<'_> {
+        let mid = self.identity.extensions.mid.filter(|_| fields.mid);
         Header {
-            payload_type: form.payload_type,
+            payload_type: fields.payload_type,
             marker,
             sequence: sequence as u16,
             time,
             ssrc: self.identity.ssrc,
             mid: mid.map(|id| (id, self.identity.mid.as_str())),
-            no_delay: form.no_delay,
+            no_delay: fields.no_delay,
         }
     }
 
-    /// Sends a sender report where one is due.
+    /// Sends a sender report if one is due.
     pub(crate) fn report(&mut self, out: &mut Egress<'_>, now: Instant, wall: WallTime) -> Sent {
         let mut sent = Sent::default();
-        let Some((time, moment)) = self.last.filter(|_| self.report_at.is_some_and(|at| at <= now))
+        let Some((time, capture_at)) =
+            self.last.filter(|_| self.report_at.is_some_and(|at| at <= now))
         else {
             return sent;
         };
         self.report_at = Some(now + REPORT_INTERVAL);
-        let since = now.saturating_duration_since(moment).as_micros();
+        let since = now.saturating_duration_since(capture_at).as_micros();
         let ticks = since.saturating_mul(u128::from(self.identity.rate_hz)) / 1_000_000;
         let info = SenderInfo {
             ssrc: self.identity.ssrc,
             wall,
-            // Time stamps wrap.
+            // RTP timestamps wrap.
             time: time.wrapping_add(ticks as u32),
             packets: self.packets,
             bytes: self.payload_bytes,
         };
-        let datagram = out.sealer.rtcp(&rtcp::report(&info, &self.identity.cname));
-        out.runs.push(out.path, &datagram);
+        let datagram = out.srtp.rtcp(&rtcp::report(&info, &self.identity.cname));
+        out.send_queue.push(out.path, &datagram);
         sent.add(datagram.len());
         sent
     }
 
-    /// When [`Self::report`] is to be called at the latest.
+    /// The deadline for calling [`Self::report`].
     pub(crate) fn report_at(&self) -> Option<Instant> {
         self.report_at.map(|at| at + REPORT_SLACK)
     }
 
-    /// A receiver report about this stream has come.
+    /// Records that a receiver report for this stream has arrived.
     pub(crate) fn acknowledged(&mut self) {
-        self.known = true;
+        self.ssrc_known = true;
     }
 
     fn no_delay(&self, frame: &FrameOut<'_>) -> Option<u8> {
-        self.identity.extensions.playout_delay.filter(|_| frame.keyframe && frame.marked)
+        self.identity.extensions.playout_delay.filter(|_| frame.keyframe && frame.video)
     }
 }

@@ -1,8 +1,7 @@
-//! RTP payloads of a frame, made once for a track and shared by all viewers of all workers.
+//! Packetizes a frame into RTP payloads once, for all viewers of all workers.
 //!
-//! The payloads live in the frame's slot on the bus ([`FrameSlot::derived`]). All payloads of a
-//! frame but the last are equally long where the format allows, so that they leave in one batch.
-//! Not here: RTP headers (`egress::header`) and their numbers (`egress::stream`), encryption, sending.
+//! The payloads are cached in the frame's slot on the bus ([`FrameSlot::derived`]). Where the
+//! format allows, all but the last have the same size, so they form one GSO batch.
 //!
 //! [`FrameSlot::derived`]: headwater_media::frame::FrameSlot::derived
 
@@ -21,21 +20,21 @@ use headwater_media::{Frame, Track};
 pub(crate) struct Packets {
     pub(crate) payloads: Vec<Arc<[u8]>>,
     /// The picture id of VP8 and VP9, 15 bits.
-    picture: u16,
+    picture_id: u16,
 }
 
-/// A worker's own hold of a frame's payloads. Its viewers count their references here, so that
-/// workers do not contend for one counter with every packet's frame.
+/// A worker's own handle to a frame's payloads. Viewers clone this `Arc`, so workers do not contend
+/// for one reference count.
 #[derive(Debug)]
-pub(crate) struct Held(Arc<Packets>);
+pub(crate) struct LocalPackets(Arc<Packets>);
 
-impl Held {
+impl LocalPackets {
     pub(crate) fn new(packets: Arc<Packets>) -> Arc<Self> {
         Arc::new(Self(packets))
     }
 }
 
-impl std::ops::Deref for Held {
+impl std::ops::Deref for LocalPackets {
     type Target = Packets;
     fn deref(&self) -> &Packets {
         &self.0
@@ -45,23 +44,22 @@ impl std::ops::Deref for Held {
 impl Packets {
     /// Packets with the given payloads, for tests and benchmarks.
     pub(crate) fn of(payloads: Vec<Arc<[u8]>>) -> Self {
-        Self { payloads, picture: 0 }
+        Self { payloads, picture_id: 0 }
     }
 }
 
 /// Picture ids have 15 bits.
-const PICTURE_MASK: u16 = 0x7fff;
+const PICTURE_ID_MASK: u16 = 0x7fff;
 
-/// The distance between the picture ids of two groups when nothing is known about the frames
-/// between them: more than the frames of a usual group, and small against half the range, which
-/// receivers take for a step back.
-const PICTURES_PER_GROUP: u64 = 1_024;
+/// Picture id distance between two groups when the frames in between are unknown. Larger than a
+/// typical group, and far below half the range, which receivers treat as a step back.
+const PICTURE_IDS_PER_GROUP: u64 = 1_024;
 
-/// The payloads of a frame; made if nobody has yet. None for a codec that WebRTC cannot carry.
+/// The payloads of a frame, packetized on first use. `None` for a codec that WebRTC does not
+/// support.
 ///
-/// Receivers of VP8 and VP9 tell from picture ids which frames depend on each other, so ids count
-/// up from frame to frame. They are one more than the id of the frame before, which is kept with
-/// its payloads; where nobody has sent that one, nobody notices a step.
+/// VP8 and VP9 receivers derive frame dependencies from picture ids, so each id is the previous
+/// frame's plus one. If the previous frame was never sent, no receiver notices a jump.
 pub(crate) fn packets(
     track: &Track,
     frame: &FrameRef,
@@ -69,22 +67,24 @@ pub(crate) fn packets(
 ) -> Option<Arc<Packets>> {
     let slot = frame.slot()?;
     let codec = &frame.group.header().config.codec;
-    let picture = match codec {
+    let picture_id = match codec {
         Codec::Vp8(_) | Codec::Vp9(_) => {
-            let before = before(track, frame).and_then(|before| {
-                let default = default_picture(&before);
-                let codec = &before.group.header().config.codec;
-                before.slot()?.derived(|frame| make(codec, frame, default, payload_bytes))
+            let previous = previous(track, frame).and_then(|previous| {
+                let default = default_picture_id(&previous);
+                let codec = &previous.group.header().config.codec;
+                previous.slot()?.derived(|frame| packetize(codec, frame, default, payload_bytes))
             });
-            before.map_or(default_picture(frame), |b| b.picture.wrapping_add(1) & PICTURE_MASK)
+            previous.map_or(default_picture_id(frame), |b| {
+                b.picture_id.wrapping_add(1) & PICTURE_ID_MASK
+            })
         }
         _ => 0,
     };
-    let packets = slot.derived(|frame| make(codec, frame, picture, payload_bytes))?;
+    let packets = slot.derived(|frame| packetize(codec, frame, picture_id, payload_bytes))?;
     (!packets.payloads.is_empty()).then_some(packets)
 }
 
-fn before(track: &Track, frame: &FrameRef) -> Option<FrameRef> {
+fn previous(track: &Track, frame: &FrameRef) -> Option<FrameRef> {
     if let Some(index) = frame.index.checked_sub(1) {
         return Some(FrameRef { group: Arc::clone(&frame.group), index });
     }
@@ -95,27 +95,27 @@ fn before(track: &Track, frame: &FrameRef) -> Option<FrameRef> {
     Some(FrameRef { group, index })
 }
 
-fn default_picture(frame: &FrameRef) -> u16 {
-    let groups = frame.group.seq().0.wrapping_mul(PICTURES_PER_GROUP);
-    (groups.wrapping_add(u64::from(frame.index)) & u64::from(PICTURE_MASK)) as u16
+fn default_picture_id(frame: &FrameRef) -> u16 {
+    let groups = frame.group.seq().0.wrapping_mul(PICTURE_IDS_PER_GROUP);
+    (groups.wrapping_add(u64::from(frame.index)) & u64::from(PICTURE_ID_MASK)) as u16
 }
 
-fn make(codec: &Codec, frame: &Frame, picture: u16, payload_bytes: usize) -> Packets {
+fn packetize(codec: &Codec, frame: &Frame, picture_id: u16, payload_bytes: usize) -> Packets {
     let data: &[u8] = &frame.payload;
     let payloads = match codec {
         Codec::H264(config) => {
             let sets: Vec<&[u8]> = config.sps.iter().chain(&config.pps).map(|s| &s[..]).collect();
             h264::packetize(data, frame.keyframe, &sets, payload_bytes)
         }
-        Codec::Vp8(_) => vpx::packetize_vp8(data, picture, payload_bytes),
-        Codec::Vp9(_) => vpx::packetize_vp9(data, frame.keyframe, picture, payload_bytes),
+        Codec::Vp8(_) => vpx::packetize_vp8(data, picture_id, payload_bytes),
+        Codec::Vp9(_) => vpx::packetize_vp9(data, frame.keyframe, picture_id, payload_bytes),
         Codec::Av1(config) => {
             av1::packetize(data, frame.keyframe, &config.sequence_header, payload_bytes)
         }
         Codec::Opus(_) if !data.is_empty() => vec![data.into()],
         Codec::Opus(_) | Codec::H265(_) | Codec::Aac(_) => Vec::new(),
     };
-    Packets { payloads, picture }
+    Packets { payloads, picture_id }
 }
 
 /// The payloads of an H.264 frame that needs no parameter sets.
@@ -123,7 +123,7 @@ pub(crate) fn h264_payloads(data: &[u8], payload_bytes: usize) -> Vec<Arc<[u8]>>
     h264::packetize(data, false, &[], payload_bytes)
 }
 
-/// One frame as H.264, VP8, VP9 and AV1, a keyframe and not.
+/// Packetizes `data` as H.264, VP8, VP9 and AV1, both as keyframe and as delta frame.
 pub(crate) fn packetize_any(data: &[u8], payload_bytes: usize) -> Vec<Arc<[u8]>> {
     let mut payloads = Vec::new();
     for keyframe in [true, false] {

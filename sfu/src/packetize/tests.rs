@@ -13,7 +13,7 @@ fn nals(nals: &[Vec<u8>]) -> Vec<u8> {
     nals.iter().flat_map(|n| [&(n.len() as u32).to_be_bytes()[..], n].concat()).collect()
 }
 
-/// A reader of RFC 6184 payloads, written for the tests.
+/// An independent RFC 6184 depacketizer.
 fn h264_units(payloads: &[Arc<[u8]>]) -> Vec<Vec<u8>> {
     let (mut units, mut open) = (Vec::new(), Vec::new());
     for payload in payloads {
@@ -51,7 +51,7 @@ fn assert_equal_but_the_last(payloads: &[Arc<[u8]>], limit: usize) {
 }
 
 #[test]
-fn h264_units_of_any_size_come_back_in_order() {
+fn h264_units_of_any_size_round_trip_in_order() {
     for size in SIZES {
         let unit = |header: u8| [vec![header], body(size)].concat();
         let frame = nals(&[vec![0x09, 0xf0], vec![0x06, 5], unit(0x65), unit(0x65), vec![12, 1]]);
@@ -66,7 +66,7 @@ fn h264_units_of_any_size_come_back_in_order() {
 }
 
 #[test]
-fn h264_parameter_sets_in_force_come_first_whatever_the_frame_carries() {
+fn active_h264_parameter_sets_come_first_whatever_the_frame_carries() {
     let frame = nals(&[vec![0x67, 9], vec![0x68, 9], vec![0x65, 1]]);
     let units = h264_units(&h264::packetize(&frame, true, &PARAMETER_SETS, 100));
     let own = [vec![0x67, 1, 2], vec![0x68, 3]];
@@ -88,15 +88,14 @@ fn malformed_frames_give_what_can_be_read_and_never_panic() {
     }
 }
 
-/// A reader of AV1 payloads with W = 0, written for the tests: elements, and whether each packet
-/// begins a sequence.
+/// An independent AV1 depacketizer for W = 0. Returns the OBU elements.
 fn av1_elements(payloads: &[Arc<[u8]>]) -> Vec<Vec<u8>> {
     let mut elements: Vec<Vec<u8>> = Vec::new();
     let mut continues = false;
     for payload in payloads {
         let header = payload[0];
         assert_eq!(header & 0x37, 0, "W and reserved bits");
-        assert_eq!(header & 0x80 != 0, continues, "Z answers Y");
+        assert_eq!(header & 0x80 != 0, continues, "Z matches the previous Y");
         let mut rest = &payload[1..];
         let mut first = true;
         while !rest.is_empty() {
@@ -138,7 +137,7 @@ fn obu(header: u8, payload: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn av1_units_of_any_size_come_back_in_order_and_keyframes_begin_a_sequence() {
+fn av1_units_of_any_size_round_trip_in_order_and_keyframes_begin_a_sequence() {
     for limit in [100, 129, 130, 131, 300] {
         for size in SIZES {
             let unit = [
@@ -146,7 +145,7 @@ fn av1_units_of_any_size_come_back_in_order_and_keyframes_begin_a_sequence() {
                 obu(0x30, &body(size)),
                 obu(0x34, &[&[0x20][..], &body(3)].concat()[..]),
             ];
-            // The extension byte stands before the size: built by hand.
+            // Built by hand, because the extension byte precedes the size.
             let extended = [&[0x36, 0x20, 3][..], &body(3)].concat();
             let unit = [unit[0].clone(), unit[1].clone(), extended].concat();
             let payloads = av1::packetize(&unit, true, SEQUENCE_HEADER, limit);
@@ -179,7 +178,7 @@ fn vp8_payloads_carry_one_picture_id_and_mark_the_start() {
 }
 
 #[test]
-fn vp9_frames_name_the_frame_before_as_their_reference() {
+fn vp9_delta_frames_reference_the_previous_frame() {
     for size in SIZES {
         for keyframe in [true, false] {
             let payloads = vpx::packetize_vp9(&body(size), keyframe, 5, 100);
@@ -201,13 +200,13 @@ fn vp9_frames_name_the_frame_before_as_their_reference() {
 }
 
 #[test]
-fn any_bytes_at_all_make_packets_within_the_limit() {
+fn arbitrary_bytes_yield_packets_within_the_limit() {
     let mut seed = 3u64;
     for size in 0..2_000 {
         let bytes: Vec<u8> = (0..size % 700)
             .map(|_| {
                 seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-                // Small numbers are lengths more often than not.
+                // Favour small values, which are more often valid lengths.
                 (seed >> 56) as u8 >> (seed >> 40 & 7)
             })
             .collect();

@@ -1,6 +1,4 @@
 //! VP8 (RFC 7741) and VP9 (RFC 9628) payloads.
-//!
-//! Not here: where picture ids come from (`super`).
 
 use std::sync::Arc;
 
@@ -17,28 +15,28 @@ const VP9_FLEXIBLE: u8 = 0x10;
 const VP9_BEGIN: u8 = 0x08;
 const VP9_END: u8 = 0x04;
 
-/// A picture id of 15 bits, marked as such.
-fn picture_bytes(picture: u16) -> [u8; 2] {
-    (0x8000 | picture).to_be_bytes()
+/// A 15-bit picture id with the M bit set.
+fn picture_id_bytes(picture_id: u16) -> [u8; 2] {
+    (0x8000 | picture_id).to_be_bytes()
 }
 
-pub(super) fn packetize_vp8(frame: &[u8], picture: u16, payload_bytes: usize) -> Vec<Arc<[u8]>> {
-    let [high, low] = picture_bytes(picture);
+pub(super) fn packetize_vp8(frame: &[u8], picture_id: u16, payload_bytes: usize) -> Vec<Arc<[u8]>> {
+    let [high, low] = picture_id_bytes(picture_id);
     split(frame, 4, payload_bytes, |first, _| {
         let start = if first { VP8_S } else { 0 };
         vec![VP8_X | start, VP8_I, high, low]
     })
 }
 
-/// Flexible mode: a frame that is not a keyframe names the one before it as its reference, so
-/// that receivers never decode past a hole.
+/// Flexible mode: each delta frame references the previous frame, so receivers never decode across
+/// a gap.
 pub(super) fn packetize_vp9(
     frame: &[u8],
     keyframe: bool,
-    picture: u16,
+    picture_id: u16,
     payload_bytes: usize,
 ) -> Vec<Arc<[u8]>> {
-    let [high, low] = picture_bytes(picture);
+    let [high, low] = picture_id_bytes(picture_id);
     let header_bytes = if keyframe { 3 } else { 4 };
     split(frame, header_bytes, payload_bytes, |first, last| {
         let mut flags = VP9_PICTURE_ID | VP9_FLEXIBLE;
@@ -54,7 +52,7 @@ pub(super) fn packetize_vp9(
     })
 }
 
-/// Cuts a frame into payloads that begin with what `header(first, last)` gives.
+/// Splits a frame into payloads, each prefixed with `header(first, last)`.
 fn split(
     frame: &[u8],
     header_bytes: usize,

@@ -1,15 +1,14 @@
-//! `application/trickle-ice-sdpfrag` (RFC 8840), as WHIP and WHEP PATCH it (RFC 9725 §4.4).
-//!
-//! Not here: what a restart does to the session (`peer`).
+//! `application/trickle-ice-sdpfrag` (RFC 8840), the body of a WHIP or WHEP `PATCH` (RFC 9725
+//! §4.4).
 
 use super::offer::check_credentials;
 use crate::error::SfuError;
 
-/// Most candidates in one fragment.
+/// Maximum candidates in one fragment.
 const CANDIDATES_MAX: usize = 256;
 
-/// What a client sends. Its candidates are only counted: an ICE-lite agent learns addresses from
-/// the checks that come from them.
+/// A client's fragment. Candidates are only counted: an ICE-lite agent learns addresses from
+/// incoming checks.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Fragment {
     pub(crate) ufrag: String,
@@ -18,10 +17,10 @@ pub(crate) struct Fragment {
 }
 
 impl Fragment {
-    /// Reads a fragment.
+    /// Parses a fragment.
     ///
     /// # Errors
-    /// [`SfuError::MalformedFragment`] says what is wrong.
+    /// [`SfuError::MalformedFragment`] with the cause.
     pub(crate) fn parse(text: &str, bytes_max: usize) -> Result<Self, SfuError> {
         let malformed = |why: &str| SfuError::MalformedFragment(why.to_owned());
         if text.len() > bytes_max {
@@ -29,7 +28,7 @@ impl Fragment {
         }
         if text.trim_start().starts_with('{') {
             return Err(malformed(
-                "it is JSON; send lines of SDP: a=ice-ufrag, a=ice-pwd, m=, a=mid and a=candidate",
+                "it is JSON; send SDP lines: a=ice-ufrag, a=ice-pwd, m=, a=mid and a=candidate",
             ));
         }
         let (mut ufrag, mut password, mut candidates) = (None, None, 0);
@@ -72,7 +71,7 @@ pub(crate) fn answer_fragment(answer: &str) -> String {
     if let Some(password) = super::attribute(answer, "ice-pwd") {
         keep(&format!("a=ice-pwd:{password}"));
     }
-    // The section that has the candidates (`super::reachable`).
+    // The section that has the candidates (`super::move_candidates`).
     let is_open = |line: &&str| line.starts_with("m=") && line.split(' ').nth(1) != Some("0");
     let mut lines = answer.lines().skip_while(|line| !is_open(line));
     let first = lines.next();

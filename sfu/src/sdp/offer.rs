@@ -1,23 +1,22 @@
-//! An SDP offer as this server reads and rewrites it (RFC 8866, RFC 8829, RFC 9143).
-//!
-//! Not here: which m-line is used for what (`super`).
+//! Parses and rewrites SDP offers (RFC 8866, RFC 8829, RFC 9143).
 
 use headwater_media::MediaKind;
-use headwater_media::codec::Codec;
 use str0m::media::Mid;
 
+use super::formats::{self, Codecs};
+use super::malformed;
 use crate::error::SfuError;
 
-/// Most m-lines in an offer. Browsers that renegotiate a lot have some tens.
+/// Maximum m-lines in an offer. Browsers that renegotiate often reach a few dozen.
 const LINES_MAX: usize = 32;
-/// Most attribute lines in one section: a browser's video section has about 150.
+/// Maximum attributes in one section. A browser's video section has about 150.
 const ATTRIBUTES_MAX: usize = 1_024;
-/// Longest line taken; data in SDP (fingerprints, fmtp) is far shorter.
+/// Maximum line length; real values (fingerprints, fmtp) are far shorter.
 const LINE_BYTES_MAX: usize = 4_096;
 
-/// What the engine calls the protocol of sound and picture.
+/// The protocol name that str0m expects for audio and video.
 pub(super) const PROTOCOL: &str = "UDP/TLS/RTP/SAVPF";
-/// What others call the same (RFC 8829 §5.1.2).
+/// Equivalent protocol names (RFC 8829 §5.1.2).
 const PROTOCOLS: [&str; 6] = [
     PROTOCOL,
     "UDP/TLS/RTP/SAVP",
@@ -27,13 +26,13 @@ const PROTOCOLS: [&str; 6] = [
     "RTP/SAVP",
 ];
 
-/// Packets that bear the name of their m-line (RFC 9143 §15).
+/// The RTP header extension that carries the MID (RFC 9143 §15).
 pub(super) const MID_EXTENSION: &str = "urn:ietf:params:rtp-hdrext:sdes:mid";
 
-/// The name of the media stream that all tracks belong to.
+/// The id of the media stream that all tracks belong to.
 const STREAM_ID: &str = "headwater";
 
-/// What an m-line is for.
+/// An m-line's media type.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum LineKind {
     Media(MediaKind),
@@ -41,7 +40,7 @@ pub(crate) enum LineKind {
     Application,
 }
 
-/// The offerer's side of an m-line.
+/// An m-line's direction, as seen by the offerer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Direction {
     SendRecv,
@@ -69,7 +68,7 @@ impl Direction {
         }
     }
 
-    fn word(self) -> &'static str {
+    fn name(self) -> &'static str {
         match self {
             Self::SendRecv => "sendrecv",
             Self::SendOnly => "sendonly",
@@ -79,55 +78,20 @@ impl Direction {
     }
 }
 
-/// Which of our codecs an m-line offers.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Codecs {
-    pub(crate) h264: bool,
-    /// H.264 that does not exclude packetization-mode 1 (RFC 6184), without which large frames cannot
-    /// be sent. Who says nothing means mode 0 by the letter, and takes both in fact (GStreamer).
-    pub(crate) h264_mode_1: bool,
-    pub(crate) vp8: bool,
-    pub(crate) vp9: bool,
-    pub(crate) av1: bool,
-    pub(crate) opus: bool,
-}
-
-impl Codecs {
-    /// Whether there is any codec that a publisher may send.
-    pub(crate) fn any(self) -> bool {
-        self.h264 || self.vp8 || self.vp9 || self.av1 || self.opus
-    }
-
-    /// Whether a track of `codec` can be sent; while the codec is not known, whether anything
-    /// of that kind can.
-    pub(crate) fn fits(self, codec: Option<&Codec>, kind: MediaKind) -> bool {
-        match (codec, kind) {
-            (Some(Codec::H264(_)), _) => self.h264_mode_1,
-            (Some(Codec::Vp8(_)), _) => self.vp8,
-            (Some(Codec::Vp9(_)), _) => self.vp9,
-            (Some(Codec::Av1(_)), _) => self.av1,
-            (Some(Codec::Opus(_)), _) => self.opus,
-            (Some(Codec::H265(_) | Codec::Aac(_)), _) => false,
-            (None, MediaKind::Video) => self.h264_mode_1 || self.vp8 || self.vp9 || self.av1,
-            (None, MediaKind::Audio) => self.opus,
-        }
-    }
-}
-
 /// One m-line with its section.
 #[derive(Clone, Debug)]
 pub(crate) struct Line {
     pub(crate) kind: LineKind,
     pub(crate) mid: String,
-    /// Port 0 and not in the bundle.
+    /// Answered with port 0 and left out of the bundle.
     pub(crate) rejected: bool,
     pub(crate) direction: Direction,
     pub(crate) codecs: Codecs,
-    /// The protocol, as the offerer calls it.
+    /// The protocol name as offered.
     pub(super) protocol: String,
-    /// The `m=` line without its prefix, its protocol as the engine calls it.
+    /// The `m=` line without its prefix, with the protocol name that str0m expects.
     media: String,
-    /// Attributes without `a=`, but for those that are written anew.
+    /// Attributes without `a=`, except those that `render` generates.
     attributes: Vec<String>,
 }
 
@@ -136,13 +100,13 @@ impl Line {
         matches!(self.kind, LineKind::Media(_))
     }
 
-    /// The m-line's name as the engine has it: it keeps letters, digits and `_` alone.
+    /// The MID as normalized by str0m, which keeps only letters, digits and `_`.
     pub(crate) fn engine_mid(&self) -> Mid {
         Mid::from(self.mid.as_str())
     }
 
-    /// Whether the offerer sends lost packets again when it is asked to (RFC 4585 §4.2, `nack`).
-    pub(crate) fn resends(&self) -> bool {
+    /// Whether the offerer supports generic NACK (RFC 4585 §4.2).
+    pub(crate) fn supports_nack(&self) -> bool {
         let feedback = self.attributes.iter().filter_map(|a| a.strip_prefix("rtcp-fb:"));
         feedback.filter_map(|a| a.split_once(' ')).any(|(_, kind)| kind.trim() == "nack")
     }
@@ -156,38 +120,37 @@ impl Line {
         self.attributes.iter().map(String::as_str)
     }
 
-    /// The beginnings of the `fmtp` lines of a codec's formats.
+    /// The `fmtp` line prefixes of a codec's payload types.
     fn formats(&self, codec: &str) -> Vec<String> {
-        let of_it = |attribute: &String| {
+        let matching = |attribute: &String| {
             let (pt, coding) = attribute.strip_prefix("rtpmap:")?.split_once(' ')?;
             let name = coding.split('/').next()?;
             name.eq_ignore_ascii_case(codec).then(|| format!("fmtp:{pt} "))
         };
-        self.attributes.iter().filter_map(of_it).collect()
+        self.attributes.iter().filter_map(matching).collect()
     }
 
-    /// Has AV1 be of any level: the engine would have its own alone, and Firefox offers another.
+    /// Removes AV1 levels and tiers: str0m accepts only its own level, and Firefox offers another.
     pub(crate) fn drop_av1_levels(&mut self) {
         let formats = self.formats("av1");
-        let is_of_av1 =
-            |attribute: &str| formats.iter().any(|format| attribute.starts_with(format));
-        for attribute in self.attributes.iter_mut().filter(|attribute| is_of_av1(attribute)) {
-            let Some((format, said)) = attribute.split_once(' ') else { continue };
+        let is_av1 = |attribute: &str| formats.iter().any(|format| attribute.starts_with(format));
+        for attribute in self.attributes.iter_mut().filter(|attribute| is_av1(attribute)) {
+            let Some((format, params)) = attribute.split_once(' ') else { continue };
             let is_kept = |part: &&str| {
                 let part = part.trim_start();
                 !part.starts_with("level-idx=") && !part.starts_with("tier=")
             };
-            let kept: Vec<&str> = said.split(';').filter(is_kept).collect();
+            let kept: Vec<&str> = params.split(';').filter(is_kept).collect();
             *attribute = format!("{format} {}", kept.join(";"));
         }
     }
 
-    /// Has H.264 be of a profile and level that the engine knows, where it knows those of no format:
-    /// what is sent is told by its parameter sets, whatever the offer says (ffmpeg says `422001f`).
-    pub(crate) fn name_h264_profiles(&mut self) {
+    /// If str0m knows none of the offered H.264 profile-level-ids, replaces them with known ones
+    /// (ffmpeg offers `422001f`). The parameter sets describe the actual stream anyway.
+    pub(crate) fn normalize_h264_profiles(&mut self) {
         const KEY: &str = "profile-level-id=";
         let formats = self.formats("h264");
-        let mut said: Vec<_> = self
+        let mut params: Vec<_> = self
             .attributes
             .iter_mut()
             .filter(|attribute| formats.iter().any(|format| attribute.starts_with(format)))
@@ -197,10 +160,10 @@ impl Line {
                 Some((attribute, value))
             })
             .collect();
-        if said.len() < formats.len() || said.iter().any(|(_, value)| is_known_profile(value)) {
+        if params.len() < formats.len() || params.iter().any(|(_, value)| is_known_profile(value)) {
             return;
         }
-        for (attribute, value) in &mut said {
+        for (attribute, value) in &mut params {
             let profile = match value.get(..2) {
                 Some("4d" | "4D") => "4d001f",
                 Some("42") => "42e01f",
@@ -212,54 +175,55 @@ impl Line {
         }
     }
 
-    /// Whether a payload type carries repairs of another one (RFC 4588).
-    pub(crate) fn repairs(&self, payload_type: u8) -> bool {
-        let of_it = format!("rtpmap:{payload_type} ");
-        let mut coding = self.attributes.iter().filter_map(|it| it.strip_prefix(&of_it));
+    /// Whether a payload type is RTX (RFC 4588).
+    pub(crate) fn is_rtx(&self, payload_type: u8) -> bool {
+        let matching = format!("rtpmap:{payload_type} ");
+        let mut coding = self.attributes.iter().filter_map(|it| it.strip_prefix(&matching));
         coding.any(|coding| coding.trim_start().to_ascii_lowercase().starts_with("rtx/"))
     }
 
-    /// Its payload types, as the bits of their numbers.
+    /// The payload types as a bit set.
     fn payload_types(&self) -> u128 {
         let formats = self.media.split_ascii_whitespace().skip(3).filter(|_| self.is_media());
         let bits = formats.filter_map(|it| 1_u128.checked_shl(it.parse().ok()?));
         bits.fold(0, |all, bit| all | bit)
     }
 
-    /// Whether the offer says by which packets the m-line is known: by their SSRC, or by a MID in them.
-    fn names_packets(&self, session: &[String]) -> bool {
-        let says = |it: &String| {
+    /// Whether the offer identifies this m-line's packets by SSRC or by the MID extension.
+    fn identifies_packets(&self, session: &[String]) -> bool {
+        let declares = |it: &String| {
             it.starts_with("ssrc:") || it.starts_with("extmap:") && it.contains(MID_EXTENSION)
         };
-        self.attributes.iter().any(says) || session.iter().any(says)
+        self.attributes.iter().any(declares) || session.iter().any(declares)
     }
 
-    /// Has H.264 of which no packetization mode is said be of mode 1, where no format says that it is: the
-    /// engine would take it for mode 0, which it is beside others (Firefox offers both).
-    pub(crate) fn name_h264_modes(&mut self) {
+    /// If no H.264 format declares packetization-mode 1, adds it where the mode is absent. str0m
+    /// reads an absent mode as 0, which is right only next to a mode 1 format (Firefox offers
+    /// both).
+    pub(crate) fn normalize_h264_modes(&mut self) {
         let formats = self.formats("h264");
-        let says_1 = |attribute: &String| {
+        let is_mode_1 = |attribute: &String| {
             attribute.contains("packetization-mode=1")
                 && formats.iter().any(|format| attribute.starts_with(format))
         };
-        if self.attributes.iter().any(says_1) {
+        if self.attributes.iter().any(is_mode_1) {
             return;
         }
         for format in formats {
             match self.attributes.iter_mut().find(|attribute| attribute.starts_with(&format)) {
-                Some(said) if said.contains("packetization-mode=") => {}
-                Some(said) => said.push_str(";packetization-mode=1"),
+                Some(params) if params.contains("packetization-mode=") => {}
+                Some(params) => params.push_str(";packetization-mode=1"),
                 None => self.attributes.push(format + "packetization-mode=1"),
             }
         }
     }
 }
 
-fn is_of_webrtc(protocol: &str) -> bool {
+fn is_webrtc(protocol: &str) -> bool {
     PROTOCOLS.contains(&protocol) || matches!(protocol, "UDP/DTLS/SCTP" | "DTLS/SCTP")
 }
 
-/// Whether it is H.264 Baseline, Main or High up to level 5.2 (RFC 6184 §8.1), which the engine knows.
+/// Whether str0m knows a profile-level-id: Baseline, Main or High up to level 5.2 (RFC 6184 §8.1).
 fn is_known_profile(id: &str) -> bool {
     let Ok([0, profile, constraints, level]) = u32::from_str_radix(id, 16).map(u32::to_be_bytes)
     else {
@@ -273,7 +237,7 @@ fn is_known_profile(id: &str) -> bool {
     id.len() == 6 && fits && level <= 52
 }
 
-/// A whole offer.
+/// A parsed offer.
 #[derive(Clone, Debug)]
 pub(crate) struct Offer {
     attributes: Vec<String>,
@@ -284,15 +248,11 @@ pub(crate) struct Offer {
     password: String,
 }
 
-pub(super) fn malformed(why: impl Into<String>) -> SfuError {
-    SfuError::MalformedSdp(why.into())
-}
-
 impl Offer {
-    /// Reads an offer.
+    /// Parses an offer.
     ///
     /// # Errors
-    /// [`SfuError::MalformedSdp`] says what is wrong.
+    /// [`SfuError::MalformedSdp`] with the cause.
     pub(crate) fn parse(text: &str, bytes_max: usize) -> Result<Self, SfuError> {
         if text.len() > bytes_max {
             return Err(malformed(format!("it is longer than {bytes_max} bytes")));
@@ -356,8 +316,8 @@ impl Offer {
             .enumerate()
             .map(|(index, section)| section.line(index, group.as_deref()))
             .collect::<Result<Vec<_>, _>>()?;
-        if !lines.iter().any(|line| is_of_webrtc(&line.protocol)) {
-            return Err(malformed("no m-line has a protocol of WebRTC, such as UDP/TLS/RTP/SAVPF"));
+        if !lines.iter().any(|line| is_webrtc(&line.protocol)) {
+            return Err(malformed("no m-line has a WebRTC protocol, such as UDP/TLS/RTP/SAVPF"));
         }
         for (index, line) in lines.iter().enumerate() {
             let same = |other: &Line| other.engine_mid() == line.engine_mid();
@@ -366,7 +326,7 @@ impl Offer {
             }
         }
         let bundled = group.is_some();
-        let attributes = session.into_iter().filter(|a| keeps(a)).collect();
+        let attributes = session.into_iter().filter(|a| is_passed_on(a)).collect();
         Ok(Self { attributes, lines, bundled, ufrag, password })
     }
 
@@ -375,19 +335,19 @@ impl Offer {
         (&self.ufrag, &self.password)
     }
 
-    /// The m-line whose packets are known by nothing but their payload type, which no other m-line has
-    /// (RFC 8843 §9.2).
+    /// The m-line whose packets can be identified only by this payload type, provided that no other
+    /// m-line uses it (RFC 8843 §9.2).
     pub(crate) fn line_by_payload_type(&self, payload_type: u8) -> Option<&Line> {
         let bit = 1_u128.checked_shl(payload_type.into())?;
         let mut lines = self.lines.iter().filter(|line| line.payload_types() & bit != 0);
         let line = lines.next().filter(|_| lines.next().is_none())?;
-        (line.direction.sends() && !line.names_packets(&self.attributes)).then_some(line)
+        (line.direction.sends() && !line.identifies_packets(&self.attributes)).then_some(line)
     }
 
-    /// Two m-lines whose packets nothing tells apart.
-    pub(crate) fn alike(&self) -> Option<(&Line, &Line)> {
+    /// Two m-lines whose packets cannot be distinguished.
+    pub(crate) fn ambiguous_lines(&self) -> Option<(&Line, &Line)> {
         let sending =
-            |line: &&Line| line.direction.sends() && !line.names_packets(&self.attributes);
+            |line: &&Line| line.direction.sends() && !line.identifies_packets(&self.attributes);
         let mut seen: Vec<(u128, &Line)> = Vec::new();
         for line in self.lines.iter().filter(sending) {
             let types = line.payload_types();
@@ -399,13 +359,13 @@ impl Offer {
         None
     }
 
-    /// Takes the credentials of a new ICE generation.
+    /// Sets the credentials of a new ICE generation.
     pub(crate) fn restart(&mut self, ufrag: &str, password: &str) {
         ufrag.clone_into(&mut self.ufrag);
         password.clone_into(&mut self.password);
     }
 
-    /// Writes the offer in the strict shape the engine takes.
+    /// Writes the offer in the strict form that str0m accepts.
     pub(crate) fn render(&self) -> String {
         let mut text = String::from("v=0\r\no=- 1 2 IN IP4 127.0.0.1\r\ns=-\r\nt=0 0\r\n");
         let mut put = |parts: &[&str]| {
@@ -427,9 +387,9 @@ impl Offer {
             put(&["c=IN IP4 0.0.0.0"]);
             put(&["a=mid:", &line.mid]);
             if line.is_media() {
-                put(&["a=", line.direction.word()]);
-                // The engine answers with the same: players line up the sound and the picture of
-                // one stream (RFC 8830).
+                put(&["a=", line.direction.name()]);
+                // str0m answers with the same msid; players synchronize the audio and video of one
+                // stream (RFC 8830).
                 put(&["a=msid:", STREAM_ID, " ", &line.mid]);
             }
             for attribute in &line.attributes {
@@ -440,16 +400,16 @@ impl Offer {
     }
 }
 
-/// An m-line and its attributes, as read.
+/// An m-line and its attributes, unvalidated.
 struct Section {
     media: String,
     attributes: Vec<String>,
 }
 
 impl Section {
-    /// `group` names the m-lines of the offer's first bundle; only those share the one transport
-    /// that an answer has (RFC 9143 §7.3), so any other is rejected.
-    /// A line among others whose protocol is not one of WebRTC is rejected, too (RFC 3264 §6).
+    /// `group` lists the MIDs of the offer's first bundle. The answer has a single transport, so
+    /// m-lines outside it are rejected (RFC 9143 §7.3), as are those with a non-WebRTC protocol
+    /// (RFC 3264 §6).
     fn line(&self, index: usize, group: Option<&[&str]>) -> Result<Line, SfuError> {
         let mut words = self.media.split_ascii_whitespace();
         let kind = match words.next() {
@@ -465,7 +425,7 @@ impl Section {
         };
         let port = words.next().ok_or_else(|| malformed("an m-line has no port"))?;
         let protocol = words.next().ok_or_else(|| malformed("an m-line has no protocol"))?;
-        let fits = is_of_webrtc(protocol);
+        let fits = is_webrtc(protocol);
         let mid = self.value("mid").map_or_else(|| index.to_string(), str::to_owned);
         if mid.is_empty()
             || mid.len() > 16
@@ -474,10 +434,10 @@ impl Section {
             return Err(malformed("an a=mid is not 1 to 16 letters, digits, '-', '_' and '.'"));
         }
         let formats: Vec<&str> = words.collect();
-        let kept = self.attributes.iter().filter(|attribute| keeps(attribute));
+        let kept = self.attributes.iter().filter(|attribute| is_passed_on(attribute));
         let attributes = match kind {
-            LineKind::Media(_) => super::formats::described(kept, &formats)?,
-            LineKind::Application => super::formats::described(kept, &[])?,
+            LineKind::Media(_) => formats::sanitize(kept, &formats)?,
+            LineKind::Application => formats::sanitize(kept, &[])?,
         };
         let direction = self.attributes.iter().find_map(|a| Direction::parse(a));
         let rejected = !fits
@@ -493,7 +453,7 @@ impl Section {
             rejected,
             mid,
             direction: direction.unwrap_or(Direction::SendRecv),
-            codecs: super::formats::codecs(&attributes),
+            codecs: formats::codecs(&attributes),
             protocol: protocol.to_owned(),
             media,
             attributes,
@@ -505,8 +465,8 @@ impl Section {
     }
 }
 
-/// Whether an attribute is passed on as it is; the others are written anew or not needed.
-fn keeps(attribute: &str) -> bool {
+/// Whether an attribute is passed on unchanged; the others are regenerated or not needed.
+fn is_passed_on(attribute: &str) -> bool {
     const DROPPED: [&str; 16] = [
         "group",
         "mid",
@@ -529,7 +489,7 @@ fn keeps(attribute: &str) -> bool {
     !DROPPED.contains(&name)
 }
 
-/// ICE credentials as RFC 8839 §5.4 allows them.
+/// Validates ICE credentials (RFC 8839 §5.4).
 pub(super) fn check_credentials(ufrag: &str, password: &str) -> Result<(), &'static str> {
     let ice_char = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'+' | b'/' | b'-' | b'_');
     // `-` and `_` are outside the grammar, yet some clients use base64url.

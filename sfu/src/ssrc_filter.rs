@@ -1,62 +1,60 @@
-//! Lets through to the engine only those RTP packets that its peer has sent.
+//! Authenticates the first RTP packet of each SSRC before str0m sees it.
 //!
-//! The engine looks a packet's stream up by its header, and takes note of new streams, before it
-//! decrypts anything: a forged packet with a publisher's `mid` would make it take the forger's
-//! stream for the publisher's. So the first packet of each stream is checked here, by the peer's
-//! keys; later ones the engine checks itself.
-//! Not here: reports and everything else that is not RTP, how a packet is checked (`egress::seal`).
+//! str0m registers a new stream from the header, before it decrypts the packet, so a forged packet
+//! with a publisher's `mid` could replace the publisher's stream. Later packets of an accepted SSRC
+//! are authenticated by str0m.
 
 use str0m::config::CryptoProvider;
 
-use crate::egress::{Opener, SrtpKeys};
+use crate::egress::{SrtpKeys, SrtpVerifier};
 
-/// Streams of one peer that are let through: layers of a few cameras with their repair, begun anew
-/// some times.
+/// Maximum SSRCs per peer: the simulcast layers and RTX streams of a few cameras, restarted a few
+/// times.
 const STREAMS_MAX: usize = 64;
-/// First bytes of SRTP and SRTCP packets (RFC 7983 §7).
+/// Range of the first byte of SRTP and SRTCP packets (RFC 7983 §7).
 pub(crate) const SRTP_FIRST_BYTES: std::ops::RangeInclusive<u8> = 128..=191;
-/// Second bytes of reports among them, without their highest bit (RFC 5761 §4).
+/// Range of the second byte of RTCP packets, without the highest bit (RFC 5761 §4).
 const REPORT_TYPES: std::ops::RangeInclusive<u8> = 64..=95;
-/// Chromium probes the bandwidth on a stream of its own before there is media.
+/// Chromium sends bandwidth probes on this SSRC before any media.
 const PROBES: u32 = 0;
 
-/// What RTP a peer may bring.
+/// The SSRCs accepted from one peer.
 #[derive(Default)]
-pub(crate) struct Gate {
-    opener: Option<Opener>,
+pub(crate) struct SsrcFilter {
+    verifier: Option<SrtpVerifier>,
     streams: Vec<u32>,
-    /// The stream that was let in last, until it is asked for.
+    /// The most recently accepted stream, until it is taken.
     new: Option<NewStream>,
 }
 
-/// A stream of RTP by its first packet.
+/// An RTP stream, as identified by its first packet.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct NewStream {
     pub(crate) ssrc: u32,
     pub(crate) payload_type: u8,
 }
 
-impl Gate {
-    /// The peer's handshake has come to its end: from now on it may bring what it has sealed. False
-    /// where the handshake gave no keys.
+impl SsrcFilter {
+    /// Starts accepting authentic RTP after the handshake. Returns false if it produced no usable
+    /// keys.
     pub(crate) fn open(&mut self, crypto: &CryptoProvider, keys: Option<&SrtpKeys>) -> bool {
-        self.opener = keys.and_then(|keys| Opener::new(crypto, keys).ok());
-        self.opener.is_some()
+        self.verifier = keys.and_then(|keys| SrtpVerifier::new(crypto, keys).ok());
+        self.verifier.is_some()
     }
 
-    /// Whether the engine may see a datagram.
+    /// Whether a datagram may be passed to str0m.
     pub(crate) fn admits(&mut self, packet: &[u8]) -> bool {
         let [first, second, ..] = packet else { return true };
         if !SRTP_FIRST_BYTES.contains(first) || REPORT_TYPES.contains(&(second & 0x7f)) {
             return true;
         }
-        let Some(opener) = &mut self.opener else { return false };
+        let Some(verifier) = &mut self.verifier else { return false };
         let Some(header) = Header::of(packet) else { return false };
         if header.ssrc == PROBES || self.streams.contains(&header.ssrc) {
             return true;
         }
         let new = self.streams.len() < STREAMS_MAX
-            && opener.is_sealed(packet, header.bytes, header.ssrc, header.sequence);
+            && verifier.is_authentic(packet, header.bytes, header.ssrc, header.sequence);
         if new {
             self.streams.push(header.ssrc);
             self.new = Some(NewStream { ssrc: header.ssrc, payload_type: second & 0x7f });
@@ -64,13 +62,13 @@ impl Gate {
         new
     }
 
-    /// The stream whose first packet has just been let in.
+    /// The stream whose first packet was just accepted.
     pub(crate) fn take_new(&mut self) -> Option<NewStream> {
         self.new.take()
     }
 }
 
-/// What of an RTP header tells how its packet was sealed (RFC 3550 §5.1).
+/// The RTP header fields needed to authenticate a packet (RFC 3550 §5.1).
 #[derive(Debug, PartialEq)]
 struct Header {
     bytes: usize,
@@ -100,7 +98,7 @@ mod tests {
     use str0m::crypto::dtls::SrtpProfile;
 
     use super::*;
-    use crate::egress::{Sealer, keys};
+    use crate::egress::{SrtpSender, keys};
 
     const HEADER: [u8; 20] =
         [0x90, 96, 0, 7, 0, 0, 0, 0, 0, 0, 0, 9, 0xbe, 0xde, 0, 1, 0x10, b'1', 0, 0];
@@ -111,42 +109,42 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_is_let_in_by_its_first_sealed_packet_and_a_forged_one_never() {
+    fn an_ssrc_is_accepted_only_after_an_authentic_packet() {
         let crypto = keys::provider();
         for (profile, bytes) in [
             (SrtpProfile::AES128_CM_SHA1_80, 60),
             (SrtpProfile::AEAD_AES_128_GCM, 56),
             (SrtpProfile::AEAD_AES_256_GCM, 88),
         ] {
-            let mut gate = Gate::default();
-            let mut peer = Sealer::new(&crypto, &keys_of(profile, bytes, true)).unwrap();
+            let mut ssrc_filter = SsrcFilter::default();
+            let mut peer = SrtpSender::new(&crypto, &keys_of(profile, bytes, true)).unwrap();
             let mut packet = HEADER.to_vec();
             packet.resize(HEADER.len() + 5 + peer.tag_bytes(), 0);
             peer.rtp(&mut packet, HEADER.len(), b"media", 9, 7);
-            assert!(!gate.admits(&packet), "nothing is let in before the handshake");
+            assert!(!ssrc_filter.admits(&packet), "no RTP passes before the handshake");
 
-            assert!(gate.open(&crypto, Some(&keys_of(profile, bytes, false))));
+            assert!(ssrc_filter.open(&crypto, Some(&keys_of(profile, bytes, false))));
             let mut forged = packet.clone();
             forged[11] = 10;
-            assert!(!gate.admits(&forged), "another stream's number is not what was sealed");
-            assert!(gate.admits(&packet), "{profile:?}");
-            assert_eq!(gate.take_new(), Some(NewStream { ssrc: 9, payload_type: 96 }));
+            assert!(!ssrc_filter.admits(&forged), "a modified SSRC fails authentication");
+            assert!(ssrc_filter.admits(&packet), "{profile:?}");
+            assert_eq!(ssrc_filter.take_new(), Some(NewStream { ssrc: 9, payload_type: 96 }));
             packet[30] ^= 1;
-            assert!(gate.admits(&packet), "the engine checks what follows");
-            assert!(!gate.admits(&forged));
+            assert!(ssrc_filter.admits(&packet), "str0m authenticates later packets");
+            assert!(!ssrc_filter.admits(&forged));
         }
     }
 
     #[test]
-    fn what_is_not_rtp_is_not_judged() {
-        let mut gate = Gate::default();
+    fn non_rtp_packets_pass() {
+        let mut ssrc_filter = SsrcFilter::default();
         for packet in [&[][..], &[0x80], &[0, 1, 0, 0], &[22, 254, 253], &[0x81, 201, 0, 1]] {
-            assert!(gate.admits(packet), "{packet:?}");
+            assert!(ssrc_filter.admits(packet), "{packet:?}");
         }
     }
 
     #[test]
-    fn torn_headers_are_refused() {
+    fn truncated_headers_are_refused() {
         assert_eq!(Header::of(&HEADER), Some(Header { bytes: 20, ssrc: 9, sequence: 7 }));
         for length in 0..HEADER.len() {
             assert_eq!(Header::of(&HEADER[..length]), None, "{length}");

@@ -1,6 +1,4 @@
-//! One of a viewer's tracks: its clock, its stream, and the payload type that fits its codec.
-//!
-//! Not here: the viewer's queue (`viewer`), the stream's packets (`egress`).
+//! A down track: one track as sent to one viewer, with its clock, RTP stream and payload types.
 
 use std::sync::Arc;
 
@@ -13,56 +11,55 @@ use str0m::rtp::Extension;
 
 use crate::config::SfuConfig;
 use crate::egress::stream::{Identity, PayloadTypes, Stream};
-use crate::egress::{ExtensionIds, Resends};
-use crate::losses::Losses;
-use crate::outclock::OutClock;
+use crate::egress::{ExtensionIds, RtxBuffer};
+use crate::keyframe_replay::KeyframeReplay;
+use crate::loss::LossEstimator;
+use crate::rtp_clock::RtpClock;
 use crate::sdp;
-use crate::thirst::Thirst;
 
-/// One of the viewer's tracks.
-pub(crate) struct Outlet {
+/// One track as sent to one viewer.
+pub(crate) struct DownTrack {
     pub(crate) track: Track,
     pub(crate) mid: Mid,
-    /// The m-line's name as it was offered, which packets bear.
+    /// The MID as written in the offer, which packets carry.
     offered_mid: String,
-    pub(crate) clock: OutClock,
+    pub(crate) clock: RtpClock,
     rate: ClockRate,
     first_sequence: u16,
-    /// There once the viewer is connected.
+    /// Set once the viewer is connected.
     pub(crate) stream: Option<Stream>,
-    /// The configuration last seen, and the payload types it is sent with.
+    /// The last configuration seen, and its payload types.
     config: Option<(Arc<TrackConfig>, Option<PayloadTypes>)>,
-    /// Frames are no use until a keyframe comes.
+    /// Frames are dropped until the next keyframe.
     pub(crate) waits_for_keyframe: bool,
-    /// Of its pictures keyframes alone are sent.
     pub(crate) keyframes_only: bool,
-    /// The time of the last that was sent so.
-    pub(crate) alone: Option<WallTime>,
-    pub(crate) thirst: Thirst,
-    pub(crate) losses: Losses,
-    /// It is to begin again with the newest keyframe.
-    pub(crate) again: bool,
+    /// Wall-clock time of the last frame sent in keyframe-only mode.
+    pub(crate) last_keyframe: Option<WallTime>,
+    pub(crate) replay: KeyframeReplay,
+    pub(crate) loss: LossEstimator,
+    /// Restart from the newest keyframe.
+    pub(crate) restart: bool,
     pub(crate) ended: bool,
 }
 
-impl Outlet {
-    /// A track on the m-line of the given name. Its packets are numbered from `first_sequence`,
-    /// of which 15 bits are used: the viewer takes the roll-over counter to be 0 (RFC 3711
-    /// §3.3.1), and must still do so when the first packets were lost.
+impl DownTrack {
+    /// A down track on the m-line `mid`. Only 15 bits of `first_sequence` are used: the viewer
+    /// assumes a roll-over counter of 0 (RFC 3711 §3.3.1), which must hold even if the first
+    /// packets are lost.
     pub(crate) fn new(track: Track, mid: &str, first_sequence: u16) -> Self {
         let rate = match track.kind() {
             MediaKind::Video => ClockRate::VIDEO,
             MediaKind::Audio => ClockRate::OPUS,
         };
         Self {
-            clock: OutClock::new(rate),
+            clock: RtpClock::new(rate),
             rate,
             waits_for_keyframe: track.kind() == MediaKind::Video,
             keyframes_only: false,
-            alone: None,
-            thirst: Thirst::default(),
-            losses: Losses::default(),
-            again: false,
+            last_keyframe: None,
+            replay: KeyframeReplay::default(),
+            loss: LossEstimator::default(),
+            restart: false,
             track,
             mid: Mid::from(mid),
             offered_mid: mid.to_owned(),
@@ -73,8 +70,8 @@ impl Outlet {
         }
     }
 
-    /// Sends another track from its next keyframe on.
-    pub(crate) fn change(&mut self, track: Track) {
+    /// Switches to another track, starting at a keyframe.
+    pub(crate) fn switch_track(&mut self, track: Track) {
         self.clock.change_track();
         self.waits_for_keyframe = track.kind() == MediaKind::Video;
         (self.track, self.config, self.ended) = (track, None, false);
@@ -88,21 +85,20 @@ impl Outlet {
         self.track.kind() == MediaKind::Video
     }
 
-    /// Whether next to nothing is sent of it but sound.
-    pub(crate) fn is_thin_or_sound(&self) -> bool {
+    pub(crate) fn is_audio_or_keyframe_only(&self) -> bool {
         self.keyframes_only || !self.is_video()
     }
 
-    /// Makes the stream that the answer described.
+    /// Creates the RTP stream that the answer described.
     pub(crate) fn open(&mut self, rtc: &mut Rtc, config: &SfuConfig, cname: &str) {
         let mut direct = rtc.direct_api();
         let Some(stream) = direct.stream_tx_by_mid(self.mid, None) else { return };
-        let (ssrc, resent_ssrc) = (*stream.ssrc(), stream.rtx().map(|ssrc| *ssrc));
+        let (ssrc, rtx_ssrc) = (*stream.ssrc(), stream.rtx().map(|ssrc| *ssrc));
         let Some(media) = rtc.media(self.mid) else { return };
         let negotiated = media.remote_extmap();
         let identity = Identity {
             ssrc,
-            resent_ssrc,
+            rtx_ssrc,
             mid: self.offered_mid.clone(),
             extensions: ExtensionIds {
                 mid: negotiated.id_of(Extension::RtpMid),
@@ -111,11 +107,11 @@ impl Outlet {
             cname: cname.to_owned(),
             rate_hz: self.rate.hz(),
         };
-        let resends = Resends::new(config.rtx_packets, config.rtx_age, config.rtx_ratio);
-        self.stream = Some(Stream::new(identity, self.first_sequence, resends));
+        let rtx_buffer = RtxBuffer::new(config.rtx_packets, config.rtx_age, config.rtx_ratio);
+        self.stream = Some(Stream::new(identity, self.first_sequence, rtx_buffer));
     }
 
-    /// The payload types for a configuration; looked up when the configuration changes.
+    /// The payload types for a configuration, cached until it changes.
     pub(crate) fn payload_types(
         &mut self,
         rtc: &Rtc,
@@ -130,30 +126,29 @@ impl Outlet {
         let types = if refused.is_none() { choose(rtc, self.mid, &config.codec) } else { None };
         if types.is_none() {
             let why = refused.unwrap_or_else(|| String::from("the codec was not negotiated"));
-            tracing::warn!(track = %self.track.name(), %why, "a viewer's track stops");
+            tracing::warn!(track = %self.track.name(), %why, "cannot send a track to a viewer");
         }
         self.config = Some((Arc::clone(config), types));
         types
     }
 
-    /// The payload type that packets have now.
     pub(crate) fn current_payload_type(&self) -> Option<u8> {
-        self.config.as_ref().and_then(|(_, types)| *types).map(|types| types.first)
+        self.config.as_ref().and_then(|(_, types)| *types).map(|types| types.media)
     }
 
-    /// Nothing (more) can be sent.
+    /// Whether the track has ended or its codec cannot be sent to this viewer.
     pub(crate) fn is_refused(&self) -> bool {
         matches!(&self.config, Some((_, None))) || self.ended
     }
 
-    /// No player can be sent what there is now.
-    pub(crate) fn is_uncarried(&self) -> bool {
+    /// Whether the current codec cannot be sent to any WebRTC player.
+    pub(crate) fn is_unsupported(&self) -> bool {
         let config = self.config.as_ref().map(|(config, _)| config);
         config.is_some_and(|config| sdp::cannot_carry(&self.track, &config.codec).is_some())
     }
 }
 
-/// The negotiated payload types that fit a codec best.
+/// The negotiated payload types that best match a codec.
 fn choose(rtc: &Rtc, mid: Mid, codec: &Codec) -> Option<PayloadTypes> {
     let media = rtc.media(mid)?;
     let wanted = match codec {
@@ -183,5 +178,5 @@ fn choose(rtc: &Rtc, mid: Mid, codec: &Codec) -> Option<PayloadTypes> {
         }
     };
     let best = rtc.codec_config().params().iter().filter(fits).min_by_key(rank)?;
-    Some(PayloadTypes { first: *best.pt(), resent: best.resend().map(|pt| *pt) })
+    Some(PayloadTypes { media: *best.pt(), rtx: best.resend().map(|pt| *pt) })
 }

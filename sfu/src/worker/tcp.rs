@@ -1,8 +1,5 @@
-//! ICE over TCP (RFC 6544, passive side): connections that carry RFC 4571 frames.
-//!
-//! A connection must prove at once that it belongs to a session: its first frame has to be a
-//! STUN check that a session answers. Until then it counts against `tcp_half_open_max`.
-//! Not here: what the frames mean (`shard`).
+//! Passive ICE-TCP (RFC 6544) with RFC 4571 framing. A connection counts against
+//! `tcp_half_open_max` until its first frame, which must be a valid STUN check for a session.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap};
@@ -19,60 +16,61 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use super::{Context, unmapped};
 use crate::metrics;
 use crate::stats::DropReason;
-use crate::worker::{Context, unmapped};
 
-/// A peer that does not take a frame within this time is given up.
-const WRITE_PATIENCE: Duration = Duration::from_secs(10);
-/// A peer's first frame is on its way with its connection: one that is silent for so long gives way to
-/// others.
-const FIRST_WITHIN: Duration = Duration::from_secs(1);
-/// Media that would wait behind older media for longer is not queued: live beats complete, and the viewer goes
-/// on from a keyframe once the line has room.
-const BEHIND_MAX: Duration = Duration::from_millis(500);
-/// What the system may hold of a connection: 20 Mb/s at a round trip of 100 ms (Linux doubles it). Left to itself
-/// it grows to megabytes, which take a thin line half a minute.
-const SYSTEM_BYTES: usize = 128 << 10;
-/// Frames that are written at a time.
-const WRITTEN_AT_ONCE: usize = 64;
-/// How long what is queued may still be written once the connection is to end.
-const LAST_WORDS: Duration = Duration::from_secs(1);
+/// A connection is closed if a write takes longer than this.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Grace period before a silent connection may be evicted. A real peer sends its first frame right
+/// after connecting.
+const FIRST_FRAME_GRACE: Duration = Duration::from_secs(1);
+/// Maximum queueing delay. Beyond it new media is dropped, and the viewer resumes at a keyframe
+/// once the link has capacity.
+const QUEUE_DELAY_MAX: Duration = Duration::from_millis(500);
+/// `SO_SNDBUF`: enough for 20 Mb/s at 100 ms round-trip time, as Linux doubles it. Autotuning grows
+/// it to megabytes, which take a slow link half a minute to drain.
+const SEND_BUFFER_BYTES: usize = 128 << 10;
+/// Maximum frames per write.
+const WRITE_FRAMES_MAX: usize = 64;
+/// Time allowed for flushing the queue when a connection closes.
+const LINGER: Duration = Duration::from_secs(1);
 
-/// The connections of a worker by the peer's address.
+/// A worker's connections, by peer address.
 #[derive(Default)]
-pub(crate) struct Connections {
+pub(super) struct Connections {
     writers: RefCell<HashMap<SocketAddr, Writer>>,
-    /// Those that have proved nothing yet, in the order in which they came.
+    /// Connections not yet matched to a session, oldest first.
     half_open: RefCell<BTreeMap<u64, HalfOpen>>,
     accepted: Cell<u64>,
 }
 
 struct Writer {
     queue: mpsc::Sender<Queued>,
-    behind: Behind,
+    blocked_since: BlockedSince,
 }
 
-/// A frame with its length before it, and when it was queued.
+/// When a frame was queued, and the frame with its length prefix.
 type Queued = (Instant, Vec<u8>);
 
-/// When the oldest frame was queued that the peer has no room for, while there is one.
-type Behind = Rc<Cell<Option<Instant>>>;
+/// When the oldest frame of the write in progress was queued.
+type BlockedSince = Rc<Cell<Option<Instant>>>;
 
 struct HalfOpen {
     since: Instant,
-    /// Dropped when it must give way.
-    _place: oneshot::Sender<()>,
+    /// Dropped to evict the connection.
+    _slot: oneshot::Sender<()>,
 }
 
 impl Connections {
-    /// Queues a frame; false when the peer is too far behind and the frame is lost.
-    pub(crate) fn send(&self, to: SocketAddr, frame: &[u8]) -> bool {
+    /// Queues a frame. Returns false if it was dropped because the peer is too far behind.
+    pub(super) fn send(&self, to: SocketAddr, frame: &[u8]) -> bool {
         let Ok(size) = u16::try_from(frame.len()) else { return true };
         let writers = self.writers.borrow();
         let Some(writer) = writers.get(&to) else { return true };
         let now = Instant::now();
-        let is_behind = writer.behind.get().is_some_and(|since| now >= since + BEHIND_MAX);
+        let is_behind =
+            writer.blocked_since.get().is_some_and(|since| now >= since + QUEUE_DELAY_MAX);
         let framed = || size.to_be_bytes().into_iter().chain(frame.iter().copied()).collect();
         let full = (is_behind && is_media(frame))
             || matches!(writer.queue.try_send((now, framed())), Err(TrySendError::Full(_)));
@@ -82,55 +80,55 @@ impl Connections {
         !full
     }
 
-    /// A place for a connection that has proved nothing yet: its number, and what resolves when it must
-    /// give way. A full house ends the oldest that has been silent for longer than any honest peer.
-    fn enter(&self, limit: usize) -> Option<(u64, oneshot::Receiver<()>)> {
+    /// Reserves a half-open slot. Returns its number and a receiver that resolves on eviction. At
+    /// the limit, evicts the oldest connection if its grace period is over.
+    fn reserve_half_open(&self, limit: usize) -> Option<(u64, oneshot::Receiver<()>)> {
         let (mut half_open, now) = (self.half_open.borrow_mut(), Instant::now());
         if half_open.len() >= limit {
             let oldest = half_open.first_entry()?;
-            if now < oldest.get().since + FIRST_WITHIN {
+            if now < oldest.get().since + FIRST_FRAME_GRACE {
                 return None;
             }
             oldest.remove();
         }
         let number = self.accepted.get();
         self.accepted.set(number + 1);
-        let (place, gone) = oneshot::channel();
-        half_open.insert(number, HalfOpen { since: now, _place: place });
-        Some((number, gone))
+        let (slot, evicted) = oneshot::channel();
+        half_open.insert(number, HalfOpen { since: now, _slot: slot });
+        Some((number, evicted))
     }
 
-    /// Ends a connection once what is queued has been written.
-    pub(crate) fn hang_up(&self, peer: SocketAddr) {
+    /// Closes a connection after flushing its queue.
+    pub(super) fn hang_up(&self, peer: SocketAddr) {
         self.writers.borrow_mut().remove(&peer);
     }
 }
 
-/// Whether it is RTP or RTCP, and no check or handshake (RFC 7983 §7).
+/// Whether a frame is RTP or RTCP rather than STUN or DTLS (RFC 7983 §7).
 fn is_media(frame: &[u8]) -> bool {
     matches!(frame.first(), Some(128..=191))
 }
 
-/// Accepts connections for ever.
-pub(crate) async fn accept(listener: TcpListener, context: Rc<Context>) {
+/// Accepts connections forever.
+pub(super) async fn accept(listener: TcpListener, context: Rc<Context>) {
     loop {
         let (stream, peer) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
-                // Out of descriptors: the next attempt must not come at once.
+                // Probably out of file descriptors: back off.
                 tracing::warn!(%error, "cannot accept a TCP connection");
                 tokio::time::sleep(Duration::from_millis(100)).await;
                 continue;
             }
         };
         let connections = &context.connections;
-        let Some(place) = connections.enter(context.config.tcp_half_open_max) else {
+        let Some(slot) = connections.reserve_half_open(context.config.tcp_half_open_max) else {
             metrics::refused("tcp_half_open");
             continue;
         };
         let context = Rc::clone(&context);
         tokio::task::spawn_local(
-            async move { serve(stream, unmapped(peer), place, &context).await },
+            async move { serve(stream, unmapped(peer), slot, &context).await },
         );
     }
 }
@@ -138,7 +136,7 @@ pub(crate) async fn accept(listener: TcpListener, context: Rc<Context>) {
 async fn serve(
     stream: TcpStream,
     peer: SocketAddr,
-    (number, gone): (u64, oneshot::Receiver<()>),
+    (number, evicted): (u64, oneshot::Receiver<()>),
     context: &Rc<Context>,
 ) {
     let connections = &context.connections;
@@ -147,29 +145,30 @@ async fn serve(
         return;
     };
     let local = unmapped(local);
-    if let Err(error) = SockRef::from(&stream).set_send_buffer_size(SYSTEM_BYTES) {
-        tracing::debug!(%peer, %error, "cannot set the size of a send buffer");
+    if let Err(error) = SockRef::from(&stream).set_send_buffer_size(SEND_BUFFER_BYTES) {
+        tracing::debug!(%peer, %error, "cannot set the send buffer size");
     }
     let (mut reader, writer) = stream.into_split();
     let (sender, queue) = mpsc::channel(context.config.tcp_queue_frames.max(1));
-    let behind = Behind::default();
-    let entry = Writer { queue: sender, behind: Rc::clone(&behind) };
+    let blocked_since = BlockedSince::default();
+    let entry = Writer { queue: sender, blocked_since: Rc::clone(&blocked_since) };
     connections.writers.borrow_mut().insert(peer, entry);
-    let mut writing = tokio::task::spawn_local(write_frames(writer, queue, behind, WRITE_PATIENCE));
+    let mut writing =
+        tokio::task::spawn_local(write_frames(writer, queue, blocked_since, WRITE_TIMEOUT));
 
     let first = read_frame(&mut reader, context.config.tcp_frame_bytes_max);
     let first = tokio::time::timeout(context.config.handshake_timeout, first);
-    let proved = tokio::select! {
+    let matched = tokio::select! {
         first = first => matches!(first, Ok(Ok(frame)) if context.tcp_frame(peer, local.ip(), &frame)),
-        _ = gone => false,
+        _ = evicted => false,
     };
     connections.half_open.borrow_mut().remove(&number);
-    if proved {
+    if matched {
         let reading =
             tokio::task::spawn_local(read_frames(reader, peer, local, Rc::clone(context)));
         let stop_reading = reading.abort_handle();
         tokio::select! {
-            // Either end may finish first; each takes the other along.
+            // Whichever half finishes first ends the other.
             _ = reading => {}
             _ = &mut writing => stop_reading.abort(),
         }
@@ -178,7 +177,7 @@ async fn serve(
     }
     connections.hang_up(peer);
     // A peer that does not read must not keep its socket.
-    if !writing.is_finished() && tokio::time::timeout(LAST_WORDS, &mut writing).await.is_err() {
+    if !writing.is_finished() && tokio::time::timeout(LINGER, &mut writing).await.is_err() {
         writing.abort();
     }
 }
@@ -209,26 +208,26 @@ async fn read_frame(reader: &mut OwnedReadHalf, bytes_max: usize) -> io::Result<
 async fn write_frames(
     mut writer: OwnedWriteHalf,
     mut queue: mpsc::Receiver<Queued>,
-    behind: Behind,
-    patience: Duration,
+    blocked_since: BlockedSince,
+    write_timeout: Duration,
 ) {
-    let (mut last_words, mut frames, mut bytes) = (None, Vec::new(), Vec::new());
-    while queue.recv_many(&mut frames, WRITTEN_AT_ONCE).await > 0 {
-        behind.set(frames.first().map(|(queued, _)| *queued));
+    let (mut linger_until, mut frames, mut bytes) = (None, Vec::new(), Vec::new());
+    while queue.recv_many(&mut frames, WRITE_FRAMES_MAX).await > 0 {
+        blocked_since.set(frames.first().map(|(queued, _)| *queued));
         bytes.clear();
         frames.drain(..).for_each(|(_, frame)| bytes.extend_from_slice(&frame));
         let now = Instant::now();
         let until = if queue.is_closed() {
-            *last_words.get_or_insert(now + LAST_WORDS)
+            *linger_until.get_or_insert(now + LINGER)
         } else {
-            now + patience
+            now + write_timeout
         };
         match tokio::time::timeout_at(until, writer.write_all(&bytes)).await {
-            Ok(Ok(())) => behind.set(None),
+            Ok(Ok(())) => blocked_since.set(None),
             Ok(Err(_)) | Err(_) => return,
         }
     }
-    // The peer may be gone already; then there is nothing to shut down.
+    // Fails harmlessly if the peer has already disconnected.
     let _ = writer.shutdown().await;
 }
 
@@ -237,37 +236,38 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_peer_that_does_not_read_is_given_up() {
+    async fn a_peer_that_does_not_read_is_disconnected() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let peer = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (stream, _) = listener.accept().await.unwrap();
         let (_reader, writer) = stream.into_split();
         let (sender, queue) = mpsc::channel(1);
-        let behind = Behind::default();
-        let writing = write_frames(writer, queue, Rc::clone(&behind), Duration::from_millis(200));
-        // Until the peer's buffer and ours are full, and the frames have waited in vain.
+        let blocked_since = BlockedSince::default();
+        let writing =
+            write_frames(writer, queue, Rc::clone(&blocked_since), Duration::from_millis(200));
+        // Fills both socket buffers until the write times out.
         let filling =
             async { while sender.send((Instant::now(), vec![0; 1 << 20])).await.is_ok() {} };
         tokio::join!(writing, filling);
-        assert!(behind.get().is_some());
+        assert!(blocked_since.get().is_some());
         drop(peer);
     }
 
     #[tokio::test]
-    async fn a_peer_that_is_far_behind_gets_no_more_media_but_checks() {
+    async fn a_peer_that_is_far_behind_gets_stun_but_no_media() {
         let connections = Connections::default();
         let (queue, mut queued) = mpsc::channel(9);
         let peer = SocketAddr::from(([127, 0, 0, 1], 9));
-        let behind = Behind::default();
-        let writer = Writer { queue, behind: Rc::clone(&behind) };
+        let blocked_since = BlockedSince::default();
+        let writer = Writer { queue, blocked_since: Rc::clone(&blocked_since) };
         connections.writers.borrow_mut().insert(peer, writer);
         let (rtp, check) = ([128, 96, 0], [0, 1, 0]);
         assert!(connections.send(peer, &rtp));
-        behind.set(Some(Instant::now()));
-        assert!(connections.send(peer, &rtp), "a moment is no matter");
-        behind.set(Instant::now().checked_sub(BEHIND_MAX));
+        blocked_since.set(Some(Instant::now()));
+        assert!(connections.send(peer, &rtp), "a short delay is tolerated");
+        blocked_since.set(Instant::now().checked_sub(QUEUE_DELAY_MAX));
         assert!(!connections.send(peer, &rtp) && connections.send(peer, &check));
-        behind.set(None);
+        blocked_since.set(None);
         assert!(connections.send(peer, &rtp));
         let frames: Vec<_> = std::iter::from_fn(|| queued.try_recv().ok()).collect();
         assert_eq!(frames.len(), 4);

@@ -1,0 +1,134 @@
+//! Paces the packets to one viewer with a token bucket.
+
+use std::time::{Duration, Instant};
+
+/// Default pacing rate. It exceeds any stream's bitrate, so it only spreads out large keyframes,
+/// which would otherwise overflow queues on the path.
+const BYTES_PER_SECOND: u64 = 12_500_000;
+/// A backlog is sent at this multiple of its bitrate. A link that carries the stream has some
+/// headroom, and little more is known before the first receiver reports.
+const CATCH_UP: u64 = 4;
+/// Maximum time to send a backlog of any length, because audio is already live.
+const CATCH_UP_MS: u64 = 1_500;
+/// Minimum rate for a backlog, in bytes per second: with static video it is mostly one keyframe.
+const CATCH_UP_MIN: u64 = 1_000_000;
+/// Time over which a keyframe is spread in keyframe-only mode.
+const SPREAD_MS: u64 = 500;
+/// Maximum burst: browsers' socket buffers hold 64 KiB.
+const BURST_BYTES: i64 = 40 << 10;
+/// Budget needed before sending resumes, about 1 ms worth, so that packets go out in batches.
+const QUANTUM_BYTES: i64 = 12 << 10;
+
+const _: () = assert!(QUANTUM_BYTES < BURST_BYTES);
+
+/// A token bucket of bytes.
+pub(crate) struct Pacer {
+    /// Bytes that may be sent now.
+    pub(crate) budget: i64,
+    at: Instant,
+    /// Bytes per second, and when a reduced rate expires.
+    rate: u64,
+    until: Option<Instant>,
+}
+
+impl Pacer {
+    /// A full bucket.
+    pub(crate) fn new(now: Instant) -> Self {
+        Self { budget: BURST_BYTES, at: now, rate: BYTES_PER_SECOND, until: None }
+    }
+
+    /// Sets the rate for a backlog of `bytes` that covers `span` of media time.
+    pub(crate) fn catch_up(&mut self, bytes: usize, span: Duration) {
+        let micros = span.as_micros().max(1);
+        let rate = (bytes as u128).saturating_mul((CATCH_UP * 1_000_000).into()) / micros;
+        let in_time = (bytes as u64).saturating_mul(1_000) / CATCH_UP_MS;
+        let rate = u64::try_from(rate).unwrap_or(u64::MAX).max(in_time);
+        self.rate = rate.clamp(CATCH_UP_MIN, BYTES_PER_SECOND);
+        // Limit the duration: new frames may have a much higher bitrate than the backlog.
+        let micros = (bytes as u64).saturating_mul(2_000_000) / self.rate;
+        self.until = Some(self.at + Duration::from_micros(micros));
+    }
+
+    /// Sets the rate for one large frame of `bytes` on a slow link.
+    pub(crate) fn spread(&mut self, bytes: usize) {
+        let rate = (bytes as u64).saturating_mul(1_000) / SPREAD_MS;
+        self.rate = rate.clamp(1, BYTES_PER_SECOND);
+        self.until = Some(self.at + 2 * Duration::from_millis(SPREAD_MS));
+    }
+
+    /// Restores the default rate.
+    pub(crate) fn caught_up(&mut self) {
+        (self.rate, self.until) = (BYTES_PER_SECOND, None);
+    }
+
+    pub(crate) fn refill(&mut self, now: Instant) {
+        let micros = now.saturating_duration_since(self.at).as_micros();
+        let bytes = micros.saturating_mul(u128::from(self.rate)) / 1_000_000;
+        let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
+        self.budget = self.budget.saturating_add(bytes).min(BURST_BYTES);
+        self.at = self.at.max(now);
+        if self.until.is_some_and(|until| now >= until) {
+            self.caught_up();
+        }
+    }
+
+    /// When sending may resume.
+    pub(crate) fn ready(&self) -> Instant {
+        let missing = QUANTUM_BYTES.saturating_sub(self.budget);
+        let missing = u64::try_from(missing).unwrap_or_default();
+        self.at + Duration::from_micros(missing.saturating_mul(1_000_000) / self.rate)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The time it takes to send `bytes`.
+    fn time_to_send(pacer: &mut Pacer, bytes: i64, start: Instant) -> Duration {
+        let (mut now, mut sent) = (start, 0);
+        while sent < bytes {
+            pacer.refill(now);
+            while pacer.budget > 0 {
+                pacer.budget -= 1_200;
+                sent += 1_200;
+            }
+            now = pacer.ready().max(now + Duration::from_micros(1));
+        }
+        now - start
+    }
+
+    #[test]
+    fn a_burst_is_sent_at_once_and_the_rest_at_the_rate() {
+        #[allow(clippy::disallowed_methods, reason = "an origin for virtual time")]
+        let start = Instant::now();
+        let mut pacer = Pacer::new(start);
+        let took = time_to_send(&mut pacer, 1_000_000, start);
+        let expected = Duration::from_micros((1_000_000 - 40_960) * 2 / 25);
+        assert!(took.abs_diff(expected) < Duration::from_millis(2), "{took:?} for {expected:?}");
+    }
+
+    #[test]
+    fn a_backlog_is_sent_at_a_multiple_of_its_bitrate() {
+        #[allow(clippy::disallowed_methods, reason = "an origin for virtual time")]
+        let start = Instant::now();
+        // Two seconds at 5 Mb/s.
+        let mut pacer = Pacer::new(start);
+        pacer.catch_up(1_250_000, Duration::from_secs(2));
+        let took = time_to_send(&mut pacer, 1_250_000, start).as_millis();
+        assert!((470..=500).contains(&took), "{took} ms");
+        // A keyframe and ten seconds of static video.
+        let mut pacer = Pacer::new(start);
+        pacer.catch_up(100_000, Duration::from_secs(10));
+        let took = time_to_send(&mut pacer, 100_000, start).as_millis();
+        assert!((55..=85).contains(&took), "{took} ms");
+        pacer.refill(start + Duration::from_secs(1));
+        assert_eq!(pacer.rate, BYTES_PER_SECOND, "the reduced rate expires");
+        pacer.spread(200_000);
+        let took = time_to_send(&mut pacer, 160_000, start + Duration::from_secs(1)).as_millis();
+        assert!((270..=420).contains(&took), "{took} ms, including the initial burst");
+        // A backlog of one frame is sent at the default rate.
+        pacer.catch_up(100_000, Duration::ZERO);
+        assert_eq!(pacer.rate, BYTES_PER_SECOND);
+    }
+}
