@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::frame::Group;
+use crate::bus::Group;
 use crate::id::{DiscontinuitySeq, Epoch, GroupSeq, StreamName, TrackName};
 use crate::time::WallTime;
 use crate::track::PartCount;

@@ -20,10 +20,10 @@ pub mod ts;
 pub mod upstream;
 
 pub use broadcast::{Broadcast, BroadcastState, BroadcastWatch};
-pub use bus::{Cursor, Item, Start, TrackWriter};
+pub use bus::{Cursor, Group, GroupHeader, Item, Start, Track, TrackWriter};
 pub use codec::{Codec, MediaKind};
-pub use frame::{Frame, Group, GroupHeader};
+pub use frame::Frame;
 pub use id::{ConfigVersion, DiscontinuitySeq, Epoch, GroupSeq, SessionId, StreamName, TrackName};
 pub use language::Language;
 pub use time::{ClockRate, MediaDuration, MediaTime, WallTime};
-pub use track::{Labels, PartCount, PartEnds, PartPlan, Track, TrackConfig};
+pub use track::{Labels, PartCount, PartEnds, PartPlan, TrackConfig};

@@ -31,7 +31,7 @@ async fn a_viewer_switches_layers_without_a_gap() {
     // The other layer already has a viewer.
     let video = Some(layers[1].track());
     let (mut other, ..) = join(&server, 2, &RECEIVE[..1], video, None, RtcConfig::new()).await;
-    let requests = layers.each_ref().map(|layer| layer.track().keyframe_wishes());
+    let requests = layers.each_ref().map(|layer| layer.track().keyframe_requests());
     let mut got = Vec::new();
     for n in 0..120 {
         if n % 40 == 20 {
@@ -71,7 +71,7 @@ async fn keyframe_only_mode_sends_only_keyframes_until_it_is_turned_off() {
     let (mut client, mids, _) =
         join(&server, 1, &RECEIVE[..1], Some(video.track()), None, RtcConfig::new()).await;
     client.run_until("a frame", |c| !media(c).is_empty()).await;
-    let mut requests = video.track().keyframe_wishes();
+    let mut requests = video.track().keyframe_requests();
     requests.mark_unchanged();
     let mut got = Vec::new();
     for n in 1..=150 {

@@ -146,7 +146,7 @@ async fn a_viewers_keyframe_request_reaches_the_track() {
     let (mut client, mids, _) =
         join(&server, 1, &RECEIVE[..1], Some(video.track()), None, RtcConfig::new()).await;
     client.run_until("a frame", |c| !media(c).is_empty()).await;
-    let mut requests = video.track().keyframe_wishes();
+    let mut requests = video.track().keyframe_requests();
     requests.mark_unchanged();
     let mut writer = client.rtc.writer(mids[0]).unwrap();
     writer.request_keyframe(None, KeyframeRequestKind::Pli).unwrap();
@@ -441,7 +441,7 @@ async fn a_backlog_that_is_too_long_is_skipped_and_a_keyframe_requested() {
     let server = sfu(|c| c.viewer_queue_frames = 20);
     let broadcast = broadcast();
     let mut video = Source::new(&broadcast, "video", vp8());
-    let mut requests = video.track().keyframe_wishes();
+    let mut requests = video.track().keyframe_requests();
     video.write(true);
     for _ in 0..30 {
         video.write(false);

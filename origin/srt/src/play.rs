@@ -108,7 +108,7 @@ fn choose(broadcast: &Broadcast) -> Vec<(Track, Arc<TrackConfig>)> {
         let going_on = carried.iter().find(|(track, _)| is_shown(track));
         let (first, _) = going_on.or(carried.first())?;
         let layers = carried.iter().rev().filter(|(track, _)| {
-            track.name().picture() == first.name().picture() && keeps_up(track, &tracks)
+            track.name().source_name() == first.name().source_name() && keeps_up(track, &tracks)
         });
         layers.max_by_key(|(track, _)| pixels(track)).or_else(|| carried.first()).cloned()
     };
@@ -255,7 +255,7 @@ impl<'a> Reader<'a> {
             };
             if track.kind() == MediaKind::Video {
                 // Another camera takes over where this one stops alone.
-                let is_layer = track.name().picture() == read.track.name().picture();
+                let is_layer = track.name().source_name() == read.track.name().source_name();
                 let grows = goes_on && is_layer && pixels(&track) > pixels(&read.track);
                 if !grows {
                     self.climb.rests();
@@ -271,7 +271,7 @@ impl<'a> Reader<'a> {
 
     fn new_program(&mut self) -> Result<(), MuxError> {
         self.muxer.change(self.lanes.iter().map(|lane| &*lane.config))?;
-        self.muxer.keep_time_by(self.leader());
+        self.muxer.set_pcr_track(self.leader());
         Ok(())
     }
 
@@ -306,7 +306,7 @@ impl<'a> Reader<'a> {
     /// Takes what the tracks have.
     fn pull(&mut self, now: Instant) {
         self.take(now);
-        self.muxer.keep_time_by(self.leader());
+        self.muxer.set_pcr_track(self.leader());
     }
 
     fn take(&mut self, now: Instant) {

@@ -124,7 +124,7 @@ impl TrackSender {
                 }
                 Item::GroupEnd(group) => {
                     let Some(mut out) = current.take() else { continue };
-                    if group.is_torn() {
+                    if group.is_incomplete() {
                         self.abandon(Some(out), stream_code::TORN);
                         skipping = self.track.kind() == MediaKind::Video;
                     } else {

@@ -291,7 +291,7 @@ async fn send_group(
 ) -> Result<(), Refusal> {
     let not_found = || Refusal::new(RefusalCode::NotFound);
     let track = broadcast.track(&request.track).ok_or_else(not_found)?;
-    let group = track.group(request.group).filter(|group| !group.is_torn());
+    let group = track.group(request.group).filter(|group| !group.is_incomplete());
     let group = group.ok_or_else(not_found)?;
     let final_len = group.final_len();
     let len = final_len.unwrap_or_else(|| group.len());
@@ -487,7 +487,7 @@ fn before_newest(track: &Track) -> Start {
         // gap for a child that resumes.
         return Start::Oldest;
     }
-    let whole = |group: &&Arc<Group>| group.header().independent && !group.is_torn();
+    let whole = |group: &&Arc<Group>| group.header().independent && !group.is_incomplete();
     // Groups without frames mark gaps while the publisher is away.
     let has_media = |group: &&Arc<Group>| group.final_len() != Some(0);
     let mut newer = window.iter().rev().filter(has_media);

@@ -422,7 +422,7 @@ impl Subscriber {
             }
             let (number, cancel, keyframe_requests) =
                 (entry.id, subscription.cancel.clone(), keyframe_requests.clone());
-            let mut requested = track.keyframe_wishes();
+            let mut requested = track.keyframe_requests();
             let forwarder = forwarder_tasks.spawn(async move {
                 loop {
                     tokio::select! {

@@ -134,7 +134,7 @@ impl Chaos {
                 let (here, there) = (group.frame(index).unwrap(), made.frame(index).unwrap());
                 assert_eq!((here.dts, &here.payload), (there.dts, &there.payload));
             }
-            if group.final_len().is_some() && !group.is_torn() {
+            if group.final_len().is_some() && !group.is_incomplete() {
                 assert_eq!(group.len(), FRAMES, "group {last}");
             }
         }
@@ -169,6 +169,6 @@ proptest! {
         let track = chaos.intake.broadcast().borrow().track(&TrackName::video()).unwrap();
         let newest = track.newest().unwrap();
         prop_assert_eq!(newest.seq().0, GROUPS);
-        prop_assert!(newest.is_torn() || newest.final_len() == Some(FRAMES));
+        prop_assert!(newest.is_incomplete() || newest.final_len() == Some(FRAMES));
     }
 }

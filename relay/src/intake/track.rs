@@ -104,7 +104,7 @@ impl LocalTrack {
     pub(super) fn finish(&mut self) {
         if let Some(mut writer) = self.writer.take() {
             if writer.current().is_some() {
-                writer.tear_group();
+                writer.abort_group();
             }
             writer.finish();
         }
@@ -215,7 +215,7 @@ impl LocalTrack {
             && writer.current().is_some_and(|open| open.seq() == seq)
         {
             self.wants_independent = writer.track().kind() == MediaKind::Video;
-            writer.tear_group();
+            writer.abort_group();
             metrics::counter!("headwater_relay_groups_torn_total").increment(1);
         }
     }

@@ -122,8 +122,8 @@ pub fn render(entries: &[Entry], audio: AudioChoice) -> Option<String> {
             media(&mut out, group, entry, at == 0);
         }
     }
-    let shown = pictures.first().map(|main| main.name.picture());
-    let sizes = || pictures.iter().filter(|entry| Some(entry.name.picture()) == shown);
+    let shown = pictures.first().map(|main| main.name.source_name());
+    let sizes = || pictures.iter().filter(|entry| Some(entry.name.source_name()) == shown);
     // It is the most that a variant has, so that all sizes can say the same: hls.js goes up to none that has
     // less than the one it plays, be it by a frame that was dropped while it was measured.
     let rate = sizes().filter_map(|entry| entry.frame_rate).reduce(f64::max);

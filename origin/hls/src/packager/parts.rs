@@ -93,7 +93,7 @@ impl Cutter {
                     // What is pending may be a part's beginning only; or a part has gone out that
                     // has more frames than the group turned out to have.
                     let frames = group.final_len().unwrap_or(u32::MAX);
-                    if group.is_torn() || !open.keep(frames) {
+                    if group.is_incomplete() || !open.keep(frames) {
                         return emit(Cut::Torn);
                     }
                     open.cut(&mut emit);

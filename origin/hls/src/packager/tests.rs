@@ -577,7 +577,7 @@ fn a_segment_whose_rest_does_not_come_becomes_a_gap_and_its_parts_go() {
     for _ in 0..8 {
         rig.frame();
     }
-    let snapshot = rig.tear_group();
+    let snapshot = rig.abort_group();
     assert!(matches!(snapshot.segment(1), Find::Gone));
     assert!(part_bytes(&snapshot, 1, 0).is_none(), "what it had may be another part elsewhere");
     rig.group_of_seconds(2);

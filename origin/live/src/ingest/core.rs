@@ -134,7 +134,7 @@ impl StreamCore {
     ) -> Self {
         let mut core = Self::new(broadcast, options);
         for mut writer in writers {
-            writer.tear_group();
+            writer.abort_group();
             let newest = writer.track().newest();
             if let Some(group) = &newest {
                 let header = group.header();
@@ -619,7 +619,7 @@ pub(crate) fn end_as_agreed(writer: &mut TrackWriter, cuts: &[Cut]) {
     let (track, seq, len) = (writer.track(), open.seq(), open.len());
     match cuts.iter().find(|cut| cut.track == *track.name() && cut.group == seq) {
         Some(cut) if cut.frames <= len => writer.end_group_at(cut.frames),
-        Some(_) | None => writer.tear_group(),
+        Some(_) | None => writer.abort_group(),
     }
 }
 

@@ -85,7 +85,7 @@ impl Held {
     }
 
     /// Whether a frame cannot be shown, as others before it were lost.
-    pub(super) fn is_torn(&mut self, track: TrackId, frame: &RawFrame) -> bool {
+    pub(super) fn is_incomplete(&mut self, track: TrackId, frame: &RawFrame) -> bool {
         if frame.keyframe && !self.torn.is_empty() {
             self.torn.retain(|(torn, _)| *torn != track);
         }

@@ -140,7 +140,7 @@ impl Publisher {
         let id = core.add_track(self.epoch, kind, layer)?;
         self.held.add_track(id, kind);
         if kind == MediaKind::Video {
-            self.wishes.extend(core.track(id).map(|track| track.keyframe_wishes()));
+            self.wishes.extend(core.track(id).map(|track| track.keyframe_requests()));
         }
         drop(core);
         // The publisher before may have said something else.
@@ -223,7 +223,7 @@ impl Publisher {
     }
 
     fn take(&mut self, track: TrackId, frame: RawFrame, now: WallTime) -> Result<(), PushError> {
-        if self.held.is_torn(track, &frame) {
+        if self.held.is_incomplete(track, &frame) {
             metrics::counter!("headwater_ingest_dropped_total", "reason" => "paused").increment(1);
             return Ok(());
         }

@@ -324,7 +324,7 @@ pub(super) fn tracks_of(
     let tracks = broadcast.tracks();
     let newest = tracks.iter().filter_map(|track| Some((track.name(), track.newest()?)));
     newest
-        .filter(|(_, group)| !group.is_torn())
+        .filter(|(_, group)| !group.is_incomplete())
         .map(|(name, group)| TrackProgress {
             track: name.clone(),
             group: group.seq(),

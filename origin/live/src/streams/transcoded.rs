@@ -73,7 +73,7 @@ impl MadeTracks {
         writers: Vec<TrackWriter>,
     ) -> Self {
         let adopt = |mut writer: TrackWriter| {
-            writer.tear_group();
+            writer.abort_group();
             let track = writer.track();
             let done = track.newest().map(|group| group.seq());
             Made { name: track.name().clone(), writer: Some(writer), done, is_left: true }

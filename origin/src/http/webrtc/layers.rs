@@ -166,7 +166,7 @@ impl Screen {
         let mut tracks = broadcast.tracks().to_vec();
         tracks.retain(|track| {
             let carried = track.config().is_some_and(|config| carried(&config.codec));
-            let same = track.name().picture() == shown.name().picture() && codec(track) == wanted;
+            let same = track.name().source_name() == shown.name().source_name() && codec(track) == wanted;
             carried && !track.is_finished() && same
         });
         tracks.sort_by_key(|track| std::cmp::Reverse(pixels(track)));
@@ -260,7 +260,7 @@ mod tests {
     use std::time::{Duration, Instant};
 
     use headwater_media::codec::vp8::Vp8Config;
-    use headwater_media::frame::GroupHeader;
+    use headwater_media::GroupHeader;
     use headwater_media::limits::BusLimits;
     use headwater_media::{
         ClockRate, ConfigVersion, DiscontinuitySeq, Epoch, GroupSeq, MediaKind, MediaTime,

@@ -158,8 +158,8 @@ fn choose(broadcast: &Broadcast, kind: MediaKind) -> Option<Track> {
             && track.config().is_some_and(|config| layers::carried(&config.codec))
             && keeps_up(track, &tracks)
     };
-    let first = tracks.iter().find(fits).map(|track| track.name().picture());
-    let of_first = |track: &&Track| Some(track.name().picture()) == first;
+    let first = tracks.iter().find(fits).map(|track| track.name().source_name());
+    let of_first = |track: &&Track| Some(track.name().source_name()) == first;
     let found = tracks.iter().filter(fits).filter(of_first).rev().max_by_key(|track| pixels(track));
     found.or_else(|| tracks.iter().find(|track| track.kind() == kind)).cloned()
 }
@@ -263,7 +263,7 @@ impl Sent {
         let thin = borne.keyframes_only && has_keyframes(&screen.shown());
         if thin != self.thin
             && let Some(sfu) = sfu.upgrade()
-            && sfu.thin(session, thin).await.is_ok()
+            && sfu.set_keyframes_only(session, thin).await.is_ok()
         {
             self.thin = thin;
             tracing::info!(%session, keyframes_only = self.thin, "what a viewer's line bears has changed");
@@ -283,7 +283,7 @@ impl Sent {
             return;
         }
         let Some(sfu) = sfu.upgrade() else { return };
-        match sfu.show(session, layer.clone()).await {
+        match sfu.switch_video(session, layer.clone()).await {
             Ok(()) => {
                 tracing::debug!(%session, layer = %layer.name(), "a viewer is sent another layer");
                 screen.shows(layer);
@@ -372,7 +372,7 @@ mod tests {
     use headwater_media::codec::Resolution;
     use headwater_media::codec::opus::OpusConfig;
     use headwater_media::codec::vp8::Vp8Config;
-    use headwater_media::frame::GroupHeader;
+    use headwater_media::GroupHeader;
     use headwater_media::limits::BusLimits;
     use headwater_media::{
         ClockRate, ConfigVersion, DiscontinuitySeq, Epoch, GroupSeq, MediaTime, PartPlan,

@@ -2,9 +2,9 @@ use headwater_media::bus::TrackWriter;
 use headwater_media::codec::h264::H264Config;
 use headwater_media::codec::opus::OpusConfig;
 use headwater_media::codec::{Codec, Resolution};
-use headwater_media::frame::GroupHeader;
+use headwater_media::GroupHeader;
 use headwater_media::limits::BusLimits;
-use headwater_media::track::PartPlan;
+use headwater_media::PartPlan;
 use headwater_media::{
     ClockRate, ConfigVersion, DiscontinuitySeq, Epoch, Frame, GroupSeq, MediaDuration, MediaTime,
     StreamName, TrackName, WallTime,

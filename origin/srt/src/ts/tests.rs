@@ -12,7 +12,7 @@ use headwater_live::streams::{Streams, StreamsOptions};
 use headwater_media::codec::aac::AacConfig;
 use headwater_media::codec::h264::H264Config;
 use headwater_media::codec::opus::OpusConfig;
-use headwater_media::track::PartPlan;
+use headwater_media::PartPlan;
 use headwater_media::ts::{Muxer, PACKET_BYTES};
 use headwater_media::upstream::NoUpstream;
 use headwater_media::{

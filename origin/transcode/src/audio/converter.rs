@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use headwater_live::streams::MadeWriter;
 use headwater_media::codec::CodecError;
-use headwater_media::frame::GroupHeader;
+use headwater_media::GroupHeader;
 use headwater_media::{
     ClockRate, ConfigVersion, DiscontinuitySeq, Frame, Item, MediaDuration, MediaTime, PartPlan,
     TrackConfig,

@@ -2,7 +2,7 @@ use std::f32::consts::TAU;
 
 use bytes::Bytes;
 use headwater_live::ownership::Pulse;
-use headwater_media::frame::GroupHeader;
+use headwater_media::GroupHeader;
 use headwater_media::limits::BusLimits;
 use headwater_media::{
     ClockRate, ConfigVersion, DiscontinuitySeq, Epoch, Frame, GroupSeq, MediaDuration, MediaKind,

@@ -134,7 +134,7 @@ async fn a_slow_child_misses_whole_groups_and_each_is_counted() {
     let missing = holes(&received_video) + holes(&received_audio);
     assert_eq!(counters.of("headwater_relay_groups_skipped_total"), missing);
     let torn_of = |track: &headwater_media::Track| {
-        track.window().iter().filter(|group| group.is_torn()).count()
+        track.window().iter().filter(|group| group.is_incomplete()).count()
     };
     let (torn, torn_audio) = (torn_of(&received_video), torn_of(&received_audio));
     let counted = counters.of("headwater_relay_groups_torn_total");
@@ -142,7 +142,7 @@ async fn a_slow_child_misses_whole_groups_and_each_is_counted() {
     assert!(whole(&received_video) > 1, "{torn} torn of {groups}");
     let (all, want) = (contents(&received_video), contents(&video.track()));
     // Complete groups are exactly what was sent.
-    for group in received_video.window().iter().filter(|g| !g.is_torn() && g.final_len().is_some())
+    for group in received_video.window().iter().filter(|g| !g.is_incomplete() && g.final_len().is_some())
     {
         assert_eq!(group.final_len(), Some(15), "group {}", group.seq());
     }
@@ -158,7 +158,7 @@ fn holes(track: &Track) -> u64 {
 /// Complete groups.
 fn whole(track: &Track) -> usize {
     let window = track.window();
-    window.iter().filter(|group| !group.is_torn() && group.final_len().is_some()).count()
+    window.iter().filter(|group| !group.is_incomplete() && group.final_len().is_some()).count()
 }
 
 /// The time from each frame's creation to its arrival, in milliseconds.

@@ -168,7 +168,7 @@ async fn a_keyframe_request_reaches_the_publisher() {
     origin.add(&here, 1);
     let mut video = TestPublisher::video(&here);
     video.whole_group(1, 3);
-    let mut keyframe_requests = video.track().keyframe_wishes();
+    let mut keyframe_requests = video.track().keyframe_requests();
     let edge = Edge::new(&[origin.hop(origin.address()).await]);
     let pull = edge.pull("a");
     until("the list's arrival", || !pull.broadcast().tracks().is_empty()).await;

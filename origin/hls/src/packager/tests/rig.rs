@@ -304,8 +304,8 @@ impl Rig {
         frames_in_parts(self.writer.as_ref().unwrap().current().unwrap())
     }
 
-    pub(crate) fn tear_group(&mut self) -> Snapshot {
-        self.writer.as_mut().unwrap().tear_group();
+    pub(crate) fn abort_group(&mut self) -> Snapshot {
+        self.writer.as_mut().unwrap().abort_group();
         self.now()
     }
 

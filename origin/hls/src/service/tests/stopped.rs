@@ -281,7 +281,7 @@ async fn a_segment_that_broke_off_with_the_last_broadcast_is_given_whole_by_the_
     let mut torn = server.video();
     torn.group_of_seconds(2);
     torn.group_of_seconds(2);
-    torn.tear_group();
+    torn.abort_group();
     server.broadcast.set_state(BroadcastState::Ended);
     server.settle().await;
     let next = broadcast();

@@ -9,7 +9,7 @@ mod target;
 use std::sync::Arc;
 use std::time::Duration;
 
-use headwater_media::frame::GroupHeader;
+use headwater_media::GroupHeader;
 use headwater_media::{Epoch, Frame, GroupSeq, MediaKind, MediaTime, WallTime};
 
 use self::ending::Ending;
@@ -85,7 +85,7 @@ impl Session {
     fn is_layer(&self, n: usize, slots: &[Slot]) -> bool {
         let picture = |n: usize| {
             let track = self.tracks.get(n).filter(|track| track.kind == MediaKind::Video)?;
-            Some(slots.get(track.slot)?.name.picture())
+            Some(slots.get(track.slot)?.name.source_name())
         };
         let leading = self.leader.and_then(picture);
         leading.is_some() && leading == picture(n)
@@ -133,7 +133,7 @@ impl StreamCore {
         if session.leader == Some(n) {
             return true;
         }
-        let picture = |track: &SessionTrack| Some(self.slots.get(track.slot)?.name.picture());
+        let picture = |track: &SessionTrack| Some(self.slots.get(track.slot)?.name.source_name());
         let track = session.tracks.get(n).filter(|track| track.kind == MediaKind::Video);
         let leading = session.leading_video();
         let (Some(track), Some((leader, leading))) = (track, leading) else {

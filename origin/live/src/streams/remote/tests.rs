@@ -213,7 +213,7 @@ async fn a_publisher_ends_where_a_later_owner_began_that_is_gone_itself() {
     bed.streams.over(&bed.name, Epoch(2), &[cut]);
     assert_eq!(publisher.reason(), Some(EndReason::Fenced));
     let group = broadcast.track(&name).unwrap().newest().unwrap();
-    assert_eq!((group.final_len(), group.is_torn()), (Some(1), false), "as all others have it");
+    assert_eq!((group.final_len(), group.is_incomplete()), (Some(1), false), "as all others have it");
 }
 
 #[tokio::test]
@@ -262,7 +262,7 @@ async fn sound_that_is_made_here_ends_with_what_was_published_and_goes_on_elsewh
 
     let cut = Cut { track: name.clone(), group: GroupSeq(0), frames: 1 };
     assert!(bed.streams.turn_round(&bed.name, Epoch(2), &[cut]));
-    assert_eq!((group.final_len(), group.is_torn()), (Some(1), false));
+    assert_eq!((group.final_len(), group.is_incomplete()), (Some(1), false));
     assert!(writer.is_over(), "the new owner makes it");
     assert!(broadcast.track(&name).unwrap().is(&track) && !track.is_finished(), "heard on");
 }
@@ -283,7 +283,7 @@ async fn what_ended_with_a_publisher_that_left_can_still_turn_out_shorter() {
     assert_eq!(group.final_len(), Some(2), "nobody has said anything else");
     let cut = Cut { track: name, group: GroupSeq(0), frames: 1 };
     assert!(bed.streams.turn_round(&bed.name, Epoch(2), &[cut]));
-    assert_eq!((group.final_len(), group.is_torn()), (Some(1), false));
+    assert_eq!((group.final_len(), group.is_incomplete()), (Some(1), false));
 }
 
 #[tokio::test]
@@ -302,7 +302,7 @@ async fn sound_that_another_node_has_made_is_made_here_when_the_stream_comes() {
     let left = bed.streams.left_to_make();
     let (broadcast, made, left) = left.first().unwrap();
     assert!(broadcast.is(&there) && *left == name);
-    assert!(track.newest().unwrap().is_torn(), "the cluster has not said where it ends");
+    assert!(track.newest().unwrap().is_incomplete(), "the cluster has not said where it ends");
     let writer = made.open(&name).unwrap();
     assert!(bed.streams.left_to_make().is_empty(), "it has its maker");
     assert!(!writer.wants(&header(7)) && writer.wants(&header(8)));

@@ -473,6 +473,6 @@ fn layers_are_named_by_their_picture_and_size() {
     let names: Vec<_> = tracks.iter().map(|track| track.name().as_str()).collect();
     let layers = ["video-360p", "video-720p", "video-2-360p", "video-360p-2"];
     assert_eq!(names, [&["video", "video-2"][..], &layers].concat());
-    let pictures: Vec<_> = tracks.iter().map(|track| track.name().picture()).collect();
+    let pictures: Vec<_> = tracks.iter().map(|track| track.name().source_name()).collect();
     assert_eq!(pictures, ["video", "video-2", "video", "video", "video-2", "video"]);
 }

@@ -34,7 +34,7 @@ fn a_publisher_goes_on_here_with_what_another_node_has_begun() {
     let mut here = Bed::new(true, true);
     here.core = StreamCore::adopt(broadcast, IngestOptions::default(), writers);
     let open = here.groups("video").last().unwrap().clone();
-    assert!(open.is_torn(), "it is not known to be where the cluster ended it");
+    assert!(open.is_incomplete(), "it is not known to be where the cluster ended it");
     here.now = there.now.plus_micros(500_000);
     here.begin(true, true);
     here.run(0, 130, 60);
@@ -62,8 +62,8 @@ fn groups_end_where_the_cluster_says_and_are_torn_where_they_have_less() {
         assert_eq!(open.len(), 10);
         let cut = Cut { track: TrackName::video(), group: open.seq(), frames };
         bed.core.cut(&[cut]);
-        let (len, is_torn) = (open.final_len(), open.is_torn());
-        assert_eq!((len, is_torn), (Some(frames.min(10)), torn), "agreed on {frames}");
+        let (len, is_incomplete) = (open.final_len(), open.is_incomplete());
+        assert_eq!((len, is_incomplete), (Some(frames.min(10)), torn), "agreed on {frames}");
     }
 }
 
