@@ -1,6 +1,4 @@
-//! Times the hot paths beside the floor that each stands on: `cargo bench -p headwater-tests`.
-//!
-//! Not here: the paths (`headwater_tests::paths`, `headwater_sfu::bench`).
+//! Benchmarks of the hot paths and their baselines: `cargo bench -p headwater-tests`.
 #![allow(missing_docs, reason = "divan makes items of its own")]
 #![allow(clippy::expect_used, reason = "a benchmark fails by panicking")]
 #![allow(clippy::disallowed_methods, reason = "an origin for virtual time")]
@@ -18,7 +16,7 @@ fn main() {
     divan::main();
 }
 
-/// The floor of everything that copies: one packet's payload.
+/// Baseline for anything that copies: one packet's payload.
 #[divan::bench]
 fn floor_copy_of_a_payload(bencher: Bencher) {
     let payload = vec![1_u8; PAYLOAD_BYTES];
@@ -28,21 +26,21 @@ fn floor_copy_of_a_payload(bencher: Bencher) {
     });
 }
 
-/// The floor of the packet path: encryption of one packet, with its copy.
+/// Baseline for the packet path: copying and encrypting one packet.
 #[divan::bench]
 fn floor_sealing_of_a_packet(bencher: Bencher) {
     let mut sealing = Sealing::new(PAYLOAD_BYTES);
     bencher.counter(ItemsCount::new(1_usize)).bench_local(|| sealing.packet());
 }
 
-/// A frame to viewers: the items are packets.
+/// Sends a frame to viewers; items are packets.
 #[divan::bench(args = [1, 10, 100])]
 fn packets_of_a_frame_to_viewers(bencher: Bencher, viewers: usize) {
     let mut fanout = Fanout::new(viewers, PACKETS, PAYLOAD_BYTES, Instant::now());
     bencher.counter(ItemsCount::new(viewers * PACKETS)).bench_local(|| fanout.frame());
 }
 
-/// A frame into payloads, once for all viewers.
+/// Packetizes a frame, which happens once for all viewers.
 #[divan::bench]
 fn packetizing_of_a_frame(bencher: Bencher) {
     let mut unit = vec![0x41_u8; FRAME_BYTES];
@@ -53,7 +51,7 @@ fn packetizing_of_a_frame(bencher: Bencher) {
         .bench_local(|| packetize_h264(black_box(&unit), PAYLOAD_BYTES));
 }
 
-/// A frame onto the bus, and off it again by every reader: the items are reads.
+/// Writes a frame to the bus and reads it with every reader; items are reads.
 #[divan::bench(args = [1, 10, 1_000])]
 fn frame_over_the_bus_to_readers(bencher: Bencher, readers: usize) {
     let mut bus = Bus::new(readers).expect("a bus");
@@ -67,7 +65,7 @@ fn part_and_playlist(bencher: Bencher) {
     bencher.bench_local(|| parts.part().expect("a part"));
 }
 
-/// A playlist that is there, asked for.
+/// A non-blocking playlist request.
 #[divan::bench]
 fn playlist_request(bencher: Bencher) {
     let requests = PlaylistRequests::new().expect("a service");

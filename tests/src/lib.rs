@@ -1,6 +1,4 @@
-//! What the end-to-end tests share.
-//!
-//! Not here: the tests themselves (`tests/`), browsers (`e2e/`).
+//! Shared code of the end-to-end tests.
 
 pub mod cluster;
 pub mod conformance;

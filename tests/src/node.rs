@@ -1,7 +1,5 @@
-//! A node as its users run it: the program `headwater serve`, on free loopback ports, with a data
-//! folder of its own.
-//!
-//! Not here: nodes inside the test's process (the tests that look inside).
+//! A node as a child process: `headwater serve` on free loopback ports, with its own data
+//! directory.
 #![allow(clippy::disallowed_methods, reason = "driver: waits")]
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
@@ -14,9 +12,9 @@ use anyhow::{Context as _, bail};
 use crate::conformance::client::Client;
 use crate::program::Program;
 
-/// How long a node may take to be ready.
+/// Maximum time for a node to become ready, or a stream to go live.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// WebRTC takes a port a worker, from its first one up.
+/// WebRTC uses one port per worker, counting up from the configured one.
 const WEBRTC_PORTS: u16 = 8;
 
 /// A running node; dropping it kills it.
@@ -32,11 +30,11 @@ pub struct Node {
 }
 
 impl Node {
-    /// Starts a node with these settings (`("HEADWATER_HLS__PART_TARGET", "100ms")`, say) and waits
-    /// until it is ready.
+    /// Starts a node with settings such as `("HLS__PART_TARGET", "100ms")` and waits until it is
+    /// ready.
     ///
     /// # Errors
-    /// It cannot be started or ends at once.
+    /// It cannot be started or exits immediately.
     pub async fn start(settings: &[(&str, &str)]) -> anyhow::Result<Self> {
         let at = |port| SocketAddr::from(([127, 0, 0, 1], port));
         let (http, rtmp, srt) = (at(free(1)?), at(free(1)?), at(free(1)?));
@@ -54,7 +52,7 @@ impl Node {
         arguments.push(binary()?.to_string_lossy().into_owned());
         arguments.extend(["serve".to_owned(), "--data".to_owned()]);
         arguments.push(data.to_string_lossy().into_owned());
-        // `env` becomes the node: the process id is the node's own.
+        // `env` execs the node, so the process id is the node's.
         let program = Program::start_loud("env", arguments)?;
         let mut node = Self { program, http, rtmp, srt, data };
         tokio::time::timeout(PATIENCE, node.ready()).await.context("never ready")??;
@@ -72,13 +70,13 @@ impl Node {
         Ok(())
     }
 
-    /// A client of its HTTP interface.
+    /// A client for its HTTP interface.
     #[must_use]
     pub fn client(&self) -> Client {
         Client::new(format!("http://{}", self.http))
     }
 
-    /// Where ffmpeg publishes a stream by SRT.
+    /// URL at which ffmpeg publishes a stream over SRT.
     #[must_use]
     pub fn srt_url(&self, stream: &str) -> String {
         format!("srt://{}?mode=caller&pkt_size=1316&streamid=publish:{stream}", self.srt)
@@ -90,7 +88,7 @@ impl Node {
         self.program.pid()
     }
 
-    /// Whether it still runs.
+    /// Whether it is still running.
     pub fn runs(&mut self) -> bool {
         self.program.runs()
     }
@@ -114,12 +112,12 @@ impl Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        // It may never have been made.
+        // It may not exist.
         let _ = std::fs::remove_dir_all(&self.data);
     }
 }
 
-/// The node's program: what `E2E_HEADWATER` names, else the one built beside this test.
+/// Path of the node's binary: `E2E_HEADWATER`, or the one built with this test.
 ///
 /// # Errors
 /// It is not built.
@@ -136,8 +134,8 @@ pub fn binary() -> anyhow::Result<PathBuf> {
     Ok(binary)
 }
 
-/// The first of `count` neighbouring ports that are free for TCP and UDP. Tests run in processes of
-/// their own side by side, so each has a block of its own.
+/// The first of `count` consecutive loopback ports that are free for TCP and UDP. Tests run in
+/// parallel processes, so each process allocates from its own block.
 ///
 /// # Errors
 /// None is free.
@@ -145,7 +143,7 @@ pub fn free(count: u16) -> anyhow::Result<u16> {
     free_at(Ipv4Addr::LOCALHOST, count)
 }
 
-/// The same at another loopback address.
+/// Like [`free`], on another loopback address.
 ///
 /// # Errors
 /// None is free.
@@ -170,8 +168,8 @@ pub fn free_at(ip: Ipv4Addr, count: u16) -> anyhow::Result<u16> {
     }
 }
 
-/// Ports of a block. Nodes that will start later, or were killed, hold none: so its last one is held, for as
-/// long as this process lives.
+/// Ports per block. Nodes that are not running bind no ports, so the process reserves its block by
+/// keeping the last port bound.
 const BLOCK_PORTS: u16 = 500;
 
 fn block() -> Option<(TcpListener, u16)> {

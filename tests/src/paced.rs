@@ -1,7 +1,5 @@
-//! A publisher inside the process that sends made-up frames at their pace, at any frame rate, with
-//! sound beside them. What it costs is nothing, so that tests measure the node and not an encoder.
-//!
-//! Not here: pictures that can be decoded (the encoders of the other tests).
+//! An in-process publisher of synthetic, undecodable video and audio frames in real time. It uses
+//! almost no CPU, so tests measure the node and not an encoder.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::net::{Ipv4Addr, SocketAddr};
@@ -24,20 +22,20 @@ use tokio::time::Instant;
 pub struct Program {
     /// The stream's name.
     pub stream: String,
-    /// Length of a video frame in ticks of 90 kHz, as a ratio; none for sound alone.
+    /// Video frame duration in 90 kHz ticks, as a fraction; `None` for audio only.
     pub frame: Option<(u32, u32)>,
-    /// Frames from one keyframe to the next.
+    /// Keyframe interval in frames.
     pub keyframe_every: u64,
 }
 
-/// Bytes of a video frame; keyframes have five times as many.
+/// Size of a video frame; keyframes are five times as large.
 const VIDEO_BYTES: usize = 2_000;
-/// Bytes of 20 ms of sound.
+/// Size of a 20 ms audio packet.
 const AUDIO_BYTES: usize = 160;
-/// Ticks of 48 kHz in a packet of sound.
+/// Duration of an audio packet in 48 kHz ticks.
 const AUDIO_TICKS: i64 = 960;
 
-/// The first byte of an Opus packet of one frame of 20 ms, stereo (RFC 6716, 3.1).
+/// TOC byte of an Opus packet with one 20 ms stereo frame (RFC 6716 §3.1).
 const OPUS_20_MS: u8 = 0xfc;
 
 /// Where to publish.

@@ -1,6 +1,4 @@
-//! Workloads of the hot paths without sockets: what benchmarks time and the guard counts.
-//!
-//! Not here: measuring (`benches/paths.rs`, `tests/run instructions`), whole servers (`loadtest`).
+//! Socket-free workloads of the hot paths, for benchmarks and instruction counts.
 #![allow(clippy::disallowed_methods, reason = "an origin for virtual time")]
 
 use std::net::{IpAddr, Ipv4Addr};
@@ -24,16 +22,16 @@ use headwater_media::{
 };
 use http::Request;
 
-/// Bytes of a frame: 2.5 Mb/s at 30 frames a second.
+/// Frame size for 2.5 Mb/s at 30 fps.
 pub const FRAME_BYTES: usize = 10_416;
-/// RTP payload bytes of a packet, as the node's default.
+/// The node's default RTP payload size.
 pub const PAYLOAD_BYTES: usize = 1_160;
 const FRAME_TICKS: i64 = 3_000;
 const FRAMES_A_GROUP: u64 = 60;
-/// Frames of a part of 200 ms.
+/// Frames per 200 ms part.
 pub const FRAMES_A_PART: usize = 6;
 
-/// A video track that frames are appended to, 30 a second in groups of two seconds.
+/// A synthetic video track: 30 fps, two-second groups.
 pub struct Source {
     broadcast: Broadcast,
     writer: TrackWriter,
@@ -42,10 +40,10 @@ pub struct Source {
 }
 
 impl Source {
-    /// A track of a broadcast named `bench`.
+    /// Creates the track in a broadcast named `bench`.
     ///
     /// # Errors
-    /// Never, but for a limit of the bus that a test has set.
+    /// A bus limit is exceeded, which does not happen with the defaults.
     pub fn new() -> anyhow::Result<Self> {
         let name = StreamName::parse("bench")?;
         let broadcast = Broadcast::new(name, BusLimits::default());
@@ -55,16 +53,16 @@ impl Source {
         Ok(Self { broadcast, writer, payload: Bytes::from(vec![7; FRAME_BYTES]), frames: 0 })
     }
 
-    /// A reader of the track from its next group on.
+    /// A reader that starts at the newest group.
     #[must_use]
     pub fn reader(&self) -> Cursor {
         self.writer.track().read(Start::Newest)
     }
 
-    /// Appends a frame, and begins a group where one is due.
+    /// Appends a frame, starting a new group when one is due.
     ///
     /// # Errors
-    /// Never, but for a limit of the bus that a test has set.
+    /// As [`Self::new`].
     pub fn frame(&mut self) -> anyhow::Result<()> {
         let at = i64::try_from(self.frames)? * FRAME_TICKS;
         let dts = MediaTime::new(at, ClockRate::VIDEO);
@@ -110,14 +108,14 @@ impl Source {
     }
 }
 
-/// The bus with some readers.
+/// A track on the frame bus and its readers.
 pub struct Bus {
     source: Source,
     readers: Vec<Cursor>,
 }
 
 impl Bus {
-    /// A bus with so many readers.
+    /// Creates a track with `readers` readers.
     ///
     /// # Errors
     /// As [`Source::new`].
@@ -127,7 +125,7 @@ impl Bus {
         Ok(Self { source, readers })
     }
 
-    /// Appends a frame and lets everybody read; gives how many items were read.
+    /// Appends a frame and drains every reader; returns the number of items read.
     ///
     /// # Errors
     /// As [`Source::frame`].
@@ -138,7 +136,7 @@ impl Bus {
     }
 }
 
-/// The packager's core: frames in, a version of the playlist out.
+/// The packager's core: turns frames into parts and playlists.
 pub struct Parts {
     source: Source,
     reader: Cursor,
@@ -161,7 +159,7 @@ impl Parts {
         Ok(parts)
     }
 
-    /// Makes one more part, and renders the playlist that lists it.
+    /// Produces one part and renders the playlist that lists it.
     ///
     /// # Errors
     /// As [`Source::frame`].
@@ -176,7 +174,7 @@ impl Parts {
     }
 }
 
-/// Playlist requests to the service behind the HTTP server.
+/// Playlist requests sent directly to the HLS service, without the HTTP server.
 pub struct PlaylistRequests {
     runtime: tokio::runtime::Runtime,
     service: HlsService,
@@ -213,7 +211,7 @@ impl PlaylistRequests {
         Ok(requests)
     }
 
-    /// Answers one; gives its status.
+    /// Serves one request; returns its status.
     #[must_use]
     pub fn one(&self) -> u16 {
         let peer = IpAddr::V4(Ipv4Addr::LOCALHOST);

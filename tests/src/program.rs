@@ -1,6 +1,4 @@
-//! Programs as child processes that end with the test: encoders, decoders.
-//!
-//! Not here: what they are told and what is expected of them.
+//! Child processes, such as encoders and decoders, that are killed when the test ends.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -10,10 +8,11 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use tokio::process::{Child, Command};
 
-/// The static ffmpeg of `tests/run`, newer than Debian's: Enhanced RTMP, WHIP, RTP of VP9 and AV1.
+/// Path of the static ffmpeg that `tests/run` installs. Unlike Debian's, it supports Enhanced RTMP,
+/// WHIP, and VP9 and AV1 over RTP.
 ///
 /// # Errors
-/// `tests/run` has not put it there.
+/// It is not installed.
 pub fn new_ffmpeg() -> anyhow::Result<String> {
     if let Ok(named) = std::env::var("E2E_FFMPEG") {
         return Ok(named);
@@ -34,19 +33,19 @@ pub struct Program {
     child: Child,
 }
 
-/// What a program said, and how it ended.
+/// Exit status and output of a finished process.
 #[derive(Debug)]
 pub struct Said {
-    /// How it ended.
+    /// Exit status.
     pub status: ExitStatus,
-    /// Its standard output.
+    /// Standard output.
     pub out: String,
-    /// Its standard error.
+    /// Standard error.
     pub err: String,
 }
 
 impl Program {
-    /// Starts a program without input; what it says is kept for [`Self::finish`].
+    /// Starts a program without input, capturing its output for [`Self::finish`].
     ///
     /// # Errors
     /// It cannot be started.
@@ -57,7 +56,7 @@ impl Program {
         Self::start_with(name, arguments, Stdio::piped())
     }
 
-    /// Starts a program whose standard error is the test's own.
+    /// Starts a program that inherits the test's standard error.
     ///
     /// # Errors
     /// It cannot be started.
@@ -102,31 +101,31 @@ impl Program {
         self.child.id()
     }
 
-    /// Whether it still runs.
+    /// Whether it is still running.
     pub fn runs(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(None))
     }
 
-    /// Waits until it has ended, and says how.
+    /// Waits for it to exit.
     ///
     /// # Errors
-    /// It cannot be waited for.
+    /// Waiting fails.
     pub async fn ended(&mut self) -> anyhow::Result<ExitStatus> {
         Ok(self.child.wait().await?)
     }
 
-    /// Ends it with SIGKILL and waits until it is gone.
+    /// Sends SIGKILL and waits for it to exit.
     ///
     /// # Errors
-    /// It had ended already and cannot be waited for.
+    /// The signal cannot be sent, or waiting fails.
     pub async fn kill(mut self) -> anyhow::Result<()> {
         Ok(self.child.kill().await?)
     }
 
-    /// Waits for its end.
+    /// Waits for it to exit and collects its output.
     ///
     /// # Errors
-    /// It does not end in time.
+    /// It does not exit in time.
     pub async fn finish(self, patience: Duration) -> anyhow::Result<Said> {
         let ended = tokio::time::timeout(patience, self.child.wait_with_output()).await;
         let Ok(output) = ended else { bail!("{} does not end", self.name) };

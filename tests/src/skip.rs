@@ -1,11 +1,9 @@
-//! Tests that need what not every machine allows, such as root's rights.
-//!
-//! Not here: what they need it for.
+//! Skipping of tests that need privileges, such as root.
 
-/// Says that a test does nothing here, and why.
+/// Reports that a test is skipped, and why.
 ///
 /// # Panics
-/// Unless `TESTS_MAY_SKIP=1` is set: a test that did nothing would pass for one that found nothing.
+/// Unless `TESTS_MAY_SKIP=1` is set, so that a skipped test is not mistaken for a passed one.
 pub fn or_fail(why: &str) {
     let may = std::env::var("TESTS_MAY_SKIP").is_ok_and(|value| value == "1");
     assert!(may, "{why}; TESTS_MAY_SKIP=1 goes on without this test");

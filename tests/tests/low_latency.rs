@@ -1,8 +1,5 @@
-//! The conformance reader follows a running node at every frame rate and for sound alone, all at
-//! once: fed by made-up frames, and by encoders over SRT.
-//!
-//! `CONFORMANCE_SECONDS` makes it follow for longer than the usual ten seconds.
-//! Not here: the rules (`headwater_tests::conformance`).
+//! LL-HLS conformance at every frame rate and for audio only, with synthetic frames and with
+//! encoders over SRT. `CONFORMANCE_SECONDS` sets the duration (default 10).
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -25,19 +22,18 @@ use tokio::process::{Child, Command};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// A blocking answer is complete so soon after its part's birth, for 99 of 100 in a long run, which is
-/// for a machine that does nothing else.
+/// Limit for the p99 latency of blocking reloads in a long run, which needs an idle machine.
 const ANSWERED_WITHIN: Duration = Duration::from_millis(5);
-/// In a short run beside other work half of them are done in a quarter of a part: a server that answers
-/// with the next part is a whole one late, each time.
+/// Limit for the median latency in a short run on a busy machine: a quarter of a part. A server
+/// that responds only with the next part is a full part late every time.
 const ANSWERED_BEFORE_THE_NEXT: Duration = Duration::from_millis(50);
-/// What counts as a long run.
+/// Minimum duration of a long run.
 const LONG_RUN: Duration = Duration::from_secs(60);
-/// For how long publishers that return are away: longer than a segment.
+/// How long reconnecting publishers stay disconnected: longer than a segment.
 const AWAY: Duration = Duration::from_secs(4);
-/// For how long they have published before.
+/// How long they publish before disconnecting.
 const BEFORE_AWAY: Duration = Duration::from_secs(8);
-/// How long a stream may take to begin.
+/// Maximum time for a stream to start.
 const BEGINNING: Duration = Duration::from_secs(15);
 
 fn follow_for() -> Duration {
@@ -57,7 +53,7 @@ async fn node(name: &str) -> anyhow::Result<Node> {
     Node::bind(Config::from_raw(raw).map_err(|errors| anyhow::anyhow!("{errors:?}"))?).await
 }
 
-/// Waits for a track of a stream and its first group.
+/// Waits for a stream's track and starts recording its part completion times.
 async fn births(app: &App, stream: &str, rendition: &str) -> Births {
     let name = StreamName::parse(stream).unwrap();
     let broadcast = app.streams.wait(&name, BEGINNING).await.expect("the stream begins");
@@ -74,10 +70,10 @@ async fn births(app: &App, stream: &str, rendition: &str) -> Births {
     Births::watch(&tokio::time::timeout(BEGINNING, track).await.expect("the track begins"))
 }
 
-/// Hints of a stream that may name another part than the next one.
+/// Hints per stream that may fail to name the next part.
 const HINTS_MISSED_MAX: usize = 3;
 
-/// What is wrong with a stream whose publisher returned `returns` times.
+/// The violations of a stream whose publisher reconnected `returns` times.
 fn judge(target: &Target, outcome: &Outcome, returns: usize) -> Vec<String> {
     let (name, rendition) = (&target.stream, &target.rendition);
     let p99 = outcome.answered_after_percentile(99);
@@ -94,13 +90,13 @@ fn judge(target: &Target, outcome: &Outcome, returns: usize) -> Vec<String> {
         outcome.answered_after.len(),
     );
     let mut wrong = outcome.complaints.clone();
-    // How many frames a group has is known from the second on: until then a hint may name a part too many.
-    // The next one does not come either when the publisher leaves.
+    // The group length is unknown until the second group, so a hint may name a part too many. Hints
+    // also miss when the publisher disconnects.
     if outcome.hints_missed.0 > HINTS_MISSED_MAX * (1 + returns) {
         wrong.push(format!("{:?} hints did not come true", outcome.hints_missed));
     }
     let enough = usize::try_from(follow_for().as_secs()).unwrap() * 3;
-    // On a busy machine half of the parts are there before they are asked for.
+    // On a busy machine, half of the parts are complete before they are requested.
     if outcome.answered_after.len() < enough / 2 || outcome.parts < enough {
         wrong.push("too few parts came to judge".into());
     }
@@ -110,7 +106,7 @@ fn judge(target: &Target, outcome: &Outcome, returns: usize) -> Vec<String> {
     wrong.iter().map(|what| format!("{name}/{rendition}: {what}")).collect()
 }
 
-/// A node, and readers of its streams.
+/// A node and the conformance checkers of its streams.
 struct Scene {
     app: Arc<App>,
     client: Client,
@@ -135,7 +131,7 @@ impl Scene {
         self.read_returning(name, rendition, None);
     }
 
-    /// Reads a stream whose publisher leaves and returns, which makes so many discontinuities.
+    /// Follows a stream. With `discontinuities`, its publisher reconnects and must cause that many.
     fn read_returning(
         &mut self,
         name: &'static str,
@@ -163,7 +159,7 @@ impl Scene {
         });
     }
 
-    /// What the readers found wrong, once all are done; stops the node.
+    /// Waits for all checkers, stops the node and returns the violations.
     async fn end(mut self) -> Vec<String> {
         let (mut wrong, mut all) = (Vec::new(), Outcome::default());
         while let Some(read) = self.readers.join_next().await {
@@ -171,7 +167,7 @@ impl Scene {
             wrong.extend(found);
             all.answered_after.extend(answered_after);
         }
-        // Over all streams, since one of them has too few answers in ten seconds for a percentile.
+        // Pool all streams: one alone has too few samples in ten seconds for a percentile.
         let long = follow_for() >= LONG_RUN;
         let (percent, within) =
             if long { (99, ANSWERED_WITHIN) } else { (50, ANSWERED_BEFORE_THE_NEXT) };
@@ -216,7 +212,7 @@ async fn every_rule_of_the_low_latency_profile_holds_at_every_frame_rate_and_for
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
 }
 
-/// An encoder that publishes `stream` by SRT until it is dropped; `rate` of none is audio alone.
+/// An encoder that publishes `stream` over SRT until dropped; audio only if `rate` is `None`.
 fn encoder(srt: std::net::SocketAddr, stream: &str, rate: Option<&str>, keyframes: u32) -> Child {
     encoder_of("160x90", srt, stream, rate, keyframes)
 }

@@ -1,7 +1,5 @@
-//! ffprobe reads every init section with each part alone, and ffmpeg decodes whole segments without
-//! a complaint: for every codec that HLS carries, published by a real encoder.
-//!
-//! Not here: what playlists say of them (`low_latency`).
+//! For every codec that HLS carries, ffprobe reads each part with only its init section, and ffmpeg
+//! decodes a complete segment without errors.
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
 use std::time::Duration;
@@ -12,10 +10,10 @@ use headwater_tests::node::Node;
 use headwater_tests::program::{Program, Said, new_ffmpeg};
 
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Parts read of each rendition.
+/// Parts checked per rendition.
 const PARTS: usize = 8;
 
-/// Publishes the test picture and a tone in these codecs.
+/// Publishes a test pattern and a tone with these codecs.
 fn publish(codecs: &str, format: &str, url: &str) -> Program {
     let input = "-hide_banner -nostdin -loglevel error -re -f lavfi -i \
         testsrc2=size=320x180:rate=30 -re -f lavfi -i sine=frequency=440:sample_rate=48000 \
@@ -33,14 +31,14 @@ async fn run(name: &str, arguments: &str, file: &std::path::Path) -> Said {
     program.finish(PATIENCE).await.expect("it ends")
 }
 
-/// The bytes of a file of the rendition.
+/// Fetches a resource of the rendition.
 async fn get(client: &Client, folder: &str, name: &str) -> Vec<u8> {
     let answer = client.get(&format!("{folder}/{name}")).await.expect("an answer");
     assert_eq!(answer.status, 200, "{name}");
     answer.body.to_vec()
 }
 
-/// A playlist with a whole segment and enough parts.
+/// Waits for a playlist with a complete segment and enough parts.
 async fn playlist(client: &Client, folder: &str) -> Playlist {
     let mut query = String::new();
     loop {
@@ -87,7 +85,7 @@ async fn check(node: &Node, stream: &str, rendition: &str, codec: &str) {
         -enc_time_base:v demux -f null -";
     let said = run(&new_ffmpeg().expect("a new ffmpeg"), decode, &file).await;
     assert!(said.status.success() && said.err.is_empty(), "{}: {}", whole.uri, said.err);
-    // It lies in the system's folder for temporary files.
+    // A leftover temporary file is harmless.
     let _ = std::fs::remove_file(&file);
 }
 
@@ -99,7 +97,7 @@ async fn ffprobe_reads_every_part_of_h264_with_b_frames_and_aac_by_srt() {
     node.live("parts").await.expect("live");
     check(&node, "parts", "video", "h264").await;
     check(&node, "parts", "audio", "aac").await;
-    // Made on demand from the AAC.
+    // Transcoded on demand from AAC.
     check(&node, "parts", "audio-opus", "opus").await;
 }
 
@@ -121,7 +119,7 @@ async fn ffprobe_reads_every_part_of_av1_and_opus_by_enhanced_rtmp() {
     node.live("live/parts").await.expect("live");
     check(&node, "live/parts", "video", "av1").await;
     check(&node, "live/parts", "audio", "opus").await;
-    // Made on demand from the Opus.
+    // Transcoded on demand from Opus.
     check(&node, "live/parts", "audio-aac", "aac").await;
 }
 

@@ -1,6 +1,4 @@
-//! Real encoders publish by RTMP and Enhanced RTMP; what they sent is read off the bus.
-//!
-//! Not here: players (the end-to-end tests), hostile clients (beside the code).
+//! Real encoders publish over RTMP and Enhanced RTMP; the tests check the frames on the bus.
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
 use std::net::SocketAddr;
@@ -61,7 +59,7 @@ impl Drop for Publisher {
 }
 
 impl Node {
-    /// Publishes `seconds` of a test picture at 30 frames a second, and a tone.
+    /// Publishes a test pattern at 30 fps and a tone.
     fn publish(&self, ffmpeg: &str, codecs: &[&str], path: &str) -> Publisher {
         let url = format!("rtmp://{}/{path}", self.address);
         let child = Command::new(ffmpeg)
@@ -116,21 +114,21 @@ fn check_video(frames: &[Frame]) {
     }
     let mut shown: Vec<_> = frames.iter().map(|frame| frame.pts.micros()).collect();
     shown.sort_unstable();
-    // The last frames' neighbours in order of presentation may not have come yet.
+    // With B-frames, the last frames' neighbours in presentation order may not have arrived yet.
     for pair in shown[..shown.len() - 4].windows(2) {
         let step = pair[1] - pair[0];
         assert!((32_000..=35_000).contains(&step), "a picture stands {step} µs");
     }
 }
 
-/// Microseconds of a packet of AAC and of Opus.
+/// Packet durations in microseconds.
 const AAC_PACKET: i64 = 21_333;
 const OPUS_PACKET: i64 = 20_000;
 
 fn check_audio(frames: &[Frame], packet: i64) {
     for pair in frames.windows(2) {
         assert_eq!(pair[0].dts.plus(pair[0].duration), pair[1].dts, "no gap in the sound");
-        // Another is longer where one is missing.
+        // A missing packet would lengthen the previous one.
         assert_eq!(pair[0].duration.micros(), packet, "all of the sound is there");
         assert!(!pair[0].payload.is_empty());
     }

@@ -1,6 +1,4 @@
-//! A second publisher takes a live stream over by another protocol, where the policy says so.
-//!
-//! Not here: the policy's cases (beside the directory of streams), viewers of it (`soak`).
+//! With the `replace` policy, a publisher takes over a live stream from one on another protocol.
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
 use std::time::Duration;

@@ -1,18 +1,18 @@
-//! Rules about the sources that no lint knows: module headers, links in the docs, and nothing in them that is true
-//! on one machine only.
+//! Source checks that no lint covers: module headers, links in the docs, machine-specific paths,
+//! metric help texts.
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// A file shorter than this holds nothing that a header could explain.
+/// Shorter files need no header.
 const HEADER_WANTED_FROM_LINES: usize = 5;
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the package lies inside the workspace")
 }
 
-/// Every file of the work tree with one of these endings, apart from what is built or fetched.
+/// All files in the work tree with one of these suffixes, except build output and downloads.
 fn files(endings: &[&str]) -> Vec<PathBuf> {
     let mut found = Vec::new();
     let mut folders = vec![root().to_owned()];
@@ -48,7 +48,7 @@ fn every_module_says_what_it_is_for() {
     let mut complaints = Vec::new();
     for path in files(&[".rs"]) {
         let text = fs::read_to_string(&path).expect("UTF-8 source");
-        // A file of unit tests belongs to the module beside it, whose header speaks for both.
+        // Unit tests are covered by their parent module's header.
         let of_tests = path.file_name().is_some_and(|name| name == "tests.rs");
         if of_tests || text.lines().count() < HEADER_WANTED_FROM_LINES {
             continue;
@@ -60,7 +60,7 @@ fn every_module_says_what_it_is_for() {
     none(&complaints);
 }
 
-/// The targets of the inline links of a Markdown text, code blocks left out.
+/// The targets of a Markdown text's inline links, outside code blocks.
 fn links(text: &str) -> Vec<&str> {
     let mut found = Vec::new();
     let mut in_code = false;
@@ -108,7 +108,7 @@ fn every_relative_link_of_the_docs_leads_somewhere() {
 
 #[test]
 fn nothing_names_a_folder_of_one_machine() {
-    // Put together here, so that this file does not name what it forbids.
+    // Assembled at run time, so that this file passes its own check.
     let forbidden = ["/wor", "/hom", "/Use"].map(|start| match start {
         "/wor" => format!("{start}k/"),
         "/hom" => format!("{start}e/"),
@@ -120,7 +120,7 @@ fn nothing_names_a_folder_of_one_machine() {
     {
         let text = fs::read_to_string(&path).expect("UTF-8 text");
         for (number, line) in text.lines().enumerate() {
-            // A path of a URL, a route or a pattern is no folder of a machine.
+            // Ignore matches inside a URL, route or pattern.
             let named = forbidden.iter().any(|folder| {
                 line.match_indices(folder.as_str()).any(|(at, _)| {
                     line[..at].chars().next_back().is_none_or(|c| " \"'`=:(".contains(c))

@@ -1,6 +1,4 @@
-//! The network that tests of several regions run in delays, loses and cuts as it is told.
-//!
-//! Not here: what is tested in it (`regions`).
+//! The emulated network delays, loses and cuts as configured.
 #![cfg(target_os = "linux")]
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 #![allow(clippy::expect_used, reason = "a test: what is not there fails it")]
@@ -12,8 +10,8 @@ use headwater_tests::skip;
 use headwater_tests::wan::link::Fault;
 use headwater_tests::wan::{Link, Network, Place};
 
-/// Sends datagrams and waits for the return of each for as long as it is told; says how many came, and the
-/// median's milliseconds.
+/// Sends datagrams and waits for each echo up to a timeout. Prints the number of echoes and the
+/// median round-trip time in milliseconds.
 const ASK: &str = "
 import socket, sys, time, statistics
 s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM); s.settimeout(float(sys.argv[3]))
@@ -36,7 +34,7 @@ fn on(host: &str, program: &str) -> Command {
     command
 }
 
-/// Where nothing is lost, a machine that stands still for a moment shall not make it look so.
+/// Echo timeout on lossless links: long, so that a stalled machine does not look like packet loss.
 const ALL_COME_S: f32 = 5.0;
 const SOME_ARE_LOST_S: f32 = 0.2;
 

@@ -1,7 +1,5 @@
-//! An independent WebRTC implementation publishes by WHIP what a real encoder makes, and plays by
-//! WHEP into a real decoder.
-//!
-//! Not here: browsers (`e2e`).
+//! An independent WebRTC implementation publishes a real encoder's output over WHIP, and plays it
+//! over WHEP into a real decoder.
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
 use std::sync::atomic::Ordering::Relaxed;
@@ -17,7 +15,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// Two seconds of video.
 const FRAMES: u32 = 60;
 
-/// Sends the test picture and a tone as plain RTP.
+/// Sends a test pattern and a tone as plain RTP.
 fn encode(codec: Codec, client: &WhipClient) -> Program {
     let encoder: &[&str] = match codec {
         Codec::H264 => &["libx264", "-preset", "ultrafast", "-profile:v", "baseline", "-bf", "0"],
@@ -41,8 +39,8 @@ fn encode(codec: Codec, client: &WhipClient) -> Program {
     Program::start(&new_ffmpeg().expect("a new ffmpeg"), arguments).expect("ffmpeg starts")
 }
 
-/// Decodes so much RTP from these ports, and says how loud it was. It may have to wait for the second
-/// keyframe: the client throws away what comes while it completes its DTLS handshake.
+/// Decodes two seconds of RTP from these ports and prints the audio volume. It may have to wait for
+/// the second keyframe: the client discards packets while it completes its DTLS handshake.
 async fn decode(codec: Codec, ports: (u16, u16)) -> Program {
     let description = format!(
         "v=0\r\no=- 0 0 IN IP4 127.0.0.1\r\ns=-\r\nt=0 0\r\n{}{}",
@@ -61,7 +59,7 @@ async fn decode(codec: Codec, ports: (u16, u16)) -> Program {
     arguments.extend("-map 0:a -t 2 -af volumedetect -f null -".split_whitespace());
     let program =
         Program::start(&new_ffmpeg().expect("a new ffmpeg"), arguments).expect("ffmpeg starts");
-    // It listens before anything is sent to it.
+    // Wait until it listens before sending to it.
     let listens = async {
         let port = format!(":{:04X} ", ports.1);
         while !std::fs::read_to_string("/proc/net/udp").is_ok_and(|all| all.contains(&port)) {
@@ -95,7 +93,7 @@ async fn there_and_back(codec: Codec) {
     let loudness: f32 = loudness.and_then(|text| text.parse().ok()).expect("audio was decoded");
     assert!(loudness > -40.0, "the tone is at {loudness} dB");
 
-    // VP8 has no place in HLS.
+    // HLS does not support VP8.
     if codec != Codec::Vp8 {
         follow_hls(&client).await;
     }

@@ -1,6 +1,4 @@
-//! The program: results, messages and exit codes.
-//!
-//! Not here: what a running node answers (`http`, `webrtc`).
+//! The command line: output, messages and exit codes.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Output, Stdio};
@@ -14,7 +12,7 @@ pub(crate) fn headwater(arguments: &[&str]) -> Command {
     command
 }
 
-/// Code, standard output, standard error.
+/// Exit code, standard output and standard error.
 pub(crate) fn told(output: Output) -> (Option<i32>, String, String) {
     let text = |bytes| String::from_utf8(bytes).unwrap();
     (output.status.code(), text(output.stdout), text(output.stderr))
@@ -102,7 +100,7 @@ fn environment_variables_are_checked_like_the_file() {
     assert!(err.contains("HEADWATER_HTTP__LISTEN: http.listen: \"nonsense\""), "{err}");
 }
 
-/// A node of its own process on free ports, with the demo's stream.
+/// Command for a demo node on free ports.
 fn demo(name: &str) -> Command {
     let data = folder(name);
     let mut command = headwater(&["demo", "--data", data.to_str().unwrap()]);
@@ -126,7 +124,7 @@ fn a_reader_of_the_log_that_goes_away_does_not_take_the_node_with_it() {
     drop(child.stderr.take().unwrap());
     let mut page = String::new();
     BufReader::new(child.stdout.take().unwrap()).read_line(&mut page).unwrap();
-    // It has logged all of its start by now, and logs its end.
+    // Startup logging is done by now; shutdown logs more.
     assert!(page.contains("/play/demo"), "{page}");
     assert_eq!(terminate(&mut child), Some(0));
 }

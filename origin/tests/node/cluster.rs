@@ -1,6 +1,5 @@
-//! Nodes as a cluster: joining, status, draining, removal, recovery; by API and by commands.
-//!
-//! Not here: media between nodes, deaths (the project's end-to-end tests).
+//! Cluster administration through the API and the command line: joining, status, draining, removal,
+//! recovery.
 
 use std::net::UdpSocket;
 use std::time::{Duration, Instant};
@@ -27,7 +26,7 @@ async fn token(node: &Running) -> String {
     made.json()["token"].as_str().unwrap().to_owned()
 }
 
-/// A node that joins the cluster of `first`.
+/// Starts a node that joins the cluster of `first`.
 async fn join(first: &Running, folder: &str, name: &str) -> Running {
     join_with(first, folder, name, |_| {}).await
 }
@@ -112,7 +111,7 @@ async fn nodes_join_by_tokens_drain_and_are_removed() {
         until("it is ready", node, "/readyz", |status, _| status == 200).await;
     }
 
-    // Drained: no new work, whoever is asked for it, by name or by number.
+    // Any node accepts the request to drain another.
     let drain = |path: &'static str| second.send(request("PUT", path, &[], ""));
     assert_eq!(drain("/api/v1/cluster/nodes/a/drain").await.status, 204);
     until("it drains", &first, "/readyz", |status, json| {
@@ -125,12 +124,12 @@ async fn nodes_join_by_tokens_drain_and_are_removed() {
     })
     .await;
 
-    // Taken back.
+    // Undo the drain.
     let back = second.send(request("DELETE", "/api/v1/cluster/nodes/a/drain", &[], "")).await;
     assert_eq!(back.status, 204);
     until("it drains no more", &first, "/readyz", |status, _| status == 200).await;
 
-    // Removed: it knows, and says what to do.
+    // A removed node reports that it was removed.
     let removed = second.send(request("DELETE", "/api/v1/cluster/nodes/c", &[], "")).await;
     assert_eq!(removed.status, 204);
     until("it knows that it was removed", &third, "/readyz", |status, json| {
@@ -180,7 +179,7 @@ async fn requests_that_the_cluster_refuses_are_told_why() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_default_port_may_be_taken_while_a_node_is_alone_and_only_then() {
-    // Its default port, on an address of this test's own.
+    // The default port, on an address that only this test uses.
     let taken = UdpSocket::bind("127.0.0.77:4443").unwrap();
     let alone = |raw: &mut RawConfig| {
         raw.general.bind = read("127.0.0.77");
@@ -198,11 +197,11 @@ async fn the_default_port_may_be_taken_while_a_node_is_alone_and_only_then() {
             format!("{error:#}")
         }
     };
-    // The address was given.
+    // An explicitly configured address must be available.
     let given = |raw: &mut RawConfig| raw.cluster.listen = read("127.0.0.77:4443");
     let error = refused(&given, "port-given").await;
     assert!(error.contains("cannot listen on 127.0.0.77:4443 ([cluster] listen)"), "{error}");
-    // It was given and another node has joined: the default is no excuse any more.
+    // Once another node has joined, the default port must be available too.
     drop(taken);
     let first = Running::start("port-a", alone).await;
     let second = join(&first, "port-b", "b").await;
@@ -298,7 +297,7 @@ async fn a_token_is_good_for_one_node_and_not_needed_by_one_that_has_joined() {
     let _ = std::fs::remove_dir_all(folder("token-c"));
     let error = headwater::node::Node::bind(config("token-c", joins)).await.err().unwrap();
     assert!(format!("{error:#}").contains("the join token was used"), "{error:#}");
-    // Its command line may stay as it is; the token in it does not matter any more.
+    // The join options may stay in place; the token is no longer needed.
     let second = Running::again("token-b", |raw| raw.cluster.join = read(&to)).await;
     assert_eq!(second.app.cluster.node(), number);
     second.stop().await.unwrap();
@@ -349,7 +348,7 @@ async fn a_survivor_is_made_a_cluster_of_its_own_by_force_alone() {
     let began = Instant::now();
     let (code, out, err) = loop {
         match recover(&["--force"]) {
-            // The last task of the node may still hold the folder.
+            // The stopped node's last task may still hold the directory lock.
             (Some(1), _, err) if err.contains("in use") && began.elapsed() < PATIENCE => {}
             done => break done,
         }
@@ -393,7 +392,7 @@ fn who_joins_without_a_token_is_told_how_to_get_one() {
     assert!(err.contains("headwater cluster join-token"), "{err}");
 }
 
-/// A second of sound.
+/// Publishes one second of audio.
 fn sound(node: &Running, publisher: &mut Publisher) {
     let track = publisher.add_track(MediaKind::Audio).unwrap();
     let opus = OpusConfig { channels: 2, pre_skip: 0, input_sample_rate: 48_000 };
@@ -406,7 +405,7 @@ fn sound(node: &Running, publisher: &mut Publisher) {
     }
 }
 
-/// Publishes at `node` as soon as another node has let go of the stream.
+/// Publishes at `node` as soon as another node has released the stream.
 async fn take_over(node: &Running, stream: &StreamName) -> Publisher {
     let begun = Instant::now();
     loop {
@@ -433,7 +432,8 @@ async fn a_new_owner_goes_on_as_the_last_one_did_though_it_did_not_follow_the_st
     })
     .await;
     until_all_vote(&first, &["a", "b"]).await;
-    // The last owner is asked for a moment only, in which the first time a connection is made, too.
+    // Retry: the query to the previous owner has a short timeout, and the first one also has to
+    // connect.
     let mut taken = Vec::new();
     while taken.last() != Some(&Some(2)) {
         assert!(taken.len() < 5, "not what it would take itself: {taken:?}");

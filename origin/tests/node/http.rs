@@ -1,6 +1,4 @@
-//! The HTTP frame: health, API, errors, time-outs, limits, drain.
-//!
-//! Not here: WHIP and WHEP (`webrtc`), playlists and media (beside `http::hls`).
+//! The HTTP server: health, API, errors, timeouts, limits, draining.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -62,7 +60,7 @@ async fn errors_are_problems_and_every_answer_names_the_server() {
 async fn a_balancer_that_asks_for_options_finds_the_node_up() {
     let node = Running::start("options", |_| {}).await;
     for path in ["/", "*", "/nowhere", "/healthz", "/api/v1/node", "/play/a", "/hls/a/index.m3u8"] {
-        // HAProxy's check has no host.
+        // HAProxy's health check sends no Host header.
         let mut stream = TcpStream::connect(node.http).await.unwrap();
         let ask = format!("OPTIONS {path} HTTP/1.0\r\n\r\n");
         stream.write_all(ask.as_bytes()).await.unwrap();
@@ -127,7 +125,7 @@ async fn a_session_is_listed_by_stream_and_kicked_by_id() {
     assert_eq!(answer["publisher"]["id"], handle.id().to_string());
     assert_eq!(answer["publisher"]["protocol"], "srt");
     assert_eq!((answer["viewers"].as_u64(), answer["hls_viewers"].as_u64()), (Some(0), Some(0)));
-    // The document names just what is served.
+    // The OpenAPI document lists exactly the fields that are served.
     let document = node.get("/api/v1/openapi.json").await.json();
     let members = |value: &serde_json::Value| -> Vec<String> {
         let mut names: Vec<_> = value.as_object().unwrap().keys().cloned().collect();
@@ -202,11 +200,11 @@ async fn a_client_that_takes_nothing_of_its_answers_is_cut_off() {
     socket.set_recv_buffer_size(4_096).unwrap();
     let mut stream = socket.connect(node.http).await.unwrap();
     let ask = b"GET /api/v1/openapi.json HTTP/1.1\r\nHost: a\r\n\r\n".repeat(500);
-    // The node reads no further once it cannot write.
+    // The node stops reading once it cannot write.
     let _ = tokio::time::timeout(patience / 2, stream.write_all(&ask)).await;
     let began = Instant::now();
     let cut_off = async {
-        // Without reading: that would take something.
+        // Probe by writing: reading would unblock the node.
         while !stream.try_write(b"G").is_err_and(|error| error.kind() != ErrorKind::WouldBlock) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -227,8 +225,8 @@ async fn strangers_who_take_nothing_hold_no_more_of_large_answers_than_allowed()
     let socket = tokio::net::TcpSocket::new_v4().unwrap();
     socket.set_recv_buffer_size(4_096).unwrap();
     let mut stream = socket.connect(node.http).await.unwrap();
-    // HTTP/2 by hand (RFC 9113), as a client that reads would take something: windows that are never full,
-    // and requests for another host's name, whose callers are not the node's operator.
+    // Hand-written HTTP/2 (RFC 9113), because a real client would read the responses. Flow-control
+    // windows are huge, and the foreign host name keeps the caller from counting as the operator.
     let mut said = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
     let mut frame = |kind: u8, flags: u8, id: u32, payload: &[u8]| {
         said.extend([0, 0, u8::try_from(payload.len()).unwrap(), kind, flags]);
@@ -330,8 +328,8 @@ async fn whole_session_ids_and_addresses_are_shown_to_operators_alone() {
 #[tokio::test]
 async fn a_connection_above_the_limit_gets_503_and_the_others_go_on() {
     let node = Running::start("full", |raw| raw.limits.http_connections = 4).await;
-    // The machine's own operator has eight more. Each comes from an address of its own, or they
-    // would soon have to make way for others.
+    // Local clients get eight extra slots. Each connection uses its own source address, or it would
+    // soon be evicted.
     let mut all = Vec::new();
     for host in 1..=12 {
         let socket = tokio::net::TcpSocket::new_v4().unwrap();
@@ -351,9 +349,9 @@ async fn a_connection_above_the_limit_gets_503_and_the_others_go_on() {
     node.stop().await.unwrap();
 }
 
-/// Whether a connection answers one more request, and not by a refusal.
+/// Whether a connection serves one more request successfully.
 async fn answers(stream: &mut TcpStream) -> bool {
-    // Where the node has closed it, reading tells.
+    // If the node has closed it, the read below fails.
     let _ = stream.write_all(b"GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n").await;
     let mut answer = Vec::new();
     while !answer.ends_with(b"}") {
@@ -368,8 +366,8 @@ async fn answers(stream: &mut TcpStream) -> bool {
 #[tokio::test]
 async fn where_all_places_are_taken_a_newcomer_gets_that_of_an_idle_connection() {
     let node = Running::start("places", |raw| raw.limits.http_connections = 1).await;
-    // The machine's own operator has eight more. One address has them all: it keeps an idle one
-    // for half a second.
+    // Local clients get eight extra slots. When one address holds them all, its connections may be
+    // evicted after half a second of idleness.
     let mut all = Vec::new();
     for _ in 0..9 {
         let mut stream = TcpStream::connect(node.http).await.unwrap();
@@ -395,7 +393,7 @@ async fn where_all_places_are_taken_a_newcomer_gets_that_of_an_idle_connection()
     node.stop().await.unwrap();
 }
 
-/// Whether bytes are one whole answer with the problem of that status and type.
+/// Asserts that `answer` is one complete response with a problem of this status and type.
 fn assert_problem(answer: &[u8], status: u16, slug: &str) {
     let text = String::from_utf8_lossy(answer);
     let (head, body) = text.split_once("\r\n\r\n").unwrap_or_else(|| panic!("no head: {text:?}"));
@@ -409,7 +407,7 @@ fn assert_problem(answer: &[u8], status: u16, slug: &str) {
 #[tokio::test]
 async fn what_is_not_http_gets_a_problem_that_names_the_server() {
     let node = Running::start("malformed", |_| {}).await;
-    // Well above the limit: reading stops at it roughly.
+    // Well above the limit, which is enforced only approximately.
     let long = "a".repeat(100 << 10);
     for (said, status, slug) in [
         ("nonsense\r\n\r\n".to_owned(), 400, "malformed-request"),
@@ -417,7 +415,7 @@ async fn what_is_not_http_gets_a_problem_that_names_the_server() {
         (format!("GET / HTTP/1.1\r\nHost: a\r\nX: {long}\r\n\r\n"), 431, "header-too-large"),
         (format!("GET / HTTP/1.1\r\n{}\r\n", "X: 1\r\n".repeat(200)), 431, "header-too-large"),
     ] {
-        // By itself, and after a request that was fine.
+        // As the first request, and after a valid one.
         for before in ["", "GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n"] {
             let mut stream = TcpStream::connect(node.http).await.unwrap();
             let mut answer = Vec::new();
@@ -428,7 +426,7 @@ async fn what_is_not_http_gets_a_problem_that_names_the_server() {
                 }
                 answer.clear();
             }
-            // The node may hang up before it has heard all.
+            // The node may close the connection before reading everything.
             let _ = stream.write_all(said.as_bytes()).await;
             let read = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut answer)).await;
             assert!(read.is_ok(), "the connection stays open");
@@ -457,7 +455,7 @@ async fn a_request_without_one_host_gets_a_problem_and_the_end_of_its_connection
             assert!(answer.contains("\r\nserver: headwater/"), "{said:?}: {answer}");
         }
     }
-    // HTTP/1.0 knows no Host.
+    // HTTP/1.0 needs no Host header.
     let mut stream = TcpStream::connect(node.http).await.unwrap();
     stream.write_all(b"GET /healthz HTTP/1.0\r\n\r\n").await.unwrap();
     let mut answer = Vec::new();
@@ -473,7 +471,7 @@ async fn a_drain_ends_within_its_time_whatever_clients_do() {
         raw.limits.http_header_timeout = Duration::from_secs(60);
     })
     .await;
-    // A request under way that never ends.
+    // A request that is never completed.
     let mut stream = TcpStream::connect(node.http).await.unwrap();
     stream.write_all(b"GET /healthz HTTP/1.1\r\nHost:").await.unwrap();
     let address = node.http;

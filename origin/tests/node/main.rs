@@ -1,6 +1,4 @@
-//! The node from outside: its program and its HTTP interface, in this process and on loopback.
-//!
-//! Not here: media from real clients (`tests/` at the top).
+//! Black-box tests of the node's command line and HTTP interface, on loopback.
 #![allow(clippy::disallowed_methods, reason = "driver: tests read the clock")]
 #![allow(clippy::unwrap_used, reason = "a test's helpers fail by panicking")]
 

@@ -1,6 +1,4 @@
-//! A node on free ports of loopback, and a client for it.
-//!
-//! Not here: anything that is asserted.
+//! An in-process node on free loopback ports, and an HTTP client for it.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -16,7 +14,7 @@ use hyper_util::rt::TokioExecutor;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// Longest wait for anything.
+/// Maximum time for any wait.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
 /// A node that runs until it is stopped or dropped.
@@ -27,7 +25,7 @@ pub(crate) struct Running {
     task: JoinHandle<anyhow::Result<()>>,
 }
 
-/// An answer, read whole.
+/// A complete response.
 pub(crate) struct Answer {
     pub(crate) status: u16,
     pub(crate) headers: http::HeaderMap,
@@ -45,7 +43,7 @@ impl Answer {
     }
 }
 
-/// A configuration on free ports of loopback with the test's changes.
+/// A configuration on free loopback ports, with the test's changes.
 pub(crate) fn config(name: &str, change: impl FnOnce(&mut RawConfig)) -> Config {
     let free: SocketAddr = "127.0.0.1:0".parse().unwrap();
     let mut raw = RawConfig::default();
@@ -60,25 +58,25 @@ pub(crate) fn config(name: &str, change: impl FnOnce(&mut RawConfig)) -> Config 
     Config::from_raw(raw).unwrap()
 }
 
-/// A folder of the test's own.
+/// A directory for this test only.
 pub(crate) fn folder(name: &str) -> std::path::PathBuf {
     std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(name)
 }
 
 impl Running {
-    /// A node on an empty data folder.
+    /// Starts a node with an empty data directory.
     pub(crate) async fn start(name: &str, change: impl FnOnce(&mut RawConfig)) -> Self {
-        // An earlier run's, where there is one.
+        // An earlier run may have left one.
         let _ = std::fs::remove_dir_all(folder(name));
         Self::again(name, change).await
     }
 
-    /// A node on the data folder that another has left.
+    /// Starts a node with an existing data directory.
     pub(crate) async fn again(name: &str, change: impl FnOnce(&mut RawConfig)) -> Self {
         let config = config(name, change);
         let began = std::time::Instant::now();
         let node = loop {
-            // The last task of the one before may still hold the folder.
+            // The previous node's last task may still hold the directory lock.
             match Node::bind(config.clone()).await {
                 Err(error)
                     if format!("{error:#}").contains("in use by another process")
@@ -95,7 +93,7 @@ impl Running {
         let task = tokio::spawn(node.run(shutdown.clone()));
         let running = Self { http, app, shutdown, task };
         let ready = async {
-            // Not over HTTP, whose connections some tests count.
+            // Avoid HTTP here: some tests count connections.
             while !running.app.health.ready().is_ok() {
                 tokio::task::yield_now().await;
             }
@@ -104,7 +102,7 @@ impl Running {
         running
     }
 
-    /// Drains; the node's own result.
+    /// Drains the node and returns its result.
     pub(crate) async fn stop(self) -> anyhow::Result<()> {
         self.shutdown.cancel();
         self.task.await.unwrap()
@@ -123,7 +121,7 @@ impl Running {
     }
 }
 
-/// The session of one who publishes from this machine.
+/// Opens the session of a local publisher.
 pub(crate) fn publishing(node: &Running, stream: &StreamName) -> SessionHandle {
     let (role, protocol, stream) = (Role::Publisher, "rtmp", stream.clone());
     node.app.sessions.open(SessionInfo { role, protocol, stream, peer: node.http }).unwrap()

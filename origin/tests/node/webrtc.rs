@@ -1,6 +1,4 @@
-//! WHIP and WHEP as HTTP: statuses, headers and the life of a session (RFC 9725).
-//!
-//! Not here: media over WebRTC (the browsers' tests at the top).
+//! WHIP and WHEP signalling: statuses, headers and the session life cycle (RFC 9725).
 
 use headwater_media::StreamName;
 
@@ -280,7 +278,7 @@ async fn a_player_that_has_not_connected_is_a_session_and_no_viewer() {
     node.stop().await.unwrap();
 }
 
-/// All that a feed can tell.
+/// All event types of a feed.
 const EVENTS: &str = "active,inactive,layers,reconnect,viewercount";
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,6 +1,4 @@
 //! AudioSpecificConfig, ADTS, LATM, OpusHead, Opus packets, headers of MPEG audio and AC-3.
-//!
-//! Not here: what correct input means (the parsers' own tests).
 #![no_main]
 
 use headwater_media::codec::aac::AacConfig;

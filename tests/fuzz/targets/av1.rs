@@ -1,6 +1,4 @@
 //! AV1 temporal units and the configuration record.
-//!
-//! Not here: what correct input means (the parsers' own tests).
 #![no_main]
 
 use headwater_media::codec::av1::{Av1Config, TemporalUnits};

@@ -1,6 +1,4 @@
-//! What arrives on the cluster port: everything that nodes say to each other, read in every way.
-//!
-//! Not here: what correct input means (the parsers' own tests).
+//! Input on the cluster port, decoded as every message type.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

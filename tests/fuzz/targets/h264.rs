@@ -1,6 +1,4 @@
-//! H.264 access units in both forms, and the configuration record.
-//!
-//! Not here: what correct input means (the parsers' own tests).
+//! H.264 access units, Annex B and length-prefixed, and the configuration record.
 #![no_main]
 
 use bytes::Bytes;

@@ -1,6 +1,4 @@
-//! What another node sends on a hop: control messages, and streams of groups.
-//!
-//! Not here: what correct input means (the parsers' own tests).
+//! Input from another node on a relay hop: control messages and group streams.
 #![no_main]
 
 use bytes::{Bytes, BytesMut};
@@ -9,11 +7,11 @@ use libfuzzer_sys::fuzz_target;
 
 const FRAME_BYTES_MAX: usize = 64 << 10;
 
-/// One more than the highest type of a message.
+/// One more than the highest message type.
 const TYPES: u64 = 15;
 
 fuzz_target!(|data: &[u8]| {
-    // As the body of each type of message, so that none has to be guessed.
+    // Try the input as the body of every message type, so the fuzzer need not guess the header.
     for kind in 1..TYPES {
         let mut message = BytesMut::new();
         put_uint(&mut message, kind);

@@ -1,6 +1,4 @@
-//! Stream names, SRT stream ids, heads of HTTP requests, HLS paths and queries, the configuration.
-//!
-//! Not here: what correct input means (the parsers' own tests).
+//! Stream names, SRT stream ids, HTTP request heads, HLS paths and queries, the configuration.
 #![no_main]
 
 use headwater::config::Config;

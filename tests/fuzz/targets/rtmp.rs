@@ -1,6 +1,4 @@
 //! What an RTMP client sends after its handshake.
-//!
-//! Not here: what correct input means (the parsers' own tests).
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

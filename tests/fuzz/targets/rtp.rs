@@ -1,6 +1,4 @@
-//! Datagrams at the WebRTC port, and access units on their way out of it.
-//!
-//! Not here: what correct input means (the parsers' own tests).
+//! Datagrams on the WebRTC port, and access units to be packetized.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -1,6 +1,4 @@
 //! SDP offers and trickle-ICE fragments.
-//!
-//! Not here: what correct input means (the parsers' own tests).
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -1,6 +1,4 @@
-//! An MPEG-TS stream, in pieces.
-//!
-//! Not here: what correct input means (the parsers' own tests).
+//! An MPEG-TS stream, in chunks.
 #![no_main]
 
 use headwater_media::ts::{DemuxOptions, Demuxer};

@@ -1,6 +1,4 @@
 //! VP8 and VP9 frame headers.
-//!
-//! Not here: what correct input means (the parsers' own tests).
 #![no_main]
 
 use headwater_media::codec::vp8::Vp8Config;

@@ -1,7 +1,5 @@
-//! Runs one hot path a given number of times, for a tool that counts instructions:
-//! `instructions PATH TIMES`.
-//!
-//! Not here: counting (`tests/guard/run`), what the paths are (`paths`).
+//! `instructions PATH TIMES` runs one hot path repeatedly, so that `tests/guard/run` can count its
+//! instructions.
 #![allow(clippy::disallowed_methods, reason = "an origin for virtual time")]
 
 use std::hint::black_box;
@@ -16,7 +14,7 @@ fn main() -> anyhow::Result<()> {
     let path = arguments.next().context("which path?")?;
     let times: usize = arguments.next().context("how many times?")?.parse()?;
     match path.as_str() {
-        // A packet: sixteen viewers, frames of nine packets.
+        // One frame of nine packets, sent to sixteen viewers.
         "packet" => {
             let packets = FRAME_BYTES.div_ceil(PAYLOAD_BYTES);
             let mut fanout = Fanout::new(16, packets, PAYLOAD_BYTES, Instant::now());
@@ -31,7 +29,7 @@ fn main() -> anyhow::Result<()> {
                 black_box(parts.part()?);
             }
         }
-        // A request for a playlist that is there.
+        // A non-blocking playlist request.
         "playlist" => {
             let requests = PlaylistRequests::new()?;
             for _ in 0..times {

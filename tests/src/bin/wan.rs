@@ -1,11 +1,11 @@
-//! A wide-area network on one machine, to try a cluster of several regions by hand:
-//! `wan a1=a a2=a b1=b …` makes a host (a network namespace) of each, 1 ms between hosts of one
-//! region, 40 ms and 1 % loss between regions. `--inside`, `--between` (milliseconds), `--loss`
-//! (percent) and `--prefix` change that. It ends with its input (Ctrl-D), and reads from it:
-//! `cut ONE OTHER`, `lose ONE OTHER PERCENT`, `mend [ONE OTHER]`, `counts`; ONE and OTHER are
-//! hosts, regions or `*`.
+//! An emulated wide-area network, for trying out a multi-region cluster by hand.
 //!
-//! Not here: what such a network does to packets (`wan`).
+//! `wan a1=a a2=a b1=b …` creates a network namespace per HOST=REGION, with 1 ms of delay within a
+//! region, and 40 ms and 1 % loss between regions. Options: `--inside` and `--between`
+//! (milliseconds), `--loss` (percent), `--prefix`.
+//!
+//! It reads commands until end of input (Ctrl-D): `cut ONE OTHER`, `lose ONE OTHER PERCENT`, `mend
+//! [ONE OTHER]`, `counts`. ONE and OTHER are hosts, regions or `*`.
 #![allow(clippy::print_stdout, reason = "a command: its output is its result")]
 
 #[cfg(target_os = "linux")]
@@ -66,7 +66,7 @@ mod options {
         Ok(Duration::from_millis(number.into()))
     }
 
-    /// Percent, with a fraction, in parts of a million.
+    /// Converts a decimal percentage to parts per million.
     fn percent(text: &str) -> anyhow::Result<u32> {
         let (whole, part) = text.split_once('.').unwrap_or((text, ""));
         let number: u32 = format!("{whole}{part:0<4}")

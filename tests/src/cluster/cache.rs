@@ -1,6 +1,4 @@
-//! nginx and Varnish as caches before nodes, configured by what `docs/cdn.md` shows.
-//!
-//! Not here: who asks them and what is expected (`tests/cluster`).
+//! nginx and Varnish as caches in front of nodes, with the configurations from `docs/cdn.md`.
 #![allow(clippy::disallowed_methods, reason = "driver: waits, reads the clock")]
 
 use std::fs::{self, File};
@@ -16,10 +14,10 @@ use crate::conformance::client::Client;
 use crate::node::free_at;
 use crate::program::Program;
 
-/// How long one may take to end.
+/// Maximum time for a cache to exit.
 const END_WITHIN: Duration = Duration::from_secs(5);
 
-/// Which program.
+/// The cache server.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
     /// `nginx`
@@ -28,7 +26,7 @@ pub enum Kind {
     Varnish,
 }
 
-/// A cache before two nodes; dropping it ends it.
+/// A cache in front of two nodes; dropping it stops it.
 pub struct Cache {
     /// Where it listens.
     pub http: SocketAddr,
@@ -37,10 +35,10 @@ pub struct Cache {
 }
 
 impl Cache {
-    /// Starts one with the configuration of the page, and these nodes in the place of its own.
+    /// Starts a cache with the documented configuration and `nodes` as its upstreams.
     ///
     /// # Errors
-    /// The page has another form, or the program does not start (`tests/run` installs it).
+    /// The document's example has changed, or the server does not start (`tests/run` installs it).
     pub async fn start(kind: Kind, nodes: [SocketAddr; 2]) -> anyhow::Result<Self> {
         let http = SocketAddr::from((Ipv4Addr::LOCALHOST, free_at(Ipv4Addr::LOCALHOST, 1)?));
         let folder = std::env::temp_dir().join(format!("headwater-cache-{}", http.port()));
@@ -61,7 +59,7 @@ impl Cache {
         Ok(cache)
     }
 
-    /// The end of what it said.
+    /// The last lines of its log.
     #[must_use]
     pub fn log(&self) -> String {
         tail(&fs::read_to_string(self.folder.join("log")).unwrap_or_default())
@@ -70,7 +68,7 @@ impl Cache {
 
 impl Drop for Cache {
     fn drop(&mut self) {
-        // Killed outright, they would leave the processes behind that they have started.
+        // SIGKILL would orphan its worker processes.
         if let Some(pid) = self.program.pid() {
             let _ = Command::new("kill").arg(pid.to_string()).status();
             let end = Instant::now() + END_WITHIN;
@@ -82,7 +80,7 @@ impl Drop for Cache {
     }
 }
 
-/// The page's one block of code in a language.
+/// The document's first code block in `language`.
 fn block<'a>(page: &'a str, language: &str) -> anyhow::Result<&'a str> {
     let (_, rest) = page
         .split_once(&format!("```{language}\n"))
@@ -90,7 +88,7 @@ fn block<'a>(page: &'a str, language: &str) -> anyhow::Result<&'a str> {
     rest.split_once("```").map(|(block, _)| block).context("the block does not end")
 }
 
-/// The text with each of these words in another's place. All must be there.
+/// Applies the replacements, each of which must match.
 fn adapted(text: &str, words: &[(&str, String)]) -> anyhow::Result<String> {
     let mut text = text.to_owned();
     for (shown, real) in words {
@@ -117,7 +115,7 @@ fn nginx(
             ("/var/cache/nginx-headwater", format!("{here}/cache")),
         ],
     )?;
-    // What Debian's own nginx.conf would say around it.
+    // Stands in for Debian's nginx.conf.
     let around = format!(
         "daemon off;\nuser root;\npid {here}/pid;\nerror_log stderr;\n\
          events {{ worker_connections 4096; }}\nhttp {{\n\

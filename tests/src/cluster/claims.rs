@@ -1,6 +1,4 @@
-//! Claims that cost nothing: an offer by WHIP whose peer never connects, and the session's end.
-//!
-//! Not here: media.
+//! Cheap stream claims: WHIP offers whose peer never connects.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::time::Duration;
@@ -12,7 +10,7 @@ use tokio::time::Instant;
 use super::member::LOOK;
 use crate::conformance::client::{Answer, Client};
 
-/// An offer to send one video, which nobody will ever send.
+/// An SDP offer for one video track that is never sent.
 #[must_use]
 pub fn offer() -> String {
     let transport = "a=ice-ufrag:abcd\r\na=ice-pwd:abcdefghijklmnopqrstuvwx\r\n\
@@ -25,7 +23,7 @@ pub fn offer() -> String {
     )
 }
 
-/// Asks to publish a stream by WHIP.
+/// Claims a stream with a WHIP request.
 ///
 /// # Errors
 /// The connection failed.
@@ -35,7 +33,7 @@ pub async fn claim(client: &Client, stream: &str) -> Result<Answer, String> {
     client.send(request, Bytes::from(offer())).await
 }
 
-/// Ends the session of a claim that was granted.
+/// Deletes the session of a granted claim.
 pub async fn end(client: &Client, granted: &Answer) {
     let session = granted.headers.get("location").and_then(|value| value.to_str().ok());
     if let Some(session) = session {
@@ -44,10 +42,10 @@ pub async fn end(client: &Client, granted: &Answer) {
     }
 }
 
-/// Claims new names until one is granted; gives the time that this took.
+/// Claims new stream names until one is granted; returns the elapsed time.
 ///
 /// # Errors
-/// None is within `patience`; the last answer.
+/// No claim is granted within `patience`.
 pub async fn until_granted(
     client: &Client,
     prefix: &str,

@@ -1,7 +1,4 @@
-//! A cluster over several regions: each node a process on a host of its own, between them a network
-//! that delays and loses.
-//!
-//! Not here: what the network does (`wan`), what befalls the nodes (`tests/regions`).
+//! A multi-region cluster: one process per node, each on its own host of an emulated network.
 #![allow(clippy::disallowed_methods, reason = "driver: waits, reads the clock")]
 
 use std::path::{Path, PathBuf};
@@ -18,14 +15,14 @@ const HTTP: u16 = 8_080;
 const RTMP: u16 = 1_935;
 const SRT: u16 = 8_890;
 
-/// A node of the fleet: its host's name, its region, and whether it is a relay.
+/// A node's name, region and role.
 #[derive(Clone, Copy, Debug)]
 pub struct Seat {
-    /// Host and node.
+    /// Name of the host and the node.
     pub name: &'static str,
-    /// Where it stands.
+    /// Its region.
     pub region: &'static str,
-    /// Neither votes nor ingests.
+    /// Whether it is a relay, which neither votes nor ingests.
     pub relay: bool,
 }
 
@@ -41,23 +38,23 @@ pub const fn relay(name: &'static str, region: &'static str) -> Seat {
     Seat { name, region, relay: true }
 }
 
-/// Nodes in several regions. The first one is the cluster's first.
+/// Nodes in several regions. The first one bootstraps the cluster.
 pub struct Fleet {
-    /// They, in the order of the seats.
+    /// The nodes, in the order of `seats`.
     pub members: Vec<Member>,
-    /// What lies between them.
+    /// The network between them.
     pub network: Network,
-    /// Who they are.
+    /// Their names, regions and roles.
     pub seats: Vec<Seat>,
     folder: PathBuf,
 }
 
 impl Fleet {
-    /// Makes the network and starts the nodes, each when the one before is ready, and waits until
-    /// the first one sees all of them up.
+    /// Creates the network, starts the nodes one by one, and waits until the first sees all of them
+    /// up.
     ///
     /// # Errors
-    /// There can be no network (see [`Network::make`]), or a node does not start or join.
+    /// The network cannot be created (see [`Network::make`]), or a node does not start or join.
     pub async fn start(
         seats: &[Seat],
         links: (Link, Link),
@@ -66,7 +63,7 @@ impl Fleet {
         Self::prepared(seats, links, settings, |_| Ok(())).await
     }
 
-    /// The same, with nodes that `prepare` has changed before their first start.
+    /// Like [`Self::start`], calling `prepare` on each node before its first start.
     ///
     /// # Errors
     /// As [`Self::start`], or a node cannot be prepared.
@@ -101,7 +98,7 @@ impl Fleet {
     /// Waits until the first node sees all nodes up, and all origins voting.
     ///
     /// # Errors
-    /// It does not in time.
+    /// Timeout.
     pub async fn whole(&self) -> anyhow::Result<()> {
         until("all nodes are up and all origins vote", || async {
             let status = self.members[0].status().await;
@@ -114,7 +111,7 @@ impl Fleet {
         .await
     }
 
-    /// The place of a node.
+    /// The index of the node with this name.
     ///
     /// # Errors
     /// There is none of that name.
@@ -123,7 +120,7 @@ impl Fleet {
         found.with_context(|| format!("there is no node '{name}'"))
     }
 
-    /// Where all files of it lie.
+    /// The directory with all nodes' files.
     #[must_use]
     pub fn folder(&self) -> &Path {
         &self.folder
@@ -137,7 +134,7 @@ fn home(seat: &Seat, host: &Host) -> Home {
         ("WEBRTC__PUBLIC_ADDRESSES", format!("{},{}", host.address, host.near)),
         ("CLUSTER__LISTEN", format!("{}:{CLUSTER}", host.address)),
         ("CLUSTER__REGION", seat.region.to_owned()),
-        // The test looks from another host.
+        // The test connects from another host.
         ("AUTH__OPEN", "true".to_owned()),
     ];
     if seat.relay {
@@ -171,7 +168,7 @@ impl Drop for Fleet {
             }
         }
         self.members.clear();
-        // It may never have been made.
+        // It may not exist.
         let _ = std::fs::remove_dir_all(&self.folder);
     }
 }

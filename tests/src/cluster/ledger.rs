@@ -1,9 +1,9 @@
-//! What any node has ever served of a stream, and every way in which two of them, or one at two
-//! times, may not differ. One thing they may: an owner that dies, or is stopped, just after it ended a
-//! segment may have served it whole while no other node had the last part, and they end it before that.
-//! When it is back it may not go on doing so: see [`Ledger::compare_now`].
+//! Records everything that nodes serve of a stream and checks that it is consistent across nodes
+//! and over time.
 //!
-//! Not here: getting it (`recorder`).
+//! One exception: an owner that dies or is paused just after ending a segment may have served a
+//! last part that no other node received, so the others end the segment earlier. It must stop
+//! serving that version once it is back: see [`Ledger::compare_now`].
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, Instant};
@@ -12,33 +12,33 @@ use bytes::Bytes;
 
 use crate::conformance::playlist::{Playlist, Segment};
 
-/// A node, by its place.
+/// A node's index.
 pub type Place = usize;
-/// Complaints that are kept; one bug makes many.
+/// Limit of recorded violations; one bug causes many.
 const COMPLAINTS_MAX: usize = 40;
 
-/// All that was seen of one stream.
+/// Everything observed of one stream.
 #[derive(Debug, Default)]
 pub struct Ledger {
     renditions: BTreeMap<String, Rendition>,
     complaints: BTreeSet<String>,
-    /// Segments, by rendition and number, of which one node had more than another: wrong unless their owner
-    /// went with them.
+    /// Segments, by rendition and number, that were longer on one node than on another. This is a
+    /// violation unless the owner changed right after them.
     longer: BTreeSet<(String, u64, String)>,
-    /// What nodes give now, by rendition and name, while that is compared.
+    /// What nodes serve at present, by rendition and URI; set during [`Self::compare_now`].
     standing: Option<HashMap<(String, String), (Bytes, Place)>>,
 }
 
 #[derive(Debug, Default)]
 struct Rendition {
-    /// By name: the bytes, and where they came from first.
+    /// By URI: the bytes, and the first node that served them.
     bytes: HashMap<String, (Bytes, Place)>,
-    /// Whole segments by number.
+    /// Complete segments by media sequence number.
     segments: BTreeMap<u64, Whole>,
     nodes: BTreeMap<Place, Seen>,
 }
 
-/// What a playlist says of a whole segment, wherever it is listed.
+/// The properties of a complete segment, which all playlists must agree on.
 #[derive(Debug, PartialEq)]
 struct Whole {
     by: Place,
@@ -54,48 +54,48 @@ struct Seen {
     media_sequence: u64,
     discontinuity_sequence: u64,
     last: (u64, u64),
-    /// When a new part was listed.
+    /// The times at which a new part was listed.
     advances: Vec<Instant>,
-    /// Names whose bytes this node gave.
+    /// URIs fetched from this node.
     fetched: BTreeSet<String>,
     gaps: BTreeSet<u64>,
 }
 
-/// Counts, for people.
+/// Summary counts for test output.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Sums {
-    /// Names (parts, segments, initialisations) whose bytes were fetched.
+    /// Resources fetched: parts, segments and init sections.
     pub names: usize,
-    /// Of these, how many from each of two nodes or more.
+    /// Those fetched from at least two nodes.
     pub compared: usize,
-    /// Whole segments.
+    /// Complete segments.
     pub segments: usize,
-    /// Numbers that were a gap on some node.
+    /// Segments that were a gap on some node.
     pub gaps: usize,
-    /// Numbers that were a gap on one node and a segment on another.
+    /// Segments that were a gap on one node and had media on another.
     pub gaps_of_some: usize,
 }
 
 impl Ledger {
-    /// Notes what is wrong.
+    /// Records a violation.
     pub fn complain(&mut self, what: String) {
         if self.complaints.len() < COMPLAINTS_MAX {
             self.complaints.insert(what);
         }
     }
 
-    /// What is wrong so far.
+    /// The violations so far.
     #[must_use]
     pub fn complaints(&self) -> Vec<String> {
         self.complaints.iter().cloned().collect()
     }
 
-    /// From now on (`begins`) until it is told to end that, nodes may differ in nothing that they give.
+    /// Starts or ends a period in which nodes must serve identical bytes, without exception.
     pub fn compare_now(&mut self, begins: bool) {
         self.standing = begins.then(HashMap::new);
     }
 
-    /// A playlist that a node gave. Returns the names in it that were not fetched from there yet.
+    /// Records a node's playlist. Returns its URIs that were not yet fetched from that node.
     pub fn playlist(
         &mut self,
         node: Place,
@@ -128,8 +128,8 @@ impl Ledger {
         new
     }
 
-    /// A node's process has started anew: what it lists first may be behind what the one before
-    /// listed last. Other numbers and bytes still have to be the same.
+    /// Notes that a node restarted: its live edge may start behind the previous process's. Other
+    /// numbers and all bytes must still match.
     pub fn begins_anew(&mut self, node: Place) {
         for kept in self.renditions.values_mut() {
             if let Some(seen) = kept.nodes.get_mut(&node) {
@@ -138,7 +138,7 @@ impl Ledger {
         }
     }
 
-    /// The bytes that a node gave for a name.
+    /// Records the bytes that a node served for a URI.
     pub fn bytes(&mut self, node: Place, rendition: &str, name: &str, bytes: &Bytes) {
         if let Some(standing) = &mut self.standing {
             let known = standing.entry((rendition.to_owned(), name.to_owned()));
@@ -167,7 +167,7 @@ impl Ledger {
         }
     }
 
-    /// Whether a segment's parts, as far as all were fetched, make up its bytes.
+    /// Checks that each segment starts with the concatenation of its fetched parts.
     fn sums(&self) -> Vec<String> {
         let mut wrong = Vec::new();
         for (rendition, kept) in &self.renditions {
@@ -185,7 +185,8 @@ impl Ledger {
         wrong
     }
 
-    /// The longest time within which a node listed no new part of a rendition; ends count.
+    /// The longest interval without a new part on a node, including those that span `from` or end
+    /// at `to`.
     #[must_use]
     pub fn silence(&self, node: Place, rendition: &str, from: Instant, to: Instant) -> Duration {
         let seen = self.renditions.get(rendition).and_then(|kept| kept.nodes.get(&node));
@@ -198,7 +199,7 @@ impl Ledger {
         times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
     }
 
-    /// When a node listed its first new part after `from`.
+    /// How often a node listed a new part after `from`.
     #[must_use]
     pub fn advanced_since(&self, node: Place, rendition: &str, from: Instant) -> usize {
         let seen = self.renditions.get(rendition).and_then(|kept| kept.nodes.get(&node));
@@ -212,7 +213,7 @@ impl Ledger {
         seen.map_or((0, 0), |seen| seen.last)
     }
 
-    /// What was compared.
+    /// Counts of what was compared.
     #[must_use]
     pub fn totals(&self) -> Sums {
         let mut sums = Sums::default();
@@ -232,8 +233,8 @@ impl Ledger {
         sums
     }
 
-    /// Parts and segments of a rendition that at least two of the first `nodes` places gave, or
-    /// the only one.
+    /// The number of a rendition's parts and segments served by at least two of the first `nodes`
+    /// nodes (or by one, if `nodes` is 1).
     #[must_use]
     pub fn compared(&self, rendition: &str, nodes: usize) -> usize {
         let Some(kept) = self.renditions.get(rendition) else { return 0 };
@@ -243,7 +244,7 @@ impl Ledger {
         media.filter(|name| by(name) >= nodes.min(2)).count()
     }
 
-    /// Ends it: all complaints.
+    /// Runs the final checks and returns all violations.
     #[must_use]
     pub fn judge(&mut self) -> Vec<String> {
         for wrong in self.sums() {
@@ -260,7 +261,7 @@ impl Ledger {
 }
 
 impl Rendition {
-    /// Whether a segment is the last before another publisher's.
+    /// Whether a segment is the last one before a change of publisher.
     fn went_with_its_owner(&self, msn: u64) -> bool {
         let Some(is) = self.segments.get(&msn) else { return false };
         let next = self.segments.range(msn + 1..).map(|(_, next)| next).find(|next| !next.gap);
@@ -268,7 +269,7 @@ impl Rendition {
     }
 }
 
-/// Whether one of them is the other and more.
+/// Whether one is a prefix of the other.
 fn is_longer(one: &[u8], other: &[u8]) -> bool {
     one.starts_with(other) || other.starts_with(one)
 }
@@ -299,8 +300,8 @@ impl Seen {
     }
 }
 
-/// Compares a whole segment with what was said of it before. What is wrong, if anything is, and whether that
-/// is its length alone.
+/// Compares a complete segment with its earlier listings. Returns the mismatch, if any, and whether
+/// only the duration differs.
 fn whole(
     known: &mut BTreeMap<u64, Whole>,
     node: Place,
@@ -320,7 +321,7 @@ fn whole(
         return None;
     };
     if was.gap || is.gap {
-        // One node may never get what another has. A gap's length is what is missing there.
+        // A node may never receive what another has, and a gap's duration is specific to that node.
         if was.gap {
             *was = is;
         }
@@ -333,7 +334,7 @@ fn whole(
     })
 }
 
-/// All names whose bytes a playlist promises.
+/// The URIs of all resources that a playlist lists as available.
 pub fn names(list: &Playlist) -> impl Iterator<Item = String> {
     let maps: BTreeSet<String> = list.all().filter_map(|segment| segment.map.clone()).collect();
     let parts = list.all().flat_map(|segment| segment.parts.iter().map(|part| part.uri.clone()));

@@ -1,7 +1,4 @@
-//! Origins of one cluster: started, joined by tokens, killed, stopped and started again on their
-//! data folders.
-//!
-//! Not here: a node by itself (`node`).
+//! Cluster nodes as child processes that can be joined, killed, paused and restarted.
 #![allow(clippy::disallowed_methods, reason = "driver: waits, reads the clock")]
 
 use std::fs::OpenOptions;
@@ -18,20 +15,20 @@ use crate::conformance::client::Client;
 use crate::node::{binary, free_at};
 use crate::program::{Program, Said};
 
-/// Nothing that a healthy cluster does takes longer, on a machine that is busy with other tests.
+/// Upper bound for any operation of a healthy cluster, on a machine busy with other tests.
 pub const PATIENCE: Duration = Duration::from_secs(30);
-/// Between two looks at something that is waited for.
+/// Interval between checks of an awaited condition.
 pub const LOOK: Duration = Duration::from_millis(10);
-/// WebRTC takes a port a worker, from its first one up.
+/// WebRTC uses one port per worker, counting up from the configured one.
 const WEBRTC_PORTS: u16 = 8;
 
-/// The file that says how far a node's own clock is ahead.
+/// The file that holds a node's fake clock offset.
 const CLOCK: &str = "clock";
 
 /// Waits until `condition` holds.
 ///
 /// # Errors
-/// It does not in time.
+/// Timeout.
 pub async fn until<F>(what: &str, mut condition: impl FnMut() -> F) -> anyhow::Result<()>
 where
     F: Future<Output = bool>,
@@ -44,9 +41,9 @@ where
     Ok(())
 }
 
-/// One origin. Dropping it kills it.
+/// One node of a cluster. Dropping it kills it.
 pub struct Member {
-    /// Its place: 0, 1, 2 …
+    /// Its index, from 0.
     pub place: usize,
     /// Its HTTP interface.
     pub http: SocketAddr,
@@ -57,15 +54,15 @@ pub struct Member {
     /// Its cluster port.
     pub cluster: SocketAddr,
     folder: PathBuf,
-    /// The host that it runs on, as words before its program; none on this one.
+    /// Command prefix that runs a program on its host; empty for this host.
     host: Vec<String>,
-    /// What runs it there, as further words.
+    /// Command prefix that wraps the node, such as `strace`.
     by: Vec<String>,
     settings: Vec<String>,
     program: Option<Program>,
 }
 
-/// Where a member runs, and under which addresses others find it.
+/// A member's host, addresses and name.
 pub(super) struct Home {
     pub(super) host: Vec<String>,
     pub(super) http: SocketAddr,
@@ -73,15 +70,15 @@ pub(super) struct Home {
     pub(super) srt: SocketAddr,
     pub(super) cluster: SocketAddr,
     pub(super) name: String,
-    /// Keys and values of its configuration.
+    /// Configuration keys and values.
     pub(super) settings: Vec<(&'static str, String)>,
 }
 
 impl Member {
-    /// A node at the address of its place that was not started yet; its files go into `folder`.
+    /// A node, not yet started, at the loopback address for its index, with its files in `folder`.
     ///
     /// # Errors
-    /// It has no place to listen or to write.
+    /// No ports are free, or `folder` cannot be created.
     pub fn new(place: usize, folder: PathBuf, settings: &[(&str, &str)]) -> anyhow::Result<Self> {
         let ip = Ipv4Addr::new(127, 0, 0, u8::try_from(place)? + 1);
         let address = |count| anyhow::Ok(SocketAddr::from((ip, free_at(ip, count)?)));
@@ -139,14 +136,14 @@ impl Member {
         })
     }
 
-    /// Runs it by another program, from its next start on: by these words, followed by its own. That
-    /// program must leave it the process.
+    /// Prefixes the node's command with `words` from its next start on. The wrapper must exec the
+    /// node, so that the process id stays the node's.
     pub fn run_by(&mut self, words: &[&str]) {
         self.by.extend(words.iter().map(|word| (*word).to_owned()));
     }
 
-    /// Gives it a wall clock of its own, from its next start on, by Debian's libfaketime. Times that are
-    /// measured go on by the machine's.
+    /// Gives it a fake wall clock (Debian's libfaketime) from its next start on. The monotonic
+    /// clock is unaffected.
     ///
     /// # Errors
     /// The library is missing, or its file cannot be written.
@@ -172,13 +169,13 @@ impl Member {
         Ok(())
     }
 
-    /// What its wall clock says, in seconds since midnight: the `Date` of an answer.
+    /// Its wall clock in seconds since midnight, from a response's `Date` header.
     ///
     /// # Errors
-    /// It does not answer, or without a date.
+    /// There is no response, or no date in it.
     pub async fn seconds_of_day(&self) -> anyhow::Result<i64> {
-        // Of a playlist that is not there: the library that answers elsewhere keeps a date until the clock
-        // is past it again.
+        // Request a missing playlist: on other routes, the HTTP library caches the date and does
+        // not update it when the clock jumps back.
         let answer = self.client().get("/hls/none/index.m3u8").await.map_err(anyhow::Error::msg)?;
         let date = answer.headers.get("date").context("an answer has a date")?.to_str()?.to_owned();
         let time = date.split_whitespace().nth(4).context("Thu, 01 Jan 1970 HH:MM:SS GMT")?;
@@ -186,24 +183,24 @@ impl Member {
         Ok(figures.into_iter().fold(0, |sum, figure| sum * 60 + figure))
     }
 
-    /// Lets its own clock be so many seconds ahead of the machine's, within a second from now.
+    /// Sets its fake clock `ahead_s` seconds ahead of the machine's. Takes effect within a second.
     ///
     /// # Errors
-    /// The file that says so cannot be written.
+    /// The offset file cannot be written.
     pub fn set_clock(&self, ahead_s: i64) -> anyhow::Result<()> {
-        // Its reader must not find half of it.
+        // Replace the file atomically.
         let (file, new) = (self.folder.join(CLOCK), self.folder.join("clock.new"));
         std::fs::write(&new, format!("{ahead_s:+}\n"))?;
         Ok(std::fs::rename(new, file)?)
     }
 
-    /// Its data folder.
+    /// Its data directory.
     #[must_use]
     pub fn data(&self) -> PathBuf {
         self.folder.join("data")
     }
 
-    /// What it logged, over all its starts.
+    /// Its log, across restarts.
     #[must_use]
     pub fn log(&self) -> String {
         std::fs::read_to_string(self.folder.join("log")).unwrap_or_default()
@@ -217,25 +214,24 @@ impl Member {
         lines.filter(|line| line["message"].as_str() == Some(message)).collect()
     }
 
-    /// A client of its HTTP interface.
+    /// A client for its HTTP interface.
     #[must_use]
     pub fn client(&self) -> Client {
         Client::new(format!("http://{}", self.http))
     }
 
-    /// Where ffmpeg publishes a stream by RTMP.
+    /// URL at which ffmpeg publishes a stream over RTMP.
     #[must_use]
     pub fn rtmp_url(&self, stream: &str) -> String {
         format!("rtmp://{}/{stream}", self.rtmp)
     }
 
-    /// Whether it runs (or is stopped by a signal).
+    /// Whether it is running or paused.
     pub fn runs(&mut self) -> bool {
         self.program.as_mut().is_some_and(Program::runs)
     }
 
-    /// Starts it on its data folder, without waiting for anything. `join` is an address to join at
-    /// and a token.
+    /// Starts it without waiting until it is ready. `join` is a member's address and a join token.
     ///
     /// # Errors
     /// It cannot be started.
@@ -252,7 +248,7 @@ impl Member {
         }
         let log = self.folder.join("log");
         let log = OpenOptions::new().create(true).append(true).open(log)?;
-        // Each of these programs becomes the next: the process id is the node's own.
+        // Each program execs the next, so the process id is the node's.
         let first = arguments.remove(0);
         self.program = Some(Program::start_logging(&first, arguments, log)?);
         Ok(())
@@ -261,7 +257,7 @@ impl Member {
     /// Waits until it is ready.
     ///
     /// # Errors
-    /// It ends, or is not ready in time.
+    /// It exits, or is not ready in time.
     pub async fn ready(&mut self) -> anyhow::Result<()> {
         let (client, end) = (self.client(), Instant::now() + PATIENCE);
         while !client.get("/readyz").await.is_ok_and(|answer| answer.status == 200) {
@@ -273,22 +269,22 @@ impl Member {
         Ok(())
     }
 
-    /// The process, if it runs.
+    /// Its process id, if it is running.
     #[must_use]
     pub fn pid(&self) -> Option<u32> {
         self.program.as_ref().and_then(Program::pid)
     }
 
-    /// Waits until it has ended by itself.
+    /// Waits for it to exit.
     ///
     /// # Errors
-    /// It does not.
+    /// It was never started, or does not exit in time.
     pub async fn ended(&mut self) -> anyhow::Result<ExitStatus> {
         let program = self.program.as_mut().context("it was never started")?;
         tokio::time::timeout(PATIENCE, program.ended()).await.context("it does not end")?
     }
 
-    /// Starts it again and waits until it is ready.
+    /// Starts it and waits until it is ready.
     ///
     /// # Errors
     /// As [`Self::ready`].
@@ -297,10 +293,10 @@ impl Member {
         self.ready().await
     }
 
-    /// SIGKILL; gone when this returns.
+    /// Sends SIGKILL and waits for it to exit.
     ///
     /// # Errors
-    /// It does not run.
+    /// It is not running.
     pub async fn kill(&mut self) -> anyhow::Result<()> {
         self.program.take().context("it does not run")?.kill().await
     }
@@ -308,7 +304,7 @@ impl Member {
     /// Sends a signal, such as `STOP` or `CONT`.
     ///
     /// # Errors
-    /// It does not run.
+    /// It is not running.
     pub async fn signal(&self, signal: &str) -> anyhow::Result<()> {
         let pid = self.pid().context("it does not run")?;
         let said = Program::start("kill", [format!("-{signal}"), pid.to_string()])?;
@@ -320,9 +316,9 @@ impl Member {
     /// Runs `headwater ARGUMENTS --api URL` for this node.
     ///
     /// # Errors
-    /// It cannot be started, or does not end.
+    /// The command cannot be started, or does not exit in time.
     pub async fn command(&self, arguments: &str) -> anyhow::Result<Said> {
-        // Who changes a cluster must be on the node's own host.
+        // Cluster changes are accepted only from the node's own host.
         let api = match self.host.is_empty() {
             true => self.http,
             false => (Ipv4Addr::LOCALHOST, self.http.port()).into(),
@@ -335,10 +331,10 @@ impl Member {
         Program::start(&first, words)?.finish(PATIENCE).await
     }
 
-    /// A join token.
+    /// Creates a join token.
     ///
     /// # Errors
-    /// None is given.
+    /// The node issues none in time.
     pub async fn token(&self) -> anyhow::Result<String> {
         let end = Instant::now() + PATIENCE;
         loop {
@@ -352,7 +348,7 @@ impl Member {
         }
     }
 
-    /// `cluster status --json`, by the API; null if it does not answer.
+    /// The response of `/api/v1/cluster`; null if there is none within a second.
     pub async fn status(&self) -> Value {
         let client = self.client();
         let asking = tokio::time::timeout(Duration::from_secs(1), client.get("/api/v1/cluster"));
@@ -360,7 +356,7 @@ impl Member {
         answer.and_then(|answer| serde_json::from_slice(&answer.body).ok()).unwrap_or_default()
     }
 
-    /// Whether it publishes the stream.
+    /// Whether the stream's publisher is connected to this node.
     pub async fn owns(&self, stream: &str) -> bool {
         let Ok(answer) = self.client().get(&format!("/api/v1/streams/{stream}")).await else {
             return false;
@@ -377,19 +373,19 @@ pub fn tail(text: &str) -> String {
     lines[lines.len().saturating_sub(20)..].join("\n")
 }
 
-/// How often three origins are made at most, until they make a cluster.
+/// Maximum attempts to form a cluster.
 const FORMED_MAX: usize = 3;
 
-/// Three origins.
+/// A cluster of three origins.
 pub struct Trio {
-    /// They.
+    /// The origins, followed by any added relays.
     pub members: Vec<Member>,
     folder: PathBuf,
 }
 
 impl Trio {
-    /// Starts one node, lets two others join by tokens, and waits until all vote. On a busy machine a node may
-    /// be told to join again later, which ends it: then three others are made.
+    /// Starts three origins and waits until all are voters. On a busy machine a join may be
+    /// refused, which makes the node exit; the cluster is then created again.
     ///
     /// # Errors
     /// A node does not start or join.
@@ -397,7 +393,7 @@ impl Trio {
         Self::start_after(name, settings, |_| {}).await
     }
 
-    /// The same, once `prepare` has made something of the three.
+    /// Like [`Self::start`], calling `prepare` before the nodes start.
     ///
     /// # Errors
     /// A node does not start or join.
@@ -418,10 +414,10 @@ impl Trio {
         }
     }
 
-    /// Three nodes that were not started yet.
+    /// Three nodes, not yet started.
     ///
     /// # Errors
-    /// One has no place to listen or to write.
+    /// As [`Member::new`].
     pub fn new(name: &str, settings: &[(&str, &str)]) -> anyhow::Result<Self> {
         let folder = std::env::temp_dir().join(format!("headwater-{name}-{}", std::process::id()));
         let member =
@@ -430,7 +426,7 @@ impl Trio {
         Ok(Self { members, folder })
     }
 
-    /// Starts the first one, lets the others join by tokens, and waits until all vote.
+    /// Starts the first node, joins the others to it, and waits until all are voters.
     ///
     /// # Errors
     /// A node does not start or join.
@@ -442,7 +438,7 @@ impl Trio {
         self.whole().await
     }
 
-    /// Lets the member at `place`, whose data folder is empty, join at the one at `by`.
+    /// Joins the member at `place`, whose data directory must be empty, through the one at `by`.
     ///
     /// # Errors
     /// It does not join.
@@ -452,7 +448,7 @@ impl Trio {
         self.members[place].ready().await
     }
 
-    /// Adds a relay, which joins at the first one, as the member at `place`.
+    /// Adds a relay as the member at `place`, joined through the first node.
     ///
     /// # Errors
     /// It does not start or join.
@@ -462,10 +458,10 @@ impl Trio {
         self.join(place, 0).await
     }
 
-    /// Waits until all that run see three nodes that vote and are up.
+    /// Waits until every member sees a leader and three connected voters.
     ///
     /// # Errors
-    /// They do not in time.
+    /// Timeout.
     pub async fn whole(&mut self) -> anyhow::Result<()> {
         for member in &self.members {
             until("all nodes vote and are up", || async {
@@ -481,10 +477,10 @@ impl Trio {
         Ok(())
     }
 
-    /// The place of the member that leads, as the first one that answers says.
+    /// The leader's index, according to the first member that responds.
     ///
     /// # Errors
-    /// None does in time.
+    /// There is no leader in time.
     pub async fn leader(&self) -> anyhow::Result<usize> {
         let mut leader = None;
         let end = Instant::now() + PATIENCE;
@@ -506,10 +502,10 @@ impl Trio {
         self.members.iter().position(|member| member.cluster.to_string() == address)
     }
 
-    /// The place of the member that publishes the stream.
+    /// The index of the member that owns the stream.
     ///
     /// # Errors
-    /// None does in time.
+    /// There is no owner in time.
     pub async fn owner(&self, stream: &str) -> anyhow::Result<usize> {
         let end = Instant::now() + PATIENCE;
         loop {
@@ -524,7 +520,7 @@ impl Trio {
         }
     }
 
-    /// Where all files of it lie.
+    /// The directory with all nodes' files.
     #[must_use]
     pub fn folder(&self) -> &Path {
         &self.folder
@@ -543,7 +539,7 @@ impl Drop for Trio {
             }
         }
         self.members.clear();
-        // It may never have been made.
+        // It may not exist.
         let _ = std::fs::remove_dir_all(&self.folder);
     }
 }

@@ -1,8 +1,5 @@
-//! Origins and relays as processes, on addresses of the loopback interface or as hosts of a network
-//! with several regions, what publishes to them, and a reader that remembers every byte that any of
-//! them has served.
-//!
-//! Not here: what is done to them and what is expected (`tests/cluster`).
+//! Cluster test harness: nodes as processes, publishers, viewers, and a recorder that compares
+//! every byte that the nodes serve.
 
 pub mod cache;
 pub mod claims;

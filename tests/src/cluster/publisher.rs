@@ -1,7 +1,5 @@
-//! ffmpeg publishes a clip that was encoded once, by RTMP; when its node dies it goes to the next
-//! one at once, as encoders with a list of servers do.
-//!
-//! Not here: how it is judged (`recorder`).
+//! Publishes a pre-encoded clip with ffmpeg. When its node dies, it fails over to the next one
+//! immediately, like an encoder with a list of servers.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::path::PathBuf;
@@ -14,17 +12,17 @@ use tokio::task::JoinHandle;
 
 use crate::program::{Program, new_ffmpeg};
 
-/// An encoder that ends sooner than this was refused: the next node is not asked at full speed.
+/// An encoder that exits this quickly was refused; pause before trying the next node.
 const REFUSED_WITHIN: Duration = Duration::from_millis(150);
 const REFUSED_PAUSE: Duration = Duration::from_millis(30);
 
-/// Ten seconds of picture and tone, a keyframe a second.
+/// Ten seconds of test pattern and tone, with one keyframe per second.
 pub struct Clip {
     file: PathBuf,
 }
 
 impl Clip {
-    /// Encodes it, small: 0.5 Mb/s.
+    /// Encodes a clip at 0.5 Mb/s.
     ///
     /// # Errors
     /// ffmpeg fails.
@@ -32,7 +30,7 @@ impl Clip {
         Self::encode("testsrc2=size=320x180:rate=30", 500).await
     }
 
-    /// Encodes it at what a stream usually has: 2.5 Mb/s, most of it noise.
+    /// Encodes a noisy clip at a typical bitrate, 2.5 Mb/s.
     ///
     /// # Errors
     /// ffmpeg fails.
@@ -57,7 +55,7 @@ impl Clip {
         Ok(Self { file })
     }
 
-    /// An encoder that publishes it, over and over, by RTMP or SRT.
+    /// Starts an encoder that publishes the clip in a loop, over RTMP or SRT.
     ///
     /// # Errors
     /// It cannot be started.
@@ -73,12 +71,12 @@ impl Clip {
 
 impl Drop for Clip {
     fn drop(&mut self) {
-        // It may be gone.
+        // It may be gone already.
         let _ = std::fs::remove_file(&self.file);
     }
 }
 
-/// A publisher that always publishes.
+/// A publisher that reconnects whenever its encoder exits.
 pub struct Publisher {
     moves: mpsc::Sender<usize>,
     task: JoinHandle<()>,
@@ -86,7 +84,7 @@ pub struct Publisher {
 }
 
 impl Publisher {
-    /// Publishes to `urls`, the one at `first` to begin with.
+    /// Publishes to `urls` in rotation, starting at index `first`.
     #[must_use]
     pub fn start(clip: &Arc<Clip>, urls: Vec<String>, first: usize) -> Self {
         let (moves, moved) = mpsc::channel(4);
@@ -95,7 +93,7 @@ impl Publisher {
         Self { moves, task, starts }
     }
 
-    /// Starts another encoder at `place`; the one before is left to itself.
+    /// Starts another encoder at the URL with index `place`; the previous one keeps running.
     ///
     /// # Errors
     /// The publisher is gone.
@@ -103,16 +101,16 @@ impl Publisher {
         Ok(self.moves.send(place).await?)
     }
 
-    /// When which node was gone to.
+    /// The time and URL index of each encoder start.
     #[must_use]
     pub fn starts(&self) -> Vec<(Instant, usize)> {
         self.starts.lock().clone()
     }
 
-    /// Ends it.
+    /// Stops publishing.
     pub async fn stop(self) {
         self.task.abort();
-        // It was told to end: how it did says nothing.
+        // The result of an aborted task does not matter.
         let _ = self.task.await;
     }
 }
@@ -124,7 +122,7 @@ async fn publish(
     mut moved: mpsc::Receiver<usize>,
     starts: Arc<Mutex<Vec<(Instant, usize)>>>,
 ) {
-    // Those that were left to themselves.
+    // Previous encoders, kept running.
     let mut left = Vec::new();
     loop {
         let began = Instant::now();

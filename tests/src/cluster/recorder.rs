@@ -1,8 +1,5 @@
-//! Follows a stream's playlists on every node as low-latency players do, fetches everything that
-//! is listed from every node that lists it, and notes it in a ledger. A node that is away is asked
-//! again until it is back.
-//!
-//! Not here: what may not be (`ledger`), the low-latency profile's rules (`conformance`).
+//! Follows a stream on every node like a low-latency player and records all playlists and media in
+//! a ledger. Unreachable nodes are retried until they are back.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::sync::Arc;
@@ -16,33 +13,33 @@ use super::member::{Member, PATIENCE};
 use crate::conformance::client::{Answer, Client};
 use crate::conformance::playlist::Playlist;
 
-/// A node that answers nothing for so long is asked anew.
+/// A request is retried after this time without a response.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
-/// Between two requests to a node that is away.
+/// Interval between retries.
 const AWAY_PAUSE: Duration = Duration::from_millis(20);
-/// Renditions of a stream that comes in by RTMP: as published, and its sound for WebRTC.
+/// Renditions of an RTMP stream: the published tracks, and the audio transcoded for WebRTC.
 const RENDITIONS: [&str; 3] = ["video", "audio", "audio-opus"];
 
-/// Records a stream; dropping it ends that.
+/// Records a stream until dropped.
 pub struct Recorder {
-    /// What was seen.
+    /// Everything observed so far.
     pub ledger: Arc<Mutex<Ledger>>,
     stream: String,
     clients: Vec<Client>,
-    /// How many viewers there are: one for each node, and further ones.
+    /// Number of viewers, at least one per node.
     viewers: usize,
     _tasks: JoinSet<()>,
 }
 
 impl Recorder {
-    /// Begins on all nodes.
+    /// Starts one viewer on each node.
     #[must_use]
     pub fn start(members: &[Member], stream: &str) -> Self {
         Self::crowd(members, stream, members.len())
     }
 
-    /// The same with `viewers` in all, spread evenly. Those beyond one a node play pictures and sound
-    /// as they were published, as most players do.
+    /// Starts `viewers` viewers, spread evenly over the nodes. Those beyond one per node skip the
+    /// transcoded audio, like most players.
     #[must_use]
     pub fn crowd(members: &[Member], stream: &str, viewers: usize) -> Self {
         let ledger = Arc::<Mutex<Ledger>>::default();
@@ -65,16 +62,16 @@ impl Recorder {
         Self { ledger, stream: stream.to_owned(), clients, viewers, _tasks: tasks }
     }
 
-    /// How many nodes it reads.
+    /// The number of recorded nodes.
     #[must_use]
     pub fn nodes(&self) -> usize {
         self.clients.len()
     }
 
-    /// Waits until a node has listed `count` new video parts from now on.
+    /// Waits until a node has listed `count` more video parts.
     ///
     /// # Errors
-    /// It does not in time.
+    /// Timeout.
     pub async fn advance(&self, node: usize, count: usize) -> anyhow::Result<()> {
         let from = Instant::now();
         let end = from + PATIENCE;
@@ -85,13 +82,13 @@ impl Recorder {
         Ok(())
     }
 
-    /// The longest time without a new part of any of the streams pictures on a node.
+    /// The longest interval without a new video part on a node.
     #[must_use]
     pub fn silence(&self, node: usize, from: Instant, to: Instant) -> Duration {
         self.ledger.lock().silence(node, "video", from, to)
     }
 
-    /// The same for each viewer of these nodes.
+    /// [`Self::silence`] for each viewer of these nodes.
     #[must_use]
     pub fn silences(&self, nodes: &[usize], from: Instant, to: Instant) -> Vec<Duration> {
         let viewers =
@@ -99,11 +96,11 @@ impl Recorder {
         viewers.map(|viewer| self.silence(viewer, from, to)).collect()
     }
 
-    /// Ends it: all complaints. Where no pictures or no sound could be compared, that is one.
+    /// Returns all violations. Having no video or no audio to compare counts as one.
     #[must_use]
     pub fn judge(&self) -> Vec<String> {
         let mut ledger = self.ledger.lock();
-        // The sound for WebRTC is made when somebody asks for it: there may be none yet.
+        // Opus is transcoded on demand, so there may be none yet.
         for rendition in ["video", "audio"] {
             if ledger.compared(rendition, self.nodes()) == 0 {
                 ledger.complain(format!("nothing of {rendition} could be compared"));
@@ -112,7 +109,7 @@ impl Recorder {
         ledger.judge()
     }
 
-    /// Fetches again, from each of these nodes, all that they list now.
+    /// Fetches everything that these nodes list now, and requires it to be identical.
     pub async fn verify(&self, nodes: impl IntoIterator<Item = usize>) {
         self.ledger.lock().compare_now(true);
         for node in nodes {
@@ -156,7 +153,7 @@ impl Reader {
             let (msn, part) = list.next_part();
             query = format!("?_HLS_msn={msn}&_HLS_part={part}");
             if list.ended {
-                // A stream that ended may begin anew.
+                // An ended stream may start again.
                 query.clear();
                 tokio::time::sleep(AWAY_PAUSE).await;
             }
@@ -185,13 +182,13 @@ impl Reader {
 
     async fn fetch(&self, wanted: impl Iterator<Item = String>) {
         for name in wanted {
-            // A node that dies meanwhile says nothing.
+            // The node may have died meanwhile.
             let Some(answer) = self.get(&name).await else { continue };
             if answer.status == 200 {
                 self.ledger.lock().bytes(self.node, self.rendition, &name, &answer.body);
                 continue;
             }
-            // A part is taken off the list where the rest of its group does not come.
+            // A part is unlisted if the rest of its group never arrives.
             let Some(list) = self.playlist("").await else { continue };
             if names(&list).any(|listed| listed == name) {
                 let (node, rendition, status) = (self.node + 1, self.rendition, answer.status);

@@ -1,7 +1,4 @@
-//! Viewers by WHEP on all nodes, each of which notes how long its picture and its sound stood, and
-//! whether a frame was left out or came twice.
-//!
-//! Not here: viewers by LL-HLS (`recorder`).
+//! WHEP viewers on a cluster's nodes that record stalls and missing or duplicate frames.
 #![allow(clippy::disallowed_methods, reason = "driver: waits, reads the clock")]
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,21 +7,21 @@ use std::time::{Duration, Instant};
 use super::member::{Member, PATIENCE};
 use crate::webrtc::{Codec, Viewer};
 
-/// What is seen of viewers that nothing happens to: a part's length and a busy machine.
+/// The longest stall of an undisturbed viewer: one part, plus slack for a busy machine.
 pub const UNNOTICED: Duration = Duration::from_millis(500);
 
 /// Viewers of a stream.
 pub struct Viewers {
     stream: String,
-    /// Each with the place of its node; away while that is dead.
+    /// Each viewer's node index, and the viewer unless that node is dead.
     seats: Vec<(usize, Option<Viewer>)>,
 }
 
 impl Viewers {
-    /// One at each of these places.
+    /// Starts one viewer for each node index in `places`.
     ///
     /// # Errors
-    /// One cannot play.
+    /// A viewer cannot connect.
     pub async fn join(
         members: &[Member],
         stream: &str,
@@ -38,10 +35,10 @@ impl Viewers {
         Ok(viewers)
     }
 
-    /// Those of a node that are away play again.
+    /// Connects a node's disconnected viewers.
     ///
     /// # Errors
-    /// One cannot play.
+    /// A viewer cannot connect.
     pub async fn play(&mut self, members: &[Member], place: usize) -> anyhow::Result<()> {
         let away = |seat: &&mut (usize, Option<Viewer>)| seat.0 == place && seat.1.is_none();
         for (_, seat) in self.seats.iter_mut().filter(away) {
@@ -52,7 +49,7 @@ impl Viewers {
         Ok(())
     }
 
-    /// Their node is dead.
+    /// Disconnects the viewers of a dead node.
     pub async fn abandon(&mut self, place: usize) {
         for (_, seat) in self.seats.iter_mut().filter(|seat| seat.0 == place) {
             if let Some(viewer) = seat.take() {
@@ -61,18 +58,18 @@ impl Viewers {
         }
     }
 
-    /// The longest silences of pictures and of sound of all that play, since this was last asked.
+    /// Each connected viewer's longest video stall and longest audio stall since the last call.
     ///
     /// # Errors
-    /// One gets nothing any more.
+    /// A viewer no longer receives media.
     pub async fn silences(&self) -> anyhow::Result<Vec<Duration>> {
         self.silences_at(|_| true).await
     }
 
-    /// The same of those at some places.
+    /// Like [`Self::silences`], for the nodes that `chosen` selects.
     ///
     /// # Errors
-    /// One gets nothing any more.
+    /// A viewer no longer receives media.
     pub async fn silences_at(
         &self,
         chosen: impl Fn(usize) -> bool,
@@ -80,7 +77,7 @@ impl Viewers {
         let mut silences = Vec::new();
         for (place, viewer) in self.playing().filter(|(place, _)| chosen(*place)) {
             for (what, counts) in [("pictures", &viewer.video), ("sound", &viewer.audio)] {
-                // A silence counts when it is over.
+                // A stall is recorded only when it ends.
                 let end = Instant::now() + PATIENCE;
                 while counts.silent_for() > UNNOTICED {
                     let in_time = Instant::now() < end;
@@ -94,7 +91,8 @@ impl Viewers {
         Ok(silences)
     }
 
-    /// Those who play and did not get each frame once, where one follows the other after `frame`.
+    /// Describes each viewer that missed a frame or received one twice. `frame` is the frame
+    /// interval.
     #[must_use]
     pub fn wronged(&self, frame: Duration) -> Vec<String> {
         let wronged = self.playing().filter_map(|(place, viewer)| {

@@ -1,7 +1,5 @@
-//! When each part of a track was born: when its last frame was on the bus. Found by a reader of
-//! the bus beside the packager, with the rule of `docs` and not the packager's code.
-//!
-//! Not here: when its bytes could be had (`follow`).
+//! Records when the last frame of each part reached the frame bus. Part boundaries are derived from
+//! the documented rule, independently of the packager.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::collections::HashMap;
@@ -10,14 +8,14 @@ use std::time::Instant;
 
 use headwater_media::{Item, Start, Track};
 
-/// Births of parts by segment and index.
+/// Completion times of parts, by media sequence number and part index.
 #[derive(Clone, Debug, Default)]
 pub struct Births {
     known: Arc<Mutex<HashMap<(u64, u64), Instant>>>,
 }
 
 impl Births {
-    /// Watches `track` until it ends; runs as a task.
+    /// Spawns a task that watches `track` until it ends.
     #[must_use]
     pub fn watch(track: &Track) -> Self {
         let births = Self::default();
@@ -51,7 +49,7 @@ impl Births {
         }
     }
 
-    /// When the part was born, if it was.
+    /// When the part's last frame arrived, if it has.
     #[must_use]
     pub fn of(&self, msn: u64, part: u64) -> Option<Instant> {
         self.known.lock().ok()?.get(&(msn, part)).copied()

@@ -1,6 +1,4 @@
-//! A small HTTP/1.1 client for the reader: connections are kept and reused, answers are timed.
-//!
-//! Not here: what is asked for (`follow`).
+//! A small HTTP/1.1 client that reuses connections and times responses.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::net::{IpAddr, UdpSocket};
@@ -15,21 +13,21 @@ use hyper_util::client::legacy::Client as Pool;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 
-/// No answer of a server may take longer.
+/// Maximum time for a complete response.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Connections that were not used for so long are not used again: less than servers keep those that never
-/// were (10 s; others 75 s), or a request could cross the connection's end.
+/// Idle connections are dropped after this time. It must be below the server's idle timeouts (10 s
+/// before the first request, 75 s after), or a request could race with the server's close.
 const IDLE_MAX: Duration = Duration::from_secs(5);
 
-/// A client of one server.
+/// A client for one server.
 #[derive(Clone)]
 pub struct Client {
     pool: Pool<HttpConnector, Full<Bytes>>,
     base: String,
 }
 
-/// An answer.
+/// A complete response.
 #[derive(Clone, Debug)]
 pub struct Answer {
     /// Its status.
@@ -38,9 +36,9 @@ pub struct Answer {
     pub headers: HeaderMap,
     /// Its body.
     pub body: Bytes,
-    /// When its last byte was there.
+    /// When its last byte arrived.
     pub at: Instant,
-    /// How long it took.
+    /// Time from the request to the last byte.
     pub took: Duration,
 }
 
@@ -56,7 +54,7 @@ impl Answer {
 }
 
 impl Client {
-    /// A client of the server at `base`, such as `http://127.0.0.1:8080`.
+    /// A client for the server at `base`, such as `http://127.0.0.1:8080`.
     #[must_use]
     pub fn new(base: impl Into<String>) -> Self {
         let mut connector = HttpConnector::new();
@@ -65,14 +63,14 @@ impl Client {
         Self { pool, base: base.into() }
     }
 
-    /// The address of this host from which the server is reached.
+    /// The local address that routes to the server.
     ///
     /// # Errors
-    /// There is no way there.
+    /// There is no route.
     pub fn local_address(&self) -> anyhow::Result<IpAddr> {
         let uri: Uri = self.base.parse()?;
         let host = uri.host().context("a server has a host")?;
-        // Nothing is sent by this.
+        // Connecting a UDP socket sends nothing.
         let socket = UdpSocket::bind("0.0.0.0:0")?;
         socket.connect((host, uri.port_u16().unwrap_or(80)))?;
         Ok(socket.local_addr()?.ip())
@@ -81,7 +79,7 @@ impl Client {
     /// Gets `path`.
     ///
     /// # Errors
-    /// The connection failed, or no answer came in a minute.
+    /// The connection fails, or there is no response within a minute.
     pub async fn get(&self, path: &str) -> Result<Answer, String> {
         self.send(Request::get(path), Bytes::new()).await
     }
@@ -89,7 +87,7 @@ impl Client {
     /// Sends a request, whose URI is a path, with a body.
     ///
     /// # Errors
-    /// The connection failed, or no answer came in a minute.
+    /// As [`Self::get`].
     pub async fn send(&self, request: Builder, body: Bytes) -> Result<Answer, String> {
         let began = Instant::now();
         let mut request = request.body(Full::new(body)).map_err(|error| error.to_string())?;

@@ -1,6 +1,4 @@
-//! Follows a live rendition over HTTP as a low-latency player does, and checks every answer.
-//!
-//! Not here: the rules about playlists (`rules`).
+//! Follows a live rendition like a low-latency player and checks every response.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -21,37 +19,37 @@ use super::rules::{
 pub struct Target {
     /// The stream's name.
     pub stream: String,
-    /// The rendition's.
+    /// The rendition's name.
     pub rendition: String,
-    /// For how long.
+    /// How long to follow it.
     pub time: Duration,
 }
 
-/// What was found.
+/// The result of following a rendition.
 #[derive(Debug, Default)]
 pub struct Outcome {
-    /// Rules that were broken, a sentence each.
+    /// One message per rule violation.
     pub complaints: Vec<String>,
-    /// How long after its part's birth each blocking answer was complete.
+    /// Latency of each blocking reload, from the completion of its part to the end of the response.
     pub answered_after: Vec<Duration>,
-    /// Parts that were hinted, then listed under another name, and hints in all.
+    /// Preload hints that did not name the next part, and the total number of hints.
     pub hints_missed: (usize, usize),
     /// Parts fetched.
     pub parts: usize,
-    /// Segments fetched and found to be the sum of their parts.
+    /// Segments fetched and compared with the concatenation of their parts.
     pub segments: usize,
     /// Delta updates compared with full playlists.
     pub deltas: usize,
     /// Rendition reports compared with the renditions.
     pub reports: usize,
-    /// Names that were fetched a second time, and had the same bytes.
+    /// Resources fetched a second time and compared.
     pub refetched: usize,
-    /// Discontinuities since the first playlist, and the most gaps listed at a time.
+    /// Discontinuities since the first playlist, and the most gaps listed at once.
     pub breaks: (u64, usize),
 }
 
 impl Outcome {
-    /// The `percent` percentile of the blocking answers' delays.
+    /// A percentile of the blocking reload latencies.
     #[must_use]
     pub fn answered_after_percentile(&self, percent: usize) -> Duration {
         let mut sorted = self.answered_after.clone();
@@ -61,22 +59,22 @@ impl Outcome {
     }
 }
 
-/// Fetched names are asked for again when so many more have been fetched.
+/// A resource is fetched again after this many newer ones.
 const REFETCH_AFTER: usize = 15;
-/// For how long a stream that is about to begin is asked for.
+/// Maximum time to wait for the first playlist.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// What is to be answered at once may take this long on a busy machine. A server that waits for what never
-/// comes takes several seconds.
+/// Limit for an immediate response on a busy machine. A server that wrongly blocks takes several
+/// seconds.
 const AT_ONCE: Duration = Duration::from_secs(2);
-/// Whole segments that are waited for at the end.
+/// Complete segments to wait for at the end.
 const WHOLE_SEGMENTS: usize = 2;
-/// How far behind a report may be: it was written with the playlist that bears it.
+/// Parts by which a rendition report may lag: it is as old as the playlist that contains it.
 const REPORT_PARTS_BEHIND: u64 = 5;
 
 /// Follows `target` on the server of `client`.
 ///
 /// # Errors
-/// The reader could not go on: a connection failed or a playlist could not be read.
+/// A connection fails or a playlist cannot be parsed.
 pub async fn follow(
     client: &Client,
     target: &Target,
@@ -113,19 +111,19 @@ struct Reader {
     births: Option<Births>,
     outcome: Outcome,
     complaints: Complaints,
-    /// Bytes by name.
+    /// Response bodies by URI.
     fetched: HashMap<String, Bytes>,
     order: VecDeque<String>,
-    /// Parts that were read.
+    /// Parts that were already checked.
     read: HashSet<String>,
-    /// Init sections by name.
+    /// Init sections by URI.
     inits: HashMap<String, Init>,
-    /// Blocking answers: what was asked for, when, and when the answer was complete.
+    /// Blocking reloads: media sequence number, part, request time, response time.
     answers: Vec<(u64, u64, Instant, Instant)>,
 }
 
 impl Reader {
-    /// The first playlist. A server may say that it has none yet, and to try again.
+    /// Fetches the first playlist, retrying while the server responds with 503.
     async fn begin(&mut self) -> Result<Playlist, String> {
         let last = Instant::now() + PATIENCE;
         while self.get("index.m3u8").await?.status == 503 && Instant::now() < last {
@@ -147,9 +145,9 @@ impl Reader {
         Ok(list)
     }
 
-    /// Requests that must be refused, and at once.
+    /// Checks that invalid blocking reloads are rejected immediately.
     async fn refusals(&mut self, list: &Playlist) -> Result<(), String> {
-        // Beyond the last part of a segment that has ended is the next one's first.
+        // If the open segment has ended, the next part belongs to the following segment.
         let (msn, _) = list.next_part();
         let ended = list.hint.as_ref().is_some_and(|hint| *hint == format!("{}.0.m4s", msn + 1));
         let msn = msn + u64::from(ended);
@@ -169,7 +167,7 @@ impl Reader {
         Ok(())
     }
 
-    /// One round of a player: block for the next part, fetch what is new.
+    /// One player iteration: blocks for the next part, then fetches what is new.
     async fn step(&mut self, before: Playlist) -> Result<Playlist, String> {
         let (msn, part) = before.next_part();
         let delta = self.answers.len() % 2 == 1;
@@ -202,7 +200,8 @@ impl Reader {
         Ok(after)
     }
 
-    /// Checks when the newest segment is listed as a whole, for which its last part's birth must be known.
+    /// Checks that the newest segment is not listed as complete too early. Needs its last part's
+    /// completion time.
     fn whole(&mut self, list: &Playlist, at: Instant) {
         let last = list.last_part().and_then(|(msn, part)| Some((msn, part?)));
         let birth =
@@ -213,7 +212,8 @@ impl Reader {
         }
     }
 
-    /// A request that names a segment and no part is answered once all of the segment is listed.
+    /// Checks that a reload with `_HLS_msn` but no `_HLS_part` blocks until the segment is
+    /// complete.
     async fn whole_segments(&mut self, list: &Playlist) -> Result<(), String> {
         let mut next = list.next_part().0;
         for _ in 0..WHOLE_SEGMENTS {
@@ -230,12 +230,12 @@ impl Reader {
         Ok(())
     }
 
-    /// How long after its part's birth each answer was there. Where the segment ended without the
-    /// part, the next segment's first part is what was waited for.
+    /// Computes the blocking reload latencies. If a segment ended without the requested part, the
+    /// reload waited for the next segment's first part.
     fn times(&mut self) {
         let Some(births) = &self.births else { return };
         let birth = |msn, part| births.of(msn, part).or_else(|| births.of(msn + 1, 0));
-        // A part that was there before it was asked for does not count from its birth.
+        // If the part was complete before the request, latency counts from the request.
         let after = |(msn, part, asked, at): &(u64, u64, Instant, Instant)| {
             birth(*msn, *part).map(|birth| at.saturating_duration_since(birth.max(*asked)))
         };
@@ -258,7 +258,7 @@ impl Reader {
         self.keep(hint, &answer.body);
     }
 
-    /// Notes what a name stands for; it must never stand for anything else.
+    /// Remembers a resource's bytes, which must never change.
     fn keep(&mut self, name: &str, body: &Bytes) {
         match self.fetched.get(name) {
             Some(known) => {
@@ -273,7 +273,7 @@ impl Reader {
 
     async fn compare_with_full(&mut self, merged: &Playlist) -> Result<(), String> {
         let full = self.playlist("").await?;
-        // A segment may end between the two without a further part, as the hint foretold.
+        // A segment may end between the two requests without another part.
         let same_version = full.last_part() == merged.last_part()
             && full.hint == merged.hint
             && full.open.is_some() == merged.open.is_some();
@@ -287,10 +287,10 @@ impl Reader {
         Ok(())
     }
 
-    /// Fetches parts and segments that are new, reads them, and compares sums.
+    /// Fetches and checks new parts and segments.
     async fn media(&mut self, list: &Playlist) -> Result<(), String> {
         for segment in list.all() {
-            // A segment without parts is old, and its init section may be gone with the next.
+            // A segment without parts is old, and its init section may be about to expire.
             let map = segment.map.as_ref().filter(|_| !segment.parts.is_empty());
             if let Some(map) = map.filter(|map| !self.inits.contains_key(*map)) {
                 let answer = self.get(map).await?;
@@ -338,7 +338,7 @@ impl Reader {
         self.keep(name, &answer.body);
     }
 
-    /// A part must last as long as the playlist says, and begin as it says.
+    /// Checks a part's duration and independence against the playlist.
     fn part(&mut self, map: Option<&String>, part: &Part) {
         let Part { uri: name, duration, independent } = part;
         let init = map.and_then(|map| self.inits.get(map));
@@ -376,7 +376,7 @@ impl Reader {
         for report in &list.reports {
             let other = self.playlist_of(&report.uri).await?;
             check_siblings(list, &other, &mut self.complaints);
-            // It has gone on since, at ten parts a second at most.
+            // The rendition has advanced since the report, by at most ten parts per second.
             let since = self.answers.last().map_or(Duration::ZERO, |answer| answer.3.elapsed());
             let behind = REPORT_PARTS_BEHIND + u64::try_from(since.as_millis()).unwrap_or(0) / 100;
             let Some((msn, part)) = other.last_part() else { continue };
@@ -402,7 +402,7 @@ impl Reader {
         Playlist::parse(self.client.get(&format!("{above}/{name}")).await?.text()?)
     }
 
-    /// Asks again for what was fetched a while ago: it must still be there, and the same.
+    /// Fetches older resources again: they must still be available and unchanged.
     async fn again(&mut self) -> Result<(), String> {
         while self.order.len() > REFETCH_AFTER {
             let Some(name) = self.order.pop_front() else { break };
@@ -417,10 +417,11 @@ impl Reader {
     }
 }
 
-/// Bytes of the length in front of each NAL unit.
+/// Size of the length prefix of each NAL unit.
 const NAL_LENGTH_BYTES: usize = 4;
 
-/// The first sequence parameter set of H.264, which has the size (ISO 14496-15, 5.3.3.1); none of other codecs.
+/// The first H.264 SPS, which holds the resolution (ISO 14496-15 §5.3.3.1); `None` for other
+/// codecs.
 fn first_parameter_set(init: &Init) -> Option<&[u8]> {
     let record = Some(&init.record).filter(|_| init.record_type == *b"avcC")?;
     let length = usize::from(u16::from_be_bytes([*record.get(6)?, *record.get(7)?]));

@@ -1,8 +1,5 @@
-//! The conformance reader: follows a live playlist and checks every rule of the low-latency
-//! profile (RFC 8216bis) that a server can break.
-//!
-//! It shares nothing with the packager but the container reader. Not here: publishers and nodes
-//! (the tests that use it).
+//! LL-HLS conformance checker: follows a live playlist and checks the server's side of the
+//! low-latency profile (RFC 8216bis). It shares only the container reader with the packager.
 
 pub mod births;
 pub mod client;

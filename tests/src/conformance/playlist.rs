@@ -1,7 +1,5 @@
 //! Reads media playlists (RFC 8216bis) for the conformance rules. Written from the specification
 //! alone, and strict: what it does not understand is an error.
-//!
-//! Not here: what a good playlist looks like (`rules`).
 
 use std::collections::BTreeMap;
 

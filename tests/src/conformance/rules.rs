@@ -1,27 +1,26 @@
-//! The rules of the low-latency profile that a server can break, each a function of playlists.
-//!
-//! Not here: getting playlists (`follow`), reading them (`playlist`).
+//! The server's rules of the low-latency profile, as functions of playlists.
 
 use super::playlist::{Playlist, Segment};
 
-/// Parts but a segment's last fill at least this much of `PART-TARGET` (RFC 8216bis, 4.4.4.9).
+/// Every part but a segment's last lasts at least this share of `PART-TARGET` (RFC 8216bis
+/// §4.4.4.9).
 const PART_FILL_MIN: f64 = 0.85;
-/// Written durations are rounded to microseconds.
+/// Tolerance in seconds: playlists round durations to microseconds.
 const ROUNDING: f64 = 0.000_01;
-/// How far `PROGRAM-DATE-TIME` may be from the sum of the durations: players that place segments by it leave gaps
-/// from a millisecond on.
+/// Maximum difference in seconds between `PROGRAM-DATE-TIME` and the summed durations. Players that
+/// position segments by it leave gaps from one millisecond on.
 const DATE_TIME_TOLERANCE: f64 = 0.000_1;
-/// How much faster or slower than the media it may go, to follow a publisher's clock: 0.1 ms a second …
+/// Maximum slew of `PROGRAM-DATE-TIME` towards the publisher's clock: 0.1 ms per second.
 const DATE_TIME_SLEW: f64 = 0.000_1;
-/// … or else in rare steps of so many seconds.
+/// Allowed size in seconds of an occasional step, the alternative to slewing.
 const DATE_TIME_STEPS: std::ops::Range<f64> = 0.05..0.15;
 
-/// Collects complaints.
+/// Collects rule violations.
 #[derive(Debug, Default)]
 pub struct Complaints(pub Vec<String>);
 
 impl Complaints {
-    /// Notes `what` unless `holds`.
+    /// Records `what` unless `holds`.
     pub fn unless(&mut self, holds: bool, what: impl FnOnce() -> String) {
         if !holds {
             self.0.push(what());
@@ -29,7 +28,7 @@ impl Complaints {
     }
 }
 
-/// Rules about one full playlist.
+/// Checks one full playlist.
 pub fn check_alone(list: &Playlist, out: &mut Complaints) {
     out.unless(list.version >= 9, || format!("version {} with low-latency tags", list.version));
     out.unless(list.can_block_reload, || "CAN-BLOCK-RELOAD is not YES".into());
@@ -88,7 +87,8 @@ fn parts(list: &Playlist, segment: &Segment, out: &mut Complaints) {
         out.unless(part.duration <= list.part_target + ROUNDING, || {
             format!("{} is over PART-TARGET {}", name(), list.part_target)
         });
-        // The last part may be short; the hint tells that a segment without `EXTINF` has ended.
+        // The last part may be short. For a segment without `EXTINF`, the hint shows that it has
+        // ended.
         let next = format!("{}.0.m4s", segment.msn + 1);
         let over = whole || list.hint.as_ref() == Some(&next);
         let last = over && index + 1 == count;
@@ -100,7 +100,7 @@ fn parts(list: &Playlist, segment: &Segment, out: &mut Complaints) {
     }
 }
 
-/// What of a segment is there, in seconds.
+/// The listed duration of a segment, in seconds.
 fn length(segment: &Segment) -> f64 {
     match segment.uri.is_empty() {
         true => segment.parts.iter().map(|part| part.duration).sum(),
@@ -108,7 +108,7 @@ fn length(segment: &Segment) -> f64 {
     }
 }
 
-/// Rules about the end of the list: parts are there.
+/// Segments within three target durations of the live edge must list their parts.
 fn edge(list: &Playlist, target: f64, out: &mut Complaints) {
     let total: f64 = list.all().map(length).sum();
     let mut from_end = total;
@@ -122,7 +122,7 @@ fn edge(list: &Playlist, target: f64, out: &mut Complaints) {
     }
 }
 
-/// From a discontinuity on, times go on as the sum of the durations does.
+/// Between discontinuities, `PROGRAM-DATE-TIME` must advance by the segment durations.
 fn date_times(list: &Playlist, out: &mut Complaints) {
     let mut since: Option<(u64, f64)> = None;
     let mut sum = 0.0;
@@ -161,7 +161,7 @@ fn date_times(list: &Playlist, out: &mut Complaints) {
 /// Half a day in seconds: times further apart than that have midnight between them.
 const HALF_DAY: f64 = 43_200.0;
 
-/// Another init section comes with a discontinuity.
+/// A change of init section requires a discontinuity.
 fn maps(list: &Playlist, out: &mut Complaints) {
     let mut before: Option<&Segment> = None;
     for segment in list.all() {
@@ -185,7 +185,7 @@ fn seconds_of_day(text: &str) -> Option<f64> {
     fields.next().is_none().then_some(hours * 3_600.0 + minutes * 60.0 + seconds)
 }
 
-/// The hint names the next part of the open segment, or the first of the next one.
+/// The hint must name the next part of the open segment, or the first part of the next segment.
 fn next_is_hinted(list: &Playlist, out: &mut Complaints) {
     let Some(hint) = &list.hint else { return };
     let (msn, part) = list.next_part();
@@ -195,7 +195,7 @@ fn next_is_hinted(list: &Playlist, out: &mut Complaints) {
     out.unless(!listed, || format!("{hint} is hinted and listed"));
 }
 
-/// Rules about a full playlist and a later one.
+/// Checks a full playlist against a later version.
 pub fn check_pair(before: &Playlist, after: &Playlist, out: &mut Complaints) {
     out.unless(after.media_sequence >= before.media_sequence, || {
         format!(
@@ -203,7 +203,7 @@ pub fn check_pair(before: &Playlist, after: &Playlist, out: &mut Complaints) {
             before.media_sequence, after.media_sequence
         )
     });
-    // A segment may leave the list only where three target durations stay in it.
+    // A segment may be removed only if three target durations remain.
     let total: f64 = after.all().map(length).sum();
     let target = f64::from(after.target_duration);
     out.unless(
@@ -239,9 +239,9 @@ pub fn check_pair(before: &Playlist, after: &Playlist, out: &mut Complaints) {
     }
 }
 
-/// A segment is listed as a whole with the next one's first part, or one part duration after its own last one:
-/// players take a segment with `EXTINF` for complete, and may never ask for a part that came with it. `age` is
-/// that of the newest part in seconds.
+/// A segment may get its `EXTINF` only with the next segment's first part, or one part duration
+/// after its own last part: players consider it complete and may never request a part that is
+/// listed at the same time. `age` is the newest part's age in seconds.
 pub fn check_whole(list: &Playlist, age: f64, out: &mut Complaints) {
     let last = list.segments.last().filter(|last| list.open.is_none() && !last.gap && !list.ended);
     let Some(last) = last else { return };
@@ -250,7 +250,7 @@ pub fn check_whole(list: &Playlist, age: f64, out: &mut Complaints) {
     });
 }
 
-/// Rules about the playlists of two renditions.
+/// Checks that two renditions' playlists agree.
 pub fn check_siblings(one: &Playlist, other: &Playlist, out: &mut Complaints) {
     let control = |list: &Playlist| {
         (
@@ -282,15 +282,15 @@ fn same_segment(old: &Segment, new: &Segment, out: &mut Complaints) {
     out.unless(new.date_time == old.date_time, || {
         format!("PROGRAM-DATE-TIME of segment {msn} changed")
     });
-    // Parts are only added, and only go all together.
+    // Parts may only be appended, or removed all at once.
     let grown = new.parts.starts_with(&old.parts);
     out.unless(grown || (new.parts.is_empty() && !new.uri.is_empty()), || {
         format!("the parts of segment {msn} changed: {:?} to {:?}", old.parts, new.parts)
     });
 }
 
-/// Whether what `before` hinted is the part that came next. A group that ends where another part
-/// of it was expected makes the next group's first part come; the hint then is another name of it.
+/// Whether the part that `before` hinted is the one listed next. If a group ends earlier than
+/// expected, the hinted URI becomes an alias of the next group's first part.
 #[must_use]
 pub fn hint_came_true(before: &Playlist, after: &Playlist) -> Option<bool> {
     let hint = before.hint.as_ref()?;

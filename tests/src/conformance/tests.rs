@@ -3,7 +3,7 @@ use super::rules::{
     Complaints, check_alone, check_pair, check_siblings, check_whole, hint_came_true,
 };
 
-/// A good playlist: two whole segments and two parts of a third.
+/// A valid playlist: two complete segments and one part of a third.
 const GOOD: &str = "#EXTM3U
 #EXT-X-VERSION:9
 #EXT-X-TARGETDURATION:1

@@ -1,6 +1,4 @@
-//! What becomes of a packet between two hosts: pure, and the same for the same seed.
-//!
-//! Not here: packets and devices (`network`).
+//! A model of links with delay, loss and limited bandwidth. Pure, and deterministic for a seed.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -8,68 +6,67 @@ use std::time::{Duration, Instant};
 /// One direction between two hosts.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Link {
-    /// Time that a packet travels.
+    /// One-way delay.
     pub delay: Duration,
-    /// Up to so much is added to it, by chance. Packets may overtake each other then.
+    /// Maximum random extra delay, which may reorder packets.
     pub jitter: Duration,
-    /// Share of the packets that are lost, in parts of a million.
+    /// Packet loss in parts per million.
     pub loss_ppm: u32,
-    /// What it carries, in bits a second. `None`: everything.
+    /// Bandwidth in bits per second; `None` is unlimited.
     pub rate_bps: Option<u64>,
 }
 
 impl Link {
-    /// A link that delays alone.
+    /// A link with delay only.
     #[must_use]
     pub const fn delayed(delay: Duration) -> Self {
         Self { delay, jitter: Duration::ZERO, loss_ppm: 0, rate_bps: None }
     }
 
-    /// The same with loss, in parts of a million.
+    /// This link with packet loss, in parts per million.
     #[must_use]
     pub const fn losing(self, loss_ppm: u32) -> Self {
         Self { loss_ppm, ..self }
     }
 }
 
-/// A packet waits no longer than this for a link with a rate; one that would is dropped, as the
-/// last one in a router's queue is.
+/// Maximum queueing delay on a rate-limited link; beyond it, packets are tail-dropped.
 pub const QUEUE: Duration = Duration::from_millis(200);
 
-/// All links between hosts, which are numbers here.
+/// The links between all hosts, which are identified by index.
 #[derive(Debug)]
 pub struct Links {
     chance: u64,
     usual: HashMap<(usize, usize), Link>,
-    /// Faults, by direction; they hide the usual link.
+    /// Faults by direction; they override the normal link.
     faults: HashMap<(usize, usize), Fault>,
-    /// Until when a link with a rate is busy.
+    /// When each rate-limited link becomes idle.
     busy: HashMap<(usize, usize), Instant>,
     counts: Counts,
 }
 
-/// What is wrong with a direction between two hosts.
+/// A fault between two hosts.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Fault {
     /// Nothing gets through.
     Cut,
-    /// It behaves like this link instead.
+    /// This link replaces the normal one.
     Like(Link),
 }
 
-/// What became of the packets.
+/// Packet counters.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub struct Counts {
-    /// Carried.
+    /// Delivered.
     pub carried: u64,
-    /// Lost by chance.
+    /// Lost at random.
     pub lost: u64,
-    /// Dropped since a link was full, cut, or not there.
+    /// Dropped because a link was full, cut or missing.
     pub dropped: u64,
 }
 
 impl Links {
-    /// No links; chance comes from the seed.
+    /// No links yet; `seed` determines loss and jitter.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self {
@@ -81,36 +78,36 @@ impl Links {
         }
     }
 
-    /// Ties two hosts, in both directions.
+    /// Connects two hosts in both directions.
     pub fn tie(&mut self, one: usize, other: usize, link: Link) {
         self.usual.insert((one, other), link);
         self.usual.insert((other, one), link);
     }
 
-    /// Breaks what lies between two hosts, in both directions.
+    /// Injects a fault between two hosts, in both directions.
     pub fn fault(&mut self, one: usize, other: usize, fault: Fault) {
         self.faults.insert((one, other), fault);
         self.faults.insert((other, one), fault);
     }
 
-    /// Mends what lies between two hosts.
+    /// Clears the fault between two hosts.
     pub fn mend(&mut self, one: usize, other: usize) {
         self.faults.remove(&(one, other));
         self.faults.remove(&(other, one));
     }
 
-    /// Mends everything.
+    /// Clears all faults.
     pub fn mend_all(&mut self) {
         self.faults.clear();
     }
 
-    /// What became of the packets until now.
+    /// Packet counters so far.
     #[must_use]
     pub fn counts(&self) -> Counts {
         self.counts
     }
 
-    /// When a packet that is sent now arrives; `None`: never.
+    /// Arrival time of a packet sent at `now`; `None` if it is lost.
     pub fn carry(&mut self, now: Instant, from: usize, to: usize, bytes: usize) -> Option<Instant> {
         let way = (from, to);
         let link = match self.faults.get(&way) {

@@ -1,11 +1,8 @@
-//! A wide-area network on one machine: each node in a network namespace of its own, and between
-//! them a program that delays and loses packets as the links between regions do.
+//! An emulated wide-area network with one network namespace per host.
 //!
-//! The kernel here need not have `netem`: every namespace's device is a TUN device whose other end
-//! this program holds. A second network, without delay or loss, ties the namespaces to the one of
-//! the test, so that it can look at the nodes without being in their way.
-//!
-//! Not here: what runs in the namespaces.
+//! It does not need `netem`: each namespace has a TUN device, and this process forwards the packets
+//! with delay and loss. A separate management network without either connects the test to the
+//! hosts.
 
 pub mod link;
 mod namespace;

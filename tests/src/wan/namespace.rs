@@ -1,13 +1,11 @@
-//! Network namespaces by `ip`: made, given a device and addresses, and taken away again.
-//!
-//! Not here: what moves between them (`network`).
+//! Creates, configures and deletes network namespaces with `ip`.
 
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, ensure};
 
-/// `ip` where PATH does not have /usr/sbin.
+/// An `ip` command that also works when PATH lacks /usr/sbin.
 fn ip() -> Command {
     let mut command = Command::new("ip");
     if let Some(path) = std::env::var_os("PATH") {
@@ -18,10 +16,10 @@ fn ip() -> Command {
     command
 }
 
-/// Runs lines of `ip -batch`, in a namespace or in this process's.
+/// Runs `ip -batch` commands in a namespace, or in the current one.
 ///
 /// # Errors
-/// One of them fails: all that it said.
+/// A command fails; the error contains its output.
 pub(super) fn batch(namespace: Option<&str>, lines: &[String]) -> anyhow::Result<()> {
     let mut command = ip();
     if let Some(namespace) = namespace {
@@ -37,17 +35,17 @@ pub(super) fn batch(namespace: Option<&str>, lines: &[String]) -> anyhow::Result
     Ok(())
 }
 
-/// A named namespace; dropping it takes it away.
+/// A named namespace, deleted on drop.
 #[derive(Debug)]
 pub(super) struct Namespace {
     pub(super) name: String,
 }
 
 impl Namespace {
-    /// Makes it.
+    /// Creates the namespace.
     ///
     /// # Errors
-    /// There is one of that name, or this process may not.
+    /// It already exists, or permission is denied.
     pub(super) fn make(name: String) -> anyhow::Result<Self> {
         batch(None, &[format!("netns add {name}")])?;
         let made = Self { name };
@@ -58,7 +56,7 @@ impl Namespace {
 
 impl Drop for Namespace {
     fn drop(&mut self) {
-        // What still runs inside keeps its network; the name is free again.
+        // Processes still inside keep their network; only the name is released.
         if let Err(error) = batch(None, &[format!("netns delete {}", self.name)]) {
             eprintln!("{error:#}");
         }

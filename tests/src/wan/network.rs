@@ -1,9 +1,7 @@
-//! The driver: hosts in namespaces, and threads that carry their packets as `link` says.
+//! Hosts in namespaces, and the threads that forward their packets according to `link`.
 //!
-//! One thread a host reads its device; one thread delivers all packets when their time has come. A
-//! lock is taken twice a packet, which serves some ten thousand packets a second.
-//!
-//! Not here: what a link does (`link`).
+//! One thread per host reads its device, and one delivers all packets when they are due. Each
+//! packet takes a lock twice, which suffices for tens of thousands of packets per second.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock, owns threads")]
 
 use std::cmp::Reverse;
@@ -21,19 +19,18 @@ use tun_rs::{DeviceBuilder, InterruptEvent, Layer, SyncDevice};
 use super::link::{Counts, Fault, Link, Links};
 use super::namespace::{Namespace, batch};
 
-/// The most that a device hands over at once.
 const MTU: u16 = 1_500;
-/// Packets under way; more are dropped. At 100 ms this is 3 Gb/s.
+/// Limit of packets in flight; more are dropped. At 100 ms this is 3 Gb/s.
 const UNDER_WAY: usize = 32_768;
-/// How often the delivering thread looks whether it should end.
+/// How often the idle delivery thread checks for shutdown.
 const LOOK: Duration = Duration::from_millis(200);
 
-/// Where a host stands.
+/// A host's name and region.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Place {
     /// Its name, such as `b1`.
     pub name: String,
-    /// Hosts of one region are near each other.
+    /// Hosts in the same region have a short link between them.
     pub region: String,
 }
 
@@ -48,24 +45,24 @@ impl Place {
 /// A host of the network.
 #[derive(Debug)]
 pub struct Host {
-    /// Where it stands.
+    /// Its name and region.
     pub place: Place,
     /// Its address in the wide-area network.
     pub address: Ipv4Addr,
-    /// The address by which the namespace of the test reaches it, without delay or loss.
+    /// Its address in the management network, which has no delay or loss.
     pub near: Ipv4Addr,
     namespace: Namespace,
 }
 
 impl Host {
-    /// Its namespace: `ip netns exec NAME PROGRAM…` runs something on it.
+    /// Its namespace, for `ip netns exec NAME PROGRAM…`.
     #[must_use]
     pub fn namespace(&self) -> &str {
         &self.namespace.name
     }
 }
 
-/// A packet that will arrive: when, the order in which it was sent, where, and its bytes.
+/// A packet in flight: arrival time, send order, destination host, bytes.
 type Travelling = Reverse<(Instant, u64, usize, Vec<u8>)>;
 
 #[derive(Debug)]
@@ -79,11 +76,11 @@ struct Shared {
     under_way: Mutex<UnderWay>,
     more: Condvar,
     ending: AtomicBool,
-    /// Wakes the readers to their end.
+    /// Interrupts the reader threads at shutdown.
     end: InterruptEvent,
 }
 
-/// Hosts, and what lies between them. Dropping it takes all of it away.
+/// Hosts and the links between them. Dropping it removes everything.
 pub struct Network {
     hosts: Vec<Host>,
     shared: Arc<Shared>,
@@ -92,12 +89,11 @@ pub struct Network {
 }
 
 impl Network {
-    /// Makes a namespace a host, called `{prefix}{name}`, and ties hosts of one region by `inside`,
-    /// others by `between`. `prefix` is 8 bytes at most, and no two networks share it.
+    /// Creates a namespace named `{prefix}{name}` for each host. Hosts of one region are linked by
+    /// `inside`, others by `between`. `prefix` must be unique and at most 8 bytes long.
     ///
     /// # Errors
-    /// This process may not make namespaces and TUN devices (it has to be root), `ip` is missing,
-    /// or a name is taken.
+    /// The process is not root, `ip` is missing, or a name is taken.
     pub fn make(
         prefix: &str,
         places: &[Place],
@@ -119,7 +115,7 @@ impl Network {
                 format!("link add {bridge} type bridge"),
                 format!("addr add 10.98.0.254/24 dev {bridge}"),
                 format!("link set {bridge} up"),
-                // WebRTC peers look for others by multicast DNS.
+                // WebRTC peers use multicast DNS.
                 format!("route add 224.0.0.0/4 dev {bridge}"),
             ],
         )?;
@@ -203,7 +199,7 @@ impl Network {
         &self.hosts
     }
 
-    /// A host.
+    /// Looks up a host by name.
     ///
     /// # Errors
     /// There is none of that name.
@@ -212,24 +208,24 @@ impl Network {
         found.with_context(|| format!("there is no host '{name}'"))
     }
 
-    /// Breaks what lies between hosts of which one is chosen by `one` and the other by `other`: each a
-    /// host's name, a region's, or `*`.
+    /// Injects a fault between the hosts that `one` and `other` select. Each is a host name, a
+    /// region name or `*`.
     ///
     /// # Errors
-    /// Nothing bears such a name.
+    /// No host matches a name.
     pub fn fault(&self, one: &str, other: &str, fault: Fault) -> anyhow::Result<()> {
         self.pairs(one, other, |links, from, to| links.fault(from, to, fault))
     }
 
-    /// Mends what lies between hosts that are chosen as for [`Self::fault`].
+    /// Clears the faults between hosts, selected as for [`Self::fault`].
     ///
     /// # Errors
-    /// Nothing bears such a name.
+    /// No host matches a name.
     pub fn mend(&self, one: &str, other: &str) -> anyhow::Result<()> {
         self.pairs(one, other, Links::mend)
     }
 
-    /// Mends everything.
+    /// Clears all faults.
     pub fn mend_all(&self) {
         self.shared.under_way.lock().links.mend_all();
     }
@@ -259,7 +255,7 @@ impl Network {
         Ok(chosen)
     }
 
-    /// What became of the packets until now.
+    /// Packet counters so far.
     #[must_use]
     pub fn counts(&self) -> Counts {
         self.shared.under_way.lock().links.counts()
@@ -286,7 +282,7 @@ impl Drop for Network {
     }
 }
 
-/// The receiver of an IPv4 packet (RFC 791 §3.1).
+/// The destination address of an IPv4 packet (RFC 791 §3.1).
 fn receiver(packet: &[u8]) -> Option<Ipv4Addr> {
     let version = packet.first()? >> 4;
     let address: [u8; 4] = packet.get(16..20)?.try_into().ok()?;
@@ -321,7 +317,7 @@ fn deliver(shared: &Shared, devices: &[Arc<SyncDevice>]) {
             Some(Reverse((at, ..))) if *at <= now => {
                 let Some(Reverse((_, _, to, packet))) = under_way.heap.pop() else { continue };
                 parking_lot::MutexGuard::unlocked(&mut under_way, || {
-                    // A host whose queue is full loses it, as a real one would.
+                    // A host with a full queue drops the packet, like a real one.
                     let _ = devices.get(to).map(|device| device.send(&packet));
                 });
             }

@@ -1,6 +1,4 @@
-//! The codecs that a peer offers, one of each kind, and how ffmpeg is told of them.
-//!
-//! Not here: negotiation (`peer`).
+//! The codecs that a peer can offer, and their descriptions for ffmpeg.
 
 use bytes::Bytes;
 use rtc::peer_connection::configuration::media_engine::{
@@ -11,7 +9,7 @@ use rtc::rtp::packetizer::Depacketizer as _;
 use rtc::rtp_transceiver::rtp_sender::{RTCRtpCodec, RTCRtpCodecParameters, RtpCodecKind};
 use webrtc::error::Result;
 
-/// A codec of RTP.
+/// An RTP payload format.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Codec {
     /// RFC 6184, packetization-mode 1, Constrained Baseline.
@@ -48,7 +46,7 @@ impl Codec {
         }
     }
 
-    /// The codec as the crate names it.
+    /// The codec's parameters for the `rtc` crate.
     #[must_use]
     pub fn parameters(self) -> RTCRtpCodec {
         let (mime, format) = match self {
@@ -74,7 +72,7 @@ impl Codec {
         }
     }
 
-    /// The lines of a session description (RFC 8866) by which a decoder receives it on `port`.
+    /// The SDP media section (RFC 8866) for a decoder that receives it on `port`.
     #[must_use]
     pub fn description(self, port: u16) -> String {
         let pt = self.payload_type();
@@ -94,8 +92,8 @@ impl Codec {
         )
     }
 
-    /// A payload as ffmpeg reads it: its VP9 reader takes references (RFC 9628 §4.2, `P_DIFF`) by an
-    /// older draft, so that they are left out.
+    /// Adapts a payload for ffmpeg, whose VP9 depacketizer parses references (`P_DIFF`, RFC 9628
+    /// §4.2) according to an older draft: they are stripped.
     pub(super) fn plain(self, payload: Bytes) -> Bytes {
         const BEGIN: u8 = 0x08;
         const END: u8 = 0x04;

@@ -1,7 +1,5 @@
-//! An independent WebRTC implementation as publisher (WHIP, RFC 9725) and viewer (WHEP): the crate
-//! `webrtc`, which shares no code with the server's.
-//!
-//! Not here: encoders and decoders; RTP comes from and goes to a socket that real ones use.
+//! A WHIP publisher (RFC 9725) and a WHEP viewer built on the `webrtc` crate, which shares no code
+//! with the server. They exchange plain RTP with real encoders and decoders.
 
 mod codec;
 mod peer;

@@ -1,6 +1,4 @@
-//! A peer connection that is set up by one HTTP exchange, as WHIP and WHEP do.
-//!
-//! Not here: what flows (`whip`, `viewer`).
+//! A peer connection negotiated in one HTTP exchange, as in WHIP and WHEP.
 #![allow(clippy::disallowed_methods, reason = "driver: waits")]
 
 use std::net::SocketAddr;
@@ -22,7 +20,7 @@ use webrtc::runtime::default_runtime;
 use super::Codec;
 use crate::conformance::client::{Answer, Client};
 
-/// No step of setting up may take longer.
+/// Maximum time for each setup step.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A peer connection and its session at the server.
@@ -52,14 +50,14 @@ impl PeerConnectionEventHandler for Events {
     }
 
     async fn on_track(&self, track: Arc<dyn TrackRemote>) {
-        // Nobody takes them from a publisher.
+        // A publisher has dropped the receiver.
         let _ = self.tracks.send(track);
     }
 }
 
 impl Peer {
-    /// A connection that knows `codecs`, and the tracks it will receive. It offers the
-    /// SRTP profiles of `srtp`, or those it prefers where there are none.
+    /// Creates a connection for `codecs` and a channel of its incoming tracks. It offers the SRTP
+    /// profiles in `srtp`, or the defaults if that is empty.
     pub(super) async fn new(
         client: &Client,
         codecs: &[Codec],
@@ -98,8 +96,7 @@ impl Peer {
         &self.connection
     }
 
-    /// Offers at `path` with all candidates gathered, takes the answer, and waits until media may
-    /// flow.
+    /// Gathers all candidates, posts the offer to `path`, and waits until connected.
     ///
     /// # Errors
     /// The server refused, or the peers did not connect.
@@ -144,7 +141,7 @@ impl Peer {
         *self.state.borrow() == RTCPeerConnectionState::Connected
     }
 
-    /// Ends the session by DELETE (RFC 9725 §4.2), and the connection.
+    /// Deletes the session (RFC 9725 §4.2) and closes the connection.
     ///
     /// # Errors
     /// The server did not know the session, or the connection was gone.
@@ -160,9 +157,9 @@ impl Peer {
         Ok(())
     }
 
-    /// Ends the connection alone: its server is gone.
+    /// Closes the connection without deleting the session, for when the server is gone.
     pub async fn abandon(self) {
-        // What it says of a peer that is gone tells nothing.
+        // Errors are expected, as the peer is gone.
         let _ = self.connection.close().await;
     }
 }

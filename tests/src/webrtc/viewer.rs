@@ -1,6 +1,4 @@
-//! A WHEP viewer that counts what it gets and may hand it on to a decoder as plain RTP.
-//!
-//! Not here: the decoder.
+//! A WHEP viewer that counts what it receives and can forward it to a decoder as plain RTP.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::collections::BTreeSet;
@@ -23,36 +21,36 @@ use webrtc::rtp_transceiver::{RTCRtpTransceiverDirection, RTCRtpTransceiverInit}
 use super::{Codec, Peer};
 use crate::conformance::client::Client;
 
-/// Packets that are this far behind the newest one will not come any more.
+/// A missing packet counts as lost once it is this far behind the newest one.
 const REORDER: u64 = 2_000;
 
-/// What came on one kind of track.
+/// Receive statistics of one track.
 #[derive(Debug, Default)]
 pub struct Counts {
-    /// RTP packets, repeated ones once.
+    /// RTP packets, excluding duplicates.
     pub packets: AtomicU64,
     /// Frames, by the marker bit.
     pub frames: AtomicU64,
-    /// Packets that never came.
+    /// Packets that never arrived.
     pub lost: AtomicU64,
-    /// Packets that have not come, though later ones have.
+    /// Packets that are missing but may still arrive.
     pub missing: AtomicU64,
-    /// The longest time without a packet, in milliseconds, since it was last read and set to 0.
+    /// The longest interval without a packet, in milliseconds, since it was last reset.
     pub silence_ms: AtomicU64,
     last: Mutex<Option<Instant>>,
-    /// The time stamps of all frames, without their wraps, as they came.
+    /// The unwrapped RTP timestamps of all frames, in arrival order.
     stamps: Mutex<Vec<i64>>,
 }
 
 impl Counts {
-    /// For how long nothing has come.
+    /// Time since the last packet.
     #[must_use]
     pub fn silent_for(&self) -> Duration {
         self.last.lock().map_or(Duration::MAX, |last| last.elapsed())
     }
 
-    /// Of video: the longest step from one frame's time stamp to the next one's, and how many frames had the
-    /// same one as another.
+    /// For video: the largest step between consecutive frame timestamps, and the number of
+    /// duplicate timestamps.
     #[must_use]
     pub fn steps(&self) -> (Duration, usize) {
         let mut stamps = self.stamps.lock().clone();
@@ -66,26 +64,26 @@ impl Counts {
     fn stamp(&self, stamp: u32) {
         let mut stamps = self.stamps.lock();
         let last = stamps.last().copied().unwrap_or(stamp.into());
-        // The truncation is the wrap.
+        // Truncating to 32 bits handles wraparound.
         let step = stamp.wrapping_sub(last as u32).cast_signed();
         stamps.push(last + i64::from(step));
     }
 }
 
-/// A viewer by WHEP.
+/// A WHEP viewer.
 pub struct Viewer {
     /// The connection.
     pub peer: Peer,
-    /// What came of video.
+    /// Video statistics.
     pub video: Arc<Counts>,
-    /// What came of audio.
+    /// Audio statistics.
     pub audio: Arc<Counts>,
     _readers: JoinSet<()>,
 }
 
 impl Viewer {
-    /// Plays `stream` in `codecs`, one of each kind at most. What comes of each is sent on to the
-    /// address beside it.
+    /// Plays `stream` with at most one audio and one video codec, forwarding each codec's packets
+    /// to its address, if given.
     ///
     /// # Errors
     /// The server refused, or the peers did not connect.
@@ -97,7 +95,7 @@ impl Viewer {
         Self::play_sealed(client, stream, codecs, &[]).await
     }
 
-    /// The same with the SRTP profiles that are offered; without any, those it prefers.
+    /// Like [`Self::play`], offering these SRTP profiles, or the defaults if there are none.
     ///
     /// # Errors
     /// The server refused, or the peers did not connect.
@@ -186,12 +184,12 @@ async fn hand_on(mut packet: Packet, codec: Codec, to: SocketAddr, socket: &UdpS
     packet.header.extension = false;
     packet.header.extensions.clear();
     if let Ok(bytes) = packet.marshal() {
-        // A decoder that has seen enough is gone.
+        // The decoder may have exited.
         let _ = socket.send_to(&bytes, to).await;
     }
 }
 
-/// Which sequence numbers came.
+/// Tracks received sequence numbers.
 #[derive(Default)]
 struct Order {
     newest: Option<u64>,
@@ -200,10 +198,10 @@ struct Order {
 }
 
 impl Order {
-    /// Notes a packet; false if it came before.
+    /// Records a packet; returns false for a duplicate.
     fn take(&mut self, sequence: u16) -> bool {
         let Some(newest) = self.newest else {
-            // Room below, for packets that were overtaken by the first one.
+            // Leave room below for packets that the first one overtook.
             self.newest = Some(0x1_0000 + u64::from(sequence));
             return true;
         };

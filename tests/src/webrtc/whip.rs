@@ -1,6 +1,4 @@
-//! A WHIP client that sends on what an encoder sends it as plain RTP on loopback.
-//!
-//! Not here: the encoder.
+//! A WHIP client that forwards the plain RTP that an encoder sends it on loopback.
 #![allow(clippy::disallowed_methods, reason = "driver: waits")]
 
 use std::net::SocketAddr;
@@ -20,7 +18,7 @@ use webrtc::rtp_transceiver::{RTCRtpTransceiverDirection, RTCRtpTransceiverInit}
 use super::{Codec, Peer};
 use crate::conformance::client::Client;
 
-/// A publisher by WHIP.
+/// A WHIP publisher.
 pub struct WhipClient {
     peer: Peer,
     /// Where the encoder sends the RTP of each track.
@@ -29,7 +27,7 @@ pub struct WhipClient {
 }
 
 impl WhipClient {
-    /// Publishes a track a codec under `stream`.
+    /// Publishes `stream` with one track per codec.
     ///
     /// # Errors
     /// The server refused, or the peers did not connect.
@@ -74,7 +72,7 @@ impl WhipClient {
         Ok(Self { peer, inputs, _forwarders: forwarders })
     }
 
-    /// Where an encoder is to send the RTP of each codec, in their order.
+    /// The addresses to which an encoder sends RTP, in the order of the codecs.
     #[must_use]
     pub fn inputs(&self) -> &[SocketAddr] {
         &self.inputs

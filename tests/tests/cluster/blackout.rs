@@ -1,7 +1,5 @@
-//! All nodes are killed at once while they grant claims, and started again: what was granted stays
-//! granted, and numbers go on.
-//!
-//! Not here: one node at a time (`failover`).
+//! All nodes are killed at once while granting claims. After a restart, no granted claim is lost
+//! and sequence numbers keep increasing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,15 +16,15 @@ use tokio::task::JoinSet;
 use crate::{asked, judge, report};
 
 const STREAM: &str = "live/cam";
-/// Names that are claimed over and over, each by a client of its own, in turn with new ones.
+/// Concurrent clients. Each alternates between claiming its own fixed name and a new one.
 const NAMES: usize = 12;
-/// For how long they are, before the nodes die.
+/// How long claims are made before the nodes are killed.
 const CLAIMING: Duration = Duration::from_millis(1_200);
 
-/// A name's epochs, each with its first group, as the nodes' logs have them.
+/// The first group of each epoch of each stream, from the nodes' logs.
 pub(crate) type Granted = BTreeMap<String, BTreeMap<u64, u64>>;
 
-/// Names that clients were told are theirs, each claimed once.
+/// Names whose only claim was acknowledged to a client.
 type Acknowledged = Arc<Mutex<BTreeSet<String>>>;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -77,7 +75,7 @@ async fn no_acknowledged_claim_is_lost_when_all_nodes_are_killed_at_once() {
     publisher.stop().await;
 }
 
-/// Every granted claim of `before` is still there, and every new one lies above them.
+/// Asserts that every claim in `before` still exists and that new ones have higher epochs.
 fn went_on(before: &Granted, after: &Granted) {
     for (name, epochs) in before {
         let now = &after[name];
@@ -92,7 +90,7 @@ fn went_on(before: &Granted, after: &Granted) {
     }
 }
 
-/// All epochs that were ever granted, as the nodes' logs have them.
+/// All epochs ever granted, from the nodes' logs.
 pub(crate) fn granted(members: &[Member]) -> Granted {
     let mut granted = Granted::new();
     for member in members {
@@ -107,8 +105,8 @@ pub(crate) fn granted(members: &[Member]) -> Granted {
     granted
 }
 
-/// What clients were told had been granted is. The log lines of a node's last moments may die with it; the
-/// claims may not: whoever claims such a name next must get its second epoch.
+/// Asserts that every acknowledged claim survived. A killed node may lose its last log lines, so a
+/// name missing from the logs is claimed again and must get its second epoch.
 async fn told_is_granted(members: &[Member], told: &BTreeSet<String>) {
     println!("{} claims were acknowledged", told.len());
     assert!(!told.is_empty(), "claims were made");
@@ -141,8 +139,8 @@ async fn claim_until_dead(trio: &mut Trio, acknowledged: &Acknowledged) {
                 if stop.load(Ordering::Relaxed) {
                     return;
                 }
-                // A name that nobody has is granted before the answer. One that another node
-                // publishes is taken over when the new publisher's media comes: no proof.
+                // Only a new name proves anything: it is granted before the response, whereas a
+                // name that another node owns is taken over only when media arrives.
                 let own = format!("{stream}/{}/{turn}", began.elapsed().as_nanos());
                 match claims::claim(&clients[node], &own).await {
                     Ok(answer) if answer.status == 201 => {

@@ -1,7 +1,5 @@
-//! Caches before two relays, set up as `docs/cdn.md` says: however many watch, the relays are asked
-//! once for each part and each playlist.
-//!
-//! Not here: which bytes nodes serve (`tree`), delay in the picture (`tests/e2e`).
+//! With a cache from `docs/cdn.md` in front of two relays, each part and playlist is requested from
+//! the relays once, regardless of the number of viewers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -18,17 +16,17 @@ const STREAM: &str = "live/cam";
 /// Parts that each viewer watches.
 const PARTS: usize = 25;
 
-/// What a viewer asked for, and when it had it.
+/// A viewer's requests.
 #[derive(Default)]
 struct Watched {
-    /// Playlists that were asked for as they are.
+    /// Non-blocking playlist requests.
     plain: u64,
-    /// Each playlist that was waited for, init section and part.
+    /// Arrival time of each blocking playlist reload, init section and part.
     names: BTreeMap<String, Instant>,
 }
 
-/// Watches as low-latency players do: asks for the playlist that lists the next part, and for that
-/// part, before either is there.
+/// Plays like a low-latency player: requests the next playlist and the hinted part before either
+/// exists.
 async fn watch(client: Client) -> Result<Watched, String> {
     let folder = format!("/hls/{STREAM}/-/video");
     let mut watched = Watched::default();
@@ -60,7 +58,7 @@ async fn media(client: &Client, path: &str) -> Result<Instant, String> {
     if answer.status == 200 { Ok(answer.at) } else { Err(format!("{path}: {}", answer.status)) }
 }
 
-/// How many requests of each kind the relays have answered.
+/// The number of requests that the relays have served, by route.
 async fn answered(relays: &[Member]) -> BTreeMap<String, u64> {
     let mut counts = BTreeMap::new();
     for relay in relays {
@@ -127,7 +125,7 @@ async fn asks_once(kind: Kind) {
     assert_eq!(relays_answered("playlist"), playlists, "and each playlist that is waited for");
 }
 
-/// How much later than the first one the viewers had their parts.
+/// Percentiles of how long after the first viewer the others received each part.
 fn lags(all: &[Watched]) -> String {
     let mut first: BTreeMap<&String, Instant> = BTreeMap::new();
     for (name, at) in all.iter().flat_map(|one| &one.names) {

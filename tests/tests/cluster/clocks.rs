@@ -1,6 +1,4 @@
-//! Wall clocks that jump, as they do when somebody sets them or a virtual machine is moved.
-//!
-//! Not here: nodes that stand still meanwhile (`freeze`).
+//! Wall clocks jump, as when they are set by hand or a virtual machine migrates.
 
 use std::sync::Arc;
 
@@ -12,14 +10,14 @@ use crate::judge;
 const STREAM: &str = "live/cam";
 const DAY_S: i64 = 86_400;
 
-/// Waits until each clock is so far ahead of the first node's as it was set.
+/// Waits until the nodes' clocks differ by the configured offsets.
 async fn apart(trio: &Trio, clocks: [i64; 3]) {
     let step = || async {
         let mut off = 0;
         let first = trio.members[0].seconds_of_day().await.unwrap_or(-1);
         for (member, ahead) in trio.members.iter().zip(clocks) {
             let seen = member.seconds_of_day().await.unwrap_or(-1) - first;
-            // Asked one after the other, they may be a second further.
+            // The nodes are queried in turn, so allow two seconds.
             off += i64::from((seen - (ahead - clocks[0])).rem_euclid(DAY_S) > 2);
         }
         off == 0

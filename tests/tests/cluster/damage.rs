@@ -1,6 +1,4 @@
-//! A node's disk is damaged or lost: it says so, does not vote, and joins anew.
-//!
-//! Not here: what else the store refuses (unit tests of `headwater-cluster`).
+//! A node with a corrupt or lost Raft log reports it, refuses to start, and can rejoin.
 
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
@@ -8,7 +6,7 @@ use std::path::Path;
 use headwater_tests::cluster::member::{PATIENCE, tail};
 use headwater_tests::cluster::{Trio, claims};
 
-/// A name that is looked for in the log's file.
+/// A stream name to search for in the log file.
 const MARK: &str = "damage/look-for-me-in-the-log";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -33,12 +31,12 @@ async fn a_node_whose_log_is_damaged_or_lost_says_so_and_joins_anew() {
     refuses(&mut trio, 2).await;
     joins_anew(&mut trio, 2).await;
 
-    // The first one, which began the cluster, loses everything.
+    // The node that bootstrapped the cluster loses all its data.
     trio.members[0].kill().await.expect("it ran");
     joins_anew(&mut trio, 0).await;
 }
 
-/// Turns one bit in every copy of the mark.
+/// Flips one bit in every occurrence of [`MARK`].
 fn flip(log: &Path, bytes: &[u8]) {
     let file = std::fs::OpenOptions::new().write(true).open(log).expect("its log");
     let mark = MARK.as_bytes();
@@ -50,7 +48,7 @@ fn flip(log: &Path, bytes: &[u8]) {
     assert!(found > 0, "the log has the claim");
 }
 
-/// It ends at once and says what is wrong and what to do.
+/// Asserts that the node exits at startup, naming the cause and the remedy.
 async fn refuses(trio: &mut Trio, place: usize) {
     let member = &mut trio.members[place];
     let before = member.log().len();
@@ -65,7 +63,7 @@ async fn refuses(trio: &mut Trio, place: usize) {
     }
 }
 
-/// The old one is removed, and a new one with its name and addresses joins by a token.
+/// Removes the node and joins a new one with the same name and addresses.
 async fn joins_anew(trio: &mut Trio, place: usize) {
     let by = (place + 1) % 3;
     std::fs::remove_dir_all(trio.members[place].data()).expect("its data is gone");

@@ -1,7 +1,5 @@
-//! A node's disk is full: it says so and decides nothing any more, while its streams and the cluster
-//! go on.
-//!
-//! Not here: a disk whose content is damaged or lost (`damage`).
+//! A node with a full disk reports it and stops taking part in decisions, while its streams and the
+//! cluster continue.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -36,7 +34,7 @@ async fn a_node_whose_disk_is_full_says_so_while_its_streams_and_the_cluster_go_
     disk.fill();
     let (others, full) = (trio.members[0].client(), &trio.members[2]);
     until("the full node says so", || async {
-        // Every claim goes into every node's log.
+        // Every claim is appended to every node's log.
         claims::until_granted(&others, "more", PATIENCE).await.expect("the others go on");
         let ready = full.client().get("/readyz").await.expect("it answers");
         ready.status == 503 && String::from_utf8_lossy(&ready.body).contains("disk")
@@ -51,7 +49,7 @@ async fn a_node_whose_disk_is_full_says_so_while_its_streams_and_the_cluster_go_
     assert_eq!(publisher.starts().len(), 1, "its publisher was left alone");
     judge(&recorder).await;
     publisher.stop().await;
-    // What has left the full node may come to another one.
+    // After its publisher leaves the full node, another node can take the stream.
     let next = Publisher::start(&clip, vec![trio.members[0].rtmp_url(STREAM)], 0);
     until("the others know that its publisher has left", || async {
         trio.members[0].owns(STREAM).await
@@ -65,7 +63,7 @@ async fn a_node_whose_disk_is_full_says_so_while_its_streams_and_the_cluster_go_
     trio.whole().await.expect("it has caught up and votes");
 }
 
-/// A small file system in the place of a folder, with what the folder had.
+/// A small file system mounted over a directory, with a copy of its content.
 struct Disk(PathBuf);
 
 impl Disk {
@@ -84,7 +82,7 @@ impl Disk {
         Some(disk)
     }
 
-    /// Takes all the room that is left.
+    /// Uses up all free space.
     fn fill(&self) {
         let mut file = std::fs::File::create(self.0.join("fill")).expect("a file");
         while file.write_all(&[1; 4_096]).is_ok() {}

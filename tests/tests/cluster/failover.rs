@@ -1,6 +1,4 @@
-//! The owner is killed, again and again; so is a leader that owns nothing.
-//!
-//! Not here: all nodes at once (`blackout`), nodes that come back from a freeze (`freeze`).
+//! Repeatedly kills a stream's owner, then a leader that owns no stream.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,7 +10,7 @@ use headwater_tests::cluster::{Clip, Publisher, Recorder, Trio, Viewers, claims}
 use crate::{FREEZE_MAX, allowed, asked, claims_within, judge, report};
 
 const STREAM: &str = "live/cam";
-/// A silence of this length in a stream that flows is noted to the end.
+/// Extra observation time, so that a stall is recorded in full.
 const AFTER: Duration = Duration::from_millis(500);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -22,7 +20,7 @@ async fn the_show_goes_on_when_its_owner_is_killed_and_nobody_notices_a_leaders_
     let urls = trio.members.iter().map(|member| member.rtmp_url(STREAM)).collect();
     let publisher = Publisher::start(&clip, urls, 0);
     trio.owner(STREAM).await.expect("it is published");
-    // As many by LL-HLS as by WHEP, spread over the nodes.
+    // This many LL-HLS viewers and as many WHEP viewers, spread over the nodes.
     let crowd = asked("CLUSTER_VIEWERS", 3) as usize;
     let recorder = Recorder::crowd(&trio.members, STREAM, crowd);
     for node in 0..3 {

@@ -1,7 +1,5 @@
-//! An owner that is stopped for a while does not know it. When it wakes, its old publisher still
-//! sends, and the stream is another's: it must find out before it serves a byte of that.
-//!
-//! Not here: owners that die (`failover`).
+//! An owner is paused while its stream moves to another node. On resuming, it still has its old
+//! publisher, and must find out that it is fenced before serving any of that media.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +16,7 @@ async fn an_owner_that_was_stopped_finds_itself_fenced_and_no_name_has_two_versi
     let trio = Trio::start("freeze", &[]).await.expect("three origins");
     let clip = Arc::new(Clip::make().await.expect("a clip"));
     let urls = trio.members.iter().map(|member| member.rtmp_url(STREAM)).collect();
-    // Not the leader, which is the first, and once the leader.
+    // Start on a follower; the rotation below also reaches the leader, node 1.
     let publisher = Publisher::start(&clip, urls, 1);
     trio.owner(STREAM).await.expect("it is published");
     let recorder = Recorder::start(&trio.members, STREAM);
@@ -27,14 +25,14 @@ async fn an_owner_that_was_stopped_finds_itself_fenced_and_no_name_has_two_versi
     }
     let freeze = Duration::from_secs(asked("CLUSTER_FREEZE_SECONDS", 3).into());
     for _ in 0..3 {
-        // A busy machine may have had one more node taken for dead: then it is another's turn.
+        // On a busy machine another node may have been declared dead, so look up the owner.
         let owner = trio.owner(STREAM).await.expect("an owner");
         let member = &trio.members[owner];
-        // By then its session has ended: fenced, or (after 10 s) for its silence.
+        // Logged after its session has ended: fenced, or timed out after 10 s of silence.
         let follows = "following the stream's new owner";
         let before = (member.logged(follows).len(), recorder.ledger.lock().newest(owner, "video"));
         member.signal("STOP").await.expect("it stops");
-        // The old encoder is not told: its connection stands, its frames pile up.
+        // The old encoder stays connected, and its frames queue up.
         publisher.move_to((owner + 1) % 3).await.expect("it publishes");
         let moved = std::time::Instant::now();
         for node in (0..3).filter(|node| *node != owner) {

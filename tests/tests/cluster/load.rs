@@ -1,6 +1,4 @@
-//! The load generator's viewers, spread over all nodes: they go on at another one when theirs dies.
-//!
-//! Not here: how a browser's player does so (the browser tests).
+//! The load generator's viewers fail over to another node when theirs dies.
 
 use std::process::Stdio;
 
@@ -10,7 +8,7 @@ use serde_json::Value;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 
-/// Viewers of each kind, two at each node.
+/// Viewers per protocol, two on each node.
 const VIEWERS: usize = 6;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -37,7 +35,7 @@ async fn the_load_generators_viewers_go_on_at_another_node_when_theirs_dies() {
     while let Some(line) = progress.next_line().await.expect("text") {
         told += &(line.clone() + "\n");
         if all.iter().all(|all| line.contains(all)) && trio.members[1].runs() {
-            // The first is published to; viewers of the second lose theirs.
+            // The first node has the publisher, so kill the second.
             trio.members[1].kill().await.expect("it ran");
         }
     }

@@ -1,25 +1,22 @@
-//! Three origins as real processes, and what befalls clusters: owners, leaders and all of them
-//! killed, owners frozen, majorities lost, networks cut, clocks that jump, disks full, slow or
-//! damaged; and relays beside them. A reader fetches all that any node serves the whole time: no name may ever have two
-//! versions, no number go back.
+//! Fault tests of a three-origin cluster of real processes: killed and paused nodes, lost quorum,
+//! partitions, clock jumps, bad disks, relays. A recorder fetches everything that the nodes serve:
+//! no URI may ever have two versions, and no sequence number may decrease.
 //!
-//! By default each is short, so that all take about a minute. The long forms, one at a time:
+//! The default runs are short. For long runs, set these variables (defaults in parentheses):
 //! ```text
-//! cargo nextest run -p headwater-tests -E 'binary(cluster)' -j 1 --no-capture   (with these set)
-//! CLUSTER_KILLS=20           SIGKILLs of an owner (2)
-//! CLUSTER_VIEWERS=20         viewers by LL-HLS, and as many by WHEP, while nodes are killed (3)
-//! CLUSTER_LEADER_KILLS=20    SIGKILLs of a leader that owns nothing (1)
-//! CLUSTER_FREEZE_SECONDS=10  how long an owner is stopped by SIGSTOP (3)
-//! CLUSTER_BLACKOUTS=10       how often all nodes are killed at once during claims (2)
+//! cargo nextest run -p headwater-tests -E 'binary(cluster)' -j 1 --no-capture
+//! CLUSTER_KILLS=20            SIGKILLs of an owner (2)
+//! CLUSTER_VIEWERS=20          LL-HLS viewers, and as many WHEP viewers, during the kills (3)
+//! CLUSTER_LEADER_KILLS=20     SIGKILLs of a leader that owns no stream (1)
+//! CLUSTER_FREEZE_SECONDS=10   how long an owner is paused with SIGSTOP (3)
+//! CLUSTER_BLACKOUTS=10        how often all nodes are killed at once during claims (2)
 //! CLUSTER_CACHED_VIEWERS=200  viewers behind a cache (30)
-//! CLUSTER_STRICT=1           times are judged, too: on a machine that does nothing else
-//! CLUSTER_KEEP=1             a test that fails leaves the nodes' folders and logs behind
+//! CLUSTER_STRICT=1            enforce time limits without slack; needs an idle machine
+//! CLUSTER_KEEP=1              keep the nodes' directories and logs when a test fails
 //! ```
-//! They need `target/debug/headwater` (or what `E2E_HEADWATER` names) and the static ffmpeg of
-//! `tests/run` (or `E2E_FFMPEG`). The partition and the full disk need root, as they make a network
-//! namespace and a file system: without it they fail, or with `TESTS_MAY_SKIP=1` do nothing.
-//!
-//! Not here: the same under a seeded network and disk (the simulation in `headwater-cluster`).
+//! The tests need `target/debug/headwater` (or `E2E_HEADWATER`) and the static ffmpeg of
+//! `tests/run` (or `E2E_FFMPEG`). The partition and full-disk tests need root; without it they
+//! fail, or are skipped if `TESTS_MAY_SKIP=1`.
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 #![allow(clippy::print_stdout, reason = "a silent run looks hung")]
@@ -45,11 +42,11 @@ use std::time::Duration;
 use headwater_tests::cluster::Recorder;
 use headwater_tests::cluster::member::PATIENCE;
 
-/// What a viewer on another node may have to wait for a new part when the owner dies, the
-/// publisher's return included.
+/// Maximum stall for a viewer on another node when the owner dies, including the publisher's
+/// reconnect.
 const FREEZE_MAX: Duration = Duration::from_secs(1);
 
-/// When claims are to work again after a leader's death.
+/// Maximum time until claims work again after the leader dies.
 const CLAIMS_AGAIN: Duration = Duration::from_secs(1);
 
 /// A number from the environment.
@@ -85,15 +82,15 @@ fn report(what: &str, times: &[Duration]) {
     );
 }
 
-/// For how long claims may not work after a leader's death: while a machine's disk is slow, nobody is elected.
+/// Timeout for claims after the leader dies. Generous unless strict: a slow disk delays elections.
 fn claims_within() -> Duration {
     if is_strict() { CLAIMS_AGAIN } else { PATIENCE }
 }
 
-/// What a node logs of a segment of which it had more than the others when its stream went to one of them.
+/// Logged by a former owner that withdraws a segment which is shorter on the other nodes.
 const TAKEN_BACK: &str = "a segment that was longer here than elsewhere is listed as missing";
 
-/// All that the recorder saw must fit together.
+/// Asserts that everything the recorder saw is consistent.
 async fn judge(recorder: &Recorder) {
     recorder.verify(0..recorder.nodes()).await;
     println!("{:?}", recorder.ledger.lock().totals());

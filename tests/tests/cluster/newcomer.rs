@@ -1,6 +1,4 @@
-//! The stream goes to a node that nobody watched it at and that has nothing of it.
-//!
-//! Not here: nodes that follow the stream when it comes to them (`failover`).
+//! A stream fails over to a node that had no viewers for it, and so none of its media.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -11,9 +9,9 @@ use headwater_tests::cluster::{Clip, Publisher, Recorder, Trio, Viewers};
 use crate::{FREEZE_MAX, allowed, judge};
 
 const STREAM: &str = "live/cam";
-/// What a node logs that begins to take a stream from another one.
+/// Logged when a node starts pulling a stream from another.
 const TAKEN: &str = "parent selected";
-/// What a new owner logs when another node has told it of the stream.
+/// Logged when a new owner has learned the stream's state from another node.
 const TOLD: &str = "it knows how the stream went on";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -23,7 +21,7 @@ async fn viewers_see_and_hear_on_when_the_stream_goes_to_a_node_that_had_nothing
     let urls = [0, 2].map(|place| trio.members[place].rtmp_url(STREAM)).into();
     let publisher = Publisher::start(&clip, urls, 0);
     assert_eq!(trio.owner(STREAM).await.expect("it is published"), 0);
-    // Nobody at the third.
+    // No viewers on the third node.
     let recorder = Recorder::start(&trio.members[..2], STREAM);
     for node in 0..2 {
         recorder.advance(node, 5).await.expect("both serve it");
@@ -52,7 +50,7 @@ async fn a_node_that_was_asked_for_the_stream_after_its_owners_death_still_asks_
     let encoder = clip.publish(&trio.members[0].rtmp_url(STREAM)).expect("an encoder");
     let recorder = Recorder::start(&trio.members[1..2], STREAM);
     recorder.advance(0, 5).await.expect("the second serves it");
-    // Where a hop to the owner takes long to open, the second may have the stream by way of the third.
+    // If the hop to the owner is slow to open, the second node may be pulling through the third.
     let followed = !trio.members[2].logged(TAKEN).is_empty();
     trio.members[0].kill().await.expect("it ran");
     drop(encoder);
@@ -61,7 +59,7 @@ async fn a_node_that_was_asked_for_the_stream_after_its_owners_death_still_asks_
     let taken = || async { !trio.members[2].logged(TAKEN).is_empty() };
     until("the third takes it from the second", taken).await.expect("it does");
     assert!(trio.members[2].logged(TOLD).is_empty());
-    // It comes again where nobody leads yet.
+    // The publisher retries if there is no leader yet.
     let publisher = Publisher::start(&clip, vec![trio.members[2].rtmp_url(STREAM)], 0);
     recorder.advance(0, 10).await.expect("the stream goes on");
     if publisher.starts().len() == 1 {

@@ -1,6 +1,4 @@
-//! The network between the nodes is cut by nftables, in a network namespace of the test's own.
-//!
-//! Not here: nodes that stand still (`quorum`, `freeze`).
+//! Network partitions, created with nftables in the test's own network namespace.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -15,7 +13,7 @@ use crate::{TAKEN_BACK, claims_within};
 const STREAM: &str = "live/cam";
 /// Set in the process that runs inside the namespace.
 const INSIDE: &str = "CLUSTER_INSIDE_NAMESPACE";
-/// More groups than are reserved ahead of their use.
+/// More groups than an owner reserves in advance.
 const BEYOND_RESERVED: u64 = 20;
 
 #[test]
@@ -57,7 +55,7 @@ async fn nft(rule: &str) {
     assert!(said.status.success(), "{rule}: {}", said.err);
 }
 
-/// Drops all between the cluster port at `place` and the others' (HTTP goes on: it is the test's).
+/// Drops all cluster traffic to and from the node at `place`. HTTP is unaffected.
 async fn cut(trio: &Trio, place: usize) {
     nft("add table ip cut").await;
     nft("add chain ip cut output { type filter hook output priority 0; }").await;
@@ -100,7 +98,7 @@ async fn cut_off() {
     println!("at the owner, no new part for {:?}", recorder.silence(leader, since, Instant::now()));
 
     let (in_flight, _) = recorder.ledger.lock().newest(next, "video");
-    // Its publisher is still there; another encoder of it goes to a node of the majority.
+    // The old encoder stays connected; a second one publishes to the majority side.
     publisher.move_to(next).await.expect("it publishes");
     for node in (0..3).filter(|node| *node != leader) {
         recorder.advance(node, 5).await.expect("the stream goes on");
@@ -116,8 +114,8 @@ async fn cut_off() {
     println!("{:?}", recorder.ledger.lock().totals());
     let taken_back = trio.members[leader].logged(TAKEN_BACK);
     assert!(!taken_back.is_empty(), "segment {in_flight} has two versions");
-    // The one exception: of the segment that was in flight at the cut, the cut-off owner had more
-    // than the majority could know of, and could not be told where it ends until it was back.
+    // The one exception: the isolated owner served more of the segment in progress than the
+    // majority received, and learned where it ends only after the partition healed.
     let in_flight = in_flight.to_string();
     let mut complaints = recorder.judge();
     complaints.retain(|why| !why.contains(&in_flight) || why.contains("at one time"));
@@ -143,7 +141,7 @@ async fn cut_for_long() {
     until("it uses numbers that nobody reserved", || async { newest(leader) > beyond })
         .await
         .expect("what is live goes on");
-    // Its publisher is still there; another encoder of it goes to a node of the majority.
+    // The old encoder stays connected; a second one publishes to the majority side.
     publisher.move_to(next).await.expect("it publishes");
     recorder.advance(next, 5).await.expect("the stream goes on");
     let numbers = (newest(leader), newest(next));

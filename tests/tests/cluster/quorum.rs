@@ -1,7 +1,5 @@
-//! Two of three origins are frozen: what is live goes on, nothing new begins, and whoever asks is
-//! told why by the protocol's own means.
-//!
-//! Not here: a network that is cut (`partition`).
+//! With two of three origins paused, live streams continue, and new publishers are rejected with a
+//! protocol-specific reason.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,9 +11,9 @@ use serde_json::Value;
 use crate::{allowed, judge};
 
 const STREAM: &str = "live/cam";
-/// `[cluster] propose_within`, and what the answer takes.
+/// `[cluster] propose_within`, plus time for the response.
 const REFUSED_WITHIN: Duration = Duration::from_millis(2_500);
-/// Parts of a stream that nothing happens to.
+/// Maximum interval between parts of an undisturbed stream.
 const FLOWS: Duration = Duration::from_millis(700);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -85,6 +83,6 @@ async fn by_srt(member: &Member, clip: &Clip) {
     let said = encoder.finish(PATIENCE).await.expect("it is refused");
     println!("SRT: refused after {:?}: {}", began.elapsed(), said.err.trim());
     assert!(!said.status.success());
-    // How libsrt writes 1503.
+    // libsrt's notation for 1503.
     assert!(said.err.contains("PREDEFINED:503"), "the refusal is SRT's 1503: {}", said.err);
 }

@@ -1,7 +1,5 @@
-//! A relay beside three origins: it follows whichever lives, takes no publishers, serves what the
-//! origins have, and goes on without them. And a live origin that is removed.
-//!
-//! Not here: trees of relays, the feed's own tests (`headwater-cluster`).
+//! A relay follows any live origin, rejects publishers, serves the origins' streams and outlives
+//! them. Also covers the removal of a running origin.
 
 use std::time::{Duration, Instant};
 
@@ -12,7 +10,7 @@ use serde_json::Value;
 use crate::allowed;
 
 const STREAM: &str = "live/cam";
-/// `[cluster] suspect_after`, and what finding another origin takes.
+/// `[cluster] suspect_after`, plus time to find another origin.
 const SWITCHED_WITHIN: Duration = Duration::from_millis(700);
 
 fn node<'a>(status: &'a Value, name: &str) -> &'a Value {
@@ -20,7 +18,7 @@ fn node<'a>(status: &'a Value, name: &str) -> &'a Value {
     nodes.into_iter().find(|node| node["name"] == name).unwrap_or(&Value::Null)
 }
 
-/// The place of the origin that feeds the relay.
+/// The index of the origin that feeds the relay.
 async fn fed_by(relay: &Member) -> usize {
     let feeder = || async { relay.status().await["fed_by"].as_u64() };
     until("an origin feeds it", || async { feeder().await.is_some() }).await.expect("one does");
@@ -50,7 +48,7 @@ async fn a_relay_follows_whichever_origin_lives_and_takes_no_publishers() {
     let clip = Clip::make().await.expect("a clip");
     refuses(&relay, &clip).await;
 
-    // What an origin has, the relay serves; also when the origin that feeds it is stopped.
+    // The relay serves the origins' streams, and switches feeds when its origin is paused.
     let feeder = fed_by(&relay).await;
     let owner = (feeder + 1) % 3;
     let url = trio.members[owner].rtmp_url(STREAM);
@@ -67,7 +65,7 @@ async fn a_relay_follows_whichever_origin_lives_and_takes_no_publishers() {
     let before = relay.logged("an origin feeds this relay").len();
     trio.members[feeder].signal("STOP").await.expect("it stops");
     let stopped = Instant::now();
-    // By its log: the API first asks for what is current, which a silent origin does not answer.
+    // Watch the log: the API would first query the paused origin for the current state.
     let feeds = || relay.logged("an origin feeds this relay").len();
     until("another origin feeds it", || async { feeds() > before }).await.expect("one does");
     let took = stopped.elapsed();
@@ -76,7 +74,7 @@ async fn a_relay_follows_whichever_origin_lives_and_takes_no_publishers() {
     assert!(took < allowed(SWITCHED_WITHIN), "{took:?}");
     trio.members[feeder].signal("CONT").await.expect("it goes on");
 
-    // A relay that dies is found dead, and is back with its next start.
+    // A killed relay is marked down, and up again after a restart.
     relay.kill().await.expect("it dies");
     let killed = Instant::now();
     until("it is down", || async { is(&trio.members[owner], "down").await }).await.expect("down");
@@ -84,7 +82,7 @@ async fn a_relay_follows_whichever_origin_lives_and_takes_no_publishers() {
     relay.restart().await.expect("it starts again");
     until("it is up", || async { is(&trio.members[owner], "up").await }).await.expect("up");
 
-    // Without any origin it goes on with what it knows, and they find it again.
+    // Without origins it keeps its last known state, and reconnects when they return.
     for member in &mut trio.members {
         member.kill().await.expect("it dies");
     }
@@ -117,11 +115,11 @@ async fn refuses(relay: &Member, clip: &Clip) {
     assert!(said.err.contains("relays take no publishers"), "{}", said.err);
     let url = format!("srt://{}?mode=caller&streamid=publish:new/srt", relay.srt);
     let said = clip.publish(&url).expect("an encoder").finish(PATIENCE).await.expect("refused");
-    // How libsrt writes 1403.
+    // libsrt's notation for 1403.
     assert!(said.err.contains("PREDEFINED:403"), "{}", said.err);
 }
 
-/// Whether media goes between an origin, which has the stream `live/other`, and another node.
+/// Whether `origin`, which owns `live/other`, has a hop to `node`.
 async fn has_hop(origin: &Member, node: u64) -> bool {
     let answer = origin.client().get("/api/v1/cluster/tree/live/other").await.expect("an answer");
     let tree: Value = serde_json::from_slice(&answer.body).expect("a tree");

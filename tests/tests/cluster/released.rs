@@ -1,4 +1,5 @@
-//! Data folders that an earlier release wrote open whole, and their streams' numbers go on.
+//! Data directories written by an earlier release still open, and their streams' sequence numbers
+//! continue.
 
 use std::process::Command;
 
@@ -6,7 +7,8 @@ use headwater_tests::cluster::member::until;
 use headwater_tests::cluster::{Member, claims};
 use serde_json::Value;
 
-/// The data folders of three origins and a relay, of data format 1: `cam1` and `auction/lot-7` were published.
+/// Data directories of three origins and a relay in format 1, after publishing `cam1` and
+/// `auction/lot-7`.
 const DATA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/cluster-data-1.tar.gz");
 /// The last segment of `auction/lot-7`.
 const LAST_SEGMENT: u64 = 61_458_311;
@@ -20,7 +22,7 @@ async fn a_cluster_of_the_first_format_opens_and_goes_on_above_its_numbers() {
     let mut members = Vec::new();
     for place in 0..3 {
         let name = format!("eu-{}", place + 1);
-        // Where the others look for it.
+        // The address that the other nodes have stored for it.
         let listen = format!("127.0.0.{}:4443", place + 1);
         let settings = [("CLUSTER__LISTEN", &*listen), ("CLUSTER__NAME", &*name)];
         let home = folder.join(format!("node-{}", place + 1));

@@ -1,7 +1,5 @@
-//! A node's disk is slow: a sync takes it longer than an election may. The majority decides without
-//! it, whether it leads or not, and no stream stands still.
-//!
-//! Not here: a disk that is full (`disk`) or damaged (`damage`).
+//! One node's disk takes longer to sync than an election timeout. Whether or not it leads, the
+//! majority decides without it and no stream stalls.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -18,8 +16,7 @@ use crate::blackout::granted;
 use crate::{allowed, judge, percentile, report};
 
 const STREAM: &str = "live/cam";
-/// What runs a program with a slow disk: each sync takes it [`SYNC`]. Only these calls stop it, so
-/// that it does all else as fast as ever.
+/// Command prefix that delays every sync by [`SYNC`]. Other system calls run at full speed.
 const SLOWLY: [&str; 12] = [
     "strace",
     "-D",
@@ -35,14 +32,15 @@ const SLOWLY: [&str; 12] = [
     "--",
 ];
 const SYNC: Duration = Duration::from_millis(400);
-/// What a node says whose disk is slow.
+/// Logged by a node with a slow disk.
 const WARNING: &str = "the disk is slow to write the cluster's log";
-/// A busy machine may cost some, and one now and then. A disk that did would cost one a sync.
+/// A busy machine may cause a few elections, plus one now and then. A slow disk would cause one per
+/// sync.
 const ELECTIONS_MAX: u64 = 3;
-/// Parts of a stream that nothing happens to.
+/// Maximum interval between parts of an undisturbed stream.
 const FLOWS: Duration = Duration::from_millis(700);
 const CLAIMS: usize = 10;
-/// How often the three are made anew where another one than wanted leads.
+/// Maximum attempts to form a cluster with the intended leader.
 const FORMED_MAX: usize = 5;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -66,12 +64,12 @@ async fn a_leader_whose_disk_is_slow_holds_up_nothing_and_what_it_granted_outliv
         claim(&trio, member).await;
     }
     live.goes_on(&trio).await;
-    // What it has not synced by now is gone.
+    // Anything it has not synced yet is lost.
     trio.members[0].kill().await.expect("it ran");
     for place in [1, 2] {
         claims_at(&trio.members[3 - place], place).await;
     }
-    // No epoch was granted twice, or this panics.
+    // Panics if an epoch was granted twice.
     let granted = granted(&trio.members);
     let again = granted.values().filter(|epochs| epochs.len() == 2).count();
     assert!(again >= CLAIMS, "{again} names were claimed again: {granted:?}");
@@ -80,7 +78,7 @@ async fn a_leader_whose_disk_is_slow_holds_up_nothing_and_what_it_granted_outliv
     live.end().await;
 }
 
-/// Three origins, one of which has a slow disk; none, where no disk can be made slow.
+/// Three origins, one with a slow disk; `None` if strace is unavailable.
 async fn with_a_slow_disk(name: &str, slow: usize) -> Option<Trio> {
     let [program, words @ ..] = SLOWLY;
     let ran = Command::new(program).args(words).arg("true").stderr(Stdio::null()).status();
@@ -92,9 +90,9 @@ async fn with_a_slow_disk(name: &str, slow: usize) -> Option<Trio> {
         let name = format!("{name}-{attempt}");
         let made = Trio::start_after(&name, &[], |trio| trio.members[slow].run_by(&SLOWLY)).await;
         let trio = made.expect("three origins");
-        // The first one leads, unless it stood still for a moment.
+        // The first node leads, unless it stalled briefly.
         if (trio.leader().await.expect("a leader") == slow) == (slow == 0) {
-            // On a busy machine the others' disks may have been slow for a moment, too.
+            // Check only this node: on a busy machine the others may warn too.
             assert!(!trio.members[slow].logged(WARNING).is_empty(), "it does not notice");
             return Some(trio);
         }
@@ -102,7 +100,7 @@ async fn with_a_slow_disk(name: &str, slow: usize) -> Option<Trio> {
     panic!("the first one never leads");
 }
 
-/// What a sync takes the disk by itself, at the median.
+/// The median sync time of the real disk.
 fn own_sync(folder: &Path) -> Duration {
     let mut times: Vec<Duration> = Vec::new();
     for _ in 0..9 {
@@ -117,7 +115,7 @@ fn own_sync(folder: &Path) -> Duration {
     percentile(&times, 50)
 }
 
-/// Claims some names one after the other; gives how long each took.
+/// Claims several names in turn; returns how long each took.
 async fn claims_at(member: &Member, names: usize) -> Vec<Duration> {
     let (client, mut times) = (member.client(), Vec::new());
     for n in 0..CLAIMS {
@@ -127,16 +125,16 @@ async fn claims_at(member: &Member, names: usize) -> Vec<Duration> {
     times
 }
 
-/// The same with the member's own names; none waits for the slow disk.
+/// Asserts that claims at `member` do not wait for the slow disk.
 async fn claim(trio: &Trio, member: &Member) {
     let times = claims_at(member, member.place).await;
     report(&format!("claims at node {}", member.place + 1), &times);
-    // A claim is synced by two nodes, one after the other where their disk is one.
+    // Two nodes sync each claim, in sequence if they share a disk.
     let most = SYNC.max(3 * own_sync(trio.folder()));
     assert!(percentile(&times, 50) < most, "they wait for the slow disk: {times:?} of {most:?}");
 }
 
-/// A stream that is watched at all nodes.
+/// A stream with viewers on all nodes.
 struct Live {
     publisher: Publisher,
     recorder: Recorder,

@@ -1,7 +1,4 @@
-//! Relays below relays: a region with one gateway, so that its other node takes streams from there;
-//! the gateway is killed.
-//!
-//! Not here: one relay (`relay`), trees in one process (`headwater-relay`).
+//! A region with a gateway relay and a second relay that pulls from it; the gateway is killed.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,13 +9,12 @@ use headwater_tests::cluster::{Clip, Member, Publisher, Recorder, Trio};
 use crate::allowed;
 
 const STREAM: &str = "live/cam";
-/// The relays' places, after the origins.
+/// The relays' indices, after the origins'.
 const RELAYS: std::ops::Range<usize> = 3..5;
-/// What a viewer may have to wait for a new part when a parent dies: silence is noticed after
-/// 300 ms, and a part has 200 ms.
+/// Maximum stall when a parent dies: 300 ms to detect the silence, plus one 200 ms part.
 const FREEZE_MAX: Duration = Duration::from_millis(500);
 
-/// The node that a relay said it took the stream from last, by place.
+/// The index of the parent that a relay last logged.
 fn parent_of(relay: &Member) -> Option<usize> {
     let taken = relay.logged("parent selected");
     let node = taken.last()?["node"].as_u64()?;
@@ -33,7 +29,7 @@ async fn below_a_gateway_that_is_killed_the_stream_goes_on_and_every_byte_is_the
     })
     .await
     .expect("it has");
-    // What the relays' own configuration says does not count.
+    // The cluster's setting overrides the relays' own.
     let settings =
         [("CLUSTER__ROLE", "relay"), ("CLUSTER__REGION", "eu"), ("RELAY__GATEWAYS", "3")];
     for place in RELAYS {
@@ -48,7 +44,7 @@ async fn below_a_gateway_that_is_killed_the_stream_goes_on_and_every_byte_is_the
     for node in 0..trio.members.len() {
         recorder.advance(node, 5).await.expect("every node serves it");
     }
-    // A relay that stood still for a moment may take it from the owner for a while.
+    // A relay that stalled briefly may pull from the owner for a while.
     let pair = || {
         let parents = RELAYS.map(|place| (place, parent_of(&trio.members[place])));
         let parents: Vec<_> = parents.collect();

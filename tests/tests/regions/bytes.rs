@@ -1,6 +1,4 @@
-//! The same bytes on all nodes, while one relay is killed and another one drained.
-//!
-//! Not here: how long viewers wait (`gateway`).
+//! All nodes serve the same bytes while one relay is killed and another is drained.
 
 use std::time::{Duration, Instant};
 

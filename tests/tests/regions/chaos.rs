@@ -1,6 +1,4 @@
-//! A fault every twenty seconds, by chance from a seed, for as long as one likes.
-//!
-//! Not here: any single fault's own test (`bytes`, `gateway`).
+//! Injects a seeded random fault every twenty seconds.
 
 use std::time::{Duration, Instant};
 
@@ -9,11 +7,11 @@ use headwater_tests::wan::link::Fault;
 
 use crate::{BETWEEN_REGIONS, SEATS, Show, asked, in_namespace};
 
-/// From one fault to the next; it is over before.
+/// Interval between faults; each is over before the next.
 const EVERY: Duration = Duration::from_secs(20);
-/// How long a node is stopped, or a network cut.
+/// How long a node is paused or a link is faulty.
 const LASTS: Duration = Duration::from_secs(5);
-/// How far ahead of the others a clock may jump, in seconds.
+/// Possible clock offsets, in seconds.
 const CLOCKS: [i64; 6] = [0, 1, -1, 30, -30, 3_600];
 
 #[test]
@@ -36,7 +34,7 @@ impl Chance {
     }
 }
 
-/// Resident memory of all nodes in MiB, as the kernel counts it.
+/// Resident memory of each node in MiB.
 fn memory_mib(show: &Show) -> Vec<u64> {
     let resident = |pid: Option<u32>| {
         let status = std::fs::read_to_string(format!("/proc/{}/status", pid?)).ok()?;
@@ -80,7 +78,7 @@ async fn chaos() {
                 tokio::time::sleep(LASTS).await;
                 show.fleet.network.mend_all();
             }
-            // It stays so until the next jump, over all that befalls the node.
+            // The offset persists until the next jump, even across restarts.
             4 => {
                 show.fleet.members[victim].set_clock(ahead).expect("a clock of its own");
                 tokio::time::sleep(LASTS).await;

@@ -1,6 +1,4 @@
-//! A gateway is killed: what viewers below it see.
-//!
-//! Not here: bytes over long times (`bytes`).
+//! Measures the stalls of viewers downstream of a killed gateway.
 
 use std::time::{Duration, Instant};
 
@@ -10,13 +8,13 @@ use serde_json::Value;
 
 use crate::{STREAM, Show, allowed, asked, in_namespace};
 
-/// From one picture of the clip to the next.
+/// Frame interval of the clip.
 const FRAME: Duration = Duration::from_micros(33_333);
 /// `[hls] part_target`.
 const PART: Duration = Duration::from_millis(200);
-/// How much longer than that a viewer below a gateway may wait for a new part when it dies.
+/// Maximum stall downstream of a killed gateway, beyond the part duration.
 const FREEZE_MAX: Duration = Duration::from_millis(500);
-/// A silence of this length in a stream that flows is noted to the end.
+/// Extra observation time, so that a stall is recorded in full.
 const AFTER: Duration = Duration::from_millis(500);
 
 #[test]
@@ -36,7 +34,7 @@ async fn tree(show: &Show, place: usize) -> Value {
     serde_json::from_slice(&answer.body).expect("JSON")
 }
 
-/// From whom each node really takes the stream, by place.
+/// The index of each node's actual parent.
 pub(crate) async fn parents(show: &Show) -> Vec<Option<usize>> {
     let mut parents = Vec::new();
     for place in 0..show.fleet.members.len() {
@@ -46,7 +44,7 @@ pub(crate) async fn parents(show: &Show) -> Vec<Option<usize>> {
     parents
 }
 
-/// A relay of region b from which others take the stream, and these.
+/// The relay in region b with the most children, and those children.
 async fn gateway(show: &Show) -> (usize, Vec<usize>) {
     let end = Instant::now() + PATIENCE;
     loop {
@@ -67,7 +65,7 @@ async fn gateway(show: &Show) -> (usize, Vec<usize>) {
 
 async fn killed_gateways() {
     let mut show = Show::begin().await;
-    // One by WHEP at each relay, beside the readers by LL-HLS.
+    // One WHEP viewer on each relay, in addition to the LL-HLS recorder.
     let relays = 3..show.fleet.members.len();
     let mut viewers = Viewers::join(&show.fleet.members, STREAM, relays).await.expect("viewers");
     let (mut freezes, mut whep) = (Vec::new(), Vec::new());
@@ -84,7 +82,7 @@ async fn killed_gateways() {
         let now = Instant::now();
         let name = |place: usize| show.fleet.seats[place].name;
         for place in below.iter().copied() {
-            // A new part comes every 200 ms when all is well: what is longer is a freeze.
+            // Parts normally arrive every 200 ms; only the excess is a stall.
             let silence = show.recorder.silence(place, killed, now);
             let freeze = silence.saturating_sub(PART);
             println!(
@@ -99,7 +97,7 @@ async fn killed_gateways() {
         whep.extend(silences);
         show.restart(victim).await;
         show.fleet.whole().await.expect("it is up again");
-        // The next one is another failure and not a part of this one: two groups are here by then.
+        // Wait for two groups, so that the next kill is an independent failure.
         show.recorder.advance(victim, 10).await.expect("it serves again");
         viewers.play(&show.fleet.members, victim).await.expect("it plays again");
     }

@@ -1,6 +1,4 @@
-//! Many streams at once over one long way that loses packets: 40 ms there and 40 back, 1 %.
-//!
-//! Not here: nodes that fail (`gateway`, `chaos`).
+//! Many streams over one long-haul link: 40 ms each way and 1 % loss.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,12 +11,12 @@ use serde_json::Value;
 use crate::{BETWEEN_REGIONS, INSIDE_REGION, allowed, asked, in_namespace};
 
 const SEATS: [Seat; 2] = [origin("a1", "a"), relay("b1", "b")];
-/// How long it is measured.
+/// Duration of the measurement.
 const LENGTH: Duration = Duration::from_secs(15);
-/// From an encoder's frame to its arrival at the relay: the way, a lost packet's second one, and what
-/// both nodes need.
+/// Maximum latency from encoder to relay: the link's delay, one retransmission, and processing on
+/// both nodes.
 const DELAY_MAX: Duration = Duration::from_millis(300);
-/// A stream has 2.5 Mb/s of pictures; an encoder keeps to that only on average.
+/// The video bitrate is 2.5 Mb/s, but only on average.
 const KBPS_MIN: u64 = 2_000;
 
 #[test]
@@ -30,7 +28,7 @@ fn many_streams_cross_a_long_way_that_loses_packets_in_time() {
     );
 }
 
-/// Payload bytes of a stream that have come to the node, and how long frames took, in milliseconds.
+/// A stream's payload bytes received by the node, and its frame latency in milliseconds.
 async fn coming(member: &Member, stream: &str) -> (u64, f64) {
     let path = format!("/api/v1/cluster/tree/{stream}");
     let answer = member.client().get(&path).await.expect("an answer");

@@ -1,24 +1,23 @@
-//! Nine nodes in three regions as real processes, each on a host of its own: three origins, four
-//! relays in one region, two in another; 1 ms within a region, 40 ms and 1 % loss between two. A
-//! reader fetches all that any node serves: no name may have two versions, no number go back.
+//! Fault tests of nine nodes in three regions: three origins, four relays and two relays. Links
+//! have 1 ms of delay within a region, and 40 ms and 1 % loss between regions. A recorder fetches
+//! everything that the nodes serve: no URI may have two versions, and no sequence number may
+//! decrease.
 //!
-//! Nine nodes are a load for a small machine: these tests are ignored unless they are asked for,
-//! and run one at a time. Each variable is for one of them:
+//! The tests are too heavy for a small machine, so they are ignored by default. Run them one at a
+//! time; these variables lengthen them (defaults in parentheses):
 //! ```text
 //! cargo nextest run -p headwater-tests -E 'binary(regions)' --run-ignored only -j 1 --no-capture
 //! REGIONS_SECONDS=300        how long the bytes of all nodes are compared (12)
 //! REGIONS_KILLS=20           SIGKILLs of a gateway (1)
-//! REGIONS_RESTARTS=2         so often a region is restarted, node by node (1)
-//! REGIONS_CUTS=2             so often a region is cut off from the others (1)
-//! REGIONS_STREAMS=20         so many streams go one long way at once (10)
-//! REGIONS_CHAOS_SECONDS=1800 how long a fault every 20 s goes on (60)
-//! CLUSTER_STRICT=1           times are judged, too: on a machine that does nothing else
-//! CLUSTER_KEEP=1             a test that fails leaves the nodes' folders and logs behind
+//! REGIONS_RESTARTS=2         rolling restarts of a region (1)
+//! REGIONS_CUTS=2             partitions of a region (1)
+//! REGIONS_STREAMS=20         concurrent streams on the long-haul link (10)
+//! REGIONS_CHAOS_SECONDS=1800 duration of random faults, one every 20 s (60)
+//! CLUSTER_STRICT=1           enforce time limits without slack; needs an idle machine
+//! CLUSTER_KEEP=1             keep the nodes' directories and logs when a test fails
 //! ```
-//! They need root, `ip`, Debian's faketime (clocks that jump), `target/debug/headwater` (or what `E2E_HEADWATER` names) and the static
-//! ffmpeg of `tests/run` (or `E2E_FFMPEG`).
-//!
-//! Not here: the network by itself (`wan`), a cluster on one host (`cluster`).
+//! They need root, `ip`, Debian's faketime, `target/debug/headwater` (or `E2E_HEADWATER`) and the
+//! static ffmpeg of `tests/run` (or `E2E_FFMPEG`).
 #![cfg(target_os = "linux")]
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
@@ -96,7 +95,7 @@ impl Show {
         Self::prepared(|_| Ok(())).await
     }
 
-    /// With nodes that `prepare` has changed before their first start.
+    /// Calls `prepare` on each node before its first start.
     async fn prepared(prepare: impl Fn(&mut Member) -> anyhow::Result<()>) -> Self {
         let links = (INSIDE_REGION, BETWEEN_REGIONS);
         let fleet = Fleet::prepared(&SEATS, links, &[], prepare).await.expect("nine nodes");
@@ -110,13 +109,13 @@ impl Show {
         show
     }
 
-    /// Starts a node again on its data folder.
+    /// Restarts a node with its existing data.
     async fn restart(&mut self, place: usize) {
         self.recorder.ledger.lock().begins_anew(place);
         self.fleet.members[place].restart().await.expect("it comes back");
     }
 
-    /// Waits until all nodes have something new.
+    /// Waits until every node lists new parts.
     async fn flows(&self) {
         for (place, seat) in self.fleet.seats.iter().enumerate() {
             let advanced = self.recorder.advance(place, 5).await;
@@ -124,7 +123,7 @@ impl Show {
         }
     }
 
-    /// All that the recorder saw must fit together.
+    /// Asserts that everything the recorder saw is consistent.
     async fn end(self) {
         self.recorder.verify(0..self.fleet.members.len()).await;
         let totals = self.recorder.ledger.lock().totals();

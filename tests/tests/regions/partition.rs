@@ -1,6 +1,4 @@
-//! A region is cut off from the others for a while: what its relays do when it is back.
-//!
-//! Not here: single nodes that are cut off (`chaos`).
+//! Partitions between regions, and how relays recover from them.
 
 use std::time::Duration;
 
@@ -8,11 +6,11 @@ use headwater_tests::wan::link::Fault;
 
 use crate::{Show, asked, gateway, in_namespace};
 
-/// Long enough for the cluster to count the region's nodes as down.
+/// Long enough for the cluster to mark the region's nodes as down.
 const CUT: Duration = Duration::from_secs(5);
-/// The stream has found its way by then; nobody has gone back to a better parent yet.
+/// Long enough for the stream to flow again, too short for relays to return to a better parent.
 const AFTER: Duration = Duration::from_secs(5);
-/// `gateways`.
+/// Default of `[relay] gateways`.
 const GATEWAYS: usize = 2;
 
 #[test]
@@ -36,7 +34,7 @@ fn relays_that_no_longer_reach_the_owners_region_take_the_stream_by_another_one(
 async fn detours() {
     let show = Show::begin().await;
     show.fleet.network.fault("b", "a", Fault::Cut).expect("two regions");
-    // Those that came before the cut count for none.
+    // Parts from before the cut must not count.
     tokio::time::sleep(CUT).await;
     show.flows().await;
     show.fleet.network.mend_all();

@@ -1,16 +1,14 @@
-//! A region's relays are drained, stopped and started again, one after the other, as for an upgrade:
-//! viewers at the others must not notice.
-//!
-//! Not here: relays that die (`gateway`).
+//! A rolling restart of a region's relays, as for an upgrade, must not affect viewers on the other
+//! relays.
 
 use std::time::{Duration, Instant};
 
 use crate::{Show, allowed, asked, in_namespace};
 
-/// The longest time without a new part, of which one comes every 200 ms: a stream that moves to
-/// another parent is taken from the old one until then.
+/// Maximum interval between parts, normally 200 ms. A relay keeps pulling from its old parent until
+/// the new one delivers.
 const SILENCE_MAX: Duration = Duration::from_millis(400);
-/// What a restart does to the tree shows by then.
+/// Time for a restart to take effect on the tree.
 const AFTER: Duration = Duration::from_secs(3);
 
 #[test]

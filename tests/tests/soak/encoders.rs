@@ -1,6 +1,4 @@
-//! ffmpeg publishes clips that were encoded once, over and over, until it is killed.
-//!
-//! Not here: when it is killed.
+//! ffmpeg processes that publish pre-encoded clips in a loop.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -18,7 +16,7 @@ pub(crate) enum Protocol {
     Whip,
 }
 
-/// Ten seconds of picture and tone.
+/// Ten seconds of test pattern and tone, with AAC and with Opus.
 pub(crate) struct Clips {
     folder: PathBuf,
 }
@@ -47,12 +45,12 @@ impl Clips {
 
 impl Drop for Clips {
     fn drop(&mut self) {
-        // It may be gone.
+        // It may be gone already.
         let _ = std::fs::remove_dir_all(&self.folder);
     }
 }
 
-/// An encoder that is started again whenever it ends, as a service manager does.
+/// An encoder that is restarted whenever it exits, as by a service manager.
 pub(crate) struct Encoder {
     kills: watch::Sender<u32>,
     task: JoinHandle<()>,
@@ -70,7 +68,7 @@ impl Encoder {
         let mut arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
         arguments.extend([clip, "-c".into(), "copy".into(), "-f".into(), format.into(), url]);
         if protocol == Protocol::Whip {
-            // The muxer wants parameter sets in the stream.
+            // The muxer needs in-band parameter sets.
             let at = arguments.len() - 2;
             arguments.splice(at - 1..at - 1, ["-bsf:v".into(), "h264_mp4toannexb".into()]);
         }
@@ -78,14 +76,14 @@ impl Encoder {
         Self { kills, task: tokio::spawn(again_and_again(arguments, killed)) }
     }
 
-    /// Kills the running one with SIGKILL; another one is started at once.
+    /// Kills the running process with SIGKILL; another one replaces it.
     pub(crate) fn kill(&self) {
         self.kills.send_modify(|count| *count += 1);
     }
 
     pub(crate) async fn stop(self) {
         self.task.abort();
-        // It was told to end: how it did says nothing.
+        // The result of an aborted task does not matter.
         let _ = self.task.await;
     }
 }
@@ -107,7 +105,7 @@ async fn again_and_again(arguments: Vec<String>, mut killed: watch::Receiver<u32
                 }
             }
         }
-        // Killed when dropped; a service manager waits a little, too.
+        // Dropping kills it. Pause briefly, like a service manager.
         drop(program);
         tokio::time::sleep(Duration::from_millis(250)).await;
     }

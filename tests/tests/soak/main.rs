@@ -1,9 +1,8 @@
-//! Publishers by three protocols, viewers by two, for a while: publishers are killed and come back,
-//! viewers stay, the server drops nothing, and its memory and descriptors stay flat.
+//! Soak test with SRT, RTMP and WHIP publishers that are killed and reconnect. WHEP and LL-HLS
+//! viewers must keep playing, and the server must not drop media or leak memory or descriptors.
 //!
-//! `SOAK_SECONDS=600 cargo nextest run --release -E 'binary(soak)' --no-capture` is the
-//! long form, with 30 WHEP and 60 LL-HLS viewers; without the variable it is short and small.
-//! Not here: what viewers must find in a playlist (`low_latency`), load near the limit.
+//! The default run is short. The long run has 30 WHEP and 60 LL-HLS viewers:
+//! `SOAK_SECONDS=600 cargo nextest run --release -E 'binary(soak)' --no-capture`
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 #![allow(clippy::print_stdout, reason = "a silent run looks hung")]
@@ -21,7 +20,7 @@ use viewers::{HlsViewers, WhepViewers};
 
 const STREAMS: [(&str, Protocol); 3] =
     [("soak/srt", Protocol::Srt), ("soak/rtmp", Protocol::Rtmp), ("soak/whip", Protocol::Whip)];
-/// How often the server's memory and descriptors are looked at.
+/// Sampling interval for the server's memory and descriptors.
 const SAMPLE: Duration = Duration::from_secs(2);
 
 struct Size {
@@ -46,7 +45,7 @@ impl Size {
 async fn viewers_stay_while_every_publisher_is_killed_once_and_the_server_stays_flat() {
     let size = Size::asked();
     let clips = Clips::make().await.expect("clips to publish");
-    // Connections that this test's own client keeps are no leak: they go before descriptors are counted.
+    // The test client's idle connections must time out before descriptors are counted.
     let settings = [("LOG__FILTER", "warn"), ("LIMITS__HTTP_IDLE_TIMEOUT", "8s")];
     let node = Node::start(&settings).await.expect("a node");
     let client = node.client();
@@ -81,7 +80,7 @@ async fn viewers_stay_while_every_publisher_is_killed_once_and_the_server_stays_
         if usage.len() % 15 == 0 {
             println!("{:>4} s  {now:?}", began.elapsed().as_secs());
         }
-        // Each is killed in its turn, spread over the run's middle.
+        // Kill the publishers one by one, spread over the middle of the run.
         let turn = size.time.mul_f64(0.25 + 0.2 * killed as f64);
         if killed < encoders.len() && began.elapsed() >= turn {
             println!("{:>4} s  SIGKILL for {}", began.elapsed().as_secs(), STREAMS[killed].0);
@@ -103,7 +102,7 @@ async fn viewers_stay_while_every_publisher_is_killed_once_and_the_server_stays_
     for (line, value) in
         nonzero(metrics, &["drops_total", "dropped_total", "unsent", "skips", "nacks", "plis"])
     {
-        // Packets of the dead publisher's last moments have nowhere to go.
+        // Other drops are expected: a killed publisher's last packets have nowhere to go.
         println!("{line} {value}");
         if line.contains("slow_viewer") || line.contains("hls_segments_dropped") {
             complaints.push(format!("the server dropped: {line} {value}"));
@@ -124,7 +123,7 @@ async fn viewers_stay_while_every_publisher_is_killed_once_and_the_server_stays_
     assert_eq!(complaints, Vec::<String>::new());
 }
 
-/// Metrics whose name has one of these parts and that are not 0.
+/// The non-zero metrics whose name contains one of `parts`.
 fn nonzero<'a>(
     metrics: &'a str,
     parts: &'a [&str],

@@ -1,6 +1,4 @@
-//! What a process uses, by `/proc`.
-//!
-//! Not here: what it does.
+//! Resource usage of a process, from `/proc`.
 
 use std::time::Duration;
 
@@ -23,7 +21,8 @@ impl Usage {
         let resident = resident.and_then(|text| text.split_whitespace().next()?.parse().ok());
         let descriptors = std::fs::read_dir(format!("/proc/{pid}/fd"))?.count();
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
-        // After the name, which may hold spaces; the 12th and 13th are user and system time.
+        // Skip the name, which may contain spaces. The 12th and 13th fields after it are user and
+        // system time.
         let fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace();
         let ticks: u64 = fields.skip(11).take(2).filter_map(|t| t.parse::<u64>().ok()).sum();
         // Clock ticks are hundredths of a second on every Linux.
@@ -31,7 +30,7 @@ impl Usage {
     }
 }
 
-/// Usage once descriptors are back to what they were, or when they do not come back.
+/// Waits until the descriptor count is back at its earlier level, or 30 s; returns the usage.
 pub(crate) async fn settled(pid: u32, before: Usage) -> Usage {
     let settle = async {
         loop {
@@ -48,8 +47,8 @@ pub(crate) async fn settled(pid: u32, before: Usage) -> Usage {
     }
 }
 
-/// What is wrong with memory after the first two minutes: it is flat if its last quarter's middle
-/// is within 5 % of the first quarter's.
+/// Reports memory growth after a two-minute warm-up: the last quarter's median must be within 5 %
+/// of the first quarter's.
 pub(crate) fn growth(usage: &[(Duration, Usage)]) -> Option<String> {
     let warm: Vec<u64> = usage
         .iter()

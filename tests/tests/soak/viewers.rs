@@ -1,6 +1,4 @@
-//! Crowds of viewers by WHEP and LL-HLS that say what went wrong for them.
-//!
-//! Not here: rules about playlists (`conformance`).
+//! Groups of WHEP and LL-HLS viewers that report playback problems.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::collections::HashSet;
@@ -15,14 +13,14 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-/// A publisher that was killed is back within this time, its two seconds of silence included.
+/// Maximum time until a killed publisher is back, including the two-second silence timeout.
 const GAP_MAX: Duration = Duration::from_secs(9);
-/// Pictures a second of the clips.
+/// Frame rate of the clips.
 const FRAME_RATE: f64 = 30.0;
-/// Parts a second: `[hls] part_target` is 200 ms.
+/// Parts per second: `[hls] part_target` is 200 ms.
 const PART_RATE: f64 = 5.0;
 
-/// Viewers of one stream by WHEP.
+/// WHEP viewers of one stream.
 pub(crate) struct WhepViewers {
     viewers: Vec<Viewer>,
     joined: Instant,
@@ -38,7 +36,7 @@ impl WhepViewers {
         Ok(Self { viewers, joined: Instant::now() })
     }
 
-    /// Ends them all; gives their complaints.
+    /// Stops all viewers; returns their problems.
     pub(crate) async fn leave(self, stream: &str, time: Duration) -> Vec<String> {
         let mut complaints = Vec::new();
         let watched = self.joined.elapsed().max(time).as_secs_f64();
@@ -46,7 +44,7 @@ impl WhepViewers {
         let end = Instant::now() + GAP_MAX;
         for (n, viewer) in self.viewers.into_iter().enumerate() {
             for (kind, counts) in [("video", &viewer.video), ("audio", &viewer.audio)] {
-                // Its publisher may be on its way back.
+                // Its publisher may be reconnecting.
                 while counts.silent_for() > Duration::from_secs(1) && Instant::now() < end {
                     tokio::time::sleep(Duration::from_millis(20)).await;
                 }
@@ -83,7 +81,7 @@ impl WhepViewers {
     }
 }
 
-/// Viewers of one stream by LL-HLS, video and sound each.
+/// LL-HLS viewers of one stream, for video and for audio.
 pub(crate) struct HlsViewers {
     tasks: Vec<JoinHandle<()>>,
     stop: watch::Sender<bool>,
@@ -92,11 +90,11 @@ pub(crate) struct HlsViewers {
 
 #[derive(Default)]
 struct Seen {
-    /// How many each viewer got.
+    /// Parts received, per viewer.
     parts: Mutex<Vec<u64>>,
-    /// The longest time in which a viewer got none.
+    /// The longest interval in which a viewer received no part.
     gap_ms: AtomicU64,
-    /// Answers of 503 while the publisher was away.
+    /// 503 responses while the publisher was disconnected.
     waits_in_vain: AtomicU64,
     complaints: Mutex<HashSet<String>>,
 }
@@ -123,7 +121,7 @@ impl HlsViewers {
         Self { tasks, stop, seen }
     }
 
-    /// Ends them all; gives their complaints.
+    /// Stops all viewers; returns their problems.
     pub(crate) async fn leave(self, stream: &str, time: Duration) -> Vec<String> {
         self.stop.send_replace(true);
         for task in self.tasks {
@@ -141,7 +139,7 @@ impl HlsViewers {
         if u128::from(gap) > GAP_MAX.as_millis() {
             complaints.push(format!("no part for {gap} ms"));
         }
-        // Half of them: a busy machine's viewer may have missed some.
+        // Require only half: on a busy machine a viewer may miss some.
         let wanted = time.saturating_sub(GAP_MAX).as_secs_f64() * PART_RATE / 2.0;
         if (least.unwrap_or(0) as f64) < wanted {
             complaints.push(format!("a viewer got {least:?} parts, less than {wanted:.0}"));
@@ -156,9 +154,9 @@ struct HlsViewer {
     folder: String,
     stopped: watch::Receiver<bool>,
     seen: Arc<Seen>,
-    /// How many it got.
+    /// Parts received.
     parts: u64,
-    /// When it got the last one.
+    /// When the last part arrived.
     last: Instant,
 }
 
@@ -173,7 +171,7 @@ impl HlsViewer {
             }
             _ = stopped.wait_for(|stop| *stop) => {}
         }
-        // One that gets nothing any more has its gap at the end.
+        // Count the final gap of a viewer that stopped receiving parts.
         self.note_gap();
         self.seen.parts.lock().push(self.parts);
     }
@@ -184,7 +182,7 @@ impl HlsViewer {
         self.parts += 1;
     }
 
-    /// Notes for how long no part came.
+    /// Records the time since the last part.
     fn note_gap(&self) {
         let gap = u64::try_from(self.last.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.seen.gap_ms.fetch_max(gap, Ordering::Relaxed);
@@ -206,7 +204,7 @@ impl HlsViewer {
             if next.ended {
                 return Err("the stream ended".to_owned());
             }
-            // Parts that left the playlist are not asked for again.
+            // Parts that left the playlist are not requested again.
             let listed: Vec<String> = next
                 .all()
                 .flat_map(|segment| segment.parts.iter().map(|part| part.uri.clone()))
@@ -226,7 +224,7 @@ impl HlsViewer {
         }
     }
 
-    /// A playlist; none when the publisher is away and the server says to come again.
+    /// Fetches a playlist; `None` on 503, while the publisher is disconnected.
     async fn playlist(&self, query: &str) -> Result<Option<Playlist>, String> {
         let answer = self.client.get(&format!("{}/index.m3u8{query}", self.folder)).await?;
         if answer.status == 503 {
@@ -237,13 +235,13 @@ impl HlsViewer {
         Playlist::parse(answer.text()?).map(Some)
     }
 
-    /// Whether the hinted part came.
+    /// Fetches the hinted part; returns whether it arrived.
     async fn hint(&self, name: Option<&str>) -> Result<bool, String> {
         let Some(name) = name else { return Ok(false) };
         let answer = self.client.get(&format!("{}/{name}", self.folder)).await?;
         match answer.status {
             200 => Ok(true),
-            // The publisher went away in the middle of it.
+            // The publisher disconnected during the part.
             404 | 503 => Ok(false),
             other => Err(format!("hinted part: {other}")),
         }

@@ -1,6 +1,4 @@
-//! Hostile datagrams on the port while a stream goes on untouched.
-//!
-//! Not here: single malformed packets (unit tests of the transport).
+//! Garbage datagrams on the SRT port do not disturb a running stream.
 
 use std::time::Duration;
 
@@ -10,7 +8,7 @@ use tokio::net::UdpSocket;
 use crate::programs::{Program, Video};
 use crate::world::{World, frames, track};
 
-/// A handshake's first packet (draft-sharabayko-srt-01 §4.3.1.1), as a half-open caller sends it.
+/// An induction request (draft-sharabayko-srt-01 §4.3.1.1), as a half-open caller sends it.
 fn induction(socket_id: u32) -> Vec<u8> {
     let mut packet = vec![0; 64];
     packet[0] = 0x80;
@@ -24,15 +22,15 @@ fn induction(socket_id: u32) -> Vec<u8> {
 #[tokio::test(flavor = "multi_thread")]
 async fn garbage_and_half_open_callers_leave_a_stream_untouched() {
     let world = World::start(None);
-    // Room to ask again for what a full socket drops.
+    // High latency leaves time to retransmit what a full socket buffer drops.
     let url = World::url(world.address, "publish:cam", "&latency=2000000");
     let publisher = Program::publish(Video::H264, 210, &url);
     let broadcast = world.broadcast("cam").await;
     let pictures = track(&broadcast, "video").await;
     let attacker = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let mut state = 1u64;
-    // About five times the stream's own packets: enough to be in the way, and not so many that the
-    // kernel drops the publisher's, which no server could help.
+    // About five times the stream's own packets: enough to interfere, but not so many that the
+    // kernel drops the publisher's, which no server could prevent.
     for round in 0..10_000u32 {
         let datagram = if round % 2 == 0 {
             induction(round + 1)
@@ -44,13 +42,13 @@ async fn garbage_and_half_open_callers_leave_a_stream_untouched() {
             }
             bytes
         };
-        // A full socket is no failure of the test.
+        // A full socket buffer is not a failure.
         let _ = attacker.send_to(&datagram, world.address).await;
         if round % 4 == 0 {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     }
-    // All but what ffmpeg has not sent yet when it leaves, and what came before the first keyframe.
+    // Excludes frames before the first keyframe, and those still unsent when ffmpeg exits.
     let shown = frames(&pictures, 150).await;
     for pair in shown.windows(2) {
         assert_eq!(pair[0].dts.plus(pair[0].duration), pair[1].dts);

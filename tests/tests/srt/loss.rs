@@ -1,6 +1,4 @@
-//! A stream over a bad link loses no frame.
-//!
-//! Not here: more loss than the latency can mend (players decide what they bear).
+//! Retransmission recovers every frame on a lossy link.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -11,7 +9,7 @@ use crate::world::{World, frames, track};
 
 const FRAMES_A_SECOND: u32 = 30;
 
-/// `LOSS_SECONDS` makes the test longer (the release check runs 60).
+/// `LOSS_SECONDS` sets the duration (the release check uses 60).
 fn seconds() -> u32 {
     let wished = std::env::var("LOSS_SECONDS");
     wished.map_or(10, |text| text.parse().expect("a number of seconds"))
@@ -28,10 +26,9 @@ async fn no_frame_is_lost_at_3_percent_loss_and_30_ms_of_jitter() {
     };
     let proxy = Proxy::start(world.address, link).await;
     let count = seconds() * FRAMES_A_SECOND;
-    // libsrt does not wait for its last packets when a program ends: those are not looked at. They are still
-    // under way for as long as the latency below.
+    // libsrt does not flush when a program exits, so send extra frames to cover the latency below.
     let sent = count + 4 * FRAMES_A_SECOND;
-    // Room for many requests over a round trip of 20 to 80 ms, and for a machine that stands still meanwhile.
+    // Time for many retransmissions at a round trip of 20 to 80 ms, even if the machine stalls.
     let url = World::url(proxy.address, "publish:cam", "&latency=2000000");
     let publisher = Program::publish(Video::H264, sent, &url);
     let broadcast = world.broadcast("cam").await;

@@ -1,7 +1,4 @@
-//! SRT end to end: real encoders publish to and real players read from a listener in this
-//! process, over loopback, clean and over a bad link.
-//!
-//! Not here: the protocol's details (unit tests of `headwater::ingest::srt`).
+//! Real encoders and players against an in-process SRT listener, on clean and lossy links.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by panicking")]
 

@@ -1,6 +1,4 @@
-//! ffmpeg and srt-live-transmit as child processes that end with the test.
-//!
-//! Not here: what is expected of them.
+//! Runs ffmpeg and ffprobe for the SRT tests.
 
 use std::process::{Output, Stdio};
 
@@ -8,7 +6,7 @@ use tokio::process::{Child, Command};
 
 use crate::world::PATIENCE;
 
-/// Video of the test picture at 30 frames a second, a keyframe each second.
+/// Codec of the test pattern: 30 fps, one keyframe per second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Video {
     H264,
@@ -102,7 +100,7 @@ impl Program {
     }
 }
 
-/// Decodes a file strictly; gives the numbers of video frames and audio packets.
+/// Decodes a file, failing on any error; returns the numbers of video frames and audio packets.
 pub(crate) async fn decode(path: &str) -> (u64, u64) {
     let strict = Program::spawn(
         "ffmpeg",

@@ -1,7 +1,4 @@
-//! A bad link: a UDP relay on loopback that loses, delays and so reorders datagrams, both ways,
-//! by a seed.
-//!
-//! Not here: what the link does to a stream (`loss`).
+//! A loopback UDP proxy that drops, delays and reorders datagrams in both directions, from a seed.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
@@ -14,20 +11,20 @@ use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-/// What the link does.
+/// The emulated link, the same in both directions.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Link {
     pub(crate) seed: u64,
-    /// Datagrams lost of each hundred, each way.
+    /// Packet loss.
     pub(crate) loss_percent: u64,
-    /// Shortest way, each way.
+    /// Minimum one-way delay.
     pub(crate) delay: Duration,
-    /// Added to it, evenly from nothing to this.
+    /// Maximum extra delay, uniformly distributed.
     pub(crate) jitter: Duration,
 }
 
 impl Link {
-    /// One that does nothing.
+    /// No loss and no delay.
     pub(crate) const PERFECT: Self =
         Self { seed: 1, loss_percent: 0, delay: Duration::ZERO, jitter: Duration::ZERO };
 }
@@ -49,13 +46,13 @@ impl Random {
 }
 
 impl Proxy {
-    /// A relay to `server` for any number of clients, until the runtime ends.
+    /// Proxies any number of clients to `server` until the runtime ends.
     pub(crate) async fn start(server: SocketAddr, link: Link) -> Self {
         Self::start_as(server, link, false).await
     }
 
-    /// The same, with a server that looks like libsrt 1.2: newer clients use version 4 of the
-    /// handshake then, as that one's do.
+    /// A lossless proxy that makes the server look like libsrt 1.2, so that newer clients fall back
+    /// to that version's handshake (version 4).
     pub(crate) async fn start_old(server: SocketAddr) -> Self {
         Self::start_as(server, Link::PERFECT, true).await
     }
@@ -86,7 +83,7 @@ impl Proxy {
 
 type Parcel = (Arc<UdpSocket>, SocketAddr, Vec<u8>);
 
-/// Passes on what the server says to one client.
+/// Forwards the server's datagrams to one client.
 async fn answers(
     back: Arc<UdpSocket>,
     front: Arc<UdpSocket>,
@@ -97,7 +94,7 @@ async fn answers(
     let mut buffer = [0; 2_048];
     loop {
         let (length, _) = back.recv_from(&mut buffer).await.unwrap();
-        // The answer to an induction, with the version and the type of the socket.
+        // Rewrite the version and socket type of an induction response.
         if is_old && buffer[..2] == [0x80, 0] && buffer[36..40] == [0, 0, 0, 1] {
             buffer[16..24].copy_from_slice(&[0, 0, 0, 4, 0, 0, 0, 2]);
         }

@@ -1,6 +1,4 @@
-//! Encoders publish: what arrives on the bus, and who is turned away.
-//!
-//! Not here: lossy links (`loss`).
+//! Publishing over SRT: what reaches the bus, and which callers are rejected.
 
 use headwater::ingest::srt::SrtOptions;
 use headwater_media::codec::Resolution;
@@ -13,7 +11,7 @@ use crate::world::{World, frames, track, until};
 
 const SECRET: &str = "correct-horse-battery";
 
-/// Frames follow one another without gap or overlap, and each video frame is 1/30 s long.
+/// Asserts that frames have no gaps or overlaps, and that none is presented before it is decoded.
 fn assert_contiguous(track: &Track, frames: &[Frame]) {
     for pair in frames.windows(2) {
         assert_eq!(pair[0].dts.plus(pair[0].duration), pair[1].dts, "{}", track.name());
@@ -86,7 +84,7 @@ async fn a_second_publisher_and_unusable_stream_ids_are_turned_away() {
     let url = World::url(world.address, "publish:cam", "");
     let mut first = Program::publish(Video::H264, 18_000, &url);
     let broadcast = world.broadcast("cam").await;
-    // Debian's does not say which code it got.
+    // Debian's ffmpeg does not print the rejection code.
     let ffmpeg = new_ffmpeg().unwrap();
     for (stream_id, status) in [
         ("publish:cam", 409),
@@ -97,7 +95,7 @@ async fn a_second_publisher_and_unusable_stream_ids_are_turned_away() {
     ] {
         let url = World::url(world.address, stream_id, "");
         let said = Program::publish_by(&ffmpeg, Video::H264, 120, &url).failure().await;
-        // How libsrt writes 1409 and 1400.
+        // libsrt's notation for 1409 and 1400.
         assert!(said.contains(&format!("PREDEFINED:{status}")), "{stream_id}: {said}");
     }
     assert!(first.runs());
@@ -128,13 +126,13 @@ async fn an_encoder_that_has_no_field_for_a_stream_id_publishes_the_default_stre
     let default_stream = Some(StreamName::parse("hall/left").unwrap());
     let world = World::start_with(SrtOptions { default_stream, ..SrtOptions::default() });
     let url = format!("srt://{}?pkt_size=1316&latency=3000000", world.address);
-    // A player calls just the same, and must not have the stream instead.
+    // A player connects the same way, and must not be given the stream to publish.
     let mut reader = Program::spawn("ffmpeg", &["-nostdin", "-i", url.as_str(), "-f", "null", "-"]);
     until("the player's call", || world.sessions.list().len() == 1).await;
     let _publisher = Program::publish(Video::H264, 900, &url);
     let broadcast = world.broadcast("hall/left").await;
     assert!(reader.runs(), "it is in nobody's way");
-    // Viewers would not wait for ten seconds and the latency.
+    // Viewers would not wait ten seconds plus the latency.
     let came = world.sessions.list().iter().map(|session| session.bytes_in).sum::<u64>();
     assert_eq!(came, 0, "it has the stream before what it sends is given out");
     frames(&track(&broadcast, "video").await, 1).await;
@@ -168,7 +166,7 @@ async fn encoders_of_libsrt_1_2_publish_the_default_stream() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stream_goes_on_while_its_keys_change() {
     let world = World::start(Some(SECRET));
-    // A new key every 200 packets: each second or two.
+    // A new key every 200 packets: every second or two.
     let encryption = format!("&passphrase={SECRET}&pbkeylen=32&kmrefreshrate=200&kmpreannounce=50");
     let url = World::url(world.address, "publish:cam", &encryption);
     let publisher = Program::publish(Video::H264, 300, &url);

@@ -1,6 +1,4 @@
-//! Players read a stream by SRT.
-//!
-//! Not here: the order of tracks and skipping (unit tests of `play`).
+//! Playing a stream over SRT.
 
 use crate::programs::{Program, Video, decode};
 use crate::world::{World, frames, track, until};
@@ -70,7 +68,8 @@ async fn a_reader_sees_the_streams_end_and_a_missing_stream_is_refused() {
     let publisher = Program::publish(Video::H264, 150, &url);
     let broadcast = world.broadcast("cam").await;
     frames(&track(&broadcast, "video").await, 10).await;
-    // Read as it comes: a full pipe would stop the player, and the stream would skip ahead for it.
+    // Drain its output concurrently: a full pipe would block the player, and the server would skip
+    // ahead.
     let reader = Program::spawn("srt-live-transmit", &["-a:no", "-q", &from, to]);
     let reader = tokio::spawn(reader.output());
     until("the reader", || world.sessions.list().len() == 2).await;

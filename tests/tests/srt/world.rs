@@ -1,6 +1,4 @@
-//! A listener with everything it needs, and waiting on conditions.
-//!
-//! Not here: encoders and players (`programs`).
+//! An in-process SRT listener.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -15,7 +13,7 @@ use headwater_media::{Broadcast, Frame, Item, Start, StreamName, Track, TrackNam
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// How long anything may take before a test fails.
+/// Maximum time for any wait.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(40);
 
 pub(crate) struct World {
@@ -32,11 +30,11 @@ impl World {
         Self::start_with(SrtOptions { passphrase, ..SrtOptions::default() })
     }
 
-    /// The same with other options; it listens on a free port of loopback.
+    /// Starts a listener with these options on a free loopback port.
     pub(crate) fn start_with(options: SrtOptions) -> Self {
-        // RUST_LOG shows what the listener says of a failing test.
+        // RUST_LOG shows the listener's log for a failing test.
         let filter = tracing_subscriber::EnvFilter::from_default_env();
-        // Another test of this process may have done it.
+        // Another test in this process may have installed it already.
         let _ = tracing_subscriber::fmt().with_env_filter(filter).with_test_writer().try_init();
         let clock = Clock::start();
         let sessions = Sessions::new(clock, 100);
@@ -51,7 +49,7 @@ impl World {
         Self { address, streams, sessions, shutdown, server }
     }
 
-    /// The URL under which ffmpeg reaches the listener (or a proxy before it).
+    /// URL at which ffmpeg reaches the listener, or a proxy in front of it.
     pub(crate) fn url(address: SocketAddr, stream_id: &str, options: &str) -> String {
         format!("srt://{address}?streamid={stream_id}&pkt_size=1316{options}")
     }
@@ -76,7 +74,7 @@ pub(crate) async fn until(what: &str, condition: impl Fn() -> bool) {
     assert!(tokio::time::timeout(PATIENCE, waited).await.is_ok(), "never: {what}");
 }
 
-/// The track of that name once it has frames.
+/// Waits until the named track has frames.
 pub(crate) async fn track(broadcast: &Broadcast, name: &str) -> Track {
     let name = TrackName::parse(name).unwrap();
     until(&format!("track {name}"), || broadcast.track(&name).is_some()).await;
@@ -85,7 +83,7 @@ pub(crate) async fn track(broadcast: &Broadcast, name: &str) -> Track {
     track
 }
 
-/// The first `count` frames of a track from its oldest group on.
+/// The first `count` frames of a track, starting at its oldest group.
 pub(crate) async fn frames(track: &Track, count: usize) -> Vec<Frame> {
     let mut cursor = track.read(Start::Oldest);
     let mut frames = Vec::new();
