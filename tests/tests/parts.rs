@@ -45,8 +45,7 @@ async fn playlist(client: &Client, folder: &str) -> Playlist {
         let answer = client.get(&format!("{folder}/index.m3u8{query}")).await.expect("an answer");
         if answer.status == 200 {
             let list = Playlist::parse(answer.text().expect("text")).expect("a playlist");
-            let parts: usize = list.all().map(|segment| segment.parts.len()).sum();
-            if list.segments.iter().any(|segment| !segment.gap) && parts >= PARTS {
+            if list.complete().any(|segment| !segment.gap) && list.parts().count() >= PARTS {
                 return list;
             }
             let (msn, part) = list.next_part();
@@ -60,13 +59,12 @@ async fn check(node: &Node, stream: &str, rendition: &str, codec: &str) {
     let folder = format!("/hls/{stream}/-/{rendition}");
     let reading = tokio::time::timeout(PATIENCE, playlist(&client, &folder));
     let list = reading.await.expect("a segment in time");
-    let whole = list.segments.iter().find(|segment| !segment.gap).expect("a whole segment");
+    let whole = list.complete().find(|segment| !segment.gap).expect("a whole segment");
     let init = get(&client, &folder, whole.map.as_deref().expect("EXT-X-MAP")).await;
     let name = format!("headwater-parts-{}-{rendition}.mp4", node.http.port());
     let file = std::env::temp_dir().join(name);
 
-    let parts = list.all().flat_map(|segment| &segment.parts).take(PARTS);
-    for part in parts {
+    for part in list.parts().take(PARTS) {
         let media = get(&client, &folder, &part.uri).await;
         std::fs::write(&file, [&init[..], &media].concat()).expect("a file");
         let ask = "-v error -count_packets -show_entries stream=codec_name,nb_read_packets \
@@ -79,12 +77,13 @@ async fn check(node: &Node, stream: &str, rendition: &str, codec: &str) {
         assert!(packets > 0, "{} holds nothing", part.uri);
     }
 
-    let media = get(&client, &folder, &whole.uri).await;
+    let uri = whole.uri.as_deref().expect("a complete segment has a URI");
+    let media = get(&client, &folder, uri).await;
     std::fs::write(&file, [&init[..], &media].concat()).expect("a file");
     let decode = "-hide_banner -nostdin -v error -xerror -i FILE -fps_mode passthrough \
         -enc_time_base:v demux -f null -";
     let said = run(&new_ffmpeg().expect("a new ffmpeg"), decode, &file).await;
-    assert!(said.status.success() && said.err.is_empty(), "{}: {}", whole.uri, said.err);
+    assert!(said.status.success() && said.err.is_empty(), "{uri}: {}", said.err);
     // A leftover temporary file is harmless.
     let _ = std::fs::remove_file(&file);
 }

@@ -42,8 +42,8 @@ struct Rendition {
 #[derive(Debug, PartialEq)]
 struct Whole {
     by: Place,
-    duration: f64,
-    date_time: Option<String>,
+    duration: Option<Duration>,
+    date_time_micros: Option<i64>,
     discontinuity: u64,
     map: Option<String>,
     gap: bool,
@@ -107,9 +107,8 @@ impl Ledger {
         let kept = self.renditions.entry(rendition.to_owned()).or_default();
         let seen = kept.nodes.entry(node).or_default();
         seen.sequences(list, now, &mut wrong);
-        let mut discontinuity = list.discontinuity_sequence;
-        for segment in &list.segments {
-            discontinuity += segment.discontinuities;
+        for segment in list.complete() {
+            let discontinuity = list.discontinuity_sequence_at(segment.msn);
             if segment.gap {
                 seen.gaps.insert(segment.msn);
             }
@@ -281,7 +280,7 @@ impl Seen {
             (
                 "DISCONTINUITY-SEQUENCE",
                 &mut self.discontinuity_sequence,
-                list.discontinuity_sequence,
+                list.details.discontinuity_sequence,
             ),
         ] {
             if after < *before {
@@ -311,7 +310,7 @@ fn whole(
     let is = Whole {
         by: node,
         duration: segment.duration,
-        date_time: segment.date_time.clone(),
+        date_time_micros: segment.date_time_micros,
         discontinuity,
         map: segment.map.clone(),
         gap: segment.gap,
@@ -336,10 +335,11 @@ fn whole(
 
 /// The URIs of all resources that a playlist lists as available.
 pub fn names(list: &Playlist) -> impl Iterator<Item = String> {
-    let maps: BTreeSet<String> = list.all().filter_map(|segment| segment.map.clone()).collect();
-    let parts = list.all().flat_map(|segment| segment.parts.iter().map(|part| part.uri.clone()));
+    let maps: BTreeSet<String> =
+        list.segments.iter().filter_map(|segment| segment.map.clone()).collect();
+    let parts = list.parts().map(|part| part.uri.clone());
     let whole = list.segments.iter().filter(|segment| !segment.gap);
-    maps.into_iter().chain(parts).chain(whole.map(|segment| segment.uri.clone()))
+    maps.into_iter().chain(parts).chain(whole.filter_map(|segment| segment.uri.clone()))
 }
 
 #[cfg(test)]
@@ -347,13 +347,9 @@ mod tests {
     use super::*;
 
     fn list(first: u64, count: u64) -> Playlist {
-        let segment =
-            |msn| Segment { msn, uri: format!("{msn}.m4s"), duration: 1.0, ..Segment::default() };
-        Playlist {
-            media_sequence: first,
-            segments: (first..first + count).map(segment).collect(),
-            ..Playlist::default()
-        }
+        let mut text = format!("#EXTM3U\n#EXT-X-MEDIA-SEQUENCE:{first}\n");
+        text.extend((first..first + count).map(|msn| format!("#EXTINF:1,\n{msn}.m4s\n")));
+        Playlist::parse(&text).unwrap()
     }
 
     #[test]
@@ -384,10 +380,12 @@ mod tests {
     fn only_the_last_segment_of_an_owner_may_lack_its_last_part_elsewhere() {
         let (mut ledger, now) = (Ledger::default(), Instant::now());
         let mut longer = list(3, 2);
-        longer.segments.iter_mut().for_each(|segment| segment.duration = 1.1);
+        for segment in &mut longer.media.segments {
+            segment.duration = Some(Duration::from_millis(1_100));
+        }
         ledger.playlist(0, "video", &longer, now);
         let mut next = list(3, 3);
-        next.segments[2].discontinuities = 1;
+        next.details.discontinuities.push(5);
         ledger.playlist(1, "video", &next, now);
         for (node, bytes) in [&b"a part and one more"[..], b"a part"].into_iter().enumerate() {
             ledger.bytes(node, "video", "3.m4s", &Bytes::from_static(bytes));

@@ -185,7 +185,7 @@ impl Reader {
             format!("asked for part {part} of {msn}, answered at {:?}", after.last_part())
         });
         self.whole(&after, answer.at);
-        let gaps = after.all().filter(|segment| segment.gap).count();
+        let gaps = after.segments.iter().filter(|segment| segment.gap).count();
         let breaks = &mut self.outcome.breaks;
         let new = after.discontinuities().saturating_sub(before.discontinuities());
         *breaks = (breaks.0 + new, gaps.max(breaks.1));
@@ -221,7 +221,7 @@ impl Reader {
                 break;
             }
             let got = self.playlist(&format!("?_HLS_msn={next}")).await?;
-            let newest = got.segments.last().map(|segment| segment.msn);
+            let newest = got.complete().next_back().map(|segment| segment.msn);
             self.complaints.unless(newest >= Some(next) || got.ended, || {
                 format!("asked for segment {next}, answered with {newest:?} as the last whole one")
             });
@@ -244,7 +244,8 @@ impl Reader {
 
     fn hint(&mut self, before: &Playlist, after: &Playlist, hint: &str, answer: &Answer) {
         let (next, _) = before.next_part();
-        let publisher_left = after.all().any(|segment| segment.gap && segment.msn >= next);
+        let publisher_left =
+            after.segments.iter().any(|segment| segment.gap && segment.msn >= next);
         if after.ended || publisher_left && answer.status == 404 {
             return;
         }
@@ -276,10 +277,11 @@ impl Reader {
         // A segment may end between the two requests without another part.
         let same_version = full.last_part() == merged.last_part()
             && full.hint == merged.hint
-            && full.open.is_some() == merged.open.is_some();
+            && full.open().is_some() == merged.open().is_some();
         if same_version {
             self.outcome.deltas += 1;
-            let same = full.segments == merged.segments && full.open == merged.open;
+            let same = full.segments == merged.segments
+                && full.details.discontinuities == merged.details.discontinuities;
             self.complaints.unless(same, || {
                 format!("a delta update makes {merged:?}, the full playlist is {full:?}")
             });
@@ -289,7 +291,7 @@ impl Reader {
 
     /// Fetches and checks new parts and segments.
     async fn media(&mut self, list: &Playlist) -> Result<(), String> {
-        for segment in list.all() {
+        for segment in &list.segments {
             // A segment without parts is old, and its init section may be about to expire.
             let map = segment.map.as_ref().filter(|_| !segment.parts.is_empty());
             if let Some(map) = map.filter(|map| !self.inits.contains_key(*map)) {
@@ -309,10 +311,10 @@ impl Reader {
                 self.part(segment.map.as_ref(), part);
                 self.outcome.parts += 1;
             }
-            let whole = !segment.uri.is_empty() && !segment.gap && !segment.parts.is_empty();
-            if whole && !self.fetched.contains_key(&segment.uri) {
-                let answer = self.get(&segment.uri).await?;
-                self.media_answer(&segment.uri, &answer);
+            let uri = segment.uri.as_ref().filter(|_| !segment.gap && !segment.parts.is_empty());
+            if let Some(uri) = uri.filter(|uri| !self.fetched.contains_key(*uri)) {
+                let answer = self.get(uri).await?;
+                self.media_answer(uri, &answer);
                 let sum: Vec<u8> = segment
                     .parts
                     .iter()
@@ -320,7 +322,7 @@ impl Reader {
                     .flat_map(|bytes| bytes.iter().copied())
                     .collect();
                 self.complaints.unless(answer.body == sum, || {
-                    format!("{} is not the sum of its parts", segment.uri)
+                    format!("{uri} is not the concatenation of its parts")
                 });
                 self.outcome.segments += 1;
             }
@@ -340,7 +342,7 @@ impl Reader {
 
     /// Checks a part's duration and independence against the playlist.
     fn part(&mut self, map: Option<&String>, part: &Part) {
-        let Part { uri: name, duration, independent } = part;
+        let Part { uri: name, duration, independent, .. } = part;
         let init = map.and_then(|map| self.inits.get(map));
         let Some((init, body)) = init.zip(self.fetched.get(name)) else { return };
         let fragments = match read_fragments(init, body) {
@@ -353,8 +355,8 @@ impl Reader {
         let samples = fragments.iter().flat_map(|fragment| &fragment.samples);
         let ticks: u64 = samples.clone().map(|sample| u64::from(sample.duration)).sum();
         let real = ticks as f64 / f64::from(init.timescale);
-        self.complaints.unless((real - *duration).abs() < 0.000_1, || {
-            format!("{name} lasts {real} s, the playlist says {duration}")
+        self.complaints.unless((real - duration.as_secs_f64()).abs() < 0.000_1, || {
+            format!("{name} lasts {real} s, the playlist says {duration:?}")
         });
         let keyframe = samples.clone().find(|sample| sample.sync && init.handler == *b"vide");
         if let Some((keyframe, set)) = keyframe.zip(first_parameter_set(init)) {
@@ -373,7 +375,7 @@ impl Reader {
         if list.ended || !self.answers.len().is_multiple_of(7) {
             return Ok(());
         }
-        for report in &list.reports {
+        for report in &list.details.reports {
             let other = self.playlist_of(&report.uri).await?;
             check_siblings(list, &other, &mut self.complaints);
             // The rendition has advanced since the report, by at most ten parts per second.

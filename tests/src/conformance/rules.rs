@@ -1,5 +1,7 @@
 //! The server's rules of the low-latency profile, as functions of playlists.
 
+use std::time::Duration;
+
 use super::playlist::{Playlist, Segment};
 
 /// Every part but a segment's last lasts at least this share of `PART-TARGET` (RFC 8216bis
@@ -30,44 +32,55 @@ impl Complaints {
 
 /// Checks one full playlist.
 pub fn check_alone(list: &Playlist, out: &mut Complaints) {
-    out.unless(list.version >= 9, || format!("version {} with low-latency tags", list.version));
-    out.unless(list.can_block_reload, || "CAN-BLOCK-RELOAD is not YES".into());
-    out.unless(list.part_hold_back >= 3.0 * list.part_target, || {
-        format!("PART-HOLD-BACK {} for parts of {}", list.part_hold_back, list.part_target)
+    let version = list.details.version;
+    out.unless(version >= 9, || format!("version {version} with low-latency tags"));
+    out.unless(list.can_block, || "CAN-BLOCK-RELOAD is not YES".into());
+    let (target, part_target) = (list.target_duration, list.part_target.unwrap_or_default());
+    out.unless(list.part_hold_back >= Some(3 * part_target), || {
+        format!("PART-HOLD-BACK {:?} for parts of {part_target:?}", list.part_hold_back)
     });
-    let target = f64::from(list.target_duration);
-    out.unless(list.part_target > 0.0 && list.part_target <= target, || {
-        format!("PART-TARGET {}", list.part_target)
+    out.unless(!part_target.is_zero() && part_target <= target, || {
+        format!("PART-TARGET {part_target:?}")
     });
     if let Some(until) = list.can_skip_until {
-        out.unless(until >= 6.0 * target, || format!("CAN-SKIP-UNTIL {until}"));
+        out.unless(until >= 6 * target, || format!("CAN-SKIP-UNTIL {until:?}"));
     }
     out.unless(list.ended || list.hint.is_some(), || "no hint in a live playlist".into());
-    out.unless(list.segments.first().is_none_or(|first| first.map.is_some()), || {
+    out.unless(list.complete().next().is_none_or(|first| first.map.is_some()), || {
         "the first segment has no EXT-X-MAP".into()
     });
-    for segment in &list.segments {
+    for segment in list.complete() {
         whole_segment(list, segment, out);
     }
-    for segment in list.all() {
+    for segment in &list.segments {
         parts(list, segment, out);
-        out.unless(segment.date_time.is_some(), || {
+        out.unless(segment.date_time_micros.is_some(), || {
             format!("segment {} has no PROGRAM-DATE-TIME", segment.msn)
         });
     }
-    edge(list, target, out);
+    edge(list, target.as_secs_f64(), out);
     date_times(list, out);
     maps(list, out);
     next_is_hinted(list, out);
 }
 
+/// `PART-TARGET` in seconds.
+fn part_target(list: &Playlist) -> f64 {
+    list.part_target.unwrap_or_default().as_secs_f64()
+}
+
+/// The summed duration of a segment's parts, in seconds.
+fn parts_length(segment: &Segment) -> f64 {
+    segment.parts.iter().map(|part| part.duration).sum::<Duration>().as_secs_f64()
+}
+
 fn whole_segment(list: &Playlist, segment: &Segment, out: &mut Complaints) {
-    let (msn, duration) = (segment.msn, segment.duration);
-    out.unless(duration.round() <= f64::from(list.target_duration), || {
-        format!("segment {msn} of {duration} s is over TARGETDURATION {}", list.target_duration)
+    let (msn, duration) = (segment.msn, length(segment));
+    out.unless(duration.round() <= list.target_duration.as_secs_f64(), || {
+        format!("segment {msn} of {duration} s is over TARGETDURATION {:?}", list.target_duration)
     });
     if !segment.parts.is_empty() {
-        let sum: f64 = segment.parts.iter().map(|part| part.duration).sum();
+        let sum = parts_length(segment);
         out.unless((sum - duration).abs() < ROUNDING * segment.parts.len() as f64, || {
             format!("the parts of segment {msn} last {sum} s, the segment {duration} s")
         });
@@ -75,25 +88,26 @@ fn whole_segment(list: &Playlist, segment: &Segment, out: &mut Complaints) {
 }
 
 fn parts(list: &Playlist, segment: &Segment, out: &mut Complaints) {
-    let whole = !segment.uri.is_empty();
-    let count = segment.parts.len();
+    let whole = segment.uri.is_some();
+    let (count, target) = (segment.parts.len(), part_target(list));
     out.unless(!segment.gap || count == 0, || format!("gap {} has parts", segment.msn));
     let begins = segment.parts.first().is_none_or(|first| first.independent);
-    out.unless(begins || !list.independent_segments, || {
+    out.unless(begins || !list.details.independent_segments, || {
         format!("segment {} is not independent, the playlist says that all are", segment.msn)
     });
     for (index, part) in segment.parts.iter().enumerate() {
-        let name = || format!("part {index} of segment {} ({} s)", segment.msn, part.duration);
-        out.unless(part.duration <= list.part_target + ROUNDING, || {
-            format!("{} is over PART-TARGET {}", name(), list.part_target)
+        let duration = part.duration.as_secs_f64();
+        let name = || format!("part {index} of segment {} ({duration} s)", segment.msn);
+        out.unless(duration <= target + ROUNDING, || {
+            format!("{} is over PART-TARGET {target}", name())
         });
         // The last part may be short. For a segment without `EXTINF`, the hint shows that it has
         // ended.
         let next = format!("{}.0.m4s", segment.msn + 1);
         let over = whole || list.hint.as_ref() == Some(&next);
         let last = over && index + 1 == count;
-        out.unless(last || part.duration >= PART_FILL_MIN * list.part_target, || {
-            format!("{} is under 85 % of PART-TARGET {}", name(), list.part_target)
+        out.unless(last || duration >= PART_FILL_MIN * target, || {
+            format!("{} is under 85 % of PART-TARGET {target}", name())
         });
         let expected = format!("{}.{index}.m4s", segment.msn);
         out.unless(part.uri == expected, || format!("{} is named {}", name(), part.uri));
@@ -102,17 +116,17 @@ fn parts(list: &Playlist, segment: &Segment, out: &mut Complaints) {
 
 /// The listed duration of a segment, in seconds.
 fn length(segment: &Segment) -> f64 {
-    match segment.uri.is_empty() {
-        true => segment.parts.iter().map(|part| part.duration).sum(),
-        false => segment.duration,
+    match segment.duration.filter(|_| segment.uri.is_some()) {
+        Some(duration) => duration.as_secs_f64(),
+        None => parts_length(segment),
     }
 }
 
 /// Segments within three target durations of the live edge must list their parts.
 fn edge(list: &Playlist, target: f64, out: &mut Complaints) {
-    let total: f64 = list.all().map(length).sum();
+    let total: f64 = list.segments.iter().map(length).sum();
     let mut from_end = total;
-    for segment in list.all() {
+    for segment in &list.segments {
         from_end -= length(segment);
         if from_end < 3.0 * target - ROUNDING && !segment.gap {
             out.unless(!segment.parts.is_empty(), || {
@@ -124,24 +138,18 @@ fn edge(list: &Playlist, target: f64, out: &mut Complaints) {
 
 /// Between discontinuities, `PROGRAM-DATE-TIME` must advance by the segment durations.
 fn date_times(list: &Playlist, out: &mut Complaints) {
-    let mut since: Option<(u64, f64)> = None;
+    let mut since: Option<(u64, i64)> = None;
     let mut sum = 0.0;
-    for segment in list.all() {
-        let Some(time) = segment.date_time.as_deref().and_then(seconds_of_day) else {
-            out.unless(segment.date_time.is_none(), || {
-                format!("PROGRAM-DATE-TIME {:?} cannot be read", segment.date_time)
-            });
-            return;
-        };
-        let (first, then) = match since.filter(|_| segment.discontinuities == 0) {
+    for segment in &list.segments {
+        let Some(time) = segment.date_time_micros else { return };
+        let (first, then) = match since.filter(|_| !list.is_discontinuous(segment)) {
             Some(since) => since,
             None => {
                 sum = 0.0;
                 *since.insert((segment.msn, time))
             }
         };
-        let passed = (time - then + HALF_DAY).rem_euclid(2.0 * HALF_DAY) - HALF_DAY;
-        let off = passed - sum;
+        let off = (time - then) as f64 / 1e6 - sum;
         if DATE_TIME_STEPS.contains(&off.abs()) {
             since = Some((segment.msn, time));
             sum = length(segment);
@@ -158,31 +166,21 @@ fn date_times(list: &Playlist, out: &mut Complaints) {
     }
 }
 
-/// Half a day in seconds: times further apart than that have midnight between them.
-const HALF_DAY: f64 = 43_200.0;
-
 /// A change of init section requires a discontinuity.
 fn maps(list: &Playlist, out: &mut Complaints) {
     let mut before: Option<&Segment> = None;
-    for segment in list.all() {
+    for segment in &list.segments {
         let same = before.is_none_or(|before| before.map == segment.map);
-        out.unless(same || segment.discontinuities > 0, || {
+        out.unless(same || list.is_discontinuous(segment), || {
             format!("EXT-X-MAP changes at segment {} without a discontinuity", segment.msn)
         });
         before = Some(segment);
     }
     let holds = before.and_then(|last| last.map.as_ref());
-    out.unless(list.hinted_map.is_none() || list.hinted_map.as_ref() != holds, || {
-        format!("the hinted {:?} is the one that holds already", list.hinted_map)
+    let hinted = list.details.hinted_map.as_ref();
+    out.unless(hinted.is_none() || hinted != holds, || {
+        format!("the hinted init section {hinted:?} is already in use")
     });
-}
-
-/// The seconds since midnight of `YYYY-MM-DDThh:mm:ss.mmmZ`.
-fn seconds_of_day(text: &str) -> Option<f64> {
-    let time = text.split_once('T')?.1.strip_suffix('Z')?;
-    let mut fields = time.split(':').map(|field| field.parse::<f64>().ok());
-    let (hours, minutes, seconds) = (fields.next()??, fields.next()??, fields.next()??);
-    fields.next().is_none().then_some(hours * 3_600.0 + minutes * 60.0 + seconds)
 }
 
 /// The hint must name the next part of the open segment, or the first part of the next segment.
@@ -191,7 +189,7 @@ fn next_is_hinted(list: &Playlist, out: &mut Complaints) {
     let (msn, part) = list.next_part();
     let allowed = [format!("{msn}.{part}.m4s"), format!("{}.0.m4s", msn + 1)];
     out.unless(allowed.contains(hint), || format!("{hint} is hinted after {:?}", list.last_part()));
-    let listed = list.all().flat_map(|segment| &segment.parts).any(|part| part.uri == *hint);
+    let listed = list.parts().any(|part| part.uri == *hint);
     out.unless(!listed, || format!("{hint} is hinted and listed"));
 }
 
@@ -204,8 +202,8 @@ pub fn check_pair(before: &Playlist, after: &Playlist, out: &mut Complaints) {
         )
     });
     // A segment may be removed only if three target durations remain.
-    let total: f64 = after.all().map(length).sum();
-    let target = f64::from(after.target_duration);
+    let total: f64 = after.segments.iter().map(length).sum();
+    let target = after.target_duration.as_secs_f64();
     out.unless(
         after.media_sequence == before.media_sequence || total >= 3.0 * target - ROUNDING,
         || format!("only {total} s stayed in the list when a segment left it"),
@@ -214,25 +212,22 @@ pub fn check_pair(before: &Playlist, after: &Playlist, out: &mut Complaints) {
         format!("the edge went back from {:?} to {:?}", before.last_part(), after.last_part())
     });
     out.unless(after.target_duration == before.target_duration, || "TARGETDURATION changed".into());
-    out.unless((after.part_target - before.part_target).abs() < ROUNDING, || {
+    out.unless((part_target(after) - part_target(before)).abs() < ROUNDING, || {
         "PART-TARGET changed".into()
     });
-    let gone = before.all().filter(|segment| segment.msn <= after.media_sequence);
-    let left: u64 = gone.map(|segment| segment.discontinuities).sum();
-    out.unless(after.discontinuity_sequence == before.discontinuity_sequence + left, || {
-        format!(
-            "DISCONTINUITY-SEQUENCE went from {} to {}, {left} discontinuities left the list",
-            before.discontinuity_sequence, after.discontinuity_sequence
-        )
+    let expected = before.discontinuity_sequence_at(after.media_sequence);
+    let actual = after.details.discontinuity_sequence;
+    out.unless(actual == expected, || {
+        format!("DISCONTINUITY-SEQUENCE is {actual}, expected {expected}")
     });
-    for old in before.all() {
-        if let Some(new) = after.all().find(|new| new.msn == old.msn) {
+    for old in &before.segments {
+        if let Some(new) = after.segments.iter().find(|new| new.msn == old.msn) {
             same_segment(old, new, out);
         }
     }
     let last = before.last_part().map_or(0, |(msn, _)| msn);
-    let next = after.all().find(|segment| segment.msn > last && !segment.gap);
-    if let Some((hinted, next)) = before.hinted_map.as_ref().zip(next) {
+    let next = after.segments.iter().find(|segment| segment.msn > last && !segment.gap);
+    if let Some((hinted, next)) = before.details.hinted_map.as_ref().zip(next) {
         out.unless(next.map.as_ref() == Some(hinted), || {
             format!("{hinted} was hinted, segment {} has {:?}", next.msn, next.map)
         });
@@ -243,29 +238,26 @@ pub fn check_pair(before: &Playlist, after: &Playlist, out: &mut Complaints) {
 /// after its own last part: players consider it complete and may never request a part that is
 /// listed at the same time. `age` is the newest part's age in seconds.
 pub fn check_whole(list: &Playlist, age: f64, out: &mut Complaints) {
-    let last = list.segments.last().filter(|last| list.open.is_none() && !last.gap && !list.ended);
+    let last = list.segments.last().filter(|last| last.uri.is_some() && !last.gap && !list.ended);
     let Some(last) = last else { return };
-    out.unless(age >= list.part_target, || {
+    out.unless(age >= part_target(list), || {
         format!("segment {} is listed as a whole {age:.3} s after its last part", last.msn)
     });
 }
 
 /// Checks that two renditions' playlists agree.
 pub fn check_siblings(one: &Playlist, other: &Playlist, out: &mut Complaints) {
-    let control = |list: &Playlist| {
-        (
-            list.can_block_reload,
-            list.can_skip_until.map(f64::to_bits),
-            list.part_hold_back.to_bits(),
-        )
-    };
+    let control = |list: &Playlist| (list.can_block, list.can_skip_until, list.part_hold_back);
     out.unless(control(one) == control(other), || {
-        let said = |list: &Playlist| (list.can_skip_until, list.part_hold_back);
-        format!("SERVER-CONTROL differs between renditions: {:?}, {:?}", said(one), said(other))
+        format!(
+            "SERVER-CONTROL differs between renditions: {:?}, {:?}",
+            control(one),
+            control(other)
+        )
     });
     out.unless(one.target_duration == other.target_duration, || {
         format!(
-            "TARGETDURATION differs between renditions: {}, {}",
+            "TARGETDURATION differs between renditions: {:?}, {:?}",
             one.target_duration, other.target_duration
         )
     });
@@ -273,18 +265,17 @@ pub fn check_siblings(one: &Playlist, other: &Playlist, out: &mut Complaints) {
 
 fn same_segment(old: &Segment, new: &Segment, out: &mut Complaints) {
     let msn = old.msn;
-    if !old.uri.is_empty() {
-        out.unless(
-            new.uri == old.uri && (new.duration - old.duration).abs() < f64::EPSILON,
-            || format!("segment {msn} changed: {old:?} to {new:?}"),
-        );
+    if old.uri.is_some() {
+        out.unless(new.uri == old.uri && new.duration == old.duration, || {
+            format!("segment {msn} changed: {old:?} to {new:?}")
+        });
     }
-    out.unless(new.date_time == old.date_time, || {
+    out.unless(new.date_time_micros == old.date_time_micros, || {
         format!("PROGRAM-DATE-TIME of segment {msn} changed")
     });
     // Parts may only be appended, or removed all at once.
     let grown = new.parts.starts_with(&old.parts);
-    out.unless(grown || (new.parts.is_empty() && !new.uri.is_empty()), || {
+    out.unless(grown || (new.parts.is_empty() && new.uri.is_some()), || {
         format!("the parts of segment {msn} changed: {:?} to {:?}", old.parts, new.parts)
     });
 }
@@ -294,7 +285,7 @@ fn same_segment(old: &Segment, new: &Segment, out: &mut Complaints) {
 #[must_use]
 pub fn hint_came_true(before: &Playlist, after: &Playlist) -> Option<bool> {
     let hint = before.hint.as_ref()?;
-    let known: Vec<_> = before.all().flat_map(|segment| &segment.parts).collect();
-    let new = after.all().flat_map(|segment| &segment.parts).find(|part| !known.contains(part))?;
+    let known: Vec<_> = before.parts().collect();
+    let new = after.parts().find(|part| !known.contains(part))?;
     Some(new.uri == *hint)
 }

@@ -204,8 +204,19 @@ fn what_is_not_a_playlist_is_refused() {
         ("TYPE=PART", "TYPE=SEGMENT"),
         ("PART-TARGET=0.5", "PART-TARGE=0.5"),
         ("#EXT-X-VERSION:9", "#EXT-X-VERSION:9\n#EXT-X-VERSION:9"),
-        ("#EXT-X-VERSION:9", "#EXT-X-NOBODY:9"),
+        ("#EXT-X-VERSION:9", "#EXT-X-UNKNOWN:9"),
         ("URI=\"init-0.mp4\"", "URI=\"init-0.mp4"),
+        ("URI=\"init-0.mp4\"", "URI=\"init-0.mp4\",URI=\"a\""),
+        ("#EXTINF:1.0,", "#EXTINF:1.0"),
+        ("#EXTINF:1.0,", "#EXTINF: 1.0,"),
+        ("#EXTINF:1.0,", "# comment\n#EXTINF:1.0,"),
+        ("TARGETDURATION:1", "TARGETDURATION:1.0"),
+        ("CAN-SKIP-UNTIL=6.0", "CAN-SKIP-UNTIL=x"),
+        (",PART-HOLD-BACK=1.5", ""),
+        (",LAST-MSN=2", ""),
+        ("22:00:00.000Z", "22:00:00.000+00:00"),
+        ("#EXTINF:0.9,", "#EXT-X-SKIP:SKIPPED-SEGMENTS=1\n#EXTINF:0.9,"),
+        ("#EXT-X-RENDITION", "#EXT-X-PRELOAD-HINT:TYPE=PART,URI=\"a\"\n#EXT-X-RENDITION"),
     ] {
         assert!(Playlist::parse(&GOOD.replacen(good, bad, 1)).is_err(), "{bad}");
     }

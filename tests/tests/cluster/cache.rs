@@ -32,7 +32,7 @@ async fn watch(client: Client) -> Result<Watched, String> {
     let mut watched = Watched::default();
     let mut list = playlist(&client, &format!("{folder}/index.m3u8")).await?;
     watched.plain += 1;
-    if let Some(map) = list.all().find_map(|segment| segment.map.clone()) {
+    if let Some(map) = list.segments.iter().find_map(|segment| segment.map.clone()) {
         watched.names.insert(map.clone(), media(&client, &format!("{folder}/{map}")).await?);
     }
     for _ in 0..PARTS {

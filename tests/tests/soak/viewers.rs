@@ -205,10 +205,7 @@ impl HlsViewer {
                 return Err("the stream ended".to_owned());
             }
             // Parts that left the playlist are not requested again.
-            let listed: Vec<String> = next
-                .all()
-                .flat_map(|segment| segment.parts.iter().map(|part| part.uri.clone()))
-                .collect();
+            let listed: Vec<String> = next.parts().map(|part| part.uri.clone()).collect();
             if have.is_empty() {
                 have.extend(listed.iter().cloned());
             }

@@ -6,19 +6,40 @@ use std::time::Duration;
 pub(super) fn attribute<'a>(list: &'a str, name: &str) -> Option<&'a str> {
     let mut rest = list;
     loop {
-        let (key, after) = rest.split_once('=')?;
-        let (value, next) = match after.strip_prefix('"') {
-            Some(quoted) => {
-                let (value, after) = quoted.split_once('"')?;
-                (value, after.strip_prefix(',').unwrap_or(after))
-            }
-            None => after.split_once(',').unwrap_or((after, "")),
-        };
+        let (key, value, next) = split_first(rest)?;
         if key.trim() == name {
             return Some(value);
         }
         rest = next;
     }
+}
+
+/// Splits off a list's first attribute: its name, its value without quotes, and the rest.
+#[inline]
+fn split_first(list: &str) -> Option<(&str, &str, &str)> {
+    let (name, after) = list.split_once('=')?;
+    let (value, rest) = match after.strip_prefix('"') {
+        Some(quoted) => {
+            let (value, after) = quoted.split_once('"')?;
+            (value, after.strip_prefix(',').unwrap_or(after))
+        }
+        None => after.split_once(',').unwrap_or((after, "")),
+    };
+    Some((name, value, rest))
+}
+
+/// Checks that a list is well-formed and names no attribute twice.
+pub(super) fn validate(mut list: &str) -> Result<(), &'static str> {
+    let mut names = Vec::new();
+    while !list.is_empty() {
+        let (name, _, rest) = split_first(list).ok_or("malformed attribute list")?;
+        if names.contains(&name) {
+            return Err("duplicate attribute");
+        }
+        names.push(name);
+        list = rest;
+    }
+    Ok(())
 }
 
 /// Whether the attribute `name` is `YES`.

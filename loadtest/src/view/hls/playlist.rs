@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::attributes::{attribute, date_time, seconds, yes};
+use super::attributes::{attribute, date_time, seconds, validate, yes};
 
 /// Default of `HOLD-BACK` in target durations (RFC 8216bis §4.4.3.8).
 const HOLD_BACK_TARGETS: u32 = 3;
@@ -66,6 +66,36 @@ pub struct Part {
     pub gap: bool,
 }
 
+/// Tags that playback does not need, from [`Playlist::parse_strict`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Details {
+    /// `EXT-X-VERSION`; 0 if absent.
+    pub version: u32,
+    /// `EXT-X-INDEPENDENT-SEGMENTS`.
+    pub independent_segments: bool,
+    /// `EXT-X-DISCONTINUITY-SEQUENCE`.
+    pub discontinuity_sequence: u64,
+    /// For each `EXT-X-DISCONTINUITY`, the media sequence number of the segment after it.
+    pub discontinuities: Vec<u64>,
+    /// URI of the init section in `EXT-X-PRELOAD-HINT`.
+    pub hinted_map: Option<String>,
+    /// `EXT-X-RENDITION-REPORT` tags.
+    pub reports: Vec<RenditionReport>,
+}
+
+/// The live edge of another rendition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RenditionReport {
+    /// URI of its playlist.
+    pub uri: String,
+    /// `LAST-MSN`.
+    pub last_msn: u64,
+    /// `LAST-PART`.
+    pub last_part: Option<u64>,
+}
+
 /// Why a text cannot be played as a media playlist.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -82,6 +112,14 @@ pub enum PlaylistError {
     /// It lists no media.
     #[error("it lists no segments")]
     Empty,
+    /// A line fails a check of [`Playlist::parse_strict`].
+    #[error("{reason} in line {line:?}")]
+    Strict {
+        /// The line.
+        line: String,
+        /// What is wrong with it.
+        reason: &'static str,
+    },
 }
 
 impl Playlist {
@@ -108,6 +146,30 @@ impl Playlist {
             return Err(PlaylistError::Empty);
         }
         Ok(playlist)
+    }
+
+    /// Parses `text` for conformance tests of a low-latency server. Unlike [`Self::parse`], it
+    /// accepts a playlist without segments.
+    ///
+    /// # Errors
+    /// It has anything that a player would skip or tolerate: unknown, repeated or misplaced tags,
+    /// malformed attributes, comments, white space, or dates that are not in UTC.
+    pub fn parse_strict(text: &str) -> Result<(Self, Details), PlaylistError> {
+        let mut lines = text.lines();
+        if lines.next() != Some("#EXTM3U") {
+            return Err(PlaylistError::NotAPlaylist);
+        }
+        let mut strict = StrictParser::default();
+        for line in lines.filter(|line| !line.is_empty()) {
+            strict
+                .line(line)
+                .map_err(|reason| PlaylistError::Strict { line: line.to_owned(), reason })?;
+        }
+        let StrictParser { parser, mut details, discontinuities, .. } = strict;
+        let playlist = parser.finish();
+        let following = discontinuities.iter().filter_map(|at| playlist.segments.get(*at));
+        details.discontinuities = following.map(|segment| segment.msn).collect();
+        Ok((playlist, details))
     }
 
     /// Distance from the live edge at which a player starts.
@@ -241,6 +303,103 @@ impl Parser {
         }
         self.playlist
     }
+}
+
+/// Tags that may appear at most once.
+const UNIQUE_TAGS: [&str; 9] = [
+    "EXT-X-VERSION",
+    "EXT-X-TARGETDURATION",
+    "EXT-X-MEDIA-SEQUENCE",
+    "EXT-X-DISCONTINUITY-SEQUENCE",
+    "EXT-X-INDEPENDENT-SEGMENTS",
+    "EXT-X-ENDLIST",
+    "EXT-X-SERVER-CONTROL",
+    "EXT-X-PART-INF",
+    "EXT-X-SKIP",
+];
+
+/// Checks each line and collects [`Details`] before passing the line to [`Parser`].
+#[derive(Default)]
+struct StrictParser<'a> {
+    parser: Parser,
+    details: Details,
+    /// For each discontinuity, the index of the segment after it.
+    discontinuities: Vec<usize>,
+    unique_seen: Vec<&'a str>,
+}
+
+impl<'a> StrictParser<'a> {
+    fn line(&mut self, line: &'a str) -> Result<(), &'static str> {
+        require(!line.contains(char::is_whitespace), "white space")?;
+        if let Some(tag) = line.strip_prefix('#') {
+            let (name, value) = tag.split_once(':').unwrap_or((tag, ""));
+            if UNIQUE_TAGS.contains(&name) {
+                require(!self.unique_seen.contains(&name), "duplicate tag")?;
+                self.unique_seen.push(name);
+            }
+            let numbers_segments = name.ends_with("-SEQUENCE") || name == "EXT-X-SKIP";
+            let is_late = numbers_segments && !self.parser.playlist.segments.is_empty();
+            require(!is_late, "header tag after the first segment")?;
+            self.tag(name, value)?;
+        } else {
+            let duration = self.parser.open.duration.unwrap_or_default();
+            require(!duration.is_zero(), "segment without EXTINF")?;
+        }
+        self.parser.line(line).ok_or("missing or invalid value")
+    }
+
+    fn tag(&mut self, name: &str, value: &str) -> Result<(), &'static str> {
+        let (playlist, details) = (&self.parser.playlist, &mut self.details);
+        let required = |name| attribute(value, name).ok_or("missing attribute");
+        match name {
+            "EXT-X-VERSION" => details.version = integer(value)?,
+            "EXT-X-INDEPENDENT-SEGMENTS" => details.independent_segments = true,
+            "EXT-X-DISCONTINUITY-SEQUENCE" => details.discontinuity_sequence = integer(value)?,
+            "EXT-X-DISCONTINUITY" => self.discontinuities.push(playlist.segments.len()),
+            "EXT-X-TARGETDURATION" => _ = integer::<u32>(value)?,
+            "EXTINF" => require(value.contains(','), "missing comma")?,
+            "EXT-X-PROGRAM-DATE-TIME" => {
+                let separators = value.chars().filter(|c| !c.is_ascii_digit() && *c != '.');
+                let is_utc = separators.eq("--T::Z".chars()) && value.ends_with('Z');
+                require(is_utc, "date is not YYYY-MM-DDThh:mm:ssZ")?;
+            }
+            "EXT-X-SERVER-CONTROL" => {
+                validate(value)?;
+                let times = [Some(required("PART-HOLD-BACK")?), attribute(value, "CAN-SKIP-UNTIL")];
+                let are_valid = times.into_iter().flatten().all(|time| seconds(time).is_some());
+                require(are_valid, "invalid duration")?;
+            }
+            "EXT-X-PRELOAD-HINT" => {
+                validate(value)?;
+                let is_first = match required("TYPE")? {
+                    "PART" => playlist.hint.is_none(),
+                    "MAP" => details.hinted_map.replace(required("URI")?.to_owned()).is_none(),
+                    _ => return Err("unknown hint type"),
+                };
+                require(is_first, "duplicate hint")?;
+            }
+            "EXT-X-RENDITION-REPORT" => {
+                validate(value)?;
+                details.reports.push(RenditionReport {
+                    uri: required("URI")?.to_owned(),
+                    last_msn: integer(required("LAST-MSN")?)?,
+                    last_part: attribute(value, "LAST-PART").map(integer).transpose()?,
+                });
+            }
+            "EXT-X-MAP" | "EXT-X-PART" | "EXT-X-PART-INF" | "EXT-X-SKIP" => validate(value)?,
+            "EXT-X-MEDIA-SEQUENCE" | "EXT-X-GAP" | "EXT-X-ENDLIST" => {}
+            _ => return Err("unknown tag or comment"),
+        }
+        Ok(())
+    }
+}
+
+fn require(condition: bool, reason: &'static str) -> Result<(), &'static str> {
+    if condition { Ok(()) } else { Err(reason) }
+}
+
+fn integer<T: std::str::FromStr>(text: &str) -> Result<T, &'static str> {
+    text.parse().map_err(|_| "invalid integer")
 }
 
 #[cfg(test)]
