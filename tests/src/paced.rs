@@ -114,7 +114,8 @@ fn push(
     Ok(())
 }
 
-fn vp9() -> Codec {
+/// The codec configuration of synthetic video.
+pub(crate) fn vp9() -> Codec {
     Codec::Vp9(Vp9Config {
         profile: 0,
         level: 31,

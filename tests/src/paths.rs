@@ -12,12 +12,10 @@ use headwater::packager::parts::Cutter;
 use headwater::packager::playlist;
 use headwater::packager::window::Window;
 use headwater::packager::{Packager, PackagerOptions, WindowOptions};
-use headwater_media::codec::Resolution;
-use headwater_media::codec::vp9::Vp9Config;
 use headwater_media::limits::BusLimits;
 use headwater_media::{
-    Broadcast, BroadcastState, ClockRate, Codec, ConfigVersion, Cursor, DiscontinuitySeq, Epoch,
-    Frame, GroupHeader, GroupSeq, MediaDuration, MediaKind, MediaTime, PartPlan, Start, StreamName,
+    Broadcast, BroadcastState, ClockRate, ConfigVersion, Cursor, DiscontinuitySeq, Epoch, Frame,
+    GroupHeader, GroupSeq, MediaDuration, MediaKind, MediaTime, PartPlan, Start, StreamName,
     TrackConfig, TrackName, TrackWriter, WallTime,
 };
 use http::Request;
@@ -84,14 +82,7 @@ impl Source {
 
     fn header(&self, start: MediaTime) -> GroupHeader {
         let parts = PartPlan::for_cadence(3_000, 1, ClockRate::VIDEO, Duration::from_millis(200));
-        let codec = Codec::Vp9(Vp9Config {
-            profile: 0,
-            level: 31,
-            bit_depth: 8,
-            chroma_subsampling: 1,
-            full_range: false,
-            resolution: Resolution { width: 1280, height: 720 },
-        });
+        let codec = crate::paced::vp9();
         let config =
             TrackConfig { version: ConfigVersion(0), codec, rate: ClockRate::VIDEO, parts };
         GroupHeader {

@@ -127,13 +127,21 @@ impl Program {
     /// # Errors
     /// It does not exit in time.
     pub async fn finish(self, patience: Duration) -> anyhow::Result<Said> {
-        let ended = tokio::time::timeout(patience, self.child.wait_with_output()).await;
-        let Ok(output) = ended else { bail!("{} does not end", self.name) };
-        let output = output?;
+        let output = self.finish_binary(patience).await?;
         Ok(Said {
             status: output.status,
             out: String::from_utf8_lossy(&output.stdout).into_owned(),
             err: String::from_utf8_lossy(&output.stderr).into_owned(),
         })
+    }
+
+    /// Like [`Self::finish`], for output that is not text.
+    ///
+    /// # Errors
+    /// It does not exit in time.
+    pub async fn finish_binary(self, patience: Duration) -> anyhow::Result<std::process::Output> {
+        let ended = tokio::time::timeout(patience, self.child.wait_with_output()).await;
+        let Ok(output) = ended else { bail!("{} did not exit within {patience:?}", self.name) };
+        Ok(output?)
     }
 }

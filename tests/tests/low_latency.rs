@@ -18,6 +18,7 @@ use headwater_tests::conformance::births::Births;
 use headwater_tests::conformance::client::Client;
 use headwater_tests::conformance::follow::{Outcome, Target, follow};
 use headwater_tests::paced::{Program, Stage, publish};
+use headwater_tests::timing::{env_or, percentile};
 use tokio::process::{Child, Command};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -37,8 +38,7 @@ const BEFORE_AWAY: Duration = Duration::from_secs(8);
 const BEGINNING: Duration = Duration::from_secs(15);
 
 fn follow_for() -> Duration {
-    let seconds = std::env::var("CONFORMANCE_SECONDS").ok();
-    Duration::from_secs(seconds.and_then(|text| text.parse().ok()).unwrap_or(10))
+    Duration::from_secs(env_or("CONFORMANCE_SECONDS", 10).into())
 }
 
 async fn node(name: &str) -> anyhow::Result<Node> {
@@ -76,8 +76,8 @@ const HINTS_MISSED_MAX: usize = 3;
 /// The violations of a stream whose publisher reconnected `returns` times.
 fn judge(target: &Target, outcome: &Outcome, returns: usize) -> Vec<String> {
     let (name, rendition) = (&target.stream, &target.rendition);
-    let p99 = outcome.answered_after_percentile(99);
-    let p50 = outcome.answered_after_percentile(50);
+    let p99 = percentile(&outcome.answered_after, 99);
+    let p50 = percentile(&outcome.answered_after, 50);
     println!(
         "{name}/{rendition}: {} parts, {} segments, {} deltas, {} reports, {} again, hints missed \
          {:?}, answered after p50 {p50:?} p99 {p99:?} of {}",
@@ -161,22 +161,19 @@ impl Scene {
 
     /// Waits for all checkers, stops the node and returns the violations.
     async fn end(mut self) -> Vec<String> {
-        let (mut wrong, mut all) = (Vec::new(), Outcome::default());
+        let (mut wrong, mut all) = (Vec::new(), Vec::new());
         while let Some(read) = self.readers.join_next().await {
             let (found, answered_after) = read.unwrap();
             wrong.extend(found);
-            all.answered_after.extend(answered_after);
+            all.extend(answered_after);
         }
         // Pool all streams: one alone has too few samples in ten seconds for a percentile.
         let long = follow_for() >= LONG_RUN;
         let (percent, within) =
             if long { (99, ANSWERED_WITHIN) } else { (50, ANSWERED_BEFORE_THE_NEXT) };
-        let delay = all.answered_after_percentile(percent);
-        let p99 = all.answered_after_percentile(99);
-        println!(
-            "answered after p{percent} {delay:?}, p99 {p99:?}, of {}",
-            all.answered_after.len()
-        );
+        let delay = percentile(&all, percent);
+        let p99 = percentile(&all, 99);
+        println!("answered after p{percent} {delay:?}, p99 {p99:?}, of {}", all.len());
         if delay > within {
             wrong.push(format!("blocking answers take {delay:?} after birth at p{percent}"));
         }

@@ -6,7 +6,7 @@
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use headwater_tests::skip;
+use headwater_tests::namespace;
 use headwater_tests::wan::link::Fault;
 use headwater_tests::wan::{Link, Network, Place};
 
@@ -50,9 +50,8 @@ fn ask(network: &Network, (from, to): (&str, &str), times: u32, wait_s: f32) -> 
 
 #[test]
 fn a_network_of_two_regions_delays_loses_and_cuts_as_it_is_told() {
-    let root = Command::new("unshare").args(["-n", "true"]).status();
-    if !root.is_ok_and(|status| status.success()) {
-        return skip::or_fail("no network namespace can be made here (root, unshare and ip)");
+    if !namespace::is_available() {
+        return;
     }
     let places = [Place::new("a1", "a"), Place::new("a2", "a"), Place::new("b1", "b")];
     let near = Link::delayed(Duration::from_millis(1));

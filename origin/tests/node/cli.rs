@@ -4,7 +4,7 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
-use crate::support::{Running, folder};
+use crate::support::{Running, folder, publishing};
 
 pub(crate) fn headwater(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_headwater"));
@@ -112,7 +112,7 @@ fn demo(name: &str) -> Command {
     command
 }
 
-pub(crate) fn terminate(child: &mut std::process::Child) -> Option<i32> {
+fn terminate(child: &mut std::process::Child) -> Option<i32> {
     let killed = Command::new("kill").args(["-TERM", &child.id().to_string()]).status().unwrap();
     assert!(killed.success());
     child.wait().unwrap().code()
@@ -150,17 +150,10 @@ fn the_demo_prints_its_page_and_goes_live() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn streams_and_kick_find_the_node_by_url_and_by_data_folder() {
-    use headwater::sessions::{Role, SessionInfo};
     let node = Running::start("cli", |_| {}).await;
     assert_eq!(node.get("/readyz").await.status, 200);
     let stream = headwater_media::StreamName::parse("a/b").unwrap();
-    let info = SessionInfo {
-        role: Role::Publisher,
-        protocol: "rtmp",
-        stream: stream.clone(),
-        peer: "127.0.0.1:9".parse().unwrap(),
-    };
-    let handle = node.app.sessions.open(info).unwrap();
+    let handle = publishing(&node, &stream);
     let publisher = node.app.streams.publish(&stream, &handle).await.unwrap();
     let (url, data) = (format!("http://{}", node.http), folder("cli"));
     let data = data.to_str().unwrap();

@@ -12,7 +12,7 @@ use headwater_media::{ClockRate, Codec, MediaKind, MediaTime, StreamName, TrackN
 use serde_json::Value as Json;
 
 use crate::cli::{headwater, run, told};
-use crate::support::{PATIENCE, Running, config, folder, publishing, request};
+use crate::support::{PATIENCE, Running, config, fields, folder, publishing, request};
 
 const JSON: (&str, &str) = ("Content-Type", "application/json");
 
@@ -80,18 +80,13 @@ async fn a_node_by_itself_leads_a_cluster_of_one_and_its_document_describes_it()
     let status = node.get("/api/v1/cluster").await.json();
     assert_eq!((&status["leader"], &status["this"]), (&1.into(), &1.into()));
     assert_eq!(node_of(&status, "solo")["state"], "up");
-    let members = |value: &Json| -> Vec<String> {
-        let mut names: Vec<_> = value.as_object().unwrap().keys().cloned().collect();
-        names.sort();
-        names
-    };
+
     let document = node.get("/api/v1/openapi.json").await.json();
-    let described =
-        |schema: &str| members(&document["components"]["schemas"][schema]["properties"]);
-    assert_eq!(members(&status), described("Cluster"));
-    assert_eq!(members(&status["nodes"][0]), described("ClusterNode"));
+    let described = |schema: &str| fields(&document["components"]["schemas"][schema]["properties"]);
+    assert_eq!(fields(&status), described("Cluster"));
+    assert_eq!(fields(&status["nodes"][0]), described("ClusterNode"));
     let made = node.send(request("POST", "/api/v1/cluster/join-tokens", &[JSON], "{}")).await;
-    assert_eq!(members(&made.json()), described("JoinToken"));
+    assert_eq!(fields(&made.json()), described("JoinToken"));
     let cluster = status["cluster"].clone();
     node.stop().await.unwrap();
 

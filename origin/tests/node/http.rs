@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::support::{PATIENCE, Running, publishing, request, send};
+use crate::support::{PATIENCE, Running, fields, publishing, request, send};
 
 #[tokio::test]
 async fn a_fresh_node_is_healthy_ready_and_describes_itself() {
@@ -110,36 +110,24 @@ async fn routes_and_their_document_agree() {
 
 #[tokio::test]
 async fn a_session_is_listed_by_stream_and_kicked_by_id() {
-    use headwater::sessions::{Role, SessionInfo};
     let node = Running::start("kick", |_| {}).await;
     let stream = headwater_media::StreamName::parse("a/b").unwrap();
-    let info = SessionInfo {
-        role: Role::Publisher,
-        protocol: "srt",
-        stream: stream.clone(),
-        peer: "127.0.0.1:9".parse().unwrap(),
-    };
-    let handle = node.app.sessions.open(info).unwrap();
+    let handle = publishing(&node, &stream);
     let publisher = node.app.streams.publish(&stream, &handle).await.unwrap();
     let answer = node.get("/api/v1/streams/a/b").await.json();
     assert_eq!(answer["publisher"]["id"], handle.id().to_string());
-    assert_eq!(answer["publisher"]["protocol"], "srt");
+    assert_eq!(answer["publisher"]["protocol"], "rtmp");
     assert_eq!((answer["viewers"].as_u64(), answer["hls_viewers"].as_u64()), (Some(0), Some(0)));
     // The OpenAPI document lists exactly the fields that are served.
     let document = node.get("/api/v1/openapi.json").await.json();
-    let members = |value: &serde_json::Value| -> Vec<String> {
-        let mut names: Vec<_> = value.as_object().unwrap().keys().cloned().collect();
-        names.sort();
-        names
-    };
-    let described =
-        |schema: &str| members(&document["components"]["schemas"][schema]["properties"]);
-    assert_eq!(members(&answer), described("Stream"));
-    assert_eq!(members(&answer["publisher"]), described("Session"));
-    assert_eq!(members(&node.get("/api/v1/node").await.json()), described("Node"));
+
+    let described = |schema: &str| fields(&document["components"]["schemas"][schema]["properties"]);
+    assert_eq!(fields(&answer), described("Stream"));
+    assert_eq!(fields(&answer["publisher"]), described("Session"));
+    assert_eq!(fields(&node.get("/api/v1/node").await.json()), described("Node"));
     let tree = node.get("/api/v1/cluster/tree/a/b").await.json();
-    assert_eq!(members(&tree), described("Tree"));
-    assert_eq!(members(&tree["nodes"][0]), described("TreeNode"));
+    assert_eq!(fields(&tree), described("Tree"));
+    assert_eq!(fields(&tree["nodes"][0]), described("TreeNode"));
     assert_eq!((&tree["depth"], &tree["nodes"][0]["place"]), (&0.into(), &"owner".into()));
     assert_eq!(node.get("/api/v1/sessions?stream=other").await.json()["total"], 0);
     let listed = node.get("/api/v1/sessions?stream=a/b&limit=0").await.json();

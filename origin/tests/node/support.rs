@@ -127,6 +127,13 @@ pub(crate) fn publishing(node: &Running, stream: &StreamName) -> SessionHandle {
     node.app.sessions.open(SessionInfo { role, protocol, stream, peer: node.http }).unwrap()
 }
 
+/// The sorted field names of a JSON object.
+pub(crate) fn fields(object: &serde_json::Value) -> Vec<String> {
+    let mut names: Vec<_> = object.as_object().unwrap().keys().cloned().collect();
+    names.sort();
+    names
+}
+
 pub(crate) fn request(
     method: &str,
     path: &str,

@@ -73,11 +73,25 @@ impl Recorder {
     /// # Errors
     /// Timeout.
     pub async fn advance(&self, node: usize, count: usize) -> anyhow::Result<()> {
+        self.advance_all([node], count).await
+    }
+
+    /// Waits until each of `nodes` has listed `count` more video parts.
+    ///
+    /// # Errors
+    /// Timeout.
+    pub async fn advance_all(
+        &self,
+        nodes: impl IntoIterator<Item = usize>,
+        count: usize,
+    ) -> anyhow::Result<()> {
         let from = Instant::now();
-        let end = from + PATIENCE;
-        while self.ledger.lock().advanced_since(node, "video", from) < count {
-            anyhow::ensure!(Instant::now() < end, "node {} lists no new parts", node + 1);
-            tokio::time::sleep(AWAY_PAUSE).await;
+        for node in nodes {
+            let end = Instant::now() + PATIENCE;
+            while self.ledger.lock().advanced_since(node, "video", from) < count {
+                anyhow::ensure!(Instant::now() < end, "node {} lists no new parts", node + 1);
+                tokio::time::sleep(AWAY_PAUSE).await;
+            }
         }
         Ok(())
     }

@@ -48,17 +48,6 @@ pub struct Outcome {
     pub breaks: (u64, usize),
 }
 
-impl Outcome {
-    /// A percentile of the blocking reload latencies.
-    #[must_use]
-    pub fn answered_after_percentile(&self, percent: usize) -> Duration {
-        let mut sorted = self.answered_after.clone();
-        sorted.sort();
-        let at = (sorted.len() * percent).div_ceil(100).saturating_sub(1);
-        sorted.get(at).copied().unwrap_or_default()
-    }
-}
-
 /// A resource is fetched again after this many newer ones.
 const REFETCH_AFTER: usize = 15;
 /// Maximum time to wait for the first playlist.

@@ -10,10 +10,11 @@ use futures_util::future::join_all;
 use headwater_tests::cluster::member::{PATIENCE, until};
 use headwater_tests::cluster::{Clip, Member, Publisher, Recorder, Trio, claims};
 use headwater_tests::conformance::client::Client;
+use headwater_tests::timing::env_or;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
-use crate::{asked, judge, report};
+use crate::{judge, report};
 
 const STREAM: &str = "live/cam";
 /// Concurrent clients. Each alternates between claiming its own fixed name and a new one.
@@ -37,10 +38,8 @@ async fn no_acknowledged_claim_is_lost_when_all_nodes_are_killed_at_once() {
     let recorder = Recorder::start(&trio.members, STREAM);
     let (mut before, mut back) = (Granted::new(), Vec::new());
     let acknowledged = Acknowledged::default();
-    for round in 1..=asked("CLUSTER_BLACKOUTS", 2) {
-        for node in 0..3 {
-            recorder.advance(node, 3).await.expect("every node serves the stream");
-        }
+    for round in 1..=env_or("CLUSTER_BLACKOUTS", 2) {
+        recorder.advance_all(0..3, 5).await.expect("every node serves the stream");
         let newest: Vec<_> =
             (0..3).map(|node| recorder.ledger.lock().newest(node, "video")).collect();
         claim_until_dead(&mut trio, &acknowledged).await;

@@ -41,14 +41,10 @@ async fn the_show_goes_on_whatever_the_nodes_clocks_say_and_over_a_change_of_own
             member.set_clock(ahead).expect("a clock of its own");
         }
         apart(&trio, clocks).await;
-        for node in 0..3 {
-            recorder.advance(node, 5).await.expect("every node goes on");
-        }
+        recorder.advance_all(0..3, 5).await.expect("every node goes on");
     }
     trio.members[0].kill().await.expect("it ran");
-    for node in [1, 2] {
-        recorder.advance(node, 10).await.expect("the stream goes on at the next owner");
-    }
+    recorder.advance_all([1, 2], 10).await.expect("the stream goes on at the next owner");
     trio.members[0].restart().await.expect("it comes back, an hour before the others");
     trio.whole().await.expect("it votes again");
     recorder.advance(0, 5).await.expect("it serves again");

@@ -27,9 +27,7 @@ async fn a_node_whose_disk_is_full_says_so_while_its_streams_and_the_cluster_go_
     let publisher = Publisher::start(&clip, vec![trio.members[2].rtmp_url(STREAM)], 0);
     trio.owner(STREAM).await.expect("it is published");
     let recorder = Recorder::start(&trio.members, STREAM);
-    for node in 0..3 {
-        recorder.advance(node, 5).await.expect("every node serves it");
-    }
+    recorder.advance_all(0..3, 5).await.expect("every node serves it");
 
     disk.fill();
     let (others, full) = (trio.members[0].client(), &trio.members[2]);
@@ -43,9 +41,7 @@ async fn a_node_whose_disk_is_full_says_so_while_its_streams_and_the_cluster_go_
     .expect("it is not ready, and why");
     let status = full.command("cluster status").await.expect("it ends");
     assert!(status.out.contains("FAULT"), "{}", status.out);
-    for node in 0..3 {
-        recorder.advance(node, 10).await.expect("the live stream goes on");
-    }
+    recorder.advance_all(0..3, 10).await.expect("the live stream goes on");
     assert_eq!(publisher.starts().len(), 1, "its publisher was left alone");
     judge(&recorder).await;
     publisher.stop().await;

@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 use headwater_tests::cluster::member::until;
 use headwater_tests::cluster::viewers::UNNOTICED;
 use headwater_tests::cluster::{Clip, Publisher, Recorder, Trio, Viewers, claims};
+use headwater_tests::timing::{env_or, with_slack};
 
-use crate::{FREEZE_MAX, allowed, asked, claims_within, judge, report};
+use crate::{FREEZE_MAX, claims_within, judge, report};
 
 const STREAM: &str = "live/cam";
 /// Extra observation time, so that a stall is recorded in full.
@@ -21,11 +22,9 @@ async fn the_show_goes_on_when_its_owner_is_killed_and_nobody_notices_a_leaders_
     let publisher = Publisher::start(&clip, urls, 0);
     trio.owner(STREAM).await.expect("it is published");
     // This many LL-HLS viewers and as many WHEP viewers, spread over the nodes.
-    let crowd = asked("CLUSTER_VIEWERS", 3) as usize;
+    let crowd = env_or("CLUSTER_VIEWERS", 3) as usize;
     let recorder = Recorder::crowd(&trio.members, STREAM, crowd);
-    for node in 0..3 {
-        recorder.advance(node, 5).await.expect("every node serves it");
-    }
+    recorder.advance_all(0..3, 10).await.expect("every node serves it");
     let mut viewers = Viewers::join(&trio.members, STREAM, (0..crowd).map(|seat| seat % 3))
         .await
         .expect("viewers");
@@ -37,7 +36,7 @@ async fn the_show_goes_on_when_its_owner_is_killed_and_nobody_notices_a_leaders_
 
 async fn owners(trio: &mut Trio, recorder: &Recorder, viewers: &mut Viewers) {
     let (mut freezes, mut whep) = (Vec::new(), Vec::new());
-    for kill in 1..=asked("CLUSTER_KILLS", 2) {
+    for kill in 1..=env_or("CLUSTER_KILLS", 2) {
         let owner = trio.owner(STREAM).await.expect("an owner");
         let leads = trio.leader().await.expect("a leader") == owner;
         let rest: Vec<usize> = (0..3).filter(|place| *place != owner).collect();
@@ -66,7 +65,7 @@ async fn owners(trio: &mut Trio, recorder: &Recorder, viewers: &mut Viewers) {
     report("owner killed, no new part on another node", &freezes);
     report("owner killed, no picture or no sound by WHEP from another node", &whep);
     for freeze in freezes.iter().chain(&whep) {
-        assert!(*freeze <= allowed(FREEZE_MAX), "viewers saw a freeze of {freeze:?}");
+        assert!(*freeze <= with_slack(FREEZE_MAX), "viewers saw a freeze of {freeze:?}");
     }
 }
 
@@ -77,7 +76,7 @@ async fn leaders(
     viewers: &mut Viewers,
 ) {
     let (mut freezes, mut again) = (Vec::new(), Vec::new());
-    for kill in 1..=asked("CLUSTER_LEADER_KILLS", 1) {
+    for kill in 1..=env_or("CLUSTER_LEADER_KILLS", 1) {
         let leader = trio.leader().await.expect("a leader");
         let rest: Vec<usize> = (0..3).filter(|place| *place != leader).collect();
         if trio.owner(STREAM).await.expect("an owner") == leader {
@@ -111,6 +110,6 @@ async fn leaders(
     report("leader killed, no new part or packet on another node", &freezes);
     report("leader killed, claims work again", &again);
     for freeze in freezes {
-        assert!(freeze <= allowed(UNNOTICED), "viewers noticed: {freeze:?}");
+        assert!(freeze <= with_slack(UNNOTICED), "viewers noticed: {freeze:?}");
     }
 }

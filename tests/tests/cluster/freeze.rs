@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use headwater_tests::cluster::member::until;
 use headwater_tests::cluster::{Clip, Publisher, Recorder, Trio};
+use headwater_tests::timing::env_or;
 
-use crate::{TAKEN_BACK, asked, judge};
+use crate::{TAKEN_BACK, judge};
 
 const STREAM: &str = "live/cam";
 
@@ -20,10 +21,8 @@ async fn an_owner_that_was_stopped_finds_itself_fenced_and_no_name_has_two_versi
     let publisher = Publisher::start(&clip, urls, 1);
     trio.owner(STREAM).await.expect("it is published");
     let recorder = Recorder::start(&trio.members, STREAM);
-    for node in 0..3 {
-        recorder.advance(node, 5).await.expect("every node serves it");
-    }
-    let freeze = Duration::from_secs(asked("CLUSTER_FREEZE_SECONDS", 3).into());
+    recorder.advance_all(0..3, 10).await.expect("every node serves it");
+    let freeze = Duration::from_secs(env_or("CLUSTER_FREEZE_SECONDS", 3).into());
     for _ in 0..3 {
         // On a busy machine another node may have been declared dead, so look up the owner.
         let owner = trio.owner(STREAM).await.expect("an owner");

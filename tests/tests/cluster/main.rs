@@ -41,6 +41,7 @@ use std::time::Duration;
 
 use headwater_tests::cluster::Recorder;
 use headwater_tests::cluster::member::PATIENCE;
+use headwater_tests::timing::{is_strict, percentile};
 
 /// Maximum stall for a viewer on another node when the owner dies, including the publisher's
 /// reconnect.
@@ -48,29 +49,6 @@ const FREEZE_MAX: Duration = Duration::from_secs(1);
 
 /// Maximum time until claims work again after the leader dies.
 const CLAIMS_AGAIN: Duration = Duration::from_secs(1);
-
-/// A number from the environment.
-fn asked(name: &str, default: u32) -> u32 {
-    std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
-}
-
-/// Whether times are judged as promised; otherwise with room for a machine that is busy.
-fn is_strict() -> bool {
-    asked("CLUSTER_STRICT", 0) > 0
-}
-
-/// The allowed time: what is promised, or ten times that where the machine may be busy.
-fn allowed(promised: Duration) -> Duration {
-    if is_strict() { promised } else { promised * 10 }
-}
-
-/// The value below which `percent` of all lie.
-fn percentile(times: &[Duration], percent: usize) -> Duration {
-    let mut sorted = times.to_vec();
-    sorted.sort_unstable();
-    let at = (sorted.len() * percent).div_ceil(100).saturating_sub(1);
-    sorted.get(at).copied().unwrap_or_default()
-}
 
 fn report(what: &str, times: &[Duration]) {
     println!(

@@ -5,8 +5,9 @@ use std::time::Instant;
 
 use headwater_tests::cluster::member::until;
 use headwater_tests::cluster::{Clip, Publisher, Recorder, Trio, Viewers};
+use headwater_tests::timing::with_slack;
 
-use crate::{FREEZE_MAX, allowed, judge};
+use crate::{FREEZE_MAX, judge};
 
 const STREAM: &str = "live/cam";
 /// Logged when a node starts pulling a stream from another.
@@ -37,7 +38,7 @@ async fn viewers_see_and_hear_on_when_the_stream_goes_to_a_node_that_had_nothing
     println!("no new part for {by_hls:?}, no picture and no sound by WHEP for {by_whep:?}");
     assert_eq!(trio.owner(STREAM).await.expect("an owner"), 2);
     for freeze in by_whep.into_iter().chain([by_hls]) {
-        assert!(freeze <= allowed(FREEZE_MAX), "viewers saw a freeze of {freeze:?}");
+        assert!(freeze <= with_slack(FREEZE_MAX), "viewers saw a freeze of {freeze:?}");
     }
     judge(&recorder).await;
     publisher.stop().await;

@@ -5,48 +5,24 @@ use std::time::Instant;
 
 use headwater_tests::cluster::member::{PATIENCE, until};
 use headwater_tests::cluster::{Clip, Publisher, Recorder, Trio, claims};
+use headwater_tests::namespace::run_isolated;
 use headwater_tests::program::Program;
-use headwater_tests::skip;
 
 use crate::{TAKEN_BACK, claims_within};
 
 const STREAM: &str = "live/cam";
-/// Set in the process that runs inside the namespace.
-const INSIDE: &str = "CLUSTER_INSIDE_NAMESPACE";
+
 /// More groups than an owner reserves in advance.
 const BEYOND_RESERVED: u64 = 20;
 
 #[test]
 fn an_isolated_leader_is_replaced_and_its_stream_goes_on_where_its_publisher_goes() {
-    let name =
-        "partition::an_isolated_leader_is_replaced_and_its_stream_goes_on_where_its_publisher_goes";
-    in_a_namespace(name, cut_off());
+    run_isolated(cut_off());
 }
 
 #[test]
 fn after_a_long_cut_an_owners_viewers_follow_to_the_publisher_that_the_others_have_meanwhile() {
-    let name = "partition::after_a_long_cut_an_owners_viewers_follow_to_the_publisher_that_the_others_\
-                have_meanwhile";
-    in_a_namespace(name, cut_for_long());
-}
-
-/// Runs the test called `name` once more in a network namespace, and there what it is about.
-fn in_a_namespace(name: &str, test_itself: impl Future<Output = ()>) {
-    if std::env::var_os(INSIDE).is_some() {
-        let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-        let runtime = runtime.expect("a runtime");
-        return runtime.block_on(Box::pin(test_itself));
-    }
-    let within = "ip link set lo up && nft list ruleset && exec \"$@\"";
-    let test = std::env::current_exe().expect("this program");
-    let mut command = std::process::Command::new("unshare");
-    command.args(["-n", "sh", "-c", within, "sh"]).arg(test);
-    command.args(["--exact", name, "--nocapture"]).env(INSIDE, "1");
-    let root = std::process::Command::new("unshare").args(["-n", "true"]).status();
-    if !root.is_ok_and(|status| status.success()) {
-        return skip::or_fail("no network namespace can be made here (root, unshare, ip and nft)");
-    }
-    assert!(command.status().expect("unshare").success(), "see above");
+    run_isolated(cut_for_long());
 }
 
 async fn nft(rule: &str) {
@@ -82,9 +58,7 @@ async fn cut_off() {
     let publisher = Publisher::start(&clip, urls, leader);
     trio.owner(STREAM).await.expect("it is published");
     let recorder = Recorder::start(&trio.members, STREAM);
-    for node in 0..3 {
-        recorder.advance(node, 5).await.expect("every node serves it");
-    }
+    recorder.advance_all(0..3, 10).await.expect("every node serves it");
 
     cut(&trio, leader).await;
     let since = Instant::now();

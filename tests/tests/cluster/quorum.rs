@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 
 use headwater_tests::cluster::member::PATIENCE;
 use headwater_tests::cluster::{Clip, Member, Publisher, Recorder, Trio, claims};
+use headwater_tests::timing::with_slack;
 use serde_json::Value;
 
-use crate::{allowed, judge};
+use crate::judge;
 
 const STREAM: &str = "live/cam";
 /// `[cluster] propose_within`, plus time for the response.
@@ -24,9 +25,7 @@ async fn without_a_majority_live_streams_go_on_and_new_publishers_are_told_to_co
     let publisher = Publisher::start(&clip, vec![alone.rtmp_url(STREAM)], 0);
     trio.owner(STREAM).await.expect("it is published");
     let recorder = Recorder::start(&trio.members, STREAM);
-    for node in 0..3 {
-        recorder.advance(node, 5).await.expect("every node serves it");
-    }
+    recorder.advance_all(0..3, 10).await.expect("every node serves it");
     for member in &trio.members[..2] {
         member.signal("STOP").await.expect("it stops");
     }
@@ -40,7 +39,7 @@ async fn without_a_majority_live_streams_go_on_and_new_publishers_are_told_to_co
     assert!(String::from_utf8_lossy(&metrics).lines().any(|line| line == leaderless));
     let silence = recorder.silence(2, stopped, Instant::now());
     println!("no new part for {silence:?} at most, {:?} without quorum", stopped.elapsed());
-    assert!(silence < allowed(FLOWS), "the live stream stood still for {silence:?}");
+    assert!(silence < with_slack(FLOWS), "the live stream stood still for {silence:?}");
     assert_eq!(publisher.starts().len(), 1, "its publisher was left alone");
 
     for member in &trio.members[..2] {
@@ -51,9 +50,7 @@ async fn without_a_majority_live_streams_go_on_and_new_publishers_are_told_to_co
         println!("node {} grants claims again after {again:?}", member.place + 1);
         again.expect("claims work again");
     }
-    for node in 0..3 {
-        recorder.advance(node, 3).await.expect("every node serves it again");
-    }
+    recorder.advance_all(0..3, 5).await.expect("every node serves it again");
     judge(&recorder).await;
     publisher.stop().await;
 }
@@ -64,7 +61,7 @@ async fn by_whip(member: &Member) {
     assert_eq!((answer.status, problem["type"].as_str()), (503, Some("no-quorum")), "{problem}");
     assert!(answer.headers.contains_key("retry-after"), "{:?}", answer.headers);
     println!("WHIP: 503 no-quorum after {:?}", answer.took);
-    assert!(answer.took < allowed(REFUSED_WITHIN));
+    assert!(answer.took < with_slack(REFUSED_WITHIN));
 }
 
 async fn by_rtmp(member: &Member, clip: &Clip) {

@@ -5,9 +5,8 @@ use std::time::{Duration, Instant};
 
 use headwater_tests::cluster::member::{PATIENCE, until};
 use headwater_tests::cluster::{Clip, Member, Trio, claims};
+use headwater_tests::timing::with_slack;
 use serde_json::Value;
-
-use crate::allowed;
 
 const STREAM: &str = "live/cam";
 /// `[cluster] suspect_after`, plus time to find another origin.
@@ -71,7 +70,7 @@ async fn a_relay_follows_whichever_origin_lives_and_takes_no_publishers() {
     let took = stopped.elapsed();
     assert_ne!(fed_by(&relay).await, feeder);
     println!("another origin feeds the relay {took:?} after one fell silent");
-    assert!(took < allowed(SWITCHED_WITHIN), "{took:?}");
+    assert!(took < with_slack(SWITCHED_WITHIN), "{took:?}");
     trio.members[feeder].signal("CONT").await.expect("it goes on");
 
     // A killed relay is marked down, and up again after a restart.

@@ -11,9 +11,10 @@ use std::time::{Duration, Instant};
 use headwater_tests::cluster::member::{PATIENCE, until};
 use headwater_tests::cluster::{Clip, Member, Publisher, Recorder, Trio, claims};
 use headwater_tests::skip;
+use headwater_tests::timing::{percentile, with_slack};
 
 use crate::blackout::granted;
-use crate::{allowed, judge, percentile, report};
+use crate::{judge, report};
 
 const STREAM: &str = "live/cam";
 /// Command prefix that delays every sync by [`SYNC`]. Other system calls run at full speed.
@@ -148,9 +149,7 @@ impl Live {
         let publisher = Publisher::start(&clip, vec![trio.members[owner].rtmp_url(STREAM)], 0);
         trio.owner(STREAM).await.expect("it is published");
         let recorder = Recorder::start(&trio.members, STREAM);
-        for node in 0..3 {
-            recorder.advance(node, 5).await.expect("every node serves it");
-        }
+        recorder.advance_all(0..3, 10).await.expect("every node serves it");
         Self { publisher, recorder, began: Instant::now(), term: term(trio).await }
     }
 
@@ -159,7 +158,7 @@ impl Live {
             self.recorder.advance(node, 5).await.expect("the live stream goes on");
             let silence = self.recorder.silence(node, self.began, Instant::now());
             println!("node {}: no new part for {silence:?} at most", node + 1);
-            assert!(silence < allowed(FLOWS), "the live stream stood still for {silence:?}");
+            assert!(silence < with_slack(FLOWS), "the live stream stood still for {silence:?}");
         }
         let elections = term(trio).await - self.term;
         let most = ELECTIONS_MAX + self.began.elapsed().as_secs() / 2;

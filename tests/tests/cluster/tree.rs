@@ -5,8 +5,7 @@ use std::time::{Duration, Instant};
 
 use headwater_tests::cluster::member::until;
 use headwater_tests::cluster::{Clip, Member, Publisher, Recorder, Trio};
-
-use crate::allowed;
+use headwater_tests::timing::with_slack;
 
 const STREAM: &str = "live/cam";
 /// The relays' indices, after the origins'.
@@ -41,9 +40,7 @@ async fn below_a_gateway_that_is_killed_the_stream_goes_on_and_every_byte_is_the
     let publisher = Publisher::start(&clip, vec![trio.members[0].rtmp_url(STREAM)], 0);
     assert_eq!(trio.owner(STREAM).await.expect("it is published"), 0);
     let recorder = Recorder::start(&trio.members, STREAM);
-    for node in 0..trio.members.len() {
-        recorder.advance(node, 5).await.expect("every node serves it");
-    }
+    recorder.advance_all(0..trio.members.len(), 10).await.expect("every node serves it");
     // A relay that stalled briefly may pull from the owner for a while.
     let pair = || {
         let parents = RELAYS.map(|place| (place, parent_of(&trio.members[place])));
@@ -66,7 +63,7 @@ async fn below_a_gateway_that_is_killed_the_stream_goes_on_and_every_byte_is_the
     recorder.advance(leaf, 10).await.expect("the stream goes on");
     let silence = recorder.silence(leaf, killed, Instant::now());
     println!("below the killed gateway, no new part for {silence:?}");
-    assert!(silence <= allowed(FREEZE_MAX), "viewers saw a freeze of {silence:?}");
+    assert!(silence <= with_slack(FREEZE_MAX), "viewers saw a freeze of {silence:?}");
     assert_ne!(parent_of(&trio.members[leaf]), Some(gateway));
     trio.members[gateway].restart().await.expect("it comes back");
     recorder.advance(gateway, 3).await.expect("it serves again");

@@ -2,20 +2,20 @@
 
 use std::time::{Duration, Instant};
 
-use crate::{Show, asked, in_namespace};
+use headwater_tests::namespace::run_isolated;
+use headwater_tests::timing::env_or;
+
+use crate::Show;
 
 #[test]
 #[ignore = "a load for a small machine"]
 fn nine_nodes_in_three_regions_serve_the_same_bytes_while_relays_die_and_drain() {
-    in_namespace(
-        "bytes::nine_nodes_in_three_regions_serve_the_same_bytes_while_relays_die_and_drain",
-        same_bytes(),
-    );
+    run_isolated(same_bytes());
 }
 
 async fn same_bytes() {
     let mut show = Show::begin().await;
-    let length = Duration::from_secs(asked("REGIONS_SECONDS", 12).into());
+    let length = Duration::from_secs(env_or("REGIONS_SECONDS", 12).into());
     let began = Instant::now();
     let (killed, drained) =
         (show.fleet.place("b1").expect("b1"), show.fleet.place("b2").expect("b2"));

@@ -3,9 +3,12 @@
 use std::time::{Duration, Instant};
 
 use headwater_tests::cluster::Member;
+use headwater_tests::namespace::run_isolated;
+use headwater_tests::random::Random;
+use headwater_tests::timing::env_or;
 use headwater_tests::wan::link::Fault;
 
-use crate::{BETWEEN_REGIONS, SEATS, Show, asked, in_namespace};
+use crate::{BETWEEN_REGIONS, SEATS, Show};
 
 /// Interval between faults; each is over before the next.
 const EVERY: Duration = Duration::from_secs(20);
@@ -17,21 +20,7 @@ const CLOCKS: [i64; 6] = [0, 1, -1, 30, -30, 3_600];
 #[test]
 #[ignore = "a load for a small machine"]
 fn whatever_befalls_a_cluster_every_node_plays_in_the_end_and_numbers_never_lie() {
-    in_namespace(
-        "chaos::whatever_befalls_a_cluster_every_node_plays_in_the_end_and_numbers_never_lie",
-        chaos(),
-    );
-}
-
-/// Chance from a seed (a linear congruential generator; its high bits).
-struct Chance(u64);
-
-impl Chance {
-    fn below(&mut self, end: usize) -> usize {
-        self.0 =
-            self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        usize::try_from(self.0 >> 33).unwrap_or(0) % end
-    }
+    run_isolated(chaos());
 }
 
 /// Resident memory of each node in MiB.
@@ -47,10 +36,10 @@ fn memory_mib(show: &Show) -> Vec<u64> {
 
 async fn chaos() {
     let mut show = Show::prepared(Member::own_clock).await;
-    let seed = asked("REGIONS_SEED", 1);
-    let mut chance = Chance(seed.into());
+    let seed = env_or("REGIONS_SEED", 1);
+    let mut chance = Random(seed.into());
     let began = Instant::now();
-    let length = Duration::from_secs(asked("REGIONS_CHAOS_SECONDS", 60).into());
+    let length = Duration::from_secs(env_or("REGIONS_CHAOS_SECONDS", 60).into());
     let mut number = 0;
     while began.elapsed() < length {
         number += 1;

@@ -4,9 +4,11 @@ use std::time::{Duration, Instant};
 
 use headwater_tests::cluster::Viewers;
 use headwater_tests::cluster::member::{LOOK, PATIENCE};
+use headwater_tests::namespace::run_isolated;
+use headwater_tests::timing::{env_or, percentile, with_slack};
 use serde_json::Value;
 
-use crate::{STREAM, Show, allowed, asked, in_namespace};
+use crate::{STREAM, Show};
 
 /// Frame interval of the clip.
 const FRAME: Duration = Duration::from_micros(33_333);
@@ -20,10 +22,7 @@ const AFTER: Duration = Duration::from_millis(500);
 #[test]
 #[ignore = "a load for a small machine"]
 fn a_killed_gateways_children_go_on_from_their_second_parent() {
-    in_namespace(
-        "gateway::a_killed_gateways_children_go_on_from_their_second_parent",
-        killed_gateways(),
-    );
+    run_isolated(killed_gateways());
 }
 
 /// The stream's tree as the node at `place` sees it.
@@ -69,7 +68,7 @@ async fn killed_gateways() {
     let relays = 3..show.fleet.members.len();
     let mut viewers = Viewers::join(&show.fleet.members, STREAM, relays).await.expect("viewers");
     let (mut freezes, mut whep) = (Vec::new(), Vec::new());
-    for kill in 1..=asked("REGIONS_KILLS", 1) {
+    for kill in 1..=env_or("REGIONS_KILLS", 1) {
         let (victim, below) = gateway(&show).await;
         viewers.silences().await.expect("all play");
         let killed = Instant::now();
@@ -101,12 +100,12 @@ async fn killed_gateways() {
         show.recorder.advance(victim, 10).await.expect("it serves again");
         viewers.play(&show.fleet.members, victim).await.expect("it plays again");
     }
-    for (how, times) in [("LL-HLS", &mut freezes), ("WHEP", &mut whep)] {
-        times.sort_unstable();
-        let at = |percent: usize| times[(times.len() * percent).div_ceil(100).saturating_sub(1)];
+    for (how, times) in [("LL-HLS", &freezes), ("WHEP", &whep)] {
+        assert!(!times.is_empty(), "no {how} viewer was downstream of a gateway");
+        let at = |percent| percentile(times, percent);
         let count = times.len();
         println!("{how}, {count} times: p50 {:?}, p99 {:?}, max {:?}", at(50), at(99), at(100));
-        assert!(at(99) <= allowed(FREEZE_MAX), "by {how} viewers saw a freeze of {:?}", at(99));
+        assert!(at(99) <= with_slack(FREEZE_MAX), "by {how} viewers saw a freeze of {:?}", at(99));
     }
     assert_eq!(viewers.wronged(FRAME), Vec::<String>::new());
     assert_eq!(show.recorder.ledger.lock().totals().gaps, 0, "a frame was lost");

@@ -6,9 +6,11 @@ use std::time::{Duration, Instant};
 use headwater_tests::cluster::fleet::{Seat, origin, relay};
 use headwater_tests::cluster::member::Member;
 use headwater_tests::cluster::{Clip, Fleet, Publisher, Recorder};
+use headwater_tests::namespace::run_isolated;
+use headwater_tests::timing::{env_or, with_slack};
 use serde_json::Value;
 
-use crate::{BETWEEN_REGIONS, INSIDE_REGION, allowed, asked, in_namespace};
+use crate::{BETWEEN_REGIONS, INSIDE_REGION};
 
 const SEATS: [Seat; 2] = [origin("a1", "a"), relay("b1", "b")];
 /// Duration of the measurement.
@@ -22,10 +24,7 @@ const KBPS_MIN: u64 = 2_000;
 #[test]
 #[ignore = "a load for a small machine"]
 fn many_streams_cross_a_long_way_that_loses_packets_in_time() {
-    in_namespace(
-        "long_way::many_streams_cross_a_long_way_that_loses_packets_in_time",
-        many_streams(),
-    );
+    run_isolated(many_streams());
 }
 
 /// A stream's payload bytes received by the node, and its frame latency in milliseconds.
@@ -51,7 +50,7 @@ async fn many_streams() {
     let (owner, relay) = (&fleet.members[0], &fleet.members[1]);
     let clip = Arc::new(Clip::usual().await.expect("a clip"));
     let names: Vec<_> =
-        (1..=asked("REGIONS_STREAMS", 10)).map(|number| format!("live/{number}")).collect();
+        (1..=env_or("REGIONS_STREAMS", 10)).map(|number| format!("live/{number}")).collect();
     let publish = |name: &String| Publisher::start(&clip, vec![owner.rtmp_url(name)], 0);
     let publishers: Vec<_> = names.iter().map(publish).collect();
     let recorders: Vec<_> =
@@ -73,7 +72,7 @@ async fn many_streams() {
         let kbps = (bytes - before) * 8 / millis;
         println!("{name}: {kbps} kb/s, {delay:.0} ms from camera to relay");
         sum += kbps;
-        if kbps < KBPS_MIN || delay > allowed(DELAY_MAX).as_secs_f64() * 1_000.0 {
+        if kbps < KBPS_MIN || delay > with_slack(DELAY_MAX).as_secs_f64() * 1_000.0 {
             late.push(name.clone());
         }
     }

@@ -7,7 +7,7 @@
 //! time; these variables lengthen them (defaults in parentheses):
 //! ```text
 //! cargo nextest run -p headwater-tests -E 'binary(regions)' --run-ignored only -j 1 --no-capture
-//! REGIONS_SECONDS=300        how long the bytes of all nodes are compared (12)
+//! REGIONS_SECONDS=300        duration of the byte comparison (12)
 //! REGIONS_KILLS=20           SIGKILLs of a gateway (1)
 //! REGIONS_RESTARTS=2         rolling restarts of a region (1)
 //! REGIONS_CUTS=2             partitions of a region (1)
@@ -30,18 +30,15 @@ mod long_way;
 mod partition;
 mod rolling;
 
-use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
 use headwater_tests::cluster::fleet::{Seat, origin, relay};
 use headwater_tests::cluster::{Clip, Fleet, Member, Publisher, Recorder};
-use headwater_tests::skip;
+
 use headwater_tests::wan::Link;
 
 const STREAM: &str = "live/cam";
-/// Set in the process that runs inside a namespace of its own.
-const INSIDE: &str = "REGIONS_INSIDE_NAMESPACE";
 const SEATS: [Seat; 9] = [
     origin("a1", "a"),
     origin("a2", "a"),
@@ -56,34 +53,7 @@ const SEATS: [Seat; 9] = [
 const INSIDE_REGION: Link = Link::delayed(Duration::from_millis(1));
 const BETWEEN_REGIONS: Link = Link::delayed(Duration::from_millis(40)).losing(10_000);
 
-/// A number from the environment.
-fn asked(name: &str, default: u32) -> u32 {
-    std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
-}
-
-/// The allowed time: what is promised, or ten times that where the machine may be busy.
-fn allowed(promised: Duration) -> Duration {
-    if asked("CLUSTER_STRICT", 0) > 0 { promised } else { promised * 10 }
-}
-
-/// Runs a test in a network namespace of its own, as this program anew.
-fn in_namespace(name: &str, test: impl Future<Output = ()>) {
-    if std::env::var_os(INSIDE).is_some() {
-        let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-        return runtime.expect("a runtime").block_on(test);
-    }
-    let root = Command::new("unshare").args(["-n", "ip", "link"]).output();
-    if !root.is_ok_and(|output| output.status.success()) {
-        return skip::or_fail("no network namespace can be made here (root, unshare and ip)");
-    }
-    let program = std::env::current_exe().expect("this program");
-    let mut command = Command::new("unshare");
-    command.args(["-n", "sh", "-c", "ip link set lo up && exec \"$@\"", "sh"]).arg(program);
-    command.args(["--exact", name, "--ignored", "--nocapture"]).env(INSIDE, "1");
-    assert!(command.status().expect("unshare").success(), "see above");
-}
-
-/// A stream that is published at the first origin and recorded on all nodes.
+/// The fleet, with a stream that is published at the first origin and recorded on all nodes.
 struct Show {
     fleet: Fleet,
     recorder: Recorder,

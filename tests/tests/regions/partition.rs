@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use headwater_tests::namespace::run_isolated;
+use headwater_tests::timing::env_or;
 use headwater_tests::wan::link::Fault;
 
-use crate::{Show, asked, gateway, in_namespace};
+use crate::{Show, gateway};
 
 /// Long enough for the cluster to mark the region's nodes as down.
 const CUT: Duration = Duration::from_secs(5);
@@ -16,19 +18,13 @@ const GATEWAYS: usize = 2;
 #[test]
 #[ignore = "a load for a small machine"]
 fn relays_of_a_region_that_was_cut_off_take_the_stream_by_their_gateways_again() {
-    in_namespace(
-        "partition::relays_of_a_region_that_was_cut_off_take_the_stream_by_their_gateways_again",
-        cuts(),
-    );
+    run_isolated(cuts());
 }
 
 #[test]
 #[ignore = "a load for a small machine"]
 fn relays_that_no_longer_reach_the_owners_region_take_the_stream_by_another_one() {
-    in_namespace(
-        "partition::relays_that_no_longer_reach_the_owners_region_take_the_stream_by_another_one",
-        detours(),
-    );
+    run_isolated(detours());
 }
 
 async fn detours() {
@@ -45,7 +41,7 @@ async fn detours() {
 
 async fn cuts() {
     let show = Show::begin().await;
-    for cut in 1..=asked("REGIONS_CUTS", 1) {
+    for cut in 1..=env_or("REGIONS_CUTS", 1) {
         for other in ["a", "c"] {
             show.fleet.network.fault("b", other, Fault::Cut).expect("two regions");
         }

@@ -3,7 +3,10 @@
 
 use std::time::{Duration, Instant};
 
-use crate::{Show, allowed, asked, in_namespace};
+use headwater_tests::namespace::run_isolated;
+use headwater_tests::timing::{env_or, with_slack};
+
+use crate::Show;
 
 /// Maximum interval between parts, normally 200 ms. A relay keeps pulling from its old parent until
 /// the new one delivers.
@@ -14,10 +17,7 @@ const AFTER: Duration = Duration::from_secs(3);
 #[test]
 #[ignore = "a load for a small machine"]
 fn a_region_is_restarted_node_by_node_and_viewers_at_the_others_see_no_pause() {
-    in_namespace(
-        "rolling::a_region_is_restarted_node_by_node_and_viewers_at_the_others_see_no_pause",
-        restarts(),
-    );
+    run_isolated(restarts());
 }
 
 async fn restarts() {
@@ -25,7 +25,7 @@ async fn restarts() {
     let relays: Vec<_> =
         (0..show.fleet.seats.len()).filter(|at| show.fleet.seats[*at].region == "b").collect();
     let mut longest = Duration::ZERO;
-    for round in 1..=asked("REGIONS_RESTARTS", 1) {
+    for round in 1..=env_or("REGIONS_RESTARTS", 1) {
         for place in relays.clone() {
             let (name, began) = (show.fleet.seats[place].name, Instant::now());
             let said = show.fleet.members[0].command(&format!("cluster drain {name}")).await;
@@ -46,7 +46,7 @@ async fn restarts() {
             show.flows().await;
         }
     }
-    assert!(longest <= allowed(SILENCE_MAX), "viewers saw nothing new for {longest:?}");
+    assert!(longest <= with_slack(SILENCE_MAX), "viewers saw nothing new for {longest:?}");
     assert_eq!(show.recorder.ledger.lock().totals().gaps, 0, "a frame was lost");
     show.end().await;
 }

@@ -45,7 +45,7 @@ impl Size {
 async fn viewers_stay_while_every_publisher_is_killed_once_and_the_server_stays_flat() {
     let size = Size::asked();
     let clips = Clips::make().await.expect("clips to publish");
-    // The test client's idle connections must time out before descriptors are counted.
+    // Idle connections are not leaks: they must time out before descriptors are counted.
     let settings = [("LOG__FILTER", "warn"), ("LIMITS__HTTP_IDLE_TIMEOUT", "8s")];
     let node = Node::start(&settings).await.expect("a node");
     let client = node.client();
@@ -111,6 +111,8 @@ async fn viewers_stay_while_every_publisher_is_killed_once_and_the_server_stays_
     for encoder in encoders {
         encoder.stop().await;
     }
+    // Close the client's pooled connections instead of waiting for the server's idle timeout.
+    drop(client);
     let after = process::settled(pid, before).await;
     println!("{after:?} after all have left");
     if after.descriptors > before.descriptors {

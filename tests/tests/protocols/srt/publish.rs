@@ -5,9 +5,10 @@ use headwater_media::codec::Resolution;
 use headwater_media::{BroadcastState, Frame, StreamName, Track};
 use headwater_tests::program::new_ffmpeg;
 
-use crate::programs::{Program, Video};
-use crate::proxy::Proxy;
-use crate::world::{World, frames, track, until};
+use super::programs::{Video, fails, publish, publish_with, spawn, succeeds};
+use super::proxy::Proxy;
+use super::world::World;
+use crate::support::{frames, in_pairs, track, until};
 
 const SECRET: &str = "correct-horse-battery";
 
@@ -21,19 +22,20 @@ fn assert_contiguous(track: &Track, frames: &[Frame]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ffmpeg_publishes_each_codec_plain_and_encrypted() {
-    for (video, secret) in [
+    let cases = [
         (Video::H264, None),
+        (Video::H265, None),
         (Video::H264, Some(16)),
         (Video::H264, Some(24)),
         (Video::H264, Some(32)),
-        (Video::H265, None),
         (Video::H265, Some(32)),
-    ] {
+    ];
+    in_pairs(cases, |(video, secret)| async move {
         let world = World::start(secret.map(|_| SECRET));
         let encryption = secret
             .map_or(String::new(), |length| format!("&passphrase={SECRET}&pbkeylen={length}"));
         let url = World::url(world.address, "publish:cam", &encryption);
-        let publisher = Program::publish(video, 120, &url);
+        let publisher = publish(video, 120, &url);
         let broadcast = world.broadcast("cam").await;
         let (pictures, sound) =
             (track(&broadcast, "video").await, track(&broadcast, "audio").await);
@@ -52,12 +54,12 @@ async fn ffmpeg_publishes_each_codec_plain_and_encrypted() {
         assert!(shown[0].keyframe && (3..=4).contains(&keyframes), "{keyframes} keyframes");
         let reordered = shown.iter().any(|frame| frame.pts != frame.dts);
         assert!(reordered || video == Video::H265, "B-frames keep their times");
-        let output = publisher.output().await;
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        succeeds(publisher).await;
         until("the publisher's leaving", || broadcast.state() == BroadcastState::Waiting).await;
         until("the session's end", || world.sessions.list().is_empty()).await;
         world.stop().await;
-    }
+    })
+    .await;
 }
 
 const SIZE: Resolution = Resolution { width: 320, height: 180 };
@@ -71,7 +73,7 @@ async fn encoders_with_the_wrong_secret_are_turned_away() {
     ] {
         let world = World::start(ours);
         let url = World::url(world.address, "publish:cam", theirs);
-        Program::publish(Video::H264, 120, &url).failure().await;
+        fails(publish(Video::H264, 120, &url)).await;
         assert!(world.streams.list().is_empty());
         assert!(world.sessions.list().is_empty());
         world.stop().await;
@@ -82,7 +84,7 @@ async fn encoders_with_the_wrong_secret_are_turned_away() {
 async fn a_second_publisher_and_unusable_stream_ids_are_turned_away() {
     let world = World::start(None);
     let url = World::url(world.address, "publish:cam", "");
-    let mut first = Program::publish(Video::H264, 18_000, &url);
+    let mut first = publish(Video::H264, 18_000, &url);
     let broadcast = world.broadcast("cam").await;
     // Debian's ffmpeg does not print the rejection code.
     let ffmpeg = new_ffmpeg().unwrap();
@@ -94,7 +96,7 @@ async fn a_second_publisher_and_unusable_stream_ids_are_turned_away() {
         ("", 400),
     ] {
         let url = World::url(world.address, stream_id, "");
-        let said = Program::publish_by(&ffmpeg, Video::H264, 120, &url).failure().await;
+        let said = fails(publish_with(&ffmpeg, Video::H264, 120, &url)).await;
         // libsrt's notation for 1409 and 1400.
         assert!(said.contains(&format!("PREDEFINED:{status}")), "{stream_id}: {said}");
     }
@@ -108,7 +110,7 @@ async fn a_second_publisher_and_unusable_stream_ids_are_turned_away() {
 async fn the_access_control_form_publishes_and_a_kick_ends_the_session() {
     let world = World::start(None);
     let stream_id = "%23!::r=auction/lot-7,m=publish,u=ann,token=a.b.c";
-    let publisher = Program::publish(Video::H264, 900, &World::url(world.address, stream_id, ""));
+    let publisher = publish(Video::H264, 900, &World::url(world.address, stream_id, ""));
     let broadcast = world.broadcast("auction/lot-7").await;
     let pictures = track(&broadcast, "video").await;
     frames(&pictures, 30).await;
@@ -116,7 +118,7 @@ async fn the_access_control_form_publishes_and_a_kick_ends_the_session() {
     assert!(session.bytes_in > 10_000 && session.frames_in > 30, "{session:?}");
     assert!(world.sessions.kick(session.id));
     until("the session's end", || world.sessions.list().is_empty()).await;
-    publisher.failure().await;
+    fails(publisher).await;
     until("the publisher's leaving", || broadcast.state() == BroadcastState::Waiting).await;
     world.stop().await;
 }
@@ -127,9 +129,9 @@ async fn an_encoder_that_has_no_field_for_a_stream_id_publishes_the_default_stre
     let world = World::start_with(SrtOptions { default_stream, ..SrtOptions::default() });
     let url = format!("srt://{}?pkt_size=1316&latency=3000000", world.address);
     // A player connects the same way, and must not be given the stream to publish.
-    let mut reader = Program::spawn("ffmpeg", &["-nostdin", "-i", url.as_str(), "-f", "null", "-"]);
+    let mut reader = spawn("ffmpeg", &["-nostdin", "-i", url.as_str(), "-f", "null", "-"]);
     until("the player's call", || world.sessions.list().len() == 1).await;
-    let _publisher = Program::publish(Video::H264, 900, &url);
+    let _publisher = publish(Video::H264, 900, &url);
     let broadcast = world.broadcast("hall/left").await;
     assert!(reader.runs(), "it is in nobody's way");
     // Viewers would not wait ten seconds plus the latency.
@@ -141,7 +143,7 @@ async fn an_encoder_that_has_no_field_for_a_stream_id_publishes_the_default_stre
 
 #[tokio::test(flavor = "multi_thread")]
 async fn encoders_of_libsrt_1_2_publish_the_default_stream() {
-    for secret in [None, Some("another-passphrase"), Some(SECRET)] {
+    in_pairs([None, Some("another-passphrase"), Some(SECRET)], |secret| async move {
         let default_stream = Some(StreamName::parse("hall/left").unwrap());
         let passphrase = secret.map(|_| SECRET.to_owned());
         let options = SrtOptions { default_stream, passphrase, ..SrtOptions::default() };
@@ -150,9 +152,9 @@ async fn encoders_of_libsrt_1_2_publish_the_default_stream() {
         let encryption =
             secret.map_or(String::new(), |text| format!("&passphrase={text}&pbkeylen=24"));
         let url = format!("srt://{}?pkt_size=1316&latency=500000{encryption}", proxy.address);
-        let publisher = Program::publish(Video::H264, 150, &url);
+        let publisher = publish(Video::H264, 150, &url);
         if secret.is_some_and(|text| text != SECRET) {
-            publisher.failure().await;
+            fails(publisher).await;
             assert!(world.streams.list().is_empty());
         } else {
             let broadcast = world.broadcast("hall/left").await;
@@ -160,7 +162,8 @@ async fn encoders_of_libsrt_1_2_publish_the_default_stream() {
             assert_contiguous(&video, &frames(&video, 100).await);
         }
         world.stop().await;
-    }
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -169,11 +172,11 @@ async fn a_stream_goes_on_while_its_keys_change() {
     // A new key every 200 packets: every second or two.
     let encryption = format!("&passphrase={SECRET}&pbkeylen=32&kmrefreshrate=200&kmpreannounce=50");
     let url = World::url(world.address, "publish:cam", &encryption);
-    let publisher = Program::publish(Video::H264, 300, &url);
+    let publisher = publish(Video::H264, 300, &url);
     let broadcast = world.broadcast("cam").await;
     let video = track(&broadcast, "video").await;
     assert_contiguous(&video, &frames(&video, 270).await);
-    assert!(publisher.output().await.status.success());
+    succeeds(publisher).await;
     world.stop().await;
 }
 
@@ -181,11 +184,11 @@ async fn a_stream_goes_on_while_its_keys_change() {
 async fn a_shutdown_says_goodbye_to_publishers() {
     let world = World::start(None);
     let url = World::url(world.address, "publish:cam", "");
-    let publisher = Program::publish(Video::H264, 900, &url);
+    let publisher = publish(Video::H264, 900, &url);
     let broadcast = world.broadcast("cam").await;
     frames(&track(&broadcast, "video").await, 1).await;
     let sessions = world.sessions.clone();
     world.stop().await;
     assert!(sessions.list().is_empty());
-    publisher.failure().await;
+    fails(publisher).await;
 }

@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use headwater_media::BroadcastState;
+use headwater_tests::random::Random;
 use tokio::net::UdpSocket;
 
-use crate::programs::{Program, Video};
-use crate::world::{World, frames, track};
+use super::programs::{Video, publish, succeeds};
+use super::world::World;
+use crate::support::{frames, track};
 
 /// An induction request (draft-sharabayko-srt-01 §4.3.1.1), as a half-open caller sends it.
 fn induction(socket_id: u32) -> Vec<u8> {
@@ -24,23 +26,18 @@ async fn garbage_and_half_open_callers_leave_a_stream_untouched() {
     let world = World::start(None);
     // High latency leaves time to retransmit what a full socket buffer drops.
     let url = World::url(world.address, "publish:cam", "&latency=2000000");
-    let publisher = Program::publish(Video::H264, 210, &url);
+    let publisher = publish(Video::H264, 210, &url);
     let broadcast = world.broadcast("cam").await;
     let pictures = track(&broadcast, "video").await;
     let attacker = UdpSocket::bind("127.0.0.1:0").await.unwrap();
-    let mut state = 1u64;
+    let mut random = Random(1);
     // About five times the stream's own packets: enough to interfere, but not so many that the
     // kernel drops the publisher's, which no server could prevent.
     for round in 0..10_000u32 {
         let datagram = if round % 2 == 0 {
             induction(round + 1)
         } else {
-            let mut bytes = vec![0; (round % 3_000) as usize];
-            for byte in &mut bytes {
-                state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-                *byte = (state >> 56) as u8;
-            }
-            bytes
+            (0..round % 3_000).map(|_| random.below(256) as u8).collect()
         };
         // A full socket buffer is not a failure.
         let _ = attacker.send_to(&datagram, world.address).await;
@@ -54,7 +51,7 @@ async fn garbage_and_half_open_callers_leave_a_stream_untouched() {
         assert_eq!(pair[0].dts.plus(pair[0].duration), pair[1].dts);
         assert_eq!(pair[0].duration.ticks(), 3_000, "no frame is missing");
     }
-    assert!(publisher.output().await.status.success());
+    succeeds(publisher).await;
     assert_ne!(broadcast.state(), BroadcastState::Ended);
     assert!(world.streams.list().len() == 1 && world.sessions.list().len() <= 1);
     world.stop().await;

@@ -1,10 +1,8 @@
 //! Real encoders publish over RTMP and Enhanced RTMP; the tests check the frames on the bus.
-#![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
 use std::net::SocketAddr;
-use std::process::{Child, Command, Stdio};
+
 use std::sync::Arc;
-use std::time::Duration;
 
 use headwater::auth::Access;
 use headwater::clock::Clock;
@@ -12,15 +10,12 @@ use headwater::ingest::rtmp::{RtmpDeps, RtmpOptions, RtmpServer};
 use headwater::ownership::alone::{self, Alone};
 use headwater::sessions::Sessions;
 use headwater::streams::{Streams, StreamsOptions};
-use headwater_media::{
-    Broadcast, BroadcastState, Codec, Frame, Item, Start, StreamName, TrackName,
-};
-use headwater_tests::program::new_ffmpeg;
-use tokio::time::timeout;
+use headwater_media::{Broadcast, BroadcastState, Codec, Frame, StreamName};
+use headwater_tests::program::{Program, new_ffmpeg};
+
 use tokio_util::sync::CancellationToken;
 
-/// Longer than any encoder takes to start on a busy machine of two cores.
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::support::{TIMEOUT, encode_test_source, frames, track, until};
 
 struct Node {
     address: SocketAddr,
@@ -48,31 +43,13 @@ async fn node() -> Node {
     Node { address, streams, sessions, shutdown }
 }
 
-/// A publisher's process, ended with the test.
-struct Publisher(Child);
-
-impl Drop for Publisher {
-    fn drop(&mut self) {
-        self.0.kill().expect("our own child");
-        self.0.wait().expect("our own child");
-    }
-}
-
 impl Node {
     /// Publishes a test pattern at 30 fps and a tone.
-    fn publish(&self, ffmpeg: &str, codecs: &[&str], path: &str) -> Publisher {
-        let url = format!("rtmp://{}/{path}", self.address);
-        let child = Command::new(ffmpeg)
-            .args(["-nostdin", "-loglevel", "error", "-re"])
-            .args(["-f", "lavfi", "-i", "testsrc2=size=320x240:rate=30"])
-            .args(["-re", "-f", "lavfi", "-i", "sine=frequency=440:sample_rate=48000"])
-            .args(["-g", "30"])
-            .args(codecs)
-            .args(["-f", "flv", &url])
-            .stdin(Stdio::null())
-            .spawn()
-            .expect("ffmpeg starts");
-        Publisher(child)
+    fn publish(&self, ffmpeg: &str, codecs: &str, path: &str) -> Program {
+        encode_test_source(
+            ffmpeg,
+            &format!("-v error -g 30 {codecs} -f flv rtmp://{}/{path}", self.address),
+        )
     }
 
     async fn broadcast(&self, name: &str) -> Broadcast {
@@ -81,29 +58,11 @@ impl Node {
     }
 }
 
-/// The first `count` frames of a track and the codec that its groups name.
-async fn frames(broadcast: &Broadcast, track: TrackName, count: usize) -> (Codec, Vec<Frame>) {
-    let read = async {
-        let mut changes = broadcast.watch();
-        let track = loop {
-            match broadcast.track(&track) {
-                Some(track) => break track,
-                None => assert!(changes.changed().await, "the broadcast ended"),
-            }
-        };
-        let mut cursor = track.read(Start::Oldest);
-        let (mut codec, mut frames) = (None, Vec::new());
-        while frames.len() < count {
-            match cursor.next().await {
-                Item::Group { group, .. } => codec = Some(group.header().config.codec.clone()),
-                Item::Frame(frame) => frames.push(frame.frame().expect("it is there").clone()),
-                Item::GroupEnd(_) => {}
-                Item::End => panic!("the track ended after {} frames", frames.len()),
-            }
-        }
-        (codec.expect("a group came first"), frames)
-    };
-    timeout(PATIENCE, read).await.expect("frames in time")
+/// A track's codec and its first `count` frames.
+async fn read(broadcast: &Broadcast, name: &str, count: usize) -> (Codec, Vec<Frame>) {
+    let track = track(broadcast, name).await;
+    let frames = frames(&track, count).await;
+    (track.config().expect("a track with frames has a codec").codec.clone(), frames)
 }
 
 fn check_video(frames: &[Frame]) {
@@ -137,16 +96,16 @@ fn check_audio(frames: &[Frame], packet: i64) {
 #[tokio::test]
 async fn ffmpeg_publishes_h264_with_b_frames_and_aac() {
     let node = node().await;
-    let codecs = ["-c:v", "libx264", "-preset", "veryfast", "-bf", "2", "-c:a", "aac"];
-    let publisher = node.publish("ffmpeg", &codecs, "live/cam?token=abc");
+    let codecs = "-c:v libx264 -preset veryfast -bf 2 -c:a aac";
+    let publisher = node.publish("ffmpeg", codecs, "live/cam?token=abc");
     let broadcast = node.broadcast("live/cam").await;
-    let (codec, video) = frames(&broadcast, TrackName::video(), 75).await;
+    let (codec, video) = read(&broadcast, "video", 75).await;
     let Codec::H264(config) = codec else { panic!("{codec:?}") };
-    assert_eq!((config.resolution.width, config.resolution.height), (320, 240));
+    assert_eq!((config.resolution.width, config.resolution.height), (320, 180));
     check_video(&video);
     let reordered = video.iter().any(|frame| frame.pts.since(frame.dts).micros() > 60_000);
     assert!(reordered, "B-frames keep their composition times");
-    let (codec, audio) = frames(&broadcast, TrackName::audio(), 100).await;
+    let (codec, audio) = read(&broadcast, "audio", 100).await;
     assert!(matches!(&codec, Codec::Aac(aac) if aac.sample_rate == 48_000), "{codec:?}");
     check_audio(&audio, AAC_PACKET);
     let distance = audio[0].pts.micros() - video[0].pts.micros();
@@ -155,14 +114,9 @@ async fn ffmpeg_publishes_h264_with_b_frames_and_aac() {
     assert_eq!(sessions[0].info.protocol, "rtmp");
     assert!(sessions[0].frames_in > 150 && sessions[0].bytes_in > 10_000);
     drop(publisher);
-    let mut changes = broadcast.watch();
-    let gone = async {
-        while broadcast.state() != BroadcastState::Waiting {
-            assert!(changes.changed().await, "the broadcast ended");
-        }
-    };
-    timeout(PATIENCE, gone).await.expect("the end of the publisher is noticed");
+    until("the publisher's disconnect", || broadcast.state() == BroadcastState::Waiting).await;
     assert!(node.sessions.list().is_empty());
+
     node.shutdown.cancel();
 }
 
@@ -170,15 +124,14 @@ async fn ffmpeg_publishes_h264_with_b_frames_and_aac() {
 async fn ffmpeg_publishes_h265_and_opus_by_enhanced_rtmp() {
     let ffmpeg = new_ffmpeg().expect("a new ffmpeg");
     let node = node().await;
-    let codecs = ["-c:v", "libx265", "-preset", "ultrafast", "-x265-params", "log-level=error"];
-    let codecs = [&codecs[..], &["-c:a", "libopus"]].concat();
-    let _publisher = node.publish(&ffmpeg, &codecs, "live/cam");
+    let codecs = "-c:v libx265 -preset ultrafast -x265-params log-level=error -c:a libopus";
+    let _publisher = node.publish(&ffmpeg, codecs, "live/cam");
     let broadcast = node.broadcast("live/cam").await;
-    let (codec, video) = frames(&broadcast, TrackName::video(), 75).await;
+    let (codec, video) = read(&broadcast, "video", 75).await;
     let Codec::H265(config) = codec else { panic!("{codec:?}") };
-    assert_eq!((config.resolution.width, config.resolution.height), (320, 240));
+    assert_eq!((config.resolution.width, config.resolution.height), (320, 180));
     check_video(&video);
-    let (codec, audio) = frames(&broadcast, TrackName::audio(), 100).await;
+    let (codec, audio) = read(&broadcast, "audio", 100).await;
     assert!(matches!(codec, Codec::Opus(_)), "{codec:?}");
     check_audio(&audio, OPUS_PACKET);
     node.shutdown.cancel();
@@ -188,14 +141,14 @@ async fn ffmpeg_publishes_h265_and_opus_by_enhanced_rtmp() {
 async fn ffmpeg_publishes_av1_and_aac_by_enhanced_rtmp() {
     let ffmpeg = new_ffmpeg().expect("a new ffmpeg");
     let node = node().await;
-    let codecs = ["-c:v", "libsvtav1", "-preset", "12", "-c:a", "aac"];
-    let _publisher = node.publish(&ffmpeg, &codecs, "live/cam");
+    let codecs = "-c:v libsvtav1 -preset 12 -c:a aac";
+    let _publisher = node.publish(&ffmpeg, codecs, "live/cam");
     let broadcast = node.broadcast("live/cam").await;
-    let (codec, video) = frames(&broadcast, TrackName::video(), 75).await;
+    let (codec, video) = read(&broadcast, "video", 75).await;
     let Codec::Av1(config) = codec else { panic!("{codec:?}") };
-    assert_eq!((config.resolution.width, config.resolution.height), (320, 240));
+    assert_eq!((config.resolution.width, config.resolution.height), (320, 180));
     check_video(&video);
-    let (codec, audio) = frames(&broadcast, TrackName::audio(), 100).await;
+    let (codec, audio) = read(&broadcast, "audio", 100).await;
     assert!(matches!(codec, Codec::Aac(_)), "{codec:?}");
     check_audio(&audio, AAC_PACKET);
     node.shutdown.cancel();

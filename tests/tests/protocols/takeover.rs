@@ -1,5 +1,4 @@
 //! With the `replace` policy, a publisher takes over a live stream from one on another protocol.
-#![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
 use std::time::Duration;
 
@@ -7,7 +6,7 @@ use headwater_tests::node::Node;
 use headwater_tests::program::{Program, new_ffmpeg};
 use serde_json::Value;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+use crate::support::TIMEOUT;
 
 fn publish(arguments: &str) -> Program {
     let input = "-hide_banner -nostdin -loglevel error -re -f lavfi -i \

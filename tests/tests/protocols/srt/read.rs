@@ -1,7 +1,8 @@
 //! Playing a stream over SRT.
 
-use crate::programs::{Program, Video, decode};
-use crate::world::{World, frames, track, until};
+use super::programs::{Video, decode, finish, publish, spawn, succeeds};
+use super::world::World;
+use crate::support::{TIMEOUT, frames, in_pairs, track, until};
 
 const SECRET: &str = "correct-horse-battery";
 
@@ -12,7 +13,8 @@ fn scratch(name: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ffmpeg_reads_what_ffmpeg_publishes_plain_and_encrypted() {
-    for (video, secret) in [(Video::H264, ""), (Video::H264, "24"), (Video::H265, "32")] {
+    let cases = [(Video::H264, ""), (Video::H264, "24"), (Video::H265, "32")];
+    in_pairs(cases, |(video, secret)| async move {
         let world = World::start((!secret.is_empty()).then_some(SECRET));
         let options = if secret.is_empty() {
             String::new()
@@ -20,30 +22,14 @@ async fn ffmpeg_reads_what_ffmpeg_publishes_plain_and_encrypted() {
             format!("&passphrase={SECRET}&pbkeylen={secret}")
         };
         let url = World::url(world.address, "publish:cam", &options);
-        let publisher = Program::publish(video, 600, &url);
+        let publisher = publish(video, 600, &url);
         let broadcast = world.broadcast("cam").await;
         frames(&track(&broadcast, "video").await, 10).await;
         let path = scratch(&format!("read-{video:?}-{secret}.ts"));
         let url = World::url(world.address, "read:cam", &options);
-        let reader = Program::spawn(
-            "ffmpeg",
-            &[
-                "-hide_banner",
-                "-nostdin",
-                "-y",
-                "-loglevel",
-                "error",
-                "-i",
-                &url,
-                "-t",
-                "4",
-                "-c",
-                "copy",
-                &path,
-            ],
-        );
-        let output = reader.output().await;
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let arguments =
+            ["-nostdin", "-y", "-v", "error", "-i", &url, "-t", "4", "-c", "copy", &path];
+        succeeds(spawn("ffmpeg", &arguments)).await;
         let (pictures, sounds) = decode(&path).await;
         assert!((100..=130).contains(&pictures), "{video:?}: {pictures} frames in 4 s");
         assert!((160..=200).contains(&sounds), "{video:?}: {sounds} audio frames in 4 s");
@@ -51,7 +37,8 @@ async fn ffmpeg_reads_what_ffmpeg_publishes_plain_and_encrypted() {
         until("the reader's leaving", || world.sessions.list().len() == 1).await;
         drop(publisher);
         world.stop().await;
-    }
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -60,22 +47,21 @@ async fn a_reader_sees_the_streams_end_and_a_missing_stream_is_refused() {
     let from = World::url(world.address, "read:cam", "");
     let path = scratch("transmit.ts");
     let to = "file://con";
-    let refused = Program::spawn("srt-live-transmit", &["-a:no", "-q", &from, to]);
-    let output = refused.output().await;
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(said.contains("rejection") && output.stdout.is_empty(), "{said}");
+    let refused = spawn("srt-live-transmit", &["-a:no", "-q", &from, to]);
+    let output = finish(refused).await;
+    assert!(output.err.contains("rejection") && output.out.is_empty(), "{}", output.err);
     let url = World::url(world.address, "publish:cam", "");
-    let publisher = Program::publish(Video::H264, 150, &url);
+    let publisher = publish(Video::H264, 150, &url);
     let broadcast = world.broadcast("cam").await;
     frames(&track(&broadcast, "video").await, 10).await;
     // Drain its output concurrently: a full pipe would block the player, and the server would skip
     // ahead.
-    let reader = Program::spawn("srt-live-transmit", &["-a:no", "-q", &from, to]);
-    let reader = tokio::spawn(reader.output());
+    let reader = spawn("srt-live-transmit", &["-a:no", "-q", &from, to]);
+    let reader = tokio::spawn(reader.finish_binary(2 * TIMEOUT));
     until("the reader", || world.sessions.list().len() == 2).await;
-    assert!(publisher.output().await.status.success());
+    succeeds(publisher).await;
     world.streams.end_all();
-    let output = reader.await.unwrap();
+    let output = reader.await.unwrap().unwrap();
     std::fs::write(&path, &output.stdout).unwrap();
     let (pictures, sounds) = decode(&path).await;
     assert!((100..=150).contains(&pictures), "{pictures} of 150 frames");

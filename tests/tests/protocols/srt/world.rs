@@ -1,7 +1,6 @@
 //! An in-process SRT listener.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use headwater::auth::Access;
 use headwater::clock::Clock;
@@ -9,18 +8,17 @@ use headwater::ingest::srt::{SrtDeps, SrtOptions, SrtServer};
 use headwater::ownership::alone::{self, Alone};
 use headwater::sessions::Sessions;
 use headwater::streams::{Streams, StreamsOptions};
-use headwater_media::{Broadcast, Frame, Item, Start, StreamName, Track, TrackName};
+use headwater_media::{Broadcast, StreamName};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// Maximum time for any wait.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(40);
+use crate::support::TIMEOUT;
 
 pub(crate) struct World {
     pub(crate) address: SocketAddr,
     pub(crate) streams: Streams,
     pub(crate) sessions: Sessions,
-    pub(crate) shutdown: CancellationToken,
+    shutdown: CancellationToken,
     server: JoinHandle<std::io::Result<()>>,
 }
 
@@ -63,38 +61,4 @@ impl World {
         self.shutdown.cancel();
         tokio::time::timeout(PATIENCE, self.server).await.unwrap().unwrap().unwrap();
     }
-}
-
-pub(crate) async fn until(what: &str, condition: impl Fn() -> bool) {
-    let waited = async {
-        while !condition() {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    assert!(tokio::time::timeout(PATIENCE, waited).await.is_ok(), "never: {what}");
-}
-
-/// Waits until the named track has frames.
-pub(crate) async fn track(broadcast: &Broadcast, name: &str) -> Track {
-    let name = TrackName::parse(name).unwrap();
-    until(&format!("track {name}"), || broadcast.track(&name).is_some()).await;
-    let track = broadcast.track(&name).unwrap();
-    assert!(tokio::time::timeout(PATIENCE, track.ready()).await.unwrap());
-    track
-}
-
-/// The first `count` frames of a track, starting at its oldest group.
-pub(crate) async fn frames(track: &Track, count: usize) -> Vec<Frame> {
-    let mut cursor = track.read(Start::Oldest);
-    let mut frames = Vec::new();
-    while frames.len() < count {
-        let item = tokio::time::timeout(PATIENCE, cursor.next()).await;
-        match item.unwrap_or_else(|_| panic!("only {} of {count} frames", frames.len())) {
-            Item::Frame(place) => frames.push(place.frame().unwrap().clone()),
-            Item::Group { skipped, .. } => assert_eq!(skipped, 0),
-            Item::GroupEnd(_) => {}
-            Item::End => panic!("the track ended after {} of {count} frames", frames.len()),
-        }
-    }
-    frames
 }

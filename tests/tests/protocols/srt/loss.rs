@@ -3,17 +3,14 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crate::programs::{Program, Video};
-use crate::proxy::{Link, Proxy};
-use crate::world::{World, frames, track};
+use headwater_tests::timing::env_or;
+
+use super::programs::{Video, publish, succeeds};
+use super::proxy::{Link, Proxy};
+use super::world::World;
+use crate::support::{frames, track};
 
 const FRAMES_A_SECOND: u32 = 30;
-
-/// `LOSS_SECONDS` sets the duration (the release check uses 60).
-fn seconds() -> u32 {
-    let wished = std::env::var("LOSS_SECONDS");
-    wished.map_or(10, |text| text.parse().expect("a number of seconds"))
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_frame_is_lost_at_3_percent_loss_and_30_ms_of_jitter() {
@@ -25,12 +22,13 @@ async fn no_frame_is_lost_at_3_percent_loss_and_30_ms_of_jitter() {
         jitter: Duration::from_millis(30),
     };
     let proxy = Proxy::start(world.address, link).await;
-    let count = seconds() * FRAMES_A_SECOND;
+    // `LOSS_SECONDS` sets the duration; the release check uses 60.
+    let count = env_or("LOSS_SECONDS", 10) * FRAMES_A_SECOND;
     // libsrt does not flush when a program exits, so send extra frames to cover the latency below.
     let sent = count + 4 * FRAMES_A_SECOND;
     // Time for many retransmissions at a round trip of 20 to 80 ms, even if the machine stalls.
     let url = World::url(proxy.address, "publish:cam", "&latency=2000000");
-    let publisher = Program::publish(Video::H264, sent, &url);
+    let publisher = publish(Video::H264, sent, &url);
     let broadcast = world.broadcast("cam").await;
     let pictures = track(&broadcast, "video").await;
     let shown = frames(&pictures, count as usize).await;
@@ -40,8 +38,7 @@ async fn no_frame_is_lost_at_3_percent_loss_and_30_ms_of_jitter() {
     }
     let session = world.sessions.list();
     assert!(session.iter().all(|session| session.frames_dropped == 0), "{session:?}");
-    let output = publisher.output().await;
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    succeeds(publisher).await;
     let (lost, passed) = (proxy.lost.load(Ordering::Relaxed), proxy.passed.load(Ordering::Relaxed));
     assert!(lost * 100 > passed * 2, "the link lost only {lost} of {}", lost + passed);
     world.stop().await;

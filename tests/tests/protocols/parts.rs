@@ -1,27 +1,21 @@
 //! For every codec that HLS carries, ffprobe reads each part with only its init section, and ffmpeg
 //! decodes a complete segment without errors.
-#![allow(clippy::expect_used, reason = "a test fails by panicking")]
-
-use std::time::Duration;
 
 use headwater_tests::conformance::client::Client;
 use headwater_tests::conformance::playlist::Playlist;
 use headwater_tests::node::Node;
 use headwater_tests::program::{Program, Said, new_ffmpeg};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::support::{TIMEOUT, encode_test_source};
+
 /// Parts checked per rendition.
 const PARTS: usize = 8;
 
 /// Publishes a test pattern and a tone with these codecs.
 fn publish(codecs: &str, format: &str, url: &str) -> Program {
-    let input = "-hide_banner -nostdin -loglevel error -re -f lavfi -i \
-        testsrc2=size=320x180:rate=30 -re -f lavfi -i sine=frequency=440:sample_rate=48000 \
-        -pix_fmt yuv420p -g 30 -b:v 500k -ac 2";
-    let mut arguments: Vec<&str> = input.split_whitespace().collect();
-    arguments.extend(codecs.split_whitespace());
-    arguments.extend(["-f", format, url]);
-    Program::start(&new_ffmpeg().expect("a new ffmpeg"), arguments).expect("ffmpeg starts")
+    let output =
+        format!("-v error -pix_fmt yuv420p -g 30 -b:v 500k -ac 2 {codecs} -f {format} {url}");
+    encode_test_source(&new_ffmpeg().expect("a new ffmpeg"), &output)
 }
 
 async fn run(name: &str, arguments: &str, file: &std::path::Path) -> Said {

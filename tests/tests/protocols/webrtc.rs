@@ -1,42 +1,37 @@
 //! An independent WebRTC implementation publishes a real encoder's output over WHIP, and plays it
 //! over WHEP into a real decoder.
-#![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use headwater_tests::conformance::client::Client;
 use headwater_tests::conformance::follow::{Target, follow};
 use headwater_tests::node::{Node, free};
 use headwater_tests::program::{Program, new_ffmpeg};
 use headwater_tests::webrtc::{Codec, SrtpProtectionProfile, Viewer, WhipClient};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::support::{TIMEOUT, encode_test_source};
+
 /// Two seconds of video.
 const FRAMES: u32 = 60;
 
 /// Sends a test pattern and a tone as plain RTP.
 fn encode(codec: Codec, client: &WhipClient) -> Program {
-    let encoder: &[&str] = match codec {
-        Codec::H264 => &["libx264", "-preset", "ultrafast", "-profile:v", "baseline", "-bf", "0"],
-        Codec::Vp8 => &["libvpx", "-deadline", "realtime", "-cpu-used", "8"],
-        Codec::Vp9 => {
-            &["libvpx-vp9", "-deadline", "realtime", "-cpu-used", "8", "-lag-in-frames", "0"]
-        }
-        Codec::Av1 => &["libsvtav1", "-preset", "12", "-svtav1-params", "pred-struct=1:rc=2"],
-        Codec::Opus => unreachable!("it is audio"),
+    let encoder = match codec {
+        Codec::H264 => "libx264 -preset ultrafast -profile:v baseline -bf 0",
+        Codec::Vp8 => "libvpx -deadline realtime -cpu-used 8",
+        Codec::Vp9 => "libvpx-vp9 -deadline realtime -cpu-used 8 -lag-in-frames 0",
+        Codec::Av1 => "libsvtav1 -preset 12 -svtav1-params pred-struct=1:rc=2",
+        Codec::Opus => unreachable!("not a video codec"),
     };
-    let [video, audio] = client.inputs() else { panic!("two tracks") };
-    let (video, audio) = (format!("rtp://{video}?pkt_size=1200"), format!("rtp://{audio}"));
-    let input = "-hide_banner -nostdin -loglevel error -re -f lavfi -i \
-        testsrc2=size=320x180:rate=30 -re -f lavfi -i sine=frequency=440:sample_rate=48000";
-    let mut arguments: Vec<&str> = input.split_whitespace().collect();
-    arguments.extend(["-map", "0:v", "-pix_fmt", "yuv420p", "-b:v", "500k", "-g", "30", "-c:v"]);
-    arguments.extend(encoder);
-    arguments.extend(["-strict", "-2", "-f", "rtp", &video]);
-    arguments.extend("-map 1:a -c:a libopus -ac 2 -b:a 64k -f rtp".split_whitespace());
-    arguments.push(&audio);
-    Program::start(&new_ffmpeg().expect("a new ffmpeg"), arguments).expect("ffmpeg starts")
+    let [video, audio] = client.inputs() else { panic!("expected two tracks") };
+    let output = format!(
+        "-v error -map 0:v -pix_fmt yuv420p -b:v 500k -g 30 -c:v {encoder} \
+         -strict -2 -f rtp rtp://{video}?pkt_size=1200 \
+         -map 1:a -c:a libopus -ac 2 -b:a 64k -f rtp rtp://{audio}"
+    );
+    encode_test_source(&new_ffmpeg().expect("a new ffmpeg"), &output)
 }
 
 /// Decodes two seconds of RTP from these ports and prints the audio volume. It may have to wait for
@@ -140,13 +135,15 @@ async fn every_srtp_profile_is_played_without_a_loss() {
     let publisher = publisher.expect("it publishes");
     let _encoder = encode(Codec::H264, &publisher);
     node.live("peer/sealed").await.expect("the stream is live");
-    for profile in [
+    let profiles = [
         SrtpProtectionProfile::Srtp_Aes128_Cm_Hmac_Sha1_80,
         SrtpProtectionProfile::Srtp_Aead_Aes_128_Gcm,
         SrtpProtectionProfile::Srtp_Aead_Aes_256_Gcm,
-    ] {
+    ];
+    let client = &client;
+    let plays = profiles.map(|profile| async move {
         let codecs = codecs.map(|codec| (codec, None));
-        let playing = Viewer::play_sealed(&client, "peer/sealed", &codecs, &[profile]).await;
+        let playing = Viewer::play_sealed(client, "peer/sealed", &codecs, &[profile]).await;
         let viewer = playing.expect("it plays");
         let (video, audio) = (&viewer.video, &viewer.audio);
         let enough = async {
@@ -159,6 +156,7 @@ async fn every_srtp_profile_is_played_without_a_loss() {
         });
         assert_eq!((video.lost.load(Relaxed), audio.lost.load(Relaxed)), (0, 0), "{profile:?}");
         viewer.peer.close().await.expect("the viewer leaves");
-    }
+    });
+    join_all(plays).await;
     publisher.close().await.expect("the publisher leaves");
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use headwater_tests::random::Random;
 use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -16,7 +17,7 @@ use tokio::time::Instant;
 pub(crate) struct Link {
     pub(crate) seed: u64,
     /// Packet loss.
-    pub(crate) loss_percent: u64,
+    pub(crate) loss_percent: usize,
     /// Minimum one-way delay.
     pub(crate) delay: Duration,
     /// Maximum extra delay, uniformly distributed.
@@ -35,16 +36,6 @@ pub(crate) struct Proxy {
     pub(crate) passed: Arc<AtomicU64>,
 }
 
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, limit: u64) -> u64 {
-        self.0 =
-            self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % limit.max(1)
-    }
-}
-
 impl Proxy {
     /// Proxies any number of clients to `server` until the runtime ends.
     pub(crate) async fn start(server: SocketAddr, link: Link) -> Self {
@@ -61,7 +52,7 @@ impl Proxy {
         let front = Arc::new(UdpSocket::bind("127.0.0.1:0").await.unwrap());
         let address = front.local_addr().unwrap();
         let (lost, passed) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
-        let line = Line::start(link, Arc::clone(&lost), Arc::clone(&passed));
+        let line = spawn_link(link, Arc::clone(&lost), Arc::clone(&passed));
         tokio::spawn(async move {
             let mut backs: HashMap<SocketAddr, Arc<UdpSocket>> = HashMap::new();
             let mut buffer = [0; 2_048];
@@ -102,48 +93,45 @@ async fn answers(
     }
 }
 
-struct Line;
-
-impl Line {
-    fn start(
-        link: Link,
-        lost: Arc<AtomicU64>,
-        passed: Arc<AtomicU64>,
-    ) -> mpsc::UnboundedSender<Parcel> {
-        let (sender, mut parcels) = mpsc::unbounded_channel::<Parcel>();
-        tokio::spawn(async move {
-            let mut random = Random(link.seed);
-            let mut underway: BTreeMap<(Instant, u64), Parcel> = BTreeMap::new();
-            let mut number = 0;
-            loop {
-                let next = underway.keys().next().map(|(at, _)| *at);
-                let sleep = tokio::time::sleep_until(
-                    next.unwrap_or_else(|| Instant::now() + Duration::from_secs(60)),
-                );
-                tokio::select! {
-                    parcel = parcels.recv() => {
-                        let Some(parcel) = parcel else { return };
-                        if random.below(100) < link.loss_percent {
-                            lost.fetch_add(1, Ordering::Relaxed);
-                            continue;
-                        }
-                        let jitter = link.jitter.as_micros() as u64;
-                        let delay = link.delay + Duration::from_micros(random.below(jitter));
-                        number += 1;
-                        underway.insert((Instant::now() + delay, number), parcel);
+/// Spawns the task that drops or delays each datagram sent to the returned channel.
+fn spawn_link(
+    link: Link,
+    lost: Arc<AtomicU64>,
+    passed: Arc<AtomicU64>,
+) -> mpsc::UnboundedSender<Parcel> {
+    let (sender, mut parcels) = mpsc::unbounded_channel::<Parcel>();
+    tokio::spawn(async move {
+        let mut random = Random(link.seed);
+        let mut underway: BTreeMap<(Instant, u64), Parcel> = BTreeMap::new();
+        let mut number = 0;
+        loop {
+            let next = underway.keys().next().map(|(at, _)| *at);
+            let sleep = tokio::time::sleep_until(
+                next.unwrap_or_else(|| Instant::now() + Duration::from_secs(60)),
+            );
+            tokio::select! {
+                parcel = parcels.recv() => {
+                    let Some(parcel) = parcel else { return };
+                    if random.below(100) < link.loss_percent {
+                        lost.fetch_add(1, Ordering::Relaxed);
+                        continue;
                     }
-                    () = sleep => {}
+                    let jitter = link.jitter.as_micros() as usize;
+                    let delay = link.delay + Duration::from_micros(random.below(jitter) as u64);
+                    number += 1;
+                    underway.insert((Instant::now() + delay, number), parcel);
                 }
-                while let Some(entry) = underway.first_entry()
-                    && entry.key().0 <= Instant::now()
-                {
-                    let (socket, to, bytes) = entry.remove();
-                    // The other side may have closed its port already.
-                    let _ = socket.send_to(&bytes, to).await;
-                    passed.fetch_add(1, Ordering::Relaxed);
-                }
+                () = sleep => {}
             }
-        });
-        sender
-    }
+            while let Some(entry) = underway.first_entry()
+                && entry.key().0 <= Instant::now()
+            {
+                let (socket, to, bytes) = entry.remove();
+                // The other side may have closed its port already.
+                let _ = socket.send_to(&bytes, to).await;
+                passed.fetch_add(1, Ordering::Relaxed);
+            }
+        }
+    });
+    sender
 }
