@@ -1,5 +1,5 @@
 //! Benchmarks of the hot paths and their baselines: `cargo bench -p headwater-tests`.
-#![allow(missing_docs, reason = "divan makes items of its own")]
+#![allow(missing_docs, reason = "divan generates undocumented items")]
 #![allow(clippy::expect_used, reason = "a benchmark fails by panicking")]
 #![allow(clippy::disallowed_methods, reason = "an origin for virtual time")]
 
@@ -18,17 +18,17 @@ fn main() {
 
 /// Baseline for anything that copies: one packet's payload.
 #[divan::bench]
-fn floor_copy_of_a_payload(bencher: Bencher) {
+fn baseline_payload_copy(bencher: Bencher) {
     let payload = vec![1_u8; PAYLOAD_BYTES];
-    let mut room = vec![0_u8; PAYLOAD_BYTES];
+    let mut buffer = vec![0_u8; PAYLOAD_BYTES];
     bencher.counter(BytesCount::new(PAYLOAD_BYTES)).bench_local(|| {
-        black_box(&mut room).copy_from_slice(black_box(&payload));
+        black_box(&mut buffer).copy_from_slice(black_box(&payload));
     });
 }
 
 /// Baseline for the packet path: copying and encrypting one packet.
 #[divan::bench]
-fn floor_sealing_of_a_packet(bencher: Bencher) {
+fn baseline_packet_encryption(bencher: Bencher) {
     let mut sealing = Sealing::new(PAYLOAD_BYTES);
     bencher.counter(ItemsCount::new(1_usize)).bench_local(|| sealing.packet());
 }

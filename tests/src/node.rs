@@ -13,7 +13,7 @@ use crate::conformance::client::Client;
 use crate::program::Program;
 
 /// Maximum time for a node to become ready, or a stream to go live.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// WebRTC uses one port per worker, counting up from the configured one.
 const WEBRTC_PORTS: u16 = 8;
 
@@ -53,17 +53,19 @@ impl Node {
         arguments.extend(["serve".to_owned(), "--data".to_owned()]);
         arguments.push(data.to_string_lossy().into_owned());
         // `env` execs the node, so the process id is the node's.
-        let program = Program::start_loud("env", arguments)?;
+        let program = Program::start_with_stderr("env", arguments)?;
         let mut node = Self { program, http, rtmp, srt, data };
-        tokio::time::timeout(PATIENCE, node.ready()).await.context("never ready")??;
+        tokio::time::timeout(TIMEOUT, node.ready())
+            .await
+            .context("the node did not become ready")??;
         Ok(node)
     }
 
     async fn ready(&mut self) -> anyhow::Result<()> {
         let client = self.client();
-        while !client.get("/readyz").await.is_ok_and(|answer| answer.status == 200) {
-            if !self.program.runs() {
-                bail!("the node ended at once");
+        while !client.get("/readyz").await.is_ok_and(|response| response.status == 200) {
+            if !self.program.is_running() {
+                bail!("the node exited at startup");
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -89,8 +91,8 @@ impl Node {
     }
 
     /// Whether it is still running.
-    pub fn runs(&mut self) -> bool {
-        self.program.runs()
+    pub fn is_running(&mut self) -> bool {
+        self.program.is_running()
     }
 
     /// Waits until a stream is live.
@@ -100,13 +102,13 @@ impl Node {
     pub async fn live(&self, stream: &str) -> anyhow::Result<()> {
         let (client, route) = (self.client(), format!("/api/v1/streams/{stream}"));
         let appears = async {
-            while !client.get(&route).await.is_ok_and(|answer| answer.status == 200) {
+            while !client.get(&route).await.is_ok_and(|response| response.status == 200) {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         };
-        tokio::time::timeout(PATIENCE, appears)
+        tokio::time::timeout(TIMEOUT, appears)
             .await
-            .with_context(|| format!("{stream} never goes live"))
+            .with_context(|| format!("{stream} did not go live"))
     }
 }
 
@@ -126,7 +128,8 @@ pub fn binary() -> anyhow::Result<PathBuf> {
         return Ok(named.into());
     }
     let test = std::env::current_exe()?;
-    let folder = test.ancestors().nth(2).context("a test lies in target/PROFILE/deps")?;
+    let folder =
+        test.ancestors().nth(2).context("the test binary is not in target/PROFILE/deps")?;
     let binary = folder.join("headwater");
     if !binary.exists() {
         bail!("{} is not built: cargo build --package headwater", binary.display());
@@ -151,7 +154,8 @@ pub fn free_at(ip: Ipv4Addr, count: u16) -> anyhow::Result<u16> {
     use std::sync::atomic::{AtomicU16, Ordering};
     static NEXT: AtomicU16 = AtomicU16::new(0);
     static BLOCK: OnceLock<Option<(TcpListener, u16)>> = OnceLock::new();
-    let (_held, begin) = BLOCK.get_or_init(block).as_ref().context("no free block of ports")?;
+    let (_reservation, begin) =
+        BLOCK.get_or_init(block).as_ref().context("no free block of ports")?;
     loop {
         let first = NEXT.fetch_add(count, Ordering::Relaxed);
         if first + count >= BLOCK_PORTS {
@@ -176,7 +180,7 @@ fn block() -> Option<(TcpListener, u16)> {
     (0..20).find_map(|step| {
         let number = u16::try_from((std::process::id() + step) % 20).ok()?;
         let first = 22_000 + number * BLOCK_PORTS;
-        let held = TcpListener::bind((Ipv4Addr::LOCALHOST, first + BLOCK_PORTS - 1)).ok()?;
-        Some((held, first))
+        let reservation = TcpListener::bind((Ipv4Addr::LOCALHOST, first + BLOCK_PORTS - 1)).ok()?;
+        Some((reservation, first))
     })
 }

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 /// What to publish.
 #[derive(Clone, Debug)]
-pub struct Program {
+pub struct Source {
     /// The stream's name.
     pub stream: String,
     /// Video frame duration in 90 kHz ticks, as a fraction; `None` for audio only.
@@ -40,7 +40,7 @@ const OPUS_20_MS: u8 = 0xfc;
 
 /// Where to publish.
 #[derive(Clone)]
-pub struct Stage {
+pub struct Destination {
     /// The node's streams.
     pub streams: Streams,
     /// The node's sessions.
@@ -53,11 +53,11 @@ pub struct Stage {
 ///
 /// # Errors
 /// The node refuses the stream or a frame.
-pub async fn publish(stage: Stage, program: Program) -> anyhow::Result<()> {
-    let name = StreamName::parse(&program.stream)?;
-    let session = open(&stage, &name)?;
-    let mut publisher = stage.streams.publish(&name, &session).await?;
-    let video = program.frame.map(|_| publisher.add_track(MediaKind::Video)).transpose()?;
+pub async fn publish(destination: Destination, source: Source) -> anyhow::Result<()> {
+    let name = StreamName::parse(&source.stream)?;
+    let session = open(&destination, &name)?;
+    let mut publisher = destination.streams.publish(&name, &session).await?;
+    let video = source.frame.map(|_| publisher.add_track(MediaKind::Video)).transpose()?;
     let audio = publisher.add_track(MediaKind::Audio)?;
     if let Some(video) = video {
         publisher.configure(video, vp9())?;
@@ -66,33 +66,33 @@ pub async fn publish(stage: Stage, program: Program) -> anyhow::Result<()> {
     publisher.configure(audio, Codec::Opus(opus))?;
 
     let began = Instant::now();
-    let (mut pictures, mut packets) = (0u64, 0u64);
+    let (mut frames, mut packets) = (0u64, 0u64);
     loop {
-        let (video_at, video_ticks) = program.frame.map_or((Duration::MAX, 0), |(num, den)| {
-            let ticks = pictures * u64::from(num) / u64::from(den);
+        let (video_at, video_ticks) = source.frame.map_or((Duration::MAX, 0), |(num, den)| {
+            let ticks = frames * u64::from(num) / u64::from(den);
             (Duration::from_secs_f64(ticks as f64 / 90_000.0), i64::try_from(ticks).unwrap_or(0))
         });
         let audio_ticks = i64::try_from(packets)? * AUDIO_TICKS;
         let audio_at = Duration::from_millis(packets * 20);
         tokio::time::sleep_until(began + video_at.min(audio_at)).await;
         if let Some(video) = video.filter(|_| video_at <= audio_at) {
-            let keyframe = pictures.is_multiple_of(program.keyframe_every);
+            let keyframe = frames.is_multiple_of(source.keyframe_every);
             let size = if keyframe { 5 * VIDEO_BYTES } else { VIDEO_BYTES };
             let at = MediaTime::new(video_ticks, ClockRate::VIDEO);
-            push(&mut publisher, video, at, keyframe, size, stage.clock)?;
-            pictures += 1;
+            push(&mut publisher, video, at, keyframe, size, destination.clock)?;
+            frames += 1;
         } else {
             let at = MediaTime::new(audio_ticks, ClockRate::OPUS);
-            push(&mut publisher, audio, at, true, AUDIO_BYTES, stage.clock)?;
+            push(&mut publisher, audio, at, true, AUDIO_BYTES, destination.clock)?;
             packets += 1;
         }
     }
 }
 
-fn open(stage: &Stage, name: &StreamName) -> anyhow::Result<SessionHandle> {
+fn open(destination: &Destination, name: &StreamName) -> anyhow::Result<SessionHandle> {
     let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 9));
     let info = SessionInfo { role: Role::Publisher, protocol: "demo", stream: name.clone(), peer };
-    stage.sessions.open(info).context("the session is refused")
+    destination.sessions.open(info).context("the session is refused")
 }
 
 fn push(

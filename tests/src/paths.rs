@@ -25,9 +25,9 @@ pub const FRAME_BYTES: usize = 10_416;
 /// The node's default RTP payload size.
 pub const PAYLOAD_BYTES: usize = 1_160;
 const FRAME_TICKS: i64 = 3_000;
-const FRAMES_A_GROUP: u64 = 60;
+const FRAMES_PER_GROUP: u64 = 60;
 /// Frames per 200 ms part.
-pub const FRAMES_A_PART: usize = 6;
+pub const FRAMES_PER_PART: usize = 6;
 
 /// A synthetic video track: 30 fps, two-second groups.
 pub struct Source {
@@ -45,8 +45,8 @@ impl Source {
     pub fn new() -> anyhow::Result<Self> {
         let name = StreamName::parse("bench")?;
         let broadcast = Broadcast::new(name, BusLimits::default());
-        let track = TrackName::parse("video").context("a track's name")?;
-        let writer = broadcast.add_track(track, MediaKind::Video).context("a track")?;
+        let track = TrackName::parse("video").context("invalid track name")?;
+        let writer = broadcast.add_track(track, MediaKind::Video).context("cannot add a track")?;
         broadcast.set_state(BroadcastState::Live);
         Ok(Self { broadcast, writer, payload: Bytes::from(vec![7; FRAME_BYTES]), frames: 0 })
     }
@@ -64,7 +64,7 @@ impl Source {
     pub fn frame(&mut self) -> anyhow::Result<()> {
         let at = i64::try_from(self.frames)? * FRAME_TICKS;
         let dts = MediaTime::new(at, ClockRate::VIDEO);
-        let keyframe = self.frames.is_multiple_of(FRAMES_A_GROUP);
+        let keyframe = self.frames.is_multiple_of(FRAMES_PER_GROUP);
         if keyframe {
             self.writer.begin_group(self.header(dts))?;
         }
@@ -86,7 +86,7 @@ impl Source {
         let config =
             TrackConfig { version: ConfigVersion(0), codec, rate: ClockRate::VIDEO, parts };
         GroupHeader {
-            seq: GroupSeq(self.frames / FRAMES_A_GROUP),
+            seq: GroupSeq(self.frames / FRAMES_PER_GROUP),
             epoch: Epoch(1),
             discontinuity: DiscontinuitySeq(0),
             start,
@@ -144,7 +144,7 @@ impl Parts {
         let source = Source::new()?;
         let (reader, window) = (source.reader(), Window::new(WindowOptions::default()));
         let mut parts = Self { source, reader, cutter: Cutter::default(), window };
-        for _ in 0..12 * FRAMES_A_GROUP as usize / FRAMES_A_PART {
+        for _ in 0..12 * FRAMES_PER_GROUP as usize / FRAMES_PER_PART {
             parts.part()?;
         }
         Ok(parts)
@@ -155,7 +155,7 @@ impl Parts {
     /// # Errors
     /// As [`Source::frame`].
     pub fn part(&mut self) -> anyhow::Result<Option<String>> {
-        for _ in 0..FRAMES_A_PART {
+        for _ in 0..FRAMES_PER_PART {
             self.source.frame()?;
         }
         while let Some(item) = self.reader.try_next() {
@@ -187,7 +187,7 @@ impl PlaylistRequests {
         let options = HlsOptions::default();
         let demand = std::sync::Arc::new(NoDemand);
         let service = HlsService::new(packager, Access::new(false), demand, options);
-        for _ in 0..3 * FRAMES_A_GROUP + 1 {
+        for _ in 0..3 * FRAMES_PER_GROUP + 1 {
             source.frame()?;
             runtime.block_on(tokio::task::yield_now());
         }

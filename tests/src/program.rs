@@ -13,15 +13,16 @@ use tokio::process::{Child, Command};
 ///
 /// # Errors
 /// It is not installed.
-pub fn new_ffmpeg() -> anyhow::Result<String> {
+pub fn static_ffmpeg() -> anyhow::Result<String> {
     if let Ok(named) = std::env::var("E2E_FFMPEG") {
         return Ok(named);
     }
     let test = std::env::current_exe()?;
-    let target = test.ancestors().nth(3).context("a test lies in target/PROFILE/deps")?;
+    let target =
+        test.ancestors().nth(3).context("the test binary is not in target/PROFILE/deps")?;
     let ffmpeg = target.join("tools/ffmpeg");
     if !ffmpeg.exists() {
-        bail!("{} is missing: `tests/run unit` puts it there", ffmpeg.display());
+        bail!("{} is missing: `tests/run unit` installs it", ffmpeg.display());
     }
     Ok(ffmpeg.to_string_lossy().into_owned())
 }
@@ -35,7 +36,7 @@ pub struct Program {
 
 /// Exit status and output of a finished process.
 #[derive(Debug)]
-pub struct Said {
+pub struct Output {
     /// Exit status.
     pub status: ExitStatus,
     /// Standard output.
@@ -60,7 +61,7 @@ impl Program {
     ///
     /// # Errors
     /// It cannot be started.
-    pub fn start_loud<A: AsRef<OsStr>>(
+    pub fn start_with_stderr<A: AsRef<OsStr>>(
         name: &str,
         arguments: impl IntoIterator<Item = A>,
     ) -> anyhow::Result<Self> {
@@ -102,7 +103,7 @@ impl Program {
     }
 
     /// Whether it is still running.
-    pub fn runs(&mut self) -> bool {
+    pub fn is_running(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(None))
     }
 
@@ -126,9 +127,9 @@ impl Program {
     ///
     /// # Errors
     /// It does not exit in time.
-    pub async fn finish(self, patience: Duration) -> anyhow::Result<Said> {
-        let output = self.finish_binary(patience).await?;
-        Ok(Said {
+    pub async fn finish(self, timeout: Duration) -> anyhow::Result<Output> {
+        let output = self.finish_binary(timeout).await?;
+        Ok(Output {
             status: output.status,
             out: String::from_utf8_lossy(&output.stdout).into_owned(),
             err: String::from_utf8_lossy(&output.stderr).into_owned(),
@@ -139,9 +140,9 @@ impl Program {
     ///
     /// # Errors
     /// It does not exit in time.
-    pub async fn finish_binary(self, patience: Duration) -> anyhow::Result<std::process::Output> {
-        let ended = tokio::time::timeout(patience, self.child.wait_with_output()).await;
-        let Ok(output) = ended else { bail!("{} did not exit within {patience:?}", self.name) };
+    pub async fn finish_binary(self, timeout: Duration) -> anyhow::Result<std::process::Output> {
+        let ended = tokio::time::timeout(timeout, self.child.wait_with_output()).await;
+        let Ok(output) = ended else { bail!("{} did not exit within {timeout:?}", self.name) };
         Ok(output?)
     }
 }

@@ -6,6 +6,6 @@
 /// Unless `TESTS_MAY_SKIP=1` is set, so that a skipped test is not mistaken for a passed one.
 pub fn or_fail(why: &str) {
     let may = std::env::var("TESTS_MAY_SKIP").is_ok_and(|value| value == "1");
-    assert!(may, "{why}; TESTS_MAY_SKIP=1 goes on without this test");
+    assert!(may, "{why}; set TESTS_MAY_SKIP=1 to skip this test");
     eprintln!("SKIPPED: {why}");
 }

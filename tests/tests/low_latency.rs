@@ -4,7 +4,7 @@
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::print_stdout,
-    reason = "a test: it fails with what it says"
+    reason = "a test prints its results and fails by panicking"
 )]
 
 use std::sync::Arc;
@@ -14,28 +14,28 @@ use headwater::config::{Config, RawConfig};
 use headwater::http::App;
 use headwater::node::Node;
 use headwater_media::{StreamName, TrackName};
-use headwater_tests::conformance::births::Births;
 use headwater_tests::conformance::client::Client;
 use headwater_tests::conformance::follow::{Outcome, Target, follow};
-use headwater_tests::paced::{Program, Stage, publish};
+use headwater_tests::conformance::part_times::PartTimes;
+use headwater_tests::paced::{Destination, Source, publish};
 use headwater_tests::timing::{env_or, percentile};
 use tokio::process::{Child, Command};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 /// Limit for the p99 latency of blocking reloads in a long run, which needs an idle machine.
-const ANSWERED_WITHIN: Duration = Duration::from_millis(5);
+const LONG_RUN_P99_MAX: Duration = Duration::from_millis(5);
 /// Limit for the median latency in a short run on a busy machine: a quarter of a part. A server
 /// that responds only with the next part is a full part late every time.
-const ANSWERED_BEFORE_THE_NEXT: Duration = Duration::from_millis(50);
+const SHORT_RUN_P50_MAX: Duration = Duration::from_millis(50);
 /// Minimum duration of a long run.
 const LONG_RUN: Duration = Duration::from_secs(60);
 /// How long reconnecting publishers stay disconnected: longer than a segment.
-const AWAY: Duration = Duration::from_secs(4);
+const OUTAGE: Duration = Duration::from_secs(4);
 /// How long they publish before disconnecting.
-const BEFORE_AWAY: Duration = Duration::from_secs(8);
+const BEFORE_OUTAGE: Duration = Duration::from_secs(8);
 /// Maximum time for a stream to start.
-const BEGINNING: Duration = Duration::from_secs(15);
+const START_TIMEOUT: Duration = Duration::from_secs(15);
 
 fn follow_for() -> Duration {
     Duration::from_secs(env_or("CONFORMANCE_SECONDS", 10).into())
@@ -54,9 +54,9 @@ async fn node(name: &str) -> anyhow::Result<Node> {
 }
 
 /// Waits for a stream's track and starts recording its part completion times.
-async fn births(app: &App, stream: &str, rendition: &str) -> Births {
+async fn part_times(app: &App, stream: &str, rendition: &str) -> PartTimes {
     let name = StreamName::parse(stream).unwrap();
-    let broadcast = app.streams.wait(&name, BEGINNING).await.expect("the stream begins");
+    let broadcast = app.streams.wait(&name, START_TIMEOUT).await.expect("the stream begins");
     let wanted = TrackName::parse(rendition).unwrap();
     let mut changes = broadcast.watch();
     let track = async {
@@ -67,47 +67,47 @@ async fn births(app: &App, stream: &str, rendition: &str) -> Births {
             assert!(changes.changed().await, "the stream ended without {wanted}");
         }
     };
-    Births::watch(&tokio::time::timeout(BEGINNING, track).await.expect("the track begins"))
+    PartTimes::watch(&tokio::time::timeout(START_TIMEOUT, track).await.expect("the track begins"))
 }
 
 /// Hints per stream that may fail to name the next part.
 const HINTS_MISSED_MAX: usize = 3;
 
-/// The violations of a stream whose publisher reconnected `returns` times.
-fn judge(target: &Target, outcome: &Outcome, returns: usize) -> Vec<String> {
+/// The violations of a stream whose publisher reconnected `reconnects` times.
+fn check(target: &Target, outcome: &Outcome, reconnects: usize) -> Vec<String> {
     let (name, rendition) = (&target.stream, &target.rendition);
-    let p99 = percentile(&outcome.answered_after, 99);
-    let p50 = percentile(&outcome.answered_after, 50);
+    let p99 = percentile(&outcome.reload_latencies, 99);
+    let p50 = percentile(&outcome.reload_latencies, 50);
     println!(
-        "{name}/{rendition}: {} parts, {} segments, {} deltas, {} reports, {} again, hints missed \
-         {:?}, answered after p50 {p50:?} p99 {p99:?} of {}",
+        "{name}/{rendition}: {} parts, {} segments, {} deltas, {} reports, {} refetched, \
+         hints missed {:?}, reload latency p50 {p50:?} p99 {p99:?} of {}",
         outcome.parts,
         outcome.segments,
         outcome.deltas,
         outcome.reports,
         outcome.refetched,
         outcome.hints_missed,
-        outcome.answered_after.len(),
+        outcome.reload_latencies.len(),
     );
-    let mut wrong = outcome.complaints.clone();
+    let mut violations = outcome.violations.clone();
     // The group length is unknown until the second group, so a hint may name a part too many. Hints
     // also miss when the publisher disconnects.
-    if outcome.hints_missed.0 > HINTS_MISSED_MAX * (1 + returns) {
-        wrong.push(format!("{:?} hints did not come true", outcome.hints_missed));
+    if outcome.hints_missed.0 > HINTS_MISSED_MAX * (1 + reconnects) {
+        violations.push(format!("{:?} hints missed", outcome.hints_missed));
     }
     let enough = usize::try_from(follow_for().as_secs()).unwrap() * 3;
     // On a busy machine, half of the parts are complete before they are requested.
-    if outcome.answered_after.len() < enough / 2 || outcome.parts < enough {
-        wrong.push("too few parts came to judge".into());
+    if outcome.reload_latencies.len() < enough / 2 || outcome.parts < enough {
+        violations.push("too few parts for a verdict".into());
     }
     if outcome.segments < 2 || outcome.deltas == 0 || outcome.refetched == 0 {
-        wrong.push("too little was compared to judge".into());
+        violations.push("too few comparisons for a verdict".into());
     }
-    wrong.iter().map(|what| format!("{name}/{rendition}: {what}")).collect()
+    violations.iter().map(|what| format!("{name}/{rendition}: {what}")).collect()
 }
 
 /// A node and the conformance checkers of its streams.
-struct Scene {
+struct Fixture {
     app: Arc<App>,
     client: Client,
     srt: Option<std::net::SocketAddr>,
@@ -116,8 +116,8 @@ struct Scene {
     readers: JoinSet<(Vec<String>, Vec<Duration>)>,
 }
 
-impl Scene {
-    async fn begin(name: &str) -> Self {
+impl Fixture {
+    async fn start(name: &str) -> Self {
         let node = node(name).await.unwrap();
         let app = Arc::clone(node.app());
         let client = Client::new(format!("http://{}", node.addresses().http.expect("HTTP is on")));
@@ -128,67 +128,69 @@ impl Scene {
     }
 
     fn read(&mut self, name: &'static str, rendition: &'static str) {
-        self.read_returning(name, rendition, None);
+        self.read_reconnecting(name, rendition, None);
     }
 
     /// Follows a stream. With `discontinuities`, its publisher reconnects and must cause that many.
-    fn read_returning(
+    fn read_reconnecting(
         &mut self,
         name: &'static str,
         rendition: &'static str,
         discontinuities: Option<u64>,
     ) {
         let (app, client) = (Arc::clone(&self.app), self.client.clone());
-        let returns = u32::from(discontinuities.is_some());
-        let time = follow_for() + 2 * AWAY * returns;
+        let reconnects = u32::from(discontinuities.is_some());
+        let time = follow_for() + 2 * OUTAGE * reconnects;
         let target = Target { stream: name.into(), rendition: rendition.into(), time };
         self.readers.spawn(async move {
-            let births = births(&app, name, rendition).await;
-            let outcome = follow(&client, &target, Some(&births)).await;
+            let part_times = part_times(&app, name, rendition).await;
+            let outcome = follow(&client, &target, Some(&part_times)).await;
             match outcome {
                 Ok(outcome) => {
-                    let mut wrong = judge(&target, &outcome, returns as usize);
+                    let mut violations = check(&target, &outcome, reconnects as usize);
                     let (breaks, gaps) = outcome.breaks;
                     if discontinuities.is_some_and(|wanted| breaks != wanted) {
-                        wrong.push(format!("{name}: {breaks} discontinuities, {gaps} gaps"));
+                        violations.push(format!("{name}: {breaks} discontinuities, {gaps} gaps"));
                     }
-                    (wrong, outcome.answered_after)
+                    (violations, outcome.reload_latencies)
                 }
-                Err(why) => (vec![format!("{name}: the reader had to stop: {why}")], Vec::new()),
+                Err(why) => (vec![format!("{name}: the checker failed: {why}")], Vec::new()),
             }
         });
     }
 
     /// Waits for all checkers, stops the node and returns the violations.
     async fn end(mut self) -> Vec<String> {
-        let (mut wrong, mut all) = (Vec::new(), Vec::new());
+        let (mut violations, mut all) = (Vec::new(), Vec::new());
         while let Some(read) = self.readers.join_next().await {
-            let (found, answered_after) = read.unwrap();
-            wrong.extend(found);
-            all.extend(answered_after);
+            let (found, reload_latencies) = read.unwrap();
+            violations.extend(found);
+            all.extend(reload_latencies);
         }
         // Pool all streams: one alone has too few samples in ten seconds for a percentile.
         let long = follow_for() >= LONG_RUN;
-        let (percent, within) =
-            if long { (99, ANSWERED_WITHIN) } else { (50, ANSWERED_BEFORE_THE_NEXT) };
+        let (percent, within) = if long { (99, LONG_RUN_P99_MAX) } else { (50, SHORT_RUN_P50_MAX) };
         let delay = percentile(&all, percent);
         let p99 = percentile(&all, 99);
-        println!("answered after p{percent} {delay:?}, p99 {p99:?}, of {}", all.len());
+        println!("reload latency p{percent} {delay:?}, p99 {p99:?}, {} samples", all.len());
         if delay > within {
-            wrong.push(format!("blocking answers take {delay:?} after birth at p{percent}"));
+            violations.push(format!("blocking reload latency is {delay:?} at p{percent}"));
         }
         self.shutdown.cancel();
         self.running.await.unwrap().unwrap();
-        wrong
+        violations
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_rule_of_the_low_latency_profile_holds_at_every_frame_rate_and_for_sound_alone() {
-    let mut scene = Scene::begin("low-latency").await;
-    let app = &scene.app;
-    let stage =
-        Stage { streams: app.streams.clone(), sessions: app.sessions.clone(), clock: app.clock };
+async fn playlists_conform_at_every_frame_rate_and_for_audio_only() {
+    let mut fixture = Fixture::start("low-latency").await;
+    let app = &fixture.app;
+    let destination = Destination {
+        streams: app.streams.clone(),
+        sessions: app.sessions.clone(),
+        clock: app.clock,
+    };
     let mut publishers = JoinSet::new();
     for (name, frame, keyframe_every, rendition) in [
         ("fps24", Some((3_750, 1)), 48, "video"),
@@ -198,23 +200,23 @@ async fn every_rule_of_the_low_latency_profile_holds_at_every_frame_rate_and_for
         ("fps50", Some((1_800, 1)), 100, "video"),
         ("fps59.94", Some((3_003, 2)), 120, "video"),
         ("fps60", Some((1_500, 1)), 117, "video"),
-        ("sound", None, 1, "audio"),
+        ("audio", None, 1, "audio"),
     ] {
-        let program = Program { stream: name.into(), frame, keyframe_every };
-        publishers.spawn(publish(stage.clone(), program));
-        scene.read(name, rendition);
+        let source = Source { stream: name.into(), frame, keyframe_every };
+        publishers.spawn(publish(destination.clone(), source));
+        fixture.read(name, rendition);
     }
-    let wrong = scene.end().await;
+    let violations = fixture.end().await;
     publishers.abort_all();
-    assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
+    assert!(violations.is_empty(), "\n{}", violations.join("\n"));
 }
 
 /// An encoder that publishes `stream` over SRT until dropped; audio only if `rate` is `None`.
 fn encoder(srt: std::net::SocketAddr, stream: &str, rate: Option<&str>, keyframes: u32) -> Child {
-    encoder_of("160x90", srt, stream, rate, keyframes)
+    encoder_with_size("160x90", srt, stream, rate, keyframes)
 }
 
-fn encoder_of(
+fn encoder_with_size(
     size: &str,
     srt: std::net::SocketAddr,
     stream: &str,
@@ -224,8 +226,8 @@ fn encoder_of(
     let mut command = Command::new("ffmpeg");
     command.args(["-hide_banner", "-loglevel", "error", "-nostdin"]);
     if let Some(rate) = rate {
-        let picture = format!("testsrc2=size={size}:rate={rate}");
-        command.args(["-re", "-f", "lavfi", "-i", &picture]);
+        let pattern = format!("testsrc2=size={size}:rate={rate}");
+        command.args(["-re", "-f", "lavfi", "-i", &pattern]);
     }
     command.args(["-re", "-f", "lavfi", "-i", "sine=frequency=440:sample_rate=48000"]);
     if rate.is_some() {
@@ -240,9 +242,9 @@ fn encoder_of(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn encoders_over_srt_break_no_rule_either() {
-    let mut scene = Scene::begin("low-latency-srt").await;
-    let srt = scene.srt.expect("SRT is on");
+async fn playlists_conform_with_real_encoders_over_srt() {
+    let mut fixture = Fixture::start("low-latency-srt").await;
+    let srt = fixture.srt.expect("SRT is on");
     let mut encoders = Vec::new();
     for (name, rate, keyframes, rendition) in [
         ("srt24", Some("24"), 48, "video"),
@@ -252,26 +254,26 @@ async fn encoders_over_srt_break_no_rule_either() {
         ("srt50", Some("50"), 100, "video"),
         ("srt59.94", Some("60000/1001"), 120, "video"),
         ("srt60", Some("60"), 120, "video"),
-        ("srtsound", None, 1, "audio"),
+        ("srt-audio", None, 1, "audio"),
     ] {
         encoders.push(encoder(srt, name, rate, keyframes));
-        scene.read(name, rendition);
+        fixture.read(name, rendition);
     }
-    let mut returning = JoinSet::new();
+    let mut reconnecting = JoinSet::new();
     for (name, size, discontinuities) in
         [("srt-returns", "160x90", 0), ("srt-returns-larger", "320x180", 1)]
     {
-        returning.spawn(async move {
+        reconnecting.spawn(async move {
             let first = encoder(srt, name, Some("30"), 60);
-            tokio::time::sleep(BEFORE_AWAY).await;
+            tokio::time::sleep(BEFORE_OUTAGE).await;
             drop(first);
-            tokio::time::sleep(AWAY).await;
-            let _second = encoder_of(size, srt, name, Some("30"), 60);
+            tokio::time::sleep(OUTAGE).await;
+            let _second = encoder_with_size(size, srt, name, Some("30"), 60);
             std::future::pending::<()>().await;
         });
-        scene.read_returning(name, "video", Some(discontinuities));
+        fixture.read_reconnecting(name, "video", Some(discontinuities));
     }
-    let wrong = scene.end().await;
-    drop((encoders, returning));
-    assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
+    let violations = fixture.end().await;
+    drop((encoders, reconnecting));
+    assert!(violations.is_empty(), "\n{}", violations.join("\n"));
 }

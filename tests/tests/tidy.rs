@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 const HEADER_WANTED_FROM_LINES: usize = 5;
 
 fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the package lies inside the workspace")
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the package is inside the workspace")
 }
 
 /// All files in the work tree with one of these suffixes, except build output and downloads.
@@ -35,17 +35,17 @@ fn files(endings: &[&str]) -> Vec<PathBuf> {
     found
 }
 
-fn shown(path: &Path) -> String {
+fn relative(path: &Path) -> String {
     path.strip_prefix(root()).unwrap_or(path).display().to_string()
 }
 
-fn none(complaints: &[String]) {
-    assert!(complaints.is_empty(), "\n{}", complaints.join("\n"));
+fn assert_none(problems: &[String]) {
+    assert!(problems.is_empty(), "\n{}", problems.join("\n"));
 }
 
 #[test]
-fn every_module_says_what_it_is_for() {
-    let mut complaints = Vec::new();
+fn every_module_has_a_header() {
+    let mut problems = Vec::new();
     for path in files(&[".rs"]) {
         let text = fs::read_to_string(&path).expect("UTF-8 source");
         // Unit tests are covered by their parent module's header.
@@ -54,10 +54,10 @@ fn every_module_says_what_it_is_for() {
             continue;
         }
         if !text.starts_with("//!") {
-            complaints.push(format!("{}: no `//!` header on its first line", shown(&path)));
+            problems.push(format!("{}: no `//!` header on its first line", relative(&path)));
         }
     }
-    none(&complaints);
+    assert_none(&problems);
 }
 
 /// The targets of a Markdown text's inline links, outside code blocks.
@@ -88,33 +88,33 @@ fn links_are_found_in_markdown() {
 }
 
 #[test]
-fn every_relative_link_of_the_docs_leads_somewhere() {
-    let mut complaints = Vec::new();
-    for path in files(&[".md", ".rs"]).iter().filter(|path| shown(path).ends_with(".md")) {
+fn relative_links_in_the_docs_resolve() {
+    let mut problems = Vec::new();
+    for path in files(&[".md", ".rs"]).iter().filter(|path| relative(path).ends_with(".md")) {
         let text = fs::read_to_string(path).expect("UTF-8 text");
         for link in links(&text) {
             let target = link.split(['#', ' ']).next().unwrap_or_default();
             if target.is_empty() || target.contains("://") || target.starts_with("mailto:") {
                 continue;
             }
-            let folder = path.parent().expect("a file lies in a folder");
+            let folder = path.parent().expect("a file has a parent");
             if !folder.join(target).exists() {
-                complaints.push(format!("{}: {link} leads nowhere", shown(path)));
+                problems.push(format!("{}: broken link {link}", relative(path)));
             }
         }
     }
-    none(&complaints);
+    assert_none(&problems);
 }
 
 #[test]
-fn nothing_names_a_folder_of_one_machine() {
+fn no_file_contains_a_machine_specific_path() {
     // Assembled at run time, so that this file passes its own check.
     let forbidden = ["/wor", "/hom", "/Use"].map(|start| match start {
         "/wor" => format!("{start}k/"),
         "/hom" => format!("{start}e/"),
         _ => format!("{start}rs/"),
     });
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     for path in
         files(&[".rs", ".toml", ".md", ".js", ".mjs", ".json", ".css", ".html", ".lock", "run"])
     {
@@ -127,19 +127,19 @@ fn nothing_names_a_folder_of_one_machine() {
                 })
             });
             if named {
-                complaints.push(format!("{}:{}: {}", shown(&path), number + 1, line.trim()));
+                problems.push(format!("{}:{}: {}", relative(&path), number + 1, line.trim()));
             }
         }
     }
-    none(&complaints);
+    assert_none(&problems);
 }
 
 #[test]
-fn every_metric_says_what_it_means() {
+fn every_metric_has_a_help_text() {
     let help = root().join("origin/src/metrics/help.rs");
-    let help = fs::read_to_string(help).expect("the list of meanings");
+    let help = fs::read_to_string(help).expect("the metric help texts");
     let mut seen = 0;
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     for path in files(&[".rs"]) {
         let text = fs::read_to_string(&path).expect("UTF-8 source");
         for call in ["counter!(", "gauge!(", "histogram!("] {
@@ -152,11 +152,11 @@ fn every_metric_says_what_it_means() {
                 }
                 seen += 1;
                 if !help.contains(&format!("\"{name}\",")) {
-                    complaints.push(format!("{}: {name} is not in metrics/help.rs", shown(&path)));
+                    problems.push(format!("{}: {name} is not in metrics/help.rs", relative(&path)));
                 }
             }
         }
     }
     assert!(seen > 50, "only {seen} metrics were found");
-    none(&complaints);
+    assert_none(&problems);
 }

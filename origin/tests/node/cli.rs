@@ -13,13 +13,13 @@ pub(crate) fn headwater(arguments: &[&str]) -> Command {
 }
 
 /// Exit code, standard output and standard error.
-pub(crate) fn told(output: Output) -> (Option<i32>, String, String) {
+pub(crate) fn outcome(output: Output) -> (Option<i32>, String, String) {
     let text = |bytes| String::from_utf8(bytes).unwrap();
     (output.status.code(), text(output.stdout), text(output.stderr))
 }
 
 pub(crate) fn run(arguments: &[&str]) -> (Option<i32>, String, String) {
-    told(headwater(arguments).output().unwrap())
+    outcome(headwater(arguments).output().unwrap())
 }
 
 fn file(name: &str, text: &str) -> String {
@@ -31,7 +31,7 @@ fn file(name: &str, text: &str) -> String {
 }
 
 #[test]
-fn exit_codes_tell_success_errors_and_bad_usage_apart() {
+fn exit_codes_distinguish_success_errors_and_bad_usage() {
     let good = file("good.toml", "[http]\nlisten = \"127.0.0.1:1\"\n");
     let bad = file("bad.toml", "[http]\nlisten = 1\nfoo = 2\n");
     for (arguments, code) in [
@@ -66,8 +66,8 @@ fn exit_codes_tell_success_errors_and_bad_usage_apart() {
         (&["serve", "--fly"], 2),
         (&["config"], 2),
     ] {
-        let (told, out, err) = run(arguments);
-        assert_eq!(told, Some(code), "{arguments:?}: {out}{err}");
+        let (actual, out, err) = run(arguments);
+        assert_eq!(actual, Some(code), "{arguments:?}: {out}{err}");
     }
 }
 
@@ -95,7 +95,8 @@ fn the_printed_default_configuration_passes_the_check() {
 fn environment_variables_are_checked_like_the_file() {
     let good = file("empty.toml", "");
     let mut command = headwater(&["check", &good]);
-    let (code, _, err) = told(command.env("HEADWATER_HTTP__LISTEN", "nonsense").output().unwrap());
+    let (code, _, err) =
+        outcome(command.env("HEADWATER_HTTP__LISTEN", "nonsense").output().unwrap());
     assert_eq!(code, Some(1));
     assert!(err.contains("HEADWATER_HTTP__LISTEN: http.listen: \"nonsense\""), "{err}");
 }
@@ -119,7 +120,7 @@ fn terminate(child: &mut std::process::Child) -> Option<i32> {
 }
 
 #[test]
-fn a_reader_of_the_log_that_goes_away_does_not_take_the_node_with_it() {
+fn a_closed_log_pipe_does_not_stop_the_node() {
     let mut child = demo("unread").stderr(Stdio::piped()).spawn().unwrap();
     drop(child.stderr.take().unwrap());
     let mut page = String::new();
@@ -138,7 +139,7 @@ fn the_demo_prints_its_page_and_goes_live() {
     let api = page.trim_end().trim_end_matches("/play/demo");
     let began = std::time::Instant::now();
     let mut codecs = Vec::new();
-    while codecs != ["h264", "opus"] && began.elapsed() < crate::support::PATIENCE {
+    while codecs != ["h264", "opus"] && began.elapsed() < crate::support::TIMEOUT {
         let (_, out, _) = run(&["streams", "demo", "--json", "--api", api]);
         let json: serde_json::Value = serde_json::from_str(&out).unwrap_or_default();
         let tracks = json["tracks"].as_array().cloned().unwrap_or_default();
@@ -166,12 +167,12 @@ async fn streams_and_kick_find_the_node_by_url_and_by_data_folder() {
         assert_eq!(code, Some(0), "{err}");
         let json: serde_json::Value = serde_json::from_str(&out).unwrap();
         assert_eq!(json["sessions"][0]["id"], *id);
-        let (code, _, err) = run(&["streams", "nobody", "--api", &url]);
-        assert!(code == Some(1) && err.contains("nobody"), "{err}");
+        let (code, _, err) = run(&["streams", "missing", "--api", &url]);
+        assert!(code == Some(1) && err.contains("missing"), "{err}");
         assert_eq!(run(&["kick", &id, "--data", data]).0, Some(0));
     });
     let ended = tokio::time::timeout(Duration::from_secs(10), publisher.ended().cancelled_owned());
-    ended.await.expect("the publisher is told that its session was ended");
+    ended.await.expect("the publisher's session ends");
     drop((publisher, handle));
     node.stop().await.unwrap();
 }
@@ -191,7 +192,7 @@ fn a_port_that_is_taken_is_named_with_its_key() {
             command.env(format!("HEADWATER_{}__LISTEN", other.to_uppercase()), "127.0.0.1:0");
         }
         command.env(format!("HEADWATER_{}__LISTEN", section.to_uppercase()), &address);
-        let (code, _, err) = told(command.output().unwrap());
+        let (code, _, err) = outcome(command.output().unwrap());
         assert_eq!(code, Some(1), "{err}");
         let expected = format!("error: cannot listen on {address} ([{section}] listen): ");
         assert!(err.contains(&expected), "{section}: {err}");

@@ -11,8 +11,8 @@ use headwater_media::codec::opus::OpusConfig;
 use headwater_media::{ClockRate, Codec, MediaKind, MediaTime, StreamName, TrackName};
 use serde_json::Value as Json;
 
-use crate::cli::{headwater, run, told};
-use crate::support::{PATIENCE, Running, config, fields, folder, publishing, request};
+use crate::cli::{headwater, outcome, run};
+use crate::support::{Running, TIMEOUT, config, fields, folder, publishing, request};
 
 const JSON: (&str, &str) = ("Content-Type", "application/json");
 
@@ -21,9 +21,9 @@ fn read<T: Value>(text: &str) -> T {
 }
 
 async fn token(node: &Running) -> String {
-    let made = node.send(request("POST", "/api/v1/cluster/join-tokens", &[JSON], "{}")).await;
-    assert_eq!(made.status, 201, "{:?}", made.body);
-    made.json()["token"].as_str().unwrap().to_owned()
+    let created = node.send(request("POST", "/api/v1/cluster/join-tokens", &[JSON], "{}")).await;
+    assert_eq!(created.status, 201, "{:?}", created.body);
+    created.json()["token"].as_str().unwrap().to_owned()
 }
 
 /// Starts a node that joins the cluster of `first`.
@@ -48,14 +48,14 @@ async fn join_with(
 }
 
 async fn until(what: &str, node: &Running, path: &str, holds: impl Fn(u16, &Json) -> bool) {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     loop {
-        let answer = node.get(path).await;
-        let json = answer.json();
-        if holds(answer.status, &json) {
+        let response = node.get(path).await;
+        let json = response.json();
+        if holds(response.status, &json) {
             return;
         }
-        assert!(Instant::now() < end, "waited too long until {what}: {json}");
+        assert!(Instant::now() < end, "timed out waiting until {what}: {json}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
@@ -73,7 +73,7 @@ async fn until_all_vote(node: &Running, names: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_by_itself_leads_a_cluster_of_one_and_its_document_describes_it() {
+async fn a_single_node_leads_its_cluster_and_its_status_matches_the_openapi_document() {
     let name = |raw: &mut RawConfig| raw.cluster.name = read("solo");
     let node = Running::start("solo", name).await;
     assert_eq!(node.get("/readyz").await.status, 200);
@@ -85,12 +85,12 @@ async fn a_node_by_itself_leads_a_cluster_of_one_and_its_document_describes_it()
     let described = |schema: &str| fields(&document["components"]["schemas"][schema]["properties"]);
     assert_eq!(fields(&status), described("Cluster"));
     assert_eq!(fields(&status["nodes"][0]), described("ClusterNode"));
-    let made = node.send(request("POST", "/api/v1/cluster/join-tokens", &[JSON], "{}")).await;
-    assert_eq!(fields(&made.json()), described("JoinToken"));
+    let created = node.send(request("POST", "/api/v1/cluster/join-tokens", &[JSON], "{}")).await;
+    assert_eq!(fields(&created.json()), described("JoinToken"));
     let cluster = status["cluster"].clone();
     node.stop().await.unwrap();
 
-    let node = Running::again("solo", name).await;
+    let node = Running::restart("solo", name).await;
     let status = node.get("/api/v1/cluster").await.json();
     assert_eq!((&status["cluster"], &status["nodes"][0]["incarnation"]), (&cluster, &2.into()));
     node.stop().await.unwrap();
@@ -103,13 +103,13 @@ async fn nodes_join_by_tokens_drain_and_are_removed() {
     let third = join(&first, "three-c", "c").await;
     until_all_vote(&first, &["a", "b", "c"]).await;
     for node in [&first, &second, &third] {
-        until("it is ready", node, "/readyz", |status, _| status == 200).await;
+        until("the node is ready", node, "/readyz", |status, _| status == 200).await;
     }
 
     // Any node accepts the request to drain another.
     let drain = |path: &'static str| second.send(request("PUT", path, &[], ""));
     assert_eq!(drain("/api/v1/cluster/nodes/a/drain").await.status, 204);
-    until("it drains", &first, "/readyz", |status, json| {
+    until("the node drains", &first, "/readyz", |status, json| {
         status == 503 && json["reasons"][0] == "the cluster drains the node"
     })
     .await;
@@ -122,16 +122,16 @@ async fn nodes_join_by_tokens_drain_and_are_removed() {
     // Undo the drain.
     let back = second.send(request("DELETE", "/api/v1/cluster/nodes/a/drain", &[], "")).await;
     assert_eq!(back.status, 204);
-    until("it drains no more", &first, "/readyz", |status, _| status == 200).await;
+    until("the drain is undone", &first, "/readyz", |status, _| status == 200).await;
 
     // A removed node reports that it was removed.
     let removed = second.send(request("DELETE", "/api/v1/cluster/nodes/c", &[], "")).await;
     assert_eq!(removed.status, 204);
-    until("it knows that it was removed", &third, "/readyz", |status, json| {
+    until("the node knows that it was removed", &third, "/readyz", |status, json| {
         status == 503 && json["reasons"].to_string().contains("removed from the cluster")
     })
     .await;
-    until("who was asked knows it, too", &second, "/api/v1/cluster", |_, status| {
+    until("the other node no longer lists it", &second, "/api/v1/cluster", |_, status| {
         status["nodes"].as_array().unwrap().iter().all(|node| node["name"] != "c")
     })
     .await;
@@ -143,7 +143,7 @@ async fn nodes_join_by_tokens_drain_and_are_removed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn requests_that_the_cluster_refuses_are_told_why() {
+async fn refused_cluster_requests_get_a_problem_type() {
     let node = Running::start("refuses", |raw| raw.cluster.name = read("a")).await;
     let tokens = "/api/v1/cluster/join-tokens";
     let text: (&str, &str) = ("Content-Type", "text/plain");
@@ -165,9 +165,9 @@ async fn requests_that_the_cluster_refuses_are_told_why() {
         ("PUT", "/api/v1/cluster/nodes/%ff/drain", &[], "", 404, "node-not-found"),
         ("POST", "/api/v1/cluster/nodes/a/drain", &[], "", 405, "method-not-allowed"),
     ] {
-        let answer = node.send(request(method, path, headers, body)).await;
-        let told = (answer.status, answer.json()["type"].clone());
-        assert_eq!(told, (status, slug.into()), "{method} {path} {headers:?} {body}");
+        let response = node.send(request(method, path, headers, body)).await;
+        let actual = (response.status, response.json()["type"].clone());
+        assert_eq!(actual, (status, slug.into()), "{method} {path} {headers:?} {body}");
     }
     node.stop().await.unwrap();
 }
@@ -205,7 +205,7 @@ async fn the_default_port_may_be_taken_while_a_node_is_alone_and_only_then() {
     let began = Instant::now();
     let _taken = loop {
         match UdpSocket::bind("127.0.0.77:4443") {
-            Err(_) if began.elapsed() < PATIENCE => {
+            Err(_) if began.elapsed() < TIMEOUT => {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
             bound => break bound.unwrap(),
@@ -293,7 +293,7 @@ async fn a_token_is_good_for_one_node_and_not_needed_by_one_that_has_joined() {
     let error = headwater::node::Node::bind(config("token-c", joins)).await.err().unwrap();
     assert!(format!("{error:#}").contains("the join token was used"), "{error:#}");
     // The join options may stay in place; the token is no longer needed.
-    let second = Running::again("token-b", |raw| raw.cluster.join = read(&to)).await;
+    let second = Running::restart("token-b", |raw| raw.cluster.join = read(&to)).await;
     assert_eq!(second.app.cluster.node(), number);
     second.stop().await.unwrap();
     first.stop().await.unwrap();
@@ -322,7 +322,7 @@ async fn a_folder_that_has_a_cluster_joins_no_other_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_survivor_is_made_a_cluster_of_its_own_by_force_alone() {
+async fn recovering_a_survivor_as_a_new_cluster_requires_force() {
     let first = Running::start("recover-a", |raw| raw.cluster.name = read("a")).await;
     let second = join(&first, "recover-b", "b").await;
     until_all_vote(&first, &["a", "b"]).await;
@@ -344,7 +344,7 @@ async fn a_survivor_is_made_a_cluster_of_its_own_by_force_alone() {
     let (code, out, err) = loop {
         match recover(&["--force"]) {
             // The stopped node's last task may still hold the directory lock.
-            (Some(1), _, err) if err.contains("in use") && began.elapsed() < PATIENCE => {}
+            (Some(1), _, err) if err.contains("in use") && began.elapsed() < TIMEOUT => {}
             done => break done,
         }
     };
@@ -354,8 +354,8 @@ async fn a_survivor_is_made_a_cluster_of_its_own_by_force_alone() {
         "{out}{err}"
     );
     assert!(out.ends_with("removed: 2\n"), "{out}");
-    let first = Running::again("recover-a", |raw| raw.cluster.name = read("a")).await;
-    until("it leads by itself", &first, "/api/v1/cluster", |_, status| {
+    let first = Running::restart("recover-a", |raw| raw.cluster.name = read("a")).await;
+    until("the node leads by itself", &first, "/api/v1/cluster", |_, status| {
         status["leader"] == 1 && status["nodes"].as_array().unwrap().len() == 1
     })
     .await;
@@ -366,7 +366,7 @@ async fn a_survivor_is_made_a_cluster_of_its_own_by_force_alone() {
 }
 
 #[test]
-fn a_folder_is_made_a_new_clusters_first_node_once() {
+fn cluster_init_works_once_per_data_folder() {
     let data = folder("init");
     let _ = std::fs::remove_dir_all(&data);
     let arguments = ["cluster", "init", "--data", data.to_str().unwrap()];
@@ -379,16 +379,16 @@ fn a_folder_is_made_a_new_clusters_first_node_once() {
 }
 
 #[test]
-fn who_joins_without_a_token_is_told_how_to_get_one() {
+fn joining_without_a_token_explains_how_to_get_one() {
     let data = folder("no-token");
     let mut command = headwater(&["serve", "--join", "127.0.0.1:9", "--data"]);
-    let (code, _, err) = told(command.arg(&data).output().unwrap());
+    let (code, _, err) = outcome(command.arg(&data).output().unwrap());
     assert_eq!(code, Some(1));
     assert!(err.contains("headwater cluster join-token"), "{err}");
 }
 
 /// Publishes one second of audio.
-fn sound(node: &Running, publisher: &mut Publisher) {
+fn push_audio(node: &Running, publisher: &mut Publisher) {
     let track = publisher.add_track(MediaKind::Audio).unwrap();
     let opus = OpusConfig { channels: 2, pre_skip: 0, input_sample_rate: 48_000 };
     publisher.configure(track, Codec::Opus(opus)).unwrap();
@@ -409,7 +409,7 @@ async fn take_over(node: &Running, stream: &StreamName) -> Publisher {
             Ok(publisher) => return publisher,
             Err(error) => assert!(error.is_busy(), "{error}"),
         }
-        assert!(begun.elapsed() < PATIENCE, "the other node never gives way");
+        assert!(begun.elapsed() < TIMEOUT, "the other node never releases the stream");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
@@ -420,7 +420,7 @@ fn target_duration(node: &Running, stream: &StreamName) -> Option<u32> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_owner_goes_on_as_the_last_one_did_though_it_did_not_follow_the_stream() {
+async fn a_new_owner_inherits_the_target_duration_without_having_pulled_the_stream() {
     let first = Running::start("heir-a", |raw| raw.cluster.name = read("a")).await;
     let second = join_with(&first, "heir-b", "b", |raw| {
         raw.ingest.keyframe_interval = read("5s");
@@ -431,16 +431,16 @@ async fn a_new_owner_goes_on_as_the_last_one_did_though_it_did_not_follow_the_st
     // connect.
     let mut taken = Vec::new();
     while taken.last() != Some(&Some(2)) {
-        assert!(taken.len() < 5, "not what it would take itself: {taken:?}");
+        assert!(taken.len() < 5, "the target duration is not inherited: {taken:?}");
         let stream = StreamName::parse(&format!("cam/{}", taken.len())).unwrap();
         let handle = publishing(&first, &stream);
         let mut publisher = first.app.streams.publish(&stream, &handle).await.unwrap();
-        sound(&first, &mut publisher);
+        push_audio(&first, &mut publisher);
         assert_eq!(target_duration(&first, &stream), Some(2));
         drop(publisher);
 
         let mut publisher = take_over(&second, &stream).await;
-        sound(&second, &mut publisher);
+        push_audio(&second, &mut publisher);
         taken.push(target_duration(&second, &stream));
     }
     second.stop().await.unwrap();
@@ -448,14 +448,14 @@ async fn a_new_owner_goes_on_as_the_last_one_did_though_it_did_not_follow_the_st
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_publisher_that_fell_silent_gives_way_to_one_at_another_node() {
+async fn a_silent_publisher_is_replaced_by_one_on_another_node() {
     let first = Running::start("silent-a", |raw| raw.cluster.name = read("a")).await;
     let second = join(&first, "silent-b", "b").await;
     until_all_vote(&first, &["a", "b"]).await;
     let stream = StreamName::parse("cam").unwrap();
     let handle = publishing(&first, &stream);
     let mut silent = first.app.streams.publish(&stream, &handle).await.unwrap();
-    sound(&first, &mut silent);
+    push_audio(&first, &mut silent);
     let begun = Instant::now();
     drop(take_over(&second, &stream).await);
     assert!(begun.elapsed() >= Duration::from_millis(1_900), "after {:?}", begun.elapsed());
@@ -466,7 +466,7 @@ async fn a_publisher_that_fell_silent_gives_way_to_one_at_another_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_publisher_that_comes_back_at_once_finds_its_stream_free() {
+async fn a_publisher_that_reconnects_immediately_finds_its_stream_free() {
     let node = Running::start("at-once", |_| {}).await;
     let stream = StreamName::parse("cam").unwrap();
     for time in 0..20 {
@@ -478,7 +478,7 @@ async fn a_publisher_that_comes_back_at_once_finds_its_stream_free() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hot_stream_comes_to_a_node_before_anybody_watches_it_there() {
+async fn a_hot_stream_is_pulled_before_it_has_viewers() {
     let first = Running::start("hot-a", |raw| raw.cluster.name = read("a")).await;
     let second = join_with(&first, "hot-b", "b", |raw| raw.relay.hot = read("hot/*")).await;
     until_all_vote(&first, &["a", "b"]).await;
@@ -487,14 +487,14 @@ async fn a_hot_stream_comes_to_a_node_before_anybody_watches_it_there() {
     for stream in &streams {
         let handle = publishing(&first, stream);
         let mut publisher = first.app.streams.publish(stream, &handle).await.unwrap();
-        sound(&first, &mut publisher);
+        push_audio(&first, &mut publisher);
         published.push((publisher, handle));
     }
-    until("its media comes", &second, "/api/v1/cluster/tree/hot/cam", |_, tree| {
+    until("its media arrives", &second, "/api/v1/cluster/tree/hot/cam", |_, tree| {
         tree["coming"]["bytes"].as_u64().is_some_and(|bytes| bytes > 0)
     })
     .await;
-    assert!(second.app.streams.coming(&streams[0]).is_none(), "nobody asked for the other one");
+    assert!(second.app.streams.coming(&streams[0]).is_none(), "the cold stream is not pulled");
     drop(published);
     second.stop().await.unwrap();
     first.stop().await.unwrap();

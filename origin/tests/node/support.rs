@@ -15,7 +15,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 /// Maximum time for any wait.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A node that runs until it is stopped or dropped.
 pub(crate) struct Running {
@@ -26,14 +26,14 @@ pub(crate) struct Running {
 }
 
 /// A complete response.
-pub(crate) struct Answer {
+pub(crate) struct Response {
     pub(crate) status: u16,
     pub(crate) headers: http::HeaderMap,
     pub(crate) body: Bytes,
     pub(crate) version: http::Version,
 }
 
-impl Answer {
+impl Response {
     pub(crate) fn json(&self) -> serde_json::Value {
         serde_json::from_slice(&self.body).unwrap()
     }
@@ -68,11 +68,11 @@ impl Running {
     pub(crate) async fn start(name: &str, change: impl FnOnce(&mut RawConfig)) -> Self {
         // An earlier run may have left one.
         let _ = std::fs::remove_dir_all(folder(name));
-        Self::again(name, change).await
+        Self::restart(name, change).await
     }
 
     /// Starts a node with an existing data directory.
-    pub(crate) async fn again(name: &str, change: impl FnOnce(&mut RawConfig)) -> Self {
+    pub(crate) async fn restart(name: &str, change: impl FnOnce(&mut RawConfig)) -> Self {
         let config = config(name, change);
         let began = std::time::Instant::now();
         let node = loop {
@@ -80,7 +80,7 @@ impl Running {
             match Node::bind(config.clone()).await {
                 Err(error)
                     if format!("{error:#}").contains("in use by another process")
-                        && began.elapsed() < PATIENCE =>
+                        && began.elapsed() < TIMEOUT =>
                 {
                     tokio::time::sleep(Duration::from_millis(10)).await;
                 }
@@ -98,7 +98,7 @@ impl Running {
                 tokio::task::yield_now().await;
             }
         };
-        tokio::time::timeout(PATIENCE, ready).await.unwrap();
+        tokio::time::timeout(TIMEOUT, ready).await.unwrap();
         running
     }
 
@@ -112,11 +112,11 @@ impl Running {
         self.shutdown.cancel();
     }
 
-    pub(crate) async fn get(&self, path: &str) -> Answer {
+    pub(crate) async fn get(&self, path: &str) -> Response {
         self.send(request("GET", path, &[], "")).await
     }
 
-    pub(crate) async fn send(&self, request: http::Request<Full<Bytes>>) -> Answer {
+    pub(crate) async fn send(&self, request: http::Request<Full<Bytes>>) -> Response {
         send(self.http, request, false).await
     }
 }
@@ -151,12 +151,12 @@ pub(crate) async fn send(
     address: SocketAddr,
     mut request: http::Request<Full<Bytes>>,
     h2: bool,
-) -> Answer {
+) -> Response {
     let uri = format!("http://{address}{}", request.uri());
     *request.uri_mut() = uri.parse().unwrap();
     let client = Client::builder(TokioExecutor::new()).http2_only(h2).build_http();
-    let answer = tokio::time::timeout(PATIENCE, client.request(request)).await.unwrap().unwrap();
-    let (parts, body) = answer.into_parts();
-    let body = tokio::time::timeout(PATIENCE, body.collect()).await.unwrap().unwrap().to_bytes();
-    Answer { status: parts.status.as_u16(), headers: parts.headers, body, version: parts.version }
+    let response = tokio::time::timeout(TIMEOUT, client.request(request)).await.unwrap().unwrap();
+    let (parts, body) = response.into_parts();
+    let body = tokio::time::timeout(TIMEOUT, body.collect()).await.unwrap().unwrap().to_bytes();
+    Response { status: parts.status.as_u16(), headers: parts.headers, body, version: parts.version }
 }

@@ -2,7 +2,7 @@
 
 use headwater_media::StreamName;
 
-use crate::support::{Answer, Running, publishing, request};
+use crate::support::{Response, Running, publishing, request};
 
 const SDP: (&str, &str) = ("Content-Type", "application/sdp");
 const JSON: (&str, &str) = ("Content-Type", "application/json");
@@ -23,7 +23,7 @@ fn offer(direction: &str) -> String {
 }
 
 impl Running {
-    async fn publish(&self, stream: &str) -> Answer {
+    async fn publish(&self, stream: &str) -> Response {
         let path = format!("/whip/{stream}");
         self.send(request("POST", &path, &[SDP], &offer("sendonly"))).await
     }
@@ -71,13 +71,13 @@ async fn endpoints_answer_wrong_requests_as_rfc_9725_says() {
         ("DELETE", "/whep/%ff/-/x", &[], "", 400, "invalid-stream-name"),
     ];
     for (method, path, headers, body, status, slug) in cases {
-        let answer = node.send(request(method, path, headers, body)).await;
-        assert_eq!(answer.status, status, "{method} {path} {slug}");
+        let response = node.send(request(method, path, headers, body)).await;
+        assert_eq!(response.status, status, "{method} {path} {slug}");
         if !slug.is_empty() {
-            assert_eq!(answer.json()["type"], slug, "{method} {path}");
+            assert_eq!(response.json()["type"], slug, "{method} {path}");
         }
-        assert_eq!(answer.header("access-control-allow-origin"), "*", "{method} {path}");
-        assert_eq!(answer.header("allow").is_empty(), status != 405, "{method} {path}");
+        assert_eq!(response.header("access-control-allow-origin"), "*", "{method} {path}");
+        assert_eq!(response.header("allow").is_empty(), status != 405, "{method} {path}");
     }
     let absent = node.send(request("POST", "/whep/a", &[SDP], &receive)).await;
     assert!(!absent.header("retry-after").is_empty());
@@ -86,25 +86,29 @@ async fn endpoints_answer_wrong_requests_as_rfc_9725_says() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_player_whose_publisher_has_sent_nothing_yet_is_told_to_come_again() {
+async fn a_player_gets_retry_after_until_the_publisher_sends_media() {
     let node = Running::start("whep-silent", |_| {}).await;
     let stream = StreamName::parse("a").unwrap();
     let publisher = node.app.streams.publish(&stream, &publishing(&node, &stream)).await.unwrap();
-    let answer = node.send(request("POST", "/whep/a", &[SDP], &offer("recvonly"))).await;
-    assert_eq!((answer.status, &answer.json()["type"]), (404, &"stream-not-found".into()));
-    assert!(!answer.header("retry-after").is_empty());
+    let response = node.send(request("POST", "/whep/a", &[SDP], &offer("recvonly"))).await;
+    assert_eq!((response.status, &response.json()["type"]), (404, &"stream-not-found".into()));
+    assert!(!response.header("retry-after").is_empty());
     drop(publisher);
     node.stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn strangers_neither_publish_nor_play_at_a_node_that_is_not_open() {
+async fn remote_clients_neither_publish_nor_play_on_a_closed_node() {
     let node = Running::start("whip-stranger", |_| {}).await;
     assert_eq!(node.publish("b").await.status, 201);
     let headers = [SDP, ("X-Forwarded-For", "203.0.113.9")];
     for (path, direction) in [("/whip/a", "sendonly"), ("/whep/b", "recvonly")] {
-        let answer = node.send(request("POST", path, &headers, &offer(direction))).await;
-        assert_eq!((answer.status, &answer.json()["type"]), (401, &"not-allowed".into()), "{path}");
+        let response = node.send(request("POST", path, &headers, &offer(direction))).await;
+        assert_eq!(
+            (response.status, &response.json()["type"]),
+            (401, &"not-allowed".into()),
+            "{path}"
+        );
     }
     assert_eq!(node.app.sessions.list().len(), 1);
     node.stop().await.unwrap();
@@ -113,31 +117,31 @@ async fn strangers_neither_publish_nor_play_at_a_node_that_is_not_open() {
 #[tokio::test(flavor = "multi_thread")]
 async fn players_that_wait_for_their_stream_have_a_limit() {
     let node = Running::start("whep-wait", |raw| raw.limits.whep_waiting = 1).await;
-    let ask = || node.send(request("POST", "/whep/a?wait=60", &[SDP], &offer("recvonly")));
+    let send_request = || node.send(request("POST", "/whep/a?wait=60", &[SDP], &offer("recvonly")));
     let refused = tokio::select! {
-        answer = ask() => answer,
-        answer = ask() => answer,
+        response = send_request() => response,
+        response = send_request() => response,
     };
     assert_eq!((refused.status, &refused.json()["type"]), (503, &"limit-reached".into()));
     node.stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_session_is_made_patched_and_deleted_once() {
+async fn a_session_is_created_patched_and_deleted_once() {
     let node = Running::start("whip-life", |raw| {
         let text = "stun:stun.example.org:3478";
         let server = headwater::config::Input::Text(text);
         raw.webrtc.ice_servers = headwater::config::Value::read(server).unwrap();
     })
     .await;
-    let made = node.publish("a/b").await;
-    assert_eq!(made.status, 201);
-    assert_eq!(made.header("content-type"), "application/sdp");
-    assert_eq!(made.header("accept-patch"), FRAGMENT.1);
-    assert_eq!(made.header("link"), "<stun:stun.example.org:3478>; rel=\"ice-server\"");
-    assert!(made.header("access-control-expose-headers").contains("Location"));
-    assert!(String::from_utf8_lossy(&made.body).contains("a=recvonly"));
-    let (location, etag) = (made.header("location"), made.header("etag"));
+    let created = node.publish("a/b").await;
+    assert_eq!(created.status, 201);
+    assert_eq!(created.header("content-type"), "application/sdp");
+    assert_eq!(created.header("accept-patch"), FRAGMENT.1);
+    assert_eq!(created.header("link"), "<stun:stun.example.org:3478>; rel=\"ice-server\"");
+    assert!(created.header("access-control-expose-headers").contains("Location"));
+    assert!(String::from_utf8_lossy(&created.body).contains("a=recvonly"));
+    let (location, etag) = (created.header("location"), created.header("etag"));
     assert!(location.starts_with("/whip/a/b/-/"), "{location}");
 
     let other = location.replace("/a/b/", "/other/");
@@ -152,8 +156,8 @@ async fn a_session_is_made_patched_and_deleted_once() {
         (&*other, &fresh, 404),
         (location, &fresh, 204),
     ] {
-        let answer = node.send(request("PATCH", path, headers, trickle)).await;
-        assert_eq!(answer.status, status, "PATCH {path} {headers:?}");
+        let response = node.send(request("PATCH", path, headers, trickle)).await;
+        assert_eq!(response.status, status, "PATCH {path} {headers:?}");
     }
     let json =
         "{\"candidate\": \"candidate:1 1 udp 1 10.9.0.2 50000 typ host\", \"sdpMid\": \"0\"}";
@@ -161,13 +165,13 @@ async fn a_session_is_made_patched_and_deleted_once() {
     for (body, status, slug) in
         [(json, 400, "malformed-sdp-fragment"), (&restart, 428, "precondition-required")]
     {
-        let answer = node.send(request("PATCH", location, &fresh[..1], body)).await;
-        assert_eq!((answer.status, &answer.json()["type"]), (status, &slug.into()), "{body}");
+        let response = node.send(request("PATCH", location, &fresh[..1], body)).await;
+        assert_eq!((response.status, &response.json()["type"]), (status, &slug.into()), "{body}");
     }
     let headers = [FRAGMENT, ("If-Match", "*")];
-    let answer = node.send(request("PATCH", location, &headers, &restart)).await;
-    assert_eq!((answer.status, answer.header("content-type")), (200, FRAGMENT.1));
-    assert_ne!(answer.header("etag"), etag);
+    let response = node.send(request("PATCH", location, &headers, &restart)).await;
+    assert_eq!((response.status, response.header("content-type")), (200, FRAGMENT.1));
+    assert_ne!(response.header("etag"), etag);
 
     assert_eq!(node.send(request("DELETE", &other, &[], "")).await.status, 404);
     assert_eq!(node.send(request("DELETE", location, &[], "")).await.status, 200);
@@ -196,43 +200,46 @@ async fn a_second_publisher_is_refused_and_a_broken_offer_takes_nothing() {
     assert_eq!((first.status, second.status), (201, 201));
     let publisher = node.get("/api/v1/streams/a").await.json();
     let session = publisher["publisher"]["id"].as_str().unwrap();
-    assert!(first.header("location").ends_with(session), "nobody gives way to one without media");
+    assert!(
+        first.header("location").ends_with(session),
+        "a publisher without media replaces no other"
+    );
     let ended = node.send(request("DELETE", second.header("location"), &[], "")).await;
     assert_eq!(ended.status, 200);
     let began = std::time::Instant::now();
     while node.app.sessions.list().len() != 1 {
-        assert!(began.elapsed() < crate::support::PATIENCE, "the session that took nothing stays");
+        assert!(began.elapsed() < crate::support::TIMEOUT, "the deleted session remains");
         tokio::task::yield_now().await;
     }
     node.stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn players_tell_an_endpoint_by_a_request_for_its_head() {
+async fn players_can_probe_an_endpoint_with_head() {
     let node = Running::start("whep-head", |_| {}).await;
     for path in ["/whep/a", "/whip/a", "/a/whep", "/a/b/whip/"] {
         for method in ["HEAD", "GET"] {
-            let answer = node.send(request(method, path, &[], "")).await;
-            assert_eq!((answer.status, answer.body.len()), (200, 0), "{method} {path}");
-            assert_eq!(answer.header("content-type"), "application/sdp", "{method} {path}");
+            let response = node.send(request(method, path, &[], "")).await;
+            assert_eq!((response.status, response.body.len()), (200, 0), "{method} {path}");
+            assert_eq!(response.header("content-type"), "application/sdp", "{method} {path}");
         }
     }
     let session = node.publish("a").await;
-    let answer = node.send(request("HEAD", session.header("location"), &[], "")).await;
-    assert_eq!(answer.status, 204);
+    let response = node.send(request("HEAD", session.header("location"), &[], "")).await;
+    assert_eq!(response.status, 204);
     node.stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mediamtx_addresses_work_and_go_past_no_proxys_guard() {
+async fn mediamtx_urls_work_and_do_not_bypass_a_proxys_access_rules() {
     let node = Running::start("stream-first", |raw| raw.auth.open = true).await;
     let proxied = [SDP, ("X-Forwarded-For", "203.0.113.9")];
     let moved = node.send(request("POST", "/a/b/whip?x=1", &proxied, &offer("sendonly"))).await;
     assert_eq!((moved.status, moved.header("location")), (307, "/whip/a/b?x=1"));
 
-    let made = node.send(request("POST", "/a/b/whip", &[SDP], &offer("sendonly"))).await;
-    let location = made.header("location");
-    assert_eq!((made.status, location.starts_with("/whip/a/b/-/")), (201, true), "{location}");
+    let created = node.send(request("POST", "/a/b/whip", &[SDP], &offer("sendonly"))).await;
+    let location = created.header("location");
+    assert_eq!((created.status, location.starts_with("/whip/a/b/-/")), (201, true), "{location}");
     let played = node.send(request("POST", "/a/b/whep", &[SDP], &offer("recvonly"))).await;
     assert_eq!(played.status, 201);
     // As MediaMTX's own pages do it.
@@ -258,10 +265,10 @@ async fn preflights_name_methods_and_headers() {
         ("/whep/a/-/x/layer", "GET, POST, OPTIONS"),
         ("/whep/a/-/x/sse/active", "GET, DELETE, OPTIONS"),
     ] {
-        let answer = node.send(request("OPTIONS", path, &[("Origin", "https://x")], "")).await;
-        assert_eq!((answer.status, answer.body.len()), (200, 0), "{path}");
-        assert_eq!(answer.header("access-control-allow-methods"), methods, "{path}");
-        let headers = answer.header("access-control-allow-headers");
+        let response = node.send(request("OPTIONS", path, &[("Origin", "https://x")], "")).await;
+        assert_eq!((response.status, response.body.len()), (200, 0), "{path}");
+        assert_eq!(response.header("access-control-allow-methods"), methods, "{path}");
+        let headers = response.header("access-control-allow-headers");
         assert_eq!(headers, "Authorization, Content-Type, If-Match", "{path}");
     }
     node.stop().await.unwrap();
@@ -271,8 +278,8 @@ async fn preflights_name_methods_and_headers() {
 async fn a_player_that_has_not_connected_is_a_session_and_no_viewer() {
     let node = Running::start("whep-half", |_| {}).await;
     assert_eq!(node.publish("a").await.status, 201);
-    let made = node.send(request("POST", "/whep/a", &[SDP], &offer("recvonly"))).await;
-    assert_eq!(made.status, 201);
+    let created = node.send(request("POST", "/whep/a", &[SDP], &offer("recvonly"))).await;
+    assert_eq!(created.status, 201);
     assert_eq!(node.get("/api/v1/sessions?stream=a").await.json()["total"], 2);
     assert_eq!(node.get("/api/v1/streams/a").await.json()["viewers"], 0);
     node.stop().await.unwrap();
@@ -282,17 +289,17 @@ async fn a_player_that_has_not_connected_is_a_session_and_no_viewer() {
 const EVENTS: &str = "active,inactive,layers,reconnect,viewercount";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_feed_of_events_is_made_without_a_body_and_ends_with_its_deletion() {
+async fn an_event_feed_is_created_without_a_body_and_can_be_deleted() {
     let node = Running::start("whep-feed", |_| {}).await;
     assert_eq!(node.publish("a").await.status, 201);
-    let made = node.send(request("POST", "/whep/a", &[SDP], &offer("recvonly"))).await;
-    assert_eq!(made.status, 201);
-    let events = format!("{}/sse", made.header("location"));
+    let created = node.send(request("POST", "/whep/a", &[SDP], &offer("recvonly"))).await;
+    assert_eq!(created.status, 201);
+    let events = format!("{}/sse", created.header("location"));
     let feed = node.send(request("POST", &events, &[], "")).await;
     let location = feed.header("location");
     assert_eq!((feed.status, location), (201, &*format!("{events}/{EVENTS}")));
-    let again = node.send(request("POST", &events, &[], "[\"active\"]")).await;
-    assert_eq!(again.status, 415, "a body must say what it is");
+    let second = node.send(request("POST", &events, &[], "[\"active\"]")).await;
+    assert_eq!(second.status, 415, "a body needs a Content-Type");
 
     assert_eq!(node.send(request("DELETE", location, &[], "")).await.status, 200);
     for method in ["GET", "DELETE"] {
@@ -305,7 +312,7 @@ async fn a_feed_of_events_is_made_without_a_body_and_ends_with_its_deletion() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn limits_answer_503_with_a_time_to_come_back() {
+async fn limits_respond_with_503_and_retry_after() {
     let node = Running::start("whip-full", |raw| raw.limits.sessions = 1).await;
     assert_eq!(node.publish("a").await.status, 201);
     let full = node.publish("b").await;
@@ -320,7 +327,7 @@ async fn limits_answer_503_with_a_time_to_come_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_body_that_dribbles_is_given_up() {
+async fn a_slow_request_body_times_out() {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     let node = Running::start("whip-body", |raw| {
         raw.limits.http_body_timeout = std::time::Duration::from_millis(200);
@@ -330,10 +337,10 @@ async fn a_body_that_dribbles_is_given_up() {
     let head = "POST /whip/a HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/sdp\r\n\
         Content-Length: 100\r\n\r\nv=0";
     stream.write_all(head.as_bytes()).await.unwrap();
-    let mut answer = [0; 64];
-    let read = tokio::time::timeout(crate::support::PATIENCE, stream.read(&mut answer)).await;
+    let mut response = [0; 64];
+    let read = tokio::time::timeout(crate::support::TIMEOUT, stream.read(&mut response)).await;
     assert!(read.unwrap().unwrap() > 0);
-    assert!(answer.starts_with(b"HTTP/1.1 408 "), "{}", String::from_utf8_lossy(&answer));
+    assert!(response.starts_with(b"HTTP/1.1 408 "), "{}", String::from_utf8_lossy(&response));
     node.stop().await.unwrap();
 }
 
@@ -341,9 +348,9 @@ async fn a_body_that_dribbles_is_given_up() {
 async fn pages_are_served_and_bad_names_are_not() {
     let node = Running::start("pages", |_| {}).await;
     for path in ["/", "/publish/a/b", "/play/a"] {
-        let answer = node.get(path).await;
-        assert_eq!(answer.status, 200, "{path}");
-        assert!(answer.header("content-type").starts_with("text/html"), "{path}");
+        let response = node.get(path).await;
+        assert_eq!(response.status, 200, "{path}");
+        assert!(response.header("content-type").starts_with("text/html"), "{path}");
     }
     assert_eq!(node.get("/play/a//b").await.status, 400);
     assert_eq!(node.get("/assets/nothing.js").await.status, 404);

@@ -11,8 +11,8 @@ use headwater_tests::paths::{FRAME_BYTES, PAYLOAD_BYTES, Parts, PlaylistRequests
 
 fn main() -> anyhow::Result<()> {
     let mut arguments = std::env::args().skip(1);
-    let path = arguments.next().context("which path?")?;
-    let times: usize = arguments.next().context("how many times?")?.parse()?;
+    let path = arguments.next().context("usage: instructions PATH TIMES")?;
+    let times: usize = arguments.next().context("usage: instructions PATH TIMES")?.parse()?;
     match path.as_str() {
         // One frame of nine packets, sent to sixteen viewers.
         "packet" => {
@@ -36,7 +36,7 @@ fn main() -> anyhow::Result<()> {
                 black_box(requests.one());
             }
         }
-        other => bail!("there is no path '{other}'; there are packet, part and playlist"),
+        other => bail!("unknown path '{other}': use packet, part or playlist"),
     }
     Ok(())
 }

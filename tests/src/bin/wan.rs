@@ -4,8 +4,8 @@
 //! region, and 40 ms and 1 % loss between regions. Options: `--inside` and `--between`
 //! (milliseconds), `--loss` (percent), `--prefix`.
 //!
-//! It reads commands until end of input (Ctrl-D): `cut ONE OTHER`, `lose ONE OTHER PERCENT`, `mend
-//! [ONE OTHER]`, `counts`. ONE and OTHER are hosts, regions or `*`.
+//! It reads commands until end of input (Ctrl-D): `cut ONE OTHER`, `lose ONE OTHER PERCENT`,
+//! `heal [ONE OTHER]`, `counts`. ONE and OTHER are hosts, regions or `*`.
 #![allow(clippy::print_stdout, reason = "a command: its output is its result")]
 
 #[cfg(target_os = "linux")]
@@ -13,25 +13,27 @@ use std::io::BufRead as _;
 
 #[cfg(target_os = "linux")]
 fn main() -> anyhow::Result<()> {
-    let options = Options::read(std::env::args().skip(1))?;
+    let options = Options::parse(std::env::args().skip(1))?;
     let network = options.network()?;
-    println!("Hosts, each with its address in the network, and its address near this machine:");
+    println!("Hosts, with their addresses in the emulated and the management network:");
     for host in network.hosts() {
         println!(
-            "  ip netns exec {} PROGRAM…   # {} in region {}, {}, near {}",
+            "  ip netns exec {} PROGRAM…   # {} in region {}, {}, management {}",
             host.namespace(),
-            host.place.name,
-            host.place.region,
+            host.spec.name,
+            host.spec.region,
             host.address,
-            host.near
+            host.management
         );
     }
-    println!("Say `cut ONE OTHER`, `lose ONE OTHER PERCENT`, `mend`, `counts`; Ctrl-D ends it.");
+    println!(
+        "Commands: `cut ONE OTHER`, `lose ONE OTHER PERCENT`, `heal`, `counts`; Ctrl-D exits."
+    );
     for line in std::io::stdin().lock().lines() {
         let line = line?;
-        let words: Vec<&str> = line.split_whitespace().collect();
-        match options.obey(&network, &words) {
-            Ok(said) => println!("{said}"),
+        let arguments: Vec<&str> = line.split_whitespace().collect();
+        match options.execute(&network, &arguments) {
+            Ok(reply) => println!("{reply}"),
             Err(error) => println!("{error:#}"),
         }
     }
@@ -40,7 +42,7 @@ fn main() -> anyhow::Result<()> {
 
 #[cfg(not(target_os = "linux"))]
 fn main() -> anyhow::Result<()> {
-    anyhow::bail!("network namespaces are Linux's")
+    anyhow::bail!("network namespaces need Linux")
 }
 
 #[cfg(target_os = "linux")]
@@ -52,17 +54,18 @@ mod options {
 
     use anyhow::{Context as _, bail};
     use headwater_tests::wan::link::Fault;
-    use headwater_tests::wan::{Link, Network, Place};
+    use headwater_tests::wan::{HostSpec, Link, Network};
 
     pub(super) struct Options {
         prefix: String,
         inside: Link,
         between: Link,
-        places: Vec<Place>,
+        specs: Vec<HostSpec>,
     }
 
     fn milliseconds(text: &str) -> anyhow::Result<Duration> {
-        let number: u32 = text.parse().with_context(|| format!("'{text}' is no milliseconds"))?;
+        let number: u32 =
+            text.parse().with_context(|| format!("'{text}' is not in milliseconds"))?;
         Ok(Duration::from_millis(number.into()))
     }
 
@@ -73,20 +76,21 @@ mod options {
             .parse()
             .ok()
             .filter(|ppm| *ppm <= 1_000_000 && part.len() <= 4)
-            .with_context(|| format!("'{text}' is no percentage"))?;
+            .with_context(|| format!("'{text}' is not a percentage"))?;
         Ok(number)
     }
 
     impl Options {
-        pub(super) fn read(mut words: impl Iterator<Item = String>) -> anyhow::Result<Self> {
+        pub(super) fn parse(mut arguments: impl Iterator<Item = String>) -> anyhow::Result<Self> {
             let mut options = Self {
                 prefix: "hw-".to_owned(),
                 inside: Link::delayed(Duration::from_millis(1)),
-                between: Link::delayed(Duration::from_millis(40)).losing(10_000),
-                places: Vec::new(),
+                between: Link::delayed(Duration::from_millis(40)).with_loss(10_000),
+                specs: Vec::new(),
             };
-            while let Some(word) = words.next() {
-                let mut value = || words.next().with_context(|| format!("{word} what?"));
+            while let Some(word) = arguments.next() {
+                let mut value =
+                    || arguments.next().with_context(|| format!("{word} needs a value"));
                 match word.as_str() {
                     "--prefix" => options.prefix = value()?,
                     "--inside" => options.inside.delay = milliseconds(&value()?)?,
@@ -96,29 +100,34 @@ mod options {
                         let Some((name, region)) = host.split_once('=') else {
                             bail!("'{host}' is not HOST=REGION, such as b1=b");
                         };
-                        options.places.push(Place::new(name, region));
+                        options.specs.push(HostSpec::new(name, region));
                     }
                 }
             }
-            anyhow::ensure!(!options.places.is_empty(), "which hosts? HOST=REGION, such as b1=b");
+            anyhow::ensure!(!options.specs.is_empty(), "no hosts: give HOST=REGION, such as b1=b");
             Ok(options)
         }
 
         pub(super) fn network(&self) -> anyhow::Result<Network> {
-            Network::make(&self.prefix, &self.places, (self.inside, self.between), 1)
+            Network::create(&self.prefix, &self.specs, (self.inside, self.between), 1)
         }
 
-        pub(super) fn obey(&self, network: &Network, words: &[&str]) -> anyhow::Result<String> {
-            match words {
+        pub(super) fn execute(
+            &self,
+            network: &Network,
+            arguments: &[&str],
+        ) -> anyhow::Result<String> {
+            match arguments {
                 ["cut", one, other] => network.fault(one, other, Fault::Cut)?,
                 ["lose", one, other, share] => {
-                    let link = self.between.losing(percent(share)?);
-                    network.fault(one, other, Fault::Like(link))?;
+                    let link = self.between.with_loss(percent(share)?);
+                    network.fault(one, other, Fault::Degraded(link))?;
                 }
-                ["mend", one, other] => network.mend(one, other)?,
-                ["mend"] => network.mend_all(),
+                // `mend` is the former name.
+                ["heal" | "mend", one, other] => network.heal(one, other)?,
+                ["heal" | "mend"] => network.heal_all(),
                 ["counts"] => return Ok(format!("{:?}", network.counts())),
-                _ => bail!("cut ONE OTHER, lose ONE OTHER PERCENT, mend [ONE OTHER], or counts"),
+                _ => bail!("use cut ONE OTHER, lose ONE OTHER PERCENT, heal [ONE OTHER] or counts"),
             }
             Ok("done".to_owned())
         }

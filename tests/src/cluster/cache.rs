@@ -9,13 +9,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 
-use super::member::{LOOK, tail, until};
+use super::member::{POLL_INTERVAL, tail, until};
 use crate::conformance::client::Client;
 use crate::node::free_at;
 use crate::program::Program;
 
 /// Maximum time for a cache to exit.
-const END_WITHIN: Duration = Duration::from_secs(5);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The cache server.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -52,10 +52,10 @@ impl Cache {
         }?;
         let mut cache = Self { http, program, folder };
         let client = Client::new(format!("http://{http}"));
-        until("the cache answers", || async { client.get("/hls/").await.is_ok() })
+        until("the cache responds", || async { client.get("/hls/").await.is_ok() })
             .await
             .with_context(|| cache.log())?;
-        ensure!(cache.program.runs(), "it ended:\n{}", cache.log());
+        ensure!(cache.program.is_running(), "the cache exited:\n{}", cache.log());
         Ok(cache)
     }
 
@@ -71,9 +71,9 @@ impl Drop for Cache {
         // SIGKILL would orphan its worker processes.
         if let Some(pid) = self.program.pid() {
             let _ = Command::new("kill").arg(pid.to_string()).status();
-            let end = Instant::now() + END_WITHIN;
-            while self.program.runs() && Instant::now() < end {
-                std::thread::sleep(LOOK);
+            let end = Instant::now() + EXIT_TIMEOUT;
+            while self.program.is_running() && Instant::now() < end {
+                std::thread::sleep(POLL_INTERVAL);
             }
         }
         let _ = fs::remove_dir_all(&self.folder);
@@ -84,30 +84,30 @@ impl Drop for Cache {
 fn block<'a>(page: &'a str, language: &str) -> anyhow::Result<&'a str> {
     let (_, rest) = page
         .split_once(&format!("```{language}\n"))
-        .with_context(|| format!("the page has no block of {language}"))?;
+        .with_context(|| format!("docs/cdn.md has no {language} block"))?;
     rest.split_once("```").map(|(block, _)| block).context("the block does not end")
 }
 
 /// Applies the replacements, each of which must match.
-fn adapted(text: &str, words: &[(&str, String)]) -> anyhow::Result<String> {
+fn substitute(text: &str, words: &[(&str, String)]) -> anyhow::Result<String> {
     let mut text = text.to_owned();
-    for (shown, real) in words {
-        ensure!(text.contains(shown), "'{shown}' is not in what the page shows");
-        text = text.replace(shown, real);
+    for (example, real) in words {
+        ensure!(text.contains(example), "'{example}' is not in the example of docs/cdn.md");
+        text = text.replace(example, real);
     }
     Ok(text)
 }
 
 fn nginx(
     folder: &Path,
-    shown: &str,
+    example: &str,
     http: SocketAddr,
     nodes: [SocketAddr; 2],
     log: File,
 ) -> anyhow::Result<Program> {
     let here = folder.display();
-    let site = adapted(
-        shown,
+    let site = substitute(
+        example,
         &[
             ("10.1.0.1:8080", nodes[0].to_string()),
             ("10.1.0.2:8080", nodes[1].to_string()),
@@ -116,7 +116,7 @@ fn nginx(
         ],
     )?;
     // Stands in for Debian's nginx.conf.
-    let around = format!(
+    let config = format!(
         "daemon off;\nuser root;\npid {here}/pid;\nerror_log stderr;\n\
          events {{ worker_connections 4096; }}\nhttp {{\n\
          access_log off;\nclient_body_temp_path {here}/body;\nproxy_temp_path {here}/proxy;\n\
@@ -124,7 +124,7 @@ fn nginx(
          scgi_temp_path {here}/scgi;\n{site}\n}}\n"
     );
     let file = folder.join("nginx.conf");
-    fs::write(&file, around)?;
+    fs::write(&file, config)?;
     let arguments = [Path::new("-p"), folder, Path::new("-e"), Path::new("stderr")];
     let arguments = arguments.into_iter().chain([Path::new("-c"), &file]);
     Program::start_logging("/usr/sbin/nginx", arguments, log)
@@ -132,15 +132,15 @@ fn nginx(
 
 fn varnish(
     folder: &Path,
-    shown: &str,
+    example: &str,
     http: SocketAddr,
     nodes: [SocketAddr; 2],
     log: File,
 ) -> anyhow::Result<Program> {
     let at = |node: SocketAddr| format!(".host = \"{}\"; .port = \"{}\";", node.ip(), node.port());
     let page = |ip: &str| format!(".host = \"{ip}\"; .port = \"8080\";");
-    let site = adapted(
-        shown,
+    let site = substitute(
+        example,
         &[(page("10.1.0.1").as_str(), at(nodes[0])), (page("10.1.0.2").as_str(), at(nodes[1]))],
     )?;
     let file = folder.join("headwater.vcl");

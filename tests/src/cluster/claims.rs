@@ -7,8 +7,8 @@ use bytes::Bytes;
 use http::Request;
 use tokio::time::Instant;
 
-use super::member::LOOK;
-use crate::conformance::client::{Answer, Client};
+use super::member::POLL_INTERVAL;
+use crate::conformance::client::{Client, Response};
 
 /// An SDP offer for one video track that is never sent.
 #[must_use]
@@ -27,14 +27,14 @@ pub fn offer() -> String {
 ///
 /// # Errors
 /// The connection failed.
-pub async fn claim(client: &Client, stream: &str) -> Result<Answer, String> {
+pub async fn claim(client: &Client, stream: &str) -> Result<Response, String> {
     let request =
         Request::post(format!("/whip/{stream}")).header("content-type", "application/sdp");
     client.send(request, Bytes::from(offer())).await
 }
 
 /// Deletes the session of a granted claim.
-pub async fn end(client: &Client, granted: &Answer) {
+pub async fn end(client: &Client, granted: &Response) {
     let session = granted.headers.get("location").and_then(|value| value.to_str().ok());
     if let Some(session) = session {
         // The node may be gone by now.
@@ -45,24 +45,24 @@ pub async fn end(client: &Client, granted: &Answer) {
 /// Claims new stream names until one is granted; returns the elapsed time.
 ///
 /// # Errors
-/// No claim is granted within `patience`.
+/// No claim is granted within `timeout`.
 pub async fn until_granted(
     client: &Client,
     prefix: &str,
-    patience: Duration,
+    timeout: Duration,
 ) -> anyhow::Result<Duration> {
     let began = Instant::now();
     for n in 0.. {
-        let answer = claim(client, &format!("{prefix}/{n}")).await;
-        if let Ok(granted) = answer.as_ref()
+        let response = claim(client, &format!("{prefix}/{n}")).await;
+        if let Ok(granted) = response.as_ref()
             && granted.status == 201
         {
             let took = began.elapsed();
             end(client, granted).await;
             return Ok(took);
         }
-        anyhow::ensure!(began.elapsed() < patience, "no claim is granted: {answer:?}");
-        tokio::time::sleep(LOOK).await;
+        anyhow::ensure!(began.elapsed() < timeout, "no claim is granted: {response:?}");
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     anyhow::bail!("unreachable: the loop does not end")
 }

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use serde_json::Value;
 
-use super::member::{Home, Member, tail, until};
-use crate::wan::{Host, Link, Network, Place};
+use super::member::{Location, Member, tail, until};
+use crate::wan::{Host, HostSpec, Link, Network};
 
 /// The cluster's port on every host.
 const CLUSTER: u16 = 4_443;
@@ -17,7 +17,7 @@ const SRT: u16 = 8_890;
 
 /// A node's name, region and role.
 #[derive(Clone, Copy, Debug)]
-pub struct Seat {
+pub struct NodeSpec {
     /// Name of the host and the node.
     pub name: &'static str,
     /// Its region.
@@ -28,24 +28,24 @@ pub struct Seat {
 
 /// An origin.
 #[must_use]
-pub const fn origin(name: &'static str, region: &'static str) -> Seat {
-    Seat { name, region, relay: false }
+pub const fn origin(name: &'static str, region: &'static str) -> NodeSpec {
+    NodeSpec { name, region, relay: false }
 }
 
 /// A relay.
 #[must_use]
-pub const fn relay(name: &'static str, region: &'static str) -> Seat {
-    Seat { name, region, relay: true }
+pub const fn relay(name: &'static str, region: &'static str) -> NodeSpec {
+    NodeSpec { name, region, relay: true }
 }
 
 /// Nodes in several regions. The first one bootstraps the cluster.
 pub struct Fleet {
-    /// The nodes, in the order of `seats`.
+    /// The nodes, in the order of `specs`.
     pub members: Vec<Member>,
     /// The network between them.
     pub network: Network,
     /// Their names, regions and roles.
-    pub seats: Vec<Seat>,
+    pub specs: Vec<NodeSpec>,
     folder: PathBuf,
 }
 
@@ -54,13 +54,13 @@ impl Fleet {
     /// up.
     ///
     /// # Errors
-    /// The network cannot be created (see [`Network::make`]), or a node does not start or join.
+    /// The network cannot be created (see [`Network::create`]), or a node does not start or join.
     pub async fn start(
-        seats: &[Seat],
+        specs: &[NodeSpec],
         links: (Link, Link),
         settings: &[(&str, &str)],
     ) -> anyhow::Result<Self> {
-        Self::prepared(seats, links, settings, |_| Ok(())).await
+        Self::prepared(specs, links, settings, |_| Ok(())).await
     }
 
     /// Like [`Self::start`], calling `prepare` on each node before its first start.
@@ -68,30 +68,31 @@ impl Fleet {
     /// # Errors
     /// As [`Self::start`], or a node cannot be prepared.
     pub async fn prepared(
-        seats: &[Seat],
+        specs: &[NodeSpec],
         links: (Link, Link),
         settings: &[(&str, &str)],
         prepare: impl Fn(&mut Member) -> anyhow::Result<()>,
     ) -> anyhow::Result<Self> {
         let id = std::process::id();
-        let places: Vec<Place> =
-            seats.iter().map(|seat| Place::new(seat.name, seat.region)).collect();
-        let network = Network::make(&format!("f{}-", id % 100_000), &places, links, 1)?;
+        let hosts: Vec<HostSpec> =
+            specs.iter().map(|spec| HostSpec::new(spec.name, spec.region)).collect();
+        let network = Network::create(&format!("f{}-", id % 100_000), &hosts, links, 1)?;
         let folder = std::env::temp_dir().join(format!("headwater-fleet-{id}"));
         let mut members = Vec::new();
-        for (place, (seat, host)) in seats.iter().zip(network.hosts()).enumerate() {
-            let mut member = Member::at(place, home(seat, host), folder.join(seat.name), settings)?;
+        for (index, (spec, host)) in specs.iter().zip(network.hosts()).enumerate() {
+            let mut member =
+                Member::at(index, location(spec, host), folder.join(spec.name), settings)?;
             prepare(&mut member)?;
             members.push(member);
         }
-        let mut fleet = Self { members, network, seats: seats.to_vec(), folder };
+        let mut fleet = Self { members, network, specs: specs.to_vec(), folder };
         fleet.members[0].restart().await?;
-        for place in 1..seats.len() {
+        for index in 1..specs.len() {
             let (address, token) = (fleet.members[0].cluster, fleet.members[0].token().await?);
-            fleet.members[place].launch(Some((address, &token)))?;
-            fleet.members[place].ready().await?;
+            fleet.members[index].launch(Some((address, &token)))?;
+            fleet.members[index].ready().await?;
         }
-        fleet.whole().await?;
+        fleet.wait_healthy().await?;
         Ok(fleet)
     }
 
@@ -99,14 +100,14 @@ impl Fleet {
     ///
     /// # Errors
     /// Timeout.
-    pub async fn whole(&self) -> anyhow::Result<()> {
+    pub async fn wait_healthy(&self) -> anyhow::Result<()> {
         until("all nodes are up and all origins vote", || async {
             let status = self.members[0].status().await;
             let nodes = status["nodes"].as_array().cloned().unwrap_or_default();
-            let fit = |node: &Value| {
+            let is_healthy = |node: &Value| {
                 node["state"] == "up" && (node["role"] == "relay" || node["voter"] == true)
             };
-            nodes.len() == self.seats.len() && nodes.iter().all(fit)
+            nodes.len() == self.specs.len() && nodes.iter().all(is_healthy)
         })
         .await
     }
@@ -115,8 +116,8 @@ impl Fleet {
     ///
     /// # Errors
     /// There is none of that name.
-    pub fn place(&self, name: &str) -> anyhow::Result<usize> {
-        let found = self.seats.iter().position(|seat| seat.name == name);
+    pub fn index_of(&self, name: &str) -> anyhow::Result<usize> {
+        let found = self.specs.iter().position(|spec| spec.name == name);
         found.with_context(|| format!("there is no node '{name}'"))
     }
 
@@ -127,26 +128,26 @@ impl Fleet {
     }
 }
 
-fn home(seat: &Seat, host: &Host) -> Home {
-    let near = |port| (host.near, port).into();
+fn location(spec: &NodeSpec, host: &Host) -> Location {
+    let management = |port| (host.management, port).into();
     let mut settings = vec![
         ("HTTP__LISTEN", format!("0.0.0.0:{HTTP}")),
-        ("WEBRTC__PUBLIC_ADDRESSES", format!("{},{}", host.address, host.near)),
+        ("WEBRTC__PUBLIC_ADDRESSES", format!("{},{}", host.address, host.management)),
         ("CLUSTER__LISTEN", format!("{}:{CLUSTER}", host.address)),
-        ("CLUSTER__REGION", seat.region.to_owned()),
+        ("CLUSTER__REGION", spec.region.to_owned()),
         // The test connects from another host.
         ("AUTH__OPEN", "true".to_owned()),
     ];
-    if seat.relay {
+    if spec.relay {
         settings.push(("CLUSTER__ROLE", "relay".to_owned()));
     }
-    Home {
+    Location {
         host: ["ip", "netns", "exec", host.namespace()].map(str::to_owned).into(),
-        http: near(HTTP),
-        rtmp: near(RTMP),
-        srt: near(SRT),
+        http: management(HTTP),
+        rtmp: management(RTMP),
+        srt: management(SRT),
         cluster: (host.address, CLUSTER).into(),
-        name: seat.name.to_owned(),
+        name: spec.name.to_owned(),
         settings,
     }
 }
@@ -154,16 +155,16 @@ fn home(seat: &Seat, host: &Host) -> Home {
 impl Drop for Fleet {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            for (member, seat) in self.members.iter().zip(&self.seats) {
+            for (member, spec) in self.members.iter().zip(&self.specs) {
                 eprintln!(
-                    "node {} ({}) said:\n{}",
-                    member.place + 1,
-                    seat.name,
+                    "log of node {} ({}):\n{}",
+                    member.index + 1,
+                    spec.name,
                     tail(&member.log())
                 );
             }
             if std::env::var_os("CLUSTER_KEEP").is_some() {
-                eprintln!("all of it is in {}", self.folder.display());
+                eprintln!("files are kept in {}", self.folder.display());
                 return;
             }
         }

@@ -13,12 +13,12 @@ use tokio::time::Instant;
 
 use crate::conformance::client::Client;
 use crate::node::{binary, free_at};
-use crate::program::{Program, Said};
+use crate::program::{Output, Program};
 
 /// Upper bound for any operation of a healthy cluster, on a machine busy with other tests.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const TIMEOUT: Duration = Duration::from_secs(30);
 /// Interval between checks of an awaited condition.
-pub const LOOK: Duration = Duration::from_millis(10);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// WebRTC uses one port per worker, counting up from the configured one.
 const WEBRTC_PORTS: u16 = 8;
 
@@ -33,10 +33,10 @@ pub async fn until<F>(what: &str, mut condition: impl FnMut() -> F) -> anyhow::R
 where
     F: Future<Output = bool>,
 {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while !condition().await {
-        anyhow::ensure!(Instant::now() < end, "waited too long until {what}");
-        tokio::time::sleep(LOOK).await;
+        anyhow::ensure!(Instant::now() < end, "timed out waiting until {what}");
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }
@@ -44,7 +44,7 @@ where
 /// One node of a cluster. Dropping it kills it.
 pub struct Member {
     /// Its index, from 0.
-    pub place: usize,
+    pub index: usize,
     /// Its HTTP interface.
     pub http: SocketAddr,
     /// Its RTMP listener.
@@ -57,13 +57,13 @@ pub struct Member {
     /// Command prefix that runs a program on its host; empty for this host.
     host: Vec<String>,
     /// Command prefix that wraps the node, such as `strace`.
-    by: Vec<String>,
+    wrapper: Vec<String>,
     settings: Vec<String>,
     program: Option<Program>,
 }
 
 /// A member's host, addresses and name.
-pub(super) struct Home {
+pub(super) struct Location {
     pub(super) host: Vec<String>,
     pub(super) http: SocketAddr,
     pub(super) rtmp: SocketAddr,
@@ -79,8 +79,8 @@ impl Member {
     ///
     /// # Errors
     /// No ports are free, or `folder` cannot be created.
-    pub fn new(place: usize, folder: PathBuf, settings: &[(&str, &str)]) -> anyhow::Result<Self> {
-        let ip = Ipv4Addr::new(127, 0, 0, u8::try_from(place)? + 1);
+    pub fn new(index: usize, folder: PathBuf, settings: &[(&str, &str)]) -> anyhow::Result<Self> {
+        let ip = Ipv4Addr::new(127, 0, 0, u8::try_from(index)? + 1);
         let address = |count| anyhow::Ok(SocketAddr::from((ip, free_at(ip, count)?)));
         let (http, rtmp, srt) = (address(1)?, address(1)?, address(1)?);
         let (webrtc, cluster) = (address(WEBRTC_PORTS)?, address(1)?);
@@ -91,46 +91,46 @@ impl Member {
             ("WEBRTC__LISTEN", webrtc),
             ("CLUSTER__LISTEN", cluster),
         ];
-        let home = Home {
+        let location = Location {
             host: Vec::new(),
             http,
             rtmp,
             srt,
             cluster,
-            name: format!("node-{}", place + 1),
+            name: format!("node-{}", index + 1),
             settings: listen.map(|(key, address)| (key, address.to_string())).into(),
         };
-        Self::at(place, home, folder, settings)
+        Self::at(index, location, folder, settings)
     }
 
     pub(super) fn at(
-        place: usize,
-        home: Home,
+        index: usize,
+        location: Location,
         folder: PathBuf,
         settings: &[(&str, &str)],
     ) -> anyhow::Result<Self> {
         std::fs::create_dir_all(&folder)?;
         let mut lines = Vec::new();
         let mut set = |key: &str, value: &str| lines.push(format!("HEADWATER_{key}={value}"));
-        set("CLUSTER__NAME", &home.name);
+        set("CLUSTER__NAME", &location.name);
         set("INGEST__POLICY", "replace");
         set("LOG__FORMAT", "json");
-        for (key, value) in &home.settings {
+        for (key, value) in &location.settings {
             set(key, value);
         }
         for (key, value) in settings {
             set(key, value);
         }
-        let Home { host, http, rtmp, srt, cluster, .. } = home;
+        let Location { host, http, rtmp, srt, cluster, .. } = location;
         Ok(Self {
-            place,
+            index,
             http,
             rtmp,
             srt,
             cluster,
             folder,
             host,
-            by: Vec::new(),
+            wrapper: Vec::new(),
             settings: lines,
             program: None,
         })
@@ -138,8 +138,8 @@ impl Member {
 
     /// Prefixes the node's command with `words` from its next start on. The wrapper must exec the
     /// node, so that the process id stays the node's.
-    pub fn run_by(&mut self, words: &[&str]) {
-        self.by.extend(words.iter().map(|word| (*word).to_owned()));
+    pub fn wrap_command(&mut self, words: &[&str]) {
+        self.wrapper.extend(words.iter().map(|word| (*word).to_owned()));
     }
 
     /// Gives it a fake wall clock (Debian's libfaketime) from its next start on. The monotonic
@@ -147,7 +147,7 @@ impl Member {
     ///
     /// # Errors
     /// The library is missing, or its file cannot be written.
-    pub fn own_clock(&mut self) -> anyhow::Result<()> {
+    pub fn use_fake_clock(&mut self) -> anyhow::Result<()> {
         let library = PathBuf::from(format!(
             "/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1",
             std::env::consts::ARCH
@@ -159,7 +159,7 @@ impl Member {
         );
         self.set_clock(0)?;
         let (library, file) = (library.display(), self.folder.join(CLOCK));
-        self.run_by(&[
+        self.wrap_command(&[
             "env",
             &format!("LD_PRELOAD={library}"),
             &format!("FAKETIME_TIMESTAMP_FILE={}", file.display()),
@@ -176,11 +176,12 @@ impl Member {
     pub async fn seconds_of_day(&self) -> anyhow::Result<i64> {
         // Request a missing playlist: on other routes, the HTTP library caches the date and does
         // not update it when the clock jumps back.
-        let answer = self.client().get("/hls/none/index.m3u8").await.map_err(anyhow::Error::msg)?;
-        let date = answer.headers.get("date").context("an answer has a date")?.to_str()?.to_owned();
+        let response =
+            self.client().get("/hls/none/index.m3u8").await.map_err(anyhow::Error::msg)?;
+        let date = response.headers.get("date").context("no Date header")?.to_str()?.to_owned();
         let time = date.split_whitespace().nth(4).context("Thu, 01 Jan 1970 HH:MM:SS GMT")?;
-        let figures = time.split(':').map(str::parse::<i64>).collect::<Result<Vec<_>, _>>()?;
-        Ok(figures.into_iter().fold(0, |sum, figure| sum * 60 + figure))
+        let fields = time.split(':').map(str::parse::<i64>).collect::<Result<Vec<_>, _>>()?;
+        Ok(fields.into_iter().fold(0, |sum, field| sum * 60 + field))
     }
 
     /// Sets its fake clock `ahead_s` seconds ahead of the machine's. Takes effect within a second.
@@ -227,8 +228,8 @@ impl Member {
     }
 
     /// Whether it is running or paused.
-    pub fn runs(&mut self) -> bool {
-        self.program.as_mut().is_some_and(Program::runs)
+    pub fn is_running(&mut self) -> bool {
+        self.program.as_mut().is_some_and(Program::is_running)
     }
 
     /// Starts it without waiting until it is ready. `join` is a member's address and a join token.
@@ -236,7 +237,7 @@ impl Member {
     /// # Errors
     /// It cannot be started.
     pub fn launch(&mut self, join: Option<(SocketAddr, &str)>) -> anyhow::Result<()> {
-        let mut arguments = [&self.host[..], &self.by].concat();
+        let mut arguments = [&self.host[..], &self.wrapper].concat();
         arguments.push("env".to_owned());
         arguments.extend(self.settings.iter().cloned());
         arguments.push(binary()?.to_string_lossy().into_owned());
@@ -259,12 +260,12 @@ impl Member {
     /// # Errors
     /// It exits, or is not ready in time.
     pub async fn ready(&mut self) -> anyhow::Result<()> {
-        let (client, end) = (self.client(), Instant::now() + PATIENCE);
-        while !client.get("/readyz").await.is_ok_and(|answer| answer.status == 200) {
-            if !self.runs() || Instant::now() > end {
-                bail!("node {} is never ready:\n{}", self.place + 1, tail(&self.log()));
+        let (client, end) = (self.client(), Instant::now() + TIMEOUT);
+        while !client.get("/readyz").await.is_ok_and(|response| response.status == 200) {
+            if !self.is_running() || Instant::now() > end {
+                bail!("node {} did not become ready:\n{}", self.index + 1, tail(&self.log()));
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -280,8 +281,8 @@ impl Member {
     /// # Errors
     /// It was never started, or does not exit in time.
     pub async fn ended(&mut self) -> anyhow::Result<ExitStatus> {
-        let program = self.program.as_mut().context("it was never started")?;
-        tokio::time::timeout(PATIENCE, program.ended()).await.context("it does not end")?
+        let program = self.program.as_mut().context("the node was never started")?;
+        tokio::time::timeout(TIMEOUT, program.ended()).await.context("the node did not exit")?
     }
 
     /// Starts it and waits until it is ready.
@@ -298,7 +299,7 @@ impl Member {
     /// # Errors
     /// It is not running.
     pub async fn kill(&mut self) -> anyhow::Result<()> {
-        self.program.take().context("it does not run")?.kill().await
+        self.program.take().context("the node is not running")?.kill().await
     }
 
     /// Sends a signal, such as `STOP` or `CONT`.
@@ -306,10 +307,10 @@ impl Member {
     /// # Errors
     /// It is not running.
     pub async fn signal(&self, signal: &str) -> anyhow::Result<()> {
-        let pid = self.pid().context("it does not run")?;
-        let said = Program::start("kill", [format!("-{signal}"), pid.to_string()])?;
-        let said = said.finish(PATIENCE).await?;
-        anyhow::ensure!(said.status.success(), "{}", said.err);
+        let pid = self.pid().context("the node is not running")?;
+        let output = Program::start("kill", [format!("-{signal}"), pid.to_string()])?;
+        let output = output.finish(TIMEOUT).await?;
+        anyhow::ensure!(output.status.success(), "{}", output.err);
         Ok(())
     }
 
@@ -317,7 +318,7 @@ impl Member {
     ///
     /// # Errors
     /// The command cannot be started, or does not exit in time.
-    pub async fn command(&self, arguments: &str) -> anyhow::Result<Said> {
+    pub async fn command(&self, arguments: &str) -> anyhow::Result<Output> {
         // Cluster changes are accepted only from the node's own host.
         let api = match self.host.is_empty() {
             true => self.http,
@@ -328,7 +329,7 @@ impl Member {
         words.extend(arguments.split_whitespace().map(str::to_owned));
         words.extend(["--api".to_owned(), format!("http://{api}")]);
         let first = words.remove(0);
-        Program::start(&first, words)?.finish(PATIENCE).await
+        Program::start(&first, words)?.finish(TIMEOUT).await
     }
 
     /// Creates a join token.
@@ -336,32 +337,34 @@ impl Member {
     /// # Errors
     /// The node issues none in time.
     pub async fn token(&self) -> anyhow::Result<String> {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         loop {
-            let said = self.command("cluster join-token").await?;
-            if said.status.success() {
-                return Ok(said.out.trim().to_owned());
+            let output = self.command("cluster join-token").await?;
+            if output.status.success() {
+                return Ok(output.out.trim().to_owned());
             }
             // On a busy machine the cluster may be without a leader for a while.
-            anyhow::ensure!(Instant::now() < end, "{}", said.err);
-            tokio::time::sleep(LOOK).await;
+            anyhow::ensure!(Instant::now() < end, "{}", output.err);
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// The response of `/api/v1/cluster`; null if there is none within a second.
     pub async fn status(&self) -> Value {
         let client = self.client();
-        let asking = tokio::time::timeout(Duration::from_secs(1), client.get("/api/v1/cluster"));
-        let answer = asking.await.ok().and_then(Result::ok);
-        answer.and_then(|answer| serde_json::from_slice(&answer.body).ok()).unwrap_or_default()
+        let request = tokio::time::timeout(Duration::from_secs(1), client.get("/api/v1/cluster"));
+        let response = request.await.ok().and_then(Result::ok);
+        response
+            .and_then(|response| serde_json::from_slice(&response.body).ok())
+            .unwrap_or_default()
     }
 
     /// Whether the stream's publisher is connected to this node.
     pub async fn owns(&self, stream: &str) -> bool {
-        let Ok(answer) = self.client().get(&format!("/api/v1/streams/{stream}")).await else {
+        let Ok(response) = self.client().get(&format!("/api/v1/streams/{stream}")).await else {
             return false;
         };
-        let view: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+        let view: Value = serde_json::from_slice(&response.body).unwrap_or_default();
         view["publisher"].is_object()
     }
 }
@@ -374,7 +377,7 @@ pub fn tail(text: &str) -> String {
 }
 
 /// Maximum attempts to form a cluster.
-const FORMED_MAX: usize = 3;
+const ATTEMPTS_MAX: usize = 3;
 
 /// A cluster of three origins.
 pub struct Trio {
@@ -390,14 +393,14 @@ impl Trio {
     /// # Errors
     /// A node does not start or join.
     pub async fn start(name: &str, settings: &[(&str, &str)]) -> anyhow::Result<Self> {
-        Self::start_after(name, settings, |_| {}).await
+        Self::start_prepared(name, settings, |_| {}).await
     }
 
     /// Like [`Self::start`], calling `prepare` before the nodes start.
     ///
     /// # Errors
     /// A node does not start or join.
-    pub async fn start_after(
+    pub async fn start_prepared(
         name: &str,
         settings: &[(&str, &str)],
         prepare: impl Fn(&mut Self),
@@ -407,7 +410,9 @@ impl Trio {
             let mut trio = Self::new(&format!("{name}-{attempt}"), settings)?;
             prepare(&mut trio);
             match trio.form().await {
-                Err(error) if attempt < FORMED_MAX => eprintln!("formed anew: {error:#}"),
+                Err(error) if attempt < ATTEMPTS_MAX => {
+                    eprintln!("recreating the cluster: {error:#}")
+                }
                 formed => return formed.map(|()| trio),
             }
             attempt += 1;
@@ -421,7 +426,7 @@ impl Trio {
     pub fn new(name: &str, settings: &[(&str, &str)]) -> anyhow::Result<Self> {
         let folder = std::env::temp_dir().join(format!("headwater-{name}-{}", std::process::id()));
         let member =
-            |place| Member::new(place, folder.join(format!("node-{}", place + 1)), settings);
+            |index| Member::new(index, folder.join(format!("node-{}", index + 1)), settings);
         let members = (0..3).map(member).collect::<anyhow::Result<Vec<_>>>()?;
         Ok(Self { members, folder })
     }
@@ -432,45 +437,45 @@ impl Trio {
     /// A node does not start or join.
     pub async fn form(&mut self) -> anyhow::Result<()> {
         self.members[0].restart().await?;
-        for place in [1, 2] {
-            self.join(place, 0).await?;
+        for index in [1, 2] {
+            self.join(index, 0).await?;
         }
-        self.whole().await
+        self.wait_healthy().await
     }
 
-    /// Joins the member at `place`, whose data directory must be empty, through the one at `by`.
+    /// Joins the member at `index`, whose data directory must be empty, through the one at `via`.
     ///
     /// # Errors
     /// It does not join.
-    pub async fn join(&mut self, place: usize, by: usize) -> anyhow::Result<()> {
-        let (address, token) = (self.members[by].cluster, self.members[by].token().await?);
-        self.members[place].launch(Some((address, &token)))?;
-        self.members[place].ready().await
+    pub async fn join(&mut self, index: usize, via: usize) -> anyhow::Result<()> {
+        let (address, token) = (self.members[via].cluster, self.members[via].token().await?);
+        self.members[index].launch(Some((address, &token)))?;
+        self.members[index].ready().await
     }
 
-    /// Adds a relay as the member at `place`, joined through the first node.
+    /// Adds a relay as the member at `index`, joined through the first node.
     ///
     /// # Errors
     /// It does not start or join.
-    pub async fn add(&mut self, place: usize, settings: &[(&str, &str)]) -> anyhow::Result<()> {
-        let folder = self.folder.join(format!("node-{}", place + 1));
-        self.members.push(Member::new(place, folder, settings)?);
-        self.join(place, 0).await
+    pub async fn add(&mut self, index: usize, settings: &[(&str, &str)]) -> anyhow::Result<()> {
+        let folder = self.folder.join(format!("node-{}", index + 1));
+        self.members.push(Member::new(index, folder, settings)?);
+        self.join(index, 0).await
     }
 
     /// Waits until every member sees a leader and three connected voters.
     ///
     /// # Errors
     /// Timeout.
-    pub async fn whole(&mut self) -> anyhow::Result<()> {
+    pub async fn wait_healthy(&mut self) -> anyhow::Result<()> {
         for member in &self.members {
             until("all nodes vote and are up", || async {
                 let status = member.status().await;
                 let nodes = status["nodes"].as_array().cloned().unwrap_or_default();
-                let fit = |node: &Value| {
+                let is_healthy = |node: &Value| {
                     node["voter"] == true && node["state"] == "up" && node["connected"] == true
                 };
-                nodes.len() == 3 && nodes.iter().all(fit) && status["leader"].is_u64()
+                nodes.len() == 3 && nodes.iter().all(is_healthy) && status["leader"].is_u64()
             })
             .await?;
         }
@@ -483,22 +488,22 @@ impl Trio {
     /// There is no leader in time.
     pub async fn leader(&self) -> anyhow::Result<usize> {
         let mut leader = None;
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         while leader.is_none() && Instant::now() < end {
             for member in &self.members {
                 let status = member.status().await;
                 if let Some(nodes) = status["nodes"].as_array() {
                     let leads = nodes.iter().find(|node| node["leader"] == true);
-                    leader = leads.and_then(|node| self.place(node["address"].as_str()?));
+                    leader = leads.and_then(|node| self.index_of(node["address"].as_str()?));
                     break;
                 }
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
-        leader.context("nobody leads")
+        leader.context("no leader")
     }
 
-    fn place(&self, address: &str) -> Option<usize> {
+    fn index_of(&self, address: &str) -> Option<usize> {
         self.members.iter().position(|member| member.cluster.to_string() == address)
     }
 
@@ -507,16 +512,16 @@ impl Trio {
     /// # Errors
     /// There is no owner in time.
     pub async fn owner(&self, stream: &str) -> anyhow::Result<usize> {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         loop {
             for member in &self.members {
                 let owns = tokio::time::timeout(Duration::from_secs(1), member.owns(stream)).await;
                 if owns == Ok(true) {
-                    return Ok(member.place);
+                    return Ok(member.index);
                 }
             }
-            anyhow::ensure!(Instant::now() < end, "nobody publishes {stream}");
-            tokio::time::sleep(LOOK).await;
+            anyhow::ensure!(Instant::now() < end, "{stream} has no owner");
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -531,10 +536,10 @@ impl Drop for Trio {
     fn drop(&mut self) {
         if std::thread::panicking() {
             for member in &self.members {
-                eprintln!("node {} said:\n{}", member.place + 1, tail(&member.log()));
+                eprintln!("log of node {}:\n{}", member.index + 1, tail(&member.log()));
             }
             if std::env::var_os("CLUSTER_KEEP").is_some() {
-                eprintln!("all of it is in {}", self.folder.display());
+                eprintln!("files are kept in {}", self.folder.display());
                 return;
             }
         }

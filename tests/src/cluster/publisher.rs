@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use crate::program::{Program, new_ffmpeg};
+use crate::program::{Program, static_ffmpeg};
 
 /// An encoder that exits this quickly was refused; pause before trying the next node.
 const REFUSED_WITHIN: Duration = Duration::from_millis(150);
@@ -26,7 +26,7 @@ impl Clip {
     ///
     /// # Errors
     /// ffmpeg fails.
-    pub async fn make() -> anyhow::Result<Self> {
+    pub async fn create() -> anyhow::Result<Self> {
         Self::encode("testsrc2=size=320x180:rate=30", 500).await
     }
 
@@ -34,24 +34,24 @@ impl Clip {
     ///
     /// # Errors
     /// ffmpeg fails.
-    pub async fn usual() -> anyhow::Result<Self> {
+    pub async fn typical() -> anyhow::Result<Self> {
         Self::encode("testsrc2=size=640x360:rate=30,noise=alls=40:allf=t", 2_500).await
     }
 
-    async fn encode(pictures: &str, kbps: u32) -> anyhow::Result<Self> {
+    async fn encode(source: &str, kbps: u32) -> anyhow::Result<Self> {
         let name = format!("headwater-clip-{}.mp4", std::process::id());
         let file = std::env::temp_dir().join(name);
         let line = format!(
-            "-hide_banner -nostdin -loglevel error -y -f lavfi -i {pictures} \
+            "-hide_banner -nostdin -loglevel error -y -f lavfi -i {source} \
              -f lavfi -i sine=frequency=440:sample_rate=48000 -t 10 -pix_fmt yuv420p \
              -c:v libx264 -preset veryfast -profile:v baseline -bf 0 -g 30 \
              -b:v {kbps}k -maxrate {kbps}k -bufsize {kbps}k -c:a aac -ac 2 -b:a 64k"
         );
         let mut arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
         arguments.push(file.to_string_lossy().into_owned());
-        let said = Program::start(&new_ffmpeg()?, arguments)?;
-        let said = said.finish(Duration::from_secs(60)).await?;
-        anyhow::ensure!(said.status.success(), "{}", said.err);
+        let output = Program::start(&static_ffmpeg()?, arguments)?;
+        let output = output.finish(Duration::from_secs(60)).await?;
+        anyhow::ensure!(output.status.success(), "{}", output.err);
         Ok(Self { file })
     }
 
@@ -65,7 +65,7 @@ impl Clip {
         arguments.push(self.file.to_string_lossy().into_owned());
         let format = if url.starts_with("srt") { "mpegts" } else { "flv" };
         arguments.extend(["-c", "copy", "-f", format, url].map(str::to_owned));
-        Program::start(&new_ffmpeg()?, arguments)
+        Program::start(&static_ffmpeg()?, arguments)
     }
 }
 
@@ -93,12 +93,12 @@ impl Publisher {
         Self { moves, task, starts }
     }
 
-    /// Starts another encoder at the URL with index `place`; the previous one keeps running.
+    /// Starts another encoder at the URL with index `index`; the previous one keeps running.
     ///
     /// # Errors
     /// The publisher is gone.
-    pub async fn move_to(&self, place: usize) -> anyhow::Result<()> {
-        Ok(self.moves.send(place).await?)
+    pub async fn move_to(&self, index: usize) -> anyhow::Result<()> {
+        Ok(self.moves.send(index).await?)
     }
 
     /// The time and URL index of each encoder start.
@@ -123,7 +123,7 @@ async fn publish(
     starts: Arc<Mutex<Vec<(Instant, usize)>>>,
 ) {
     // Previous encoders, kept running.
-    let mut left = Vec::new();
+    let mut previous = Vec::new();
     loop {
         let began = Instant::now();
         let Some(Ok(mut encoder)) = urls.get(at).map(|url| clip.publish(url)) else { return };
@@ -135,10 +135,10 @@ async fn publish(
                     tokio::time::sleep(REFUSED_PAUSE).await;
                 }
             }
-            place = moved.recv() => {
-                let Some(place) = place else { return };
-                left.push(encoder);
-                at = place;
+            index = moved.recv() => {
+                let Some(index) = index else { return };
+                previous.push(encoder);
+                at = index;
             }
         }
     }

@@ -9,14 +9,14 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
 use super::ledger::{Ledger, names};
-use super::member::{Member, PATIENCE};
-use crate::conformance::client::{Answer, Client};
+use super::member::{Member, TIMEOUT};
+use crate::conformance::client::{Client, Response};
 use crate::conformance::playlist::Playlist;
 
 /// A request is retried after this time without a response.
-const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval between retries.
-const AWAY_PAUSE: Duration = Duration::from_millis(20);
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// Renditions of an RTMP stream: the published tracks, and the audio transcoded for WebRTC.
 const RENDITIONS: [&str; 3] = ["video", "audio", "audio-opus"];
 
@@ -87,10 +87,10 @@ impl Recorder {
     ) -> anyhow::Result<()> {
         let from = Instant::now();
         for node in nodes {
-            let end = Instant::now() + PATIENCE;
+            let end = Instant::now() + TIMEOUT;
             while self.ledger.lock().advanced_since(node, "video", from) < count {
                 anyhow::ensure!(Instant::now() < end, "node {} lists no new parts", node + 1);
-                tokio::time::sleep(AWAY_PAUSE).await;
+                tokio::time::sleep(RETRY_PAUSE).await;
             }
         }
         Ok(())
@@ -98,29 +98,29 @@ impl Recorder {
 
     /// The longest interval without a new video part on a node.
     #[must_use]
-    pub fn silence(&self, node: usize, from: Instant, to: Instant) -> Duration {
-        self.ledger.lock().silence(node, "video", from, to)
+    pub fn stall(&self, node: usize, from: Instant, to: Instant) -> Duration {
+        self.ledger.lock().stall(node, "video", from, to)
     }
 
-    /// [`Self::silence`] for each viewer of these nodes.
+    /// [`Self::stall`] for each viewer of these nodes.
     #[must_use]
-    pub fn silences(&self, nodes: &[usize], from: Instant, to: Instant) -> Vec<Duration> {
+    pub fn stalls(&self, nodes: &[usize], from: Instant, to: Instant) -> Vec<Duration> {
         let viewers =
             (0..self.viewers).filter(|viewer| nodes.contains(&(viewer % self.clients.len())));
-        viewers.map(|viewer| self.silence(viewer, from, to)).collect()
+        viewers.map(|viewer| self.stall(viewer, from, to)).collect()
     }
 
     /// Returns all violations. Having no video or no audio to compare counts as one.
     #[must_use]
-    pub fn judge(&self) -> Vec<String> {
+    pub fn check(&self) -> Vec<String> {
         let mut ledger = self.ledger.lock();
         // Opus is transcoded on demand, so there may be none yet.
         for rendition in ["video", "audio"] {
             if ledger.compared(rendition, self.nodes()) == 0 {
-                ledger.complain(format!("nothing of {rendition} could be compared"));
+                ledger.add_violation(format!("nothing of {rendition} could be compared"));
             }
         }
-        ledger.judge()
+        ledger.check()
     }
 
     /// Fetches everything that these nodes list now, and requires it to be identical.
@@ -158,7 +158,7 @@ impl Reader {
         loop {
             let Some(list) = self.playlist(&query).await else {
                 query.clear();
-                tokio::time::sleep(AWAY_PAUSE).await;
+                tokio::time::sleep(RETRY_PAUSE).await;
                 continue;
             };
             let now = Instant::now();
@@ -169,26 +169,26 @@ impl Reader {
             if list.ended {
                 // An ended stream may start again.
                 query.clear();
-                tokio::time::sleep(AWAY_PAUSE).await;
+                tokio::time::sleep(RETRY_PAUSE).await;
             }
         }
     }
 
-    async fn get(&self, name: &str) -> Option<Answer> {
+    async fn get(&self, name: &str) -> Option<Response> {
         let path = format!("{}/{name}", self.folder);
-        tokio::time::timeout(ANSWER_WITHIN, self.client.get(&path)).await.ok()?.ok()
+        tokio::time::timeout(RESPONSE_TIMEOUT, self.client.get(&path)).await.ok()?.ok()
     }
 
     async fn playlist(&self, query: &str) -> Option<Playlist> {
-        let answer = self.get(&format!("index.m3u8{query}")).await?;
-        if answer.status != 200 {
+        let response = self.get(&format!("index.m3u8{query}")).await?;
+        if response.status != 200 {
             return None;
         }
-        match answer.text().and_then(Playlist::parse) {
+        match response.text().and_then(Playlist::parse) {
             Ok(list) => Some(list),
             Err(why) => {
                 let (node, rendition) = (self.node + 1, self.rendition);
-                self.ledger.lock().complain(format!("{rendition} on node {node}: {why}"));
+                self.ledger.lock().add_violation(format!("{rendition} on node {node}: {why}"));
                 None
             }
         }
@@ -197,17 +197,17 @@ impl Reader {
     async fn fetch(&self, wanted: impl Iterator<Item = String>) {
         for name in wanted {
             // The node may have died meanwhile.
-            let Some(answer) = self.get(&name).await else { continue };
-            if answer.status == 200 {
-                self.ledger.lock().bytes(self.node, self.rendition, &name, &answer.body);
+            let Some(response) = self.get(&name).await else { continue };
+            if response.status == 200 {
+                self.ledger.lock().bytes(self.node, self.rendition, &name, &response.body);
                 continue;
             }
             // A part is unlisted if the rest of its group never arrives.
             let Some(list) = self.playlist("").await else { continue };
             if names(&list).any(|listed| listed == name) {
-                let (node, rendition, status) = (self.node + 1, self.rendition, answer.status);
+                let (node, rendition, status) = (self.node + 1, self.rendition, response.status);
                 let why = format!("{rendition} {name} is listed on node {node}: {status}");
-                self.ledger.lock().complain(why);
+                self.ledger.lock().add_violation(why);
             }
         }
     }

@@ -4,33 +4,33 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use super::member::{Member, PATIENCE};
+use super::member::{Member, TIMEOUT};
 use crate::webrtc::{Codec, Viewer};
 
 /// The longest stall of an undisturbed viewer: one part, plus slack for a busy machine.
-pub const UNNOTICED: Duration = Duration::from_millis(500);
+pub const STALL_UNNOTICED: Duration = Duration::from_millis(500);
 
 /// Viewers of a stream.
 pub struct Viewers {
     stream: String,
     /// Each viewer's node index, and the viewer unless that node is dead.
-    seats: Vec<(usize, Option<Viewer>)>,
+    viewers: Vec<(usize, Option<Viewer>)>,
 }
 
 impl Viewers {
-    /// Starts one viewer for each node index in `places`.
+    /// Starts one viewer for each node index in `indices`.
     ///
     /// # Errors
     /// A viewer cannot connect.
     pub async fn join(
         members: &[Member],
         stream: &str,
-        places: impl Iterator<Item = usize>,
+        indices: impl Iterator<Item = usize>,
     ) -> anyhow::Result<Self> {
-        let seats = places.map(|place| (place, None)).collect();
-        let mut viewers = Self { stream: stream.to_owned(), seats };
-        for place in 0..members.len() {
-            viewers.play(members, place).await?;
+        let viewers = indices.map(|index| (index, None)).collect();
+        let mut viewers = Self { stream: stream.to_owned(), viewers };
+        for index in 0..members.len() {
+            viewers.play(members, index).await?;
         }
         Ok(viewers)
     }
@@ -39,20 +39,21 @@ impl Viewers {
     ///
     /// # Errors
     /// A viewer cannot connect.
-    pub async fn play(&mut self, members: &[Member], place: usize) -> anyhow::Result<()> {
-        let away = |seat: &&mut (usize, Option<Viewer>)| seat.0 == place && seat.1.is_none();
-        for (_, seat) in self.seats.iter_mut().filter(away) {
-            let client = members[place].client();
+    pub async fn play(&mut self, members: &[Member], index: usize) -> anyhow::Result<()> {
+        let disconnected =
+            |slot: &&mut (usize, Option<Viewer>)| slot.0 == index && slot.1.is_none();
+        for (_, slot) in self.viewers.iter_mut().filter(disconnected) {
+            let client = members[index].client();
             let codecs = [(Codec::H264, None), (Codec::Opus, None)];
-            *seat = Some(Box::pin(Viewer::play(&client, &self.stream, &codecs)).await?);
+            *slot = Some(Box::pin(Viewer::play(&client, &self.stream, &codecs)).await?);
         }
         Ok(())
     }
 
     /// Disconnects the viewers of a dead node.
-    pub async fn abandon(&mut self, place: usize) {
-        for (_, seat) in self.seats.iter_mut().filter(|seat| seat.0 == place) {
-            if let Some(viewer) = seat.take() {
+    pub async fn abandon(&mut self, index: usize) {
+        for (_, slot) in self.viewers.iter_mut().filter(|slot| slot.0 == index) {
+            if let Some(viewer) = slot.take() {
                 viewer.peer.abandon().await;
             }
         }
@@ -62,56 +63,53 @@ impl Viewers {
     ///
     /// # Errors
     /// A viewer no longer receives media.
-    pub async fn silences(&self) -> anyhow::Result<Vec<Duration>> {
-        self.silences_at(|_| true).await
+    pub async fn stalls(&self) -> anyhow::Result<Vec<Duration>> {
+        self.stalls_at(|_| true).await
     }
 
-    /// Like [`Self::silences`], for the nodes that `chosen` selects.
+    /// Like [`Self::stalls`], for the nodes that `chosen` selects.
     ///
     /// # Errors
     /// A viewer no longer receives media.
-    pub async fn silences_at(
-        &self,
-        chosen: impl Fn(usize) -> bool,
-    ) -> anyhow::Result<Vec<Duration>> {
-        let mut silences = Vec::new();
-        for (place, viewer) in self.playing().filter(|(place, _)| chosen(*place)) {
-            for (what, counts) in [("pictures", &viewer.video), ("sound", &viewer.audio)] {
+    pub async fn stalls_at(&self, chosen: impl Fn(usize) -> bool) -> anyhow::Result<Vec<Duration>> {
+        let mut stalls = Vec::new();
+        for (index, viewer) in self.playing().filter(|(index, _)| chosen(*index)) {
+            for (what, counts) in [("video", &viewer.video), ("audio", &viewer.audio)] {
                 // A stall is recorded only when it ends.
-                let end = Instant::now() + PATIENCE;
-                while counts.silent_for() > UNNOTICED {
+                let end = Instant::now() + TIMEOUT;
+                while counts.silent_for() > STALL_UNNOTICED {
                     let in_time = Instant::now() < end;
-                    anyhow::ensure!(in_time, "a viewer at node {} gets no more {what}", place + 1);
+                    anyhow::ensure!(in_time, "a viewer at node {} gets no more {what}", index + 1);
                     tokio::time::sleep(Duration::from_millis(20)).await;
                 }
-                let silence = counts.silence_ms.swap(0, Ordering::Relaxed);
-                silences.push(Duration::from_millis(silence));
+                let stall = counts.stall_ms.swap(0, Ordering::Relaxed);
+                stalls.push(Duration::from_millis(stall));
             }
         }
-        Ok(silences)
+        Ok(stalls)
     }
 
     /// Describes each viewer that missed a frame or received one twice. `frame` is the frame
     /// interval.
     #[must_use]
-    pub fn wronged(&self, frame: Duration) -> Vec<String> {
-        let wronged = self.playing().filter_map(|(place, viewer)| {
+    pub fn frame_errors(&self, frame: Duration) -> Vec<String> {
+        let frame_errors = self.playing().filter_map(|(index, viewer)| {
             let (step, doubled) = viewer.video.steps();
             let wrong = doubled > 0 || step > frame * 7 / 4;
             wrong.then(|| {
-                let node = place + 1;
+                let node = index + 1;
                 let count = |counts: &AtomicU64| counts.load(Ordering::Relaxed);
-                let away = count(&viewer.video.lost) + count(&viewer.video.missing);
+                let missing = count(&viewer.video.lost) + count(&viewer.video.missing);
                 format!(
                     "a viewer at node {node}: {doubled} frames twice, {step:?} between two, \
-                     {away} packets missing"
+                     {missing} packets missing"
                 )
             })
         });
-        wronged.collect()
+        frame_errors.collect()
     }
 
     fn playing(&self) -> impl Iterator<Item = (usize, &Viewer)> {
-        self.seats.iter().filter_map(|(place, seat)| Some((*place, seat.as_ref()?)))
+        self.viewers.iter().filter_map(|(index, slot)| Some((*index, slot.as_ref()?)))
     }
 }

@@ -14,7 +14,7 @@ use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 
 /// Maximum time for a complete response.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Idle connections are dropped after this time. It must be below the server's idle timeouts (10 s
 /// before the first request, 75 s after), or a request could race with the server's close.
@@ -29,7 +29,7 @@ pub struct Client {
 
 /// A complete response.
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct Response {
     /// Its status.
     pub status: u16,
     /// Its headers.
@@ -42,7 +42,7 @@ pub struct Answer {
     pub took: Duration,
 }
 
-impl Answer {
+impl Response {
     /// The body as text.
     ///
     /// # Errors
@@ -69,7 +69,7 @@ impl Client {
     /// There is no route.
     pub fn local_address(&self) -> anyhow::Result<IpAddr> {
         let uri: Uri = self.base.parse()?;
-        let host = uri.host().context("a server has a host")?;
+        let host = uri.host().context("the base URL has no host")?;
         // Connecting a UDP socket sends nothing.
         let socket = UdpSocket::bind("0.0.0.0:0")?;
         socket.connect((host, uri.port_u16().unwrap_or(80)))?;
@@ -80,7 +80,7 @@ impl Client {
     ///
     /// # Errors
     /// The connection fails, or there is no response within a minute.
-    pub async fn get(&self, path: &str) -> Result<Answer, String> {
+    pub async fn get(&self, path: &str) -> Result<Response, String> {
         self.send(Request::get(path), Bytes::new()).await
     }
 
@@ -88,7 +88,7 @@ impl Client {
     ///
     /// # Errors
     /// As [`Self::get`].
-    pub async fn send(&self, request: Builder, body: Bytes) -> Result<Answer, String> {
+    pub async fn send(&self, request: Builder, body: Bytes) -> Result<Response, String> {
         let began = Instant::now();
         let mut request = request.body(Full::new(body)).map_err(|error| error.to_string())?;
         let path = request.uri().to_string();
@@ -100,10 +100,11 @@ impl Client {
             let (head, body) = response.into_parts();
             let body = body.collect().await.map_err(|error| error.to_string())?.to_bytes();
             let (at, took) = (Instant::now(), began.elapsed());
-            Ok(Answer { status: head.status.as_u16(), headers: head.headers, body, at, took })
+            Ok(Response { status: head.status.as_u16(), headers: head.headers, body, at, took })
         };
-        let answer = tokio::time::timeout(ANSWER_TIMEOUT, exchange).await;
-        let answer: Result<Answer, String> = answer.unwrap_or_else(|_| Err("no answer".into()));
-        answer.map_err(|why| format!("{path}: {why}"))
+        let response = tokio::time::timeout(RESPONSE_TIMEOUT, exchange).await;
+        let response: Result<Response, String> =
+            response.unwrap_or_else(|_| Err("no response".into()));
+        response.map_err(|why| format!("{path}: {why}"))
     }
 }

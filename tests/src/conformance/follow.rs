@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use headwater_media::fmp4::read::{Init, read_fragments, read_init};
 
-use super::births::Births;
-use super::client::{Answer, Client};
+use super::client::{Client, Response};
+use super::part_times::PartTimes;
 use super::playlist::{Part, Playlist};
 use super::rules::{
-    Complaints, check_alone, check_pair, check_siblings, check_whole, hint_came_true,
+    Violations, check_completion, check_playlist, check_renditions, check_update, hint_was_correct,
 };
 
 /// What to follow.
@@ -29,9 +29,9 @@ pub struct Target {
 #[derive(Debug, Default)]
 pub struct Outcome {
     /// One message per rule violation.
-    pub complaints: Vec<String>,
+    pub violations: Vec<String>,
     /// Latency of each blocking reload, from the completion of its part to the end of the response.
-    pub answered_after: Vec<Duration>,
+    pub reload_latencies: Vec<Duration>,
     /// Preload hints that did not name the next part, and the total number of hints.
     pub hints_missed: (usize, usize),
     /// Parts fetched.
@@ -51,12 +51,12 @@ pub struct Outcome {
 /// A resource is fetched again after this many newer ones.
 const REFETCH_AFTER: usize = 15;
 /// Maximum time to wait for the first playlist.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// Limit for an immediate response on a busy machine. A server that wrongly blocks takes several
 /// seconds.
-const AT_ONCE: Duration = Duration::from_secs(2);
+const IMMEDIATE: Duration = Duration::from_secs(2);
 /// Complete segments to wait for at the end.
-const WHOLE_SEGMENTS: usize = 2;
+const COMPLETE_SEGMENTS: usize = 2;
 /// Parts by which a rendition report may lag: it is as old as the playlist that contains it.
 const REPORT_PARTS_BEHIND: u64 = 5;
 
@@ -67,39 +67,39 @@ const REPORT_PARTS_BEHIND: u64 = 5;
 pub async fn follow(
     client: &Client,
     target: &Target,
-    births: Option<&Births>,
+    part_times: Option<&PartTimes>,
 ) -> Result<Outcome, String> {
     let folder = format!("/hls/{}/-/{}", target.stream, target.rendition);
     let mut reader = Reader {
         client: client.clone(),
         folder,
-        births: births.cloned(),
+        part_times: part_times.cloned(),
         outcome: Outcome::default(),
-        complaints: Complaints::default(),
+        violations: Violations::default(),
         fetched: HashMap::new(),
         order: VecDeque::new(),
         read: HashSet::new(),
         inits: HashMap::new(),
-        answers: Vec::new(),
+        reloads: Vec::new(),
     };
     let mut list = reader.begin().await?;
-    reader.refusals(&list).await?;
+    reader.check_rejections(&list).await?;
     let until = Instant::now() + target.time;
     while Instant::now() < until && !list.ended {
         list = reader.step(list).await?;
     }
-    reader.whole_segments(&list).await?;
-    reader.times();
-    reader.outcome.complaints = reader.complaints.0;
+    reader.check_segment_reloads(&list).await?;
+    reader.compute_latencies();
+    reader.outcome.violations = reader.violations.0;
     Ok(reader.outcome)
 }
 
 struct Reader {
     client: Client,
     folder: String,
-    births: Option<Births>,
+    part_times: Option<PartTimes>,
     outcome: Outcome,
-    complaints: Complaints,
+    violations: Violations,
     /// Response bodies by URI.
     fetched: HashMap<String, Bytes>,
     order: VecDeque<String>,
@@ -108,34 +108,34 @@ struct Reader {
     /// Init sections by URI.
     inits: HashMap<String, Init>,
     /// Blocking reloads: media sequence number, part, request time, response time.
-    answers: Vec<(u64, u64, Instant, Instant)>,
+    reloads: Vec<(u64, u64, Instant, Instant)>,
 }
 
 impl Reader {
     /// Fetches the first playlist, retrying while the server responds with 503.
     async fn begin(&mut self) -> Result<Playlist, String> {
-        let last = Instant::now() + PATIENCE;
+        let last = Instant::now() + TIMEOUT;
         while self.get("index.m3u8").await?.status == 503 && Instant::now() < last {
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
         self.playlist("").await
     }
 
-    async fn get(&self, name: &str) -> Result<Answer, String> {
+    async fn get(&self, name: &str) -> Result<Response, String> {
         self.client.get(&format!("{}/{name}", self.folder)).await
     }
 
     async fn playlist(&mut self, query: &str) -> Result<Playlist, String> {
-        let answer = self.get(&format!("index.m3u8{query}")).await?;
-        let list = Playlist::parse(answer.text()?)?;
-        check_alone(&list, &mut self.complaints);
-        let vary = answer.headers.get("vary").is_some_and(|vary| vary == "Accept-Encoding");
-        self.complaints.unless(vary, || "a playlist without Vary: Accept-Encoding".into());
+        let response = self.get(&format!("index.m3u8{query}")).await?;
+        let list = Playlist::parse(response.text()?)?;
+        check_playlist(&list, &mut self.violations);
+        let vary = response.headers.get("vary").is_some_and(|vary| vary == "Accept-Encoding");
+        self.violations.unless(vary, || "a playlist without Vary: Accept-Encoding".into());
         Ok(list)
     }
 
     /// Checks that invalid blocking reloads are rejected immediately.
-    async fn refusals(&mut self, list: &Playlist) -> Result<(), String> {
+    async fn check_rejections(&mut self, list: &Playlist) -> Result<(), String> {
         // If the open segment has ended, the next part belongs to the following segment.
         let (msn, _) = list.next_part();
         let ended = list.hint.as_ref().is_some_and(|hint| *hint == format!("{}.0.m4s", msn + 1));
@@ -147,10 +147,13 @@ impl Reader {
             format!("?_HLS_msn={msn}&_HLS_part=1000000"),
             "?_HLS_msn=x".to_owned(),
         ] {
-            let answer = self.get(&format!("index.m3u8{query}")).await?;
-            let refused = answer.status == 400 && answer.took < AT_ONCE;
-            self.complaints.unless(refused, || {
-                format!("{query} got {} after {:?}, not 400 at once", answer.status, answer.took)
+            let response = self.get(&format!("index.m3u8{query}")).await?;
+            let refused = response.status == 400 && response.took < IMMEDIATE;
+            self.violations.unless(refused, || {
+                format!(
+                    "{query} got {} after {:?}, expected an immediate 400",
+                    response.status, response.took
+                )
             });
         }
         Ok(())
@@ -159,60 +162,66 @@ impl Reader {
     /// One player iteration: blocks for the next part, then fetches what is new.
     async fn step(&mut self, before: Playlist) -> Result<Playlist, String> {
         let (msn, part) = before.next_part();
-        let delta = self.answers.len() % 2 == 1;
+        let delta = self.reloads.len() % 2 == 1;
         let skip = if delta { "&_HLS_skip=YES" } else { "" };
         let query = format!("index.m3u8?_HLS_msn={msn}&_HLS_part={part}{skip}");
         let hint = before.hint.clone().unwrap_or_default();
-        let asked = Instant::now();
-        let (answer, hinted) = tokio::join!(self.get(&query), self.get(&hint));
-        let (answer, hinted) = (answer?, hinted?);
-        let got = Playlist::parse(answer.text()?)?;
+        let requested = Instant::now();
+        let (response, hinted) = tokio::join!(self.get(&query), self.get(&hint));
+        let (response, hinted) = (response?, hinted?);
+        let got = Playlist::parse(response.text()?)?;
         let after = got.merged(&before)?;
-        check_alone(&after, &mut self.complaints);
-        check_pair(&before, &after, &mut self.complaints);
-        self.complaints.unless(after.reaches(msn, part) || after.ended, || {
-            format!("asked for part {part} of {msn}, answered at {:?}", after.last_part())
+        check_playlist(&after, &mut self.violations);
+        check_update(&before, &after, &mut self.violations);
+        self.violations.unless(after.reaches(msn, part) || after.ended, || {
+            format!(
+                "requested part {part} of segment {msn}, but the playlist ends at {:?}",
+                after.last_part()
+            )
         });
-        self.whole(&after, answer.at);
+        self.check_completion(&after, response.at);
         let gaps = after.segments.iter().filter(|segment| segment.gap).count();
         let breaks = &mut self.outcome.breaks;
         let new = after.discontinuities().saturating_sub(before.discontinuities());
         *breaks = (breaks.0 + new, gaps.max(breaks.1));
-        self.answers.push((msn, part, asked, answer.at));
+        self.reloads.push((msn, part, requested, response.at));
         self.hint(&before, &after, &hint, &hinted);
         if got.skipped > 0 || delta {
             self.compare_with_full(&after).await?;
         }
         self.media(&after).await?;
         self.reports(&after).await?;
-        self.again().await?;
+        self.refetch().await?;
         Ok(after)
     }
 
     /// Checks that the newest segment is not listed as complete too early. Needs its last part's
     /// completion time.
-    fn whole(&mut self, list: &Playlist, at: Instant) {
+    fn check_completion(&mut self, list: &Playlist, at: Instant) {
         let last = list.last_part().and_then(|(msn, part)| Some((msn, part?)));
-        let birth =
-            self.births.as_ref().zip(last).and_then(|(births, (msn, part))| births.of(msn, part));
-        if let Some(birth) = birth {
-            let age = at.saturating_duration_since(birth).as_secs_f64();
-            check_whole(list, age, &mut self.complaints);
+        let completed = self
+            .part_times
+            .as_ref()
+            .zip(last)
+            .and_then(|(part_times, (msn, part))| part_times.of(msn, part));
+        if let Some(completed) = completed {
+            let age = at.saturating_duration_since(completed).as_secs_f64();
+            check_completion(list, age, &mut self.violations);
         }
     }
 
     /// Checks that a reload with `_HLS_msn` but no `_HLS_part` blocks until the segment is
     /// complete.
-    async fn whole_segments(&mut self, list: &Playlist) -> Result<(), String> {
+    async fn check_segment_reloads(&mut self, list: &Playlist) -> Result<(), String> {
         let mut next = list.next_part().0;
-        for _ in 0..WHOLE_SEGMENTS {
+        for _ in 0..COMPLETE_SEGMENTS {
             if list.ended {
                 break;
             }
             let got = self.playlist(&format!("?_HLS_msn={next}")).await?;
             let newest = got.complete().next_back().map(|segment| segment.msn);
-            self.complaints.unless(newest >= Some(next) || got.ended, || {
-                format!("asked for segment {next}, answered with {newest:?} as the last whole one")
+            self.violations.unless(newest >= Some(next) || got.ended, || {
+                format!("requested segment {next}, but the last complete one is {newest:?}")
             });
             next = got.next_part().0;
         }
@@ -221,38 +230,39 @@ impl Reader {
 
     /// Computes the blocking reload latencies. If a segment ended without the requested part, the
     /// reload waited for the next segment's first part.
-    fn times(&mut self) {
-        let Some(births) = &self.births else { return };
-        let birth = |msn, part| births.of(msn, part).or_else(|| births.of(msn + 1, 0));
+    fn compute_latencies(&mut self) {
+        let Some(part_times) = &self.part_times else { return };
+        let completed = |msn, part| part_times.of(msn, part).or_else(|| part_times.of(msn + 1, 0));
         // If the part was complete before the request, latency counts from the request.
-        let after = |(msn, part, asked, at): &(u64, u64, Instant, Instant)| {
-            birth(*msn, *part).map(|birth| at.saturating_duration_since(birth.max(*asked)))
+        let after = |(msn, part, requested, at): &(u64, u64, Instant, Instant)| {
+            completed(*msn, *part)
+                .map(|completed| at.saturating_duration_since(completed.max(*requested)))
         };
-        self.outcome.answered_after = self.answers.iter().filter_map(after).collect();
+        self.outcome.reload_latencies = self.reloads.iter().filter_map(after).collect();
     }
 
-    fn hint(&mut self, before: &Playlist, after: &Playlist, hint: &str, answer: &Answer) {
+    fn hint(&mut self, before: &Playlist, after: &Playlist, hint: &str, response: &Response) {
         let (next, _) = before.next_part();
         let publisher_left =
             after.segments.iter().any(|segment| segment.gap && segment.msn >= next);
-        if after.ended || publisher_left && answer.status == 404 {
+        if after.ended || publisher_left && response.status == 404 {
             return;
         }
-        self.complaints.unless(answer.status == 200 && !answer.body.is_empty(), || {
-            format!("hinted {hint} got {}, and never came", answer.status)
+        self.violations.unless(response.status == 200 && !response.body.is_empty(), || {
+            format!("hinted {hint} got status {} or an empty body", response.status)
         });
-        if let Some(true_name) = hint_came_true(before, after) {
+        if let Some(correct) = hint_was_correct(before, after) {
             self.outcome.hints_missed.1 += 1;
-            self.outcome.hints_missed.0 += usize::from(!true_name);
+            self.outcome.hints_missed.0 += usize::from(!correct);
         }
-        self.keep(hint, &answer.body);
+        self.keep(hint, &response.body);
     }
 
     /// Remembers a resource's bytes, which must never change.
     fn keep(&mut self, name: &str, body: &Bytes) {
         match self.fetched.get(name) {
             Some(known) => {
-                self.complaints.unless(known == body, || format!("the bytes of {name} changed"));
+                self.violations.unless(known == body, || format!("the bytes of {name} changed"));
             }
             None => {
                 self.fetched.insert(name.to_owned(), body.clone());
@@ -271,8 +281,8 @@ impl Reader {
             self.outcome.deltas += 1;
             let same = full.segments == merged.segments
                 && full.details.discontinuities == merged.details.discontinuities;
-            self.complaints.unless(same, || {
-                format!("a delta update makes {merged:?}, the full playlist is {full:?}")
+            self.violations.unless(same, || {
+                format!("a delta update yields {merged:?}, the full playlist is {full:?}")
             });
         }
         Ok(())
@@ -284,9 +294,10 @@ impl Reader {
             // A segment without parts is old, and its init section may be about to expire.
             let map = segment.map.as_ref().filter(|_| !segment.parts.is_empty());
             if let Some(map) = map.filter(|map| !self.inits.contains_key(*map)) {
-                let answer = self.get(map).await?;
-                let init = read_init(&answer.body).map_err(|error| format!("{map}: {error:?}"))?;
-                self.keep(map, &answer.body);
+                let response = self.get(map).await?;
+                let init =
+                    read_init(&response.body).map_err(|error| format!("{map}: {error:?}"))?;
+                self.keep(map, &response.body);
                 self.inits.insert(map.clone(), init);
             }
             for part in &segment.parts {
@@ -294,23 +305,23 @@ impl Reader {
                     continue;
                 }
                 if !self.fetched.contains_key(&part.uri) {
-                    let answer = self.get(&part.uri).await?;
-                    self.media_answer(&part.uri, &answer);
+                    let response = self.get(&part.uri).await?;
+                    self.check_media_response(&part.uri, &response);
                 }
                 self.part(segment.map.as_ref(), part);
                 self.outcome.parts += 1;
             }
             let uri = segment.uri.as_ref().filter(|_| !segment.gap && !segment.parts.is_empty());
             if let Some(uri) = uri.filter(|uri| !self.fetched.contains_key(*uri)) {
-                let answer = self.get(uri).await?;
-                self.media_answer(uri, &answer);
+                let response = self.get(uri).await?;
+                self.check_media_response(uri, &response);
                 let sum: Vec<u8> = segment
                     .parts
                     .iter()
                     .filter_map(|part| self.fetched.get(&part.uri))
                     .flat_map(|bytes| bytes.iter().copied())
                     .collect();
-                self.complaints.unless(answer.body == sum, || {
+                self.violations.unless(response.body == sum, || {
                     format!("{uri} is not the concatenation of its parts")
                 });
                 self.outcome.segments += 1;
@@ -319,14 +330,15 @@ impl Reader {
         Ok(())
     }
 
-    fn media_answer(&mut self, name: &str, answer: &Answer) {
-        self.complaints
-            .unless(answer.status == 200, || format!("{name} is listed but got {}", answer.status));
-        let long = answer.headers.get("cache-control").and_then(|value| value.to_str().ok());
-        self.complaints.unless(long.is_some_and(|value| value.contains("max-age=")), || {
+    fn check_media_response(&mut self, name: &str, response: &Response) {
+        self.violations.unless(response.status == 200, || {
+            format!("{name} is listed but got {}", response.status)
+        });
+        let long = response.headers.get("cache-control").and_then(|value| value.to_str().ok());
+        self.violations.unless(long.is_some_and(|value| value.contains("max-age=")), || {
             format!("{name} has Cache-Control {long:?}")
         });
-        self.keep(name, &answer.body);
+        self.keep(name, &response.body);
     }
 
     /// Checks a part's duration and independence against the playlist.
@@ -337,48 +349,48 @@ impl Reader {
         let fragments = match read_fragments(init, body) {
             Ok(fragments) => fragments,
             Err(error) => {
-                self.complaints.0.push(format!("{name} cannot be read: {error:?}"));
+                self.violations.0.push(format!("{name} cannot be read: {error:?}"));
                 return;
             }
         };
         let samples = fragments.iter().flat_map(|fragment| &fragment.samples);
         let ticks: u64 = samples.clone().map(|sample| u64::from(sample.duration)).sum();
         let real = ticks as f64 / f64::from(init.timescale);
-        self.complaints.unless((real - duration.as_secs_f64()).abs() < 0.000_1, || {
+        self.violations.unless((real - duration.as_secs_f64()).abs() < 0.000_1, || {
             format!("{name} lasts {real} s, the playlist says {duration:?}")
         });
         let keyframe = samples.clone().find(|sample| sample.sync && init.handler == *b"vide");
         if let Some((keyframe, set)) = keyframe.zip(first_parameter_set(init)) {
             let begins = body.get(keyframe.data.start + NAL_LENGTH_BYTES..).unwrap_or_default();
-            self.complaints.unless(begins.starts_with(set), || {
+            self.violations.unless(begins.starts_with(set), || {
                 format!("a keyframe of {name} does not begin with the parameter sets of its MAP")
             });
         }
         let sync = samples.clone().next().is_some_and(|sample| sample.sync);
-        self.complaints.unless(sync == *independent, || {
+        self.violations.unless(sync == *independent, || {
             format!("{name} begins with a keyframe: {sync}, INDEPENDENT: {independent}")
         });
     }
 
     async fn reports(&mut self, list: &Playlist) -> Result<(), String> {
-        if list.ended || !self.answers.len().is_multiple_of(7) {
+        if list.ended || !self.reloads.len().is_multiple_of(7) {
             return Ok(());
         }
         for report in &list.details.reports {
             let other = self.playlist_of(&report.uri).await?;
-            check_siblings(list, &other, &mut self.complaints);
+            check_renditions(list, &other, &mut self.violations);
             // The rendition has advanced since the report, by at most ten parts per second.
-            let since = self.answers.last().map_or(Duration::ZERO, |answer| answer.3.elapsed());
+            let since = self.reloads.last().map_or(Duration::ZERO, |response| response.3.elapsed());
             let behind = REPORT_PARTS_BEHIND + u64::try_from(since.as_millis()).unwrap_or(0) / 100;
             let Some((msn, part)) = other.last_part() else { continue };
             let reported = (report.last_msn, report.last_part);
-            self.complaints.unless((msn, part) >= reported, || {
+            self.violations.unless((msn, part) >= reported, || {
                 format!("{} is reported at {reported:?} but is at {:?}", report.uri, (msn, part))
             });
             let near = msn == report.last_msn
                 && part.unwrap_or(0) <= report.last_part.unwrap_or(0) + behind;
             let next = msn == report.last_msn + 1 && part.unwrap_or(0) <= behind;
-            self.complaints.unless(near || next, || {
+            self.violations.unless(near || next, || {
                 format!("{} is reported at {reported:?}, far from {:?}", report.uri, (msn, part))
             });
             self.outcome.reports += 1;
@@ -394,13 +406,13 @@ impl Reader {
     }
 
     /// Fetches older resources again: they must still be available and unchanged.
-    async fn again(&mut self) -> Result<(), String> {
+    async fn refetch(&mut self) -> Result<(), String> {
         while self.order.len() > REFETCH_AFTER {
             let Some(name) = self.order.pop_front() else { break };
-            let answer = self.get(&name).await?;
-            let same = self.fetched.get(&name).is_some_and(|known| *known == answer.body);
-            self.complaints.unless(answer.status == 200 && same, || {
-                format!("{name}, fetched a second time, got {} or other bytes", answer.status)
+            let response = self.get(&name).await?;
+            let same = self.fetched.get(&name).is_some_and(|known| *known == response.body);
+            self.violations.unless(response.status == 200 && same, || {
+                format!("{name}, fetched again, got status {} or different bytes", response.status)
             });
             self.outcome.refetched += 1;
         }

@@ -19,9 +19,9 @@ const DATE_TIME_STEPS: std::ops::Range<f64> = 0.05..0.15;
 
 /// Collects rule violations.
 #[derive(Debug, Default)]
-pub struct Complaints(pub Vec<String>);
+pub struct Violations(pub Vec<String>);
 
-impl Complaints {
+impl Violations {
     /// Records `what` unless `holds`.
     pub fn unless(&mut self, holds: bool, what: impl FnOnce() -> String) {
         if !holds {
@@ -31,13 +31,15 @@ impl Complaints {
 }
 
 /// Checks one full playlist.
-pub fn check_alone(list: &Playlist, out: &mut Complaints) {
+pub fn check_playlist(list: &Playlist, out: &mut Violations) {
     let version = list.details.version;
     out.unless(version >= 9, || format!("version {version} with low-latency tags"));
     out.unless(list.can_block, || "CAN-BLOCK-RELOAD is not YES".into());
     let (target, part_target) = (list.target_duration, list.part_target.unwrap_or_default());
-    out.unless(list.part_hold_back >= Some(3 * part_target), || {
-        format!("PART-HOLD-BACK {:?} for parts of {part_target:?}", list.part_hold_back)
+    // In floating point, as players compute it: exactly three parts may not be enough.
+    let hold_back = list.part_hold_back.unwrap_or_default().as_secs_f64();
+    out.unless(hold_back >= 3.0 * part_target.as_secs_f64(), || {
+        format!("PART-HOLD-BACK {hold_back} for parts of {part_target:?}")
     });
     out.unless(!part_target.is_zero() && part_target <= target, || {
         format!("PART-TARGET {part_target:?}")
@@ -50,7 +52,7 @@ pub fn check_alone(list: &Playlist, out: &mut Complaints) {
         "the first segment has no EXT-X-MAP".into()
     });
     for segment in list.complete() {
-        whole_segment(list, segment, out);
+        check_complete_segment(list, segment, out);
     }
     for segment in &list.segments {
         parts(list, segment, out);
@@ -74,7 +76,7 @@ fn parts_length(segment: &Segment) -> f64 {
     segment.parts.iter().map(|part| part.duration).sum::<Duration>().as_secs_f64()
 }
 
-fn whole_segment(list: &Playlist, segment: &Segment, out: &mut Complaints) {
+fn check_complete_segment(list: &Playlist, segment: &Segment, out: &mut Violations) {
     let (msn, duration) = (segment.msn, length(segment));
     out.unless(duration.round() <= list.target_duration.as_secs_f64(), || {
         format!("segment {msn} of {duration} s is over TARGETDURATION {:?}", list.target_duration)
@@ -87,8 +89,8 @@ fn whole_segment(list: &Playlist, segment: &Segment, out: &mut Complaints) {
     }
 }
 
-fn parts(list: &Playlist, segment: &Segment, out: &mut Complaints) {
-    let whole = segment.uri.is_some();
+fn parts(list: &Playlist, segment: &Segment, out: &mut Violations) {
+    let complete = segment.uri.is_some();
     let (count, target) = (segment.parts.len(), part_target(list));
     out.unless(!segment.gap || count == 0, || format!("gap {} has parts", segment.msn));
     let begins = segment.parts.first().is_none_or(|first| first.independent);
@@ -104,7 +106,7 @@ fn parts(list: &Playlist, segment: &Segment, out: &mut Complaints) {
         // The last part may be short. For a segment without `EXTINF`, the hint shows that it has
         // ended.
         let next = format!("{}.0.m4s", segment.msn + 1);
-        let over = whole || list.hint.as_ref() == Some(&next);
+        let over = complete || list.hint.as_ref() == Some(&next);
         let last = over && index + 1 == count;
         out.unless(last || duration >= PART_FILL_MIN * target, || {
             format!("{} is under 85 % of PART-TARGET {target}", name())
@@ -123,7 +125,7 @@ fn length(segment: &Segment) -> f64 {
 }
 
 /// Segments within three target durations of the live edge must list their parts.
-fn edge(list: &Playlist, target: f64, out: &mut Complaints) {
+fn edge(list: &Playlist, target: f64, out: &mut Violations) {
     let total: f64 = list.segments.iter().map(length).sum();
     let mut from_end = total;
     for segment in &list.segments {
@@ -137,7 +139,7 @@ fn edge(list: &Playlist, target: f64, out: &mut Complaints) {
 }
 
 /// Between discontinuities, `PROGRAM-DATE-TIME` must advance by the segment durations.
-fn date_times(list: &Playlist, out: &mut Complaints) {
+fn date_times(list: &Playlist, out: &mut Violations) {
     let mut since: Option<(u64, i64)> = None;
     let mut sum = 0.0;
     for segment in &list.segments {
@@ -167,7 +169,7 @@ fn date_times(list: &Playlist, out: &mut Complaints) {
 }
 
 /// A change of init section requires a discontinuity.
-fn maps(list: &Playlist, out: &mut Complaints) {
+fn maps(list: &Playlist, out: &mut Violations) {
     let mut before: Option<&Segment> = None;
     for segment in &list.segments {
         let same = before.is_none_or(|before| before.map == segment.map);
@@ -184,7 +186,7 @@ fn maps(list: &Playlist, out: &mut Complaints) {
 }
 
 /// The hint must name the next part of the open segment, or the first part of the next segment.
-fn next_is_hinted(list: &Playlist, out: &mut Complaints) {
+fn next_is_hinted(list: &Playlist, out: &mut Violations) {
     let Some(hint) = &list.hint else { return };
     let (msn, part) = list.next_part();
     let allowed = [format!("{msn}.{part}.m4s"), format!("{}.0.m4s", msn + 1)];
@@ -194,7 +196,7 @@ fn next_is_hinted(list: &Playlist, out: &mut Complaints) {
 }
 
 /// Checks a full playlist against a later version.
-pub fn check_pair(before: &Playlist, after: &Playlist, out: &mut Complaints) {
+pub fn check_update(before: &Playlist, after: &Playlist, out: &mut Violations) {
     out.unless(after.media_sequence >= before.media_sequence, || {
         format!(
             "MEDIA-SEQUENCE went back from {} to {}",
@@ -237,16 +239,16 @@ pub fn check_pair(before: &Playlist, after: &Playlist, out: &mut Complaints) {
 /// A segment may get its `EXTINF` only with the next segment's first part, or one part duration
 /// after its own last part: players consider it complete and may never request a part that is
 /// listed at the same time. `age` is the newest part's age in seconds.
-pub fn check_whole(list: &Playlist, age: f64, out: &mut Complaints) {
+pub fn check_completion(list: &Playlist, age: f64, out: &mut Violations) {
     let last = list.segments.last().filter(|last| last.uri.is_some() && !last.gap && !list.ended);
     let Some(last) = last else { return };
     out.unless(age >= part_target(list), || {
-        format!("segment {} is listed as a whole {age:.3} s after its last part", last.msn)
+        format!("segment {} is listed as complete only {age:.3} s after its last part", last.msn)
     });
 }
 
 /// Checks that two renditions' playlists agree.
-pub fn check_siblings(one: &Playlist, other: &Playlist, out: &mut Complaints) {
+pub fn check_renditions(one: &Playlist, other: &Playlist, out: &mut Violations) {
     let control = |list: &Playlist| (list.can_block, list.can_skip_until, list.part_hold_back);
     out.unless(control(one) == control(other), || {
         format!(
@@ -263,7 +265,7 @@ pub fn check_siblings(one: &Playlist, other: &Playlist, out: &mut Complaints) {
     });
 }
 
-fn same_segment(old: &Segment, new: &Segment, out: &mut Complaints) {
+fn same_segment(old: &Segment, new: &Segment, out: &mut Violations) {
     let msn = old.msn;
     if old.uri.is_some() {
         out.unless(new.uri == old.uri && new.duration == old.duration, || {
@@ -283,7 +285,7 @@ fn same_segment(old: &Segment, new: &Segment, out: &mut Complaints) {
 /// Whether the part that `before` hinted is the one listed next. If a group ends earlier than
 /// expected, the hinted URI becomes an alias of the next group's first part.
 #[must_use]
-pub fn hint_came_true(before: &Playlist, after: &Playlist) -> Option<bool> {
+pub fn hint_was_correct(before: &Playlist, after: &Playlist) -> Option<bool> {
     let hint = before.hint.as_ref()?;
     let known: Vec<_> = before.parts().collect();
     let new = after.parts().find(|part| !known.contains(part))?;

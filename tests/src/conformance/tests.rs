@@ -1,6 +1,6 @@
 use super::playlist::Playlist;
 use super::rules::{
-    Complaints, check_alone, check_pair, check_siblings, check_whole, hint_came_true,
+    Violations, check_completion, check_playlist, check_renditions, check_update, hint_was_correct,
 };
 
 /// A valid playlist: two complete segments and one part of a third.
@@ -29,22 +29,22 @@ const GOOD: &str = "#EXTM3U
 #EXT-X-RENDITION-REPORT:URI=\"../audio/index.m3u8\",LAST-MSN=2,LAST-PART=0
 ";
 
-fn complaints(text: &str) -> Vec<String> {
-    let mut out = Complaints::default();
-    check_alone(&Playlist::parse(text).unwrap(), &mut out);
+fn violations(text: &str) -> Vec<String> {
+    let mut out = Violations::default();
+    check_playlist(&Playlist::parse(text).unwrap(), &mut out);
     out.0
 }
 
 #[test]
 fn a_good_playlist_breaks_no_rule() {
-    assert_eq!(complaints(GOOD), Vec::<String>::new());
+    assert_eq!(violations(GOOD), Vec::<String>::new());
     let list = Playlist::parse(GOOD).unwrap();
     assert_eq!(list.next_part(), (2, 1));
     assert!(list.reaches(2, 0) && list.reaches(1, 9) && !list.reaches(2, 1));
 }
 
 #[test]
-fn every_planted_fault_is_found() {
+fn every_injected_fault_is_detected() {
     for (good, bad) in [
         ("VERSION:9", "VERSION:6"),
         ("CAN-BLOCK-RELOAD=YES", "CAN-BLOCK-RELOAD=NO"),
@@ -76,14 +76,14 @@ fn every_planted_fault_is_found() {
             "",
         ),
     ] {
-        let planted = GOOD.replacen(good, bad, 1);
-        assert_ne!(planted, GOOD, "{good}");
-        assert!(!complaints(&planted).is_empty(), "{good} made {bad} is not found");
+        let faulty = GOOD.replacen(good, bad, 1);
+        assert_ne!(faulty, GOOD, "{good}");
+        assert!(!violations(&faulty).is_empty(), "changing {good} to {bad} is not detected");
     }
 }
 
 #[test]
-fn what_changes_from_one_playlist_to_the_next_is_found() {
+fn invalid_changes_between_playlists_are_detected() {
     let before = Playlist::parse(GOOD).unwrap();
     let next = "URI=\"2.0.m4s\",INDEPENDENT=YES\n#EXT-X-PART:DURATION=0.5,URI=\"2.1.m4s\"";
     let grown = GOOD
@@ -91,13 +91,13 @@ fn what_changes_from_one_playlist_to_the_next_is_found() {
         .replace("URI=\"2.0.m4s\",INDEPENDENT=YES", next);
     let after = Playlist::parse(&grown).unwrap();
     let found = |before: &Playlist, after: &Playlist| {
-        let mut out = Complaints::default();
-        check_pair(before, after, &mut out);
+        let mut out = Violations::default();
+        check_update(before, after, &mut out);
         out.0
     };
     assert_eq!(found(&before, &after), Vec::<String>::new());
-    assert_eq!(hint_came_true(&before, &after), Some(true));
-    assert!(!found(&after, &before).is_empty(), "it went back");
+    assert_eq!(hint_was_correct(&before, &after), Some(true));
+    assert!(!found(&after, &before).is_empty(), "the live edge went back");
     for (good, bad) in [
         ("TARGETDURATION:1", "TARGETDURATION:2"),
         ("PART-TARGET=0.5", "PART-TARGET=0.6"),
@@ -106,40 +106,40 @@ fn what_changes_from_one_playlist_to_the_next_is_found() {
         ("22:00:01.000Z", "22:00:01.001Z"),
         ("DURATION=0.5,URI=\"0.1.m4s\"", "DURATION=0.49,URI=\"0.1.m4s\""),
     ] {
-        let planted = Playlist::parse(&grown.replacen(good, bad, 1)).unwrap();
-        assert!(!found(&before, &planted).is_empty(), "{good} made {bad} is not found");
+        let faulty = Playlist::parse(&grown.replacen(good, bad, 1)).unwrap();
+        assert!(!found(&before, &faulty).is_empty(), "changing {good} to {bad} is not detected");
     }
 }
 
 #[test]
-fn a_clock_that_is_slewed_by_a_tenth_of_a_millisecond_a_second_is_fine() {
-    assert_eq!(complaints(&GOOD.replace("22:00:01.900Z", "22:00:01.960Z")), Vec::<String>::new());
+fn program_date_time_may_step_or_slew_slowly() {
+    assert_eq!(violations(&GOOD.replace("22:00:01.900Z", "22:00:01.960Z")), Vec::<String>::new());
     let slewed = GOOD.replace("22:00:01.000Z", "22:00:01.0001Z");
     assert_eq!(
-        complaints(&slewed.replace("22:00:01.900Z", "22:00:01.90019Z")),
+        violations(&slewed.replace("22:00:01.900Z", "22:00:01.90019Z")),
         Vec::<String>::new()
     );
 }
 
 #[test]
-fn a_new_size_comes_with_a_discontinuity_and_the_map_that_was_hinted() {
+fn a_resolution_change_needs_a_discontinuity_and_the_hinted_map() {
     let hint = "#EXT-X-PRELOAD-HINT:TYPE=PART,URI=\"2.1.m4s\"";
     let hinted = GOOD.replace(
         hint,
         "#EXT-X-PRELOAD-HINT:TYPE=MAP,URI=\"init-3.mp4\"\n\
          #EXT-X-PRELOAD-HINT:TYPE=PART,URI=\"3.0.m4s\"",
     );
-    assert_eq!(complaints(&hinted), Vec::<String>::new());
+    assert_eq!(violations(&hinted), Vec::<String>::new());
     let next = "#EXTINF:0.5,\n2.m4s\n#EXT-X-DISCONTINUITY\n#EXT-X-MAP:URI=\"init-3.mp4\"\n\
                 #EXT-X-PROGRAM-DATE-TIME:2026-11-22T22:00:09.000Z\n\
                 #EXT-X-PART:DURATION=0.5,URI=\"3.0.m4s\",INDEPENDENT=YES\n\
                 #EXT-X-PRELOAD-HINT:TYPE=PART,URI=\"3.1.m4s\"";
     let after = GOOD.replace(hint, next);
-    assert_eq!(complaints(&after), Vec::<String>::new());
+    assert_eq!(violations(&after), Vec::<String>::new());
     let found = |after: &str| {
-        let mut out = Complaints::default();
+        let mut out = Violations::default();
         let [before, after] = [&hinted, after].map(|text| Playlist::parse(text).unwrap());
-        check_pair(&before, &after, &mut out);
+        check_update(&before, &after, &mut out);
         out.0.len()
     };
     assert_eq!(found(&after), 0);
@@ -147,14 +147,14 @@ fn a_new_size_comes_with_a_discontinuity_and_the_map_that_was_hinted() {
 }
 
 #[test]
-fn a_segment_that_is_listed_as_a_whole_with_its_last_part_is_found() {
+fn a_segment_completed_together_with_its_last_part_is_detected() {
     let (open, closed) =
         GOOD.split_at(GOOD.find("#EXT-X-PROGRAM-DATE-TIME:2026-11-22T22:00:01.900Z").unwrap());
     let hint = "#EXT-X-PRELOAD-HINT:TYPE=PART,URI=\"2.0.m4s\"\n";
     let early = Playlist::parse(&format!("{open}{hint}")).unwrap();
     let found = |list: &Playlist, age| {
-        let mut out = Complaints::default();
-        check_whole(list, age, &mut out);
+        let mut out = Violations::default();
+        check_completion(list, age, &mut out);
         out.0.len()
     };
     assert_eq!((found(&early, 0.1), found(&early, 0.5)), (1, 0));
@@ -162,14 +162,14 @@ fn a_segment_that_is_listed_as_a_whole_with_its_last_part_is_found() {
     assert_eq!(found(&with_next, 0.1), 0);
     let without = open.replace("#EXTINF:0.9,\n1.m4s\n", "");
     assert_eq!(
-        complaints(&format!("{without}{hint}")),
+        violations(&format!("{without}{hint}")),
         Vec::<String>::new(),
         "its last part is short"
     );
 }
 
 #[test]
-fn renditions_that_differ_in_their_targets_are_found() {
+fn renditions_with_different_targets_are_detected() {
     let one = Playlist::parse(GOOD).unwrap();
     for (good, bad) in [
         ("PART-HOLD-BACK=1.5", "PART-HOLD-BACK=1.6"),
@@ -177,8 +177,8 @@ fn renditions_that_differ_in_their_targets_are_found() {
         ("TARGETDURATION:1", "TARGETDURATION:2"),
         ("VERSION:9", "VERSION:9"),
     ] {
-        let mut out = Complaints::default();
-        check_siblings(&one, &Playlist::parse(&GOOD.replace(good, bad)).unwrap(), &mut out);
+        let mut out = Violations::default();
+        check_renditions(&one, &Playlist::parse(&GOOD.replace(good, bad)).unwrap(), &mut out);
         assert_eq!(out.0.len(), usize::from(good != bad), "{bad}");
     }
 }
@@ -196,7 +196,7 @@ fn a_delta_update_merges_into_the_full_playlist() {
 }
 
 #[test]
-fn what_is_not_a_playlist_is_refused() {
+fn malformed_playlists_are_rejected() {
     for (good, bad) in [
         ("#EXTM3U\n", ""),
         ("#EXTINF:1.0,\n", ""),

@@ -9,4 +9,4 @@ mod namespace;
 pub mod network;
 
 pub use link::{Link, Links};
-pub use network::{Host, Network, Place};
+pub use network::{Host, HostSpec, Network};

@@ -28,10 +28,10 @@ pub(super) fn batch(namespace: Option<&str>, lines: &[String]) -> anyhow::Result
     command.args(["-batch", "-"]).stdin(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().context("`ip` (Debian's iproute2) cannot be run")?;
     let text = lines.join("\n") + "\n";
-    child.stdin.take().context("its input")?.write_all(text.as_bytes())?;
+    child.stdin.take().context("no stdin pipe")?.write_all(text.as_bytes())?;
     let output = child.wait_with_output()?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "ip: {} (in {namespace:?}: {text})", said.trim());
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "ip: {} (in {namespace:?}: {text})", stderr.trim());
     Ok(())
 }
 
@@ -46,11 +46,11 @@ impl Namespace {
     ///
     /// # Errors
     /// It already exists, or permission is denied.
-    pub(super) fn make(name: String) -> anyhow::Result<Self> {
+    pub(super) fn create(name: String) -> anyhow::Result<Self> {
         batch(None, &[format!("netns add {name}")])?;
-        let made = Self { name };
-        batch(Some(&made.name), &["link set lo up".to_owned()])?;
-        Ok(made)
+        let namespace = Self { name };
+        batch(Some(&namespace.name), &["link set lo up".to_owned()])?;
+        Ok(namespace)
     }
 }
 

@@ -21,20 +21,20 @@ use super::namespace::{Namespace, batch};
 
 const MTU: u16 = 1_500;
 /// Limit of packets in flight; more are dropped. At 100 ms this is 3 Gb/s.
-const UNDER_WAY: usize = 32_768;
+const IN_FLIGHT_MAX: usize = 32_768;
 /// How often the idle delivery thread checks for shutdown.
-const LOOK: Duration = Duration::from_millis(200);
+const SHUTDOWN_POLL: Duration = Duration::from_millis(200);
 
 /// A host's name and region.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Place {
+pub struct HostSpec {
     /// Its name, such as `b1`.
     pub name: String,
     /// Hosts in the same region have a short link between them.
     pub region: String,
 }
 
-impl Place {
+impl HostSpec {
     /// A host in a region.
     #[must_use]
     pub fn new(name: &str, region: &str) -> Self {
@@ -46,11 +46,11 @@ impl Place {
 #[derive(Debug)]
 pub struct Host {
     /// Its name and region.
-    pub place: Place,
+    pub spec: HostSpec,
     /// Its address in the wide-area network.
     pub address: Ipv4Addr,
     /// Its address in the management network, which has no delay or loss.
-    pub near: Ipv4Addr,
+    pub management: Ipv4Addr,
     namespace: Namespace,
 }
 
@@ -63,19 +63,19 @@ impl Host {
 }
 
 /// A packet in flight: arrival time, send order, destination host, bytes.
-type Travelling = Reverse<(Instant, u64, usize, Vec<u8>)>;
+type Packet = Reverse<(Instant, u64, usize, Vec<u8>)>;
 
 #[derive(Debug)]
-struct UnderWay {
+struct InFlight {
     links: Links,
-    heap: BinaryHeap<Travelling>,
+    heap: BinaryHeap<Packet>,
     sent: u64,
 }
 
 struct Shared {
-    under_way: Mutex<UnderWay>,
-    more: Condvar,
-    ending: AtomicBool,
+    in_flight: Mutex<InFlight>,
+    wake: Condvar,
+    stopping: AtomicBool,
     /// Interrupts the reader threads at shutdown.
     end: InterruptEvent,
 }
@@ -94,18 +94,21 @@ impl Network {
     ///
     /// # Errors
     /// The process is not root, `ip` is missing, or a name is taken.
-    pub fn make(
+    pub fn create(
         prefix: &str,
-        places: &[Place],
+        specs: &[HostSpec],
         (inside, between): (Link, Link),
         seed: u64,
     ) -> anyhow::Result<Self> {
-        ensure!(prefix.len() <= 8 && places.len() < 250, "too long a prefix, or too many hosts");
+        ensure!(
+            prefix.len() <= 8 && specs.len() < 250,
+            "the prefix is over 8 bytes, or there are over 249 hosts"
+        );
         let mut links = Links::new(seed);
-        for (one, from) in places.iter().enumerate() {
-            for (other, to) in places.iter().enumerate().skip(one + 1) {
-                let near = from.region == to.region;
-                links.tie(one, other, if near { inside } else { between });
+        for (one, from) in specs.iter().enumerate() {
+            for (other, to) in specs.iter().enumerate().skip(one + 1) {
+                let same_region = from.region == to.region;
+                links.connect(one, other, if same_region { inside } else { between });
             }
         }
         let bridge = format!("{prefix}br");
@@ -119,17 +122,17 @@ impl Network {
                 format!("route add 224.0.0.0/4 dev {bridge}"),
             ],
         )?;
-        let under_way = UnderWay { links, heap: BinaryHeap::new(), sent: 0 };
+        let in_flight = InFlight { links, heap: BinaryHeap::new(), sent: 0 };
         let shared = Arc::new(Shared {
-            under_way: Mutex::new(under_way),
-            more: Condvar::new(),
-            ending: AtomicBool::new(false),
+            in_flight: Mutex::new(in_flight),
+            wake: Condvar::new(),
+            stopping: AtomicBool::new(false),
             end: InterruptEvent::new()?,
         });
         let mut network = Self { hosts: Vec::new(), shared, threads: Vec::new(), bridge };
         let mut devices = Vec::new();
-        for (number, place) in places.iter().enumerate() {
-            let (host, device) = network.host(prefix, number, place)?;
+        for (number, spec) in specs.iter().enumerate() {
+            let (host, device) = network.host(prefix, number, spec)?;
             network.hosts.push(host);
             devices.push(Arc::new(device));
         }
@@ -141,11 +144,12 @@ impl Network {
         &self,
         prefix: &str,
         number: usize,
-        place: &Place,
+        spec: &HostSpec,
     ) -> anyhow::Result<(Host, SyncDevice)> {
         let last = u8::try_from(number + 1)?;
-        let (address, near) = (Ipv4Addr::new(10, 99, 0, last), Ipv4Addr::new(10, 98, 0, last));
-        let namespace = Namespace::make(format!("{prefix}{}", place.name))?;
+        let (address, management) =
+            (Ipv4Addr::new(10, 99, 0, last), Ipv4Addr::new(10, 98, 0, last));
+        let namespace = Namespace::create(format!("{prefix}{}", spec.name))?;
         let name = &namespace.name;
         let (device, outer) = (format!("{prefix}t{number}"), format!("{prefix}v{number}"));
         let tun = DeviceBuilder::new()
@@ -155,7 +159,7 @@ impl Network {
                 builder.packet_information(false);
             })
             .build_sync()
-            .context("a TUN device cannot be made: this needs root and /dev/net/tun")?;
+            .context("cannot create a TUN device: needs root and /dev/net/tun")?;
         batch(
             None,
             &[
@@ -171,11 +175,11 @@ impl Network {
                 format!("addr add {address}/32 dev wan"),
                 "link set wan up".to_owned(),
                 format!("route add 10.99.0.0/24 dev wan src {address}"),
-                format!("addr add {near}/24 dev near"),
+                format!("addr add {management}/24 dev near"),
                 "link set near up".to_owned(),
             ],
         )?;
-        let host = Host { place: place.clone(), address, near, namespace };
+        let host = Host { spec: spec.clone(), address, management, namespace };
         Ok((host, tun))
     }
 
@@ -203,8 +207,8 @@ impl Network {
     ///
     /// # Errors
     /// There is none of that name.
-    pub fn host_named(&self, name: &str) -> anyhow::Result<&Host> {
-        let found = self.hosts.iter().find(|host| host.place.name == name);
+    pub fn host_by_name(&self, name: &str) -> anyhow::Result<&Host> {
+        let found = self.hosts.iter().find(|host| host.spec.name == name);
         found.with_context(|| format!("there is no host '{name}'"))
     }
 
@@ -221,13 +225,13 @@ impl Network {
     ///
     /// # Errors
     /// No host matches a name.
-    pub fn mend(&self, one: &str, other: &str) -> anyhow::Result<()> {
-        self.pairs(one, other, Links::mend)
+    pub fn heal(&self, one: &str, other: &str) -> anyhow::Result<()> {
+        self.pairs(one, other, Links::heal)
     }
 
     /// Clears all faults.
-    pub fn mend_all(&self) {
-        self.shared.under_way.lock().links.mend_all();
+    pub fn heal_all(&self) {
+        self.shared.in_flight.lock().links.heal_all();
     }
 
     fn pairs(
@@ -236,38 +240,38 @@ impl Network {
         other: &str,
         mut change: impl FnMut(&mut Links, usize, usize),
     ) -> anyhow::Result<()> {
-        let (ones, others) = (self.chosen(one)?, self.chosen(other)?);
-        let mut under_way = self.shared.under_way.lock();
+        let (ones, others) = (self.select(one)?, self.select(other)?);
+        let mut in_flight = self.shared.in_flight.lock();
         for from in &ones {
             for to in others.iter().filter(|to| *to != from) {
-                change(&mut under_way.links, *from, *to);
+                change(&mut in_flight.links, *from, *to);
             }
         }
         Ok(())
     }
 
-    fn chosen(&self, name: &str) -> anyhow::Result<Vec<usize>> {
-        let fits =
-            |host: &Host| name == "*" || host.place.name == name || host.place.region == name;
-        let hosts = self.hosts.iter().enumerate().filter(|(_, host)| fits(host));
-        let chosen: Vec<usize> = hosts.map(|(number, _)| number).collect();
-        ensure!(!chosen.is_empty(), "there is no host and no region '{name}'");
-        Ok(chosen)
+    fn select(&self, name: &str) -> anyhow::Result<Vec<usize>> {
+        let matches_name =
+            |host: &Host| name == "*" || host.spec.name == name || host.spec.region == name;
+        let hosts = self.hosts.iter().enumerate().filter(|(_, host)| matches_name(host));
+        let select: Vec<usize> = hosts.map(|(number, _)| number).collect();
+        ensure!(!select.is_empty(), "there is no host and no region '{name}'");
+        Ok(select)
     }
 
     /// Packet counters so far.
     #[must_use]
     pub fn counts(&self) -> Counts {
-        self.shared.under_way.lock().links.counts()
+        self.shared.in_flight.lock().links.counts()
     }
 }
 
 impl Drop for Network {
     fn drop(&mut self) {
-        self.shared.ending.store(true, Ordering::Relaxed);
-        self.shared.more.notify_all();
+        self.shared.stopping.store(true, Ordering::Relaxed);
+        self.shared.wake.notify_all();
         if let Err(error) = self.shared.end.trigger() {
-            eprintln!("the network's readers stay: {error}");
+            eprintln!("cannot stop the network's reader threads: {error}");
             return;
         }
         if let Err(error) = batch(None, &[format!("link delete {}", self.bridge)]) {
@@ -283,7 +287,7 @@ impl Drop for Network {
 }
 
 /// The destination address of an IPv4 packet (RFC 791 §3.1).
-fn receiver(packet: &[u8]) -> Option<Ipv4Addr> {
+fn destination(packet: &[u8]) -> Option<Ipv4Addr> {
     let version = packet.first()? >> 4;
     let address: [u8; 4] = packet.get(16..20)?.try_into().ok()?;
     (version == 4).then(|| Ipv4Addr::from(address))
@@ -291,42 +295,44 @@ fn receiver(packet: &[u8]) -> Option<Ipv4Addr> {
 
 fn read(shared: &Shared, device: &SyncDevice, from: usize, by_address: &HashMap<Ipv4Addr, usize>) {
     let mut buffer = vec![0; usize::from(MTU) + 4];
-    while !shared.ending.load(Ordering::Relaxed) {
+    while !shared.stopping.load(Ordering::Relaxed) {
         let Ok(length) = device.recv_intr(&mut buffer, &shared.end) else { continue };
         let Some(packet) = buffer.get(..length) else { continue };
-        let Some(to) = receiver(packet).and_then(|address| by_address.get(&address)) else {
+        let Some(to) = destination(packet).and_then(|address| by_address.get(&address)) else {
             continue;
         };
-        let mut under_way = shared.under_way.lock();
-        let Some(at) = under_way.links.carry(Instant::now(), from, *to, length) else { continue };
-        if under_way.heap.len() < UNDER_WAY {
-            let number = under_way.sent;
-            under_way.sent += 1;
-            under_way.heap.push(Reverse((at, number, *to, packet.to_vec())));
-            drop(under_way);
-            shared.more.notify_one();
+        let mut in_flight = shared.in_flight.lock();
+        let Some(at) = in_flight.links.transmit(Instant::now(), from, *to, length) else {
+            continue;
+        };
+        if in_flight.heap.len() < IN_FLIGHT_MAX {
+            let number = in_flight.sent;
+            in_flight.sent += 1;
+            in_flight.heap.push(Reverse((at, number, *to, packet.to_vec())));
+            drop(in_flight);
+            shared.wake.notify_one();
         }
     }
 }
 
 fn deliver(shared: &Shared, devices: &[Arc<SyncDevice>]) {
-    let mut under_way = shared.under_way.lock();
-    while !shared.ending.load(Ordering::Relaxed) {
+    let mut in_flight = shared.in_flight.lock();
+    while !shared.stopping.load(Ordering::Relaxed) {
         let now = Instant::now();
-        match under_way.heap.peek() {
+        match in_flight.heap.peek() {
             Some(Reverse((at, ..))) if *at <= now => {
-                let Some(Reverse((_, _, to, packet))) = under_way.heap.pop() else { continue };
-                parking_lot::MutexGuard::unlocked(&mut under_way, || {
+                let Some(Reverse((_, _, to, packet))) = in_flight.heap.pop() else { continue };
+                parking_lot::MutexGuard::unlocked(&mut in_flight, || {
                     // A host with a full queue drops the packet, like a real one.
                     let _ = devices.get(to).map(|device| device.send(&packet));
                 });
             }
             Some(Reverse((at, ..))) => {
                 let until = *at;
-                shared.more.wait_until(&mut under_way, until);
+                shared.wake.wait_until(&mut in_flight, until);
             }
             None => {
-                shared.more.wait_for(&mut under_way, LOOK);
+                shared.wake.wait_for(&mut in_flight, SHUTDOWN_POLL);
             }
         }
     }

@@ -94,7 +94,7 @@ impl Codec {
 
     /// Adapts a payload for ffmpeg, whose VP9 depacketizer parses references (`P_DIFF`, RFC 9628
     /// §4.2) according to an older draft: they are stripped.
-    pub(super) fn plain(self, payload: Bytes) -> Bytes {
+    pub(super) fn for_ffmpeg(self, payload: Bytes) -> Bytes {
         const BEGIN: u8 = 0x08;
         const END: u8 = 0x04;
         let mut reader = Vp9Packet::default();

@@ -18,10 +18,10 @@ use webrtc::peer_connection::{
 use webrtc::runtime::default_runtime;
 
 use super::Codec;
-use crate::conformance::client::{Answer, Client};
+use crate::conformance::client::{Client, Response};
 
 /// Maximum time for each setup step.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A peer connection and its session at the server.
 pub struct Peer {
@@ -103,20 +103,20 @@ impl Peer {
     pub(super) async fn connect(&mut self, path: &str) -> anyhow::Result<()> {
         let offer = self.connection.create_offer(None).await?;
         self.connection.set_local_description(offer).await?;
-        tokio::time::timeout(PATIENCE, self.gathered.wait_for(|done| *done)).await??;
-        let offer = self.connection.local_description().await.context("an offer was made")?;
-        let answer = self.post(path, &offer.sdp).await?;
-        if answer.status != 201 {
-            bail!("{path}: {} {}", answer.status, String::from_utf8_lossy(&answer.body));
+        tokio::time::timeout(TIMEOUT, self.gathered.wait_for(|done| *done)).await??;
+        let offer = self.connection.local_description().await.context("no local description")?;
+        let response = self.post(path, &offer.sdp).await?;
+        if response.status != 201 {
+            bail!("{path}: {} {}", response.status, String::from_utf8_lossy(&response.body));
         }
-        let location = answer.headers.get("location").context("201 without Location")?;
+        let location = response.headers.get("location").context("201 without Location")?;
         self.session = Some(location.to_str()?.to_owned());
-        let sdp = String::from_utf8(answer.body.to_vec())?;
+        let sdp = String::from_utf8(response.body.to_vec())?;
         self.connection.set_remote_description(RTCSessionDescription::answer(sdp)?).await?;
         self.connected().await
     }
 
-    async fn post(&self, path: &str, offer: &str) -> anyhow::Result<Answer> {
+    async fn post(&self, path: &str, offer: &str) -> anyhow::Result<Response> {
         let request = Request::post(path).header("content-type", "application/sdp");
         let body = Bytes::copy_from_slice(offer.as_bytes());
         self.client.send(request, body).await.map_err(anyhow::Error::msg)
@@ -128,7 +128,7 @@ impl Peer {
         };
         let up = |state: &RTCPeerConnectionState| *state == RTCPeerConnectionState::Connected;
         let seen = self.state.wait_for(|state| up(state) || over(state));
-        let state = *tokio::time::timeout(PATIENCE, seen).await.context("never connected")??;
+        let state = *tokio::time::timeout(TIMEOUT, seen).await.context("never connected")??;
         if over(&state) {
             bail!("the connection is {state}");
         }
@@ -147,10 +147,10 @@ impl Peer {
     /// The server did not know the session, or the connection was gone.
     pub async fn close(self) -> anyhow::Result<()> {
         if let Some(session) = &self.session {
-            let answer = self.client.send(Request::delete(session), Bytes::new()).await;
-            let answer = answer.map_err(anyhow::Error::msg)?;
-            if answer.status != 200 {
-                bail!("DELETE {session}: {}", answer.status);
+            let response = self.client.send(Request::delete(session), Bytes::new()).await;
+            let response = response.map_err(anyhow::Error::msg)?;
+            if response.status != 200 {
+                bail!("DELETE {session}: {}", response.status);
             }
         }
         self.connection.close().await?;

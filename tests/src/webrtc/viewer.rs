@@ -22,7 +22,7 @@ use super::{Codec, Peer};
 use crate::conformance::client::Client;
 
 /// A missing packet counts as lost once it is this far behind the newest one.
-const REORDER: u64 = 2_000;
+const REORDER_MAX: u64 = 2_000;
 
 /// Receive statistics of one track.
 #[derive(Debug, Default)]
@@ -36,10 +36,10 @@ pub struct Counts {
     /// Packets that are missing but may still arrive.
     pub missing: AtomicU64,
     /// The longest interval without a packet, in milliseconds, since it was last reset.
-    pub silence_ms: AtomicU64,
+    pub stall_ms: AtomicU64,
     last: Mutex<Option<Instant>>,
     /// The unwrapped RTP timestamps of all frames, in arrival order.
-    stamps: Mutex<Vec<i64>>,
+    timestamps: Mutex<Vec<i64>>,
 }
 
 impl Counts {
@@ -53,20 +53,20 @@ impl Counts {
     /// duplicate timestamps.
     #[must_use]
     pub fn steps(&self) -> (Duration, usize) {
-        let mut stamps = self.stamps.lock().clone();
-        stamps.sort_unstable();
-        let steps = stamps.windows(2).map(|pair| pair[1] - pair[0]);
+        let mut timestamps = self.timestamps.lock().clone();
+        timestamps.sort_unstable();
+        let steps = timestamps.windows(2).map(|pair| pair[1] - pair[0]);
         let longest = steps.clone().max().unwrap_or(0).unsigned_abs();
         // At 90 kHz.
         (Duration::from_micros(longest * 100 / 9), steps.filter(|step| *step == 0).count())
     }
 
     fn stamp(&self, stamp: u32) {
-        let mut stamps = self.stamps.lock();
-        let last = stamps.last().copied().unwrap_or(stamp.into());
+        let mut timestamps = self.timestamps.lock();
+        let last = timestamps.last().copied().unwrap_or(stamp.into());
         // Truncating to 32 bits handles wraparound.
         let step = stamp.wrapping_sub(last as u32).cast_signed();
-        stamps.push(last + i64::from(step));
+        timestamps.push(last + i64::from(step));
     }
 }
 
@@ -92,14 +92,14 @@ impl Viewer {
         stream: &str,
         codecs: &[(Codec, Option<SocketAddr>)],
     ) -> anyhow::Result<Self> {
-        Self::play_sealed(client, stream, codecs, &[]).await
+        Self::play_with_srtp(client, stream, codecs, &[]).await
     }
 
     /// Like [`Self::play`], offering these SRTP profiles, or the defaults if there are none.
     ///
     /// # Errors
     /// The server refused, or the peers did not connect.
-    pub async fn play_sealed(
+    pub async fn play_with_srtp(
         client: &Client,
         stream: &str,
         codecs: &[(Codec, Option<SocketAddr>)],
@@ -154,33 +154,33 @@ async fn read(
     outlet: Outlet,
     socket: Arc<UdpSocket>,
 ) {
-    let mut order = Order::default();
+    let mut sequence_state = Sequence::default();
     while let Some(event) = track.poll().await {
         let TrackRemoteEvent::OnRtpPacket(packet) = event else { continue };
         let now = Instant::now();
         if let Some(last) = counts.last.lock().replace(now) {
-            let silence = u64::try_from((now - last).as_millis()).unwrap_or(u64::MAX);
-            counts.silence_ms.fetch_max(silence, Ordering::Relaxed);
+            let stall = u64::try_from((now - last).as_millis()).unwrap_or(u64::MAX);
+            counts.stall_ms.fetch_max(stall, Ordering::Relaxed);
         }
-        if !order.take(packet.header.sequence_number) {
+        if !sequence_state.take(packet.header.sequence_number) {
             continue;
         }
         counts.packets.fetch_add(1, Ordering::Relaxed);
         counts.frames.fetch_add(u64::from(packet.header.marker), Ordering::Relaxed);
-        counts.lost.store(order.lost, Ordering::Relaxed);
-        counts.missing.store(order.missing.len() as u64, Ordering::Relaxed);
+        counts.lost.store(sequence_state.lost, Ordering::Relaxed);
+        counts.missing.store(sequence_state.missing.len() as u64, Ordering::Relaxed);
         if packet.header.marker {
             counts.stamp(packet.header.timestamp);
         }
         if let Some((codec, to)) = outlet {
-            hand_on(packet, codec, to, &socket).await;
+            forward(packet, codec, to, &socket).await;
         }
     }
 }
 
-async fn hand_on(mut packet: Packet, codec: Codec, to: SocketAddr, socket: &UdpSocket) {
+async fn forward(mut packet: Packet, codec: Codec, to: SocketAddr, socket: &UdpSocket) {
     packet.header.payload_type = codec.payload_type();
-    packet.payload = codec.plain(packet.payload);
+    packet.payload = codec.for_ffmpeg(packet.payload);
     packet.header.extension = false;
     packet.header.extensions.clear();
     if let Ok(bytes) = packet.marshal() {
@@ -191,13 +191,13 @@ async fn hand_on(mut packet: Packet, codec: Codec, to: SocketAddr, socket: &UdpS
 
 /// Tracks received sequence numbers.
 #[derive(Default)]
-struct Order {
+struct Sequence {
     newest: Option<u64>,
     missing: BTreeSet<u64>,
     lost: u64,
 }
 
-impl Order {
+impl Sequence {
     /// Records a packet; returns false for a duplicate.
     fn take(&mut self, sequence: u16) -> bool {
         let Some(newest) = self.newest else {
@@ -206,13 +206,13 @@ impl Order {
             return true;
         };
         let step = sequence.wrapping_sub(newest as u16).cast_signed();
-        let place = newest.saturating_add_signed(i64::from(step));
-        if place <= newest {
-            return self.missing.remove(&place);
+        let extended = newest.saturating_add_signed(i64::from(step));
+        if extended <= newest {
+            return self.missing.remove(&extended);
         }
-        self.missing.extend(newest + 1..place);
-        self.newest = Some(place);
-        while self.missing.first().is_some_and(|oldest| oldest + REORDER < place) {
+        self.missing.extend(newest + 1..extended);
+        self.newest = Some(extended);
+        while self.missing.first().is_some_and(|oldest| oldest + REORDER_MAX < extended) {
             self.missing.pop_first();
             self.lost += 1;
         }
@@ -222,24 +222,26 @@ impl Order {
 
 #[cfg(test)]
 mod tests {
-    use super::{Order, REORDER};
+    use super::{REORDER_MAX, Sequence};
 
     #[test]
     fn a_late_packet_is_not_lost_and_a_repeated_one_counts_once() {
-        let mut order = Order::default();
-        assert!(order.take(65_534) && order.take(65_535) && order.take(1));
-        assert!(order.take(0), "late, across the wrap");
-        assert!(!order.take(0) && !order.take(1), "repeated");
-        assert_eq!(order.lost, 0);
+        let mut sequence_state = Sequence::default();
+        assert!(
+            sequence_state.take(65_534) && sequence_state.take(65_535) && sequence_state.take(1)
+        );
+        assert!(sequence_state.take(0), "late, across the wrap");
+        assert!(!sequence_state.take(0) && !sequence_state.take(1), "repeated");
+        assert_eq!(sequence_state.lost, 0);
     }
 
     #[test]
-    fn a_packet_that_never_comes_is_lost() {
-        let mut order = Order::default();
-        order.take(10);
-        for n in 0..=REORDER {
-            order.take(12 + u16::try_from(n).unwrap());
+    fn a_packet_that_never_arrives_is_lost() {
+        let mut sequence_state = Sequence::default();
+        sequence_state.take(10);
+        for n in 0..=REORDER_MAX {
+            sequence_state.take(12 + u16::try_from(n).unwrap());
         }
-        assert_eq!(order.lost, 1);
+        assert_eq!(sequence_state.lost, 1);
     }
 }

@@ -7,14 +7,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use headwater_tests::cluster::member::{PATIENCE, until};
+use headwater_tests::cluster::member::{TIMEOUT, until};
 use headwater_tests::cluster::{Clip, Member, Publisher, Recorder, Trio, claims};
 use headwater_tests::conformance::client::Client;
 use headwater_tests::timing::env_or;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
-use crate::{judge, report};
+use crate::{assert_consistent, report};
 
 const STREAM: &str = "live/cam";
 /// Concurrent clients. Each alternates between claiming its own fixed name and a new one.
@@ -31,57 +31,61 @@ type Acknowledged = Arc<Mutex<BTreeSet<String>>>;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_acknowledged_claim_is_lost_when_all_nodes_are_killed_at_once() {
     let mut trio = Trio::start("blackout", &[]).await.expect("three origins");
-    let clip = Arc::new(Clip::make().await.expect("a clip"));
+    let clip = Arc::new(Clip::create().await.expect("a clip"));
     let urls = trio.members.iter().map(|member| member.rtmp_url(STREAM)).collect();
     let publisher = Publisher::start(&clip, urls, 0);
-    trio.owner(STREAM).await.expect("it is published");
+    trio.owner(STREAM).await.expect("the stream is published");
     let recorder = Recorder::start(&trio.members, STREAM);
-    let (mut before, mut back) = (Granted::new(), Vec::new());
+    let (mut before, mut recovery) = (Granted::new(), Vec::new());
     let acknowledged = Acknowledged::default();
     for round in 1..=env_or("CLUSTER_BLACKOUTS", 2) {
         recorder.advance_all(0..3, 5).await.expect("every node serves the stream");
         let newest: Vec<_> =
             (0..3).map(|node| recorder.ledger.lock().newest(node, "video")).collect();
         claim_until_dead(&mut trio, &acknowledged).await;
-        let dark = Instant::now();
+        let killed = Instant::now();
         for member in &mut trio.members {
-            member.launch(None).expect("it starts");
+            member.launch(None).expect("the process starts");
         }
         for member in &mut trio.members {
-            member.ready().await.expect("it is ready");
+            member.ready().await.expect("the node is ready");
         }
         let client = trio.members[0].client();
-        claims::until_granted(&client, &format!("after/{round}"), PATIENCE).await.expect("a claim");
-        back.push(dark.elapsed());
-        trio.whole().await.expect("all vote");
+        claims::until_granted(&client, &format!("after/{round}"), TIMEOUT).await.expect("a claim");
+        recovery.push(killed.elapsed());
+        trio.wait_healthy().await.expect("all vote");
         let granted = granted(&trio.members);
         let count: usize = granted.values().map(BTreeMap::len).sum();
         println!(
             "round {round}: {count} claims granted so far, claims again after {:?}",
-            back.last()
+            recovery.last()
         );
-        went_on(&before, &granted);
+        assert_epochs_continue(&before, &granted);
         before = granted;
         for (node, newest) in newest.into_iter().enumerate() {
-            recorder.advance(node, 3).await.expect("the stream goes on");
+            recorder.advance(node, 3).await.expect("the stream continues");
             assert!(recorder.ledger.lock().newest(node, "video") > newest, "numbers went back");
         }
     }
-    report("all killed, claims again from their start on", &back);
+    report("all killed, time from restart to the first claim", &recovery);
     let acknowledged = std::mem::take(&mut *acknowledged.lock());
-    told_is_granted(&trio.members, &acknowledged).await;
-    judge(&recorder).await;
+    assert_acknowledged_survived(&trio.members, &acknowledged).await;
+    assert_consistent(&recorder).await;
     publisher.stop().await;
 }
 
 /// Asserts that every claim in `before` still exists and that new ones have higher epochs.
-fn went_on(before: &Granted, after: &Granted) {
+fn assert_epochs_continue(before: &Granted, after: &Granted) {
     for (name, epochs) in before {
         let now = &after[name];
         let (last, _) = epochs.last_key_value().expect("a name has an epoch");
         assert!(epochs.iter().all(|(epoch, first)| now.get(epoch) == Some(first)));
         let new = now.range(last + 1..).count();
-        assert_eq!(now.len(), epochs.len() + new, "{name}: an old epoch was granted anew: {now:?}");
+        assert_eq!(
+            now.len(),
+            epochs.len() + new,
+            "{name}: an old epoch was granted again: {now:?}"
+        );
     }
     for (name, epochs) in after {
         let groups: Vec<u64> = epochs.values().copied().collect();
@@ -106,16 +110,16 @@ pub(crate) fn granted(members: &[Member]) -> Granted {
 
 /// Asserts that every acknowledged claim survived. A killed node may lose its last log lines, so a
 /// name missing from the logs is claimed again and must get its second epoch.
-async fn told_is_granted(members: &[Member], told: &BTreeSet<String>) {
-    println!("{} claims were acknowledged", told.len());
-    assert!(!told.is_empty(), "claims were made");
+async fn assert_acknowledged_survived(members: &[Member], acknowledged: &BTreeSet<String>) {
+    println!("{} claims were acknowledged", acknowledged.len());
+    assert!(!acknowledged.is_empty(), "claims were made");
     let logged = granted(members);
-    for name in told.iter().filter(|name| !logged.contains_key(*name)) {
-        let answer = claims::claim(&members[0].client(), name).await.expect("an answer");
-        assert_eq!(answer.status, 201, "{name}: {answer:?}");
+    for name in acknowledged.iter().filter(|name| !logged.contains_key(*name)) {
+        let response = claims::claim(&members[0].client(), name).await.expect("a response");
+        assert_eq!(response.status, 201, "{name}: {response:?}");
         until("the claim is logged", || async { granted(members).contains_key(name) })
             .await
-            .expect("it is");
+            .expect("no timeout");
         let epochs = &granted(members)[name];
         assert!(
             epochs.keys().all(|epoch| *epoch > 1),
@@ -142,18 +146,18 @@ async fn claim_until_dead(trio: &mut Trio, acknowledged: &Acknowledged) {
                 // name that another node owns is taken over only when media arrives.
                 let own = format!("{stream}/{}/{turn}", began.elapsed().as_nanos());
                 match claims::claim(&clients[node], &own).await {
-                    Ok(answer) if answer.status == 201 => {
+                    Ok(response) if response.status == 201 => {
                         acknowledged.lock().insert(own);
-                        claims::end(&clients[node], &answer).await;
+                        claims::end(&clients[node], &response).await;
                     }
                     // The node is dead.
                     Ok(_) | Err(_) => tokio::time::sleep(Duration::from_millis(5)).await,
                 }
-                if let Ok(answer) = claims::claim(&clients[node], &stream).await
-                    && answer.status == 201
+                if let Ok(response) = claims::claim(&clients[node], &stream).await
+                    && response.status == 201
                     && node.is_multiple_of(2)
                 {
-                    claims::end(&clients[node], &answer).await;
+                    claims::end(&clients[node], &response).await;
                 }
             }
         });
@@ -161,7 +165,7 @@ async fn claim_until_dead(trio: &mut Trio, acknowledged: &Acknowledged) {
     tokio::time::sleep(CLAIMING).await;
     let kills = trio.members.iter_mut().map(Member::kill);
     for killed in join_all(kills).await {
-        killed.expect("it ran");
+        killed.expect("the node was running");
     }
     stop.store(true, Ordering::Relaxed);
     while claiming.join_next().await.is_some() {}

@@ -48,21 +48,25 @@ async fn watch(client: Client) -> Result<Watched, String> {
 }
 
 async fn playlist(client: &Client, path: &str) -> Result<Playlist, String> {
-    let answer = client.get(path).await?;
-    answer.text().and_then(Playlist::parse).map_err(|why| format!("{path}: {why}"))
+    let response = client.get(path).await?;
+    response.text().and_then(Playlist::parse).map_err(|why| format!("{path}: {why}"))
 }
 
 async fn media(client: &Client, path: &str) -> Result<Instant, String> {
-    let answer = client.get(path).await?;
-    if answer.status == 200 { Ok(answer.at) } else { Err(format!("{path}: {}", answer.status)) }
+    let response = client.get(path).await?;
+    if response.status == 200 {
+        Ok(response.at)
+    } else {
+        Err(format!("{path}: {}", response.status))
+    }
 }
 
 /// The number of requests that the relays have served, by route.
-async fn answered(relays: &[Member]) -> BTreeMap<String, u64> {
+async fn served(relays: &[Member]) -> BTreeMap<String, u64> {
     let mut counts = BTreeMap::new();
     for relay in relays {
-        let answer = relay.client().get("/metrics").await.expect("metrics");
-        for line in answer.text().expect("text").lines() {
+        let response = relay.client().get("/metrics").await.expect("metrics");
+        for line in response.text().expect("text").lines() {
             let Some(rest) = line.strip_prefix("headwater_hls_requests_total{") else { continue };
             let route = rest.split('"').nth(1).expect("a route");
             let count: u64 = rest.rsplit(' ').next().expect("a value").parse().expect("a number");
@@ -72,15 +76,15 @@ async fn answered(relays: &[Member]) -> BTreeMap<String, u64> {
     counts
 }
 
-async fn asks_once(kind: Kind) {
+async fn check_coalescing(kind: Kind) {
     let name = format!("cache-{kind:?}").to_lowercase();
     let open = ("AUTH__OPEN", "true");
     let mut trio = Trio::start(&name, &[open]).await.expect("three origins");
     let settings = [("CLUSTER__ROLE", "relay"), ("CLUSTER__REGION", "eu"), open];
-    for place in 3..5 {
-        trio.add(place, &settings).await.expect("a relay");
+    for index in 3..5 {
+        trio.add(index, &settings).await.expect("a relay");
     }
-    let clip = Clip::make().await.expect("a clip");
+    let clip = Clip::create().await.expect("a clip");
     let _encoder = clip.publish(&trio.members[0].rtmp_url(STREAM)).expect("an encoder");
     let relays = &trio.members[3..];
     for relay in relays {
@@ -88,40 +92,40 @@ async fn asks_once(kind: Kind) {
         let path = format!("/hls/{STREAM}/-/video/index.m3u8");
         until("the relay serves the stream", || async { playlist(&client, &path).await.is_ok() })
             .await
-            .expect("it does");
+            .expect("no timeout");
     }
     let cache = Cache::start(kind, [relays[0].http, relays[1].http]).await.expect("a cache");
 
-    let before = answered(relays).await;
+    let before = served(relays).await;
     let viewers = env_or("CLUSTER_CACHED_VIEWERS", 30);
     let client = || Client::new(format!("http://{}", cache.http));
     let watching: Vec<_> = (0..viewers).map(|_| tokio::spawn(watch(client()))).collect();
     let mut all = Vec::new();
     for one in watching {
-        let watched = one.await.expect("it ends").unwrap_or_else(|why| {
+        let watched = one.await.expect("no panic").unwrap_or_else(|why| {
             panic!("a viewer could not watch: {why}\n{}", cache.log());
         });
         all.push(watched);
     }
-    let after = answered(relays).await;
+    let after = served(relays).await;
 
     let names: BTreeSet<&String> = all.iter().flat_map(|one| one.names.keys()).collect();
     let wanted = |kind: &str| names.iter().filter(|name| name.contains(kind)).count() as u64;
     let plain: u64 = all.iter().map(|one| one.plain).sum();
-    let relays_answered = |route: &str| {
+    let relays_served = |route: &str| {
         after.get(route).copied().unwrap_or(0) - before.get(route).copied().unwrap_or(0)
     };
     println!(
-        "{kind:?}: {viewers} viewers asked {} times; the relays answered {} parts, {} playlists",
+        "{kind:?}: {viewers} viewers sent {} requests; the relays served {} parts, {} playlists",
         all.iter().map(|one| one.names.len()).sum::<usize>(),
-        relays_answered("part"),
-        relays_answered("playlist"),
+        relays_served("part"),
+        relays_served("playlist"),
     );
-    println!("  behind the first viewer to have it: {}", lags(&all));
-    assert_eq!(relays_answered("part"), wanted(".m4s"), "each part is fetched once");
-    assert_eq!(relays_answered("init"), wanted("init-"), "so is the init section");
+    println!("  lag behind the first viewer: {}", lags(&all));
+    assert_eq!(relays_served("part"), wanted(".m4s"), "each part is fetched once");
+    assert_eq!(relays_served("init"), wanted("init-"), "the init section is fetched once");
     let playlists = wanted("_HLS_msn") + plain;
-    assert_eq!(relays_answered("playlist"), playlists, "and each playlist that is waited for");
+    assert_eq!(relays_served("playlist"), playlists, "each blocking reload is forwarded once");
 }
 
 /// Percentiles of how long after the first viewer the others received each part.
@@ -137,11 +141,11 @@ fn lags(all: &[Watched]) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn behind_nginx_relays_are_asked_once_for_each_part_however_many_watch() {
-    asks_once(Kind::Nginx).await;
+async fn behind_nginx_relays_serve_each_part_once() {
+    check_coalescing(Kind::Nginx).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn behind_varnish_relays_are_asked_once_for_each_part_however_many_watch() {
-    asks_once(Kind::Varnish).await;
+async fn behind_varnish_relays_serve_each_part_once() {
+    check_coalescing(Kind::Varnish).await;
 }

@@ -12,7 +12,7 @@ use tokio::process::Command;
 const VIEWERS: usize = 6;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_load_generators_viewers_go_on_at_another_node_when_theirs_dies() {
+async fn the_load_generators_viewers_fail_over_when_their_node_dies() {
     let mut trio = Trio::start("load", &[]).await.expect("three origins");
     let report = trio.folder().join("report.json");
     let mut load = Command::new(binary().expect("built").with_file_name("headwater-loadtest"));
@@ -28,24 +28,25 @@ async fn the_load_generators_viewers_go_on_at_another_node_when_theirs_dies() {
         load.args([kind, &VIEWERS.to_string()]);
     }
     load.args(["--ramp", "1s", "--sample", "1", "--json"]).arg(&report);
-    let mut load = load.stderr(Stdio::piped()).kill_on_drop(true).spawn().expect("it starts");
+    let mut load =
+        load.stderr(Stdio::piped()).kill_on_drop(true).spawn().expect("the process starts");
     let mut progress = BufReader::new(load.stderr.take().expect("piped")).lines();
     let all = [format!("whep {VIEWERS} "), format!("hls {VIEWERS} ")];
-    let mut told = String::new();
+    let mut log = String::new();
     while let Some(line) = progress.next_line().await.expect("text") {
-        told += &(line.clone() + "\n");
-        if all.iter().all(|all| line.contains(all)) && trio.members[1].runs() {
+        log += &(line.clone() + "\n");
+        if all.iter().all(|all| line.contains(all)) && trio.members[1].is_running() {
             // The first node has the publisher, so kill the second.
-            trio.members[1].kill().await.expect("it ran");
+            trio.members[1].kill().await.expect("the node was running");
         }
     }
-    load.wait().await.expect("it ends");
-    assert!(!trio.members[1].runs(), "all never viewed: {told}");
+    load.wait().await.expect("the program exits");
+    assert!(!trio.members[1].is_running(), "the viewers never all connected: {log}");
     let report = std::fs::read_to_string(&report).expect("a report");
     let report: Value = serde_json::from_str(&report).expect("JSON");
     for viewers in report["viewers"].as_array().expect("two kinds") {
-        let figure = |name: &str| viewers[name].as_u64().expect("a count");
-        assert!(figure("moved") >= 2, "{viewers:#}\n{told}");
-        assert_eq!((figure("failed"), figure("without_frames")), (0, 0), "{viewers:#}\n{told}");
+        let count = |name: &str| viewers[name].as_u64().expect("a count");
+        assert!(count("moved") >= 2, "{viewers:#}\n{log}");
+        assert_eq!((count("failed"), count("without_frames")), (0, 0), "{viewers:#}\n{log}");
     }
 }

@@ -24,28 +24,28 @@
 mod blackout;
 mod cache;
 mod clocks;
-mod damage;
-mod disk;
+mod cold_owner;
+mod corruption;
 mod failover;
 mod freeze;
+mod full_disk;
 mod load;
-mod newcomer;
 mod partition;
 mod quorum;
 mod relay;
 mod released;
-mod slow;
+mod slow_disk;
 mod tree;
 
 use std::time::Duration;
 
 use headwater_tests::cluster::Recorder;
-use headwater_tests::cluster::member::PATIENCE;
+use headwater_tests::cluster::member::TIMEOUT;
 use headwater_tests::timing::{is_strict, percentile};
 
 /// Maximum stall for a viewer on another node when the owner dies, including the publisher's
 /// reconnect.
-const FREEZE_MAX: Duration = Duration::from_secs(1);
+const STALL_MAX: Duration = Duration::from_secs(1);
 
 /// Maximum time until claims work again after the leader dies.
 const CLAIMS_AGAIN: Duration = Duration::from_secs(1);
@@ -62,16 +62,16 @@ fn report(what: &str, times: &[Duration]) {
 
 /// Timeout for claims after the leader dies. Generous unless strict: a slow disk delays elections.
 fn claims_within() -> Duration {
-    if is_strict() { CLAIMS_AGAIN } else { PATIENCE }
+    if is_strict() { CLAIMS_AGAIN } else { TIMEOUT }
 }
 
 /// Logged by a former owner that withdraws a segment which is shorter on the other nodes.
-const TAKEN_BACK: &str = "a segment that was longer here than elsewhere is listed as missing";
+const WITHDRAWN: &str = "a segment that was longer here than elsewhere is listed as missing";
 
 /// Asserts that everything the recorder saw is consistent.
-async fn judge(recorder: &Recorder) {
+async fn assert_consistent(recorder: &Recorder) {
     recorder.verify(0..recorder.nodes()).await;
     println!("{:?}", recorder.ledger.lock().totals());
-    let complaints = recorder.judge();
-    assert!(complaints.is_empty(), "{complaints:#?}");
+    let violations = recorder.check();
+    assert!(violations.is_empty(), "{violations:#?}");
 }

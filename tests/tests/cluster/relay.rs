@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use headwater_tests::cluster::member::{PATIENCE, until};
+use headwater_tests::cluster::member::{TIMEOUT, until};
 use headwater_tests::cluster::{Clip, Member, Trio, claims};
 use headwater_tests::timing::with_slack;
 use serde_json::Value;
@@ -20,31 +20,31 @@ fn node<'a>(status: &'a Value, name: &str) -> &'a Value {
 /// The index of the origin that feeds the relay.
 async fn fed_by(relay: &Member) -> usize {
     let feeder = || async { relay.status().await["fed_by"].as_u64() };
-    until("an origin feeds it", || async { feeder().await.is_some() }).await.expect("one does");
-    let place = feeder().await.and_then(|number| number.checked_sub(1)).expect("an origin");
-    usize::try_from(place).expect("a place")
+    until("an origin feeds it", || async { feeder().await.is_some() }).await.expect("no timeout");
+    let index = feeder().await.and_then(|number| number.checked_sub(1)).expect("an origin");
+    usize::try_from(index).expect("an index")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_relay_follows_whichever_origin_lives_and_takes_no_publishers() {
+async fn a_relay_follows_any_live_origin_and_rejects_publishers() {
     let mut trio = Trio::start("relay", &[]).await.expect("three origins");
     let settings = [("CLUSTER__ROLE", "relay"), ("CLUSTER__REGION", "eu")];
     let mut relay = Member::new(3, trio.folder().join("relay"), &settings).expect("a relay");
     let token = trio.members[0].token().await.expect("a token");
-    relay.launch(Some((trio.members[0].cluster, &token))).expect("it starts");
-    relay.ready().await.expect("it is ready");
+    relay.launch(Some((trio.members[0].cluster, &token))).expect("the process starts");
+    relay.ready().await.expect("the node is ready");
     let seen = relay.command("cluster status").await.expect("a status");
     println!("{}", seen.out);
     until("the origins know the relay", || async {
         let status = trio.members[1].status().await;
         let own = node(&status, "node-4");
-        let (place, state) = ((&own["role"], &own["region"]), (&own["state"], &own["voter"]));
-        place == (&"relay".into(), &"eu".into()) && state == (&"up".into(), &false.into())
+        let (role, state) = ((&own["role"], &own["region"]), (&own["state"], &own["voter"]));
+        role == (&"relay".into(), &"eu".into()) && state == (&"up".into(), &false.into())
     })
     .await
-    .expect("they do");
+    .expect("no timeout");
 
-    let clip = Clip::make().await.expect("a clip");
+    let clip = Clip::create().await.expect("a clip");
     refuses(&relay, &clip).await;
 
     // The relay serves the origins' streams, and switches feeds when its origin is paused.
@@ -55,73 +55,78 @@ async fn a_relay_follows_whichever_origin_lives_and_takes_no_publishers() {
     let playlist = format!("/hls/{STREAM}/-/video/index.m3u8");
     let client = relay.client();
     let serves = || async {
-        client.get(&playlist).await.is_ok_and(|answer| {
-            answer.status == 200 && String::from_utf8_lossy(&answer.body).contains("#EXTINF")
+        client.get(&playlist).await.is_ok_and(|response| {
+            response.status == 200 && String::from_utf8_lossy(&response.body).contains("#EXTINF")
         })
     };
-    until("the relay serves the stream", serves).await.expect("it does");
+    until("the relay serves the stream", serves).await.expect("no timeout");
     let feeder = fed_by(&relay).await;
     let before = relay.logged("an origin feeds this relay").len();
-    trio.members[feeder].signal("STOP").await.expect("it stops");
+    trio.members[feeder].signal("STOP").await.expect("the node is paused");
     let stopped = Instant::now();
     // Watch the log: the API would first query the paused origin for the current state.
     let feeds = || relay.logged("an origin feeds this relay").len();
-    until("another origin feeds it", || async { feeds() > before }).await.expect("one does");
+    until("another origin feeds it", || async { feeds() > before }).await.expect("no timeout");
     let took = stopped.elapsed();
     assert_ne!(fed_by(&relay).await, feeder);
     println!("another origin feeds the relay {took:?} after one fell silent");
     assert!(took < with_slack(SWITCHED_WITHIN), "{took:?}");
-    trio.members[feeder].signal("CONT").await.expect("it goes on");
+    trio.members[feeder].signal("CONT").await.expect("the node resumes");
 
     // A killed relay is marked down, and up again after a restart.
-    relay.kill().await.expect("it dies");
+    relay.kill().await.expect("the node was running");
     let killed = Instant::now();
-    until("it is down", || async { is(&trio.members[owner], "down").await }).await.expect("down");
+    until("the relay is down", || async { has_state(&trio.members[owner], "down").await })
+        .await
+        .expect("down");
     println!("a dead relay is down after {:?}", killed.elapsed());
-    relay.restart().await.expect("it starts again");
-    until("it is up", || async { is(&trio.members[owner], "up").await }).await.expect("up");
+    relay.restart().await.expect("the node restarts");
+    until("the relay is up", || async { has_state(&trio.members[owner], "up").await })
+        .await
+        .expect("up");
 
     // Without origins it keeps its last known state, and reconnects when they return.
     for member in &mut trio.members {
-        member.kill().await.expect("it dies");
+        member.kill().await.expect("the node was running");
     }
-    until("it knows that nobody feeds it", || async {
+    until("the relay reports that it has no feed", || async {
         let status = relay.status().await;
         status["fed_by"].is_null() && status["nodes"].as_array().is_some_and(|all| all.len() == 4)
     })
     .await
-    .expect("it tells what it knows");
-    assert_eq!(client.get("/readyz").await.expect("an answer").status, 200);
+    .expect("the relay keeps its last state");
+    assert_eq!(client.get("/readyz").await.expect("a response").status, 200);
     for member in &mut trio.members {
-        member.launch(None).expect("it starts");
+        member.launch(None).expect("the process starts");
     }
     fed_by(&relay).await;
 }
 
-async fn is(at: &Member, state: &str) -> bool {
+async fn has_state(at: &Member, state: &str) -> bool {
     node(&at.status().await, "node-4")["state"] == state
 }
 
 async fn refuses(relay: &Member, clip: &Clip) {
-    let answer = claims::claim(&relay.client(), "new/whip").await.expect("an answer");
-    let problem: Value = serde_json::from_slice(&answer.body).expect("a problem in JSON");
-    let told = (answer.status, problem["type"].as_str());
-    assert_eq!(told, (403, Some("relay-takes-no-publishers")), "{problem}");
+    let response = claims::claim(&relay.client(), "new/whip").await.expect("a response");
+    let problem: Value = serde_json::from_slice(&response.body).expect("a problem in JSON");
+    let actual = (response.status, problem["type"].as_str());
+    assert_eq!(actual, (403, Some("relay-takes-no-publishers")), "{problem}");
     println!("{}", problem["detail"]);
     assert!(problem["detail"].as_str().is_some_and(|text| text.contains("node-1 at http://")));
     let encoder = clip.publish(&relay.rtmp_url("new/rtmp")).expect("an encoder");
-    let said = encoder.finish(PATIENCE).await.expect("it is refused");
-    assert!(said.err.contains("relays take no publishers"), "{}", said.err);
+    let output = encoder.finish(TIMEOUT).await.expect("the encoder is refused");
+    assert!(output.err.contains("relays take no publishers"), "{}", output.err);
     let url = format!("srt://{}?mode=caller&streamid=publish:new/srt", relay.srt);
-    let said = clip.publish(&url).expect("an encoder").finish(PATIENCE).await.expect("refused");
+    let output = clip.publish(&url).expect("an encoder").finish(TIMEOUT).await.expect("refused");
     // libsrt's notation for 1403.
-    assert!(said.err.contains("PREDEFINED:403"), "{}", said.err);
+    assert!(output.err.contains("PREDEFINED:403"), "{}", output.err);
 }
 
 /// Whether `origin`, which owns `live/other`, has a hop to `node`.
 async fn has_hop(origin: &Member, node: u64) -> bool {
-    let answer = origin.client().get("/api/v1/cluster/tree/live/other").await.expect("an answer");
-    let tree: Value = serde_json::from_slice(&answer.body).expect("a tree");
+    let response =
+        origin.client().get("/api/v1/cluster/tree/live/other").await.expect("a response");
+    let tree: Value = serde_json::from_slice(&response.body).expect("a tree");
     let hops = tree["hops"].as_array().expect("its hops");
     hops.iter().any(|hop| hop["node"] == node)
 }
@@ -129,26 +134,26 @@ async fn has_hop(origin: &Member, node: u64) -> bool {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_live_origin_that_is_removed_ends_its_publishers_sessions_and_says_why() {
     let trio = Trio::start("removed", &[]).await.expect("three origins");
-    let clip = Clip::make().await.expect("a clip");
+    let clip = Clip::create().await.expect("a clip");
     let gone = &trio.members[2];
     let encoder = clip.publish(&gone.rtmp_url(STREAM)).expect("an encoder");
-    assert_eq!(trio.owner(STREAM).await.expect("it is published"), 2);
+    assert_eq!(trio.owner(STREAM).await.expect("the stream is published"), 2);
     let _other = clip.publish(&trio.members[0].rtmp_url("live/other")).expect("an encoder");
     let client = gone.client();
     let takes = || async {
-        let answer = client.get("/hls/live/other/-/video/index.m3u8").await;
-        answer.is_ok_and(|answer| answer.status == 200)
+        let response = client.get("/hls/live/other/-/video/index.m3u8").await;
+        response.is_ok_and(|response| response.status == 200)
     };
-    until("it takes another stream", takes).await.expect("it does");
+    until("the node pulls another stream", takes).await.expect("no timeout");
     assert!(has_hop(&trio.members[0], 3).await);
-    let said = trio.members[0].command("cluster remove node-3").await.expect("an answer");
-    assert!(said.status.success(), "{}", said.err);
-    let said = encoder.finish(PATIENCE).await.expect("its session ends");
-    assert!(said.err.contains("removed from its cluster"), "{}", said.err);
+    let output = trio.members[0].command("cluster remove node-3").await.expect("a response");
+    assert!(output.status.success(), "{}", output.err);
+    let output = encoder.finish(TIMEOUT).await.expect("its session ends");
+    assert!(output.err.contains("removed from its cluster"), "{}", output.err);
     assert!(!gone.owns(STREAM).await);
-    let parted = || async { !has_hop(&trio.members[0], 3).await };
-    until("it is given no more media", parted).await.expect("it is not");
+    let disconnected = || async { !has_hop(&trio.members[0], 3).await };
+    until("its hop is closed", disconnected).await.expect("no timeout");
     let other = &trio.members[0];
     let _encoder = clip.publish(&other.rtmp_url(STREAM)).expect("an encoder");
-    assert_eq!(trio.owner(STREAM).await.expect("it goes on elsewhere"), 0);
+    assert_eq!(trio.owner(STREAM).await.expect("another node takes the stream"), 0);
 }

@@ -14,27 +14,27 @@ const DATA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/cluster-data-1
 const LAST_SEGMENT: u64 = 61_458_311;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_of_the_first_format_opens_and_goes_on_above_its_numbers() {
+async fn data_in_format_1_opens_and_sequence_numbers_continue() {
     let folder = std::env::temp_dir().join(format!("headwater-released-{}", std::process::id()));
     std::fs::create_dir_all(&folder).expect("a folder");
     let unpacked = Command::new("tar").args(["xzf", DATA, "-C"]).arg(&folder).status();
     assert!(unpacked.is_ok_and(|status| status.success()), "the data can be unpacked");
     let mut members = Vec::new();
-    for place in 0..3 {
-        let name = format!("eu-{}", place + 1);
+    for index in 0..3 {
+        let name = format!("eu-{}", index + 1);
         // The address that the other nodes have stored for it.
-        let listen = format!("127.0.0.{}:4443", place + 1);
+        let listen = format!("127.0.0.{}:4443", index + 1);
         let settings = [("CLUSTER__LISTEN", &*listen), ("CLUSTER__NAME", &*name)];
-        let home = folder.join(format!("node-{}", place + 1));
-        let mut member = Member::new(place, home, &settings).expect("a node");
+        let home = folder.join(format!("node-{}", index + 1));
+        let mut member = Member::new(index, home, &settings).expect("a node");
         std::fs::rename(folder.join(&name), member.data()).expect("its data");
-        member.launch(None).expect("it starts");
+        member.launch(None).expect("the process starts");
         members.push(member);
     }
     for member in &mut members {
-        member.ready().await.expect("it opens its data");
+        member.ready().await.expect("the node opens its data");
     }
-    until("all nodes of before are known", || async {
+    until("all former nodes are known", || async {
         let status = members[0].status().await;
         let nodes = status["nodes"].as_array().cloned().unwrap_or_default();
         let up = nodes.iter().filter(|node| node["state"] == "up" && node["voter"] == true);
@@ -42,11 +42,11 @@ async fn a_cluster_of_the_first_format_opens_and_goes_on_above_its_numbers() {
     })
     .await
     .expect("three origins and a relay");
-    let granted = claims::claim(&members[1].client(), "auction/lot-7").await.expect("an answer");
+    let granted = claims::claim(&members[1].client(), "auction/lot-7").await.expect("a response");
     assert_eq!(granted.status, 201, "{}", String::from_utf8_lossy(&granted.body));
     let published = members[1].logged("publishing");
     let first = published.first().and_then(|line: &Value| line["first_group"].as_u64());
     assert!(first.is_some_and(|first| first > LAST_SEGMENT), "{first:?}");
     drop(members);
-    std::fs::remove_dir_all(&folder).expect("the folder goes");
+    std::fs::remove_dir_all(&folder).expect("the folder is removed");
 }

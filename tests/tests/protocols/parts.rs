@@ -4,7 +4,7 @@
 use headwater_tests::conformance::client::Client;
 use headwater_tests::conformance::playlist::Playlist;
 use headwater_tests::node::Node;
-use headwater_tests::program::{Program, Said, new_ffmpeg};
+use headwater_tests::program::{Output, Program, static_ffmpeg};
 
 use crate::support::{TIMEOUT, encode_test_source};
 
@@ -15,30 +15,31 @@ const PARTS: usize = 8;
 fn publish(codecs: &str, format: &str, url: &str) -> Program {
     let output =
         format!("-v error -pix_fmt yuv420p -g 30 -b:v 500k -ac 2 {codecs} -f {format} {url}");
-    encode_test_source(&new_ffmpeg().expect("a new ffmpeg"), &output)
+    encode_test_source(&static_ffmpeg().expect("the static ffmpeg"), &output)
 }
 
-async fn run(name: &str, arguments: &str, file: &std::path::Path) -> Said {
+async fn run(name: &str, arguments: &str, file: &std::path::Path) -> Output {
     let file = file.to_string_lossy();
     let words = arguments.split_whitespace().map(|word| if word == "FILE" { &*file } else { word });
-    let program = Program::start(name, words).expect("it starts");
-    program.finish(PATIENCE).await.expect("it ends")
+    let program = Program::start(name, words).expect("the process starts");
+    program.finish(TIMEOUT).await.expect("the program exits")
 }
 
 /// Fetches a resource of the rendition.
 async fn get(client: &Client, folder: &str, name: &str) -> Vec<u8> {
-    let answer = client.get(&format!("{folder}/{name}")).await.expect("an answer");
-    assert_eq!(answer.status, 200, "{name}");
-    answer.body.to_vec()
+    let response = client.get(&format!("{folder}/{name}")).await.expect("a response");
+    assert_eq!(response.status, 200, "{name}");
+    response.body.to_vec()
 }
 
 /// Waits for a playlist with a complete segment and enough parts.
 async fn playlist(client: &Client, folder: &str) -> Playlist {
     let mut query = String::new();
     loop {
-        let answer = client.get(&format!("{folder}/index.m3u8{query}")).await.expect("an answer");
-        if answer.status == 200 {
-            let list = Playlist::parse(answer.text().expect("text")).expect("a playlist");
+        let response =
+            client.get(&format!("{folder}/index.m3u8{query}")).await.expect("a response");
+        if response.status == 200 {
+            let list = Playlist::parse(response.text().expect("text")).expect("a playlist");
             if list.complete().any(|segment| !segment.gap) && list.parts().count() >= PARTS {
                 return list;
             }
@@ -51,33 +52,33 @@ async fn playlist(client: &Client, folder: &str) -> Playlist {
 async fn check(node: &Node, stream: &str, rendition: &str, codec: &str) {
     let client = node.client();
     let folder = format!("/hls/{stream}/-/{rendition}");
-    let reading = tokio::time::timeout(PATIENCE, playlist(&client, &folder));
+    let reading = tokio::time::timeout(TIMEOUT, playlist(&client, &folder));
     let list = reading.await.expect("a segment in time");
-    let whole = list.complete().find(|segment| !segment.gap).expect("a whole segment");
-    let init = get(&client, &folder, whole.map.as_deref().expect("EXT-X-MAP")).await;
+    let complete = list.complete().find(|segment| !segment.gap).expect("a complete segment");
+    let init = get(&client, &folder, complete.map.as_deref().expect("EXT-X-MAP")).await;
     let name = format!("headwater-parts-{}-{rendition}.mp4", node.http.port());
     let file = std::env::temp_dir().join(name);
 
     for part in list.parts().take(PARTS) {
         let media = get(&client, &folder, &part.uri).await;
         std::fs::write(&file, [&init[..], &media].concat()).expect("a file");
-        let ask = "-v error -count_packets -show_entries stream=codec_name,nb_read_packets \
+        let arguments = "-v error -count_packets -show_entries stream=codec_name,nb_read_packets \
             -of csv=p=0 FILE";
-        let said = run("ffprobe", ask, &file).await;
-        assert!(said.status.success(), "{}: {}", part.uri, said.err);
-        let mut words = said.out.trim().split(',');
-        assert_eq!(words.next(), Some(codec), "{}: {}", part.uri, said.out);
+        let output = run("ffprobe", arguments, &file).await;
+        assert!(output.status.success(), "{}: {}", part.uri, output.err);
+        let mut words = output.out.trim().split(',');
+        assert_eq!(words.next(), Some(codec), "{}: {}", part.uri, output.out);
         let packets: u32 = words.next().and_then(|word| word.parse().ok()).expect("a number");
-        assert!(packets > 0, "{} holds nothing", part.uri);
+        assert!(packets > 0, "{} has no packets", part.uri);
     }
 
-    let uri = whole.uri.as_deref().expect("a complete segment has a URI");
+    let uri = complete.uri.as_deref().expect("a complete segment has a URI");
     let media = get(&client, &folder, uri).await;
     std::fs::write(&file, [&init[..], &media].concat()).expect("a file");
     let decode = "-hide_banner -nostdin -v error -xerror -i FILE -fps_mode passthrough \
         -enc_time_base:v demux -f null -";
-    let said = run(&new_ffmpeg().expect("a new ffmpeg"), decode, &file).await;
-    assert!(said.status.success() && said.err.is_empty(), "{uri}: {}", said.err);
+    let output = run(&static_ffmpeg().expect("the static ffmpeg"), decode, &file).await;
+    assert!(output.status.success() && output.err.is_empty(), "{uri}: {}", output.err);
     // A leftover temporary file is harmless.
     let _ = std::fs::remove_file(&file);
 }

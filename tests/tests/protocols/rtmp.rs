@@ -1,7 +1,6 @@
 //! Real encoders publish over RTMP and Enhanced RTMP; the tests check the frames on the bus.
 
 use std::net::SocketAddr;
-
 use std::sync::Arc;
 
 use headwater::auth::Access;
@@ -11,8 +10,7 @@ use headwater::ownership::alone::{self, Alone};
 use headwater::sessions::Sessions;
 use headwater::streams::{Streams, StreamsOptions};
 use headwater_media::{Broadcast, BroadcastState, Codec, Frame, StreamName};
-use headwater_tests::program::{Program, new_ffmpeg};
-
+use headwater_tests::program::{Program, static_ffmpeg};
 use tokio_util::sync::CancellationToken;
 
 use crate::support::{TIMEOUT, encode_test_source, frames, track, until};
@@ -54,7 +52,7 @@ impl Node {
 
     async fn broadcast(&self, name: &str) -> Broadcast {
         let name = StreamName::parse(name).expect("a name");
-        self.streams.wait(&name, PATIENCE).await.expect("the stream appears")
+        self.streams.wait(&name, TIMEOUT).await.expect("the stream appears")
     }
 }
 
@@ -71,12 +69,12 @@ fn check_video(frames: &[Frame]) {
     for pair in frames.windows(2) {
         assert_eq!(pair[0].dts.plus(pair[0].duration), pair[1].dts, "no gap in decoding times");
     }
-    let mut shown: Vec<_> = frames.iter().map(|frame| frame.pts.micros()).collect();
-    shown.sort_unstable();
+    let mut presented: Vec<_> = frames.iter().map(|frame| frame.pts.micros()).collect();
+    presented.sort_unstable();
     // With B-frames, the last frames' neighbours in presentation order may not have arrived yet.
-    for pair in shown[..shown.len() - 4].windows(2) {
+    for pair in presented[..presented.len() - 4].windows(2) {
         let step = pair[1] - pair[0];
-        assert!((32_000..=35_000).contains(&step), "a picture stands {step} µs");
+        assert!((32_000..=35_000).contains(&step), "a frame is displayed for {step} µs");
     }
 }
 
@@ -86,9 +84,9 @@ const OPUS_PACKET: i64 = 20_000;
 
 fn check_audio(frames: &[Frame], packet: i64) {
     for pair in frames.windows(2) {
-        assert_eq!(pair[0].dts.plus(pair[0].duration), pair[1].dts, "no gap in the sound");
+        assert_eq!(pair[0].dts.plus(pair[0].duration), pair[1].dts, "no gap in the audio");
         // A missing packet would lengthen the previous one.
-        assert_eq!(pair[0].duration.micros(), packet, "all of the sound is there");
+        assert_eq!(pair[0].duration.micros(), packet, "no audio packet is missing");
         assert!(!pair[0].payload.is_empty());
     }
 }
@@ -109,20 +107,19 @@ async fn ffmpeg_publishes_h264_with_b_frames_and_aac() {
     assert!(matches!(&codec, Codec::Aac(aac) if aac.sample_rate == 48_000), "{codec:?}");
     check_audio(&audio, AAC_PACKET);
     let distance = audio[0].pts.micros() - video[0].pts.micros();
-    assert!(distance.abs() < 150_000, "sound and picture start {distance} µs apart");
+    assert!(distance.abs() < 150_000, "audio and video start {distance} µs apart");
     let sessions = node.sessions.list();
     assert_eq!(sessions[0].info.protocol, "rtmp");
     assert!(sessions[0].frames_in > 150 && sessions[0].bytes_in > 10_000);
     drop(publisher);
     until("the publisher's disconnect", || broadcast.state() == BroadcastState::Waiting).await;
     assert!(node.sessions.list().is_empty());
-
     node.shutdown.cancel();
 }
 
 #[tokio::test]
 async fn ffmpeg_publishes_h265_and_opus_by_enhanced_rtmp() {
-    let ffmpeg = new_ffmpeg().expect("a new ffmpeg");
+    let ffmpeg = static_ffmpeg().expect("the static ffmpeg");
     let node = node().await;
     let codecs = "-c:v libx265 -preset ultrafast -x265-params log-level=error -c:a libopus";
     let _publisher = node.publish(&ffmpeg, codecs, "live/cam");
@@ -139,7 +136,7 @@ async fn ffmpeg_publishes_h265_and_opus_by_enhanced_rtmp() {
 
 #[tokio::test]
 async fn ffmpeg_publishes_av1_and_aac_by_enhanced_rtmp() {
-    let ffmpeg = new_ffmpeg().expect("a new ffmpeg");
+    let ffmpeg = static_ffmpeg().expect("the static ffmpeg");
     let node = node().await;
     let codecs = "-c:v libsvtav1 -preset 12 -c:a aac";
     let _publisher = node.publish(&ffmpeg, codecs, "live/cam");

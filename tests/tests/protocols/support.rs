@@ -54,7 +54,7 @@ pub(crate) async fn frames(track: &Track, count: usize) -> Vec<Frame> {
     while frames.len() < count {
         let item = tokio::time::timeout(TIMEOUT, cursor.next()).await;
         match item.unwrap_or_else(|_| panic!("only {} of {count} frames", frames.len())) {
-            Item::Frame(place) => frames.push(place.frame().unwrap().clone()),
+            Item::Frame(at) => frames.push(at.frame().unwrap().clone()),
             Item::Group { skipped, .. } => assert_eq!(skipped, 0),
             Item::GroupEnd(_) => {}
             Item::End => panic!("the track ended after {} of {count} frames", frames.len()),

@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use headwater_tests::conformance::client::Client;
 use headwater_tests::conformance::follow::{Target, follow};
 use headwater_tests::node::{Node, free};
-use headwater_tests::program::{Program, new_ffmpeg};
+use headwater_tests::program::{Program, static_ffmpeg};
 use headwater_tests::webrtc::{Codec, SrtpProtectionProfile, Viewer, WhipClient};
 
 use crate::support::{TIMEOUT, encode_test_source};
@@ -31,7 +31,7 @@ fn encode(codec: Codec, client: &WhipClient) -> Program {
          -strict -2 -f rtp rtp://{video}?pkt_size=1200 \
          -map 1:a -c:a libopus -ac 2 -b:a 64k -f rtp rtp://{audio}"
     );
-    encode_test_source(&new_ffmpeg().expect("a new ffmpeg"), &output)
+    encode_test_source(&static_ffmpeg().expect("the static ffmpeg"), &output)
 }
 
 /// Decodes two seconds of RTP from these ports and prints the audio volume. It may have to wait for
@@ -52,8 +52,8 @@ async fn decode(codec: Codec, ports: (u16, u16)) -> Program {
     arguments.extend(["-map", "0:v", "-frames:v", &frames, "-progress", "pipe:1", "-f", "null"]);
     arguments.push("-");
     arguments.extend("-map 0:a -t 2 -af volumedetect -f null -".split_whitespace());
-    let program =
-        Program::start(&new_ffmpeg().expect("a new ffmpeg"), arguments).expect("ffmpeg starts");
+    let program = Program::start(&static_ffmpeg().expect("the static ffmpeg"), arguments)
+        .expect("ffmpeg starts");
     // Wait until it listens before sending to it.
     let listens = async {
         let port = format!(":{:04X} ", ports.1);
@@ -61,16 +61,16 @@ async fn decode(codec: Codec, ports: (u16, u16)) -> Program {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, listens).await.expect("the decoder listens");
-    std::fs::remove_file(&file).expect("it has been read");
+    tokio::time::timeout(TIMEOUT, listens).await.expect("the decoder listens");
+    std::fs::remove_file(&file).expect("the SDP file is removed");
     program
 }
 
-async fn there_and_back(codec: Codec) {
+async fn round_trip(codec: Codec) {
     let node = Node::start(&[]).await.expect("a node");
     let client = node.client();
     let publisher = WhipClient::publish(&client, "peer/show", &[codec, Codec::Opus]).await;
-    let publisher = publisher.expect("it publishes");
+    let publisher = publisher.expect("publishing starts");
     let mut encoder = encode(codec, &publisher);
     node.live("peer/show").await.expect("the stream is live");
 
@@ -79,12 +79,12 @@ async fn there_and_back(codec: Codec) {
     let decoder = decode(codec, ports).await;
     let to = |port| Some(([127, 0, 0, 1], port).into());
     let codecs = [(codec, to(ports.0)), (Codec::Opus, to(ports.1))];
-    let viewer = Viewer::play(&client, "peer/show", &codecs).await.expect("it plays");
-    let said = decoder.finish(PATIENCE).await.expect("two seconds arrive");
-    assert!(said.status.success(), "{}", said.err);
+    let viewer = Viewer::play(&client, "peer/show", &codecs).await.expect("playback starts");
+    let output = decoder.finish(TIMEOUT).await.expect("two seconds arrive");
+    assert!(output.status.success(), "{}", output.err);
     let frame = format!("frame={FRAMES}\n");
-    assert!(said.out.contains(&frame), "{}\n{}", said.out, said.err);
-    let loudness = said.err.split("mean_volume: ").nth(1).and_then(|rest| rest.split(' ').next());
+    assert!(output.out.contains(&frame), "{}\n{}", output.out, output.err);
+    let loudness = output.err.split("mean_volume: ").nth(1).and_then(|rest| rest.split(' ').next());
     let loudness: f32 = loudness.and_then(|text| text.parse().ok()).expect("audio was decoded");
     assert!(loudness > -40.0, "the tone is at {loudness} dB");
 
@@ -92,7 +92,7 @@ async fn there_and_back(codec: Codec) {
     if codec != Codec::Vp8 {
         follow_hls(&client).await;
     }
-    assert!(encoder.runs(), "the encoder goes on");
+    assert!(encoder.is_running(), "the encoder is still running");
     assert!(viewer.peer.is_connected());
     viewer.peer.close().await.expect("the viewer leaves");
     publisher.close().await.expect("the publisher leaves");
@@ -101,29 +101,29 @@ async fn there_and_back(codec: Codec) {
 async fn follow_hls(client: &Client) {
     let time = Duration::from_secs(4);
     let target = Target { stream: "peer/show".into(), rendition: "video".into(), time };
-    let outcome = follow(client, &target, None).await.expect("LL-HLS goes on");
-    assert_eq!(outcome.complaints, Vec::<String>::new());
+    let outcome = follow(client, &target, None).await.expect("LL-HLS plays");
+    assert_eq!(outcome.violations, Vec::<String>::new());
     assert!(outcome.parts > 10, "{outcome:?}");
 }
 
 #[tokio::test]
 async fn an_independent_client_publishes_and_plays_h264_and_opus() {
-    there_and_back(Codec::H264).await;
+    round_trip(Codec::H264).await;
 }
 
 #[tokio::test]
 async fn an_independent_client_publishes_and_plays_vp8_and_opus() {
-    there_and_back(Codec::Vp8).await;
+    round_trip(Codec::Vp8).await;
 }
 
 #[tokio::test]
 async fn an_independent_client_publishes_and_plays_vp9_and_opus() {
-    there_and_back(Codec::Vp9).await;
+    round_trip(Codec::Vp9).await;
 }
 
 #[tokio::test]
 async fn an_independent_client_publishes_and_plays_av1_and_opus() {
-    there_and_back(Codec::Av1).await;
+    round_trip(Codec::Av1).await;
 }
 
 #[tokio::test]
@@ -132,7 +132,7 @@ async fn every_srtp_profile_is_played_without_a_loss() {
     let client = node.client();
     let codecs = [Codec::H264, Codec::Opus];
     let publisher = WhipClient::publish(&client, "peer/sealed", &codecs).await;
-    let publisher = publisher.expect("it publishes");
+    let publisher = publisher.expect("publishing starts");
     let _encoder = encode(Codec::H264, &publisher);
     node.live("peer/sealed").await.expect("the stream is live");
     let profiles = [
@@ -143,15 +143,15 @@ async fn every_srtp_profile_is_played_without_a_loss() {
     let client = &client;
     let plays = profiles.map(|profile| async move {
         let codecs = codecs.map(|codec| (codec, None));
-        let playing = Viewer::play_sealed(client, "peer/sealed", &codecs, &[profile]).await;
-        let viewer = playing.expect("it plays");
+        let playing = Viewer::play_with_srtp(client, "peer/sealed", &codecs, &[profile]).await;
+        let viewer = playing.expect("playback starts");
         let (video, audio) = (&viewer.video, &viewer.audio);
         let enough = async {
             while video.frames.load(Relaxed) < FRAMES.into() || audio.packets.load(Relaxed) < 50 {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         };
-        tokio::time::timeout(PATIENCE, enough).await.unwrap_or_else(|_| {
+        tokio::time::timeout(TIMEOUT, enough).await.unwrap_or_else(|_| {
             panic!("{profile:?}: {video:?} {audio:?}");
         });
         assert_eq!((video.lost.load(Relaxed), audio.lost.load(Relaxed)), (0, 0), "{profile:?}");

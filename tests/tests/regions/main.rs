@@ -26,20 +26,20 @@
 mod bytes;
 mod chaos;
 mod gateway;
-mod long_way;
+mod long_haul;
 mod partition;
 mod rolling;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use headwater_tests::cluster::fleet::{Seat, origin, relay};
+use headwater_tests::cluster::fleet::{NodeSpec, origin, relay};
 use headwater_tests::cluster::{Clip, Fleet, Member, Publisher, Recorder};
 
 use headwater_tests::wan::Link;
 
 const STREAM: &str = "live/cam";
-const SEATS: [Seat; 9] = [
+const NODES: [NodeSpec; 9] = [
     origin("a1", "a"),
     origin("a2", "a"),
     origin("a3", "a"),
@@ -51,55 +51,55 @@ const SEATS: [Seat; 9] = [
     relay("c2", "c"),
 ];
 const INSIDE_REGION: Link = Link::delayed(Duration::from_millis(1));
-const BETWEEN_REGIONS: Link = Link::delayed(Duration::from_millis(40)).losing(10_000);
+const BETWEEN_REGIONS: Link = Link::delayed(Duration::from_millis(40)).with_loss(10_000);
 
 /// The fleet, with a stream that is published at the first origin and recorded on all nodes.
-struct Show {
+struct Scenario {
     fleet: Fleet,
     recorder: Recorder,
     publisher: Publisher,
 }
 
-impl Show {
-    async fn begin() -> Self {
+impl Scenario {
+    async fn start() -> Self {
         Self::prepared(|_| Ok(())).await
     }
 
     /// Calls `prepare` on each node before its first start.
     async fn prepared(prepare: impl Fn(&mut Member) -> anyhow::Result<()>) -> Self {
         let links = (INSIDE_REGION, BETWEEN_REGIONS);
-        let fleet = Fleet::prepared(&SEATS, links, &[], prepare).await.expect("nine nodes");
-        let clip = Arc::new(Clip::usual().await.expect("a clip"));
-        let origins = fleet.members.iter().zip(&fleet.seats).filter(|(_, seat)| !seat.relay);
+        let fleet = Fleet::prepared(&NODES, links, &[], prepare).await.expect("nine nodes");
+        let clip = Arc::new(Clip::typical().await.expect("a clip"));
+        let origins = fleet.members.iter().zip(&fleet.specs).filter(|(_, spec)| !spec.relay);
         let urls = origins.map(|(member, _)| member.rtmp_url(STREAM)).collect();
         let publisher = Publisher::start(&clip, urls, 0);
         let recorder = Recorder::start(&fleet.members, STREAM);
-        let show = Self { fleet, recorder, publisher };
-        show.flows().await;
-        show
+        let scenario = Self { fleet, recorder, publisher };
+        scenario.wait_for_parts().await;
+        scenario
     }
 
     /// Restarts a node with its existing data.
-    async fn restart(&mut self, place: usize) {
-        self.recorder.ledger.lock().begins_anew(place);
-        self.fleet.members[place].restart().await.expect("it comes back");
+    async fn restart(&mut self, index: usize) {
+        self.recorder.ledger.lock().restarted(index);
+        self.fleet.members[index].restart().await.expect("the node restarts");
     }
 
     /// Waits until every node lists new parts.
-    async fn flows(&self) {
-        for (place, seat) in self.fleet.seats.iter().enumerate() {
-            let advanced = self.recorder.advance(place, 5).await;
-            advanced.unwrap_or_else(|error| panic!("{} serves the stream: {error:#}", seat.name));
+    async fn wait_for_parts(&self) {
+        for (index, spec) in self.fleet.specs.iter().enumerate() {
+            let advanced = self.recorder.advance(index, 5).await;
+            advanced.unwrap_or_else(|error| panic!("{} serves the stream: {error:#}", spec.name));
         }
     }
 
     /// Asserts that everything the recorder saw is consistent.
-    async fn end(self) {
+    async fn finish(self) {
         self.recorder.verify(0..self.fleet.members.len()).await;
         let totals = self.recorder.ledger.lock().totals();
         println!("{totals:?}; {:?}", self.fleet.network.counts());
-        let complaints = self.recorder.judge();
+        let violations = self.recorder.check();
         self.publisher.stop().await;
-        assert!(complaints.is_empty(), "{complaints:#?}");
+        assert!(violations.is_empty(), "{violations:#?}");
     }
 }

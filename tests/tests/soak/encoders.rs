@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use headwater_tests::node::Node;
-use headwater_tests::program::{Program, new_ffmpeg};
+use headwater_tests::program::{Program, static_ffmpeg};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -22,7 +22,7 @@ pub(crate) struct Clips {
 }
 
 impl Clips {
-    pub(crate) async fn make() -> anyhow::Result<Self> {
+    pub(crate) async fn create() -> anyhow::Result<Self> {
         let folder = std::env::temp_dir().join(format!("headwater-soak-{}", std::process::id()));
         std::fs::create_dir_all(&folder)?;
         for (name, audio) in [("aac.mp4", "aac"), ("opus.mp4", "libopus")] {
@@ -35,9 +35,9 @@ impl Clips {
             );
             let mut arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
             arguments.push(folder.join(name).to_string_lossy().into_owned());
-            let said = Program::start(&new_ffmpeg()?, arguments)?;
-            let said = said.finish(Duration::from_secs(60)).await?;
-            anyhow::ensure!(said.status.success(), "{}", said.err);
+            let output = Program::start(&static_ffmpeg()?, arguments)?;
+            let output = output.finish(Duration::from_secs(60)).await?;
+            anyhow::ensure!(output.status.success(), "{}", output.err);
         }
         Ok(Self { folder })
     }
@@ -73,7 +73,7 @@ impl Encoder {
             arguments.splice(at - 1..at - 1, ["-bsf:v".into(), "h264_mp4toannexb".into()]);
         }
         let (kills, killed) = watch::channel(0);
-        Self { kills, task: tokio::spawn(again_and_again(arguments, killed)) }
+        Self { kills, task: tokio::spawn(supervise(arguments, killed)) }
     }
 
     /// Kills the running process with SIGKILL; another one replaces it.
@@ -88,19 +88,19 @@ impl Encoder {
     }
 }
 
-async fn again_and_again(arguments: Vec<String>, mut killed: watch::Receiver<u32>) {
-    let ffmpeg = new_ffmpeg().expect("a new ffmpeg");
+async fn supervise(arguments: Vec<String>, mut killed: watch::Receiver<u32>) {
+    let ffmpeg = static_ffmpeg().expect("the static ffmpeg");
     loop {
         let mut program = Program::start(&ffmpeg, &arguments).expect("ffmpeg starts");
         let ended = async {
-            while program.runs() {
+            while program.is_running() {
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
         };
         tokio::select! {
             () = ended => {}
-            told = killed.changed() => {
-                if told.is_err() {
+            signal = killed.changed() => {
+                if signal.is_err() {
                     return;
                 }
             }

@@ -31,7 +31,7 @@ struct Size {
 }
 
 impl Size {
-    fn asked() -> Self {
+    fn from_env() -> Self {
         match std::env::var("SOAK_SECONDS").ok().and_then(|text| text.parse().ok()) {
             Some(seconds) => {
                 Self { time: Duration::from_secs(seconds), whep_each: 10, hls_each: 20, long: true }
@@ -42,9 +42,9 @@ impl Size {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn viewers_stay_while_every_publisher_is_killed_once_and_the_server_stays_flat() {
-    let size = Size::asked();
-    let clips = Clips::make().await.expect("clips to publish");
+async fn viewers_keep_playing_and_nothing_leaks_while_every_publisher_is_killed_once() {
+    let size = Size::from_env();
+    let clips = Clips::create().await.expect("clips to publish");
     // Idle connections are not leaks: they must time out before descriptors are counted.
     let settings = [("LOG__FILTER", "warn"), ("LIMITS__HTTP_IDLE_TIMEOUT", "8s")];
     let node = Node::start(&settings).await.expect("a node");
@@ -56,7 +56,7 @@ async fn viewers_stay_while_every_publisher_is_killed_once_and_the_server_stays_
     for (stream, _) in STREAMS {
         node.live(stream).await.expect("live");
     }
-    let pid = node.pid().expect("it runs");
+    let pid = node.pid().expect("the process is running");
     let before = Usage::of(pid).expect("the node's usage");
 
     let (mut whep, mut hls) = (Vec::new(), Vec::new());
@@ -92,12 +92,12 @@ async fn viewers_stay_while_every_publisher_is_killed_once_and_the_server_stays_
     let metrics = client.get("/metrics").await.expect("metrics");
     let metrics = metrics.text().expect("text");
 
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     for (stream, viewers) in whep {
-        complaints.extend(viewers.leave(stream, size.time).await);
+        problems.extend(viewers.leave(stream, size.time).await);
     }
     for (stream, viewers) in hls {
-        complaints.extend(viewers.leave(stream, size.time).await);
+        problems.extend(viewers.leave(stream, size.time).await);
     }
     for (line, value) in
         nonzero(metrics, &["drops_total", "dropped_total", "unsent", "skips", "nacks", "plis"])
@@ -105,7 +105,7 @@ async fn viewers_stay_while_every_publisher_is_killed_once_and_the_server_stays_
         // Other drops are expected: a killed publisher's last packets have nowhere to go.
         println!("{line} {value}");
         if line.contains("slow_viewer") || line.contains("hls_segments_dropped") {
-            complaints.push(format!("the server dropped: {line} {value}"));
+            problems.push(format!("the server dropped: {line} {value}"));
         }
     }
     for encoder in encoders {
@@ -116,13 +116,13 @@ async fn viewers_stay_while_every_publisher_is_killed_once_and_the_server_stays_
     let after = process::settled(pid, before).await;
     println!("{after:?} after all have left");
     if after.descriptors > before.descriptors {
-        complaints
-            .push(format!("descriptors leak: {} to {}", before.descriptors, after.descriptors));
+        problems
+            .push(format!("descriptor leak: from {} to {}", before.descriptors, after.descriptors));
     }
     if size.long {
-        complaints.extend(process::growth(&usage));
+        problems.extend(process::growth(&usage));
     }
-    assert_eq!(complaints, Vec::<String>::new());
+    assert_eq!(problems, Vec::<String>::new());
 }
 
 /// The non-zero metrics whose name contains one of `parts`.

@@ -57,14 +57,14 @@ pub(crate) fn growth(usage: &[(Duration, Usage)]) -> Option<String> {
         .collect();
     let quarter = warm.len() / 4;
     if quarter == 0 {
-        return Some("too short to tell whether memory is flat".to_owned());
+        return Some("the run is too short to measure memory growth".to_owned());
     }
-    let middle = |part: &[u64]| {
+    let median = |part: &[u64]| {
         let mut part = part.to_vec();
         part.sort_unstable();
         part[part.len() / 2]
     };
-    let (first, last) = (middle(&warm[..quarter]), middle(&warm[warm.len() - quarter..]));
+    let (first, last) = (median(&warm[..quarter]), median(&warm[warm.len() - quarter..]));
     let (least, most) = (warm.iter().min()?, warm.iter().max()?);
     println!("memory after two minutes: {first} KiB, at the end {last} KiB, {least} to {most}");
     (last * 100 > first * 105).then(|| format!("memory grew from {first} to {last} KiB"))

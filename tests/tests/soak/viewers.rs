@@ -38,7 +38,7 @@ impl WhepViewers {
 
     /// Stops all viewers; returns their problems.
     pub(crate) async fn leave(self, stream: &str, time: Duration) -> Vec<String> {
-        let mut complaints = Vec::new();
+        let mut problems = Vec::new();
         let watched = self.joined.elapsed().max(time).as_secs_f64();
         let (mut frames, mut lost, mut gap) = (Vec::new(), 0, 0);
         let end = Instant::now() + GAP_MAX;
@@ -50,18 +50,18 @@ impl WhepViewers {
                 }
                 if !viewer.peer.is_connected() || counts.silent_for() > Duration::from_secs(1) {
                     let silent = counts.silent_for();
-                    complaints.push(format!("{stream}: WHEP {n}: no {kind} for {silent:?}"));
+                    problems.push(format!("{stream}: WHEP {n}: no {kind} for {silent:?}"));
                 }
-                let silence = counts.silence_ms.load(Ordering::Relaxed);
-                if u128::from(silence) > GAP_MAX.as_millis() {
-                    complaints.push(format!("{stream}: WHEP {n}: no {kind} for {silence} ms once"));
+                let stall = counts.stall_ms.load(Ordering::Relaxed);
+                if u128::from(stall) > GAP_MAX.as_millis() {
+                    problems.push(format!("{stream}: WHEP {n}: no {kind} for {stall} ms once"));
                 }
                 lost += counts.lost.load(Ordering::Relaxed);
-                gap = gap.max(silence);
+                gap = gap.max(stall);
             }
             frames.push(viewer.video.frames.load(Ordering::Relaxed));
             if let Err(error) = viewer.peer.close().await {
-                complaints.push(format!("{stream}: WHEP {n}: {error:#}"));
+                problems.push(format!("{stream}: WHEP {n}: {error:#}"));
             }
         }
         let (least, most) = (frames.iter().min().copied(), frames.iter().max().copied());
@@ -72,12 +72,12 @@ impl WhepViewers {
         );
         let wanted = (watched - GAP_MAX.as_secs_f64()) * FRAME_RATE * 0.97;
         if (least.unwrap_or(0) as f64) < wanted {
-            complaints.push(format!("{stream}: a WHEP viewer got {least:?} frames of {wanted:.0}"));
+            problems.push(format!("{stream}: a WHEP viewer got {least:?} frames of {wanted:.0}"));
         }
         if lost > 0 {
-            complaints.push(format!("{stream}: {lost} packets never came"));
+            problems.push(format!("{stream}: {lost} packets lost"));
         }
-        complaints
+        problems
     }
 }
 
@@ -95,8 +95,8 @@ struct Seen {
     /// The longest interval in which a viewer received no part.
     gap_ms: AtomicU64,
     /// 503 responses while the publisher was disconnected.
-    waits_in_vain: AtomicU64,
-    complaints: Mutex<HashSet<String>>,
+    unavailable: AtomicU64,
+    problems: Mutex<HashSet<String>>,
 }
 
 impl HlsViewers {
@@ -130,22 +130,22 @@ impl HlsViewers {
         let parts = self.seen.parts.lock().clone();
         let (least, most) = (parts.iter().min().copied(), parts.iter().max().copied());
         let gap = self.seen.gap_ms.load(Ordering::Relaxed);
-        let vain = self.seen.waits_in_vain.load(Ordering::Relaxed);
+        let unavailable = self.seen.unavailable.load(Ordering::Relaxed);
         println!(
             "{stream}: LL-HLS {least:?} to {most:?} parts a viewer in {time:?}, \
-            longest gap {gap} ms, {vain} requests waited in vain"
+            longest gap {gap} ms, {unavailable} responses with 503"
         );
-        let mut complaints: Vec<String> = self.seen.complaints.lock().iter().cloned().collect();
+        let mut problems: Vec<String> = self.seen.problems.lock().iter().cloned().collect();
         if u128::from(gap) > GAP_MAX.as_millis() {
-            complaints.push(format!("no part for {gap} ms"));
+            problems.push(format!("no part for {gap} ms"));
         }
         // Require only half: on a busy machine a viewer may miss some.
         let wanted = time.saturating_sub(GAP_MAX).as_secs_f64() * PART_RATE / 2.0;
         if (least.unwrap_or(0) as f64) < wanted {
-            complaints.push(format!("a viewer got {least:?} parts, less than {wanted:.0}"));
+            problems.push(format!("a viewer got {least:?} parts, less than {wanted:.0}"));
         }
-        complaints.iter_mut().for_each(|text| *text = format!("{stream}: LL-HLS: {text}"));
-        complaints
+        problems.iter_mut().for_each(|text| *text = format!("{stream}: LL-HLS: {text}"));
+        problems
     }
 }
 
@@ -165,8 +165,8 @@ impl HlsViewer {
         let mut stopped = self.stopped.clone();
         tokio::select! {
             result = self.watch() => {
-                if let Err(complaint) = result {
-                    self.seen.complaints.lock().insert(complaint);
+                if let Err(problem) = result {
+                    self.seen.problems.lock().insert(problem);
                 }
             }
             _ = stopped.wait_for(|stop| *stop) => {}
@@ -223,20 +223,20 @@ impl HlsViewer {
 
     /// Fetches a playlist; `None` on 503, while the publisher is disconnected.
     async fn playlist(&self, query: &str) -> Result<Option<Playlist>, String> {
-        let answer = self.client.get(&format!("{}/index.m3u8{query}", self.folder)).await?;
-        if answer.status == 503 {
-            self.seen.waits_in_vain.fetch_add(1, Ordering::Relaxed);
+        let response = self.client.get(&format!("{}/index.m3u8{query}", self.folder)).await?;
+        if response.status == 503 {
+            self.seen.unavailable.fetch_add(1, Ordering::Relaxed);
             tokio::time::sleep(Duration::from_millis(200)).await;
             return Ok(None);
         }
-        Playlist::parse(answer.text()?).map(Some)
+        Playlist::parse(response.text()?).map(Some)
     }
 
     /// Fetches the hinted part; returns whether it arrived.
     async fn hint(&self, name: Option<&str>) -> Result<bool, String> {
         let Some(name) = name else { return Ok(false) };
-        let answer = self.client.get(&format!("{}/{name}", self.folder)).await?;
-        match answer.status {
+        let response = self.client.get(&format!("{}/{name}", self.folder)).await?;
+        match response.status {
             200 => Ok(true),
             // The publisher disconnected during the part.
             404 | 503 => Ok(false),
@@ -245,12 +245,12 @@ impl HlsViewer {
     }
 
     async fn part(&self, name: &str) -> Result<(), String> {
-        let answer = self.client.get(&format!("{}/{name}", self.folder)).await?;
-        if answer.status != 200 || answer.body.is_empty() {
+        let response = self.client.get(&format!("{}/{name}", self.folder)).await?;
+        if response.status != 200 || response.body.is_empty() {
             return Err(format!(
                 "a listed part: {} with {} bytes",
-                answer.status,
-                answer.body.len()
+                response.status,
+                response.body.len()
             ));
         }
         Ok(())

@@ -6,8 +6,8 @@ use headwater_media::BroadcastState;
 use headwater_tests::random::Random;
 use tokio::net::UdpSocket;
 
+use super::listener::Listener;
 use super::programs::{Video, publish, succeeds};
-use super::world::World;
 use crate::support::{frames, track};
 
 /// An induction request (draft-sharabayko-srt-01 §4.3.1.1), as a half-open caller sends it.
@@ -23,13 +23,13 @@ fn induction(socket_id: u32) -> Vec<u8> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn garbage_and_half_open_callers_leave_a_stream_untouched() {
-    let world = World::start(None);
+    let listener = Listener::start(None);
     // High latency leaves time to retransmit what a full socket buffer drops.
-    let url = World::url(world.address, "publish:cam", "&latency=2000000");
+    let url = Listener::url(listener.address, "publish:cam", "&latency=2000000");
     let publisher = publish(Video::H264, 210, &url);
-    let broadcast = world.broadcast("cam").await;
-    let pictures = track(&broadcast, "video").await;
-    let attacker = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let broadcast = listener.broadcast("cam").await;
+    let video_track = track(&broadcast, "video").await;
+    let sender = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let mut random = Random(1);
     // About five times the stream's own packets: enough to interfere, but not so many that the
     // kernel drops the publisher's, which no server could prevent.
@@ -40,19 +40,19 @@ async fn garbage_and_half_open_callers_leave_a_stream_untouched() {
             (0..round % 3_000).map(|_| random.below(256) as u8).collect()
         };
         // A full socket buffer is not a failure.
-        let _ = attacker.send_to(&datagram, world.address).await;
+        let _ = sender.send_to(&datagram, listener.address).await;
         if round % 4 == 0 {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     }
     // Excludes frames before the first keyframe, and those still unsent when ffmpeg exits.
-    let shown = frames(&pictures, 150).await;
-    for pair in shown.windows(2) {
+    let video_frames = frames(&video_track, 150).await;
+    for pair in video_frames.windows(2) {
         assert_eq!(pair[0].dts.plus(pair[0].duration), pair[1].dts);
         assert_eq!(pair[0].duration.ticks(), 3_000, "no frame is missing");
     }
     succeeds(publisher).await;
     assert_ne!(broadcast.state(), BroadcastState::Ended);
-    assert!(world.streams.list().len() == 1 && world.sessions.list().len() <= 1);
-    world.stop().await;
+    assert!(listener.streams.list().len() == 1 && listener.sessions.list().len() <= 1);
+    listener.stop().await;
 }

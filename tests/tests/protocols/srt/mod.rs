@@ -1,8 +1,8 @@
 //! Real encoders and players against an in-process SRT listener, on clean and lossy links.
 
+mod listener;
 mod programs;
 mod proxy;
-mod world;
 
 mod bad_input;
 mod loss;

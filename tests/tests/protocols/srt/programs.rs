@@ -1,6 +1,6 @@
 //! Runs ffmpeg and ffprobe for the SRT tests.
 
-use headwater_tests::program::{Program, Said};
+use headwater_tests::program::{Output, Program};
 
 use crate::support::{TIMEOUT, encode_test_source};
 
@@ -34,12 +34,12 @@ pub(crate) fn publish_with(ffmpeg: &str, video: Video, frames: u32, url: &str) -
 }
 
 /// Waits for a program to exit.
-pub(crate) async fn finish(program: Program) -> Said {
+pub(crate) async fn finish(program: Program) -> Output {
     program.finish(2 * TIMEOUT).await.expect("the program exits")
 }
 
 /// Waits for a program to exit successfully.
-pub(crate) async fn succeeds(program: Program) -> Said {
+pub(crate) async fn succeeds(program: Program) -> Output {
     let output = finish(program).await;
     assert!(output.status.success(), "{}", output.err);
     output

@@ -52,7 +52,7 @@ impl Proxy {
         let front = Arc::new(UdpSocket::bind("127.0.0.1:0").await.unwrap());
         let address = front.local_addr().unwrap();
         let (lost, passed) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
-        let line = spawn_link(link, Arc::clone(&lost), Arc::clone(&passed));
+        let queue = spawn_link(link, Arc::clone(&lost), Arc::clone(&passed));
         tokio::spawn(async move {
             let mut backs: HashMap<SocketAddr, Arc<UdpSocket>> = HashMap::new();
             let mut buffer = [0; 2_048];
@@ -62,24 +62,24 @@ impl Proxy {
                     let back = Arc::new(UdpSocket::bind("127.0.0.1:0").await.unwrap());
                     entry.insert(Arc::clone(&back));
                     let front = Arc::clone(&front);
-                    tokio::spawn(answers(back, front, client, line.clone(), is_old));
+                    tokio::spawn(forward_replies(back, front, client, queue.clone(), is_old));
                 }
-                let parcel = (Arc::clone(&backs[&client]), server, buffer[..length].to_vec());
-                line.send(parcel).unwrap();
+                let datagram = (Arc::clone(&backs[&client]), server, buffer[..length].to_vec());
+                queue.send(datagram).unwrap();
             }
         });
         Self { address, lost, passed }
     }
 }
 
-type Parcel = (Arc<UdpSocket>, SocketAddr, Vec<u8>);
+type Datagram = (Arc<UdpSocket>, SocketAddr, Vec<u8>);
 
 /// Forwards the server's datagrams to one client.
-async fn answers(
+async fn forward_replies(
     back: Arc<UdpSocket>,
     front: Arc<UdpSocket>,
     client: SocketAddr,
-    line: mpsc::UnboundedSender<Parcel>,
+    queue: mpsc::UnboundedSender<Datagram>,
     is_old: bool,
 ) {
     let mut buffer = [0; 2_048];
@@ -89,7 +89,7 @@ async fn answers(
         if is_old && buffer[..2] == [0x80, 0] && buffer[36..40] == [0, 0, 0, 1] {
             buffer[16..24].copy_from_slice(&[0, 0, 0, 4, 0, 0, 0, 2]);
         }
-        line.send((Arc::clone(&front), client, buffer[..length].to_vec())).unwrap();
+        queue.send((Arc::clone(&front), client, buffer[..length].to_vec())).unwrap();
     }
 }
 
@@ -98,20 +98,20 @@ fn spawn_link(
     link: Link,
     lost: Arc<AtomicU64>,
     passed: Arc<AtomicU64>,
-) -> mpsc::UnboundedSender<Parcel> {
-    let (sender, mut parcels) = mpsc::unbounded_channel::<Parcel>();
+) -> mpsc::UnboundedSender<Datagram> {
+    let (sender, mut datagrams) = mpsc::unbounded_channel::<Datagram>();
     tokio::spawn(async move {
         let mut random = Random(link.seed);
-        let mut underway: BTreeMap<(Instant, u64), Parcel> = BTreeMap::new();
+        let mut in_flight: BTreeMap<(Instant, u64), Datagram> = BTreeMap::new();
         let mut number = 0;
         loop {
-            let next = underway.keys().next().map(|(at, _)| *at);
+            let next = in_flight.keys().next().map(|(at, _)| *at);
             let sleep = tokio::time::sleep_until(
                 next.unwrap_or_else(|| Instant::now() + Duration::from_secs(60)),
             );
             tokio::select! {
-                parcel = parcels.recv() => {
-                    let Some(parcel) = parcel else { return };
+                datagram = datagrams.recv() => {
+                    let Some(datagram) = datagram else { return };
                     if random.below(100) < link.loss_percent {
                         lost.fetch_add(1, Ordering::Relaxed);
                         continue;
@@ -119,11 +119,11 @@ fn spawn_link(
                     let jitter = link.jitter.as_micros() as usize;
                     let delay = link.delay + Duration::from_micros(random.below(jitter) as u64);
                     number += 1;
-                    underway.insert((Instant::now() + delay, number), parcel);
+                    in_flight.insert((Instant::now() + delay, number), datagram);
                 }
                 () = sleep => {}
             }
-            while let Some(entry) = underway.first_entry()
+            while let Some(entry) = in_flight.first_entry()
                 && entry.key().0 <= Instant::now()
             {
                 let (socket, to, bytes) = entry.remove();

@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::support::TIMEOUT;
 
-pub(crate) struct World {
+pub(crate) struct Listener {
     pub(crate) address: SocketAddr,
     pub(crate) streams: Streams,
     pub(crate) sessions: Sessions,
@@ -22,7 +22,7 @@ pub(crate) struct World {
     server: JoinHandle<std::io::Result<()>>,
 }
 
-impl World {
+impl Listener {
     pub(crate) fn start(passphrase: Option<&str>) -> Self {
         let passphrase = passphrase.map(str::to_owned);
         Self::start_with(SrtOptions { passphrase, ..SrtOptions::default() })
@@ -54,11 +54,11 @@ impl World {
 
     pub(crate) async fn broadcast(&self, name: &str) -> Broadcast {
         let name = StreamName::parse(name).unwrap();
-        self.streams.wait(&name, PATIENCE).await.expect("the stream goes live")
+        self.streams.wait(&name, TIMEOUT).await.expect("the stream goes live")
     }
 
     pub(crate) async fn stop(self) {
         self.shutdown.cancel();
-        tokio::time::timeout(PATIENCE, self.server).await.unwrap().unwrap().unwrap();
+        tokio::time::timeout(TIMEOUT, self.server).await.unwrap().unwrap().unwrap();
     }
 }

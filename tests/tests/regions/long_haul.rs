@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use headwater_tests::cluster::fleet::{Seat, origin, relay};
+use headwater_tests::cluster::fleet::{NodeSpec, origin, relay};
 use headwater_tests::cluster::member::Member;
 use headwater_tests::cluster::{Clip, Fleet, Publisher, Recorder};
 use headwater_tests::namespace::run_isolated;
@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::{BETWEEN_REGIONS, INSIDE_REGION};
 
-const SEATS: [Seat; 2] = [origin("a1", "a"), relay("b1", "b")];
+const NODES: [NodeSpec; 2] = [origin("a1", "a"), relay("b1", "b")];
 /// Duration of the measurement.
 const LENGTH: Duration = Duration::from_secs(15);
 /// Maximum latency from encoder to relay: the link's delay, one retransmission, and processing on
@@ -22,33 +22,33 @@ const DELAY_MAX: Duration = Duration::from_millis(300);
 const KBPS_MIN: u64 = 2_000;
 
 #[test]
-#[ignore = "a load for a small machine"]
-fn many_streams_cross_a_long_way_that_loses_packets_in_time() {
+#[ignore = "too heavy for a small machine"]
+fn many_streams_cross_a_lossy_long_haul_link_in_time() {
     run_isolated(many_streams());
 }
 
 /// A stream's payload bytes received by the node, and its frame latency in milliseconds.
-async fn coming(member: &Member, stream: &str) -> (u64, f64) {
+async fn received(member: &Member, stream: &str) -> (u64, f64) {
     let path = format!("/api/v1/cluster/tree/{stream}");
-    let answer = member.client().get(&path).await.expect("an answer");
-    let tree: Value = serde_json::from_slice(&answer.body).expect("JSON");
-    let coming = &tree["coming"];
-    (coming["bytes"].as_u64().unwrap_or(0), coming["delay_ms"].as_f64().unwrap_or(f64::MAX))
+    let response = member.client().get(&path).await.expect("a response");
+    let tree: Value = serde_json::from_slice(&response.body).expect("JSON");
+    let received = &tree["coming"];
+    (received["bytes"].as_u64().unwrap_or(0), received["delay_ms"].as_f64().unwrap_or(f64::MAX))
 }
 
 /// The sum of a counter over its labels.
 async fn counter(member: &Member, name: &str) -> u64 {
-    let answer = member.client().get("/metrics").await.expect("metrics");
-    let text = answer.text().expect("text").to_owned();
+    let response = member.client().get("/metrics").await.expect("metrics");
+    let text = response.text().expect("text").to_owned();
     let of = |line: &str| line.strip_prefix(name)?.rsplit_once(' ')?.1.parse::<u64>().ok();
     text.lines().filter_map(of).sum()
 }
 
 async fn many_streams() {
     let links = (INSIDE_REGION, BETWEEN_REGIONS);
-    let fleet = Fleet::start(&SEATS, links, &[]).await.expect("two nodes");
+    let fleet = Fleet::start(&NODES, links, &[]).await.expect("two nodes");
     let (owner, relay) = (&fleet.members[0], &fleet.members[1]);
-    let clip = Arc::new(Clip::usual().await.expect("a clip"));
+    let clip = Arc::new(Clip::typical().await.expect("a clip"));
     let names: Vec<_> =
         (1..=env_or("REGIONS_STREAMS", 10)).map(|number| format!("live/{number}")).collect();
     let publish = |name: &String| Publisher::start(&clip, vec![owner.rtmp_url(name)], 0);
@@ -56,18 +56,18 @@ async fn many_streams() {
     let recorders: Vec<_> =
         names.iter().map(|name| Recorder::start(&fleet.members[1..], name)).collect();
     for recorder in &recorders {
-        recorder.advance(0, 5).await.expect("the stream comes");
+        recorder.advance(0, 5).await.expect("the stream reaches the relay");
     }
     let mut before = Vec::new();
     for name in &names {
-        before.push(coming(relay, name).await.0);
+        before.push(received(relay, name).await.0);
     }
     let began = Instant::now();
     tokio::time::sleep(LENGTH).await;
     let mut sum = 0;
     let mut late = Vec::new();
     for (name, before) in names.iter().zip(before) {
-        let (bytes, delay) = coming(relay, name).await;
+        let (bytes, delay) = received(relay, name).await;
         let millis = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
         let kbps = (bytes - before) * 8 / millis;
         println!("{name}: {kbps} kb/s, {delay:.0} ms from camera to relay");
@@ -76,12 +76,12 @@ async fn many_streams() {
             late.push(name.clone());
         }
     }
-    let left_out = counter(owner, "headwater_relay_groups_left_out_total").await
+    let dropped = counter(owner, "headwater_relay_groups_left_out_total").await
         + counter(owner, "headwater_relay_groups_given_up_total").await;
-    println!("{sum} kb/s in all, {left_out} groups were left out or given up");
+    println!("{sum} kb/s in total, {dropped} groups skipped or abandoned");
     for publisher in publishers {
         publisher.stop().await;
     }
-    assert!(late.is_empty(), "these came too slowly: {late:?}");
-    assert_eq!(left_out, 0, "groups did not come");
+    assert!(late.is_empty(), "low bitrate or high latency: {late:?}");
+    assert_eq!(dropped, 0, "groups were dropped");
 }

@@ -10,16 +10,16 @@ use headwater_media::{Item, Start, Track};
 
 /// Completion times of parts, by media sequence number and part index.
 #[derive(Clone, Debug, Default)]
-pub struct Births {
+pub struct PartTimes {
     known: Arc<Mutex<HashMap<(u64, u64), Instant>>>,
 }
 
-impl Births {
+impl PartTimes {
     /// Spawns a task that watches `track` until it ends.
     #[must_use]
     pub fn watch(track: &Track) -> Self {
-        let births = Self::default();
-        let (writing, mut cursor) = (births.clone(), track.read(Start::Oldest));
+        let part_times = Self::default();
+        let (writing, mut cursor) = (part_times.clone(), track.read(Start::Oldest));
         tokio::spawn(async move {
             let (mut part, mut ticks) = (0u64, 0u64);
             loop {
@@ -29,20 +29,20 @@ impl Births {
                         let Some(frame) = at.frame() else { continue };
                         ticks += u64::try_from(frame.duration.ticks()).unwrap_or(0);
                         if at.group.header().config.parts.is_full(ticks) {
-                            writing.note(at.group.seq().0, part);
+                            writing.record(at.group.seq().0, part);
                             (part, ticks) = (part + 1, 0);
                         }
                     }
-                    Item::GroupEnd(group) if ticks > 0 => writing.note(group.seq().0, part),
+                    Item::GroupEnd(group) if ticks > 0 => writing.record(group.seq().0, part),
                     Item::GroupEnd(_) => {}
                     Item::End => return,
                 }
             }
         });
-        births
+        part_times
     }
 
-    fn note(&self, group: u64, part: u64) {
+    fn record(&self, group: u64, part: u64) {
         let now = Instant::now();
         if let Ok(mut known) = self.known.lock() {
             known.insert((group, part), now);

@@ -6,44 +6,46 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
-use headwater_tests::cluster::member::{PATIENCE, until};
+use headwater_tests::cluster::member::{TIMEOUT, until};
 use headwater_tests::cluster::{Clip, Publisher, Recorder, Trio, claims};
 use headwater_tests::skip;
 
-use crate::judge;
+use crate::assert_consistent;
 
 const STREAM: &str = "live/cam";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_whose_disk_is_full_says_so_while_its_streams_and_the_cluster_go_on() {
+async fn a_node_reports_a_full_disk_while_its_streams_and_the_cluster_continue() {
     let mut trio = Trio::start("disk", &[]).await.expect("three origins");
-    trio.members[2].kill().await.expect("it ran");
-    let Some(disk) = Disk::below(&trio.members[2].data()) else {
+    trio.members[2].kill().await.expect("the node was running");
+    let Some(disk) = Disk::mount_over(&trio.members[2].data()) else {
         return skip::or_fail("no file system can be mounted here (root)");
     };
-    trio.members[2].restart().await.expect("it starts again");
-    trio.whole().await.expect("it votes");
-    let clip = Arc::new(Clip::make().await.expect("a clip"));
+    trio.members[2].restart().await.expect("the node restarts");
+    trio.wait_healthy().await.expect("the node votes");
+    let clip = Arc::new(Clip::create().await.expect("a clip"));
     let publisher = Publisher::start(&clip, vec![trio.members[2].rtmp_url(STREAM)], 0);
-    trio.owner(STREAM).await.expect("it is published");
+    trio.owner(STREAM).await.expect("the stream is published");
     let recorder = Recorder::start(&trio.members, STREAM);
-    recorder.advance_all(0..3, 5).await.expect("every node serves it");
+    recorder.advance_all(0..3, 5).await.expect("every node serves the stream");
 
     disk.fill();
     let (others, full) = (trio.members[0].client(), &trio.members[2]);
-    until("the full node says so", || async {
+    until("the node reports its full disk", || async {
         // Every claim is appended to every node's log.
-        claims::until_granted(&others, "more", PATIENCE).await.expect("the others go on");
-        let ready = full.client().get("/readyz").await.expect("it answers");
+        claims::until_granted(&others, "more", TIMEOUT)
+            .await
+            .expect("the other nodes grant claims");
+        let ready = full.client().get("/readyz").await.expect("a response");
         ready.status == 503 && String::from_utf8_lossy(&ready.body).contains("disk")
     })
     .await
-    .expect("it is not ready, and why");
-    let status = full.command("cluster status").await.expect("it ends");
+    .expect("no timeout");
+    let status = full.command("cluster status").await.expect("the program exits");
     assert!(status.out.contains("FAULT"), "{}", status.out);
-    recorder.advance_all(0..3, 10).await.expect("the live stream goes on");
-    assert_eq!(publisher.starts().len(), 1, "its publisher was left alone");
-    judge(&recorder).await;
+    recorder.advance_all(0..3, 10).await.expect("the live stream continues");
+    assert_eq!(publisher.starts().len(), 1, "the publisher never reconnected");
+    assert_consistent(&recorder).await;
     publisher.stop().await;
     // After its publisher leaves the full node, another node can take the stream.
     let next = Publisher::start(&clip, vec![trio.members[0].rtmp_url(STREAM)], 0);
@@ -55,15 +57,15 @@ async fn a_node_whose_disk_is_full_says_so_while_its_streams_and_the_cluster_go_
     next.stop().await;
 
     disk.empty();
-    trio.members[2].ready().await.expect("it goes on by itself");
-    trio.whole().await.expect("it has caught up and votes");
+    trio.members[2].ready().await.expect("the node recovers without a restart");
+    trio.wait_healthy().await.expect("the node catches up");
 }
 
 /// A small file system mounted over a directory, with a copy of its content.
 struct Disk(PathBuf);
 
 impl Disk {
-    fn below(folder: &Path) -> Option<Self> {
+    fn mount_over(folder: &Path) -> Option<Self> {
         let before = folder.with_extension("before");
         std::fs::rename(folder, &before).expect("the folder is moved");
         std::fs::create_dir(folder).expect("an empty folder");
@@ -74,7 +76,7 @@ impl Disk {
         run("mount", &[&mount[..], &[folder.as_os_str()]].concat()).then_some(())?;
         let disk = Self(folder.to_owned());
         let all = before.join(".");
-        assert!(run("cp", &["-a".as_ref(), all.as_ref(), folder.as_ref()]), "it fits");
+        assert!(run("cp", &["-a".as_ref(), all.as_ref(), folder.as_ref()]), "the data fits");
         Some(disk)
     }
 
@@ -85,7 +87,7 @@ impl Disk {
     }
 
     fn empty(&self) {
-        std::fs::remove_file(self.0.join("fill")).expect("it was there");
+        std::fs::remove_file(self.0.join("fill")).expect("the filler file exists");
     }
 }
 
