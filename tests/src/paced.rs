@@ -1,7 +1,5 @@
-//! A publisher inside the process that sends made-up frames at their pace, at any frame rate, with
-//! sound beside them. What it costs is nothing, so that tests measure the node and not an encoder.
-//!
-//! Not here: pictures that can be decoded (the encoders of the other tests).
+//! An in-process publisher of synthetic, undecodable video and audio frames in real time. It uses
+//! almost no CPU, so tests measure the node and not an encoder.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::net::{Ipv4Addr, SocketAddr};
@@ -21,28 +19,28 @@ use tokio::time::Instant;
 
 /// What to publish.
 #[derive(Clone, Debug)]
-pub struct Program {
+pub struct Source {
     /// The stream's name.
     pub stream: String,
-    /// Length of a video frame in ticks of 90 kHz, as a ratio; none for sound alone.
+    /// Video frame duration in 90 kHz ticks, as a fraction; `None` for audio only.
     pub frame: Option<(u32, u32)>,
-    /// Frames from one keyframe to the next.
+    /// Keyframe interval in frames.
     pub keyframe_every: u64,
 }
 
-/// Bytes of a video frame; keyframes have five times as many.
+/// Size of a video frame; keyframes are five times as large.
 const VIDEO_BYTES: usize = 2_000;
-/// Bytes of 20 ms of sound.
+/// Size of a 20 ms audio packet.
 const AUDIO_BYTES: usize = 160;
-/// Ticks of 48 kHz in a packet of sound.
+/// Duration of an audio packet in 48 kHz ticks.
 const AUDIO_TICKS: i64 = 960;
 
-/// The first byte of an Opus packet of one frame of 20 ms, stereo (RFC 6716, 3.1).
+/// TOC byte of an Opus packet with one 20 ms stereo frame (RFC 6716 §3.1).
 const OPUS_20_MS: u8 = 0xfc;
 
 /// Where to publish.
 #[derive(Clone)]
-pub struct Stage {
+pub struct Destination {
     /// The node's streams.
     pub streams: Streams,
     /// The node's sessions.
@@ -55,11 +53,11 @@ pub struct Stage {
 ///
 /// # Errors
 /// The node refuses the stream or a frame.
-pub async fn publish(stage: Stage, program: Program) -> anyhow::Result<()> {
-    let name = StreamName::parse(&program.stream)?;
-    let session = open(&stage, &name)?;
-    let mut publisher = stage.streams.publish(&name, &session).await?;
-    let video = program.frame.map(|_| publisher.add_track(MediaKind::Video)).transpose()?;
+pub async fn publish(destination: Destination, source: Source) -> anyhow::Result<()> {
+    let name = StreamName::parse(&source.stream)?;
+    let session = open(&destination, &name)?;
+    let mut publisher = destination.streams.publish(&name, &session).await?;
+    let video = source.frame.map(|_| publisher.add_track(MediaKind::Video)).transpose()?;
     let audio = publisher.add_track(MediaKind::Audio)?;
     if let Some(video) = video {
         publisher.configure(video, vp9())?;
@@ -68,33 +66,33 @@ pub async fn publish(stage: Stage, program: Program) -> anyhow::Result<()> {
     publisher.configure(audio, Codec::Opus(opus))?;
 
     let began = Instant::now();
-    let (mut pictures, mut packets) = (0u64, 0u64);
+    let (mut frames, mut packets) = (0u64, 0u64);
     loop {
-        let (video_at, video_ticks) = program.frame.map_or((Duration::MAX, 0), |(num, den)| {
-            let ticks = pictures * u64::from(num) / u64::from(den);
+        let (video_at, video_ticks) = source.frame.map_or((Duration::MAX, 0), |(num, den)| {
+            let ticks = frames * u64::from(num) / u64::from(den);
             (Duration::from_secs_f64(ticks as f64 / 90_000.0), i64::try_from(ticks).unwrap_or(0))
         });
         let audio_ticks = i64::try_from(packets)? * AUDIO_TICKS;
         let audio_at = Duration::from_millis(packets * 20);
         tokio::time::sleep_until(began + video_at.min(audio_at)).await;
         if let Some(video) = video.filter(|_| video_at <= audio_at) {
-            let keyframe = pictures.is_multiple_of(program.keyframe_every);
+            let keyframe = frames.is_multiple_of(source.keyframe_every);
             let size = if keyframe { 5 * VIDEO_BYTES } else { VIDEO_BYTES };
             let at = MediaTime::new(video_ticks, ClockRate::VIDEO);
-            push(&mut publisher, video, at, keyframe, size, stage.clock)?;
-            pictures += 1;
+            push(&mut publisher, video, at, keyframe, size, destination.clock)?;
+            frames += 1;
         } else {
             let at = MediaTime::new(audio_ticks, ClockRate::OPUS);
-            push(&mut publisher, audio, at, true, AUDIO_BYTES, stage.clock)?;
+            push(&mut publisher, audio, at, true, AUDIO_BYTES, destination.clock)?;
             packets += 1;
         }
     }
 }
 
-fn open(stage: &Stage, name: &StreamName) -> anyhow::Result<SessionHandle> {
+fn open(destination: &Destination, name: &StreamName) -> anyhow::Result<SessionHandle> {
     let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 9));
     let info = SessionInfo { role: Role::Publisher, protocol: "demo", stream: name.clone(), peer };
-    stage.sessions.open(info).context("the session is refused")
+    destination.sessions.open(info).context("the session is refused")
 }
 
 fn push(
@@ -116,7 +114,8 @@ fn push(
     Ok(())
 }
 
-fn vp9() -> Codec {
+/// The codec configuration of synthetic video.
+pub(crate) fn vp9() -> Codec {
     Codec::Vp9(Vp9Config {
         profile: 0,
         level: 31,

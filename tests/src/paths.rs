@@ -1,6 +1,4 @@
-//! Workloads of the hot paths without sockets: what benchmarks time and the guard counts.
-//!
-//! Not here: measuring (`benches/paths.rs`, `tests/run instructions`), whole servers (`loadtest`).
+//! Socket-free workloads of the hot paths, for benchmarks and instruction counts.
 #![allow(clippy::disallowed_methods, reason = "an origin for virtual time")]
 
 use std::net::{IpAddr, Ipv4Addr};
@@ -14,26 +12,24 @@ use headwater::packager::parts::Cutter;
 use headwater::packager::playlist;
 use headwater::packager::window::Window;
 use headwater::packager::{Packager, PackagerOptions, WindowOptions};
-use headwater_media::codec::Resolution;
-use headwater_media::codec::vp9::Vp9Config;
 use headwater_media::limits::BusLimits;
 use headwater_media::{
-    Broadcast, BroadcastState, ClockRate, Codec, ConfigVersion, Cursor, DiscontinuitySeq, Epoch,
-    Frame, GroupHeader, GroupSeq, MediaDuration, MediaKind, MediaTime, PartPlan, Start, StreamName,
+    Broadcast, BroadcastState, ClockRate, ConfigVersion, Cursor, DiscontinuitySeq, Epoch, Frame,
+    GroupHeader, GroupSeq, MediaDuration, MediaKind, MediaTime, PartPlan, Start, StreamName,
     TrackConfig, TrackName, TrackWriter, WallTime,
 };
 use http::Request;
 
-/// Bytes of a frame: 2.5 Mb/s at 30 frames a second.
+/// Frame size for 2.5 Mb/s at 30 fps.
 pub const FRAME_BYTES: usize = 10_416;
-/// RTP payload bytes of a packet, as the node's default.
+/// The node's default RTP payload size.
 pub const PAYLOAD_BYTES: usize = 1_160;
 const FRAME_TICKS: i64 = 3_000;
-const FRAMES_A_GROUP: u64 = 60;
-/// Frames of a part of 200 ms.
-pub const FRAMES_A_PART: usize = 6;
+const FRAMES_PER_GROUP: u64 = 60;
+/// Frames per 200 ms part.
+pub const FRAMES_PER_PART: usize = 6;
 
-/// A video track that frames are appended to, 30 a second in groups of two seconds.
+/// A synthetic video track: 30 fps, two-second groups.
 pub struct Source {
     broadcast: Broadcast,
     writer: TrackWriter,
@@ -42,33 +38,33 @@ pub struct Source {
 }
 
 impl Source {
-    /// A track of a broadcast named `bench`.
+    /// Creates the track in a broadcast named `bench`.
     ///
     /// # Errors
-    /// Never, but for a limit of the bus that a test has set.
+    /// A bus limit is exceeded, which does not happen with the defaults.
     pub fn new() -> anyhow::Result<Self> {
         let name = StreamName::parse("bench")?;
         let broadcast = Broadcast::new(name, BusLimits::default());
-        let track = TrackName::parse("video").context("a track's name")?;
-        let writer = broadcast.add_track(track, MediaKind::Video).context("a track")?;
+        let track = TrackName::parse("video").context("invalid track name")?;
+        let writer = broadcast.add_track(track, MediaKind::Video).context("cannot add a track")?;
         broadcast.set_state(BroadcastState::Live);
         Ok(Self { broadcast, writer, payload: Bytes::from(vec![7; FRAME_BYTES]), frames: 0 })
     }
 
-    /// A reader of the track from its next group on.
+    /// A reader that starts at the newest group.
     #[must_use]
     pub fn reader(&self) -> Cursor {
         self.writer.track().read(Start::Newest)
     }
 
-    /// Appends a frame, and begins a group where one is due.
+    /// Appends a frame, starting a new group when one is due.
     ///
     /// # Errors
-    /// Never, but for a limit of the bus that a test has set.
+    /// As [`Self::new`].
     pub fn frame(&mut self) -> anyhow::Result<()> {
         let at = i64::try_from(self.frames)? * FRAME_TICKS;
         let dts = MediaTime::new(at, ClockRate::VIDEO);
-        let keyframe = self.frames.is_multiple_of(FRAMES_A_GROUP);
+        let keyframe = self.frames.is_multiple_of(FRAMES_PER_GROUP);
         if keyframe {
             self.writer.begin_group(self.header(dts))?;
         }
@@ -86,18 +82,11 @@ impl Source {
 
     fn header(&self, start: MediaTime) -> GroupHeader {
         let parts = PartPlan::for_cadence(3_000, 1, ClockRate::VIDEO, Duration::from_millis(200));
-        let codec = Codec::Vp9(Vp9Config {
-            profile: 0,
-            level: 31,
-            bit_depth: 8,
-            chroma_subsampling: 1,
-            full_range: false,
-            resolution: Resolution { width: 1280, height: 720 },
-        });
+        let codec = crate::paced::vp9();
         let config =
             TrackConfig { version: ConfigVersion(0), codec, rate: ClockRate::VIDEO, parts };
         GroupHeader {
-            seq: GroupSeq(self.frames / FRAMES_A_GROUP),
+            seq: GroupSeq(self.frames / FRAMES_PER_GROUP),
             epoch: Epoch(1),
             discontinuity: DiscontinuitySeq(0),
             start,
@@ -110,14 +99,14 @@ impl Source {
     }
 }
 
-/// The bus with some readers.
+/// A track on the frame bus and its readers.
 pub struct Bus {
     source: Source,
     readers: Vec<Cursor>,
 }
 
 impl Bus {
-    /// A bus with so many readers.
+    /// Creates a track with `readers` readers.
     ///
     /// # Errors
     /// As [`Source::new`].
@@ -127,7 +116,7 @@ impl Bus {
         Ok(Self { source, readers })
     }
 
-    /// Appends a frame and lets everybody read; gives how many items were read.
+    /// Appends a frame and drains every reader; returns the number of items read.
     ///
     /// # Errors
     /// As [`Source::frame`].
@@ -138,7 +127,7 @@ impl Bus {
     }
 }
 
-/// The packager's core: frames in, a version of the playlist out.
+/// The packager's core: turns frames into parts and playlists.
 pub struct Parts {
     source: Source,
     reader: Cursor,
@@ -155,18 +144,18 @@ impl Parts {
         let source = Source::new()?;
         let (reader, window) = (source.reader(), Window::new(WindowOptions::default()));
         let mut parts = Self { source, reader, cutter: Cutter::default(), window };
-        for _ in 0..12 * FRAMES_A_GROUP as usize / FRAMES_A_PART {
+        for _ in 0..12 * FRAMES_PER_GROUP as usize / FRAMES_PER_PART {
             parts.part()?;
         }
         Ok(parts)
     }
 
-    /// Makes one more part, and renders the playlist that lists it.
+    /// Produces one part and renders the playlist that lists it.
     ///
     /// # Errors
     /// As [`Source::frame`].
     pub fn part(&mut self) -> anyhow::Result<Option<String>> {
-        for _ in 0..FRAMES_A_PART {
+        for _ in 0..FRAMES_PER_PART {
             self.source.frame()?;
         }
         while let Some(item) = self.reader.try_next() {
@@ -176,7 +165,7 @@ impl Parts {
     }
 }
 
-/// Playlist requests to the service behind the HTTP server.
+/// Playlist requests sent directly to the HLS service, without the HTTP server.
 pub struct PlaylistRequests {
     runtime: tokio::runtime::Runtime,
     service: HlsService,
@@ -198,7 +187,7 @@ impl PlaylistRequests {
         let options = HlsOptions::default();
         let demand = std::sync::Arc::new(NoDemand);
         let service = HlsService::new(packager, Access::new(false), demand, options);
-        for _ in 0..3 * FRAMES_A_GROUP + 1 {
+        for _ in 0..3 * FRAMES_PER_GROUP + 1 {
             source.frame()?;
             runtime.block_on(tokio::task::yield_now());
         }
@@ -213,7 +202,7 @@ impl PlaylistRequests {
         Ok(requests)
     }
 
-    /// Answers one; gives its status.
+    /// Serves one request; returns its status.
     #[must_use]
     pub fn one(&self) -> u16 {
         let peer = IpAddr::V4(Ipv4Addr::LOCALHOST);

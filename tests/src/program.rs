@@ -1,6 +1,4 @@
-//! Programs as child processes that end with the test: encoders, decoders.
-//!
-//! Not here: what they are told and what is expected of them.
+//! Child processes, such as encoders and decoders, that are killed when the test ends.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -10,19 +8,21 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use tokio::process::{Child, Command};
 
-/// The static ffmpeg of `tests/run`, newer than Debian's: Enhanced RTMP, WHIP, RTP of VP9 and AV1.
+/// Path of the static ffmpeg that `tests/run` installs. Unlike Debian's, it supports Enhanced RTMP,
+/// WHIP, and VP9 and AV1 over RTP.
 ///
 /// # Errors
-/// `tests/run` has not put it there.
-pub fn new_ffmpeg() -> anyhow::Result<String> {
+/// It is not installed.
+pub fn static_ffmpeg() -> anyhow::Result<String> {
     if let Ok(named) = std::env::var("E2E_FFMPEG") {
         return Ok(named);
     }
     let test = std::env::current_exe()?;
-    let target = test.ancestors().nth(3).context("a test lies in target/PROFILE/deps")?;
+    let target =
+        test.ancestors().nth(3).context("the test binary is not in target/PROFILE/deps")?;
     let ffmpeg = target.join("tools/ffmpeg");
     if !ffmpeg.exists() {
-        bail!("{} is missing: `tests/run unit` puts it there", ffmpeg.display());
+        bail!("{} is missing: `tests/run unit` installs it", ffmpeg.display());
     }
     Ok(ffmpeg.to_string_lossy().into_owned())
 }
@@ -34,19 +34,19 @@ pub struct Program {
     child: Child,
 }
 
-/// What a program said, and how it ended.
+/// Exit status and output of a finished process.
 #[derive(Debug)]
-pub struct Said {
-    /// How it ended.
+pub struct Output {
+    /// Exit status.
     pub status: ExitStatus,
-    /// Its standard output.
+    /// Standard output.
     pub out: String,
-    /// Its standard error.
+    /// Standard error.
     pub err: String,
 }
 
 impl Program {
-    /// Starts a program without input; what it says is kept for [`Self::finish`].
+    /// Starts a program without input, capturing its output for [`Self::finish`].
     ///
     /// # Errors
     /// It cannot be started.
@@ -57,11 +57,11 @@ impl Program {
         Self::start_with(name, arguments, Stdio::piped())
     }
 
-    /// Starts a program whose standard error is the test's own.
+    /// Starts a program that inherits the test's standard error.
     ///
     /// # Errors
     /// It cannot be started.
-    pub fn start_loud<A: AsRef<OsStr>>(
+    pub fn start_with_stderr<A: AsRef<OsStr>>(
         name: &str,
         arguments: impl IntoIterator<Item = A>,
     ) -> anyhow::Result<Self> {
@@ -102,39 +102,47 @@ impl Program {
         self.child.id()
     }
 
-    /// Whether it still runs.
-    pub fn runs(&mut self) -> bool {
+    /// Whether it is still running.
+    pub fn is_running(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(None))
     }
 
-    /// Waits until it has ended, and says how.
+    /// Waits for it to exit.
     ///
     /// # Errors
-    /// It cannot be waited for.
+    /// Waiting fails.
     pub async fn ended(&mut self) -> anyhow::Result<ExitStatus> {
         Ok(self.child.wait().await?)
     }
 
-    /// Ends it with SIGKILL and waits until it is gone.
+    /// Sends SIGKILL and waits for it to exit.
     ///
     /// # Errors
-    /// It had ended already and cannot be waited for.
+    /// The signal cannot be sent, or waiting fails.
     pub async fn kill(mut self) -> anyhow::Result<()> {
         Ok(self.child.kill().await?)
     }
 
-    /// Waits for its end.
+    /// Waits for it to exit and collects its output.
     ///
     /// # Errors
-    /// It does not end in time.
-    pub async fn finish(self, patience: Duration) -> anyhow::Result<Said> {
-        let ended = tokio::time::timeout(patience, self.child.wait_with_output()).await;
-        let Ok(output) = ended else { bail!("{} does not end", self.name) };
-        let output = output?;
-        Ok(Said {
+    /// It does not exit in time.
+    pub async fn finish(self, timeout: Duration) -> anyhow::Result<Output> {
+        let output = self.finish_binary(timeout).await?;
+        Ok(Output {
             status: output.status,
             out: String::from_utf8_lossy(&output.stdout).into_owned(),
             err: String::from_utf8_lossy(&output.stderr).into_owned(),
         })
+    }
+
+    /// Like [`Self::finish`], for output that is not text.
+    ///
+    /// # Errors
+    /// It does not exit in time.
+    pub async fn finish_binary(self, timeout: Duration) -> anyhow::Result<std::process::Output> {
+        let ended = tokio::time::timeout(timeout, self.child.wait_with_output()).await;
+        let Ok(output) = ended else { bail!("{} did not exit within {timeout:?}", self.name) };
+        Ok(output?)
     }
 }

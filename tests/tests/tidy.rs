@@ -1,18 +1,18 @@
-//! Rules about the sources that no lint knows: module headers, links in the docs, and nothing in them that is true
-//! on one machine only.
+//! Source checks that no lint covers: module headers, links in the docs, machine-specific paths,
+//! metric help texts.
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// A file shorter than this holds nothing that a header could explain.
+/// Shorter files need no header.
 const HEADER_WANTED_FROM_LINES: usize = 5;
 
 fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the package lies inside the workspace")
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the package is inside the workspace")
 }
 
-/// Every file of the work tree with one of these endings, apart from what is built or fetched.
+/// All files in the work tree with one of these suffixes, except build output and downloads.
 fn files(endings: &[&str]) -> Vec<PathBuf> {
     let mut found = Vec::new();
     let mut folders = vec![root().to_owned()];
@@ -35,32 +35,32 @@ fn files(endings: &[&str]) -> Vec<PathBuf> {
     found
 }
 
-fn shown(path: &Path) -> String {
+fn relative(path: &Path) -> String {
     path.strip_prefix(root()).unwrap_or(path).display().to_string()
 }
 
-fn none(complaints: &[String]) {
-    assert!(complaints.is_empty(), "\n{}", complaints.join("\n"));
+fn assert_none(problems: &[String]) {
+    assert!(problems.is_empty(), "\n{}", problems.join("\n"));
 }
 
 #[test]
-fn every_module_says_what_it_is_for() {
-    let mut complaints = Vec::new();
+fn every_module_has_a_header() {
+    let mut problems = Vec::new();
     for path in files(&[".rs"]) {
         let text = fs::read_to_string(&path).expect("UTF-8 source");
-        // A file of unit tests belongs to the module beside it, whose header speaks for both.
+        // Unit tests are covered by their parent module's header.
         let of_tests = path.file_name().is_some_and(|name| name == "tests.rs");
         if of_tests || text.lines().count() < HEADER_WANTED_FROM_LINES {
             continue;
         }
         if !text.starts_with("//!") {
-            complaints.push(format!("{}: no `//!` header on its first line", shown(&path)));
+            problems.push(format!("{}: no `//!` header on its first line", relative(&path)));
         }
     }
-    none(&complaints);
+    assert_none(&problems);
 }
 
-/// The targets of the inline links of a Markdown text, code blocks left out.
+/// The targets of a Markdown text's inline links, outside code blocks.
 fn links(text: &str) -> Vec<&str> {
     let mut found = Vec::new();
     let mut in_code = false;
@@ -88,58 +88,58 @@ fn links_are_found_in_markdown() {
 }
 
 #[test]
-fn every_relative_link_of_the_docs_leads_somewhere() {
-    let mut complaints = Vec::new();
-    for path in files(&[".md", ".rs"]).iter().filter(|path| shown(path).ends_with(".md")) {
+fn relative_links_in_the_docs_resolve() {
+    let mut problems = Vec::new();
+    for path in files(&[".md", ".rs"]).iter().filter(|path| relative(path).ends_with(".md")) {
         let text = fs::read_to_string(path).expect("UTF-8 text");
         for link in links(&text) {
             let target = link.split(['#', ' ']).next().unwrap_or_default();
             if target.is_empty() || target.contains("://") || target.starts_with("mailto:") {
                 continue;
             }
-            let folder = path.parent().expect("a file lies in a folder");
+            let folder = path.parent().expect("a file has a parent");
             if !folder.join(target).exists() {
-                complaints.push(format!("{}: {link} leads nowhere", shown(path)));
+                problems.push(format!("{}: broken link {link}", relative(path)));
             }
         }
     }
-    none(&complaints);
+    assert_none(&problems);
 }
 
 #[test]
-fn nothing_names_a_folder_of_one_machine() {
-    // Put together here, so that this file does not name what it forbids.
+fn no_file_contains_a_machine_specific_path() {
+    // Assembled at run time, so that this file passes its own check.
     let forbidden = ["/wor", "/hom", "/Use"].map(|start| match start {
         "/wor" => format!("{start}k/"),
         "/hom" => format!("{start}e/"),
         _ => format!("{start}rs/"),
     });
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     for path in
         files(&[".rs", ".toml", ".md", ".js", ".mjs", ".json", ".css", ".html", ".lock", "run"])
     {
         let text = fs::read_to_string(&path).expect("UTF-8 text");
         for (number, line) in text.lines().enumerate() {
-            // A path of a URL, a route or a pattern is no folder of a machine.
+            // Ignore matches inside a URL, route or pattern.
             let named = forbidden.iter().any(|folder| {
                 line.match_indices(folder.as_str()).any(|(at, _)| {
                     line[..at].chars().next_back().is_none_or(|c| " \"'`=:(".contains(c))
                 })
             });
             if named {
-                complaints.push(format!("{}:{}: {}", shown(&path), number + 1, line.trim()));
+                problems.push(format!("{}:{}: {}", relative(&path), number + 1, line.trim()));
             }
         }
     }
-    none(&complaints);
+    assert_none(&problems);
 }
 
 #[test]
-fn every_metric_says_what_it_means() {
+fn every_metric_has_a_help_text() {
     let help = root().join("origin/src/metrics/help.rs");
-    let help = fs::read_to_string(help).expect("the list of meanings");
+    let help = fs::read_to_string(help).expect("the metric help texts");
     let mut seen = 0;
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     for path in files(&[".rs"]) {
         let text = fs::read_to_string(&path).expect("UTF-8 source");
         for call in ["counter!(", "gauge!(", "histogram!("] {
@@ -152,11 +152,11 @@ fn every_metric_says_what_it_means() {
                 }
                 seen += 1;
                 if !help.contains(&format!("\"{name}\",")) {
-                    complaints.push(format!("{}: {name} is not in metrics/help.rs", shown(&path)));
+                    problems.push(format!("{}: {name} is not in metrics/help.rs", relative(&path)));
                 }
             }
         }
     }
     assert!(seen > 50, "only {seen} metrics were found");
-    none(&complaints);
+    assert_none(&problems);
 }

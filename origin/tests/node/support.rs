@@ -1,6 +1,4 @@
-//! A node on free ports of loopback, and a client for it.
-//!
-//! Not here: anything that is asserted.
+//! An in-process node on free loopback ports, and an HTTP client for it.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -16,8 +14,8 @@ use hyper_util::rt::TokioExecutor;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// Longest wait for anything.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+/// Maximum time for any wait.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A node that runs until it is stopped or dropped.
 pub(crate) struct Running {
@@ -27,15 +25,15 @@ pub(crate) struct Running {
     task: JoinHandle<anyhow::Result<()>>,
 }
 
-/// An answer, read whole.
-pub(crate) struct Answer {
+/// A complete response.
+pub(crate) struct Response {
     pub(crate) status: u16,
     pub(crate) headers: http::HeaderMap,
     pub(crate) body: Bytes,
     pub(crate) version: http::Version,
 }
 
-impl Answer {
+impl Response {
     pub(crate) fn json(&self) -> serde_json::Value {
         serde_json::from_slice(&self.body).unwrap()
     }
@@ -45,7 +43,7 @@ impl Answer {
     }
 }
 
-/// A configuration on free ports of loopback with the test's changes.
+/// A configuration on free loopback ports, with the test's changes.
 pub(crate) fn config(name: &str, change: impl FnOnce(&mut RawConfig)) -> Config {
     let free: SocketAddr = "127.0.0.1:0".parse().unwrap();
     let mut raw = RawConfig::default();
@@ -60,29 +58,29 @@ pub(crate) fn config(name: &str, change: impl FnOnce(&mut RawConfig)) -> Config 
     Config::from_raw(raw).unwrap()
 }
 
-/// A folder of the test's own.
+/// A directory for this test only.
 pub(crate) fn folder(name: &str) -> std::path::PathBuf {
     std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(name)
 }
 
 impl Running {
-    /// A node on an empty data folder.
+    /// Starts a node with an empty data directory.
     pub(crate) async fn start(name: &str, change: impl FnOnce(&mut RawConfig)) -> Self {
-        // An earlier run's, where there is one.
+        // An earlier run may have left one.
         let _ = std::fs::remove_dir_all(folder(name));
-        Self::again(name, change).await
+        Self::restart(name, change).await
     }
 
-    /// A node on the data folder that another has left.
-    pub(crate) async fn again(name: &str, change: impl FnOnce(&mut RawConfig)) -> Self {
+    /// Starts a node with an existing data directory.
+    pub(crate) async fn restart(name: &str, change: impl FnOnce(&mut RawConfig)) -> Self {
         let config = config(name, change);
         let began = std::time::Instant::now();
         let node = loop {
-            // The last task of the one before may still hold the folder.
+            // The previous node's last task may still hold the directory lock.
             match Node::bind(config.clone()).await {
                 Err(error)
                     if format!("{error:#}").contains("in use by another process")
-                        && began.elapsed() < PATIENCE =>
+                        && began.elapsed() < TIMEOUT =>
                 {
                     tokio::time::sleep(Duration::from_millis(10)).await;
                 }
@@ -95,16 +93,16 @@ impl Running {
         let task = tokio::spawn(node.run(shutdown.clone()));
         let running = Self { http, app, shutdown, task };
         let ready = async {
-            // Not over HTTP, whose connections some tests count.
+            // Avoid HTTP here: some tests count connections.
             while !running.app.health.ready().is_ok() {
                 tokio::task::yield_now().await;
             }
         };
-        tokio::time::timeout(PATIENCE, ready).await.unwrap();
+        tokio::time::timeout(TIMEOUT, ready).await.unwrap();
         running
     }
 
-    /// Drains; the node's own result.
+    /// Drains the node and returns its result.
     pub(crate) async fn stop(self) -> anyhow::Result<()> {
         self.shutdown.cancel();
         self.task.await.unwrap()
@@ -114,19 +112,26 @@ impl Running {
         self.shutdown.cancel();
     }
 
-    pub(crate) async fn get(&self, path: &str) -> Answer {
+    pub(crate) async fn get(&self, path: &str) -> Response {
         self.send(request("GET", path, &[], "")).await
     }
 
-    pub(crate) async fn send(&self, request: http::Request<Full<Bytes>>) -> Answer {
+    pub(crate) async fn send(&self, request: http::Request<Full<Bytes>>) -> Response {
         send(self.http, request, false).await
     }
 }
 
-/// The session of one who publishes from this machine.
+/// Opens the session of a local publisher.
 pub(crate) fn publishing(node: &Running, stream: &StreamName) -> SessionHandle {
     let (role, protocol, stream) = (Role::Publisher, "rtmp", stream.clone());
     node.app.sessions.open(SessionInfo { role, protocol, stream, peer: node.http }).unwrap()
+}
+
+/// The sorted field names of a JSON object.
+pub(crate) fn fields(object: &serde_json::Value) -> Vec<String> {
+    let mut names: Vec<_> = object.as_object().unwrap().keys().cloned().collect();
+    names.sort();
+    names
 }
 
 pub(crate) fn request(
@@ -146,12 +151,12 @@ pub(crate) async fn send(
     address: SocketAddr,
     mut request: http::Request<Full<Bytes>>,
     h2: bool,
-) -> Answer {
+) -> Response {
     let uri = format!("http://{address}{}", request.uri());
     *request.uri_mut() = uri.parse().unwrap();
     let client = Client::builder(TokioExecutor::new()).http2_only(h2).build_http();
-    let answer = tokio::time::timeout(PATIENCE, client.request(request)).await.unwrap().unwrap();
-    let (parts, body) = answer.into_parts();
-    let body = tokio::time::timeout(PATIENCE, body.collect()).await.unwrap().unwrap().to_bytes();
-    Answer { status: parts.status.as_u16(), headers: parts.headers, body, version: parts.version }
+    let response = tokio::time::timeout(TIMEOUT, client.request(request)).await.unwrap().unwrap();
+    let (parts, body) = response.into_parts();
+    let body = tokio::time::timeout(TIMEOUT, body.collect()).await.unwrap().unwrap().to_bytes();
+    Response { status: parts.status.as_u16(), headers: parts.headers, body, version: parts.version }
 }

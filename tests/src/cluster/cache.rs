@@ -1,6 +1,4 @@
-//! nginx and Varnish as caches before nodes, configured by what `docs/cdn.md` shows.
-//!
-//! Not here: who asks them and what is expected (`tests/cluster`).
+//! nginx and Varnish as caches in front of nodes, with the configurations from `docs/cdn.md`.
 #![allow(clippy::disallowed_methods, reason = "driver: waits, reads the clock")]
 
 use std::fs::{self, File};
@@ -11,15 +9,15 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 
-use super::member::{LOOK, tail, until};
+use super::member::{POLL_INTERVAL, tail, until};
 use crate::conformance::client::Client;
 use crate::node::free_at;
 use crate::program::Program;
 
-/// How long one may take to end.
-const END_WITHIN: Duration = Duration::from_secs(5);
+/// Maximum time for a cache to exit.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Which program.
+/// The cache server.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
     /// `nginx`
@@ -28,7 +26,7 @@ pub enum Kind {
     Varnish,
 }
 
-/// A cache before two nodes; dropping it ends it.
+/// A cache in front of two nodes; dropping it stops it.
 pub struct Cache {
     /// Where it listens.
     pub http: SocketAddr,
@@ -37,10 +35,10 @@ pub struct Cache {
 }
 
 impl Cache {
-    /// Starts one with the configuration of the page, and these nodes in the place of its own.
+    /// Starts a cache with the documented configuration and `nodes` as its upstreams.
     ///
     /// # Errors
-    /// The page has another form, or the program does not start (`tests/run` installs it).
+    /// The document's example has changed, or the server does not start (`tests/run` installs it).
     pub async fn start(kind: Kind, nodes: [SocketAddr; 2]) -> anyhow::Result<Self> {
         let http = SocketAddr::from((Ipv4Addr::LOCALHOST, free_at(Ipv4Addr::LOCALHOST, 1)?));
         let folder = std::env::temp_dir().join(format!("headwater-cache-{}", http.port()));
@@ -54,14 +52,14 @@ impl Cache {
         }?;
         let mut cache = Self { http, program, folder };
         let client = Client::new(format!("http://{http}"));
-        until("the cache answers", || async { client.get("/hls/").await.is_ok() })
+        until("the cache responds", || async { client.get("/hls/").await.is_ok() })
             .await
             .with_context(|| cache.log())?;
-        ensure!(cache.program.runs(), "it ended:\n{}", cache.log());
+        ensure!(cache.program.is_running(), "the cache exited:\n{}", cache.log());
         Ok(cache)
     }
 
-    /// The end of what it said.
+    /// The last lines of its log.
     #[must_use]
     pub fn log(&self) -> String {
         tail(&fs::read_to_string(self.folder.join("log")).unwrap_or_default())
@@ -70,46 +68,46 @@ impl Cache {
 
 impl Drop for Cache {
     fn drop(&mut self) {
-        // Killed outright, they would leave the processes behind that they have started.
+        // SIGKILL would orphan its worker processes.
         if let Some(pid) = self.program.pid() {
             let _ = Command::new("kill").arg(pid.to_string()).status();
-            let end = Instant::now() + END_WITHIN;
-            while self.program.runs() && Instant::now() < end {
-                std::thread::sleep(LOOK);
+            let end = Instant::now() + EXIT_TIMEOUT;
+            while self.program.is_running() && Instant::now() < end {
+                std::thread::sleep(POLL_INTERVAL);
             }
         }
         let _ = fs::remove_dir_all(&self.folder);
     }
 }
 
-/// The page's one block of code in a language.
+/// The document's first code block in `language`.
 fn block<'a>(page: &'a str, language: &str) -> anyhow::Result<&'a str> {
     let (_, rest) = page
         .split_once(&format!("```{language}\n"))
-        .with_context(|| format!("the page has no block of {language}"))?;
+        .with_context(|| format!("docs/cdn.md has no {language} block"))?;
     rest.split_once("```").map(|(block, _)| block).context("the block does not end")
 }
 
-/// The text with each of these words in another's place. All must be there.
-fn adapted(text: &str, words: &[(&str, String)]) -> anyhow::Result<String> {
+/// Applies the replacements, each of which must match.
+fn substitute(text: &str, words: &[(&str, String)]) -> anyhow::Result<String> {
     let mut text = text.to_owned();
-    for (shown, real) in words {
-        ensure!(text.contains(shown), "'{shown}' is not in what the page shows");
-        text = text.replace(shown, real);
+    for (example, real) in words {
+        ensure!(text.contains(example), "'{example}' is not in the example of docs/cdn.md");
+        text = text.replace(example, real);
     }
     Ok(text)
 }
 
 fn nginx(
     folder: &Path,
-    shown: &str,
+    example: &str,
     http: SocketAddr,
     nodes: [SocketAddr; 2],
     log: File,
 ) -> anyhow::Result<Program> {
     let here = folder.display();
-    let site = adapted(
-        shown,
+    let site = substitute(
+        example,
         &[
             ("10.1.0.1:8080", nodes[0].to_string()),
             ("10.1.0.2:8080", nodes[1].to_string()),
@@ -117,8 +115,8 @@ fn nginx(
             ("/var/cache/nginx-headwater", format!("{here}/cache")),
         ],
     )?;
-    // What Debian's own nginx.conf would say around it.
-    let around = format!(
+    // Stands in for Debian's nginx.conf.
+    let config = format!(
         "daemon off;\nuser root;\npid {here}/pid;\nerror_log stderr;\n\
          events {{ worker_connections 4096; }}\nhttp {{\n\
          access_log off;\nclient_body_temp_path {here}/body;\nproxy_temp_path {here}/proxy;\n\
@@ -126,7 +124,7 @@ fn nginx(
          scgi_temp_path {here}/scgi;\n{site}\n}}\n"
     );
     let file = folder.join("nginx.conf");
-    fs::write(&file, around)?;
+    fs::write(&file, config)?;
     let arguments = [Path::new("-p"), folder, Path::new("-e"), Path::new("stderr")];
     let arguments = arguments.into_iter().chain([Path::new("-c"), &file]);
     Program::start_logging("/usr/sbin/nginx", arguments, log)
@@ -134,15 +132,15 @@ fn nginx(
 
 fn varnish(
     folder: &Path,
-    shown: &str,
+    example: &str,
     http: SocketAddr,
     nodes: [SocketAddr; 2],
     log: File,
 ) -> anyhow::Result<Program> {
     let at = |node: SocketAddr| format!(".host = \"{}\"; .port = \"{}\";", node.ip(), node.port());
     let page = |ip: &str| format!(".host = \"{ip}\"; .port = \"8080\";");
-    let site = adapted(
-        shown,
+    let site = substitute(
+        example,
         &[(page("10.1.0.1").as_str(), at(nodes[0])), (page("10.1.0.2").as_str(), at(nodes[1]))],
     )?;
     let file = folder.join("headwater.vcl");

@@ -1,6 +1,4 @@
-//! Claims that cost nothing: an offer by WHIP whose peer never connects, and the session's end.
-//!
-//! Not here: media.
+//! Cheap stream claims: WHIP offers whose peer never connects.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::time::Duration;
@@ -9,10 +7,10 @@ use bytes::Bytes;
 use http::Request;
 use tokio::time::Instant;
 
-use super::member::LOOK;
-use crate::conformance::client::{Answer, Client};
+use super::member::POLL_INTERVAL;
+use crate::conformance::client::{Client, Response};
 
-/// An offer to send one video, which nobody will ever send.
+/// An SDP offer for one video track that is never sent.
 #[must_use]
 pub fn offer() -> String {
     let transport = "a=ice-ufrag:abcd\r\na=ice-pwd:abcdefghijklmnopqrstuvwx\r\n\
@@ -25,18 +23,18 @@ pub fn offer() -> String {
     )
 }
 
-/// Asks to publish a stream by WHIP.
+/// Claims a stream with a WHIP request.
 ///
 /// # Errors
 /// The connection failed.
-pub async fn claim(client: &Client, stream: &str) -> Result<Answer, String> {
+pub async fn claim(client: &Client, stream: &str) -> Result<Response, String> {
     let request =
         Request::post(format!("/whip/{stream}")).header("content-type", "application/sdp");
     client.send(request, Bytes::from(offer())).await
 }
 
-/// Ends the session of a claim that was granted.
-pub async fn end(client: &Client, granted: &Answer) {
+/// Deletes the session of a granted claim.
+pub async fn end(client: &Client, granted: &Response) {
     let session = granted.headers.get("location").and_then(|value| value.to_str().ok());
     if let Some(session) = session {
         // The node may be gone by now.
@@ -44,27 +42,27 @@ pub async fn end(client: &Client, granted: &Answer) {
     }
 }
 
-/// Claims new names until one is granted; gives the time that this took.
+/// Claims new stream names until one is granted; returns the elapsed time.
 ///
 /// # Errors
-/// None is within `patience`; the last answer.
+/// No claim is granted within `timeout`.
 pub async fn until_granted(
     client: &Client,
     prefix: &str,
-    patience: Duration,
+    timeout: Duration,
 ) -> anyhow::Result<Duration> {
     let began = Instant::now();
     for n in 0.. {
-        let answer = claim(client, &format!("{prefix}/{n}")).await;
-        if let Ok(granted) = answer.as_ref()
+        let response = claim(client, &format!("{prefix}/{n}")).await;
+        if let Ok(granted) = response.as_ref()
             && granted.status == 201
         {
             let took = began.elapsed();
             end(client, granted).await;
             return Ok(took);
         }
-        anyhow::ensure!(began.elapsed() < patience, "no claim is granted: {answer:?}");
-        tokio::time::sleep(LOOK).await;
+        anyhow::ensure!(began.elapsed() < timeout, "no claim is granted: {response:?}");
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     anyhow::bail!("unreachable: the loop does not end")
 }

@@ -1,7 +1,5 @@
-//! ffmpeg publishes a clip that was encoded once, by RTMP; when its node dies it goes to the next
-//! one at once, as encoders with a list of servers do.
-//!
-//! Not here: how it is judged (`recorder`).
+//! Publishes a pre-encoded clip with ffmpeg. When its node dies, it fails over to the next one
+//! immediately, like an encoder with a list of servers.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::path::PathBuf;
@@ -12,52 +10,52 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use crate::program::{Program, new_ffmpeg};
+use crate::program::{Program, static_ffmpeg};
 
-/// An encoder that ends sooner than this was refused: the next node is not asked at full speed.
+/// An encoder that exits this quickly was refused; pause before trying the next node.
 const REFUSED_WITHIN: Duration = Duration::from_millis(150);
 const REFUSED_PAUSE: Duration = Duration::from_millis(30);
 
-/// Ten seconds of picture and tone, a keyframe a second.
+/// Ten seconds of test pattern and tone, with one keyframe per second.
 pub struct Clip {
     file: PathBuf,
 }
 
 impl Clip {
-    /// Encodes it, small: 0.5 Mb/s.
+    /// Encodes a clip at 0.5 Mb/s.
     ///
     /// # Errors
     /// ffmpeg fails.
-    pub async fn make() -> anyhow::Result<Self> {
+    pub async fn create() -> anyhow::Result<Self> {
         Self::encode("testsrc2=size=320x180:rate=30", 500).await
     }
 
-    /// Encodes it at what a stream usually has: 2.5 Mb/s, most of it noise.
+    /// Encodes a noisy clip at a typical bitrate, 2.5 Mb/s.
     ///
     /// # Errors
     /// ffmpeg fails.
-    pub async fn usual() -> anyhow::Result<Self> {
+    pub async fn typical() -> anyhow::Result<Self> {
         Self::encode("testsrc2=size=640x360:rate=30,noise=alls=40:allf=t", 2_500).await
     }
 
-    async fn encode(pictures: &str, kbps: u32) -> anyhow::Result<Self> {
+    async fn encode(source: &str, kbps: u32) -> anyhow::Result<Self> {
         let name = format!("headwater-clip-{}.mp4", std::process::id());
         let file = std::env::temp_dir().join(name);
         let line = format!(
-            "-hide_banner -nostdin -loglevel error -y -f lavfi -i {pictures} \
+            "-hide_banner -nostdin -loglevel error -y -f lavfi -i {source} \
              -f lavfi -i sine=frequency=440:sample_rate=48000 -t 10 -pix_fmt yuv420p \
              -c:v libx264 -preset veryfast -profile:v baseline -bf 0 -g 30 \
              -b:v {kbps}k -maxrate {kbps}k -bufsize {kbps}k -c:a aac -ac 2 -b:a 64k"
         );
         let mut arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
         arguments.push(file.to_string_lossy().into_owned());
-        let said = Program::start(&new_ffmpeg()?, arguments)?;
-        let said = said.finish(Duration::from_secs(60)).await?;
-        anyhow::ensure!(said.status.success(), "{}", said.err);
+        let output = Program::start(&static_ffmpeg()?, arguments)?;
+        let output = output.finish(Duration::from_secs(60)).await?;
+        anyhow::ensure!(output.status.success(), "{}", output.err);
         Ok(Self { file })
     }
 
-    /// An encoder that publishes it, over and over, by RTMP or SRT.
+    /// Starts an encoder that publishes the clip in a loop, over RTMP or SRT.
     ///
     /// # Errors
     /// It cannot be started.
@@ -67,18 +65,18 @@ impl Clip {
         arguments.push(self.file.to_string_lossy().into_owned());
         let format = if url.starts_with("srt") { "mpegts" } else { "flv" };
         arguments.extend(["-c", "copy", "-f", format, url].map(str::to_owned));
-        Program::start(&new_ffmpeg()?, arguments)
+        Program::start(&static_ffmpeg()?, arguments)
     }
 }
 
 impl Drop for Clip {
     fn drop(&mut self) {
-        // It may be gone.
+        // It may be gone already.
         let _ = std::fs::remove_file(&self.file);
     }
 }
 
-/// A publisher that always publishes.
+/// A publisher that reconnects whenever its encoder exits.
 pub struct Publisher {
     moves: mpsc::Sender<usize>,
     task: JoinHandle<()>,
@@ -86,7 +84,7 @@ pub struct Publisher {
 }
 
 impl Publisher {
-    /// Publishes to `urls`, the one at `first` to begin with.
+    /// Publishes to `urls` in rotation, starting at index `first`.
     #[must_use]
     pub fn start(clip: &Arc<Clip>, urls: Vec<String>, first: usize) -> Self {
         let (moves, moved) = mpsc::channel(4);
@@ -95,24 +93,24 @@ impl Publisher {
         Self { moves, task, starts }
     }
 
-    /// Starts another encoder at `place`; the one before is left to itself.
+    /// Starts another encoder at the URL with index `index`; the previous one keeps running.
     ///
     /// # Errors
     /// The publisher is gone.
-    pub async fn move_to(&self, place: usize) -> anyhow::Result<()> {
-        Ok(self.moves.send(place).await?)
+    pub async fn move_to(&self, index: usize) -> anyhow::Result<()> {
+        Ok(self.moves.send(index).await?)
     }
 
-    /// When which node was gone to.
+    /// The time and URL index of each encoder start.
     #[must_use]
     pub fn starts(&self) -> Vec<(Instant, usize)> {
         self.starts.lock().clone()
     }
 
-    /// Ends it.
+    /// Stops publishing.
     pub async fn stop(self) {
         self.task.abort();
-        // It was told to end: how it did says nothing.
+        // The result of an aborted task does not matter.
         let _ = self.task.await;
     }
 }
@@ -124,8 +122,8 @@ async fn publish(
     mut moved: mpsc::Receiver<usize>,
     starts: Arc<Mutex<Vec<(Instant, usize)>>>,
 ) {
-    // Those that were left to themselves.
-    let mut left = Vec::new();
+    // Previous encoders, kept running.
+    let mut previous = Vec::new();
     loop {
         let began = Instant::now();
         let Some(Ok(mut encoder)) = urls.get(at).map(|url| clip.publish(url)) else { return };
@@ -137,10 +135,10 @@ async fn publish(
                     tokio::time::sleep(REFUSED_PAUSE).await;
                 }
             }
-            place = moved.recv() => {
-                let Some(place) = place else { return };
-                left.push(encoder);
-                at = place;
+            index = moved.recv() => {
+                let Some(index) = index else { return };
+                previous.push(encoder);
+                at = index;
             }
         }
     }

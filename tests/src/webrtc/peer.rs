@@ -1,6 +1,4 @@
-//! A peer connection that is set up by one HTTP exchange, as WHIP and WHEP do.
-//!
-//! Not here: what flows (`whip`, `viewer`).
+//! A peer connection negotiated in one HTTP exchange, as in WHIP and WHEP.
 #![allow(clippy::disallowed_methods, reason = "driver: waits")]
 
 use std::net::SocketAddr;
@@ -20,10 +18,10 @@ use webrtc::peer_connection::{
 use webrtc::runtime::default_runtime;
 
 use super::Codec;
-use crate::conformance::client::{Answer, Client};
+use crate::conformance::client::{Client, Response};
 
-/// No step of setting up may take longer.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// Maximum time for each setup step.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A peer connection and its session at the server.
 pub struct Peer {
@@ -52,14 +50,14 @@ impl PeerConnectionEventHandler for Events {
     }
 
     async fn on_track(&self, track: Arc<dyn TrackRemote>) {
-        // Nobody takes them from a publisher.
+        // A publisher has dropped the receiver.
         let _ = self.tracks.send(track);
     }
 }
 
 impl Peer {
-    /// A connection that knows `codecs`, and the tracks it will receive. It offers the
-    /// SRTP profiles of `srtp`, or those it prefers where there are none.
+    /// Creates a connection for `codecs` and a channel of its incoming tracks. It offers the SRTP
+    /// profiles in `srtp`, or the defaults if that is empty.
     pub(super) async fn new(
         client: &Client,
         codecs: &[Codec],
@@ -98,28 +96,27 @@ impl Peer {
         &self.connection
     }
 
-    /// Offers at `path` with all candidates gathered, takes the answer, and waits until media may
-    /// flow.
+    /// Gathers all candidates, posts the offer to `path`, and waits until connected.
     ///
     /// # Errors
     /// The server refused, or the peers did not connect.
     pub(super) async fn connect(&mut self, path: &str) -> anyhow::Result<()> {
         let offer = self.connection.create_offer(None).await?;
         self.connection.set_local_description(offer).await?;
-        tokio::time::timeout(PATIENCE, self.gathered.wait_for(|done| *done)).await??;
-        let offer = self.connection.local_description().await.context("an offer was made")?;
-        let answer = self.post(path, &offer.sdp).await?;
-        if answer.status != 201 {
-            bail!("{path}: {} {}", answer.status, String::from_utf8_lossy(&answer.body));
+        tokio::time::timeout(TIMEOUT, self.gathered.wait_for(|done| *done)).await??;
+        let offer = self.connection.local_description().await.context("no local description")?;
+        let response = self.post(path, &offer.sdp).await?;
+        if response.status != 201 {
+            bail!("{path}: {} {}", response.status, String::from_utf8_lossy(&response.body));
         }
-        let location = answer.headers.get("location").context("201 without Location")?;
+        let location = response.headers.get("location").context("201 without Location")?;
         self.session = Some(location.to_str()?.to_owned());
-        let sdp = String::from_utf8(answer.body.to_vec())?;
+        let sdp = String::from_utf8(response.body.to_vec())?;
         self.connection.set_remote_description(RTCSessionDescription::answer(sdp)?).await?;
         self.connected().await
     }
 
-    async fn post(&self, path: &str, offer: &str) -> anyhow::Result<Answer> {
+    async fn post(&self, path: &str, offer: &str) -> anyhow::Result<Response> {
         let request = Request::post(path).header("content-type", "application/sdp");
         let body = Bytes::copy_from_slice(offer.as_bytes());
         self.client.send(request, body).await.map_err(anyhow::Error::msg)
@@ -131,7 +128,7 @@ impl Peer {
         };
         let up = |state: &RTCPeerConnectionState| *state == RTCPeerConnectionState::Connected;
         let seen = self.state.wait_for(|state| up(state) || over(state));
-        let state = *tokio::time::timeout(PATIENCE, seen).await.context("never connected")??;
+        let state = *tokio::time::timeout(TIMEOUT, seen).await.context("never connected")??;
         if over(&state) {
             bail!("the connection is {state}");
         }
@@ -144,25 +141,25 @@ impl Peer {
         *self.state.borrow() == RTCPeerConnectionState::Connected
     }
 
-    /// Ends the session by DELETE (RFC 9725 §4.2), and the connection.
+    /// Deletes the session (RFC 9725 §4.2) and closes the connection.
     ///
     /// # Errors
     /// The server did not know the session, or the connection was gone.
     pub async fn close(self) -> anyhow::Result<()> {
         if let Some(session) = &self.session {
-            let answer = self.client.send(Request::delete(session), Bytes::new()).await;
-            let answer = answer.map_err(anyhow::Error::msg)?;
-            if answer.status != 200 {
-                bail!("DELETE {session}: {}", answer.status);
+            let response = self.client.send(Request::delete(session), Bytes::new()).await;
+            let response = response.map_err(anyhow::Error::msg)?;
+            if response.status != 200 {
+                bail!("DELETE {session}: {}", response.status);
             }
         }
         self.connection.close().await?;
         Ok(())
     }
 
-    /// Ends the connection alone: its server is gone.
+    /// Closes the connection without deleting the session, for when the server is gone.
     pub async fn abandon(self) {
-        // What it says of a peer that is gone tells nothing.
+        // Errors are expected, as the peer is gone.
         let _ = self.connection.close().await;
     }
 }

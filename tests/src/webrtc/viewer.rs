@@ -1,6 +1,4 @@
-//! A WHEP viewer that counts what it gets and may hand it on to a decoder as plain RTP.
-//!
-//! Not here: the decoder.
+//! A WHEP viewer that counts what it receives and can forward it to a decoder as plain RTP.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::collections::BTreeSet;
@@ -23,69 +21,69 @@ use webrtc::rtp_transceiver::{RTCRtpTransceiverDirection, RTCRtpTransceiverInit}
 use super::{Codec, Peer};
 use crate::conformance::client::Client;
 
-/// Packets that are this far behind the newest one will not come any more.
-const REORDER: u64 = 2_000;
+/// A missing packet counts as lost once it is this far behind the newest one.
+const REORDER_MAX: u64 = 2_000;
 
-/// What came on one kind of track.
+/// Receive statistics of one track.
 #[derive(Debug, Default)]
 pub struct Counts {
-    /// RTP packets, repeated ones once.
+    /// RTP packets, excluding duplicates.
     pub packets: AtomicU64,
     /// Frames, by the marker bit.
     pub frames: AtomicU64,
-    /// Packets that never came.
+    /// Packets that never arrived.
     pub lost: AtomicU64,
-    /// Packets that have not come, though later ones have.
+    /// Packets that are missing but may still arrive.
     pub missing: AtomicU64,
-    /// The longest time without a packet, in milliseconds, since it was last read and set to 0.
-    pub silence_ms: AtomicU64,
+    /// The longest interval without a packet, in milliseconds, since it was last reset.
+    pub stall_ms: AtomicU64,
     last: Mutex<Option<Instant>>,
-    /// The time stamps of all frames, without their wraps, as they came.
-    stamps: Mutex<Vec<i64>>,
+    /// The unwrapped RTP timestamps of all frames, in arrival order.
+    timestamps: Mutex<Vec<i64>>,
 }
 
 impl Counts {
-    /// For how long nothing has come.
+    /// Time since the last packet.
     #[must_use]
     pub fn silent_for(&self) -> Duration {
         self.last.lock().map_or(Duration::MAX, |last| last.elapsed())
     }
 
-    /// Of video: the longest step from one frame's time stamp to the next one's, and how many frames had the
-    /// same one as another.
+    /// For video: the largest step between consecutive frame timestamps, and the number of
+    /// duplicate timestamps.
     #[must_use]
     pub fn steps(&self) -> (Duration, usize) {
-        let mut stamps = self.stamps.lock().clone();
-        stamps.sort_unstable();
-        let steps = stamps.windows(2).map(|pair| pair[1] - pair[0]);
+        let mut timestamps = self.timestamps.lock().clone();
+        timestamps.sort_unstable();
+        let steps = timestamps.windows(2).map(|pair| pair[1] - pair[0]);
         let longest = steps.clone().max().unwrap_or(0).unsigned_abs();
         // At 90 kHz.
         (Duration::from_micros(longest * 100 / 9), steps.filter(|step| *step == 0).count())
     }
 
     fn stamp(&self, stamp: u32) {
-        let mut stamps = self.stamps.lock();
-        let last = stamps.last().copied().unwrap_or(stamp.into());
-        // The truncation is the wrap.
+        let mut timestamps = self.timestamps.lock();
+        let last = timestamps.last().copied().unwrap_or(stamp.into());
+        // Truncating to 32 bits handles wraparound.
         let step = stamp.wrapping_sub(last as u32).cast_signed();
-        stamps.push(last + i64::from(step));
+        timestamps.push(last + i64::from(step));
     }
 }
 
-/// A viewer by WHEP.
+/// A WHEP viewer.
 pub struct Viewer {
     /// The connection.
     pub peer: Peer,
-    /// What came of video.
+    /// Video statistics.
     pub video: Arc<Counts>,
-    /// What came of audio.
+    /// Audio statistics.
     pub audio: Arc<Counts>,
     _readers: JoinSet<()>,
 }
 
 impl Viewer {
-    /// Plays `stream` in `codecs`, one of each kind at most. What comes of each is sent on to the
-    /// address beside it.
+    /// Plays `stream` with at most one audio and one video codec, forwarding each codec's packets
+    /// to its address, if given.
     ///
     /// # Errors
     /// The server refused, or the peers did not connect.
@@ -94,14 +92,14 @@ impl Viewer {
         stream: &str,
         codecs: &[(Codec, Option<SocketAddr>)],
     ) -> anyhow::Result<Self> {
-        Self::play_sealed(client, stream, codecs, &[]).await
+        Self::play_with_srtp(client, stream, codecs, &[]).await
     }
 
-    /// The same with the SRTP profiles that are offered; without any, those it prefers.
+    /// Like [`Self::play`], offering these SRTP profiles, or the defaults if there are none.
     ///
     /// # Errors
     /// The server refused, or the peers did not connect.
-    pub async fn play_sealed(
+    pub async fn play_with_srtp(
         client: &Client,
         stream: &str,
         codecs: &[(Codec, Option<SocketAddr>)],
@@ -156,65 +154,65 @@ async fn read(
     outlet: Outlet,
     socket: Arc<UdpSocket>,
 ) {
-    let mut order = Order::default();
+    let mut sequence_state = Sequence::default();
     while let Some(event) = track.poll().await {
         let TrackRemoteEvent::OnRtpPacket(packet) = event else { continue };
         let now = Instant::now();
         if let Some(last) = counts.last.lock().replace(now) {
-            let silence = u64::try_from((now - last).as_millis()).unwrap_or(u64::MAX);
-            counts.silence_ms.fetch_max(silence, Ordering::Relaxed);
+            let stall = u64::try_from((now - last).as_millis()).unwrap_or(u64::MAX);
+            counts.stall_ms.fetch_max(stall, Ordering::Relaxed);
         }
-        if !order.take(packet.header.sequence_number) {
+        if !sequence_state.take(packet.header.sequence_number) {
             continue;
         }
         counts.packets.fetch_add(1, Ordering::Relaxed);
         counts.frames.fetch_add(u64::from(packet.header.marker), Ordering::Relaxed);
-        counts.lost.store(order.lost, Ordering::Relaxed);
-        counts.missing.store(order.missing.len() as u64, Ordering::Relaxed);
+        counts.lost.store(sequence_state.lost, Ordering::Relaxed);
+        counts.missing.store(sequence_state.missing.len() as u64, Ordering::Relaxed);
         if packet.header.marker {
             counts.stamp(packet.header.timestamp);
         }
         if let Some((codec, to)) = outlet {
-            hand_on(packet, codec, to, &socket).await;
+            forward(packet, codec, to, &socket).await;
         }
     }
 }
 
-async fn hand_on(mut packet: Packet, codec: Codec, to: SocketAddr, socket: &UdpSocket) {
+async fn forward(mut packet: Packet, codec: Codec, to: SocketAddr, socket: &UdpSocket) {
     packet.header.payload_type = codec.payload_type();
-    packet.payload = codec.plain(packet.payload);
+    packet.payload = codec.for_ffmpeg(packet.payload);
     packet.header.extension = false;
     packet.header.extensions.clear();
     if let Ok(bytes) = packet.marshal() {
-        // A decoder that has seen enough is gone.
+        // The decoder may have exited.
         let _ = socket.send_to(&bytes, to).await;
     }
 }
 
-/// Which sequence numbers came.
+/// Tracks received sequence numbers.
 #[derive(Default)]
-struct Order {
+struct Sequence {
     newest: Option<u64>,
     missing: BTreeSet<u64>,
     lost: u64,
 }
 
-impl Order {
-    /// Notes a packet; false if it came before.
+impl Sequence {
+    /// Records a packet; returns false for a duplicate.
     fn take(&mut self, sequence: u16) -> bool {
         let Some(newest) = self.newest else {
-            // Room below, for packets that were overtaken by the first one.
+            // Leave room below for packets that the first one overtook.
             self.newest = Some(0x1_0000 + u64::from(sequence));
             return true;
         };
         let step = sequence.wrapping_sub(newest as u16).cast_signed();
-        let place = newest.saturating_add_signed(i64::from(step));
-        if place <= newest {
-            return self.missing.remove(&place);
+        let extended = newest.saturating_add_signed(i64::from(step));
+        if extended <= newest {
+            return self.missing.remove(&extended);
         }
-        self.missing.extend(newest + 1..place);
-        self.newest = Some(place);
-        while self.missing.first().is_some_and(|oldest| oldest + REORDER < place) {
+        self.missing.extend(newest + 1..extended);
+        self.newest = Some(extended);
+        while self.missing.first().is_some_and(|oldest| oldest + REORDER_MAX < extended) {
             self.missing.pop_first();
             self.lost += 1;
         }
@@ -224,24 +222,26 @@ impl Order {
 
 #[cfg(test)]
 mod tests {
-    use super::{Order, REORDER};
+    use super::{REORDER_MAX, Sequence};
 
     #[test]
     fn a_late_packet_is_not_lost_and_a_repeated_one_counts_once() {
-        let mut order = Order::default();
-        assert!(order.take(65_534) && order.take(65_535) && order.take(1));
-        assert!(order.take(0), "late, across the wrap");
-        assert!(!order.take(0) && !order.take(1), "repeated");
-        assert_eq!(order.lost, 0);
+        let mut sequence_state = Sequence::default();
+        assert!(
+            sequence_state.take(65_534) && sequence_state.take(65_535) && sequence_state.take(1)
+        );
+        assert!(sequence_state.take(0), "late, across the wrap");
+        assert!(!sequence_state.take(0) && !sequence_state.take(1), "repeated");
+        assert_eq!(sequence_state.lost, 0);
     }
 
     #[test]
-    fn a_packet_that_never_comes_is_lost() {
-        let mut order = Order::default();
-        order.take(10);
-        for n in 0..=REORDER {
-            order.take(12 + u16::try_from(n).unwrap());
+    fn a_packet_that_never_arrives_is_lost() {
+        let mut sequence_state = Sequence::default();
+        sequence_state.take(10);
+        for n in 0..=REORDER_MAX {
+            sequence_state.take(12 + u16::try_from(n).unwrap());
         }
-        assert_eq!(order.lost, 1);
+        assert_eq!(sequence_state.lost, 1);
     }
 }

@@ -1,7 +1,5 @@
-//! All nodes are killed at once while they grant claims, and started again: what was granted stays
-//! granted, and numbers go on.
-//!
-//! Not here: one node at a time (`failover`).
+//! All nodes are killed at once while granting claims. After a restart, no granted claim is lost
+//! and sequence numbers keep increasing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,82 +7,85 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use headwater_tests::cluster::member::{PATIENCE, until};
+use headwater_tests::cluster::member::{TIMEOUT, until};
 use headwater_tests::cluster::{Clip, Member, Publisher, Recorder, Trio, claims};
 use headwater_tests::conformance::client::Client;
+use headwater_tests::timing::env_or;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
-use crate::{asked, judge, report};
+use crate::{assert_consistent, report};
 
 const STREAM: &str = "live/cam";
-/// Names that are claimed over and over, each by a client of its own, in turn with new ones.
+/// Concurrent clients. Each alternates between claiming its own fixed name and a new one.
 const NAMES: usize = 12;
-/// For how long they are, before the nodes die.
+/// How long claims are made before the nodes are killed.
 const CLAIMING: Duration = Duration::from_millis(1_200);
 
-/// A name's epochs, each with its first group, as the nodes' logs have them.
+/// The first group of each epoch of each stream, from the nodes' logs.
 pub(crate) type Granted = BTreeMap<String, BTreeMap<u64, u64>>;
 
-/// Names that clients were told are theirs, each claimed once.
+/// Names whose only claim was acknowledged to a client.
 type Acknowledged = Arc<Mutex<BTreeSet<String>>>;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_acknowledged_claim_is_lost_when_all_nodes_are_killed_at_once() {
     let mut trio = Trio::start("blackout", &[]).await.expect("three origins");
-    let clip = Arc::new(Clip::make().await.expect("a clip"));
+    let clip = Arc::new(Clip::create().await.expect("a clip"));
     let urls = trio.members.iter().map(|member| member.rtmp_url(STREAM)).collect();
     let publisher = Publisher::start(&clip, urls, 0);
-    trio.owner(STREAM).await.expect("it is published");
+    trio.owner(STREAM).await.expect("the stream is published");
     let recorder = Recorder::start(&trio.members, STREAM);
-    let (mut before, mut back) = (Granted::new(), Vec::new());
+    let (mut before, mut recovery) = (Granted::new(), Vec::new());
     let acknowledged = Acknowledged::default();
-    for round in 1..=asked("CLUSTER_BLACKOUTS", 2) {
-        for node in 0..3 {
-            recorder.advance(node, 3).await.expect("every node serves the stream");
-        }
+    for round in 1..=env_or("CLUSTER_BLACKOUTS", 2) {
+        recorder.advance_all(0..3, 5).await.expect("every node serves the stream");
         let newest: Vec<_> =
             (0..3).map(|node| recorder.ledger.lock().newest(node, "video")).collect();
         claim_until_dead(&mut trio, &acknowledged).await;
-        let dark = Instant::now();
+        let killed = Instant::now();
         for member in &mut trio.members {
-            member.launch(None).expect("it starts");
+            member.launch(None).expect("the process starts");
         }
         for member in &mut trio.members {
-            member.ready().await.expect("it is ready");
+            member.ready().await.expect("the node is ready");
         }
         let client = trio.members[0].client();
-        claims::until_granted(&client, &format!("after/{round}"), PATIENCE).await.expect("a claim");
-        back.push(dark.elapsed());
-        trio.whole().await.expect("all vote");
+        claims::until_granted(&client, &format!("after/{round}"), TIMEOUT).await.expect("a claim");
+        recovery.push(killed.elapsed());
+        trio.wait_healthy().await.expect("all vote");
         let granted = granted(&trio.members);
         let count: usize = granted.values().map(BTreeMap::len).sum();
         println!(
             "round {round}: {count} claims granted so far, claims again after {:?}",
-            back.last()
+            recovery.last()
         );
-        went_on(&before, &granted);
+        assert_epochs_continue(&before, &granted);
         before = granted;
         for (node, newest) in newest.into_iter().enumerate() {
-            recorder.advance(node, 3).await.expect("the stream goes on");
+            recorder.advance(node, 3).await.expect("the stream continues");
             assert!(recorder.ledger.lock().newest(node, "video") > newest, "numbers went back");
         }
     }
-    report("all killed, claims again from their start on", &back);
+    report("all killed, time from restart to the first claim", &recovery);
     let acknowledged = std::mem::take(&mut *acknowledged.lock());
-    told_is_granted(&trio.members, &acknowledged).await;
-    judge(&recorder).await;
+    assert_acknowledged_survived(&trio.members, &acknowledged).await;
+    assert_consistent(&recorder).await;
     publisher.stop().await;
 }
 
-/// Every granted claim of `before` is still there, and every new one lies above them.
-fn went_on(before: &Granted, after: &Granted) {
+/// Asserts that every claim in `before` still exists and that new ones have higher epochs.
+fn assert_epochs_continue(before: &Granted, after: &Granted) {
     for (name, epochs) in before {
         let now = &after[name];
         let (last, _) = epochs.last_key_value().expect("a name has an epoch");
         assert!(epochs.iter().all(|(epoch, first)| now.get(epoch) == Some(first)));
         let new = now.range(last + 1..).count();
-        assert_eq!(now.len(), epochs.len() + new, "{name}: an old epoch was granted anew: {now:?}");
+        assert_eq!(
+            now.len(),
+            epochs.len() + new,
+            "{name}: an old epoch was granted again: {now:?}"
+        );
     }
     for (name, epochs) in after {
         let groups: Vec<u64> = epochs.values().copied().collect();
@@ -92,7 +93,7 @@ fn went_on(before: &Granted, after: &Granted) {
     }
 }
 
-/// All epochs that were ever granted, as the nodes' logs have them.
+/// All epochs ever granted, from the nodes' logs.
 pub(crate) fn granted(members: &[Member]) -> Granted {
     let mut granted = Granted::new();
     for member in members {
@@ -107,18 +108,18 @@ pub(crate) fn granted(members: &[Member]) -> Granted {
     granted
 }
 
-/// What clients were told had been granted is. The log lines of a node's last moments may die with it; the
-/// claims may not: whoever claims such a name next must get its second epoch.
-async fn told_is_granted(members: &[Member], told: &BTreeSet<String>) {
-    println!("{} claims were acknowledged", told.len());
-    assert!(!told.is_empty(), "claims were made");
+/// Asserts that every acknowledged claim survived. A killed node may lose its last log lines, so a
+/// name missing from the logs is claimed again and must get its second epoch.
+async fn assert_acknowledged_survived(members: &[Member], acknowledged: &BTreeSet<String>) {
+    println!("{} claims were acknowledged", acknowledged.len());
+    assert!(!acknowledged.is_empty(), "claims were made");
     let logged = granted(members);
-    for name in told.iter().filter(|name| !logged.contains_key(*name)) {
-        let answer = claims::claim(&members[0].client(), name).await.expect("an answer");
-        assert_eq!(answer.status, 201, "{name}: {answer:?}");
+    for name in acknowledged.iter().filter(|name| !logged.contains_key(*name)) {
+        let response = claims::claim(&members[0].client(), name).await.expect("a response");
+        assert_eq!(response.status, 201, "{name}: {response:?}");
         until("the claim is logged", || async { granted(members).contains_key(name) })
             .await
-            .expect("it is");
+            .expect("no timeout");
         let epochs = &granted(members)[name];
         assert!(
             epochs.keys().all(|epoch| *epoch > 1),
@@ -141,22 +142,22 @@ async fn claim_until_dead(trio: &mut Trio, acknowledged: &Acknowledged) {
                 if stop.load(Ordering::Relaxed) {
                     return;
                 }
-                // A name that nobody has is granted before the answer. One that another node
-                // publishes is taken over when the new publisher's media comes: no proof.
+                // Only a new name proves anything: it is granted before the response, whereas a
+                // name that another node owns is taken over only when media arrives.
                 let own = format!("{stream}/{}/{turn}", began.elapsed().as_nanos());
                 match claims::claim(&clients[node], &own).await {
-                    Ok(answer) if answer.status == 201 => {
+                    Ok(response) if response.status == 201 => {
                         acknowledged.lock().insert(own);
-                        claims::end(&clients[node], &answer).await;
+                        claims::end(&clients[node], &response).await;
                     }
                     // The node is dead.
                     Ok(_) | Err(_) => tokio::time::sleep(Duration::from_millis(5)).await,
                 }
-                if let Ok(answer) = claims::claim(&clients[node], &stream).await
-                    && answer.status == 201
+                if let Ok(response) = claims::claim(&clients[node], &stream).await
+                    && response.status == 201
                     && node.is_multiple_of(2)
                 {
-                    claims::end(&clients[node], &answer).await;
+                    claims::end(&clients[node], &response).await;
                 }
             }
         });
@@ -164,7 +165,7 @@ async fn claim_until_dead(trio: &mut Trio, acknowledged: &Acknowledged) {
     tokio::time::sleep(CLAIMING).await;
     let kills = trio.members.iter_mut().map(Member::kill);
     for killed in join_all(kills).await {
-        killed.expect("it ran");
+        killed.expect("the node was running");
     }
     stop.store(true, Ordering::Relaxed);
     while claiming.join_next().await.is_some() {}

@@ -1,7 +1,5 @@
-//! Caches before two relays, set up as `docs/cdn.md` says: however many watch, the relays are asked
-//! once for each part and each playlist.
-//!
-//! Not here: which bytes nodes serve (`tree`), delay in the picture (`tests/e2e`).
+//! With a cache from `docs/cdn.md` in front of two relays, each part and playlist is requested from
+//! the relays once, regardless of the number of viewers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -11,30 +9,29 @@ use headwater_tests::cluster::member::until;
 use headwater_tests::cluster::{Clip, Member, Trio};
 use headwater_tests::conformance::client::Client;
 use headwater_tests::conformance::playlist::Playlist;
-
-use crate::{asked, percentile};
+use headwater_tests::timing::{env_or, percentile};
 
 const STREAM: &str = "live/cam";
 /// Parts that each viewer watches.
 const PARTS: usize = 25;
 
-/// What a viewer asked for, and when it had it.
+/// A viewer's requests.
 #[derive(Default)]
 struct Watched {
-    /// Playlists that were asked for as they are.
+    /// Non-blocking playlist requests.
     plain: u64,
-    /// Each playlist that was waited for, init section and part.
+    /// Arrival time of each blocking playlist reload, init section and part.
     names: BTreeMap<String, Instant>,
 }
 
-/// Watches as low-latency players do: asks for the playlist that lists the next part, and for that
-/// part, before either is there.
+/// Plays like a low-latency player: requests the next playlist and the hinted part before either
+/// exists.
 async fn watch(client: Client) -> Result<Watched, String> {
     let folder = format!("/hls/{STREAM}/-/video");
     let mut watched = Watched::default();
     let mut list = playlist(&client, &format!("{folder}/index.m3u8")).await?;
     watched.plain += 1;
-    if let Some(map) = list.all().find_map(|segment| segment.map.clone()) {
+    if let Some(map) = list.segments.iter().find_map(|segment| segment.map.clone()) {
         watched.names.insert(map.clone(), media(&client, &format!("{folder}/{map}")).await?);
     }
     for _ in 0..PARTS {
@@ -51,21 +48,25 @@ async fn watch(client: Client) -> Result<Watched, String> {
 }
 
 async fn playlist(client: &Client, path: &str) -> Result<Playlist, String> {
-    let answer = client.get(path).await?;
-    answer.text().and_then(Playlist::parse).map_err(|why| format!("{path}: {why}"))
+    let response = client.get(path).await?;
+    response.text().and_then(Playlist::parse).map_err(|why| format!("{path}: {why}"))
 }
 
 async fn media(client: &Client, path: &str) -> Result<Instant, String> {
-    let answer = client.get(path).await?;
-    if answer.status == 200 { Ok(answer.at) } else { Err(format!("{path}: {}", answer.status)) }
+    let response = client.get(path).await?;
+    if response.status == 200 {
+        Ok(response.at)
+    } else {
+        Err(format!("{path}: {}", response.status))
+    }
 }
 
-/// How many requests of each kind the relays have answered.
-async fn answered(relays: &[Member]) -> BTreeMap<String, u64> {
+/// The number of requests that the relays have served, by route.
+async fn served(relays: &[Member]) -> BTreeMap<String, u64> {
     let mut counts = BTreeMap::new();
     for relay in relays {
-        let answer = relay.client().get("/metrics").await.expect("metrics");
-        for line in answer.text().expect("text").lines() {
+        let response = relay.client().get("/metrics").await.expect("metrics");
+        for line in response.text().expect("text").lines() {
             let Some(rest) = line.strip_prefix("headwater_hls_requests_total{") else { continue };
             let route = rest.split('"').nth(1).expect("a route");
             let count: u64 = rest.rsplit(' ').next().expect("a value").parse().expect("a number");
@@ -75,15 +76,15 @@ async fn answered(relays: &[Member]) -> BTreeMap<String, u64> {
     counts
 }
 
-async fn asks_once(kind: Kind) {
+async fn check_coalescing(kind: Kind) {
     let name = format!("cache-{kind:?}").to_lowercase();
     let open = ("AUTH__OPEN", "true");
     let mut trio = Trio::start(&name, &[open]).await.expect("three origins");
     let settings = [("CLUSTER__ROLE", "relay"), ("CLUSTER__REGION", "eu"), open];
-    for place in 3..5 {
-        trio.add(place, &settings).await.expect("a relay");
+    for index in 3..5 {
+        trio.add(index, &settings).await.expect("a relay");
     }
-    let clip = Clip::make().await.expect("a clip");
+    let clip = Clip::create().await.expect("a clip");
     let _encoder = clip.publish(&trio.members[0].rtmp_url(STREAM)).expect("an encoder");
     let relays = &trio.members[3..];
     for relay in relays {
@@ -91,43 +92,43 @@ async fn asks_once(kind: Kind) {
         let path = format!("/hls/{STREAM}/-/video/index.m3u8");
         until("the relay serves the stream", || async { playlist(&client, &path).await.is_ok() })
             .await
-            .expect("it does");
+            .expect("no timeout");
     }
     let cache = Cache::start(kind, [relays[0].http, relays[1].http]).await.expect("a cache");
 
-    let before = answered(relays).await;
-    let viewers = asked("CLUSTER_CACHED_VIEWERS", 30);
+    let before = served(relays).await;
+    let viewers = env_or("CLUSTER_CACHED_VIEWERS", 30);
     let client = || Client::new(format!("http://{}", cache.http));
     let watching: Vec<_> = (0..viewers).map(|_| tokio::spawn(watch(client()))).collect();
     let mut all = Vec::new();
     for one in watching {
-        let watched = one.await.expect("it ends").unwrap_or_else(|why| {
+        let watched = one.await.expect("no panic").unwrap_or_else(|why| {
             panic!("a viewer could not watch: {why}\n{}", cache.log());
         });
         all.push(watched);
     }
-    let after = answered(relays).await;
+    let after = served(relays).await;
 
     let names: BTreeSet<&String> = all.iter().flat_map(|one| one.names.keys()).collect();
     let wanted = |kind: &str| names.iter().filter(|name| name.contains(kind)).count() as u64;
     let plain: u64 = all.iter().map(|one| one.plain).sum();
-    let relays_answered = |route: &str| {
+    let relays_served = |route: &str| {
         after.get(route).copied().unwrap_or(0) - before.get(route).copied().unwrap_or(0)
     };
     println!(
-        "{kind:?}: {viewers} viewers asked {} times; the relays answered {} parts, {} playlists",
+        "{kind:?}: {viewers} viewers sent {} requests; the relays served {} parts, {} playlists",
         all.iter().map(|one| one.names.len()).sum::<usize>(),
-        relays_answered("part"),
-        relays_answered("playlist"),
+        relays_served("part"),
+        relays_served("playlist"),
     );
-    println!("  behind the first viewer to have it: {}", lags(&all));
-    assert_eq!(relays_answered("part"), wanted(".m4s"), "each part is fetched once");
-    assert_eq!(relays_answered("init"), wanted("init-"), "so is the init section");
+    println!("  lag behind the first viewer: {}", lags(&all));
+    assert_eq!(relays_served("part"), wanted(".m4s"), "each part is fetched once");
+    assert_eq!(relays_served("init"), wanted("init-"), "the init section is fetched once");
     let playlists = wanted("_HLS_msn") + plain;
-    assert_eq!(relays_answered("playlist"), playlists, "and each playlist that is waited for");
+    assert_eq!(relays_served("playlist"), playlists, "each blocking reload is forwarded once");
 }
 
-/// How much later than the first one the viewers had their parts.
+/// Percentiles of how long after the first viewer the others received each part.
 fn lags(all: &[Watched]) -> String {
     let mut first: BTreeMap<&String, Instant> = BTreeMap::new();
     for (name, at) in all.iter().flat_map(|one| &one.names) {
@@ -140,11 +141,11 @@ fn lags(all: &[Watched]) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn behind_nginx_relays_are_asked_once_for_each_part_however_many_watch() {
-    asks_once(Kind::Nginx).await;
+async fn behind_nginx_relays_serve_each_part_once() {
+    check_coalescing(Kind::Nginx).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn behind_varnish_relays_are_asked_once_for_each_part_however_many_watch() {
-    asks_once(Kind::Varnish).await;
+async fn behind_varnish_relays_serve_each_part_once() {
+    check_coalescing(Kind::Varnish).await;
 }

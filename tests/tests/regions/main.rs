@@ -1,24 +1,23 @@
-//! Nine nodes in three regions as real processes, each on a host of its own: three origins, four
-//! relays in one region, two in another; 1 ms within a region, 40 ms and 1 % loss between two. A
-//! reader fetches all that any node serves: no name may have two versions, no number go back.
+//! Fault tests of nine nodes in three regions: three origins, four relays and two relays. Links
+//! have 1 ms of delay within a region, and 40 ms and 1 % loss between regions. A recorder fetches
+//! everything that the nodes serve: no URI may have two versions, and no sequence number may
+//! decrease.
 //!
-//! Nine nodes are a load for a small machine: these tests are ignored unless they are asked for,
-//! and run one at a time. Each variable is for one of them:
+//! The tests are too heavy for a small machine, so they are ignored by default. Run them one at a
+//! time; these variables lengthen them (defaults in parentheses):
 //! ```text
 //! cargo nextest run -p headwater-tests -E 'binary(regions)' --run-ignored only -j 1 --no-capture
-//! REGIONS_SECONDS=300        how long the bytes of all nodes are compared (12)
+//! REGIONS_SECONDS=300        duration of the byte comparison (12)
 //! REGIONS_KILLS=20           SIGKILLs of a gateway (1)
-//! REGIONS_RESTARTS=2         so often a region is restarted, node by node (1)
-//! REGIONS_CUTS=2             so often a region is cut off from the others (1)
-//! REGIONS_STREAMS=20         so many streams go one long way at once (10)
-//! REGIONS_CHAOS_SECONDS=1800 how long a fault every 20 s goes on (60)
-//! CLUSTER_STRICT=1           times are judged, too: on a machine that does nothing else
-//! CLUSTER_KEEP=1             a test that fails leaves the nodes' folders and logs behind
+//! REGIONS_RESTARTS=2         rolling restarts of a region (1)
+//! REGIONS_CUTS=2             partitions of a region (1)
+//! REGIONS_STREAMS=20         concurrent streams on the long-haul link (10)
+//! REGIONS_CHAOS_SECONDS=1800 duration of random faults, one every 20 s (60)
+//! CLUSTER_STRICT=1           enforce time limits without slack; needs an idle machine
+//! CLUSTER_KEEP=1             keep the nodes' directories and logs when a test fails
 //! ```
-//! They need root, `ip`, Debian's faketime (clocks that jump), `target/debug/headwater` (or what `E2E_HEADWATER` names) and the static
-//! ffmpeg of `tests/run` (or `E2E_FFMPEG`).
-//!
-//! Not here: the network by itself (`wan`), a cluster on one host (`cluster`).
+//! They need root, `ip`, Debian's faketime, `target/debug/headwater` (or `E2E_HEADWATER`) and the
+//! static ffmpeg of `tests/run` (or `E2E_FFMPEG`).
 #![cfg(target_os = "linux")]
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
@@ -27,23 +26,20 @@
 mod bytes;
 mod chaos;
 mod gateway;
-mod long_way;
+mod long_haul;
 mod partition;
 mod rolling;
 
-use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use headwater_tests::cluster::fleet::{Seat, origin, relay};
+use headwater_tests::cluster::fleet::{NodeSpec, origin, relay};
 use headwater_tests::cluster::{Clip, Fleet, Member, Publisher, Recorder};
-use headwater_tests::skip;
+
 use headwater_tests::wan::Link;
 
 const STREAM: &str = "live/cam";
-/// Set in the process that runs inside a namespace of its own.
-const INSIDE: &str = "REGIONS_INSIDE_NAMESPACE";
-const SEATS: [Seat; 9] = [
+const NODES: [NodeSpec; 9] = [
     origin("a1", "a"),
     origin("a2", "a"),
     origin("a3", "a"),
@@ -55,82 +51,55 @@ const SEATS: [Seat; 9] = [
     relay("c2", "c"),
 ];
 const INSIDE_REGION: Link = Link::delayed(Duration::from_millis(1));
-const BETWEEN_REGIONS: Link = Link::delayed(Duration::from_millis(40)).losing(10_000);
+const BETWEEN_REGIONS: Link = Link::delayed(Duration::from_millis(40)).with_loss(10_000);
 
-/// A number from the environment.
-fn asked(name: &str, default: u32) -> u32 {
-    std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
-}
-
-/// The allowed time: what is promised, or ten times that where the machine may be busy.
-fn allowed(promised: Duration) -> Duration {
-    if asked("CLUSTER_STRICT", 0) > 0 { promised } else { promised * 10 }
-}
-
-/// Runs a test in a network namespace of its own, as this program anew.
-fn in_namespace(name: &str, test: impl Future<Output = ()>) {
-    if std::env::var_os(INSIDE).is_some() {
-        let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-        return runtime.expect("a runtime").block_on(test);
-    }
-    let root = Command::new("unshare").args(["-n", "ip", "link"]).output();
-    if !root.is_ok_and(|output| output.status.success()) {
-        return skip::or_fail("no network namespace can be made here (root, unshare and ip)");
-    }
-    let program = std::env::current_exe().expect("this program");
-    let mut command = Command::new("unshare");
-    command.args(["-n", "sh", "-c", "ip link set lo up && exec \"$@\"", "sh"]).arg(program);
-    command.args(["--exact", name, "--ignored", "--nocapture"]).env(INSIDE, "1");
-    assert!(command.status().expect("unshare").success(), "see above");
-}
-
-/// A stream that is published at the first origin and recorded on all nodes.
-struct Show {
+/// The fleet, with a stream that is published at the first origin and recorded on all nodes.
+struct Scenario {
     fleet: Fleet,
     recorder: Recorder,
     publisher: Publisher,
 }
 
-impl Show {
-    async fn begin() -> Self {
+impl Scenario {
+    async fn start() -> Self {
         Self::prepared(|_| Ok(())).await
     }
 
-    /// With nodes that `prepare` has changed before their first start.
+    /// Calls `prepare` on each node before its first start.
     async fn prepared(prepare: impl Fn(&mut Member) -> anyhow::Result<()>) -> Self {
         let links = (INSIDE_REGION, BETWEEN_REGIONS);
-        let fleet = Fleet::prepared(&SEATS, links, &[], prepare).await.expect("nine nodes");
-        let clip = Arc::new(Clip::usual().await.expect("a clip"));
-        let origins = fleet.members.iter().zip(&fleet.seats).filter(|(_, seat)| !seat.relay);
+        let fleet = Fleet::prepared(&NODES, links, &[], prepare).await.expect("nine nodes");
+        let clip = Arc::new(Clip::typical().await.expect("a clip"));
+        let origins = fleet.members.iter().zip(&fleet.specs).filter(|(_, spec)| !spec.relay);
         let urls = origins.map(|(member, _)| member.rtmp_url(STREAM)).collect();
         let publisher = Publisher::start(&clip, urls, 0);
         let recorder = Recorder::start(&fleet.members, STREAM);
-        let show = Self { fleet, recorder, publisher };
-        show.flows().await;
-        show
+        let scenario = Self { fleet, recorder, publisher };
+        scenario.wait_for_parts().await;
+        scenario
     }
 
-    /// Starts a node again on its data folder.
-    async fn restart(&mut self, place: usize) {
-        self.recorder.ledger.lock().begins_anew(place);
-        self.fleet.members[place].restart().await.expect("it comes back");
+    /// Restarts a node with its existing data.
+    async fn restart(&mut self, index: usize) {
+        self.recorder.ledger.lock().restarted(index);
+        self.fleet.members[index].restart().await.expect("the node restarts");
     }
 
-    /// Waits until all nodes have something new.
-    async fn flows(&self) {
-        for (place, seat) in self.fleet.seats.iter().enumerate() {
-            let advanced = self.recorder.advance(place, 5).await;
-            advanced.unwrap_or_else(|error| panic!("{} serves the stream: {error:#}", seat.name));
+    /// Waits until every node lists new parts.
+    async fn wait_for_parts(&self) {
+        for (index, spec) in self.fleet.specs.iter().enumerate() {
+            let advanced = self.recorder.advance(index, 5).await;
+            advanced.unwrap_or_else(|error| panic!("{} serves the stream: {error:#}", spec.name));
         }
     }
 
-    /// All that the recorder saw must fit together.
-    async fn end(self) {
+    /// Asserts that everything the recorder saw is consistent.
+    async fn finish(self) {
         self.recorder.verify(0..self.fleet.members.len()).await;
         let totals = self.recorder.ledger.lock().totals();
         println!("{totals:?}; {:?}", self.fleet.network.counts());
-        let complaints = self.recorder.judge();
+        let violations = self.recorder.check();
         self.publisher.stop().await;
-        assert!(complaints.is_empty(), "{complaints:#?}");
+        assert!(violations.is_empty(), "{violations:#?}");
     }
 }

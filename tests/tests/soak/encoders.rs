@@ -1,12 +1,10 @@
-//! ffmpeg publishes clips that were encoded once, over and over, until it is killed.
-//!
-//! Not here: when it is killed.
+//! ffmpeg processes that publish pre-encoded clips in a loop.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use headwater_tests::node::Node;
-use headwater_tests::program::{Program, new_ffmpeg};
+use headwater_tests::program::{Program, static_ffmpeg};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -18,13 +16,13 @@ pub(crate) enum Protocol {
     Whip,
 }
 
-/// Ten seconds of picture and tone.
+/// Ten seconds of test pattern and tone, with AAC and with Opus.
 pub(crate) struct Clips {
     folder: PathBuf,
 }
 
 impl Clips {
-    pub(crate) async fn make() -> anyhow::Result<Self> {
+    pub(crate) async fn create() -> anyhow::Result<Self> {
         let folder = std::env::temp_dir().join(format!("headwater-soak-{}", std::process::id()));
         std::fs::create_dir_all(&folder)?;
         for (name, audio) in [("aac.mp4", "aac"), ("opus.mp4", "libopus")] {
@@ -37,9 +35,9 @@ impl Clips {
             );
             let mut arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
             arguments.push(folder.join(name).to_string_lossy().into_owned());
-            let said = Program::start(&new_ffmpeg()?, arguments)?;
-            let said = said.finish(Duration::from_secs(60)).await?;
-            anyhow::ensure!(said.status.success(), "{}", said.err);
+            let output = Program::start(&static_ffmpeg()?, arguments)?;
+            let output = output.finish(Duration::from_secs(60)).await?;
+            anyhow::ensure!(output.status.success(), "{}", output.err);
         }
         Ok(Self { folder })
     }
@@ -47,12 +45,12 @@ impl Clips {
 
 impl Drop for Clips {
     fn drop(&mut self) {
-        // It may be gone.
+        // It may be gone already.
         let _ = std::fs::remove_dir_all(&self.folder);
     }
 }
 
-/// An encoder that is started again whenever it ends, as a service manager does.
+/// An encoder that is restarted whenever it exits, as by a service manager.
 pub(crate) struct Encoder {
     kills: watch::Sender<u32>,
     task: JoinHandle<()>,
@@ -70,44 +68,44 @@ impl Encoder {
         let mut arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
         arguments.extend([clip, "-c".into(), "copy".into(), "-f".into(), format.into(), url]);
         if protocol == Protocol::Whip {
-            // The muxer wants parameter sets in the stream.
+            // The muxer needs in-band parameter sets.
             let at = arguments.len() - 2;
             arguments.splice(at - 1..at - 1, ["-bsf:v".into(), "h264_mp4toannexb".into()]);
         }
         let (kills, killed) = watch::channel(0);
-        Self { kills, task: tokio::spawn(again_and_again(arguments, killed)) }
+        Self { kills, task: tokio::spawn(supervise(arguments, killed)) }
     }
 
-    /// Kills the running one with SIGKILL; another one is started at once.
+    /// Kills the running process with SIGKILL; another one replaces it.
     pub(crate) fn kill(&self) {
         self.kills.send_modify(|count| *count += 1);
     }
 
     pub(crate) async fn stop(self) {
         self.task.abort();
-        // It was told to end: how it did says nothing.
+        // The result of an aborted task does not matter.
         let _ = self.task.await;
     }
 }
 
-async fn again_and_again(arguments: Vec<String>, mut killed: watch::Receiver<u32>) {
-    let ffmpeg = new_ffmpeg().expect("a new ffmpeg");
+async fn supervise(arguments: Vec<String>, mut killed: watch::Receiver<u32>) {
+    let ffmpeg = static_ffmpeg().expect("the static ffmpeg");
     loop {
         let mut program = Program::start(&ffmpeg, &arguments).expect("ffmpeg starts");
         let ended = async {
-            while program.runs() {
+            while program.is_running() {
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
         };
         tokio::select! {
             () = ended => {}
-            told = killed.changed() => {
-                if told.is_err() {
+            signal = killed.changed() => {
+                if signal.is_err() {
                     return;
                 }
             }
         }
-        // Killed when dropped; a service manager waits a little, too.
+        // Dropping kills it. Pause briefly, like a service manager.
         drop(program);
         tokio::time::sleep(Duration::from_millis(250)).await;
     }

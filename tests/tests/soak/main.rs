@@ -1,9 +1,8 @@
-//! Publishers by three protocols, viewers by two, for a while: publishers are killed and come back,
-//! viewers stay, the server drops nothing, and its memory and descriptors stay flat.
+//! Soak test with SRT, RTMP and WHIP publishers that are killed and reconnect. WHEP and LL-HLS
+//! viewers must keep playing, and the server must not drop media or leak memory or descriptors.
 //!
-//! `SOAK_SECONDS=600 cargo nextest run --release -E 'binary(soak)' --no-capture` is the
-//! long form, with 30 WHEP and 60 LL-HLS viewers; without the variable it is short and small.
-//! Not here: what viewers must find in a playlist (`low_latency`), load near the limit.
+//! The default run is short. The long run has 30 WHEP and 60 LL-HLS viewers:
+//! `SOAK_SECONDS=600 cargo nextest run --release -E 'binary(soak)' --no-capture`
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 #![allow(clippy::print_stdout, reason = "a silent run looks hung")]
@@ -21,7 +20,7 @@ use viewers::{HlsViewers, WhepViewers};
 
 const STREAMS: [(&str, Protocol); 3] =
     [("soak/srt", Protocol::Srt), ("soak/rtmp", Protocol::Rtmp), ("soak/whip", Protocol::Whip)];
-/// How often the server's memory and descriptors are looked at.
+/// Sampling interval for the server's memory and descriptors.
 const SAMPLE: Duration = Duration::from_secs(2);
 
 struct Size {
@@ -32,7 +31,7 @@ struct Size {
 }
 
 impl Size {
-    fn asked() -> Self {
+    fn from_env() -> Self {
         match std::env::var("SOAK_SECONDS").ok().and_then(|text| text.parse().ok()) {
             Some(seconds) => {
                 Self { time: Duration::from_secs(seconds), whep_each: 10, hls_each: 20, long: true }
@@ -43,10 +42,10 @@ impl Size {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn viewers_stay_while_every_publisher_is_killed_once_and_the_server_stays_flat() {
-    let size = Size::asked();
-    let clips = Clips::make().await.expect("clips to publish");
-    // Connections that this test's own client keeps are no leak: they go before descriptors are counted.
+async fn viewers_keep_playing_and_nothing_leaks_while_every_publisher_is_killed_once() {
+    let size = Size::from_env();
+    let clips = Clips::create().await.expect("clips to publish");
+    // Idle connections are not leaks: they must time out before descriptors are counted.
     let settings = [("LOG__FILTER", "warn"), ("LIMITS__HTTP_IDLE_TIMEOUT", "8s")];
     let node = Node::start(&settings).await.expect("a node");
     let client = node.client();
@@ -57,7 +56,7 @@ async fn viewers_stay_while_every_publisher_is_killed_once_and_the_server_stays_
     for (stream, _) in STREAMS {
         node.live(stream).await.expect("live");
     }
-    let pid = node.pid().expect("it runs");
+    let pid = node.pid().expect("the process is running");
     let before = Usage::of(pid).expect("the node's usage");
 
     let (mut whep, mut hls) = (Vec::new(), Vec::new());
@@ -81,7 +80,7 @@ async fn viewers_stay_while_every_publisher_is_killed_once_and_the_server_stays_
         if usage.len() % 15 == 0 {
             println!("{:>4} s  {now:?}", began.elapsed().as_secs());
         }
-        // Each is killed in its turn, spread over the run's middle.
+        // Kill the publishers one by one, spread over the middle of the run.
         let turn = size.time.mul_f64(0.25 + 0.2 * killed as f64);
         if killed < encoders.len() && began.elapsed() >= turn {
             println!("{:>4} s  SIGKILL for {}", began.elapsed().as_secs(), STREAMS[killed].0);
@@ -93,38 +92,40 @@ async fn viewers_stay_while_every_publisher_is_killed_once_and_the_server_stays_
     let metrics = client.get("/metrics").await.expect("metrics");
     let metrics = metrics.text().expect("text");
 
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     for (stream, viewers) in whep {
-        complaints.extend(viewers.leave(stream, size.time).await);
+        problems.extend(viewers.leave(stream, size.time).await);
     }
     for (stream, viewers) in hls {
-        complaints.extend(viewers.leave(stream, size.time).await);
+        problems.extend(viewers.leave(stream, size.time).await);
     }
     for (line, value) in
         nonzero(metrics, &["drops_total", "dropped_total", "unsent", "skips", "nacks", "plis"])
     {
-        // Packets of the dead publisher's last moments have nowhere to go.
+        // Other drops are expected: a killed publisher's last packets have nowhere to go.
         println!("{line} {value}");
         if line.contains("slow_viewer") || line.contains("hls_segments_dropped") {
-            complaints.push(format!("the server dropped: {line} {value}"));
+            problems.push(format!("the server dropped: {line} {value}"));
         }
     }
     for encoder in encoders {
         encoder.stop().await;
     }
+    // Close the client's pooled connections instead of waiting for the server's idle timeout.
+    drop(client);
     let after = process::settled(pid, before).await;
     println!("{after:?} after all have left");
     if after.descriptors > before.descriptors {
-        complaints
-            .push(format!("descriptors leak: {} to {}", before.descriptors, after.descriptors));
+        problems
+            .push(format!("descriptor leak: from {} to {}", before.descriptors, after.descriptors));
     }
     if size.long {
-        complaints.extend(process::growth(&usage));
+        problems.extend(process::growth(&usage));
     }
-    assert_eq!(complaints, Vec::<String>::new());
+    assert_eq!(problems, Vec::<String>::new());
 }
 
-/// Metrics whose name has one of these parts and that are not 0.
+/// The non-zero metrics whose name contains one of `parts`.
 fn nonzero<'a>(
     metrics: &'a str,
     parts: &'a [&str],

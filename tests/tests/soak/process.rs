@@ -1,6 +1,4 @@
-//! What a process uses, by `/proc`.
-//!
-//! Not here: what it does.
+//! Resource usage of a process, from `/proc`.
 
 use std::time::Duration;
 
@@ -23,7 +21,8 @@ impl Usage {
         let resident = resident.and_then(|text| text.split_whitespace().next()?.parse().ok());
         let descriptors = std::fs::read_dir(format!("/proc/{pid}/fd"))?.count();
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
-        // After the name, which may hold spaces; the 12th and 13th are user and system time.
+        // Skip the name, which may contain spaces. The 12th and 13th fields after it are user and
+        // system time.
         let fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace();
         let ticks: u64 = fields.skip(11).take(2).filter_map(|t| t.parse::<u64>().ok()).sum();
         // Clock ticks are hundredths of a second on every Linux.
@@ -31,7 +30,7 @@ impl Usage {
     }
 }
 
-/// Usage once descriptors are back to what they were, or when they do not come back.
+/// Waits until the descriptor count is back at its earlier level, or 30 s; returns the usage.
 pub(crate) async fn settled(pid: u32, before: Usage) -> Usage {
     let settle = async {
         loop {
@@ -48,8 +47,8 @@ pub(crate) async fn settled(pid: u32, before: Usage) -> Usage {
     }
 }
 
-/// What is wrong with memory after the first two minutes: it is flat if its last quarter's middle
-/// is within 5 % of the first quarter's.
+/// Reports memory growth after a two-minute warm-up: the last quarter's median must be within 5 %
+/// of the first quarter's.
 pub(crate) fn growth(usage: &[(Duration, Usage)]) -> Option<String> {
     let warm: Vec<u64> = usage
         .iter()
@@ -58,14 +57,14 @@ pub(crate) fn growth(usage: &[(Duration, Usage)]) -> Option<String> {
         .collect();
     let quarter = warm.len() / 4;
     if quarter == 0 {
-        return Some("too short to tell whether memory is flat".to_owned());
+        return Some("the run is too short to measure memory growth".to_owned());
     }
-    let middle = |part: &[u64]| {
+    let median = |part: &[u64]| {
         let mut part = part.to_vec();
         part.sort_unstable();
         part[part.len() / 2]
     };
-    let (first, last) = (middle(&warm[..quarter]), middle(&warm[warm.len() - quarter..]));
+    let (first, last) = (median(&warm[..quarter]), median(&warm[warm.len() - quarter..]));
     let (least, most) = (warm.iter().min()?, warm.iter().max()?);
     println!("memory after two minutes: {first} KiB, at the end {last} KiB, {least} to {most}");
     (last * 100 > first * 105).then(|| format!("memory grew from {first} to {last} KiB"))

@@ -1,6 +1,4 @@
-//! Crowds of viewers by WHEP and LL-HLS that say what went wrong for them.
-//!
-//! Not here: rules about playlists (`conformance`).
+//! Groups of WHEP and LL-HLS viewers that report playback problems.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::collections::HashSet;
@@ -15,14 +13,14 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-/// A publisher that was killed is back within this time, its two seconds of silence included.
+/// Maximum time until a killed publisher is back, including the two-second silence timeout.
 const GAP_MAX: Duration = Duration::from_secs(9);
-/// Pictures a second of the clips.
+/// Frame rate of the clips.
 const FRAME_RATE: f64 = 30.0;
-/// Parts a second: `[hls] part_target` is 200 ms.
+/// Parts per second: `[hls] part_target` is 200 ms.
 const PART_RATE: f64 = 5.0;
 
-/// Viewers of one stream by WHEP.
+/// WHEP viewers of one stream.
 pub(crate) struct WhepViewers {
     viewers: Vec<Viewer>,
     joined: Instant,
@@ -38,32 +36,32 @@ impl WhepViewers {
         Ok(Self { viewers, joined: Instant::now() })
     }
 
-    /// Ends them all; gives their complaints.
+    /// Stops all viewers; returns their problems.
     pub(crate) async fn leave(self, stream: &str, time: Duration) -> Vec<String> {
-        let mut complaints = Vec::new();
+        let mut problems = Vec::new();
         let watched = self.joined.elapsed().max(time).as_secs_f64();
         let (mut frames, mut lost, mut gap) = (Vec::new(), 0, 0);
         let end = Instant::now() + GAP_MAX;
         for (n, viewer) in self.viewers.into_iter().enumerate() {
             for (kind, counts) in [("video", &viewer.video), ("audio", &viewer.audio)] {
-                // Its publisher may be on its way back.
+                // Its publisher may be reconnecting.
                 while counts.silent_for() > Duration::from_secs(1) && Instant::now() < end {
                     tokio::time::sleep(Duration::from_millis(20)).await;
                 }
                 if !viewer.peer.is_connected() || counts.silent_for() > Duration::from_secs(1) {
                     let silent = counts.silent_for();
-                    complaints.push(format!("{stream}: WHEP {n}: no {kind} for {silent:?}"));
+                    problems.push(format!("{stream}: WHEP {n}: no {kind} for {silent:?}"));
                 }
-                let silence = counts.silence_ms.load(Ordering::Relaxed);
-                if u128::from(silence) > GAP_MAX.as_millis() {
-                    complaints.push(format!("{stream}: WHEP {n}: no {kind} for {silence} ms once"));
+                let stall = counts.stall_ms.load(Ordering::Relaxed);
+                if u128::from(stall) > GAP_MAX.as_millis() {
+                    problems.push(format!("{stream}: WHEP {n}: no {kind} for {stall} ms once"));
                 }
                 lost += counts.lost.load(Ordering::Relaxed);
-                gap = gap.max(silence);
+                gap = gap.max(stall);
             }
             frames.push(viewer.video.frames.load(Ordering::Relaxed));
             if let Err(error) = viewer.peer.close().await {
-                complaints.push(format!("{stream}: WHEP {n}: {error:#}"));
+                problems.push(format!("{stream}: WHEP {n}: {error:#}"));
             }
         }
         let (least, most) = (frames.iter().min().copied(), frames.iter().max().copied());
@@ -74,16 +72,16 @@ impl WhepViewers {
         );
         let wanted = (watched - GAP_MAX.as_secs_f64()) * FRAME_RATE * 0.97;
         if (least.unwrap_or(0) as f64) < wanted {
-            complaints.push(format!("{stream}: a WHEP viewer got {least:?} frames of {wanted:.0}"));
+            problems.push(format!("{stream}: a WHEP viewer got {least:?} frames of {wanted:.0}"));
         }
         if lost > 0 {
-            complaints.push(format!("{stream}: {lost} packets never came"));
+            problems.push(format!("{stream}: {lost} packets lost"));
         }
-        complaints
+        problems
     }
 }
 
-/// Viewers of one stream by LL-HLS, video and sound each.
+/// LL-HLS viewers of one stream, for video and for audio.
 pub(crate) struct HlsViewers {
     tasks: Vec<JoinHandle<()>>,
     stop: watch::Sender<bool>,
@@ -92,13 +90,13 @@ pub(crate) struct HlsViewers {
 
 #[derive(Default)]
 struct Seen {
-    /// How many each viewer got.
+    /// Parts received, per viewer.
     parts: Mutex<Vec<u64>>,
-    /// The longest time in which a viewer got none.
+    /// The longest interval in which a viewer received no part.
     gap_ms: AtomicU64,
-    /// Answers of 503 while the publisher was away.
-    waits_in_vain: AtomicU64,
-    complaints: Mutex<HashSet<String>>,
+    /// 503 responses while the publisher was disconnected.
+    unavailable: AtomicU64,
+    problems: Mutex<HashSet<String>>,
 }
 
 impl HlsViewers {
@@ -123,7 +121,7 @@ impl HlsViewers {
         Self { tasks, stop, seen }
     }
 
-    /// Ends them all; gives their complaints.
+    /// Stops all viewers; returns their problems.
     pub(crate) async fn leave(self, stream: &str, time: Duration) -> Vec<String> {
         self.stop.send_replace(true);
         for task in self.tasks {
@@ -132,22 +130,22 @@ impl HlsViewers {
         let parts = self.seen.parts.lock().clone();
         let (least, most) = (parts.iter().min().copied(), parts.iter().max().copied());
         let gap = self.seen.gap_ms.load(Ordering::Relaxed);
-        let vain = self.seen.waits_in_vain.load(Ordering::Relaxed);
+        let unavailable = self.seen.unavailable.load(Ordering::Relaxed);
         println!(
             "{stream}: LL-HLS {least:?} to {most:?} parts a viewer in {time:?}, \
-            longest gap {gap} ms, {vain} requests waited in vain"
+            longest gap {gap} ms, {unavailable} responses with 503"
         );
-        let mut complaints: Vec<String> = self.seen.complaints.lock().iter().cloned().collect();
+        let mut problems: Vec<String> = self.seen.problems.lock().iter().cloned().collect();
         if u128::from(gap) > GAP_MAX.as_millis() {
-            complaints.push(format!("no part for {gap} ms"));
+            problems.push(format!("no part for {gap} ms"));
         }
-        // Half of them: a busy machine's viewer may have missed some.
+        // Require only half: on a busy machine a viewer may miss some.
         let wanted = time.saturating_sub(GAP_MAX).as_secs_f64() * PART_RATE / 2.0;
         if (least.unwrap_or(0) as f64) < wanted {
-            complaints.push(format!("a viewer got {least:?} parts, less than {wanted:.0}"));
+            problems.push(format!("a viewer got {least:?} parts, less than {wanted:.0}"));
         }
-        complaints.iter_mut().for_each(|text| *text = format!("{stream}: LL-HLS: {text}"));
-        complaints
+        problems.iter_mut().for_each(|text| *text = format!("{stream}: LL-HLS: {text}"));
+        problems
     }
 }
 
@@ -156,9 +154,9 @@ struct HlsViewer {
     folder: String,
     stopped: watch::Receiver<bool>,
     seen: Arc<Seen>,
-    /// How many it got.
+    /// Parts received.
     parts: u64,
-    /// When it got the last one.
+    /// When the last part arrived.
     last: Instant,
 }
 
@@ -167,13 +165,13 @@ impl HlsViewer {
         let mut stopped = self.stopped.clone();
         tokio::select! {
             result = self.watch() => {
-                if let Err(complaint) = result {
-                    self.seen.complaints.lock().insert(complaint);
+                if let Err(problem) = result {
+                    self.seen.problems.lock().insert(problem);
                 }
             }
             _ = stopped.wait_for(|stop| *stop) => {}
         }
-        // One that gets nothing any more has its gap at the end.
+        // Count the final gap of a viewer that stopped receiving parts.
         self.note_gap();
         self.seen.parts.lock().push(self.parts);
     }
@@ -184,7 +182,7 @@ impl HlsViewer {
         self.parts += 1;
     }
 
-    /// Notes for how long no part came.
+    /// Records the time since the last part.
     fn note_gap(&self) {
         let gap = u64::try_from(self.last.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.seen.gap_ms.fetch_max(gap, Ordering::Relaxed);
@@ -206,11 +204,8 @@ impl HlsViewer {
             if next.ended {
                 return Err("the stream ended".to_owned());
             }
-            // Parts that left the playlist are not asked for again.
-            let listed: Vec<String> = next
-                .all()
-                .flat_map(|segment| segment.parts.iter().map(|part| part.uri.clone()))
-                .collect();
+            // Parts that left the playlist are not requested again.
+            let listed: Vec<String> = next.parts().map(|part| part.uri.clone()).collect();
             if have.is_empty() {
                 have.extend(listed.iter().cloned());
             }
@@ -226,36 +221,36 @@ impl HlsViewer {
         }
     }
 
-    /// A playlist; none when the publisher is away and the server says to come again.
+    /// Fetches a playlist; `None` on 503, while the publisher is disconnected.
     async fn playlist(&self, query: &str) -> Result<Option<Playlist>, String> {
-        let answer = self.client.get(&format!("{}/index.m3u8{query}", self.folder)).await?;
-        if answer.status == 503 {
-            self.seen.waits_in_vain.fetch_add(1, Ordering::Relaxed);
+        let response = self.client.get(&format!("{}/index.m3u8{query}", self.folder)).await?;
+        if response.status == 503 {
+            self.seen.unavailable.fetch_add(1, Ordering::Relaxed);
             tokio::time::sleep(Duration::from_millis(200)).await;
             return Ok(None);
         }
-        Playlist::parse(answer.text()?).map(Some)
+        Playlist::parse(response.text()?).map(Some)
     }
 
-    /// Whether the hinted part came.
+    /// Fetches the hinted part; returns whether it arrived.
     async fn hint(&self, name: Option<&str>) -> Result<bool, String> {
         let Some(name) = name else { return Ok(false) };
-        let answer = self.client.get(&format!("{}/{name}", self.folder)).await?;
-        match answer.status {
+        let response = self.client.get(&format!("{}/{name}", self.folder)).await?;
+        match response.status {
             200 => Ok(true),
-            // The publisher went away in the middle of it.
+            // The publisher disconnected during the part.
             404 | 503 => Ok(false),
             other => Err(format!("hinted part: {other}")),
         }
     }
 
     async fn part(&self, name: &str) -> Result<(), String> {
-        let answer = self.client.get(&format!("{}/{name}", self.folder)).await?;
-        if answer.status != 200 || answer.body.is_empty() {
+        let response = self.client.get(&format!("{}/{name}", self.folder)).await?;
+        if response.status != 200 || response.body.is_empty() {
             return Err(format!(
                 "a listed part: {} with {} bytes",
-                answer.status,
-                answer.body.len()
+                response.status,
+                response.body.len()
             ));
         }
         Ok(())

@@ -1,54 +1,46 @@
-//! ffprobe reads every init section with each part alone, and ffmpeg decodes whole segments without
-//! a complaint: for every codec that HLS carries, published by a real encoder.
-//!
-//! Not here: what playlists say of them (`low_latency`).
-#![allow(clippy::expect_used, reason = "a test fails by panicking")]
-
-use std::time::Duration;
+//! For every codec that HLS carries, ffprobe reads each part with only its init section, and ffmpeg
+//! decodes a complete segment without errors.
 
 use headwater_tests::conformance::client::Client;
 use headwater_tests::conformance::playlist::Playlist;
 use headwater_tests::node::Node;
-use headwater_tests::program::{Program, Said, new_ffmpeg};
+use headwater_tests::program::{Output, Program, static_ffmpeg};
 
-const PATIENCE: Duration = Duration::from_secs(60);
-/// Parts read of each rendition.
+use crate::support::{TIMEOUT, encode_test_source};
+
+/// Parts checked per rendition.
 const PARTS: usize = 8;
 
-/// Publishes the test picture and a tone in these codecs.
+/// Publishes a test pattern and a tone with these codecs.
 fn publish(codecs: &str, format: &str, url: &str) -> Program {
-    let input = "-hide_banner -nostdin -loglevel error -re -f lavfi -i \
-        testsrc2=size=320x180:rate=30 -re -f lavfi -i sine=frequency=440:sample_rate=48000 \
-        -pix_fmt yuv420p -g 30 -b:v 500k -ac 2";
-    let mut arguments: Vec<&str> = input.split_whitespace().collect();
-    arguments.extend(codecs.split_whitespace());
-    arguments.extend(["-f", format, url]);
-    Program::start(&new_ffmpeg().expect("a new ffmpeg"), arguments).expect("ffmpeg starts")
+    let output =
+        format!("-v error -pix_fmt yuv420p -g 30 -b:v 500k -ac 2 {codecs} -f {format} {url}");
+    encode_test_source(&static_ffmpeg().expect("the static ffmpeg"), &output)
 }
 
-async fn run(name: &str, arguments: &str, file: &std::path::Path) -> Said {
+async fn run(name: &str, arguments: &str, file: &std::path::Path) -> Output {
     let file = file.to_string_lossy();
     let words = arguments.split_whitespace().map(|word| if word == "FILE" { &*file } else { word });
-    let program = Program::start(name, words).expect("it starts");
-    program.finish(PATIENCE).await.expect("it ends")
+    let program = Program::start(name, words).expect("the process starts");
+    program.finish(TIMEOUT).await.expect("the program exits")
 }
 
-/// The bytes of a file of the rendition.
+/// Fetches a resource of the rendition.
 async fn get(client: &Client, folder: &str, name: &str) -> Vec<u8> {
-    let answer = client.get(&format!("{folder}/{name}")).await.expect("an answer");
-    assert_eq!(answer.status, 200, "{name}");
-    answer.body.to_vec()
+    let response = client.get(&format!("{folder}/{name}")).await.expect("a response");
+    assert_eq!(response.status, 200, "{name}");
+    response.body.to_vec()
 }
 
-/// A playlist with a whole segment and enough parts.
+/// Waits for a playlist with a complete segment and enough parts.
 async fn playlist(client: &Client, folder: &str) -> Playlist {
     let mut query = String::new();
     loop {
-        let answer = client.get(&format!("{folder}/index.m3u8{query}")).await.expect("an answer");
-        if answer.status == 200 {
-            let list = Playlist::parse(answer.text().expect("text")).expect("a playlist");
-            let parts: usize = list.all().map(|segment| segment.parts.len()).sum();
-            if list.segments.iter().any(|segment| !segment.gap) && parts >= PARTS {
+        let response =
+            client.get(&format!("{folder}/index.m3u8{query}")).await.expect("a response");
+        if response.status == 200 {
+            let list = Playlist::parse(response.text().expect("text")).expect("a playlist");
+            if list.complete().any(|segment| !segment.gap) && list.parts().count() >= PARTS {
                 return list;
             }
             let (msn, part) = list.next_part();
@@ -60,34 +52,34 @@ async fn playlist(client: &Client, folder: &str) -> Playlist {
 async fn check(node: &Node, stream: &str, rendition: &str, codec: &str) {
     let client = node.client();
     let folder = format!("/hls/{stream}/-/{rendition}");
-    let reading = tokio::time::timeout(PATIENCE, playlist(&client, &folder));
+    let reading = tokio::time::timeout(TIMEOUT, playlist(&client, &folder));
     let list = reading.await.expect("a segment in time");
-    let whole = list.segments.iter().find(|segment| !segment.gap).expect("a whole segment");
-    let init = get(&client, &folder, whole.map.as_deref().expect("EXT-X-MAP")).await;
+    let complete = list.complete().find(|segment| !segment.gap).expect("a complete segment");
+    let init = get(&client, &folder, complete.map.as_deref().expect("EXT-X-MAP")).await;
     let name = format!("headwater-parts-{}-{rendition}.mp4", node.http.port());
     let file = std::env::temp_dir().join(name);
 
-    let parts = list.all().flat_map(|segment| &segment.parts).take(PARTS);
-    for part in parts {
+    for part in list.parts().take(PARTS) {
         let media = get(&client, &folder, &part.uri).await;
         std::fs::write(&file, [&init[..], &media].concat()).expect("a file");
-        let ask = "-v error -count_packets -show_entries stream=codec_name,nb_read_packets \
+        let arguments = "-v error -count_packets -show_entries stream=codec_name,nb_read_packets \
             -of csv=p=0 FILE";
-        let said = run("ffprobe", ask, &file).await;
-        assert!(said.status.success(), "{}: {}", part.uri, said.err);
-        let mut words = said.out.trim().split(',');
-        assert_eq!(words.next(), Some(codec), "{}: {}", part.uri, said.out);
+        let output = run("ffprobe", arguments, &file).await;
+        assert!(output.status.success(), "{}: {}", part.uri, output.err);
+        let mut words = output.out.trim().split(',');
+        assert_eq!(words.next(), Some(codec), "{}: {}", part.uri, output.out);
         let packets: u32 = words.next().and_then(|word| word.parse().ok()).expect("a number");
-        assert!(packets > 0, "{} holds nothing", part.uri);
+        assert!(packets > 0, "{} has no packets", part.uri);
     }
 
-    let media = get(&client, &folder, &whole.uri).await;
+    let uri = complete.uri.as_deref().expect("a complete segment has a URI");
+    let media = get(&client, &folder, uri).await;
     std::fs::write(&file, [&init[..], &media].concat()).expect("a file");
     let decode = "-hide_banner -nostdin -v error -xerror -i FILE -fps_mode passthrough \
         -enc_time_base:v demux -f null -";
-    let said = run(&new_ffmpeg().expect("a new ffmpeg"), decode, &file).await;
-    assert!(said.status.success() && said.err.is_empty(), "{}: {}", whole.uri, said.err);
-    // It lies in the system's folder for temporary files.
+    let output = run(&static_ffmpeg().expect("the static ffmpeg"), decode, &file).await;
+    assert!(output.status.success() && output.err.is_empty(), "{uri}: {}", output.err);
+    // A leftover temporary file is harmless.
     let _ = std::fs::remove_file(&file);
 }
 
@@ -99,7 +91,7 @@ async fn ffprobe_reads_every_part_of_h264_with_b_frames_and_aac_by_srt() {
     node.live("parts").await.expect("live");
     check(&node, "parts", "video", "h264").await;
     check(&node, "parts", "audio", "aac").await;
-    // Made on demand from the AAC.
+    // Transcoded on demand from AAC.
     check(&node, "parts", "audio-opus", "opus").await;
 }
 
@@ -121,7 +113,7 @@ async fn ffprobe_reads_every_part_of_av1_and_opus_by_enhanced_rtmp() {
     node.live("live/parts").await.expect("live");
     check(&node, "live/parts", "video", "av1").await;
     check(&node, "live/parts", "audio", "opus").await;
-    // Made on demand from the Opus.
+    // Transcoded on demand from Opus.
     check(&node, "live/parts", "audio-aac", "aac").await;
 }
 

@@ -1,7 +1,5 @@
-//! When each part of a track was born: when its last frame was on the bus. Found by a reader of
-//! the bus beside the packager, with the rule of `docs` and not the packager's code.
-//!
-//! Not here: when its bytes could be had (`follow`).
+//! Records when the last frame of each part reached the frame bus. Part boundaries are derived from
+//! the documented rule, independently of the packager.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::collections::HashMap;
@@ -10,18 +8,18 @@ use std::time::Instant;
 
 use headwater_media::{Item, Start, Track};
 
-/// Births of parts by segment and index.
+/// Completion times of parts, by media sequence number and part index.
 #[derive(Clone, Debug, Default)]
-pub struct Births {
+pub struct PartTimes {
     known: Arc<Mutex<HashMap<(u64, u64), Instant>>>,
 }
 
-impl Births {
-    /// Watches `track` until it ends; runs as a task.
+impl PartTimes {
+    /// Spawns a task that watches `track` until it ends.
     #[must_use]
     pub fn watch(track: &Track) -> Self {
-        let births = Self::default();
-        let (writing, mut cursor) = (births.clone(), track.read(Start::Oldest));
+        let part_times = Self::default();
+        let (writing, mut cursor) = (part_times.clone(), track.read(Start::Oldest));
         tokio::spawn(async move {
             let (mut part, mut ticks) = (0u64, 0u64);
             loop {
@@ -31,27 +29,27 @@ impl Births {
                         let Some(frame) = at.frame() else { continue };
                         ticks += u64::try_from(frame.duration.ticks()).unwrap_or(0);
                         if at.group.header().config.parts.is_full(ticks) {
-                            writing.note(at.group.seq().0, part);
+                            writing.record(at.group.seq().0, part);
                             (part, ticks) = (part + 1, 0);
                         }
                     }
-                    Item::GroupEnd(group) if ticks > 0 => writing.note(group.seq().0, part),
+                    Item::GroupEnd(group) if ticks > 0 => writing.record(group.seq().0, part),
                     Item::GroupEnd(_) => {}
                     Item::End => return,
                 }
             }
         });
-        births
+        part_times
     }
 
-    fn note(&self, group: u64, part: u64) {
+    fn record(&self, group: u64, part: u64) {
         let now = Instant::now();
         if let Ok(mut known) = self.known.lock() {
             known.insert((group, part), now);
         }
     }
 
-    /// When the part was born, if it was.
+    /// When the part's last frame arrived, if it has.
     #[must_use]
     pub fn of(&self, msn: u64, part: u64) -> Option<Instant> {
         self.known.lock().ok()?.get(&(msn, part)).copied()
