@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use headwater::clock::Clock;
-use headwater::ingest::{Publisher, RawFrame, TrackId};
-use headwater::sessions::{Role, SessionHandle, SessionInfo, Sessions};
-use headwater::streams::Streams;
+use headwater_live::clock::Clock;
+use headwater_live::ingest::{Publisher, RawFrame, TrackId};
+use headwater_live::sessions::{Role, SessionHandle, SessionInfo, Sessions};
+use headwater_live::streams::Streams;
 use headwater_media::codec::Resolution;
 use headwater_media::codec::opus::OpusConfig;
 use headwater_media::codec::vp9::Vp9Config;

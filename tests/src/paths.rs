@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use headwater::auth::Access;
-use headwater::http::hls::{HlsOptions, HlsService, NoDemand};
-use headwater::packager::parts::Cutter;
-use headwater::packager::playlist;
-use headwater::packager::window::Window;
-use headwater::packager::{Packager, PackagerOptions, WindowOptions};
+use headwater_access::Access;
+use headwater_hls::packager::parts::Cutter;
+use headwater_hls::packager::window::Window;
+use headwater_hls::packager::{Packager, PackagerOptions, WindowOptions, playlist};
+use headwater_hls::service::{HlsOptions, HlsService, NoDemand};
 use headwater_media::limits::BusLimits;
 use headwater_media::{
     Broadcast, BroadcastState, ClockRate, ConfigVersion, Cursor, DiscontinuitySeq, Epoch, Frame,

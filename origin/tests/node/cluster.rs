@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use headwater::config::{Input, RawConfig, Value};
-use headwater::ingest::{EndReason, Publisher, RawFrame};
+use headwater_live::ingest::{EndReason, Publisher, RawFrame};
 use headwater_media::codec::opus::OpusConfig;
 use headwater_media::{ClockRate, Codec, MediaKind, MediaTime, StreamName, TrackName};
 use serde_json::Value as Json;

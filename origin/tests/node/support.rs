@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use headwater::config::{Config, RawConfig};
 use headwater::node::Node;
-use headwater::sessions::{Role, SessionHandle, SessionInfo};
+use headwater_live::sessions::{Role, SessionHandle, SessionInfo};
 use headwater_media::StreamName;
 use http_body_util::{BodyExt as _, Full};
 use hyper_util::client::legacy::Client;

@@ -2,8 +2,8 @@
 #![no_main]
 
 use headwater::config::Config;
-use headwater::ingest::srt::StreamId;
 use headwater_media::StreamName;
+use headwater_srt::StreamId;
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|data: &[u8]| {

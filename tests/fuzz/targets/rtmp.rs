@@ -5,5 +5,5 @@ use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|data: &[u8]| {
     headwater::fuzz::rtmp_session(data);
-    drop(headwater::ingest::rtmp::amf0::decode_all(data));
+    drop(headwater_rtmp::amf0::decode_all(data));
 });

@@ -3,13 +3,13 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use headwater::auth::Access;
-use headwater::clock::Clock;
-use headwater::ingest::rtmp::{RtmpDeps, RtmpOptions, RtmpServer};
 use headwater::ownership::alone::{self, Alone};
-use headwater::sessions::Sessions;
-use headwater::streams::{Streams, StreamsOptions};
+use headwater_access::Access;
+use headwater_live::clock::Clock;
+use headwater_live::sessions::Sessions;
+use headwater_live::streams::{Streams, StreamsOptions};
 use headwater_media::{Broadcast, BroadcastState, Codec, Frame, StreamName};
+use headwater_rtmp::{RtmpDeps, RtmpOptions, RtmpServer};
 use headwater_tests::program::{Program, static_ffmpeg};
 use tokio_util::sync::CancellationToken;
 

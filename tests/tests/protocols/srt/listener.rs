@@ -2,13 +2,13 @@
 
 use std::net::SocketAddr;
 
-use headwater::auth::Access;
-use headwater::clock::Clock;
-use headwater::ingest::srt::{SrtDeps, SrtOptions, SrtServer};
 use headwater::ownership::alone::{self, Alone};
-use headwater::sessions::Sessions;
-use headwater::streams::{Streams, StreamsOptions};
+use headwater_access::Access;
+use headwater_live::clock::Clock;
+use headwater_live::sessions::Sessions;
+use headwater_live::streams::{Streams, StreamsOptions};
 use headwater_media::{Broadcast, StreamName};
+use headwater_srt::{SrtDeps, SrtOptions, SrtServer};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 

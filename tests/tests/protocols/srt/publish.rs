@@ -1,8 +1,8 @@
 //! Publishing over SRT: what reaches the bus, and which callers are rejected.
 
-use headwater::ingest::srt::SrtOptions;
 use headwater_media::codec::Resolution;
 use headwater_media::{BroadcastState, Frame, StreamName, Track};
+use headwater_srt::SrtOptions;
 use headwater_tests::program::static_ffmpeg;
 
 use super::listener::Listener;
