@@ -1,9 +1,7 @@
-//! How long claims take: three nodes in this process, on loopback, with real disks below the
-//! temporary folder (or `$TMPDIR`). One claim after the other on a quiet cluster, then many at once.
+//! Measures claim latency with three nodes in this process, on loopback, with data in the temporary
+//! folder (`$TMPDIR`): first sequential claims on an idle cluster, then many at once.
 //!
 //! `cargo run --release -p headwater-cluster --example claims`
-//!
-//! Not here: claims while something fails (the simulation, the project's end-to-end tests).
 #![allow(clippy::expect_used, reason = "a tool for developers")]
 #![allow(clippy::print_stdout, reason = "its figures")]
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
@@ -70,7 +68,7 @@ async fn main() {
     for cluster in &clusters {
         cluster.shutdown().await;
     }
-    // They are in the temporary folder anyway.
+    // A failure only leaves temporary files behind.
     let _ = std::fs::remove_dir_all(folder);
 }
 

@@ -1,33 +1,30 @@
-//! Who stands for election when the leader is gone, and when. Pure: a driver asks at each look.
+//! Decides which voter starts an election after the leader has failed, and when.
 //!
-//! Raft lets each voter wait for a time of chance. Two that stand at once can cost the cluster an
-//! election: the one that loses has a later vote on its disk, and unseats the winner with it. So
-//! the voters that live stand in turn, in the order of their numbers, each for [`TURN`]; and none
-//! does while another's candidacy is younger than that. Where their clocks differ by more than a
-//! turn, or none of them has the newest log, Raft's own timeouts still decide.
-//!
-//! Not here: who lives (`detect`), the election itself (openraft).
+//! With Raft's random timeouts two candidates can collide: the loser has a later vote on its disk
+//! and unseats the winner. So live voters campaign in order of their ids, for one [`TURN`] each,
+//! and none starts while another candidacy is younger than that. Raft's own timeouts remain the
+//! fallback if clocks differ by more than a turn, or if no live voter has the newest log.
 
 use std::time::{Duration, Instant};
 
 use crate::id::NodeId;
 
-/// How long one voter has for its election: a round trip for the pre-vote, one for the vote, and a
-/// sync on each side. A disk takes 2 to 10 ms for it, a busy one 50.
+/// Time for one voter's election: a round trip each for pre-vote and vote, and a sync on each side
+/// (2 to 10 ms, or 50 ms on a busy disk).
 pub const TURN: Duration = Duration::from_millis(150);
 
-/// The newest vote that a node knows: whom, in which term, and whether a majority gave it.
+/// The latest vote that a node knows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LastVote {
     /// The term.
     pub term: u64,
     /// The candidate, or the leader.
     pub node: NodeId,
-    /// It leads.
+    /// Whether a majority granted the vote.
     pub leads: bool,
 }
 
-/// What a node sees of the elections.
+/// A node's view of the elections.
 #[derive(Debug, Default)]
 pub struct Campaign {
     /// The newest vote, and when it was first seen.
@@ -35,15 +32,16 @@ pub struct Campaign {
 }
 
 impl Campaign {
-    /// Notes the newest vote. Call it at each look, whoever leads.
+    /// Records the latest vote. Call it on every tick, also on the leader.
     pub fn look(&mut self, vote: LastVote, now: Instant) {
         if self.last.is_none_or(|(last, _)| last != vote) {
             self.last = Some((vote, now));
         }
     }
 
-    /// Whether `me` is to stand now. `free_from`: when the lease of the leader that is gone ends;
-    /// `None` while it is heard. `alive`: the voters that live, `me` among them, in order.
+    /// Whether `me` should campaign now. `free_from` is when the failed leader's lease ends, or
+    /// `None` while the leader is responsive. `alive` lists the live voters in order, including
+    /// `me`.
     #[must_use]
     pub fn is_due(
         &self,
@@ -53,7 +51,7 @@ impl Campaign {
         now: Instant,
     ) -> bool {
         let Some((vote, seen)) = self.last else { return false };
-        // A candidate has its turn from when it was seen to stand.
+        // A candidate's turn starts when its candidacy is first seen.
         let from = if vote.leads { free_from } else { Some(seen + TURN) };
         let Some(waited) = from.and_then(|from| now.checked_duration_since(from)) else {
             return false;
@@ -77,7 +75,7 @@ mod tests {
         LastVote { term, node: NodeId(node), leads }
     }
 
-    /// Who is to stand at a time, if each sees the same.
+    /// The voters whose turn it is, if all see the same state.
     fn standing(campaign: &Campaign, free_from: Option<Instant>, now: Instant) -> Vec<NodeId> {
         let due = |me: &&NodeId| campaign.is_due(**me, free_from, &ALIVE, now);
         ALIVE.iter().filter(due).copied().collect()
@@ -111,7 +109,7 @@ mod tests {
     #[test]
     fn a_candidate_has_its_turn_before_another_one_stands() {
         let (mut campaign, t) = led_by_one();
-        // The second one's turn begins just when the first one's vote arrives.
+        // The first voter's vote arrives just as the second voter's turn begins.
         let seen = t + TURN - ms(1);
         campaign.look(vote(8, 2, false), seen);
         campaign.look(vote(8, 2, false), seen + ms(50));

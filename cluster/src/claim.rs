@@ -1,12 +1,8 @@
-//! How a node comes to own a stream: what it asks other nodes, and the claim that it makes of
-//! their answers. Pure: a driver asks, proposes and waits.
+//! The claim protocol, without I/O: queries other nodes and builds a claim from their answers.
 //!
-//! Numbers are exact where the owner itself could say them (it paused, released, or was asked and
-//! stopped for good). Else the claim begins above all that the owner may have used, and the group
-//! that was in flight ends at the furthest frame that a node within reach holds.
-//!
-//! Not here: whether a publisher may have the stream (`headwater`), how a claim is judged
-//! (`state`).
+//! Numbering is exact if the owner reported it (it paused, released, or was fenced). Otherwise the
+//! claim starts above everything that the owner may have used, and the open group ends at the last
+//! frame that any reachable node has.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -19,56 +15,55 @@ use crate::id::{Incarnation, NodeId, WallTime};
 use crate::state::{CUT_TRACKS_MAX, Publisher};
 use crate::view::View;
 
-/// How long nodes have to say how far they are, at least; those that are far away have longer
-/// ([`Claiming::patience`]).
+/// Minimum time for nodes to report their progress; distant ones get longer
+/// ([`Claiming::with_timeout`]).
 pub const ASK_MAX: Duration = Duration::from_millis(100);
-/// How often a claim is made anew because the stream's epoch had moved on. Each time somebody
-/// else won; more than a few in a row are a fight that a policy must end.
+/// Maximum attempts when the stream's epoch keeps changing. Each failure means that another claim
+/// won; more than a few in a row are a conflict that a policy must resolve.
 pub const ATTEMPTS_MAX: u32 = 8;
 
-/// A publisher's wish.
+/// A request to own a stream on behalf of a publisher.
 #[derive(Clone, Debug)]
 pub struct Wish {
     /// The stream.
     pub stream: StreamName,
     /// This node.
     pub node: NodeId,
-    /// Its start.
+    /// This node's incarnation.
     pub incarnation: Incarnation,
     /// The publisher's session.
     pub session: SessionId,
-    /// The policy lets it take the stream from another publisher.
+    /// Whether the policy allows taking the stream from another publisher.
     pub takeover: bool,
-    /// The number to begin at, at least.
+    /// Lower bound of the first group number.
     pub first_group: GroupSeq,
 }
 
-/// What is to be done next.
+/// The driver's next action.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Step {
-    /// Ask these nodes how far they are; the `owner` among them is to stop for good first. Give
-    /// each answer to [`Claiming::on_progress`], each failure to [`Claiming::on_silence`].
+    /// Query these nodes for their progress, fencing `owner` first. Pass each answer to
+    /// [`Claiming::on_progress`] and each failure to [`Claiming::on_silence`].
     Ask {
-        /// Whom.
+        /// The nodes to query.
         nodes: Vec<NodeId>,
-        /// Who must stop for good before it answers.
+        /// The node that must stop publishing before it answers.
         owner: NodeId,
-        /// The epoch in which it must.
+        /// The epoch to fence.
         epoch: Epoch,
     },
-    /// Nothing before this time, unless an answer comes.
+    /// Wait until this time, or until an answer arrives.
     WaitUntil(Instant),
-    /// Propose this, and give the answer to [`Claiming::on_answer`]. Where the outcome is unknown,
-    /// the same claim may be proposed again.
+    /// Propose this claim and pass the result to [`Claiming::on_answer`]. If the outcome is
+    /// unknown, the same claim may be proposed again.
     Propose(Box<Claim>),
-    /// Wait until the node's view has the stream at this epoch, then go on with
-    /// [`Claiming::on_view`].
+    /// Wait until the local view has the stream at this epoch, then call [`Claiming::on_view`].
     WaitForView(Epoch),
-    /// The end.
+    /// The final result.
     Done(Result<Grant, Refusal>),
 }
 
-/// A claim on its way.
+/// A claim in progress.
 #[derive(Debug)]
 pub struct Claiming {
     wish: Wish,
@@ -97,25 +92,25 @@ struct Asking {
     next_group: GroupSeq,
     discontinuity: Option<DiscontinuitySeq>,
     furthest: BTreeMap<TrackName, (GroupSeq, u32)>,
-    /// The owner's own word.
+    /// The fenced owner's report.
     exact: Option<Progress>,
 }
 
 impl Claiming {
-    /// Begins with what the node's replica knows. `wall` goes into the claim.
+    /// Starts from the local view. `wall` is the claim's timestamp.
     #[must_use]
     pub fn new(wish: Wish, view: &View, now: Instant, wall: WallTime) -> Self {
         let phase = begin(&wish, view, now, wall);
         Self { wish, attempts: 1, patience: ASK_MAX, phase }
     }
 
-    /// How long nodes have to answer: longer than [`ASK_MAX`] where they are far away.
+    /// Sets the query timeout, which should exceed [`ASK_MAX`] for distant nodes.
     #[must_use]
     pub fn patience(self, patience: Duration) -> Self {
         Self { patience, ..self }
     }
 
-    /// What is to be done next. Asks and proposals are told once.
+    /// The next action. Each query and proposal is returned only once.
     pub fn poll(&mut self, now: Instant) -> Step {
         if let Phase::Asked(asking) = &self.phase
             && (asking.exact.is_some() || asking.silent.is_empty() || now >= asking.until)
@@ -151,7 +146,7 @@ impl Claiming {
         }
     }
 
-    /// A node says how far it is.
+    /// Records a node's progress.
     pub fn on_progress(&mut self, from: NodeId, progress: Progress) {
         if let Phase::Asked(asking) = &mut self.phase {
             asking.silent.remove(&from);
@@ -159,14 +154,14 @@ impl Claiming {
         }
     }
 
-    /// A node has nothing of the stream, or does not answer.
+    /// Records that a node has none of the stream, or did not answer.
     pub fn on_silence(&mut self, from: NodeId) {
         if let Phase::Asked(asking) = &mut self.phase {
             asking.silent.remove(&from);
         }
     }
 
-    /// The proposal was answered.
+    /// Handles the proposal's result.
     pub fn on_answer(&mut self, answer: Answer) {
         self.phase = match answer {
             Answer::Granted(grant) => Phase::Done(Ok(grant)),
@@ -174,14 +169,14 @@ impl Claiming {
                 Phase::View(current)
             }
             Answer::Refused(refusal) => Phase::Done(Err(refusal)),
-            // No state machine of this version says so; the claimer can only give up.
+            // This version's state machine never answers a claim with these.
             Answer::Nothing | Answer::Done | Answer::Extended { .. } | Answer::Redeemed { .. } => {
                 Phase::Done(Err(Refusal::Stale { current: Epoch(0) }))
             }
         };
     }
 
-    /// The node's replica has caught up: begins anew.
+    /// Retries after the local replica has caught up.
     pub fn on_view(&mut self, view: &View, now: Instant, wall: WallTime) {
         if matches!(self.phase, Phase::View(_)) {
             self.attempts += 1;
@@ -197,9 +192,9 @@ fn begin(wish: &Wish, view: &View, now: Instant, wall: WallTime) -> Phase {
     });
     let asking = record.filter(|record| {
         let alive = view.is_alive(record.claimant.node, record.claimant.incarnation);
-        // One that would be refused asks nobody: the owner would stop for nothing. One whose own
-        // answer was lost has nothing to ask either. An owner that is back already, or was removed, left its
-        // last group open all the same.
+        // A claim that would be refused queries no node, since the owner would be fenced for
+        // nothing. Neither does a retry after a lost answer. An owner that has restarted or was
+        // removed still left its last group open.
         let open = match record.publisher {
             Publisher::Live => true,
             Publisher::Waiting => false,
@@ -208,8 +203,8 @@ fn begin(wish: &Wish, view: &View, now: Instant, wall: WallTime) -> Phase {
         open && (wish.takeover || !alive) && record.session != wish.session && !granted_nothing
     });
     let Some(record) = asking else {
-        // Nobody publishes it: the numbers are exact as they are. Or somebody does: let the
-        // leader say so.
+        // Either there is no publisher and the numbers are exact, or there is one and the leader
+        // will refuse the claim.
         let claim = Claim {
             stream: wish.stream.clone(),
             node: wish.node,
@@ -226,13 +221,13 @@ fn begin(wish: &Wish, view: &View, now: Instant, wall: WallTime) -> Phase {
         return Phase::Propose(Box::new(claim));
     };
     let owner = record.claimant.node;
-    // Relays are not asked. There may be hundreds, behind addresses that nobody can call; what they
-    // alone have of the last group they mark as torn.
+    // Relays are not queried: there may be hundreds, at unreachable addresses. They mark frames of
+    // the last group that only they have as truncated.
     let mut silent: BTreeSet<NodeId> = (view.nodes())
         .filter(|node| node.info.role == Role::Origin && node.state() != NodeState::Down)
         .map(|node| node.info.id)
         .collect();
-    // It may be alive after all, and then its word is exact.
+    // The owner may be alive after all, and then its report is exact.
     silent.insert(owner);
     Phase::Ask(Asking {
         owner,
@@ -249,7 +244,7 @@ fn begin(wish: &Wish, view: &View, now: Instant, wall: WallTime) -> Phase {
 
 impl Asking {
     fn take(&mut self, from: NodeId, progress: Progress) {
-        // What a node has of an older epoch says nothing; a newer epoch makes the claim stale.
+        // Progress in an older epoch is irrelevant; a newer epoch makes the claim stale.
         if progress.epoch != self.epoch {
             return;
         }

@@ -1,11 +1,7 @@
-//! The handle that a node holds on its cluster.
+//! A node's handle to its cluster, and the tasks that drive it.
 //!
-//! A cluster of one is a cluster like any other: the same log, the same state machine, only nobody
-//! to wait for. It needs no socket, and leads a moment after it was opened.
-//!
-//! A driver file: awaits, reads the wall clock.
-//!
-//! Not here: what a node does with its streams (`headwater`), media (`headwater-relay`).
+//! A single-node cluster uses the same log and state machine. It needs no socket and elects itself
+//! when it is opened.
 
 #![allow(clippy::disallowed_methods, reason = "driver: gives commands their wall-clock time")]
 
@@ -57,11 +53,11 @@ use crate::transport::hello::Registry;
 use crate::transport::link::Links;
 use crate::view::View;
 
-/// What all parts of the cluster's driver share.
+/// State shared by the cluster's tasks.
 pub(crate) struct Inner {
     identity: Arc<Identity>,
     options: ClusterOptions,
-    /// `host:port` for the others; empty without an endpoint.
+    /// Advertised `host:port`; empty without an endpoint.
     address: String,
     mind: Mind,
     view: tokio_watch::Receiver<Arc<View>>,
@@ -69,25 +65,25 @@ pub(crate) struct Inner {
     links: Arc<Links>,
     detector: Mutex<Detector>,
     proposals: Semaphore,
-    /// For the door; see `upkeep`.
+    /// Shared with the admission check.
     voters_seen: Voters,
     relay_queue: Mutex<Option<mpsc::Receiver<Inbound>>>,
     fault: tokio_watch::Sender<Option<Fault>>,
-    /// On the disk of the log; a relay has none.
+    /// Space on the log's disk; unused on a relay.
     room: Arc<Room>,
     stop: CancellationToken,
 }
 
-/// How a node knows what the cluster decided.
+/// How a node learns the cluster's state.
 pub(crate) enum Mind {
-    /// An origin takes part in deciding.
+    /// An origin takes part in Raft.
     Votes { raft: Raft<TypeConfig, StateMachine>, feeds: Arc<Feeds> },
-    /// A relay is told.
+    /// A relay follows an origin's feed.
     Follows(Arc<Following>),
 }
 
-/// A node's cluster. Clones are the same one. It runs until [`Cluster::shutdown`]; dropping it does
-/// not end it.
+/// A handle to the node's cluster; clones share it. It runs until [`Cluster::shutdown`], even if
+/// all handles are dropped.
 #[derive(Clone)]
 pub struct Cluster {
     inner: Arc<Inner>,
@@ -100,43 +96,43 @@ impl fmt::Debug for Cluster {
 }
 
 impl Cluster {
-    /// Opens the cluster: reads the data folder, or joins, or begins a cluster of one. Returns
-    /// when the node takes part; whether there is a quorum is another matter.
+    /// Resumes from the data folder, joins a cluster, or creates a single-node cluster. Returns
+    /// once the node runs, with or without a quorum.
     ///
     /// # Errors
-    /// Each says what an operator should do.
+    /// Each error names its remedy.
     pub async fn open(options: ClusterOptions) -> Result<Cluster, OpenError> {
         Box::pin(open::open(options)).await
     }
 
-    /// This node's number.
+    /// This node's id.
     #[must_use]
     pub fn node(&self) -> NodeId {
         self.inner.identity.node()
     }
 
-    /// What this node does.
+    /// This node's role.
     #[must_use]
     pub fn role(&self) -> Role {
         self.inner.identity.subject().role
     }
 
-    /// Which start of this node's process this is.
+    /// This process's incarnation.
     #[must_use]
     pub fn incarnation(&self) -> Incarnation {
         self.inner.identity.incarnation()
     }
 
-    /// The state as this replica has it; changes as entries are applied.
+    /// The local replica's state, updated as entries are applied.
     #[must_use]
     pub fn view(&self) -> tokio_watch::Receiver<Arc<View>> {
         self.inner.view.clone()
     }
 
-    /// Puts a command into the log, and gives its answer. Safe to repeat.
+    /// Commits a command and returns its result. Safe to retry.
     ///
     /// # Errors
-    /// No quorum in time; too many waiting; this node has stopped.
+    /// No quorum in time, too many pending proposals, or this node has stopped.
     pub async fn propose(&self, command: Command) -> Result<Answer, ProposeError> {
         self.inner.propose(command).await
     }
@@ -144,39 +140,39 @@ impl Cluster {
     /// Claims a stream for a publisher's session on this node.
     ///
     /// # Errors
-    /// Refused, or undecidable.
+    /// The claim is refused or cannot be committed.
     pub async fn claim(&self, wish: Wish) -> Result<Grant, ClaimError> {
         Box::pin(self.inner.claim(wish)).await
     }
 
-    /// For how long the publisher of a stream at another node has sent nothing; `None` if it has none
-    /// there, or the node does not say.
+    /// How long a stream's publisher at another node has been idle; `None` if it has no publisher
+    /// there or the node does not respond.
     pub async fn silence_at(&self, node: NodeId, stream: &StreamName) -> Option<Duration> {
         self.inner.silence_at(node, stream).await
     }
 
-    /// How a stream comes to another node; `None` if it does not, or the node does not say within a
+    /// How another node receives a stream; `None` if it does not, or does not respond within a
     /// second.
     pub async fn arrival_at(&self, node: NodeId, stream: &StreamName) -> Option<Arrival> {
         Box::pin(self.inner.arrival_at(node, stream)).await
     }
 
-    /// Whether this node leads.
+    /// Whether this node is the leader.
     #[must_use]
     pub fn is_leader(&self) -> bool {
         self.inner.leader() == Some(self.node())
     }
 
-    /// Who leads, as far as this node knows.
+    /// The leader, as far as this node knows.
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {
         self.inner.leader()
     }
 
-    /// Waits until the view has all that was committed anywhere when this was called.
+    /// Waits until the view contains everything that was committed before this call.
     ///
     /// # Errors
-    /// No quorum in time; this node has stopped.
+    /// No quorum in time, or this node has stopped.
     pub async fn linearizable(&self) -> Result<(), ProposeError> {
         self.inner.linearizable().await
     }
@@ -187,29 +183,29 @@ impl Cluster {
         self.inner.status()
     }
 
-    /// What is wrong with this node until an operator does something; `None`: nothing.
+    /// The fault that needs an operator's attention, if any.
     #[must_use]
     pub fn fault(&self) -> tokio_watch::Receiver<Option<Fault>> {
         self.inner.fault.subscribe()
     }
 
-    /// What was refused on the cluster port; `None` without an endpoint.
+    /// Counts of refusals on the cluster port; `None` without an endpoint.
     #[must_use]
     pub fn refused(&self) -> Option<Refused> {
         self.inner.net.as_ref().map(|(endpoint, _)| endpoint.refused().clone())
     }
 
-    /// Where the endpoint listens; `None` without one.
+    /// The endpoint's address; `None` without an endpoint.
     #[must_use]
     pub fn local_address(&self) -> Option<SocketAddr> {
         self.inner.net.as_ref().and_then(|(endpoint, _)| endpoint.local_address().ok())
     }
 
-    /// Makes a join token: single use, valid for so long. One for relays lets in no origin, which would
-    /// be given the key of the cluster's CA.
+    /// Creates a single-use join token. A relay token does not admit origins, which receive the CA
+    /// key.
     ///
     /// # Errors
-    /// No quorum in time; too many tokens; a life that is too long.
+    /// No quorum in time, too many tokens, or `valid_for` is too long.
     pub async fn join_token(
         &self,
         role: Role,
@@ -228,8 +224,8 @@ impl Cluster {
         }
     }
 
-    /// Lets a node leave gently: it takes no new streams, and gives leadership away. Its next start ends
-    /// that, or [`Self::end_drain`].
+    /// Drains a node: it takes no new streams and transfers leadership. A restart or
+    /// [`Self::end_drain`] ends the drain.
     ///
     /// # Errors
     /// No quorum in time, or no such node.
@@ -238,10 +234,10 @@ impl Cluster {
         self.propose(Command::SetNodeState { id, incarnation, state }).await
     }
 
-    /// Takes a node back that was to leave.
+    /// Returns a draining node to service.
     ///
     /// # Errors
-    /// No quorum in time, or no such node; a member of an older version.
+    /// No quorum in time, no such node, or a member is too old for this command.
     pub async fn end_drain(&self, id: NodeId) -> Result<Answer, ProposeError> {
         let incarnation = self.incarnation_of(id);
         self.propose(Command::EndDrain { id, incarnation }).await
@@ -251,8 +247,8 @@ impl Cluster {
         self.inner.view().node(node).map(|node| node.info.incarnation).unwrap_or_default()
     }
 
-    /// Removes a node for good: its streams may be claimed at once, its certificate is refused, and
-    /// its vote is taken out as soon as a leader can.
+    /// Removes a node permanently: its streams can be claimed at once, its certificate is refused,
+    /// and the leader removes its vote as soon as possible.
     ///
     /// # Errors
     /// No quorum in time, or no such node.
@@ -260,23 +256,23 @@ impl Cluster {
         self.propose(Command::RemoveNode { id: node }).await
     }
 
-    /// A connection to another node for media. The caller keeps it as long as it needs it.
+    /// Opens a media connection to another node. The caller owns it.
     ///
     /// # Errors
-    /// The node is not known, not there, or not who it should be.
+    /// The node is unknown or unreachable, or another node answers.
     pub async fn connect_relay(&self, node: NodeId) -> Result<quinn::Connection, ConnectError> {
         let Some((endpoint, _)) = &self.inner.net else { return Err(ConnectError::Closed) };
         let address = self.inner.address_of(node);
         endpoint.connect(&address, Alpn::Relay, Some(node)).await
     }
 
-    /// Connections for media that other nodes open. Can be taken once.
+    /// The queue of inbound media connections. Can be taken once.
     #[must_use]
     pub fn take_relay_connections(&self) -> Option<mpsc::Receiver<Inbound>> {
         self.inner.relay_queue.lock().take()
     }
 
-    /// Gives leadership away if it has it, stops, and closes the endpoint and the store.
+    /// Transfers leadership if necessary, stops, and closes the endpoint and the store.
     pub async fn shutdown(&self) {
         self.inner.hand_over().await;
         if let Some(following) = self.inner.following() {
@@ -299,17 +295,17 @@ impl Cluster {
     }
 }
 
-/// Why there is no join token.
+/// Why a join token was not created.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TokenError {
-    /// The cluster cannot decide now.
+    /// The command could not be committed.
     #[error(transparent)]
     Propose(#[from] ProposeError),
-    /// It refuses.
+    /// The cluster refused the token.
     #[error(transparent)]
     Refused(crate::command::Refusal),
-    /// The token could not be made.
+    /// The token could not be generated.
     #[error(transparent)]
     Identity(#[from] crate::identity::IdentityError),
 }
@@ -343,7 +339,7 @@ impl Inner {
         }
     }
 
-    /// What this origin has for relays; `None` on a relay.
+    /// The feeds that this origin serves; `None` on a relay.
     pub(crate) fn feeds(&self) -> Option<&Arc<Feeds>> {
         match &self.mind {
             Mind::Votes { feeds, .. } => Some(feeds),
@@ -359,7 +355,7 @@ impl Inner {
         }
     }
 
-    /// Another origin tells which relays it hears.
+    /// Records which relays another origin is connected to.
     pub(crate) fn attendance_told(&self, relays: &[(NodeId, Incarnation)]) {
         if let Some(feeds) = self.feeds() {
             feeds.attendance.lock().told(relays, Instant::now());
@@ -386,7 +382,7 @@ impl Inner {
         self.options.timings.propose_within
     }
 
-    /// How long a leader counts as one after a majority was last heard.
+    /// How long a leader's lease lasts after the last acknowledgement by a quorum.
     pub(crate) fn lease(&self) -> Duration {
         self.options.timings.election.1
     }
@@ -399,7 +395,7 @@ impl Inner {
         self.view.clone()
     }
 
-    /// Writes down what a relay has, for its next start.
+    /// Saves a relay's directory for its next start.
     async fn keep_newest(&self, following: &Following) {
         let Some((at, view)) = following.newest() else { return };
         let path = self.identity.folder().path().join(crate::feed::keep::FILE);
@@ -458,7 +454,7 @@ impl Inner {
         WallTime(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
     }
 
-    /// Where a node is reached; empty if nobody knows.
+    /// A node's address; empty if unknown.
     fn address_of(&self, node: NodeId) -> String {
         if let Some(known) = self.view.borrow().node(node) {
             return known.info.address.clone();
@@ -474,7 +470,8 @@ impl Inner {
         peer.map(|peer| peer.address.clone()).unwrap_or_default()
     }
 
-    /// The first of these tokens that is in the directory, or gets there within this time, and its end.
+    /// Waits up to `within` for one of these tokens to appear in the directory. Returns it with its
+    /// expiry.
     pub(crate) async fn known_join_token(
         &self,
         hashes: &[TokenHash],

@@ -1,10 +1,7 @@
-//! Everything that is replicated: the commands that go through the log, and their answers.
+//! The commands in the Raft log, and their results.
 //!
-//! Commands are written with postcard, which knows variants and fields by their order alone. So
-//! variants are only ever added at the end, and a variant's fields never change: a new shape is a
-//! new variant, and [`COMMAND_VERSION`] rises.
-//!
-//! Not here: what a command does (`state`), when one is proposed (`claim`, `detect`, `cluster`).
+//! Postcard encodes variants and fields by position. Add variants only at the end and never change
+//! their fields: a new shape is a new variant, and increments [`COMMAND_VERSION`].
 
 use std::fmt;
 
@@ -15,11 +12,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::{Incarnation, NodeId, NodeName, Region, WallTime};
 
-/// Rises with each variant that is added to [`Command`]. Nodes tell each other theirs; a leader
+/// Incremented with each variant added to [`Command`]. Nodes exchange their versions, and a leader
 /// proposes nothing that a voter would not understand.
 pub const COMMAND_VERSION: u16 = 4;
 
-/// What a node does in the cluster.
+/// A node's role in the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Role {
     /// May vote and may take publishers.
@@ -28,62 +25,62 @@ pub enum Role {
     Relay,
 }
 
-/// Whether a node takes part.
+/// A node's availability.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum NodeState {
-    /// It answers.
+    /// In service.
     Up,
-    /// It was found dead: its streams may be claimed by others.
+    /// Detected as dead: other nodes may claim its streams.
     Down,
-    /// It answers, but takes no new streams and is about to leave.
+    /// Alive, but about to leave: it takes no new streams.
     Draining,
 }
 
-/// What a node says about itself when it starts.
+/// What a node registers about itself when it starts.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct NodeInfo {
-    /// Its number.
+    /// The node's id.
     pub id: NodeId,
-    /// What people call it.
+    /// Its display name.
     pub name: NodeName,
-    /// What it does.
+    /// Its role.
     pub role: Role,
-    /// Where it stands.
+    /// Its region.
     pub region: Region,
     /// `host:port` of its cluster endpoint.
     pub address: String,
-    /// Base URLs under which viewers reach it.
+    /// Base URLs at which viewers reach it.
     pub http: Vec<String>,
-    /// How much it can send, in Mbit/s: its weight where nodes are chosen.
+    /// Egress capacity in Mbit/s, used as its weight when nodes are chosen.
     pub capacity_mbps: u32,
-    /// Which start of its process this is.
+    /// Its process's incarnation.
     pub incarnation: Incarnation,
 }
 
-/// A publisher's session asks for a stream.
+/// A request for ownership of a stream, on behalf of a publisher's session.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Claim {
     /// The stream.
     pub stream: StreamName,
-    /// The node that has the publisher.
+    /// The node that the publisher is connected to.
     pub node: NodeId,
-    /// Its start.
+    /// That node's incarnation.
     pub incarnation: Incarnation,
-    /// The publisher's session. The same session asking again gets its first answer.
+    /// The publisher's session. A repeated claim by the same session gets the same grant.
     pub session: SessionId,
-    /// The stream's epoch as the claimer knows it (`View::epoch_of`). Another one stands: refused,
-    /// and the answer tells it.
+    /// The stream's epoch as the claimant knows it (`View::epoch_of`). On a mismatch the claim is
+    /// refused with the current epoch.
     pub expects: Epoch,
-    /// Take the stream also from a publisher that is live.
+    /// Whether to take the stream from a live publisher.
     pub takeover: bool,
-    /// The owner of epoch `expects` was asked, has fenced itself, and `first_group` is its exact
-    /// next number. Only then may a claim begin below what was reserved.
+    /// The owner of epoch `expects` has fenced itself, and `first_group` is its exact next number.
+    /// Only then may a claim start below the reserved numbers.
     pub owner_answered: bool,
-    /// The number to begin at, at least.
+    /// Lower bound of the first group number.
     pub first_group: GroupSeq,
-    /// The discontinuity number to begin at, at least.
+    /// Lower bound of the discontinuity number.
     pub discontinuity: DiscontinuitySeq,
-    /// Where the tracks of the epoch before end.
+    /// Where the tracks of the previous epoch end.
     pub cut: Vec<Cut>,
     /// The proposer's clock.
     pub now: WallTime,
@@ -92,130 +89,130 @@ pub struct Claim {
 /// SHA-256 of a join token, or of a joining node's public key.
 pub type Digest = [u8; 32];
 
-/// What goes through the log. Each is idempotent: repeated at once it answers as the first time
-/// and changes nothing; repeated late, a command about a stream finds its epoch gone and is refused.
+/// A log entry's command. All are idempotent: an immediate repeat gets the same answer and changes
+/// nothing; a late repeat of a stream command finds a newer epoch and is refused.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Command {
-    /// A node starts, or tells other addresses.
+    /// Registers a node, or updates its addresses.
     PutNode(NodeInfo),
-    /// A node is found dead or alive, or begins to drain.
+    /// Marks a node as down, up or draining.
     SetNodeState {
         /// The node.
         id: NodeId,
-        /// The start that is meant. Of another one: refused.
+        /// Its incarnation; the command is refused on a mismatch.
         incarnation: Incarnation,
-        /// What it is now.
+        /// The new state.
         state: NodeState,
     },
-    /// A node leaves for good. Its number never returns.
+    /// Removes a node permanently. Its id is never reused.
     RemoveNode {
         /// The node.
         id: NodeId,
     },
-    /// A publisher's session asks for a stream.
+    /// Claims a stream for a publisher's session.
     Claim(Claim),
     /// An owner reserves group numbers ahead of use.
     Extend {
         /// The owner.
         node: NodeId,
-        /// Its start.
+        /// Its incarnation.
         incarnation: Incarnation,
-        /// What it asks for.
+        /// The requested reservations.
         streams: Vec<Extension>,
     },
     /// The publisher left; the owner keeps the broadcast in case it returns.
     Pause(Stop),
     /// The stream ended.
     Release(Stop),
-    /// Sets what holds for streams whose name matches.
+    /// Sets the policy for streams whose name matches a glob.
     PutPolicy {
-        /// The names.
+        /// The glob over stream names.
         glob: String,
-        /// What holds, opaque here.
+        /// The policy, opaque to this crate.
         policy: Bytes,
-        /// The configuration's version that the proposer saw; another one stands: refused. `None`:
-        /// whatever stands.
+        /// The configuration version that the proposer saw; the command is refused on a mismatch.
+        /// `None` skips the check.
         expects: Option<u64>,
     },
-    /// Takes such a policy away. Proposed by nobody yet.
+    /// Deletes a policy. Not proposed yet.
     DeletePolicy {
-        /// The names.
+        /// The policy's glob.
         glob: String,
         /// As in `PutPolicy`.
         expects: Option<u64>,
     },
-    /// Adds a key that signs viewers' and publishers' tokens. Proposed by nobody yet.
+    /// Adds a signing key for viewer and publisher tokens. Not proposed yet.
     PutTokenKey {
-        /// Its id.
+        /// The key's id.
         id: String,
-        /// The key, opaque here.
+        /// The key, opaque to this crate.
         key: Bytes,
         /// As in `PutPolicy`.
         expects: Option<u64>,
     },
-    /// Takes a key away. Proposed by nobody yet.
+    /// Deletes a signing key. Not proposed yet.
     DeleteTokenKey {
-        /// Its id.
+        /// The key's id.
         id: String,
         /// As in `PutPolicy`.
         expects: Option<u64>,
     },
-    /// Sets the cluster's own limits. Proposed by nobody yet: the defaults hold.
+    /// Sets the cluster's limits. Not proposed yet, so the defaults apply.
     PutSettings {
-        /// What holds from now on.
+        /// The new limits.
         settings: Settings,
         /// As in `PutPolicy`.
         expects: Option<u64>,
     },
-    /// A join token was made.
+    /// Registers a join token.
     PutJoinToken {
-        /// Its hash; the token itself is nowhere kept.
+        /// The token's hash; the token itself is never stored.
         token: Digest,
-        /// When it ends.
+        /// When it expires.
         expires: WallTime,
         /// The proposer's clock.
         now: WallTime,
     },
-    /// A node wants to join with a token. The answer is its number.
+    /// Redeems a join token. The answer is the new node's id.
     RedeemJoinToken {
         /// The token's hash.
         token: Digest,
-        /// Hash of the joining node's public key: the same node asking again gets its number
-        /// again, another one is refused.
+        /// Hash of the joining node's public key. A retry with the same key gets the same id;
+        /// another key is refused.
         joiner: Digest,
         /// The proposer's clock.
         now: WallTime,
     },
-    /// Ends a stream of which nobody can say how far it came: all numbers that are reserved count
-    /// as used. While its claimant lives, only that one may say so.
+    /// Ends a stream whose progress is unknown: all reserved numbers count as used. While the owner
+    /// is alive, only the owner may propose this.
     Abandon {
         /// The stream.
         stream: StreamName,
         /// The epoch in which it was owned.
         epoch: Epoch,
-        /// The node that says so.
+        /// The proposing node.
         node: NodeId,
-        /// Its start.
+        /// Its incarnation.
         incarnation: Incarnation,
     },
-    /// All streams go on at this number at least, and new ones begin there: after a recovery nobody knows
-    /// what the lost majority had granted.
+    /// Moves all streams, existing and new, to at least this group number. After a recovery it is
+    /// unknown what the lost majority had granted.
     SkipNumbers {
-        /// The number.
+        /// The lowest group number from now on.
         first_group: GroupSeq,
     },
-    /// A node that drains takes part again.
+    /// Returns a draining node to service.
     EndDrain {
         /// The node.
         id: NodeId,
-        /// The start that is meant. Of another one: refused.
+        /// Its incarnation; the command is refused on a mismatch.
         incarnation: Incarnation,
     },
 }
 
 impl Command {
-    /// The first [`COMMAND_VERSION`] that has it. A node of an older one cannot read its log any
-    /// more.
+    /// The first [`COMMAND_VERSION`] with this command. An older node cannot read a log that
+    /// contains it.
     pub(crate) fn since(&self) -> u16 {
         match self {
             Self::EndDrain { .. } => 4,
@@ -226,14 +223,13 @@ impl Command {
     }
 }
 
-/// Limits that the whole cluster shares. They are replicated, because replicas with other limits
-/// would come to other states.
+/// Cluster-wide limits. They are replicated, because replicas with different limits would diverge.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Settings {
-    /// Most streams that may have an owner at once.
+    /// Maximum number of owned streams.
     pub streams_max: u32,
-    /// Most names whose numbers are kept, ended ones included. Past it the oldest ended is
-    /// dropped, and unknown names begin above its numbers.
+    /// Maximum number of stream records, including ended ones. Beyond it the oldest ended record is
+    /// evicted, and unknown names start above its numbers.
     pub names_max: u32,
 }
 
@@ -243,12 +239,12 @@ impl Default for Settings {
     }
 }
 
-/// A stream that was asked about in an epoch that is over.
+/// A stream that a command named with an outdated epoch.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct StaleStream {
     /// The stream.
     pub stream: StreamName,
-    /// The epoch that stands (the same as asked, if the stream was ended in it).
+    /// The current epoch (equal to the requested one if the stream ended in it).
     pub current: Epoch,
 }
 
@@ -256,22 +252,22 @@ pub struct StaleStream {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// Somebody publishes the stream.
+    /// The stream has a live publisher.
     #[error("node {owner} publishes it")]
     Busy {
-        /// Who.
+        /// The owning node.
         owner: NodeId,
     },
-    /// The stream's epoch is another one.
+    /// The stream's epoch differs from the expected one.
     #[error("the stream's epoch is {current}")]
     Stale {
-        /// The epoch that stands.
+        /// The current epoch.
         current: Epoch,
     },
     /// The cluster has no such node (or removed it).
     #[error("the cluster has no such node")]
     UnknownNode,
-    /// The node is held for dead.
+    /// The node is marked down.
     #[error("the node is held for dead")]
     NodeDown,
     /// The node is about to leave.
@@ -280,13 +276,13 @@ pub enum Refusal {
     /// Only origins take publishers.
     #[error("the node is no origin")]
     NotAnOrigin,
-    /// The command speaks of another start of the node's process.
+    /// The command names another incarnation of the node.
     #[error("the node's incarnation is {current}")]
     OtherIncarnation {
-        /// The one that stands.
+        /// The current incarnation.
         current: Incarnation,
     },
-    /// As many streams as may be.
+    /// The stream limit is reached.
     #[error("the cluster has as many streams as it may have ({max})")]
     TooManyStreams {
         /// The limit.
@@ -295,30 +291,30 @@ pub enum Refusal {
     /// A table is full.
     #[error("the cluster has as many {what} as it may have ({max})")]
     TooMany {
-        /// Of what.
+        /// The table.
         what: Table,
         /// The limit.
         max: u32,
     },
-    /// Something in the command is longer or higher than may be.
+    /// A field of the command exceeds its limit.
     #[error("{what} is over its limit")]
     OverLimit {
-        /// What.
+        /// The field.
         what: Field,
     },
-    /// Somebody else changed the configuration in between.
+    /// The configuration was changed concurrently.
     #[error("the configuration's version is {current}")]
     OtherVersion {
-        /// The version that stands.
+        /// The current version.
         current: u64,
     },
-    /// No such join token; it may have ended long ago.
+    /// No such join token; it may have expired and been deleted.
     #[error("no such join token")]
     TokenUnknown,
-    /// The join token has ended.
+    /// The join token has expired.
     #[error("the join token has expired")]
     TokenExpired,
-    /// Another node joined with it.
+    /// Another node has used the join token.
     #[error("the join token was used")]
     TokenUsed,
 }
@@ -331,7 +327,7 @@ pub enum Table {
     Nodes,
     /// Policies.
     Policies,
-    /// Keys of tokens.
+    /// Token signing keys.
     TokenKeys,
     /// Join tokens.
     JoinTokens,
@@ -364,7 +360,7 @@ pub enum Field {
     Key,
     /// A policy's or a key's bytes.
     Value,
-    /// A join token's end.
+    /// A join token's expiry.
     Expiry,
     /// A limit in the settings.
     Settings,
@@ -385,23 +381,23 @@ impl fmt::Display for Field {
     }
 }
 
-/// What a command is answered.
+/// The result of a command.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Answer {
-    /// The entry was none of ours (a new leader's first entry, a change of membership).
+    /// The entry has no command (a new leader's blank entry, or a membership change).
     Nothing,
-    /// It is so (now, or already).
+    /// The command took effect, now or earlier.
     Done,
     /// The claim is granted.
     Granted(Grant),
-    /// The reservations stand, but for these.
+    /// The reservations are committed, except for the stale ones.
     Extended {
         /// Streams that the node no longer owns.
         stale: Vec<StaleStream>,
     },
     /// The token is redeemed.
     Redeemed {
-        /// The joining node's number.
+        /// The joining node's id.
         node: NodeId,
     },
     /// Nothing was changed.

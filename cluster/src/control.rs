@@ -1,13 +1,12 @@
-//! Requests between members that are not Raft's, and a new node's first request.
-//!
-//! Not here: what a member does with an answer (`cluster`), Raft's requests (`transport`).
+//! The control protocol: requests between members other than Raft's, and join requests.
+//! The tasks that answer them are in `cluster`.
 
 pub mod holder;
 pub(crate) mod join;
 pub(crate) mod messages;
 pub(crate) mod server;
 
-/// Reads `bytes` as each message that comes in on the cluster port. For the fuzz target.
+/// Fuzz entry point: decodes `bytes` as every message that the cluster port accepts.
 #[doc(hidden)]
 pub fn read_as_everything(bytes: &[u8]) {
     use crate::transport::{hello::Hello, raft_client, wire::decode};

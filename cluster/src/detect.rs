@@ -1,11 +1,8 @@
-//! Who is alive, as one node sees it and as its peers tell it. Pure: a driver feeds it, and the
-//! leader's driver proposes what it finds.
+//! The failure detector for origins, based on local activity and peers' reports.
 //!
-//! A peer that is not heard for `suspect_after` is suspected. It is confirmed dead once a second
-//! node that is itself alive suspects it too; a lone fault between two nodes kills nobody. Where
-//! no second node is left to ask, suspicion is enough.
-//!
-//! Not here: keep-alives (`endpoint`), what follows from a death (`state`).
+//! A peer that is silent for `suspect_after` is suspected. It is confirmed dead once a second live
+//! node suspects it too, so that one broken link marks no node down. If no second node is left,
+//! suspicion is enough.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -15,10 +12,9 @@ use crate::id::{Incarnation, NodeId};
 /// Timings.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct DetectorOptions {
-    /// How often peers tell that they live: sets how finely silence can be told.
+    /// The peers' keep-alive interval, which sets the detector's resolution.
     pub keep_alive: Duration,
-    /// How long a peer may be silent. Three keep-alives: survives one that is lost and one that
-    /// is late.
+    /// Silence after which a peer is suspected. Three keep-alives tolerate one lost and one late.
     pub suspect_after: Duration,
 }
 
@@ -29,32 +25,32 @@ impl Default for DetectorOptions {
 }
 
 impl DetectorOptions {
-    /// How long what a peer suspects counts without being said again; peers say it at each
+    /// How long a peer's suspicion counts without being repeated; peers repeat it at each
     /// keep-alive.
     fn suspicion_lasts(&self) -> Duration {
         self.suspect_after.max(self.keep_alive * 3)
     }
 }
 
-/// What a node is held for.
+/// A peer's health.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Health {
-    /// It is heard.
+    /// It is responsive.
     Alive,
-    /// It is silent; tell the leader.
+    /// It is silent; this is reported to the leader.
     Suspect,
-    /// It is silent, and not for this node alone: the leader declares it dead.
+    /// It is silent for another node too; the leader marks it down.
     Confirmed,
 }
 
-/// A change that somebody should hear of.
+/// A change in a peer's health.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Change {
     /// The peer.
     pub peer: NodeId,
-    /// The start of it that is meant.
+    /// Its incarnation.
     pub incarnation: Incarnation,
-    /// What it is now.
+    /// Its new health.
     pub health: Health,
 }
 
@@ -62,7 +58,7 @@ pub struct Change {
 struct Peer {
     incarnation: Incarnation,
     heard: Instant,
-    /// Who suspects it, and when it last said so.
+    /// The nodes that suspect it, and when each last reported that.
     suspected_by: BTreeMap<NodeId, Instant>,
     told: Health,
 }
@@ -76,14 +72,14 @@ pub struct Detector {
 }
 
 impl Detector {
-    /// Knows nobody yet.
+    /// Creates a detector without peers.
     #[must_use]
     pub fn new(options: DetectorOptions, now: Instant) -> Self {
         Self { options, peers: BTreeMap::new(), polled: now }
     }
 
-    /// Sets who is watched: all nodes of the cluster but this one. New ones, and new starts of
-    /// known ones, count as heard now.
+    /// Sets the peers to monitor, excluding this node. New peers and new incarnations count as
+    /// active now.
     pub fn watch(&mut self, peers: impl IntoIterator<Item = (NodeId, Incarnation)>, now: Instant) {
         let mut old = std::mem::take(&mut self.peers);
         for (id, incarnation) in peers {
@@ -98,7 +94,7 @@ impl Detector {
         }
     }
 
-    /// Something came from this start of the peer.
+    /// Records activity of this incarnation of the peer.
     pub fn heard(&mut self, peer: NodeId, incarnation: Incarnation, now: Instant) {
         let Some(peer) = self.peers.get_mut(&peer) else { return };
         if incarnation < peer.incarnation {
@@ -111,7 +107,7 @@ impl Detector {
         peer.heard = peer.heard.max(now);
     }
 
-    /// `observer` says that it does not hear this start of the peer.
+    /// Records that `observer` suspects this incarnation of the peer.
     pub fn suspicion_from(
         &mut self,
         observer: NodeId,
@@ -119,7 +115,7 @@ impl Detector {
         incarnation: Incarnation,
         now: Instant,
     ) {
-        // Strangers have no say, and nobody testifies about itself.
+        // Ignore unknown observers, and reports of a node about itself.
         if observer == peer || !self.peers.contains_key(&observer) {
             return;
         }
@@ -130,20 +126,20 @@ impl Detector {
         }
     }
 
-    /// `observer` hears the peer again.
+    /// Records that `observer` no longer suspects the peer.
     pub fn suspicion_ends(&mut self, observer: NodeId, peer: NodeId) {
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.suspected_by.remove(&observer);
         }
     }
 
-    /// What the peer is held for; `None` if it is not watched.
+    /// The peer's health; `None` if it is not monitored.
     #[must_use]
     pub fn health(&self, peer: NodeId, now: Instant) -> Option<Health> {
         self.peers.get(&peer).map(|known| self.judge(peer, known, now))
     }
 
-    /// When something last came from the peer; `None` if it is not watched.
+    /// The peer's last activity; `None` if it is not monitored.
     #[must_use]
     pub fn heard_at(&self, peer: NodeId) -> Option<Instant> {
         self.peers.get(&peer).map(|known| known.heard)
@@ -170,10 +166,10 @@ impl Detector {
         if alone || second { Health::Confirmed } else { Health::Suspect }
     }
 
-    /// What has changed since the last time. Call it at least every `keep_alive`.
+    /// Returns the changes since the last call. Call it at least every `keep_alive`.
     pub fn poll(&mut self, now: Instant) -> Vec<Change> {
-        // Who was stopped itself (SIGSTOP, a suspended machine) heard nobody, and knows nothing
-        // of anybody.
+        // If this process was stalled (SIGSTOP, a suspended machine), the silence says nothing
+        // about its peers.
         let gap = now.saturating_duration_since(self.polled);
         if gap >= self.options.suspect_after {
             for peer in self.peers.values_mut() {
@@ -197,7 +193,7 @@ impl Detector {
         changes
     }
 
-    /// The peers that this node does not hear, to be told to the leader at each keep-alive.
+    /// The peers that this node suspects, to be reported at each keep-alive.
     pub fn suspected(&self, now: Instant) -> impl Iterator<Item = (NodeId, Incarnation)> {
         (self.peers.iter())
             .filter(move |(_, peer)| self.is_silent(peer, now))
@@ -223,7 +219,7 @@ mod tests {
         (detector, now)
     }
 
-    /// Time passes in keep-alives, of which those of `alive` arrive.
+    /// Advances time in keep-alive steps, with keep-alives from the peers in `alive`.
     fn pass(detector: &mut Detector, from: Instant, to: Instant, alive: &[u64]) -> Vec<Change> {
         let mut changes = Vec::new();
         let mut now = from;

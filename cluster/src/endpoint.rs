@@ -1,18 +1,14 @@
-//! The one QUIC endpoint between nodes: mutual TLS, four protocols told apart by ALPN.
+//! The QUIC endpoint between nodes: mutual TLS, with four protocols selected by ALPN.
 //!
-//! | ALPN | carries | who may |
+//! | ALPN | carries | open to |
 //! | --- | --- | --- |
 //! | `headwater-raft/1` | Raft's requests (`transport`) | origins |
 //! | `headwater-control/1` | proposals, progress, status, life cycle (`control`) | members |
 //! | `headwater-relay/1` | media between nodes (`headwater-relay`) | members |
-//! | `headwater-join/1` | a new node's first request (`control::join`) | anybody with a token |
+//! | `headwater-join/1` | join requests (`control::join`) | any client with a token |
 //!
-//! A connection is handed out only after its peer's certificate was verified and `Admit` let the
-//! node in. Until then it may send 64 KiB, and there is a bound on how many are so far.
-//!
-//! A driver file: opens the socket, awaits.
-//!
-//! Not here: what is said on the connections; who is a member.
+//! A connection is handed out only after the peer's certificate is verified and `Admit` accepts it.
+//! Until then the peer may send 64 KiB, and the number of such connections is limited.
 
 mod accept;
 mod congestion;
@@ -44,7 +40,7 @@ use crate::identity::{
     peer_of, server_config,
 };
 
-/// What a connection is for.
+/// A connection's protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Alpn {
     /// Raft's requests.
@@ -53,15 +49,15 @@ pub enum Alpn {
     Control,
     /// Media.
     Relay,
-    /// A new node's first request.
+    /// Join requests.
     Join,
 }
 
 impl Alpn {
-    /// All.
+    /// All protocols.
     pub const ALL: [Alpn; 4] = [Alpn::Raft, Alpn::Control, Alpn::Relay, Alpn::Join];
 
-    /// As the TLS handshake spells it. The relay's is also `wire::ALPN` of `headwater-relay`.
+    /// The ALPN identifier. The relay's equals `wire::ALPN` in `headwater-relay`.
     pub const fn name(self) -> &'static str {
         match self {
             Alpn::Raft => "headwater-raft/1",
@@ -76,36 +72,36 @@ impl Alpn {
     }
 }
 
-/// Decides whether a node whose certificate is in order is let in.
+/// Decides whether to admit a node with a valid certificate.
 pub trait Admit: Send + Sync + 'static {
-    /// Whether it is, for this protocol.
+    /// Admits or refuses the node for this protocol.
     fn admit(&self, subject: &Subject, alpn: Alpn) -> Result<(), Refusal>;
 }
 
-/// Bounds and times of the endpoint.
+/// Limits and timeouts of the endpoint.
 #[derive(Debug, Clone)]
 pub struct EndpointOptions {
-    /// Where it listens.
+    /// The UDP address to listen on.
     pub listen: SocketAddr,
-    /// On a connection that says nothing, a ping goes out this often. The failure detector lives on
-    /// them: three in a row missing make a suspicion. Default 100 ms.
+    /// Ping interval on idle connections. The failure detector suspects a peer after three missed
+    /// pings. Default 100 ms.
     pub keep_alive: Duration,
-    /// A connection on which nothing came for so long is dead. Longer than any pause that should
-    /// be survived without a new handshake, shorter than what an operator waits. Default 3 s.
+    /// Silence after which a connection is closed: longer than any pause that should not need a new
+    /// handshake, shorter than an operator would wait. Default 3 s.
     pub idle_timeout: Duration,
-    /// Most connections. Four a pair of nodes; default 4096.
+    /// Maximum connections; each pair of nodes needs four. Default 4096.
     pub connections_max: usize,
-    /// Most connections of one node. It opens one a protocol, and a new one while the old one has
-    /// not yet timed out; default 16.
+    /// Maximum connections per node. A node opens one per protocol, and may reconnect before the
+    /// old one has timed out. Default 16.
     pub connections_per_node_max: usize,
-    /// Most connections whose peer is not known yet, and joiners; default 64.
+    /// Maximum unauthenticated connections, applied to handshakes and to joiners. Default 64.
     pub strangers_max: usize,
-    /// Most streams that a peer may have open at once, each way; default 256.
+    /// Maximum concurrent streams of a peer, per stream type. Default 256.
     pub streams_max: u32,
 }
 
 impl EndpointOptions {
-    /// The defaults, at this address.
+    /// The defaults, listening on this address.
     pub fn new(listen: SocketAddr) -> EndpointOptions {
         EndpointOptions {
             listen,
@@ -119,42 +115,41 @@ impl EndpointOptions {
     }
 }
 
-/// Bytes that a stranger may have sent and we not yet read.
+/// Receive window of an unauthenticated peer, in bytes.
 const STRANGER_WINDOW: u32 = 64 * 1024;
-/// Streams that a stranger may open.
+/// Streams that an unauthenticated peer may open.
 const STRANGER_STREAMS: u32 = 4;
-/// Bytes that a member may have sent on one connection and we not yet read. A gigabit at 100 ms
-/// of round trip.
+/// Receive window of a member's connection: 1 Gbit/s at a round-trip time of 100 ms.
 const MEMBER_WINDOW: u32 = 16 * 1024 * 1024;
-/// The same on one stream: no single group of media, nor a snapshot, may block the others.
+/// Receive window of one stream, so that no single group or snapshot blocks the others.
 const STREAM_WINDOW: u32 = 4 * 1024 * 1024;
-/// Between handshakes on connections whose protocol has its own, quicker sign of life.
+/// Keep-alive interval for protocols that have their own, faster heartbeat.
 const SLOW_KEEP_ALIVE: Duration = Duration::from_secs(1);
-/// Bytes of UDP payload that a datagram has at most, where the path carries so many. quinn hands up to ten
-/// datagrams to the kernel at once, which takes 64 KiB.
+/// Maximum UDP payload, if the path supports it. quinn passes up to ten datagrams to the kernel at
+/// once, and the kernel accepts 64 KiB.
 const DATAGRAM_MAX: u16 = 6_500;
-/// Of the socket, each way, in bytes.
+/// Socket buffer size in each direction, in bytes.
 const SOCKET_BUFFER: usize = 4 << 20;
-/// Nodes are milliseconds apart, or a hundred; quinn's 333 ms would cost a second at each lost
+/// Nodes are up to about 100 ms apart; quinn's default of 333 ms would cost a second for each lost
 /// first packet.
 const INITIAL_RTT: Duration = Duration::from_millis(100);
-/// A handshake takes three round trips at most; on a node that is not there it must not hold up
+/// Handshake timeout. A handshake takes at most three round trips, and a dead node must not block
 /// the caller.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(2);
-/// Connections that wait to be taken, a protocol.
+/// Maximum queued inbound connections per protocol.
 const INBOUND_MAX: usize = 64;
 
-/// A connection that came in.
+/// An inbound connection.
 #[derive(Debug)]
 pub struct Inbound {
-    /// Who is at its other end; `None` only for a joiner.
+    /// The authenticated peer; `None` only for a joiner.
     pub peer: Option<Subject>,
     /// The connection.
     pub connection: quinn::Connection,
     _counted: accept::Counted,
 }
 
-/// Connections that came in, by protocol.
+/// Inbound connections, by protocol.
 #[derive(Debug)]
 pub struct InboundQueues {
     /// `headwater-raft/1`
@@ -167,38 +162,38 @@ pub struct InboundQueues {
     pub join: mpsc::Receiver<Inbound>,
 }
 
-/// Why a connection did not come about.
+/// Why connecting failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConnectError {
-    /// The name is not known, or is no `host:port`.
+    /// The address does not resolve, or is not `host:port`.
     #[error("{address}: {source}")]
     Address {
-        /// What was called.
+        /// The address.
         address: String,
-        /// Why not.
+        /// The cause.
         source: io::Error,
     },
-    /// The other side, or this one, refused.
+    /// One side refused the connection.
     #[error("{} refuses ({refusal}): {detail}", if *.by_us { "this node" } else { "the other node" })]
     Refused {
-        /// Whether this side did.
+        /// Whether this side refused.
         by_us: bool,
-        /// Why.
+        /// The reason.
         refusal: Refusal,
-        /// In words.
+        /// A description.
         detail: String,
     },
-    /// This node was called.
+    /// The address leads to this node.
     #[error("this node itself is there")]
     Itself,
-    /// Nobody answers.
+    /// The peer does not respond.
     #[error("{0} does not answer")]
     Silent(String),
     /// The connection broke.
     #[error("the connection broke: {0}")]
     Broken(String),
-    /// This node has no endpoint, or has shut it.
+    /// This node has no endpoint, or has closed it.
     #[error("this node's cluster endpoint is not open")]
     Closed,
     /// This node's own certificate is unusable.
@@ -206,7 +201,7 @@ pub enum ConnectError {
     Identity(#[from] IdentityError),
 }
 
-/// The endpoint. Clones are the same one.
+/// A handle to the endpoint; clones share it.
 #[derive(Clone)]
 pub struct Endpoint {
     inner: Arc<Inner>,
@@ -220,7 +215,7 @@ struct Inner {
 }
 
 impl Endpoint {
-    /// Opens the socket and begins to take connections. Must be called within a tokio runtime.
+    /// Binds the socket and starts accepting connections. Must be called within a tokio runtime.
     pub fn open(
         identity: Arc<Identity>,
         options: EndpointOptions,
@@ -241,24 +236,23 @@ impl Endpoint {
         Ok((endpoint, queues))
     }
 
-    /// Where it listens; with the port that the system chose, if it was asked to.
+    /// The bound address, including a port chosen by the system.
     pub fn local_address(&self) -> io::Result<SocketAddr> {
         self.inner.quic.local_addr()
     }
 
-    /// Whose it is.
+    /// This node's id.
     pub(crate) fn node(&self) -> NodeId {
         self.inner.identity.node()
     }
 
-    /// What was refused.
+    /// Counts of refusals.
     pub fn refused(&self) -> &Refused {
         &self.inner.refused
     }
 
-    /// Calls the node `node` at `address` (`host:port`); whoever answers must be that node. The
-    /// other side may still close it when it sees our certificate: what is said first on the
-    /// connection tells.
+    /// Connects to `address` (`host:port`), where the peer must be `node`. The peer may still close
+    /// the connection after checking our certificate; the first exchange shows that.
     pub async fn connect(
         &self,
         address: &str,
@@ -279,10 +273,10 @@ impl Endpoint {
         })
     }
 
-    /// Ends all connections and closes the socket's doors.
+    /// Closes all connections and stops accepting new ones.
     pub async fn close(&self) {
         self.inner.quic.close(VarInt::from_u32(0), b"shutting down");
-        // So that the last word goes out; a peer that is gone is not waited for.
+        // Gives the close frames time to go out, without waiting long for dead peers.
         let _ = tokio::time::timeout(Duration::from_millis(300), self.inner.quic.wait_idle()).await;
     }
 }
@@ -293,9 +287,9 @@ impl fmt::Debug for Endpoint {
     }
 }
 
-/// A process that starts anew refuses the packets of connections to the one before (RFC 9000 §10.3):
-/// its peers notice at once, and not after the idle timeout. For that both must sign with one key, and
-/// take each other's connection ids for possible.
+/// A restarted process answers its predecessor's connections with stateless resets (RFC 9000
+/// §10.3), so peers notice at once instead of after the idle timeout. Both processes must therefore
+/// use the same reset key and accept each other's connection ids.
 fn bind(
     listen: SocketAddr,
     server: quinn::ServerConfig,
@@ -308,7 +302,8 @@ fn bind(
     quinn::Endpoint::new(config, Some(server), socket(listen)?, runtime)
 }
 
-/// With room for the keyframes of many streams that come at once, as far as the system grants it.
+/// Creates a socket whose buffers fit simultaneous keyframes of many streams, if the system allows
+/// it.
 fn socket(listen: SocketAddr) -> io::Result<std::net::UdpSocket> {
     let socket = Socket::new(Domain::for_address(listen), Type::DGRAM, Some(Protocol::UDP))?;
     socket.set_recv_buffer_size(SOCKET_BUFFER)?;
@@ -326,7 +321,7 @@ fn socket(listen: SocketAddr) -> io::Result<std::net::UdpSocket> {
     Ok(socket.into())
 }
 
-/// Calls `address` as a joiner: without a certificate, believing the token's CA alone.
+/// Connects as a joiner: without a certificate, trusting only the token's CA.
 pub(crate) async fn call_to_join(
     address: &str,
     token: &JoinToken,
@@ -351,12 +346,12 @@ pub(crate) async fn call_to_join(
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum OpenError {
-    /// The address is in use, or not of this machine.
+    /// The address is in use or not local.
     #[error("cannot listen on {address} (UDP): {source}")]
     Listen {
         /// The address.
         address: SocketAddr,
-        /// Why not.
+        /// The cause.
         source: io::Error,
     },
     /// The node's certificate is unusable.
@@ -395,13 +390,14 @@ fn outbound_transport(options: &EndpointOptions, alpn: Alpn) -> TransportConfig 
     transport
 }
 
-/// Whoever of the two sends media: mostly the one that was called.
+/// The congestion controller, for both sides: either may send media, though usually the server
+/// does.
 fn live() -> Arc<LiveConfig> {
     Arc::new(LiveConfig { window_max: MEMBER_WINDOW.into() })
 }
 
-/// Links within a data centre often carry more than Ethernet's 1,500 bytes; fewer datagrams cost both ends
-/// less, and the link.
+/// Data centre links often carry more than Ethernet's 1,500 bytes, and fewer datagrams are cheaper
+/// for both ends.
 fn larger_datagrams() -> MtuDiscoveryConfig {
     let mut discovery = MtuDiscoveryConfig::default();
     discovery.upper_bound(DATAGRAM_MAX);
@@ -433,8 +429,8 @@ async fn resolve(address: &str) -> Result<Vec<SocketAddr>, ConnectError> {
     }
 }
 
-/// Tries each of a name's addresses but those of the caller itself, `me`. An error comes with the address that
-/// it is about.
+/// Tries each address that the name resolves to, skipping those that lead to `me`. An error
+/// includes the address that it applies to.
 async fn call(
     quic: &quinn::Endpoint,
     address: &str,
@@ -443,7 +439,7 @@ async fn call(
 ) -> Result<quinn::Connection, (ConnectError, Option<SocketAddr>)> {
     let mut last = (ConnectError::Silent(address.to_owned()), None);
     for target in resolve(address).await.map_err(|error| (error, None))? {
-        // The name in TLS says nothing: who answers is checked by the URI in the certificate.
+        // The TLS server name is unused: the peer is identified by the URI in its certificate.
         let connecting = match quic.connect_with(client.clone(), target, "headwater.invalid") {
             Ok(connecting) => connecting,
             Err(quinn::ConnectError::EndpointStopping) => {
@@ -469,7 +465,7 @@ async fn call(
     Err(last)
 }
 
-/// What a connection's end means to the one that called.
+/// Converts a connection error for the connecting side.
 pub(crate) fn failure(error: &ConnectionError, address: &str) -> ConnectError {
     match (refusal_of(error), error) {
         (Some((refusal, detail)), error) => {
@@ -481,13 +477,13 @@ pub(crate) fn failure(error: &ConnectionError, address: &str) -> ConnectError {
     }
 }
 
-/// The refusal that ended a connection, whoever refused; `None` where it ended otherwise.
+/// The refusal, by either side, that closed a connection; `None` if it closed for another reason.
 pub(crate) fn refusal_of(error: &ConnectionError) -> Option<(Refusal, String)> {
     let alert = |code: u64| u8::try_from(code.checked_sub(0x100)?).ok();
     match error {
         ConnectionError::TransportError(error) => {
             let alert = alert(u64::from(error.code))?;
-            // Only a caller knows whom it wants (NotValidForName).
+            // Only the client expects a specific node (NotValidForName).
             let refusal = match (alert, error.reason.contains("NotValidForName")) {
                 (42, true) => Refusal::OtherNode,
                 _ => Refusal::of_alert(alert),
@@ -509,7 +505,7 @@ pub(crate) fn refusal_of(error: &ConnectionError) -> Option<(Refusal, String)> {
     }
 }
 
-/// Ends a connection for a reason that the other side can tell.
+/// Closes a connection with an error code that identifies the refusal.
 pub(crate) fn refuse(connection: &quinn::Connection, refusal: Refusal, detail: &str) {
     let detail = detail.get(..detail.len().min(200)).unwrap_or(refusal.name());
     connection.close(VarInt::from_u32(refusal.code()), detail.as_bytes());

@@ -1,28 +1,26 @@
-//! How relays know the directory without a vote: an origin sends them a snapshot of the state, then
-//! each entry of the log that it applies. A relay applies the same commands to the same state
-//! machine, so what it sees is what an origin saw at that index.
+//! The feed replicates the directory to relays, which do not vote: an origin sends a snapshot, then
+//! each entry that it applies. A relay runs the same state machine, so it sees exactly what the
+//! origin saw at that index.
 //!
 //! ```text
 //! relay                                              origin
 //!   │ control connection (hello, keep-alives)          │
 //!   ├── Request::Follow { from: term, leader, index } ▶│
-//!   │◀ Message::Opening { standing, how } ─────────────┤  how: on from there, by a snapshot, not at all
+//!   │◀ Message::Opening { leadership, start } ─────────┤  start: resume, snapshot, reset or refusal
 //!   │◀ Message::Snapshot, then its bytes ──────────────┤  unless the ring still has what follows
 //!   │◀ Message::Entries { after, to, … } ──────────────┤  as they are applied, many at a time
-//!   │◀ Message::Standing ──────────────────────────────┤  when leader, term, quorum or voters change
+//!   │◀ Message::Leadership ────────────────────────────┤  when leader, term, quorum or voters change
 //! ```
 //!
-//! What holds:
-//! - A relay's index never falls. An origin that has less than the relay is asked by nobody who has
-//!   more: it first asks the leader what is committed, and if that is more than it has, it waits; only
-//!   if the cluster itself has less (`recover --force`), the relay begins anew.
-//! - An origin keeps one ring of encoded entries for all its followers ([`ENTRIES_MAX`],
-//!   [`BYTES_MAX`]). Who falls out of it gets a snapshot. No follower has a queue of its own but
-//!   QUIC's window.
-//! - A relay is alive as long as any origin hears it. Origins tell the leader whom they hear
-//!   (`attendance`); none of them calls a relay, and a relay calls one origin.
+//! Invariants:
+//! - A relay's index never decreases. An origin that is behind the relay first catches up with the
+//!   leader. The relay is reset only if the cluster itself has less (`recover --force`).
+//! - An origin has one ring of encoded entries for all followers ([`ENTRIES_MAX`], [`BYTES_MAX`]).
+//!   A follower that falls out of it gets a snapshot. The only per-follower queue is QUIC's window.
+//! - A relay is alive while any origin is in contact with it (`presence`). Each relay connects to
+//!   one origin; origins do not connect to relays.
 //!
-//! Not here: what a command does (`state`), who may follow (`control`), connections (`endpoint`).
+//! The tasks that serve and follow feeds are in `cluster`.
 
 pub(crate) mod ask;
 pub(crate) mod attend;
@@ -36,22 +34,22 @@ pub(crate) mod log;
 pub(crate) mod server;
 pub(crate) mod wire;
 
-/// Entries that an origin keeps for its followers: some seconds of a busy cluster.
+/// Entries that an origin retains for followers: a few seconds of a busy cluster.
 pub const ENTRIES_MAX: usize = 4_096;
-/// Most bytes of them. A policy has 64 KiB at most.
+/// Maximum total size of the retained entries. A policy is at most 64 KiB.
 pub const BYTES_MAX: usize = 8 * 1024 * 1024;
-/// Most bytes of entries in one message, unless a single one is longer.
+/// Maximum bytes of entries per message, unless a single entry is larger.
 pub(crate) const BATCH_BYTES: usize = 256 * 1024;
-/// Most entries in one message.
+/// Maximum entries per message.
 pub(crate) const BATCH_ENTRIES: usize = 512;
-/// Longest message of a feed, in bytes, the snapshot's own aside: a batch, and one entry more (an
-/// extension of a thousand streams of the longest names).
+/// Maximum message size, excluding snapshot data: a batch plus the largest entry (an `Extend` of a
+/// thousand streams with the longest names).
 pub(crate) const MESSAGE_MAX: usize = 1024 * 1024;
-/// The first version of the protocol between nodes that has feeds.
+/// The first protocol version that supports feeds.
 pub(crate) const SINCE_PROTOCOL: u16 = 2;
 
-/// Reads `bytes` as everything that a feed brings: a message, an entry, a snapshot. And applies it to a
-/// copy that has little. For the fuzz target.
+/// Fuzz entry point: decodes `bytes` as a message, an entry and a snapshot, and applies them to an
+/// empty follower.
 pub(crate) fn read_as_everything(bytes: &[u8]) {
     use crate::transport::wire::decode;
     let mut follower =

@@ -8,10 +8,10 @@ pub use headwater_media::handover::UnixMillis as WallTime;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// Most bytes of a node's or a region's name.
+/// Maximum length of a node or region name, in bytes.
 pub const NAME_BYTES_MAX: usize = 64;
 
-/// A node's number. The cluster allots it once, when the node joins, and never again to another.
+/// A node's id, assigned when it joins and never reused.
 #[derive(
     Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Debug, Default, Serialize, Deserialize,
 )]
@@ -36,8 +36,8 @@ impl FromStr for NodeId {
     }
 }
 
-/// Which start of a node's process: kept in its data folder, it rises by one at each start. What
-/// an earlier start owned or said is known by its lower number.
+/// A node's start counter, stored in its data folder. It distinguishes the claims and messages of
+/// an earlier process from those of the current one.
 #[derive(
     Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Debug, Default, Serialize, Deserialize,
 )]
@@ -49,7 +49,7 @@ impl fmt::Display for Incarnation {
     }
 }
 
-/// A text that is no name of a node or a region.
+/// An invalid node or region name.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{0:?} is not allowed: use 1 to {NAME_BYTES_MAX} characters of A-Z a-z 0-9 . _ -")]
 pub struct NameError(String);
@@ -70,10 +70,10 @@ macro_rules! name {
         pub struct $name(Arc<str>);
 
         impl $name {
-            /// Checks `text`.
+            /// Validates `text`.
             ///
             /// # Errors
-            /// Says what is allowed.
+            /// The text is empty, too long or has an invalid character.
             pub fn parse(text: &str) -> Result<Self, NameError> {
                 check_name(text)?;
                 Ok(Self(text.into()))
@@ -121,11 +121,11 @@ macro_rules! name {
 }
 
 name! {
-    /// What people call a node: `origin-1`. For reading; nothing is decided by it.
+    /// A node's display name, such as `origin-1`. It has no effect on behaviour.
     NodeName
 }
 name! {
-    /// Where a node stands: `eu-west`. Nodes of a region share a near network.
+    /// A node's region, such as `eu-west`. Nodes in one region have low latency between them.
     Region
 }
 

@@ -1,7 +1,5 @@
-//! Who is in the cluster, who owns which stream, and under which epoch: decided by Raft.
-//!
-//! Not here: media, and how it moves between nodes (`headwater-relay`); what a node does with the
-//! directory (`headwater`).
+//! Cluster membership, stream ownership and epochs, replicated with Raft.
+//! Media transport between nodes is in `headwater-relay`.
 
 pub mod campaign;
 pub mod claim;

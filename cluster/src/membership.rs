@@ -1,11 +1,9 @@
-//! Who should vote, decided from the directory: the leader brings Raft's membership into line with
-//! it, one change at a time. Any leader can take over where the last one stopped.
+//! Decides the next change that aligns Raft's membership with the directory. Any leader can
+//! continue where the previous one stopped.
 //!
-//! A pure file. An origin that announced itself is added as a learner, becomes a voter when its log
-//! has caught up, and is taken out when the directory says that it was removed. Being down alone
-//! takes nobody's vote: only an operator knows that a node will not come back.
-//!
-//! Not here: making the change (`cluster::members`), the directory (`state`).
+//! A registered origin becomes a learner, then a voter once its log has caught up, and is dropped
+//! when the directory lists it as removed. A node that is merely down keeps its vote: only an
+//! operator knows that it will not return.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,30 +12,30 @@ use crate::command::{NodeState, Role};
 use crate::id::NodeId;
 use crate::view::View;
 
-/// Most voters. Each commit waits for a majority; more than seven make it slower and hardly safer.
-/// Further origins follow the log without a vote.
+/// Maximum voters. Each commit waits for a majority, so more would be slower and hardly safer.
+/// Further origins stay learners.
 pub const VOTERS_MAX: usize = 7;
 
-/// A learner whose log is this near to the leader's has caught up: the rest is on its way.
+/// A learner within this many entries of the leader counts as caught up.
 pub const CAUGHT_UP_ENTRIES: u64 = 100;
 
-/// What the leader knows.
+/// The leader's knowledge of the membership.
 #[derive(Debug)]
 pub struct Situation {
     /// The directory.
     pub view: Arc<View>,
-    /// The voters of each configuration: two while a change is half done.
+    /// The voters of each configuration; there are two during joint consensus.
     pub voters: Vec<BTreeSet<NodeId>>,
     /// Addresses of voters and learners.
     pub addresses: BTreeMap<NodeId, String>,
-    /// How far each node's log matches the leader's.
+    /// The last index that each node has replicated.
     pub matched: BTreeMap<NodeId, Option<u64>>,
-    /// The end of the leader's log.
+    /// The last index of the leader's log.
     pub last: u64,
 }
 
 impl Situation {
-    /// What a relay knows: who votes, as it was told.
+    /// A relay knows only the voters, from its feed.
     pub(crate) fn of_relay(view: Arc<View>, voters: BTreeSet<NodeId>) -> Situation {
         let (addresses, matched) = (BTreeMap::new(), BTreeMap::new());
         Situation { view, voters: vec![voters], addresses, matched, last: 0 }
@@ -47,15 +45,15 @@ impl Situation {
 /// A change of membership.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
-    /// Finish what another leader left half done.
+    /// Completes a joint configuration that another leader left behind.
     Settle(BTreeSet<NodeId>),
-    /// Take a removed node out.
+    /// Drops a removed node.
     Remove(NodeId),
-    /// Tell everybody where a node is now.
+    /// Updates a node's address.
     Readdress(NodeId, String),
-    /// Let a node follow the log.
+    /// Adds a learner.
     AddLearner(NodeId, String),
-    /// Let it vote.
+    /// Makes a learner a voter.
     Promote(NodeId),
 }
 
@@ -96,8 +94,8 @@ pub fn next_change(situation: &Situation) -> Option<Change> {
     leaves.map(Change::Remove)
 }
 
-/// The voter that should lead when this one leaves: up, not leaving itself, the one whose log is
-/// furthest. Where this one was removed, one that drains will do: it must not stay.
+/// The voter to transfer leadership to: one that is up, with the longest log. If this node was
+/// removed it cannot stay, so a draining voter is accepted too.
 pub fn successor(situation: &Situation, me: NodeId) -> Option<NodeId> {
     let voters = situation.voters.last()?;
     let best = |wanted: NodeState| {

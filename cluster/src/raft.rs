@@ -1,9 +1,6 @@
-//! The types that openraft is told to work with, and short names for what is made of them.
-//!
-//! Not here: what a command does (`state`), where the log lies (`store`), how requests travel
-//! (`transport`).
+//! The openraft type configuration, and aliases for the types derived from it.
 
-// The macro names openraft's own re-export of the tokio runtime, which it calls deprecated.
+// The macro uses openraft's deprecated re-export of the tokio runtime.
 #![allow(deprecated)]
 
 use bytes::Bytes;
@@ -12,10 +9,10 @@ use serde::{Deserialize, Serialize};
 use crate::command::{Answer, Command};
 use crate::id::NodeId;
 
-/// Where a voter or learner is reached; replicated with the membership.
+/// The address of a voter or learner, replicated with the membership.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct PeerAddress {
-    /// `host:port` of its cluster endpoint. Empty for a cluster of one that has no endpoint.
+    /// `host:port` of its cluster endpoint; empty for a single node without an endpoint.
     pub address: String,
 }
 
@@ -26,8 +23,8 @@ impl std::fmt::Display for PeerAddress {
 }
 
 openraft::declare_raft_types!(
-    /// openraft's types, filled in with ours. Leaders are told apart by term and node, so that two
-    /// candidates of one term do not split the vote for ever.
+    /// Our types for openraft. Leaders are identified by term and node, so that two candidates in
+    /// one term cannot split the vote indefinitely.
     pub TypeConfig:
         D = Command,
         R = Answer,
@@ -35,30 +32,30 @@ openraft::declare_raft_types!(
         Node = PeerAddress,
 );
 
-/// The settings on which safety rests; all others are built on these (`..safe_config()`).
+/// The settings that safety depends on. Every configuration extends them (`..safe_config()`).
 #[must_use]
 pub fn safe_config() -> openraft::Config {
     openraft::Config {
-        // A leader sends entries before its own disk has them. One that crashes then, and comes
-        // back as the leader of the same term (openraft's default), would give their numbers to
-        // other entries, and replicas would differ for ever. The simulation found it.
+        // A leader replicates entries before they are on its own disk. If it crashed then and
+        // resumed as leader of the same term (openraft's default), it would reuse their indexes for
+        // other entries, and replicas would diverge permanently.
         enable_leader_restore: Some(false),
-        // A node that was cut off asks before it disturbs those that are not.
+        // Keeps a partitioned node from disrupting the others when it returns.
         enable_pre_vote: Some(true),
         ..openraft::Config::default()
     }
 }
 
-/// A snapshot on its way: the state as `state::State::encode` wrote it.
+/// Snapshot bytes, as written by `state::Directory::encode`.
 pub type SnapshotData = Bytes;
 
 /// Position of an entry in the log.
 pub type LogId = openraft::alias::LogIdOf<TypeConfig>;
-/// A vote, or the leadership that came of it.
+/// A vote; once committed, a leadership.
 pub type Vote = openraft::alias::VoteOf<TypeConfig>;
 /// An entry of the log.
 pub type Entry = openraft::alias::EntryOf<TypeConfig>;
-/// What an entry carries.
+/// An entry's payload.
 pub type Payload = openraft::alias::EntryPayloadOf<TypeConfig>;
 /// Voters and learners, as the log or a snapshot has them.
 pub type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfig>;

@@ -1,25 +1,23 @@
-//! Several nodes in one process, in virtual time, on a bad day: openraft itself, our state machine
-//! and claim protocol, over a network and disks that a seed makes fail.
+//! Fault simulation in virtual time: openraft, our state machine and the claim protocol on several
+//! nodes, over a seeded network and disks. QUIC, redb and real clocks are not simulated.
 //!
-//! Phase one: delays, losses, reorder, duplicates, partitions, crashes that lose what was not
-//! synced, clocks that differ and run at other speeds,
-//! leaders that hand over, voters that change. After each step (`check`): no two owners in
-//! one epoch, no acknowledged claim lost, no group number used twice, all replicas the same at the
-//! same index. Phase two: faults off; all must settle, and every stream can be claimed again. In
-//! the end the history of claims must be linearizable (`linear`).
+//! Phase one injects delay, loss, reordering, duplicates, partitions, crashes that lose unsynced
+//! writes, clock offset and drift, leadership transfers and membership changes. After each step
+//! (`check`): one owner per epoch, no acknowledged claim lost, no group number reused, and all
+//! replicas equal at the same index. In phase two the faults stop; the cluster must converge, and
+//! every stream must be claimable. Finally the history of claims must be linearizable (`linear`).
 //!
+//! The nightly run continues after a failure and lists all failed seeds:
 //! `SIM_SEEDS=10000 cargo test --release -p headwater-cluster --lib sim::a_bad_day -- --nocapture`
-//! is the nightly run; it goes on after a failure, and names all seeds that failed.
-//! `SIM_SEED=n` runs one, and with `SIM_TRACE=1` tells what reaches
-//! the disks. A seed fixes faults, network, disks, workload and election timeouts.
-//! What it does not fix is openraft's tick phase and the order in which tokio's `select!` looks:
-//! a failing seed may need a few runs to fail again (`SIM_REPEAT=50`).
 //!
-//! Open: seldom (once in the 40 seeds from 5460) a follower lacks an entry that its leader holds for
-//! acknowledged, and an assertion of openraft's ends the leader's task ("log reversion is not
-//! allowed"). No rule was broken then. Why it lacks it is not known.
+//! `SIM_SEED=n` runs one seed, and `SIM_TRACE=1` prints its disk writes. A seed fixes faults,
+//! network, disks, workload and election timeouts, but not openraft's tick phase or the polling
+//! order of tokio's `select!`. A failure may therefore need several runs to reproduce
+//! (`SIM_REPEAT=50`).
 //!
-//! Not here: QUIC, redb, real clocks; `store::tests` and the tests with real processes have those.
+//! Known issue: rarely (once in the 40 seeds from 5460) a follower lacks an entry that its leader
+//! considers acknowledged, and an openraft assertion stops the leader's task ("log reversion is not
+//! allowed"). No invariant was violated; the cause is unknown.
 
 mod check;
 mod disk;
@@ -34,10 +32,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use self::world::{Options, Report, World};
 
-/// A run ends when so many seeds have failed: enough to see what they have in common.
+/// A run stops after this many failed seeds: enough to see what they have in common.
 const FAILURES_MAX: usize = 20;
 
-/// Chance, from a seed (SplitMix64).
+/// A seeded random number generator (SplitMix64).
 #[derive(Debug, Clone)]
 pub(crate) struct Chance(u64);
 
@@ -54,23 +52,23 @@ impl Chance {
         z ^ (z >> 31)
     }
 
-    /// A number of `from..to`.
+    /// A number in `from..to`.
     pub(crate) fn range(&mut self, from: u64, to: u64) -> u64 {
         from + self.next() % (to - from).max(1)
     }
 
-    /// True in so many of a thousand cases.
+    /// True with a probability of `permille` / 1000.
     pub(crate) fn permille(&mut self, permille: u64) -> bool {
         self.next() % 1000 < permille
     }
 
-    /// Another source, so that one use does not shift another's draws.
+    /// An independent generator, so that one user's draws do not shift another's.
     pub(crate) fn fork(&mut self) -> Self {
         Self::new(self.next())
     }
 }
 
-/// Tells what happens, when `SIM_TRACE` is set: for one seed.
+/// Prints an event if `SIM_TRACE` is set; meant for a single seed.
 fn trace(what: impl FnOnce() -> String) {
     if std::env::var_os("SIM_TRACE").is_some() {
         println!("{:>6} ms  {}", TRACE_START.with(|start| start.elapsed().as_millis()), what());
@@ -97,7 +95,7 @@ fn env(name: &str) -> Option<u64> {
     std::env::var(name).ok().and_then(|text| text.parse().ok())
 }
 
-/// What came of a run of seeds.
+/// The results of a range of seeds.
 #[derive(Default)]
 struct Outcome {
     passed: u64,
@@ -106,7 +104,7 @@ struct Outcome {
     failures: Vec<(u64, String)>,
 }
 
-/// Runs seeds on all cores (`SIM_THREADS`), until so many have failed.
+/// Runs seeds on all cores (or `SIM_THREADS`) until `failures_max` have failed.
 fn run_seeds(first: u64, count: u64, options: Options, failures_max: usize) -> Outcome {
     let next = AtomicU64::new(first);
     let outcome = Mutex::new(Outcome::default());
@@ -160,8 +158,8 @@ fn a_bad_day_breaks_no_rule_and_all_settles() {
     }
 }
 
-/// Runs seeds with a planted bug until one notices it; `first` is one that did, to be quick. The same
-/// day without the bug must end well: else it was something else that was noticed.
+/// Runs seeds with a planted bug until one detects it; `first` is a seed known to do so. That seed
+/// must pass without the bug, or it has detected something else.
 fn must_be_caught(first: u64, options: Options) {
     let most = env("SIM_BUG_SEEDS").unwrap_or(400);
     let Outcome { total, failures, .. } = run_seeds(first, most, options, 1);

@@ -1,15 +1,12 @@
-//! The replicated state: nodes, streams and their epochs, policies, keys, join tokens. A pure
+//! The replicated state: nodes, streams and their epochs, policies, keys and join tokens. A pure
 //! function of the commands in the log.
 //!
-//! The rules that it keeps, whatever comes in:
-//! - A stream's epoch, group numbers and discontinuity numbers only rise, also when it is ended,
-//!   forgotten and begun anew.
-//! - In one epoch a stream has one owner.
-//! - A command that is repeated changes nothing.
-//! - A command that is over a limit is refused; nothing panics, nothing grows without bound.
-//!
-//! Not here: the log (`store`), what readers see of it (`view`), who proposes what (`claim`,
-//! `detect`, `cluster`).
+//! Invariants, for any input:
+//! - A stream's epoch, group numbers and discontinuity numbers only increase, even if it ends, is
+//!   evicted and starts again.
+//! - A stream has one owner per epoch.
+//! - A repeated command changes nothing.
+//! - A command that exceeds a limit is refused; nothing panics or grows without bound.
 
 mod config;
 mod nodes;
@@ -32,49 +29,49 @@ pub use self::streams::{Floor, Owner, Publisher, Start, StreamRecord};
 use crate::command::{Answer, Command, Refusal};
 use crate::id::NodeId;
 
-/// Group numbers that an owner may use before it must reserve more. Owners reserve when half of
-/// them are left: at two seconds a group that is 16 s ahead, time for an election or two.
+/// Group numbers that an owner may use before it must reserve more. Owners reserve when half are
+/// left: with 2 s groups that is 16 s ahead, enough for an election or two.
 pub const RESERVE_GROUPS: u64 = 16;
-/// Highest group number. At one group a millisecond it lasts 8,900 years; below it no sum here
-/// can overflow.
+/// Highest group number. At one group per millisecond it lasts 8,900 years, and no sum below it can
+/// overflow.
 pub const GROUP_MAX: u64 = 1 << 48;
-/// Highest discontinuity number: HLS players keep it in 32 bits at least (RFC 8216, 4.2).
+/// Highest discontinuity number: HLS players support at least 32 bits (RFC 8216, 4.2).
 pub const DISCONTINUITY_MAX: u64 = 1 << 31;
-/// Most tracks of a cut: the most that a broadcast has, twice over.
+/// Maximum tracks in a cut: twice the maximum of a broadcast.
 pub const CUT_TRACKS_MAX: usize = 64;
-/// Most streams of one extension; owners of more send several.
+/// Maximum streams in one `Extend`; an owner with more sends several.
 pub const EXTENSIONS_MAX: usize = 1_000;
-/// How many changes of owner a stream remembers, newest last. Who missed more than these drops
-/// what it has and starts from the newest.
+/// Owner changes remembered per stream. A node that missed more discards its media and starts from
+/// the newest.
 pub const STARTS_KEPT: usize = 8;
-/// Most nodes: the largest tree that was simulated, with room.
+/// Maximum nodes: the largest simulated tree, with headroom.
 pub const NODES_MAX: u32 = 4_096;
-/// Most bytes of an address or a base URL.
+/// Maximum length of an address or base URL, in bytes.
 pub const ADDRESS_BYTES_MAX: usize = 256;
-/// Most base URLs of a node.
+/// Maximum base URLs per node.
 pub const HTTP_URLS_MAX: usize = 8;
-/// Most numbers of removed nodes that are remembered one by one; older ones by the highest.
+/// Maximum removed node ids stored individually; older ones are covered by a watermark.
 pub const REMOVED_MAX: usize = 10_000;
-/// How far above the next number a node's own may lie, so that no node can use the numbers up.
+/// How far a node's id may exceed the next free one, so that no node can exhaust the ids.
 pub const NODE_ID_AHEAD_MAX: u64 = 1_000;
-/// Most policies.
+/// Maximum number of policies.
 pub const POLICIES_MAX: u32 = 1_000;
-/// Most bytes of a policy.
+/// Maximum size of a policy, in bytes.
 pub const POLICY_BYTES_MAX: usize = 64 * 1024;
-/// Most keys of tokens.
+/// Maximum number of token signing keys.
 pub const TOKEN_KEYS_MAX: u32 = 100;
-/// Most bytes of a key.
+/// Maximum size of a signing key, in bytes.
 pub const TOKEN_KEY_BYTES_MAX: usize = 16 * 1024;
-/// Most bytes of a policy's glob and of a key's id.
+/// Maximum length of a policy's glob or a key's id, in bytes.
 pub const KEY_BYTES_MAX: usize = 512;
-/// Most join tokens that are kept at once, used ones included until they end.
+/// Maximum stored join tokens, including used ones until they expire.
 pub const JOIN_TOKENS_MAX: u32 = 1_000;
-/// Longest life of a join token.
+/// Maximum lifetime of a join token.
 pub const JOIN_TOKEN_LIFE_MS_MAX: u64 = 30 * 24 * 3_600_000;
 /// Highest value of a limit in the settings.
 pub const SETTING_MAX: u32 = 1_000_000;
 
-/// All that is replicated. Copies are cheap and share what has not changed.
+/// The replicated state. Copies are cheap and share unchanged parts.
 #[derive(Clone, Debug, Default)]
 pub struct Directory {
     pub(crate) nodes: Arc<BTreeMap<NodeId, NodeRecord>>,
@@ -92,7 +89,7 @@ pub struct Directory {
 #[derive(Debug, Default)]
 pub struct State {
     directory: Directory,
-    /// Ended streams, oldest first; made from the records when a snapshot is read.
+    /// Ended streams, oldest first; rebuilt from the records when a snapshot is loaded.
     ended: BTreeSet<(u64, StreamName)>,
 }
 
@@ -133,7 +130,7 @@ impl State {
         done.unwrap_or_else(Answer::Refused)
     }
 
-    /// Notes that an entry without a command was applied.
+    /// Records that an entry without a command was applied.
     pub fn skip(&mut self, index: u64) {
         self.directory.applied = self.directory.applied.max(index);
     }
@@ -150,10 +147,10 @@ impl State {
         self.directory.clone()
     }
 
-    /// Checks what must always hold, and says what does not. Walks everything: for tests.
+    /// Checks the invariants. Visits every record.
     ///
     /// # Errors
-    /// The first rule that is broken.
+    /// Describes the first violated invariant.
     pub fn check(&self) -> Result<(), String> {
         let mut owned = 0;
         let mut ended = BTreeSet::new();
@@ -181,5 +178,5 @@ impl State {
     }
 }
 
-/// The result of one kind of command.
+/// The result of applying a command.
 type Applied = Result<Answer, Refusal>;

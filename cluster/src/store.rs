@@ -1,20 +1,18 @@
-//! Where Raft's log, vote and snapshots lie, and the state machine that openraft drives.
+//! Storage of Raft's log, vote and snapshots, and the state machine that openraft drives.
 //!
-//! What is durable, and when:
-//! - A vote, before it is given; entries, before they count as stored. Both go through one queue to
-//!   one thread, which writes all that waits in one transaction and syncs once (`disk`).
-//! - What was purged and truncated, with the next of these.
-//! - How far entries are known to be committed, with the next of these or at the end: after a
-//!   crash a replica may for a moment show an older state than before, until there is a leader.
-//! - A snapshot, before the entries that it covers are purged; in a file of its own, so that a
-//!   large one does not hold up votes.
+//! When data becomes durable:
+//! - A vote before it is sent, and entries before they are acknowledged. One thread writes
+//!   everything queued in one transaction with one sync (`disk`).
+//! - Purges and truncations with the next vote or append.
+//! - The commit index with the next vote or append, or at shutdown. After a crash a replica may
+//!   therefore show an older state until there is a leader.
+//! - A snapshot before the entries that it covers are purged. It has its own file, so that a large
+//!   one does not delay votes.
 //!
-//! While the disk is full, writes wait for room (`room`).
+//! While the disk is full, writes wait (`disk_space`).
 //!
-//! A copy of the log's entries is kept in memory: openraft reads what was appended at once, and
-//! the log is short, because snapshots cut it.
-//!
-//! Not here: what a command does (`state`).
+//! The log is mirrored in memory: openraft reads entries right after appending them, and snapshots
+//! keep the log short.
 
 mod checksum;
 mod disk;
@@ -52,7 +50,7 @@ pub const SNAPSHOT_FILE: &str = "snapshot";
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum StoreError {
-    /// The file is damaged, or ends before what it once held.
+    /// The file is corrupt or truncated.
     #[error(
         "{}: damaged ({what}). A node that has forgotten what it promised must not vote: move the \
          data folder away and join the cluster anew with a token of `headwater cluster join-token`",
@@ -70,12 +68,12 @@ pub enum StoreError {
         /// The file.
         file: PathBuf,
     },
-    /// A newer program wrote it.
+    /// A newer version wrote it.
     #[error("{}: written by a newer version ({what}): upgrade this node", file.display())]
     TooNew {
         /// The file.
         file: PathBuf,
-        /// Which version.
+        /// The version found.
         what: String,
     },
     /// The disk failed.
@@ -83,7 +81,7 @@ pub enum StoreError {
     Io {
         /// The file.
         file: PathBuf,
-        /// How.
+        /// The cause.
         error: std::io::Error,
     },
 }
@@ -95,17 +93,16 @@ pub struct Store {
     pub log: LogStore,
     /// For `openraft::Raft::new`.
     pub machine: StateMachine,
-    /// The state as this replica has it; changes with each batch of entries that is applied.
+    /// The local replica's state, updated after each applied batch.
     pub view: watch::Receiver<Arc<View>>,
-    /// What is kept for relays.
+    /// The entries retained for relays.
     pub(crate) feed: Arc<FeedLog>,
     /// Whether its disk is full.
     pub(crate) room: Arc<Room>,
 }
 
 impl Store {
-    /// Opens the store in `folder`, or makes a new one there. Reads all of it: call it where
-    /// blocking is allowed.
+    /// Opens or creates the store in `folder`. Blocks while it reads all data.
     ///
     /// # Errors
     /// A damaged file, a file in use, a failing disk; each names the file.
@@ -117,14 +114,15 @@ impl Store {
         Ok(Self { room, ..store })
     }
 
-    /// Lets a folder be opened whose log is lost, if it has a snapshot: only for a node that will be alone.
+    /// Allows opening a folder that has a snapshot but has lost its log. Safe only for a node that
+    /// will be the sole voter.
     pub(crate) fn forget_begun(folder: &Path) {
         if folder.join(SNAPSHOT_FILE).exists() {
             disk::forget_begun(folder);
         }
     }
 
-    /// Makes the store of what a journal has kept.
+    /// Builds the store from a journal's recovered data.
     pub(crate) fn recover(
         journal: Arc<dyn Journal>,
         recovered: Recovered,

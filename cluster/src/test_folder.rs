@@ -1,11 +1,9 @@
-//! A folder that is gone when its test ends.
-//!
-//! Not here: anything that the program itself uses.
+//! A temporary folder for tests.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A new, empty folder below the system's for temporary files.
+/// A new, empty folder, deleted on drop.
 #[derive(Debug)]
 pub(crate) struct TestFolder(PathBuf);
 

@@ -1,10 +1,8 @@
-//! Connections between members: who says what first, how they are kept up, and Raft's requests.
+//! Persistent connections between members, their handshake and framing, and Raft's RPCs.
 //!
-//! A node keeps one connection a protocol to every other (`link`), opens it anew when it breaks,
-//! and puts each request on a stream of its own: a heartbeat never waits behind a log entry, nor
-//! an entry behind a snapshot. Heartbeats and votes have the higher priority on the wire.
-//!
-//! Not here: TLS and sockets (`endpoint`), requests that are not Raft's (`control`).
+//! A node keeps one connection per protocol to each peer (`link`). Each request has its own QUIC
+//! stream, so a heartbeat never waits behind an entry, nor an entry behind a snapshot. Heartbeats
+//! and votes have the highest priority.
 
 pub(crate) mod hello;
 pub(crate) mod link;

@@ -1,9 +1,7 @@
-//! What a node sees of the replicated state: a copy that costs nothing and never changes.
+//! A cheap, immutable copy of the local replica's state.
 //!
-//! It is the local replica's, so a hint: another node may know more already. A stream's epoch is
-//! the truth about its owner, and rises.
-//!
-//! Not here: how it changes (`state`), reads that must be current (`Cluster::linearizable`).
+//! It may be stale; a higher epoch always identifies the newer owner of a stream. For a current
+//! read, call `Cluster::linearizable` first.
 
 use std::sync::Arc;
 
@@ -26,13 +24,13 @@ impl From<Directory> for View {
 }
 
 impl View {
-    /// Index of the last entry of the log that it has.
+    /// Index of the last applied entry.
     #[must_use]
     pub fn index(&self) -> u64 {
         self.directory.applied
     }
 
-    /// A stream's record; also of an ended one.
+    /// A stream's record, even if the stream has ended.
     #[must_use]
     pub fn stream(&self, name: &StreamName) -> Option<&Arc<StreamRecord>> {
         self.directory.streams.get(name)
@@ -44,36 +42,35 @@ impl View {
         self.stream(name).map_or(self.directory.floor.epoch, |record| record.epoch())
     }
 
-    /// All streams whose names are known, in no order that means anything.
+    /// All known streams, in no particular order.
     pub fn streams(&self) -> impl Iterator<Item = (&StreamName, &Arc<StreamRecord>)> {
         self.directory.streams.iter()
     }
 
-    /// The streams that somebody holds.
+    /// The streams that have an owner.
     pub fn owned_streams(&self) -> impl Iterator<Item = (&StreamName, &Arc<StreamRecord>)> {
         self.streams().filter(|(_, record)| record.owner().is_some())
     }
 
-    /// How many streams somebody holds.
+    /// The number of streams that have an owner.
     #[must_use]
     pub fn owned_streams_count(&self) -> usize {
         self.directory.owned
     }
 
-    /// Where names that are not known begin.
+    /// The numbers at which unknown streams start.
     #[must_use]
     pub fn floor(&self) -> Floor {
         self.directory.floor
     }
 
-    /// A node.
+    /// A node's record.
     #[must_use]
     pub fn node(&self, id: NodeId) -> Option<&NodeRecord> {
         self.directory.nodes.get(&id)
     }
 
-    /// Whether the node was removed from the cluster. One that this replica does not know yet was
-    /// not.
+    /// Whether the node was removed. False for a node that this replica does not know yet.
     #[must_use]
     pub fn is_removed(&self, id: NodeId) -> bool {
         !self.directory.nodes.contains_key(&id) && self.directory.joining.is_removed(id)
@@ -85,12 +82,12 @@ impl View {
         self.directory.joining.tokens.get(token)
     }
 
-    /// All nodes, by number.
+    /// All nodes, ordered by id.
     pub fn nodes(&self) -> impl Iterator<Item = &NodeRecord> {
         self.directory.nodes.values()
     }
 
-    /// Whether this start of the node counts as alive.
+    /// Whether this incarnation of the node counts as alive.
     #[must_use]
     pub fn is_alive(&self, id: NodeId, incarnation: Incarnation) -> bool {
         self.node(id).is_some_and(|node| {
@@ -98,7 +95,7 @@ impl View {
         })
     }
 
-    /// All of it.
+    /// The underlying state.
     pub(crate) fn directory(&self) -> &Directory {
         &self.directory
     }

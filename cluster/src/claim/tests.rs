@@ -1,4 +1,4 @@
-//! Claims against a state machine, with answers of nodes in between.
+//! Tests of the claim protocol against a real state machine.
 
 use super::*;
 use crate::command::{Command, NodeInfo, Role, Stop};
@@ -129,7 +129,7 @@ fn without_the_owner_the_claim_begins_above_all_that_it_may_have_used() {
     claiming.poll(now);
     claiming.on_progress(NodeId(2), progress(1, false, 4, 9));
     claiming.on_progress(NodeId(3), progress(1, false, 5, 2));
-    // One who claims to have stopped, but is not the owner, is not believed.
+    // Only the owner's `fenced` counts.
     claiming.on_progress(NodeId(3), progress(1, true, 5, 2));
     assert!(matches!(claiming.poll(now), Step::WaitUntil(_)), "the owner may still answer");
     let later = now + ASK_MAX;
@@ -155,7 +155,7 @@ fn who_loses_the_race_looks_again_and_sees_the_winner() {
     loser.on_view(&view(&state), later, WallTime(7));
     let Step::Ask { owner, epoch, .. } = loser.poll(later) else { panic!("asks nobody") };
     assert_eq!((owner, epoch), (NodeId(3), Epoch(2)));
-    // What others have of the epoch before counts for nothing.
+    // Progress in the previous epoch is ignored.
     loser.on_progress(NodeId(1), progress(1, true, 900, 2));
     let claim = propose(&mut state, 14, &mut loser, later + ASK_MAX);
     assert_eq!(claim.first_group, GroupSeq(0));
@@ -184,7 +184,7 @@ fn a_node_that_may_not_publish_stops_nobody() {
     let mut claiming = Claiming::new(wish(2, 2, true), &view(&state), now, WallTime(6));
     propose(&mut state, 12, &mut claiming, now);
     assert_eq!(claiming.poll(now), Step::Done(Err(Refusal::NodeDraining)));
-    // Nor does a process that has been replaced.
+    // Nor does an outdated incarnation fence the owner.
     let mut before = wish(3, 3, true);
     before.incarnation = Incarnation(0);
     let mut claiming = Claiming::new(before, &view(&state), now, WallTime(6));

@@ -1,8 +1,4 @@
-//! Asks any node, relays too, how a stream comes to it: for people who look at the stream's tree.
-//!
-//! A driver file: awaits.
-//!
-//! Not here: the answer (`control::holder`), where it is shown (the node's API).
+//! Asks any node, including a relay, how it receives a stream.
 
 use std::time::Duration;
 
@@ -16,9 +12,9 @@ use crate::id::NodeId;
 use crate::transport::link::{Live, ask_on};
 use crate::transport::wire::CONTROL_MAX;
 
-/// People wait for it.
+/// Short, because an API client is waiting.
 const WITHIN: Duration = Duration::from_secs(1);
-/// Behind everything else that nodes ask each other.
+/// Below all other control requests.
 const PRIORITY: i32 = 0;
 
 impl Inner {
@@ -42,7 +38,7 @@ impl Inner {
         tokio::time::timeout(WITHIN, asked).await.ok()?
     }
 
-    /// A connection for one question: nobody keeps one to a relay. It closes when it is dropped.
+    /// Opens a connection for one request, since there are no persistent links to relays.
     async fn call(&self, node: NodeId) -> Option<Live> {
         let (endpoint, registry) = self.net()?;
         let address = self.address_of(node);

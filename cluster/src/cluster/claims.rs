@@ -1,8 +1,4 @@
-//! Drives a claim: asks the nodes, proposes, waits for the replica.
-//!
-//! A driver file: awaits, reads the clock.
-//!
-//! Not here: what is asked and claimed (`claim`).
+//! Requests about one stream: drives a claim (see `claim`) and queries other nodes.
 
 #![allow(clippy::disallowed_methods, reason = "driver: claims are driven by the clock")]
 
@@ -21,29 +17,29 @@ use crate::endpoint::Alpn;
 use crate::id::NodeId;
 use crate::state::Publisher;
 
-/// Why a publisher does not get its stream.
+/// Why a claim failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClaimError {
-    /// The cluster says no.
+    /// The cluster refused the claim.
     #[error(transparent)]
     Refused(#[from] Refusal),
     /// Relays take no publishers.
     #[error("this node is a relay, and relays take no publishers")]
     Relay,
-    /// The cluster cannot say anything.
+    /// The claim could not be committed.
     #[error(transparent)]
     Propose(#[from] ProposeError),
 }
 
-/// How long a node that is not heard any more has to say how far it is. It is asked all the same,
-/// since its word would be exact; but most likely it is dead, and viewers wait.
+/// Query timeout for a suspected node. It is still asked because its answer would be exact, but it
+/// is probably dead and viewers are waiting.
 const ASK_SILENT_MAX: Duration = Duration::from_millis(25);
 
-/// No node is waited for longer than this, however far away it is.
+/// Upper bound of the query timeout, whatever the round-trip time.
 const ASK_FAR_MAX: Duration = Duration::from_secs(1);
 
-/// Who answered, and what.
+/// A node and its answer.
 type Told = (NodeId, Option<Progress>);
 
 impl Inner {
@@ -53,7 +49,7 @@ impl Inner {
         }
         let stream = wish.stream.clone();
         if self.would_stop_somebody(&wish) {
-            // Without a quorum nothing can be granted, so nobody may be stopped for it.
+            // Without a quorum nothing can be granted, so no publisher may be fenced.
             self.linearizable().await?;
         }
         let view = self.view();
@@ -66,7 +62,7 @@ impl Inner {
         loop {
             match claiming.poll(Instant::now()) {
                 Step::Ask { nodes, owner, epoch } => {
-                    // What is still said to an earlier attempt is no answer to this one.
+                    // A new channel discards late answers to an earlier attempt.
                     answers = mpsc::channel(16);
                     for node in nodes {
                         self.ask_progress(
@@ -103,7 +99,7 @@ impl Inner {
         }
     }
 
-    /// Whether the claim would end a publisher's session that goes on at a node within reach.
+    /// Whether the claim would end a live session at a reachable node.
     fn would_stop_somebody(&self, wish: &Wish) -> bool {
         let view = self.view();
         let Some(record) = view.stream(&wish.stream) else { return false };
@@ -112,7 +108,7 @@ impl Inner {
         wish.takeover && record.publisher == Publisher::Live && !silent
     }
 
-    /// How long a node has to answer: two round trips, at least [`ASK_MAX`].
+    /// The query timeout for a node: two round trips, at least [`ASK_MAX`].
     fn ask_within(&self, node: NodeId) -> Duration {
         let health = self.detector.lock().health(node, Instant::now());
         if matches!(health, Some(Health::Suspect | Health::Confirmed)) {
@@ -123,7 +119,7 @@ impl Inner {
         (round_trip * 2).clamp(ASK_MAX, ASK_FAR_MAX)
     }
 
-    /// Asks a node for how long its publisher of a stream has sent nothing.
+    /// Asks a node how long its publisher of a stream has been idle.
     pub(crate) async fn silence_at(&self, node: NodeId, stream: &StreamName) -> Option<Duration> {
         let request = Request::Silence { stream: stream.clone() };
         match self.ask(node, &request, self.ask_within(node)).await {
@@ -132,7 +128,7 @@ impl Inner {
         }
     }
 
-    /// Asks one node, in a task of its own; `fence`: it is the owner of that epoch and must stop.
+    /// Queries one node in a new task. With `fence`, the node owns that epoch and must stop first.
     fn ask_progress(
         self: &Arc<Self>,
         node: NodeId,

@@ -1,9 +1,5 @@
-//! Makes the changes of membership that are due, while this node leads; and hands leadership over
+//! Applies the changes that `membership` decides while this node leads, and transfers leadership
 //! when it drains.
-//!
-//! A driver file: awaits.
-//!
-//! Not here: which change is due (`membership`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,16 +15,16 @@ use crate::membership::{Change, Situation, next_change, successor};
 use crate::raft::PeerAddress;
 use crate::view::View;
 
-/// Nothing tells that a learner has caught up; so it is looked for this often.
+/// Nothing signals that a learner has caught up, so it is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
-/// Between two looks in any case: the directory of a busy cluster changes all the time.
+/// Minimum interval between checks: a busy directory changes constantly.
 const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(20);
-/// A change that takes longer is tried again.
+/// A change that takes longer is retried.
 const CHANGE_WITHIN: Duration = Duration::from_secs(5);
-/// How long a successor is waited for.
+/// Maximum wait for a leadership transfer.
 const TRANSFER_WITHIN: Duration = Duration::from_secs(1);
 
-/// Keeps the membership in line with the directory until the node stops.
+/// Reconciles Raft's membership with the directory until the node stops.
 pub(crate) async fn run(cluster: Arc<Inner>) {
     let mut view = cluster.view.clone();
     loop {
@@ -42,7 +38,7 @@ pub(crate) async fn run(cluster: Arc<Inner>) {
         }
         let seen = cluster.view();
         let me = seen.node(cluster.identity.node()).map(|node| node.state());
-        // Where nobody can take over yet, it goes on making those who will.
+        // If there is no successor yet, keep promoting learners so that there will be one.
         if me == Some(NodeState::Draining) && cluster.hand_over().await {
             continue;
         }
@@ -83,7 +79,7 @@ async fn make(cluster: &Inner, change: &Change) -> Result<(), String> {
 }
 
 impl Inner {
-    /// What the leader knows of the members.
+    /// The membership as this node knows it.
     pub(crate) fn situation(&self, view: Arc<View>) -> Situation {
         let Some(raft) = self.raft() else { return Situation::of_relay(view, self.voters()) };
         let metrics = raft.metrics();
@@ -108,7 +104,7 @@ impl Inner {
         }
     }
 
-    /// Gives leadership to another voter, if this node has it; false where there is none.
+    /// Transfers leadership if this node has it. Returns false if there is no successor.
     pub(crate) async fn hand_over(&self) -> bool {
         let me = self.identity.node();
         if self.leader() != Some(me) {

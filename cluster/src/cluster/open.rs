@@ -1,8 +1,4 @@
-//! Opens a node's cluster: identity, store, endpoint, Raft, and the tasks that keep them going.
-//!
-//! A driver file: awaits, opens sockets and files.
-//!
-//! Not here: what the tasks do (`members`, `upkeep`, `watch`, `control`, `transport`).
+//! Starts a node's cluster: identity, store, endpoint, Raft and background tasks.
 
 #![allow(clippy::disallowed_methods, reason = "driver: begins the clocks of what it opens")]
 
@@ -39,41 +35,41 @@ use crate::transport::raft_client::RaftNetwork;
 use crate::transport::raft_server;
 use crate::view::View;
 
-/// A cluster of one leads within this time after it was opened; a slow disk may take its part.
+/// Maximum time for a single node to elect itself; allows for a slow disk.
 const LEADS_WITHIN: Duration = Duration::from_secs(5);
 
-/// A store that this process has shut is closed within this time.
+/// Maximum wait for a store that this process is still closing.
 const CLOSES_WITHIN: Duration = Duration::from_secs(2);
 
-/// Most entries in one request to a follower (the store bounds their bytes, too).
+/// Maximum entries per append request (the store also limits their size).
 const ENTRIES_MAX: u64 = 512;
 
-/// Keep-alive where there is no endpoint to say otherwise.
+/// Keep-alive interval when there is no endpoint to configure it.
 const KEEP_ALIVE: Duration = Duration::from_millis(100);
 
 /// Why a cluster could not be opened.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum OpenError {
-    /// The data folder's identity.
+    /// The identity cannot be read or created.
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// The data folder's log.
+    /// The store cannot be opened.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The endpoint.
+    /// The endpoint cannot be opened.
     #[error(transparent)]
     Endpoint(#[from] endpoint::OpenError),
-    /// Joining.
+    /// Joining failed.
     #[error("joining the cluster: {0}")]
     Join(#[from] JoinError),
-    /// A node that has others must have an endpoint.
+    /// A node with peers needs an endpoint.
     #[error("a node that joins others needs its cluster endpoint: set [cluster] listen")]
     NeedsEndpoint,
-    /// A relay by itself has nothing to relay.
+    /// A relay cannot create a cluster.
     #[error("a relay joins a cluster: give --join HOST:PORT of an origin, and a token")]
     RelayAlone,
-    /// The folder belongs to another cluster than the one that is to be joined.
+    /// The data folder and the join token belong to different clusters.
     #[error(
         "{data} belongs to the cluster {own}, and the join token to {token}: join with an empty data folder, \
          or leave --join out",
@@ -82,15 +78,15 @@ pub enum OpenError {
     OtherCluster {
         /// The data folder.
         data: PathBuf,
-        /// Its cluster.
+        /// The folder's cluster.
         own: ClusterId,
-        /// The token's.
+        /// The token's cluster.
         token: ClusterId,
     },
-    /// The folder is an origin's.
+    /// A relay was started on an origin's data folder.
     #[error("the data folder is an origin's: a relay joins with an empty one")]
     OriginsFolder,
-    /// The times contradict each other.
+    /// The timings are inconsistent.
     #[error("[cluster]: {0}")]
     Timings(String),
     /// Raft did not start.
@@ -128,7 +124,7 @@ pub(super) async fn open(options: ClusterOptions) -> Result<Cluster, OpenError> 
     Ok(Cluster { inner })
 }
 
-/// A relay: no log and no vote, but the directory as an origin feeds it.
+/// Opens a relay, which has no log or vote and receives the directory from an origin.
 async fn open_relay(
     options: ClusterOptions,
     identity: Arc<Identity>,
@@ -182,7 +178,7 @@ fn make(
     }
 }
 
-/// The identity in the data folder, or a new one: of the cluster that is joined, or of a new one.
+/// Loads the identity from the data folder, or gets one by joining or creating a cluster.
 async fn identity(options: &ClusterOptions) -> Result<Identity, OpenError> {
     let data = options.data.clone();
     if Folder::exists(&data) {
@@ -207,7 +203,7 @@ async fn identity(options: &ClusterOptions) -> Result<Identity, OpenError> {
     if options.endpoint.is_none() {
         return Err(OpenError::NeedsEndpoint);
     }
-    // A token is good for one node: it must not be used up before what is given for it can be kept.
+    // A token is single-use: make sure that the identity can be saved before redeeming it.
     let probe = data.clone();
     blocking(move || Folder::probe(&probe)).await??;
     let pending = PendingKey::create()?;
@@ -218,7 +214,7 @@ async fn identity(options: &ClusterOptions) -> Result<Identity, OpenError> {
     Ok(blocking(move || Identity::create(&data, &pending, given)).await??)
 }
 
-/// The folder's lock is ours, so a store that is in use is one that this process is just closing.
+/// We hold the folder's lock, so a store in use is one that this process is still closing.
 pub(super) async fn open_store(identity: &Identity) -> Result<Store, OpenError> {
     let until = Instant::now() + CLOSES_WITHIN;
     loop {
@@ -265,7 +261,7 @@ fn keep_alive(options: &ClusterOptions) -> Duration {
     options.endpoint.as_ref().map_or(KEEP_ALIVE, |endpoint| endpoint.keep_alive)
 }
 
-/// Where nodes that share one configuration look for each other; one of them is there itself.
+/// The seed address, unless it is this node's own: nodes may share one configuration.
 fn meeting(options: &ClusterOptions, own: &str) -> Option<String> {
     options.meeting.clone().filter(|address| address != own)
 }
@@ -288,7 +284,7 @@ fn raft_config(timings: &Timings) -> Result<Config, OpenError> {
         election_timeout_min: ms(timings.election.0),
         election_timeout_max: ms(timings.election.1),
         max_payload_entries: ENTRIES_MAX,
-        // A replica that was away for less than this catches up by entries, not by a snapshot.
+        // A replica that is fewer entries behind catches up without a snapshot.
         max_in_snapshot_log_to_keep: 1_000,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(5_000),
         ..crate::raft::safe_config()
@@ -296,8 +292,8 @@ fn raft_config(timings: &Timings) -> Result<Config, OpenError> {
     config.validate().map_err(|error| OpenError::Timings(error.to_string()))
 }
 
-/// The first start of a cluster's first node makes a cluster of one; a node that is its cluster's
-/// only voter need not wait for anybody.
+/// Initializes a new cluster on its first node, and elects a sole voter without waiting for a
+/// timeout.
 async fn begin(
     raft: &Raft<TypeConfig, StateMachine>,
     identity: &Identity,
@@ -321,7 +317,7 @@ async fn begin(
     leads.map(|_| ()).map_err(|error| failed(error.to_string()))
 }
 
-/// Starts everything that runs by itself.
+/// Starts the background tasks.
 async fn start(inner: &Arc<Inner>, queues: Option<InboundQueues>) {
     if let (Some(queues), Some(registry)) = (queues, inner.registry()) {
         *inner.relay_queue.lock() = Some(queues.relay);
@@ -345,7 +341,7 @@ async fn start(inner: &Arc<Inner>, queues: Option<InboundQueues>) {
         incarnation: inner.identity.incarnation(),
     };
     if inner.leader() == Some(info.id) {
-        // So that a cluster of one knows its node when it is open.
+        // A single-node cluster must list its node by the time `open` returns.
         upkeep::enter(inner, &info).await;
     }
     spawn(inner, upkeep::run(inner.clone(), info));
@@ -356,7 +352,7 @@ async fn start(inner: &Arc<Inner>, queues: Option<InboundQueues>) {
     }
 }
 
-/// A task that ends when the node stops.
+/// Spawns a task that ends when the node stops.
 fn spawn(inner: &Inner, task: impl Future<Output = ()> + Send + 'static) {
     tokio::spawn(inner.stop.clone().run_until_cancelled_owned(task));
 }

@@ -1,6 +1,4 @@
-//! What a node is told when it opens its cluster.
-//!
-//! Not here: where the values come from (the node's configuration).
+//! Options for opening a cluster.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -12,19 +10,19 @@ use crate::endpoint::EndpointOptions;
 use crate::id::{NodeName, Region};
 use crate::identity::JoinToken;
 
-/// Times of the cluster. All have reasons; few have a reason to be changed.
+/// Cluster timings. The defaults rarely need changing.
 #[derive(Debug, Clone)]
 pub struct Timings {
-    /// The leader says this often that it is there. Default 50 ms.
+    /// Interval between the leader's heartbeats. Default 50 ms.
     pub heartbeat: Duration,
-    /// A follower that has heard nothing for a time between these two campaigns. The leader's
-    /// lease is the longer one, so a dead leader is replaced within twice that. Default 200 ms and
-    /// 400 ms: four heartbeats may be lost, and claims work again within a second.
+    /// Range of the election timeout. The upper bound is also the leader's lease, so a dead leader
+    /// is replaced within twice that. Default 200 to 400 ms: four heartbeats may be lost, and
+    /// claims work again within a second.
     pub election: (Duration, Duration),
-    /// A proposal that is not committed within this time is given up as without quorum. Default
-    /// 2 s: an election and its retries fit in.
+    /// Maximum time to commit a proposal before it fails with `NoQuorum`. Default 2 s: enough for
+    /// an election with retries.
     pub propose_within: Duration,
-    /// A node that is not heard for this long is suspected. Default 300 ms: three keep-alives.
+    /// Silence after which a node is suspected. Default 300 ms: three keep-alives.
     pub suspect_after: Duration,
 }
 
@@ -44,44 +42,43 @@ impl Default for Timings {
 pub struct Join {
     /// `host:port` of any origin of the cluster.
     pub address: String,
-    /// The token.
+    /// The join token.
     pub token: JoinToken,
 }
 
-/// What a node is told.
+/// Options for [`Cluster::open`](super::Cluster::open).
 #[derive(Clone)]
 pub struct ClusterOptions {
-    /// The data folder; the cluster's files go into `cluster` below it.
+    /// The data folder; cluster files go into its `cluster` subfolder.
     pub data: PathBuf,
-    /// What people call the node.
+    /// The node's display name.
     pub name: NodeName,
-    /// Where it stands.
+    /// The node's region.
     pub region: Region,
-    /// What it does. Counts at its first start; after that the data folder knows.
+    /// The node's role. Used at the first start only; afterwards the data folder has it.
     pub role: Role,
-    /// Base URLs under which viewers reach it.
+    /// Base URLs at which viewers reach the node.
     pub http: Vec<String>,
-    /// How much it can send, in Mbit/s. The node gives the same everywhere; no key changes it.
+    /// Egress capacity in Mbit/s. All nodes report the same value; it is not configurable.
     pub capacity_mbps: u32,
-    /// Its endpoint. `None`: no socket; then it stays a cluster of one.
+    /// The QUIC endpoint. Without one the cluster stays a single node.
     pub endpoint: Option<EndpointOptions>,
-    /// `host:port` under which the others reach the endpoint, if it is not where it listens.
+    /// `host:port` at which peers reach the endpoint, if it differs from the listen address.
     pub advertise: Option<String>,
-    /// How it joins, if its data folder is empty. `None`: it begins a cluster of one.
+    /// How to join if the data folder is empty. `None` creates a single-node cluster.
     pub join: Option<Join>,
-    /// `host:port` of some member: where a node that knows the others looks for them when none is where it
-    /// was.
+    /// Seed address: `host:port` of any member, tried when no peer is at its known address.
     pub meeting: Option<String>,
-    /// Times.
+    /// Raft and failure detector timings.
     pub timings: Timings,
-    /// Most proposals that wait at once; more are answered `TooBusy`. Default 4096.
+    /// Maximum pending proposals; more fail with `TooBusy`. Default 4096.
     pub proposals_max: usize,
-    /// The part of the node that has the streams.
+    /// Access to the node's local streams.
     pub holder: Arc<dyn Holder>,
 }
 
 impl ClusterOptions {
-    /// A cluster of one without a socket, in `data`.
+    /// Options for a single-node cluster in `data`, without a socket.
     pub fn alone(data: impl Into<PathBuf>, name: NodeName, region: Region) -> ClusterOptions {
         ClusterOptions {
             data: data.into(),

@@ -1,12 +1,5 @@
-//! Brings a command to the leader, wherever that is, and its answer back; and reads that must be
-//! current.
-//!
-//! Commands are idempotent, so whatever ends without an answer is proposed again until there is
-//! one, or the time is over.
-//!
-//! A driver file: awaits, reads the clock.
-//!
-//! Not here: which commands (`claim`, `detect`), what they do (`state`).
+//! Forwards proposals and linearizable reads to the leader; a relay goes through its origin.
+//! Commands are idempotent, so unanswered ones are retried until the deadline.
 
 #![allow(clippy::disallowed_methods, reason = "driver: proposals have a deadline")]
 
@@ -23,42 +16,41 @@ use crate::id::NodeId;
 use crate::identity::Peer;
 use crate::transport::wire::CONTROL_MAX;
 
-/// Between two attempts: an election takes a few of them.
+/// Interval between attempts; an election lasts several of them.
 const RETRY_EVERY: Duration = Duration::from_millis(10);
-/// How long another node may take before it is asked again, or another one: a leader that died
-/// must not use up a proposal's time.
+/// Timeout of one attempt, so that a dead leader does not use up the proposal's deadline.
 const ASK_WITHIN: Duration = Duration::from_millis(500);
-/// Control requests go before media, after heartbeats.
+/// Control requests rank above media and below heartbeats.
 const PRIORITY: i32 = 5;
 
-/// What is told where there is no quorum, and what to do.
+/// Message for a lost quorum, with the remedy.
 pub const NO_QUORUM: &str = "most of the cluster's origins do not answer: start them again, or see \
                              `headwater cluster recover` if they are lost for good";
 
-/// Why a command was not answered.
+/// Why a proposal failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ProposeError {
-    /// No majority of the voters could be reached in time. The command may still be committed
-    /// later, if it had reached a leader.
+    /// No quorum was reached in time. The command may still be committed later if it reached a
+    /// leader.
     #[error("{NO_QUORUM}")]
     NoQuorum,
-    /// Too many proposals wait.
+    /// Too many proposals are pending.
     #[error("too many proposals are waiting")]
     TooBusy,
-    /// This node is a relay, which changes nothing in the cluster.
+    /// Relays cannot change the cluster's state.
     #[error("this node is a relay, which changes nothing in the cluster: ask an origin")]
     Relay,
-    /// A node within reach is of a version that does not know the command.
+    /// A connected node is too old to understand the command.
     #[error("a node of the cluster is too old to understand this: upgrade it first")]
     TooOld,
-    /// This node is shutting down, or something is wrong with it.
+    /// This node is shutting down or has a fault.
     #[error("this node does not take part in the cluster: {0}")]
     Stopped(String),
 }
 
 impl Inner {
-    /// Proposes, here or at the leader.
+    /// Proposes locally or through the leader.
     pub(crate) async fn propose(&self, command: Command) -> Result<Answer, ProposeError> {
         if let Some(following) = self.following() {
             return self.propose_as_relay(following, command).await;
@@ -84,8 +76,8 @@ impl Inner {
         }
     }
 
-    /// The newest version of commands that all nodes within reach understand, relays that this one
-    /// feeds included: while a cluster is upgraded node by node, nothing newer may be proposed.
+    /// The highest command version that all connected nodes support, including relays fed from
+    /// here. Nothing newer may be proposed during a rolling upgrade.
     fn commands_understood(&self) -> u16 {
         let links = self.links.all(Alpn::Control);
         let called = links.iter().filter_map(|(_, link)| link.live());
@@ -95,7 +87,7 @@ impl Inner {
         self.registry().map_or(oldest, |registry| registry.commands_understood(newest).min(oldest))
     }
 
-    /// Waits until this replica has applied all that was committed anywhere when it was called.
+    /// Waits until this replica has applied everything that was committed before this call.
     pub(crate) async fn linearizable(&self) -> Result<(), ProposeError> {
         if let Some(following) = self.following() {
             return self.linearizable_as_relay(following).await;
@@ -114,7 +106,7 @@ impl Inner {
         }
     }
 
-    /// Asks the leader until it answers.
+    /// Retries a request until the leader answers it.
     async fn at_leader(
         &self,
         request: &Request,
@@ -122,8 +114,8 @@ impl Inner {
     ) -> Result<Response, ProposeError> {
         let mut hint: Option<Peer> = None;
         let mut turn = 0_usize;
-        // Its store has failed, and its Raft knows nothing new; but its streams go on, and the others have to
-        // know of them.
+        // After a store failure the local Raft state is stale, but this node's streams continue and
+        // their updates must still reach the leader.
         let astray = self.raft_failure().is_some() && request.is_of_an_owner();
         loop {
             if self.stop.is_cancelled() {
@@ -165,9 +157,9 @@ impl Inner {
         }
     }
 
-    /// Whom to ask: the leader, or who may be it, or anybody in turn.
+    /// The node to ask: the hinted node, the known leader, or each connected node in turn.
     fn candidate(&self, hint: Option<Peer>, leader: Option<NodeId>, turn: usize) -> Option<NodeId> {
-        // A node that is in the directory knows the others from there; a hint is for one that is not.
+        // A registered node takes addresses from the directory; only a new node relies on the hint.
         let view = self.view();
         let is_new = view.node(self.identity.node()).is_none();
         if let Some(peer) = hint.filter(|peer| is_new || view.node(peer.node).is_some()) {
@@ -188,8 +180,8 @@ impl Inner {
         live.get(turn).map(|(node, _)| *node)
     }
 
-    /// Asks one node, and gives up as soon as it is known that it leads no more: a leader that died
-    /// keeps its connections for a while.
+    /// Asks one node, and gives up as soon as it is no longer the leader: connections to a dead
+    /// leader stay open for a while.
     async fn ask_while_leading(
         &self,
         node: NodeId,
@@ -210,7 +202,7 @@ impl Inner {
         }
     }
 
-    /// Asks one node.
+    /// Sends a control request to one node.
     pub(crate) async fn ask(&self, node: NodeId, request: &Request, within: Duration) -> Response {
         let address = self.address_of(node);
         let link = self.links.to(Alpn::Control, node, &address);
@@ -236,19 +228,20 @@ impl Inner {
         }
     }
 
-    /// For another node: puts the command into the log, if this node leads.
+    /// Handles another node's proposal, if this node is the leader.
     pub(crate) async fn propose_here(&self, command: Command) -> Response {
         if self.raft_failure().is_some() {
             return Response::NotLeader { leader: None };
         }
         if command.since() > self.commands_understood() {
-            // This node knows one that the proposer does not; later it may have been upgraded.
+            // This node knows of an older peer that the proposer does not; a retry may find it
+            // upgraded.
             return Response::TooBusy;
         }
         let Ok(_permit) = self.proposals.try_acquire() else { return Response::TooBusy };
         let within = self.options.timings.propose_within;
         match tokio::time::timeout(within, self.write(command)).await {
-            // It fails just now: another node leads soon.
+            // This node has just failed; another one will be elected.
             Ok(Response::Failed(_)) if self.raft_failure().is_some() => {
                 Response::NotLeader { leader: None }
             }
@@ -272,12 +265,12 @@ impl Inner {
         }
     }
 
-    /// For another node: how far it must have applied the log to read what is current.
+    /// The index that a replica must have applied to serve a linearizable read.
     pub(crate) async fn read_index_here(&self) -> Response {
         let Some(raft) = self.raft() else { return Response::NotLeader { leader: None } };
         match raft.ensure_linearizable(ReadPolicy::ReadIndex).await {
             Ok(_) => Response::Index(self.view.borrow().index()),
-            // Another node asks, or this one, which looks at its own failure itself.
+            // A remote caller tries another node; a local one checks for the failure itself.
             Err(RaftError::Fatal(_)) => Response::NotLeader { leader: None },
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(to))) => {
                 self.not_leader(to.leader_id)
@@ -286,7 +279,8 @@ impl Inner {
         }
     }
 
-    /// A leader whose lease has just ended, or has not begun, names itself or nobody: try again.
+    /// A leader whose lease has just ended or not yet begun names itself or no leader; the caller
+    /// retries.
     fn not_leader(&self, leader: Option<NodeId>) -> Response {
         let leader = leader.filter(|leader| *leader != self.identity.node());
         let place = |node| self.links.found_at(node).unwrap_or_else(|| self.address_of(node));

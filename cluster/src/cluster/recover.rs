@@ -1,15 +1,9 @@
-//! Recovery when the majority of the voters is lost for good: one survivor becomes a cluster of
-//! one, and the others can never come back.
+//! Forced recovery after the permanent loss of a quorum: one survivor becomes a single-node
+//! cluster.
 //!
-//! What it costs, and why it asks for force: entries that the lost majority had committed and this
-//! node had not yet received are gone (claims and releases of the last moments); and if the others
-//! were not dead after all, there would be two clusters that give the same epochs. So the others
-//! are removed from the directory in the same breath: this cluster refuses them, and an operator
-//! who starts them again sees them fail alone.
-//!
-//! A driver file: awaits, opens files.
-//!
-//! Not here: asking the operator whether he is sure (`headwater cluster recover`).
+//! Entries that the lost majority committed but this node did not receive are lost (the latest
+//! claims and releases). If the other origins were still alive, two clusters would grant the same
+//! epochs. They are therefore removed from the directory, and this cluster refuses them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -30,16 +24,16 @@ use crate::store::Store;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RecoverError {
-    /// Its identity.
+    /// The identity cannot be read.
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// Its log.
+    /// The store cannot be opened.
     #[error(transparent)]
     Open(#[from] OpenError),
     /// A relay has no log.
     #[error("this is a relay's data folder: only an origin has the log to recover from")]
     Relay,
-    /// A node that never was in a cluster.
+    /// The node has never been a member of a cluster.
     #[error("this node's log is empty: there is nothing to recover")]
     Empty,
     /// Writing failed.
@@ -47,20 +41,20 @@ pub enum RecoverError {
     Write(String),
 }
 
-/// What was recovered.
+/// The result of a recovery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Recovered {
     /// The survivor.
     pub node: NodeId,
-    /// Nodes that were removed. Origins among them must never be started on their old data.
+    /// The removed origins. They must never be started on their old data.
     pub removed: Vec<NodeId>,
-    /// Index of the last entry that the survivor had.
+    /// Index of the survivor's last entry.
     pub last_index: u64,
 }
 
-/// Makes the stopped node in `data` a cluster of one. Its next start leads it. All streams go on at
-/// `first_group` at least: nobody knows what was granted without this node, or used while there was no
-/// majority.
+/// Turns the stopped node in `data` into a single-node cluster, which it leads at its next start.
+/// All streams continue at `first_group` or above, because it is unknown which numbers were granted
+/// without this node or used while there was no quorum.
 ///
 /// # Errors
 /// The folder is in use, damaged, or a relay's.
@@ -70,7 +64,7 @@ pub async fn recover_force(data: &Path, first_group: GroupSeq) -> Result<Recover
         return Err(RecoverError::Relay);
     }
     let me = identity.node();
-    // What it had voted for binds nobody any more: a snapshot alone will do.
+    // Earlier votes no longer matter, so a snapshot without a log is enough.
     Store::forget_begun(identity.folder().path());
     let mut store = open_store(&identity).await?;
     let write = |error: &dyn std::fmt::Display| RecoverError::Write(error.to_string());
@@ -78,7 +72,7 @@ pub async fn recover_force(data: &Path, first_group: GroupSeq) -> Result<Recover
     let last = state.last_log_id.ok_or(RecoverError::Empty)?;
     let mut reader = store.log.get_log_reader().await;
     let vote = reader.read_vote().await.map_err(|error| write(&error))?;
-    // Above every term that this node has heard of, so that nothing contradicts what it promised.
+    // Above every term that this node has seen, so that no earlier vote is contradicted.
     let term = vote.map_or(0, |vote| vote.leader_id.term).max(last.leader_id.term);
     let vote = Vote::new(term.saturating_add(1), me);
     let first = state.last_purged_log_id.map_or(0, |purged| purged.index.saturating_add(1));
@@ -106,8 +100,8 @@ pub async fn recover_force(data: &Path, first_group: GroupSeq) -> Result<Recover
     Ok(Recovered { node: me, removed: others, last_index: last.index })
 }
 
-/// The origins that must not come back, from the last snapshot and the log behind it: whether an
-/// entry was committed does not matter here. Relays may come back: they hold nothing.
+/// The origins to remove, from the last snapshot and the log after it, committed or not. Relays
+/// have no authoritative state and may return.
 fn others(store: &Store, tail: &[Entry], me: NodeId) -> Vec<NodeId> {
     let mut nodes: BTreeMap<NodeId, Role> = {
         let view = store.view.borrow();

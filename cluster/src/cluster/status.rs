@@ -1,6 +1,4 @@
-//! What an operator sees of the cluster, from this node.
-//!
-//! Not here: how it is printed (the node's commands and API).
+//! The cluster's status as seen from this node.
 
 use std::collections::BTreeMap;
 
@@ -20,55 +18,55 @@ pub struct ClusterStatus {
     pub cluster: String,
     /// This node.
     pub this: NodeId,
-    /// Who leads, if anybody does.
+    /// The leader, if there is one.
     pub leader: Option<NodeId>,
-    /// Raft's term: rises at each election.
+    /// Raft's term, which increases with each election.
     pub term: u64,
     /// Index of the newest entry that this replica has applied.
     pub applied: u64,
-    /// What is wrong with this node, in words.
+    /// A description of this node's fault, if any.
     pub fault: Option<String>,
     /// The origin that feeds this node, if it is a relay that has one.
     pub fed_by: Option<NodeId>,
-    /// All nodes, by number.
+    /// All nodes, ordered by id.
     pub nodes: Vec<NodeStatus>,
 }
 
-/// One node.
+/// One node's status.
 #[derive(Debug, Clone, Serialize)]
 pub struct NodeStatus {
-    /// Its number.
+    /// The node's id.
     pub id: NodeId,
-    /// What people call it.
+    /// Its display name.
     pub name: String,
     /// `origin` or `relay`.
     pub role: &'static str,
-    /// Where it stands.
+    /// Its region.
     pub region: String,
     /// `up`, `down` or `draining`.
     pub state: &'static str,
-    /// Whether it leads.
+    /// Whether it is the leader.
     pub leader: bool,
-    /// Whether it votes. A new origin learns first.
+    /// Whether it is a voter. A new origin starts as a learner.
     pub voter: bool,
     /// Its cluster address.
     pub address: String,
-    /// How often it started.
+    /// Number of times it has started.
     pub incarnation: u64,
-    /// Streams that it owns.
+    /// Number of streams that it owns.
     pub streams: usize,
-    /// Entries by which its log is behind; known to the leader only.
+    /// Replication lag in entries; known only on the leader.
     pub lag: Option<u64>,
-    /// Whether this node has the connection to it that it should have (where it should have none:
-    /// yes; a relay to itself: whether an origin feeds it).
+    /// Whether this node has the expected connection to it; true if none is expected. In a relay's
+    /// own entry: whether an origin feeds it.
     pub connected: bool,
-    /// Why not.
+    /// Why it is not connected.
     pub error: Option<String>,
 }
 
 impl Inner {
-    /// Whether this node keeps a connection to that one: origins to origins, and not to relays,
-    /// which call one origin; a relay to none but its own.
+    /// Whether this node should be connected to `node`. Origins link to each other; a relay
+    /// connects to one origin.
     fn should_link_to(&self, node: &NodeRecord) -> bool {
         let mine = node.info.id == self.identity.node();
         match self.following() {
@@ -77,7 +75,7 @@ impl Inner {
         }
     }
 
-    /// Whether an origin feeds this relay; an origin needs none.
+    /// Whether an origin feeds this relay; always true on an origin.
     fn is_fed(&self) -> bool {
         self.following().is_none_or(|following| following.feeder().is_some())
     }

@@ -1,6 +1,4 @@
-//! Whole clusters in one process, on loopback.
-//!
-//! Not here: partitions and crashes (the simulation), processes (the project's end-to-end tests).
+//! Tests of whole clusters in one process, on loopback. Partitions and crashes are in `sim`.
 
 mod hostile;
 mod life;
@@ -17,7 +15,7 @@ use crate::endpoint::EndpointOptions;
 use crate::id::{NodeName, Region};
 use crate::test_folder::TestFolder;
 
-/// Long enough for a machine that is busy with other things.
+/// Long enough for a loaded machine.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 fn options(data: PathBuf) -> ClusterOptions {
@@ -56,14 +54,14 @@ async fn until(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
-/// Nodes of one cluster, and their folders.
+/// The nodes of one cluster and their data folders.
 struct Nodes {
     clusters: Vec<Cluster>,
     folders: Vec<TestFolder>,
 }
 
 impl Nodes {
-    /// The first, and others that join by tokens, one after the other, until all vote.
+    /// Starts `count` nodes one after the other and waits until all are voters.
     async fn open(count: usize) -> Nodes {
         let mut nodes = Nodes { clusters: Vec::new(), folders: Vec::new() };
         for _ in 0..count {

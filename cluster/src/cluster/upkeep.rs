@@ -1,9 +1,4 @@
-//! What a node does by itself, all the time: enters itself into the directory, keeps its links in
-//! line with it, renews its certificate, notices that it was removed or copied.
-//!
-//! A driver file: awaits.
-//!
-//! Not here: membership of Raft (`members`), deaths (`watch`).
+//! Background tasks of every node: registration, links, fault checks and certificate renewal.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -22,30 +17,30 @@ use crate::id::NodeId;
 use crate::identity::{PendingKey, Refusal, Request as CertificateRequest, Subject, VALIDITY};
 use crate::view::View;
 
-/// Between two looks at what is not told by a change of the directory.
+/// Polling interval for conditions that no directory change signals.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// Between two looks in any case.
+/// Minimum interval between checks.
 const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(20);
-/// Between two attempts at a renewal that failed: a month is left for it.
+/// Retry interval after a failed renewal, which has a month to succeed.
 const RENEW_EVERY: Duration = Duration::from_secs(600);
-/// Between two looks whether one is due.
+/// Interval between checks whether a renewal is due.
 const RENEWAL_LOOK_EVERY: Duration = Duration::from_secs(5);
-/// How long another origin may take to sign.
+/// Maximum time for an origin to sign a certificate.
 const SIGN_WITHIN: Duration = Duration::from_secs(5);
 
-/// What is wrong with this node until an operator does something.
+/// A condition of this node that needs an operator's attention.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Fault {
     /// Another process with this node's id is alive.
     Duplicate,
-    /// It was removed from the cluster.
+    /// The node was removed from the cluster.
     Removed,
-    /// Its certificate has ended while it was off.
+    /// Its certificate expired while it was offline.
     Expired,
-    /// The disk of the data folder is full. It takes part again once there is room.
+    /// The data folder's disk is full. The node recovers once space is freed.
     DiskFull,
-    /// Raft has stopped: its store failed.
+    /// Raft has stopped because its store failed.
     Stopped(String),
 }
 
@@ -77,12 +72,12 @@ impl fmt::Display for Fault {
     }
 }
 
-/// Who may connect: whom the directory has not removed; to Raft, origins alone, and at origins alone.
+/// Admits nodes that have not been removed. Raft connections are allowed only between origins.
 pub(crate) struct Door {
     pub(crate) view: watch::Receiver<Arc<View>>,
-    /// What this node is.
+    /// This node's role.
     pub(crate) role: Role,
-    /// Whose votes still count; kept by [`run`].
+    /// The current voters, updated by [`run`].
     pub(crate) voters: Voters,
 }
 
@@ -91,7 +86,7 @@ pub(crate) type Voters = Arc<Mutex<BTreeSet<NodeId>>>;
 
 impl Admit for Door {
     fn admit(&self, subject: &Subject, alpn: Alpn) -> Result<(), Refusal> {
-        // A node that was removed votes on its own going.
+        // A removed node still has to vote on its own removal.
         let votes = alpn == Alpn::Raft && self.voters.lock().contains(&subject.node);
         if self.view.borrow().is_removed(subject.node) && !votes {
             return Err(Refusal::RemovedNode);
@@ -105,11 +100,11 @@ impl Admit for Door {
     }
 }
 
-/// Keeps the node's entry and its links in line, until it stops.
+/// Keeps this node's directory entry and its links up to date until it stops.
 pub(crate) async fn run(cluster: Arc<Inner>, info: NodeInfo) {
     let mut view = cluster.view.clone();
     loop {
-        // A busy directory changes a thousand times a second; nodes do not.
+        // A busy directory changes a thousand times per second, its node list rarely.
         tokio::time::sleep(LOOK_AGAIN_AFTER).await;
         let seen = view.borrow_and_update().clone();
         link_up(&cluster, &seen);
@@ -124,7 +119,7 @@ pub(crate) async fn run(cluster: Arc<Inner>, info: NodeInfo) {
     }
 }
 
-/// Enters this node into the directory.
+/// Registers this node in the directory.
 pub(crate) async fn enter(cluster: &Inner, info: &NodeInfo) {
     match cluster.propose(Command::PutNode(info.clone())).await {
         Ok(Answer::Refused(refusal)) => {
@@ -135,10 +130,10 @@ pub(crate) async fn enter(cluster: &Inner, info: &NodeInfo) {
     }
 }
 
-/// One control link to each other node; none to those that were removed.
+/// Maintains one control link to each other origin, and none to removed nodes.
 fn link_up(cluster: &Inner, view: &View) {
     if cluster.following().is_some() {
-        // A relay has a connection to the origin that feeds it, and to no other node but for media.
+        // Apart from media connections, a relay connects only to the origin that feeds it.
         return part_up(cluster, view);
     }
     let me = cluster.identity.node();
@@ -156,10 +151,10 @@ fn link_up(cluster: &Inner, view: &View) {
         }
     }
     for node in view.nodes().filter(|node| node.info.id != me) {
-        // A relay may sit behind an address that nobody can call; it calls.
+        // A relay may be unreachable from outside, so it opens the connection.
         if node.info.role == Role::Origin && !node.info.address.is_empty() {
             cluster.links.to(Alpn::Control, node.info.id, &node.info.address);
-            // Raft's own client keeps the address that it began with.
+            // Raft's client would keep the address that it was created with.
             cluster.links.readdress(Alpn::Raft, node.info.id, &node.info.address);
         }
     }
@@ -171,11 +166,11 @@ fn link_up(cluster: &Inner, view: &View) {
     part_up(cluster, view);
 }
 
-/// Ends the connections of those that were removed.
+/// Closes the connections of removed nodes.
 fn part_up(cluster: &Inner, view: &View) {
     let linked = cluster.links.nodes();
     let met = cluster.registry().map(|registry| registry.nodes()).unwrap_or_default();
-    // Without a node's vote the others may not be able to let it go.
+    // A removed voter stays connected: its vote may be needed to commit its removal.
     let voters = cluster.voters();
     cluster.voters_seen.lock().clone_from(&voters);
     let gone = |node: &NodeId| view.is_removed(*node) && !voters.contains(node);
@@ -187,8 +182,8 @@ fn part_up(cluster: &Inner, view: &View) {
     }
 }
 
-/// Looks for what is wrong with this node, until it stops. A loop of its own: a node that nobody
-/// lets in waits long for its entry.
+/// Updates this node's fault and metrics until it stops. Separate from registration, which blocks
+/// for a long time on a node that its peers refuse.
 pub(crate) async fn look_out(cluster: Arc<Inner>) {
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
@@ -220,17 +215,17 @@ fn tell_metrics(cluster: &Inner) {
     set("headwater_cluster_owned_streams", count(view.owned_streams_count()));
 }
 
-/// Whether it says what is wrong with the node that is refused.
+/// Whether the refusal indicates a fault of the refused node.
 pub(crate) fn is_of_us(refusal: &Refusal) -> bool {
     matches!(refusal, Refusal::DuplicateNode | Refusal::RemovedNode | Refusal::ExpiredCertificate)
 }
 
-/// The others know best what is wrong with this node.
+/// Derives this node's fault from the directory, its peers' refusals and its store.
 fn look_for_faults(cluster: &Inner) {
     let told = match cluster.following() {
         Some(following) => following.refusal(),
         None => {
-            // One may be of another node, where this one knew an old friend.
+            // Other refusals may only mean that a different node now has a peer's old address.
             let mut links = cluster.links.all(Alpn::Control).into_iter();
             links.find_map(|(_, link)| link.refusal().filter(is_of_us))
         }
@@ -244,13 +239,13 @@ fn look_for_faults(cluster: &Inner) {
         _ if view.is_removed(me.node()) => Some(Fault::Removed),
         Some(Refusal::DuplicateNode) => Some(Fault::Duplicate),
         Some(Refusal::RemovedNode) => Some(Fault::Removed),
-        // An origin signs its own anew.
+        // An origin renews its own certificate.
         Some(Refusal::ExpiredCertificate)
             if cluster.following().is_some() && cluster.is_expired() =>
         {
             Some(Fault::Expired)
         }
-        // A refusal ends when its cause does: when the other process was stopped, say.
+        // A fault clears with its cause, for example when the duplicate process is stopped.
         _ => {
             let is_full = cluster.room.is_full().then_some(Fault::DiskFull);
             cluster.raft_failure().map(Fault::Stopped).or(is_full)
@@ -259,14 +254,14 @@ fn look_for_faults(cluster: &Inner) {
     cluster.set_fault(fault);
 }
 
-/// Renews the certificate when it is time, until the node stops.
+/// Renews the certificate whenever that is due, until the node stops.
 pub(crate) async fn renew(cluster: Arc<Inner>) {
     let mut failed: Option<Instant> = None;
     loop {
         let now = cluster.wall_clock();
         metrics::gauge!("headwater_cluster_certificate_remaining_seconds")
             .set(cluster.identity.certificate().remaining(now).as_secs_f64());
-        // Also when the machine's clock was years off at its start, and is right now.
+        // Also due if the clock was far off at startup and has since been corrected.
         let due = cluster.identity.is_renewal_due(now);
         if due && failed.is_none_or(|at| at.elapsed() >= RENEW_EVERY) {
             failed = None;
@@ -274,7 +269,7 @@ pub(crate) async fn renew(cluster: Arc<Inner>) {
                 Ok(()) => tracing::info!("renewed this node's certificate"),
                 Err(error) => tracing::warn!(error, "this node's certificate is not renewed"),
             }
-            // A new one is due at once where the clocks of two nodes are months apart.
+            // A new certificate is due at once if the signer's clock is months off.
             if cluster.identity.is_renewal_due(now) {
                 failed = Some(Instant::now());
             }
@@ -283,7 +278,7 @@ pub(crate) async fn renew(cluster: Arc<Inner>) {
     }
 }
 
-/// An origin signs its own; a relay asks the origin that feeds it.
+/// An origin signs its own certificate; a relay asks the origin that feeds it.
 pub(crate) async fn renew_now(cluster: &Inner) -> Result<(), String> {
     let pending = PendingKey::create().map_err(|error| error.to_string())?;
     let identity = &cluster.identity;

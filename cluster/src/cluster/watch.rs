@@ -1,9 +1,5 @@
-//! Watches the other nodes: feeds the failure detector with what connections hear, tells the leader
-//! whom this node does not hear, and as leader puts deaths and returns into the directory.
-//!
-//! A driver file: awaits, reads the clock.
-//!
-//! Not here: who is dead (`detect`), what follows (`state`).
+//! Drives the failure detector (`detect`) for origins: records activity, exchanges suspicions,
+//! starts elections and, on the leader, marks nodes down or up.
 
 #![allow(clippy::disallowed_methods, reason = "driver: the failure detector lives by the clock")]
 
@@ -24,34 +20,33 @@ use crate::endpoint::Alpn;
 use crate::id::{Incarnation, NodeId};
 use crate::transport::hello::frames;
 
-/// How long the leader may take to note a suspicion; the next one follows anyway.
+/// Timeout for reporting suspicions; the next report follows anyway.
 const TELL_WITHIN: Duration = Duration::from_millis(200);
 
-/// How often a node that is alone looks whether it still is, though nothing tells of a change.
+/// Polling interval of a single-node cluster while the directory does not change.
 const LOOK_ALONE_EVERY: Duration = Duration::from_secs(1);
 
-/// After so long without a majority the log says what to do, and after so long with two voters.
+/// Delays before warning about a lost quorum, and about a cluster with two voters.
 const TELL_ALONE_AFTER: Duration = Duration::from_secs(3);
 const TELL_TWO_AFTER: Duration = Duration::from_secs(60);
 
-/// What the watch remembers between two looks.
+/// State carried from one tick to the next.
 #[derive(Default)]
 struct Seen {
-    /// Frames heard, by connection.
+    /// QUIC frames received, per connection.
     frames: BTreeMap<(NodeId, usize), u64>,
-    /// Whether the others were told of a suspicion that may have ended.
+    /// Whether the last report named suspects, and so may have to be retracted.
     accused: bool,
-    /// The elections.
     campaign: Campaign,
-    /// Nodes about which a proposal is on its way.
+    /// Nodes with a pending state proposal.
     proposing: Arc<Mutex<BTreeSet<NodeId>>>,
-    /// Too few voters are heard.
+    /// Too few voters are reachable.
     cut_off: Lasting,
-    /// There are two, of which none may go.
+    /// There are exactly two voters, so neither may fail.
     two: Lasting,
 }
 
-/// Something that is told of once it has lasted.
+/// A warning that fires once, after its condition has persisted.
 #[derive(Default)]
 struct Lasting {
     since: Option<Instant>,
@@ -59,7 +54,7 @@ struct Lasting {
 }
 
 impl Lasting {
-    /// Whether it has lasted for so long just now.
+    /// Returns true once, when the condition has been true for `long`.
     fn has_lasted(&mut self, is_so: bool, long: Duration, now: Instant) -> bool {
         if !is_so {
             *self = Self::default();
@@ -73,17 +68,16 @@ impl Lasting {
     }
 }
 
-/// Watches until the node stops.
+/// Runs until the node stops.
 pub(crate) async fn run(cluster: Arc<Inner>, keep_alive: Duration) {
     let mut seen = Seen::default();
-    // Twice a keep-alive: silence is then known half a keep-alive late at most.
+    // Two ticks per keep-alive: silence is detected at most half an interval late.
     let mut ticks = tokio::time::interval(keep_alive / 2);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut view = cluster.view.clone();
     loop {
         ticks.tick().await;
-        // There is nobody to hear, nor to be heard by: the one node of a cluster of one sleeps until
-        // somebody comes.
+        // A single-node cluster has no peers to monitor, so it sleeps until one joins.
         while is_alone(&cluster) {
             beat(&cluster, false);
             let changed = tokio::time::timeout(LOOK_ALONE_EVERY, view.changed()).await;
@@ -103,7 +97,7 @@ pub(crate) async fn run(cluster: Arc<Inner>, keep_alive: Duration) {
     }
 }
 
-/// Whether this node leads a cluster of itself alone.
+/// Whether this node leads a single-node cluster.
 fn is_alone(cluster: &Inner) -> bool {
     let me = cluster.identity.node();
     cluster.view().nodes().count() == 1
@@ -111,18 +105,18 @@ fn is_alone(cluster: &Inner) -> bool {
         && cluster.voters().into_iter().eq([me])
 }
 
-/// Lets Raft's clock run, by which leaders are heard and followers stand for election, or stops it.
+/// Enables or disables Raft's tick, which drives heartbeats and election timeouts.
 fn beat(cluster: &Inner, runs: bool) {
     if let Some(raft) = cluster.raft() {
         raft.runtime_config().tick(runs);
     }
 }
 
-/// Notes who was heard since the last look.
+/// Records which origins were active since the last tick.
 fn look(cluster: &Inner, seen: &mut Seen, now: Instant) {
     let me = cluster.identity.node();
     let view = cluster.view();
-    // Relays are others' affair (`feed::attend`).
+    // Relays are tracked in `relay_liveness`.
     let others = view.nodes().filter(|node| node.info.role == Role::Origin);
     let others = others.map(|node| (node.info.id, node.info.incarnation));
     let mut heard = BTreeMap::new();
@@ -148,10 +142,10 @@ fn look(cluster: &Inner, seen: &mut Seen, now: Instant) {
     }
 }
 
-/// Tells the operator where too few voters are left, or none to spare.
+/// Warns if the quorum is lost, or if no voter can be spared.
 fn tell(cluster: &Inner, seen: &mut Seen, now: Instant) {
     if cluster.fault.borrow().is_some() || cluster.voters().is_empty() {
-        // It takes no part, be it that the others have removed it, and cannot say how they are.
+        // A faulty or removed node cannot judge the state of the others.
         (seen.cut_off, seen.two) = (Lasting::default(), Lasting::default());
         return;
     }
@@ -168,8 +162,8 @@ fn tell(cluster: &Inner, seen: &mut Seen, now: Instant) {
     }
 }
 
-/// Tells the others whom this node does not hear; also, once, that there is nobody any more. All are
-/// told, not the leader alone: it may be the leader that is dead, and the next one must know.
+/// Reports this node's suspects, and once more when there are none left. All peers get the report,
+/// because the leader may be the dead node and its successor must know.
 fn accuse(cluster: &Arc<Inner>, seen: &mut Seen, now: Instant) {
     let view = cluster.view();
     let is_up = |node: NodeId| view.node(node).is_some_and(|node| node.state() != NodeState::Down);
@@ -190,9 +184,9 @@ fn accuse(cluster: &Arc<Inner>, seen: &mut Seen, now: Instant) {
     }
 }
 
-/// A leader that is silent need not be waited for until Raft's own timeouts, which must allow for
-/// leaders that are slow: as soon as its lease is over, the voters that are alive campaign, in turn
-/// and by pre-vote, which changes nothing where the leader is heard by others.
+/// Starts an election as soon as a silent leader's lease ends, without waiting for Raft's timeouts,
+/// which must allow for slow leaders. Live voters campaign in turn and with pre-vote, which changes
+/// nothing if others still reach the leader.
 async fn campaign(cluster: &Inner, seen: &mut Seen, now: Instant) {
     let Some(raft) = cluster.raft() else { return };
     let vote = {
@@ -219,20 +213,20 @@ async fn campaign(cluster: &Inner, seen: &mut Seen, now: Instant) {
     }
 }
 
-/// As leader: brings the directory into line with what the detector says.
+/// On the leader: commits the detector's findings to the directory.
 fn judge(cluster: &Arc<Inner>, seen: &Seen, now: Instant) {
     let view = cluster.view();
     let me = cluster.identity.node();
     if !hears_a_majority(cluster, now) {
-        // It is this node that is cut off. What it noted now could still be agreed on once its
-        // network is back, against nodes that live.
+        // This node is the partitioned one. Its proposals could be committed after the partition
+        // heals, and would mark live nodes down.
         return;
     }
     for node in view.nodes().filter(|node| node.info.role == Role::Origin) {
         let (id, incarnation) = (node.info.id, node.info.incarnation);
         let health = cluster.detector.lock().health(id, now);
         let state = match (health, node.state()) {
-            // Held for dead by the leader before it, which did not come to take that back.
+            // The previous leader marked this node down and did not get to revert it.
             (_, NodeState::Down) if id == me && incarnation == cluster.identity.incarnation() => {
                 NodeState::Up
             }
@@ -247,7 +241,7 @@ fn judge(cluster: &Arc<Inner>, seen: &Seen, now: Instant) {
     }
 }
 
-/// Whether this node is not the one that is cut off.
+/// Whether this node reaches a majority of the voters.
 pub(crate) fn hears_a_majority(cluster: &Inner, now: Instant) -> bool {
     let (me, voters) = (cluster.identity.node(), cluster.voters());
     let detector = cluster.detector.lock();
@@ -256,15 +250,15 @@ pub(crate) fn hears_a_majority(cluster: &Inner, now: Instant) -> bool {
     voters.iter().filter(is_heard).count() * 2 > voters.len()
 }
 
-/// A node that has just come into the directory counts as heard; to be called alive again, it must
-/// have been heard in fact.
+/// The detector assumes that a newly listed node is alive; marking it up needs an actual
+/// connection.
 fn is_connected(cluster: &Inner, node: NodeId, incarnation: Incarnation) -> bool {
     let live = cluster.links.get(Alpn::Control, node).and_then(|link| link.live());
     live.is_some_and(|live| live.hello.incarnation == incarnation)
 }
 
 impl Inner {
-    /// As leader: puts a node's state into the directory, unless a proposal about it is on its way.
+    /// On the leader: proposes a node's state, unless a proposal for that node is pending.
     pub(crate) fn note_state(
         self: &Arc<Self>,
         id: NodeId,
@@ -286,7 +280,7 @@ impl Inner {
         });
     }
 
-    /// Another node tells whom it does not hear: all of them.
+    /// Records another node's complete list of suspects.
     pub(crate) fn suspicion_from(&self, observer: NodeId, suspects: &[(NodeId, Incarnation)]) {
         let now = Instant::now();
         let suspects: BTreeMap<NodeId, Incarnation> = suspects.iter().copied().collect();

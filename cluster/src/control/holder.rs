@@ -1,6 +1,4 @@
-//! The trait by which a node tells the others of the streams that it holds.
-//!
-//! Not here: what is made of the answers (`claim`).
+//! The trait through which the cluster queries a node's local streams.
 
 use std::time::Duration;
 
@@ -10,43 +8,43 @@ use serde::{Deserialize, Serialize};
 use crate::claim::Progress;
 use crate::id::NodeId;
 
-/// How a stream comes to a node, from another one or from its publisher.
+/// How a node receives a stream, from another node or from its publisher.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Arrival {
-    /// From which node; none while one is looked for, and of the owner.
+    /// The upstream node; `None` on the owner, and while searching for one.
     pub parent: Option<NodeId>,
-    /// Payload bytes that have come.
+    /// Payload bytes received.
     pub bytes: u64,
-    /// From a frame's capture to its arrival, in microseconds; none while the owner's clock is not
-    /// known.
+    /// Latency from a frame's capture to its arrival, in microseconds; `None` while the owner's
+    /// clock offset is unknown.
     pub delay_micros: Option<u64>,
 }
 
-/// The part of a node that has the streams. Called from the cluster's tasks: must not block.
+/// Access to a node's local streams. Called from the cluster's tasks, so it must not block.
 pub trait Holder: Send + Sync + 'static {
-    /// How far the stream has come here; `None` if nothing of it is here.
+    /// The stream's progress on this node; `None` if the node has none of it.
     fn progress(&self, stream: &StreamName) -> Option<Progress>;
 
-    /// Another node is about to take the stream from its owner of `epoch`. If that is this node, it
-    /// ends its session and adds no further frame; only then it answers, `fenced`, how far it came.
-    /// What it says is what the next epoch begins at, so it must be final. If it is not the owner
-    /// of that epoch, it answers as `progress` does.
+    /// Called before another node takes over the stream from its owner in `epoch`. If this node is
+    /// that owner, it ends the session, adds no further frame, and then reports its progress with
+    /// `fenced` set. The next epoch starts from that report, so it must be final. Otherwise this
+    /// behaves like `progress`.
     fn fence(&self, stream: &StreamName, epoch: Epoch) -> Option<Progress>;
 
-    /// How the stream comes here; `None` where it does not.
+    /// How this node receives the stream; `None` if it does not.
     fn arrival(&self, stream: &StreamName) -> Option<Arrival> {
         let _ = stream;
         None
     }
 
-    /// For how long the stream's publisher here has sent nothing; `None` if there is none here.
+    /// How long the stream's local publisher has been idle; `None` if there is none.
     fn silence(&self, stream: &StreamName) -> Option<Duration> {
         let _ = stream;
         None
     }
 }
 
-/// Holds nothing: for nodes without streams, and for tests.
+/// A [`Holder`] without streams, for nodes that have none and for tests.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct HoldsNothing;
 

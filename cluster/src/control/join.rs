@@ -1,12 +1,7 @@
-//! A new node's first request, from both ends.
+//! The client side of joining a cluster.
 //!
-//! The joiner believes only a node whose certificate the CA of its token signed; then it shows the
-//! token's secret and a request for a certificate. The node it asks redeems the token through the
-//! log (one use, by one key, in time), gets the joiner's number from there, and signs.
-//!
-//! A driver file: awaits.
-//!
-//! Not here: how the joiner becomes a voter (`membership`).
+//! The joiner trusts only a node certified by the CA that its token names. It then sends the
+//! token's secret and a certificate request, and receives its id and certificate.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -25,30 +20,30 @@ use crate::identity::{
 use crate::transport::hello::program;
 use crate::transport::wire::{self, JOIN_MAX, WireError};
 
-/// A joiner says its word within this time, or goes.
+/// Maximum time for a joiner to send its request.
 const REQUEST_WITHIN: Duration = Duration::from_secs(5);
-/// A token made a moment ago on another node is known here within this time.
+/// Maximum wait for a token that was just created on another node to be replicated here.
 const TOKEN_KNOWN_WITHIN: Duration = Duration::from_secs(1);
-/// How long a joiner waits for its answer: a proposal's time and an election's.
+/// Maximum wait for the response: enough for a proposal and an election.
 const ANSWER_WITHIN: Duration = Duration::from_secs(15);
 
 /// Why a node could not join.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum JoinError {
-    /// Nobody answers.
+    /// The node does not respond.
     #[error(
         "{0} does not answer: other machines reach that node only if its [cluster] listen is no loopback \
          address, and by UDP"
     )]
     Silent(String),
-    /// Not a node of the token's cluster.
+    /// The connection failed, or the node is not in the token's cluster.
     #[error("{0}")]
     Connect(#[from] ConnectError),
     /// The cluster refuses the token, or the node.
     #[error("the cluster refuses: {0}")]
     Refused(String),
-    /// This node could not be called back.
+    /// Peers could not connect back to this node.
     #[error(
         "{peer} is another machine, which cannot call this node at {listen}: set [cluster] listen to an \
          address that it can reach"
@@ -56,23 +51,23 @@ pub enum JoinError {
     Unreachable {
         /// A node of the cluster.
         peer: SocketAddr,
-        /// Where this one would listen.
+        /// This node's listen address.
         listen: SocketAddr,
     },
-    /// It cannot decide now; the token is still good.
+    /// The cluster cannot commit now; the token is still valid.
     #[error("the cluster cannot take a node now, try again: {0}")]
     Later(String),
-    /// Another version.
+    /// The cluster uses another version of the join protocol.
     #[error(
         "the cluster runs {program}, whose join protocol is version {version}, not {JOIN_VERSION}"
     )]
     Version {
-        /// What it runs.
+        /// The cluster's program and version.
         program: String,
-        /// Its version.
+        /// Its join protocol version.
         version: u16,
     },
-    /// The answer cannot be read.
+    /// The response is invalid.
     #[error("the cluster's answer cannot be read: {0}")]
     Answer(String),
     /// The identity could not be stored.
@@ -80,7 +75,7 @@ pub enum JoinError {
     Identity(#[from] IdentityError),
 }
 
-/// Asks a node at `address` for an identity, for a node that will `listen` there.
+/// Requests an identity from the node at `address`, for a node that will listen on `listen`.
 pub(crate) async fn ask(
     (address, listen): (&str, Option<SocketAddr>),
     token: &JoinToken,
@@ -92,7 +87,7 @@ pub(crate) async fn ask(
         other => other.into(),
     })?;
     let peer = connection.remote_address();
-    // Before the token is used up.
+    // Checked before the token is redeemed.
     if let Some(listen) = listen.filter(|listen| listen.ip().is_loopback())
         && !peer.ip().to_canonical().is_loopback()
     {
@@ -139,10 +134,10 @@ pub(crate) async fn ask(
     }
 }
 
-/// Nodes that a joiner is told of.
+/// Maximum peers in a join response.
 const PEERS_MAX: usize = 16;
 
-/// Answers joiners until the endpoint is closed.
+/// Serves join requests until the endpoint is closed.
 pub(crate) async fn serve(cluster: Arc<Inner>, mut queue: mpsc::Receiver<Inbound>) {
     while let Some(inbound) = queue.recv().await {
         let cluster = cluster.clone();
@@ -154,7 +149,7 @@ pub(crate) async fn serve(cluster: Arc<Inner>, mut queue: mpsc::Receiver<Inbound
                 refuse(&inbound.connection, refusal, refusal.name());
                 return;
             }
-            // The joiner closes when it has read the answer.
+            // The joiner closes the connection once it has read the response.
             let _ = tokio::time::timeout(REQUEST_WITHIN, inbound.connection.closed()).await;
         });
     }
@@ -205,7 +200,7 @@ async fn decide(cluster: &Inner, joiner: &JoinRequest) -> JoinResponse {
     };
     let (any, relays) =
         (hash_of(&joiner.secret, Role::Origin), hash_of(&joiner.secret, Role::Relay));
-    // A stranger's guesses must not fill the log.
+    // Checked locally first, so that guessed tokens cannot fill the log.
     let Some((token, expires)) = cluster.known_join_token(&[any, relays], TOKEN_KNOWN_WITHIN).await
     else {
         return JoinResponse::Refused("no such join token; it may have ended long ago".into());
@@ -215,7 +210,8 @@ async fn decide(cluster: &Inner, joiner: &JoinRequest) -> JoinResponse {
             "the token is for a relay, and this node is an origin".into(),
         );
     }
-    // The log lets the same key in again, as its answer may have been lost: for as long as a token lives.
+    // The state machine accepts a retry with the same key at any time, in case the response was
+    // lost. Limit that to the token's lifetime.
     if expires <= cluster.wall_time() {
         return JoinResponse::Refused(CommandRefusal::TokenExpired.to_string());
     }
@@ -253,7 +249,7 @@ async fn decide(cluster: &Inner, joiner: &JoinRequest) -> JoinResponse {
     }
 }
 
-/// Origins that the joiner may ask, this one first.
+/// Origins that the joiner may contact, this one first.
 fn peers(cluster: &Inner) -> Vec<Peer> {
     let us = Peer { node: cluster.identity().node(), address: cluster.address().to_owned() };
     let view = cluster.view();

@@ -1,7 +1,5 @@
-//! The control protocol's messages. Written with postcard: variants are only ever added at the
-//! end, and `hello::PROTOCOL` rises with them.
-//!
-//! Not here: who answers what (`server`).
+//! The control protocol's messages, encoded with postcard. Add variants only at the end, and
+//! increment `hello::PROTOCOL`.
 
 use headwater_media::id::{Epoch, StreamName};
 use serde::{Deserialize, Serialize};
@@ -13,35 +11,35 @@ use crate::feed::wire::Position;
 use crate::id::{Incarnation, NodeId};
 use crate::identity::{ClusterId, Peer};
 
-/// What one member asks another.
+/// A request from one member to another.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Request {
-    /// Put this into the log. Answered by the leader alone.
+    /// Commits a command. Only the leader serves it.
     Propose(Command),
-    /// The index up to which a reader must have applied the log to read what is current now.
-    /// Answered by the leader alone.
+    /// The index that a replica must have applied for a linearizable read. Only the leader serves
+    /// it.
     ReadIndex,
-    /// How far has this stream come with you?
+    /// The receiver's progress in a stream.
     Progress { stream: StreamName },
-    /// If you own this stream in this epoch: end it, and say how far it came.
+    /// Stops the stream if the receiver owns it in this epoch, and returns its progress.
     Fence { stream: StreamName, epoch: Epoch },
-    /// These are all the nodes that I do not hear.
+    /// All nodes that the sender suspects.
     Suspect(Vec<(NodeId, Incarnation)>),
-    /// My certificate is about to end: sign this request (PKCS #10, DER).
+    /// A certificate signing request (PKCS #10, DER) for a renewal.
     Renew { request: Vec<u8> },
-    /// For how long has your publisher of this stream sent nothing?
+    /// How long the receiver's publisher of a stream has been idle.
     Silence { stream: StreamName },
-    /// Feed me the directory; I have the log up to here. Answered by a stream of `feed::wire`.
+    /// Opens a feed from this position. The response is a stream of `feed::wire` messages.
     Follow { from: Option<Position> },
-    /// These are all the relays that I hear.
+    /// All relays that are active on the sender.
     Attending(Vec<(NodeId, Incarnation)>),
-    /// How does this stream come to you?
+    /// How the receiver gets a stream.
     Arrival { stream: StreamName },
 }
 
 impl Request {
-    /// The first version of the protocol between nodes that has it. A node of an older one takes it
-    /// for garbage, and would end the connection.
+    /// The first protocol version with this request. An older node would treat it as malformed and
+    /// close the connection.
     pub(crate) fn since(&self) -> u16 {
         match self {
             Request::Silence { .. } | Request::Follow { .. } | Request::Attending(_) => 2,
@@ -50,70 +48,70 @@ impl Request {
         }
     }
 
-    /// Whether an owner tells of its streams.
+    /// Whether this is an owner's update of its own streams.
     pub(crate) fn is_of_an_owner(&self) -> bool {
         use Command::{Extend, Pause, Release};
         matches!(self, Self::Propose(Extend { .. } | Pause(_) | Release(_)))
     }
 }
 
-/// What is answered.
+/// The response to a [`Request`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Response {
-    /// What the command did.
+    /// The command's result.
     Answer(Answer),
-    /// Ask the leader, if you know better than I; here is who it may be.
+    /// The receiver is not the leader; `leader` is a hint.
     NotLeader { leader: Option<Peer> },
-    /// Too many proposals wait here.
+    /// Too many proposals are pending.
     TooBusy,
-    /// There is no quorum, or none in time.
+    /// No quorum was reached in time.
     NoQuorum,
-    /// An index of the log.
+    /// A log index.
     Index(u64),
-    /// How far a stream came.
+    /// A stream's progress.
     Progress(Option<Progress>),
-    /// It is noted.
+    /// Acknowledgement.
     Done,
     /// A new certificate (DER).
     Certificate(Vec<u8>),
-    /// It cannot be done, and why.
+    /// The request failed, with the reason.
     Failed(String),
-    /// For how long a publisher has sent nothing, in milliseconds; none where there is none.
+    /// A publisher's idle time in milliseconds; `None` if there is no publisher.
     Silence(Option<u64>),
-    /// How a stream comes; none where it does not.
+    /// How a stream is received; `None` if it is not.
     Arrival(Option<Arrival>),
 }
 
-/// The oldest and newest version of the join protocol.
+/// The only supported version of the join protocol.
 pub(crate) const JOIN_VERSION: u16 = 1;
 
-/// A new node's request. Its beginning never changes.
+/// A new node's request. Later versions may only append fields.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct JoinRequest {
     pub(crate) version: u16,
     pub(crate) program: String,
     pub(crate) cluster: ClusterId,
-    /// Of the token; shown only to a node that the token's CA vouches for.
+    /// The token's secret; sent only to a node certified by the token's CA.
     pub(crate) secret: [u8; 32],
     pub(crate) role: Role,
-    /// For a certificate (PKCS #10, DER).
+    /// A certificate signing request (PKCS #10, DER).
     pub(crate) request: Vec<u8>,
 }
 
-/// What a new node is answered.
+/// The response to a [`JoinRequest`].
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) enum JoinResponse {
     Welcome {
         certificate: Vec<u8>,
         authority: Vec<u8>,
-        /// For origins (`identity` says why).
+        /// For origins only; see `identity`.
         authority_key: Option<String>,
         peers: Vec<Peer>,
     },
-    /// Refused for good: another token is needed.
+    /// Refused permanently: a new token is needed.
     Refused(String),
-    /// Not now: no quorum. The token is still good.
+    /// No quorum at the moment. The token is still valid.
     Later(String),
-    /// Another version.
+    /// The join protocol versions differ.
     Version { program: String, version: u16 },
 }

@@ -1,11 +1,7 @@
-//! Answers other members' requests.
+//! Serves other members' control requests.
 //!
-//! What a member may ask: origins all of it; relays nothing that changes the directory but their
-//! own entry, and that they are to be drained. A command that names a node as its author must come from that node.
-//!
-//! A driver file: awaits.
-//!
-//! Not here: what is done for a request (`cluster`), joiners (`join`).
+//! Origins may send any request. Relays may change only their own entry and drain state. A command
+//! that names a node as its author must be sent by that node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +18,7 @@ use crate::id::NodeId;
 use crate::identity::{Refusal, Request as CertificateRequest, Subject, VALIDITY};
 use crate::transport::wire::{self, CONTROL_MAX, REQUESTS_MAX, WireError};
 
-/// Answers until the endpoint is closed.
+/// Serves requests until the endpoint is closed.
 pub(crate) async fn serve(cluster: Arc<Inner>, mut queue: mpsc::Receiver<Inbound>) {
     while let Some(inbound) = queue.recv().await {
         let cluster = cluster.clone();
@@ -50,7 +46,7 @@ pub(crate) async fn serve(cluster: Arc<Inner>, mut queue: mpsc::Receiver<Inbound
     }
 }
 
-/// One request. An error is what the peer did wrong; the connection is then closed.
+/// Serves one request. An error is a violation by the peer and closes the connection.
 async fn answer(
     cluster: &Inner,
     peer: Subject,
@@ -83,7 +79,7 @@ async fn answer(
     Ok(())
 }
 
-/// Whether this peer may ask this.
+/// Authorizes a request.
 fn check(request: &Request, peer: &Subject) -> Result<(), (Refusal, String)> {
     let Request::Propose(command) = request else {
         return match (request, peer.role) {
@@ -111,13 +107,13 @@ fn check(request: &Request, peer: &Subject) -> Result<(), (Refusal, String)> {
     }
 }
 
-/// An origin asks the leader for the relays that it feeds.
+/// An origin forwards the registration of the relays that it feeds.
 fn may_pass_on(command: &Command, peer: &Subject) -> bool {
     let of_relay = matches!(command, Command::PutNode(info) if info.role == Role::Relay);
     of_relay && peer.role == Role::Origin
 }
 
-/// The node that a command says it comes from.
+/// The node that a command names as its author.
 fn author(command: &Command) -> Option<NodeId> {
     match command {
         Command::PutNode(info) => Some(info.id),
@@ -129,7 +125,7 @@ fn author(command: &Command) -> Option<NodeId> {
 
 async fn handle(cluster: &Inner, peer: &Subject, request: Request) -> Response {
     match request {
-        // A relay knows one origin, which asks the leader for it.
+        // A relay knows only one origin, which forwards to the leader.
         Request::Propose(command) if peer.role == Role::Relay => {
             match cluster.propose(command).await {
                 Ok(answer) => Response::Answer(answer),
@@ -165,7 +161,7 @@ async fn handle(cluster: &Inner, peer: &Subject, request: Request) -> Response {
     }
 }
 
-/// A new certificate for the same subject: neither id nor role are the asker's to choose.
+/// Signs a new certificate for the same subject: the peer cannot choose its id or role.
 fn renew(cluster: &Inner, peer: &Subject, request: &[u8]) -> Response {
     let signed = CertificateRequest::read(request).and_then(|request| {
         let authority = cluster.identity().authority()?;

@@ -1,8 +1,4 @@
-//! Takes connections that come in: bounds, handshake, who it is, whether it is let in.
-//!
-//! A driver file: awaits.
-//!
-//! Not here: what is said on a connection once it is handed out.
+//! Accepts inbound connections: limits, handshake, authentication and admission.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
@@ -19,10 +15,10 @@ use super::{
 use crate::id::NodeId;
 use crate::identity::Refusal;
 
-/// Connections of each node, for the bound on them.
+/// Connection counts per node.
 type PerNode = Arc<Mutex<HashMap<NodeId, usize>>>;
 
-/// Counts a connection for as long as somebody holds it.
+/// Counts a connection against its limit until dropped.
 #[derive(Debug)]
 pub(super) enum Counted {
     Member { node: NodeId, counts: PerNode },
@@ -43,12 +39,12 @@ impl Drop for Counted {
     }
 }
 
-/// Handshakes under way, by the callers' addresses: one host must not have all places for them.
+/// Pending handshakes per source address, so that one host cannot take all slots.
 #[derive(Clone, Default)]
 struct Callers(Arc<Mutex<HashMap<IpAddr, usize>>>);
 
 impl Callers {
-    /// Counts one more of this host for as long as the answer is kept; none where it has `max` already.
+    /// Counts a handshake until the guard is dropped; `None` if the host already has `max`.
     fn enter(&self, host: IpAddr, max: usize) -> Option<Caller> {
         let mut hosts = self.0.lock();
         let count = hosts.entry(host).or_default();
@@ -82,7 +78,7 @@ struct Door {
     admit: Arc<dyn Admit>,
     strangers: Arc<Semaphore>,
     callers: Callers,
-    /// Places for those who join, whom nothing vouches for either: they must not keep members out.
+    /// Separate slots for joiners, which are unauthenticated and must not lock members out.
     joiners: Arc<Semaphore>,
     per_node: PerNode,
     raft: mpsc::Sender<Inbound>,
@@ -91,7 +87,7 @@ struct Door {
     join: mpsc::Sender<Inbound>,
 }
 
-/// Begins to take connections; ends when the endpoint is closed.
+/// Accepts connections until the endpoint is closed.
 pub(super) fn start(endpoint: &Endpoint, admit: Arc<dyn Admit>) -> InboundQueues {
     let (raft, raft_queue) = mpsc::channel(INBOUND_MAX);
     let (control, control_queue) = mpsc::channel(INBOUND_MAX);
@@ -131,7 +127,7 @@ impl Door {
             incoming.refuse();
             return;
         };
-        // Half the places are kept for those who proved that they receive at their address.
+        // Half of the slots are reserved for clients with a validated address.
         let crowded = self.strangers.available_permits() < inner.options.strangers_max / 2;
         if crowded && !incoming.remote_address_validated() && incoming.may_retry() {
             let _ = incoming.retry();
@@ -154,7 +150,7 @@ impl Door {
         }
     }
 
-    /// The handshake is done: who is it, and what does it want?
+    /// Identifies and admits the peer after the handshake, and queues the connection by protocol.
     fn introduce(&self, connection: quinn::Connection) {
         let refused = &self.endpoint.inner.refused;
         let address = connection.remote_address();
@@ -216,7 +212,7 @@ impl Door {
     }
 }
 
-/// Counts a handshake that failed, by what was wrong.
+/// Counts a failed handshake by its cause.
 fn note(refused: &Refused, peer: SocketAddr, error: &quinn::ConnectionError) {
     let (refusal, detail) = refusal_of(error).unwrap_or((Refusal::Handshake, error.to_string()));
     refused.note(refusal, peer, None, &detail);

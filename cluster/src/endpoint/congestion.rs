@@ -1,14 +1,11 @@
-//! How much a connection between nodes may have under way: a window for live media.
+//! A congestion controller for live media between nodes.
 //!
-//! Media cannot wait, and long ways lose a packet now and then without being full. So a lost packet
-//! by itself means nothing here, as it would to TCP's controllers, whose rate falls with the root of
-//! the loss: at 1 % and 80 ms to 1.7 Mb/s. A way counts as full when a round trip loses more than
-//! [`LOSS_SHARE`], when its routers mark packets, or when even the quickest packet of a round trip
-//! had to queue. Then the window shrinks by three tenths, round trip by round trip, until that is
-//! over. It grows by the root of its size, so that connections which share a way come to equal
-//! parts, and only while it is used.
-//!
-//! Not here: which stream goes first (`headwater-relay`), pacing (quinn, by this window).
+//! Long paths lose packets without being congested. Loss-based controllers slow down with the
+//! square root of the loss rate, to 1.7 Mbit/s at 1 % and 80 ms, so isolated losses are ignored
+//! here. A path counts as congested when a round trip loses more than one packet in [`LOSS_SHARE`],
+//! when packets are ECN-marked, or when even the fastest packet of a round trip was queued. The
+//! window then shrinks by 30 % per round trip until that ends. It grows only while it is used, and
+//! by its square root, so that connections on one path converge to equal shares.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -17,31 +14,31 @@ use std::time::{Duration, Instant};
 use quinn::congestion::{Controller, ControllerFactory};
 use quinn_proto::RttEstimator;
 
-/// At the beginning: a picture or two at once, and no more than servers on the web begin with.
+/// Initial window: a frame or two at once, and no more than web servers start with.
 const WINDOW_FIRST: u64 = 32 * 1_200;
-/// Packets that may always be under way. With fewer, nobody would notice that the way is free again
-/// before a stream had been given up.
+/// Minimum window in packets. With fewer, a recovered path would not be noticed before a stream is
+/// abandoned.
 const PACKETS_MIN: u64 = 10;
-/// One in so many packets may be lost for other reasons than a full way.
+/// One packet in this many may be lost without indicating congestion.
 const LOSS_SHARE: u64 = 12;
-/// And so many more, by chance, in a round trip of few packets.
+/// Additional losses tolerated per round trip, since small samples vary.
 const LOSS_CHANCE_PACKETS: u64 = 3;
-/// A queue is one from here on: shorter ones come of bursts, busy nodes and late answers.
+/// Minimum queuing delay that counts; less is caused by bursts, busy nodes and delayed ACKs.
 const QUEUE_MIN: Duration = Duration::from_millis(25);
-/// On a long way, it is a quarter of the round trip: as much as one step back takes away.
+/// On a long path the threshold is a quarter of the RTT, about what one reduction removes.
 const QUEUE_SHARE: u32 = 4;
-/// After so many steps back a queue of this connection's own would be shorter, though the first step
-/// shows only a round trip later.
+/// After this many reductions a queue caused by this connection would have shrunk, even though the
+/// first one shows only a round trip later.
 const STEPS_MAX: u32 = 4;
-/// What lasts shorter than this is no round trip to judge by.
+/// Minimum duration of a measurement round.
 const ROUND_MIN: Duration = Duration::from_millis(20);
-/// For how long the shortest round trip counts, at least; twice that at most. A way may change.
+/// The minimum RTT is remembered for one to two times this long, because paths change.
 const SHORTEST_KEPT: Duration = Duration::from_secs(15);
 
-/// Makes the windows of connections.
+/// Creates a controller for each connection.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct LiveConfig {
-    /// No window is larger: what the other end takes unread.
+    /// Maximum window: the peer's receive window.
     pub(super) window_max: u64,
 }
 
@@ -51,15 +48,15 @@ impl ControllerFactory for LiveConfig {
     }
 }
 
-/// What was seen since a moment, until a packet that was sent after it was answered.
+/// Measurements of one round, which ends when a packet sent after its start is acknowledged.
 #[derive(Debug, Clone, Copy)]
 struct Round {
     began: Instant,
-    /// The quickest answer.
+    /// The minimum RTT.
     shortest: Duration,
     acked: u64,
     lost: u64,
-    /// Most bytes that were under way.
+    /// Maximum bytes in flight.
     used: u64,
     marked: bool,
     is_over: bool,
@@ -72,26 +69,26 @@ impl Round {
     }
 }
 
-/// Steps back since the way was found full.
+/// The reductions since congestion was detected.
 #[derive(Debug, Clone, Copy)]
 struct Retreat {
-    /// The queue then.
+    /// The queuing delay at that time.
     queue: Duration,
     steps: u32,
 }
 
-/// See the module.
+/// The controller of one connection.
 #[derive(Debug, Clone)]
 pub(super) struct Live {
     window: u64,
     window_max: u64,
     mtu: u64,
-    /// The window doubles with every round trip: nothing is known of the way yet.
+    /// Slow start: the window doubles every round trip.
     starts: bool,
     round: Round,
-    /// Answers since the last batch of them was over.
+    /// Bytes acknowledged in the current batch of ACKs.
     batch: u64,
-    /// The shortest round trips of this while and the one before, and when this one began.
+    /// The minimum RTT of the current and the previous period, and the current period's start.
     shortest: (Duration, Duration, Instant),
     retreat: Option<Retreat>,
 }
@@ -119,7 +116,7 @@ impl Live {
         self.round.is_over |= sent >= self.round.began;
     }
 
-    /// All answers that came at once are taken; `in_flight` bytes are still under way.
+    /// Ends a batch of ACKs, with `in_flight` bytes still outstanding.
     fn answered(&mut self, now: Instant, in_flight: u64) {
         let batch = std::mem::take(&mut self.batch);
         let used = in_flight + batch;
@@ -137,12 +134,12 @@ impl Live {
         }
     }
 
-    /// A window that is less than half used may stay what it is.
+    /// Whether at least half of the window is in use.
     fn is_used(&self, used: u64) -> bool {
         used.saturating_mul(2) >= self.window
     }
 
-    /// What the window grows by for so many bytes: in a round trip, the root of itself in packets.
+    /// Window growth for `acked` bytes: per round trip, the square root of the window in packets.
     fn step(&self, acked: u64) -> u64 {
         acked.saturating_mul((self.window * self.mtu).isqrt()) / self.window
     }
@@ -157,7 +154,8 @@ impl Live {
         let queue = shortest.saturating_sub(base);
         let long = QUEUE_MIN.max(base / QUEUE_SHARE);
         let loses = lost > (acked + lost) / LOSS_SHARE + LOSS_CHANCE_PACKETS * self.mtu;
-        // Once it steps back it does so until the queue is gone: others measure by an empty one.
+        // Once reducing, continue until the queue is drained: other connections need an empty queue
+        // to measure their minimum RTT.
         let enough = if self.retreat.is_some() { long / 4 } else { long };
         let queues = queue > enough && self.is_used(used);
         if !(loses || marked || queues) {
@@ -169,7 +167,7 @@ impl Live {
         retreat.steps += 1;
         let stays = retreat.steps > STEPS_MAX && queue > retreat.queue / 4 * 3;
         if stays && !loses && !marked {
-            // It is not from here: others fill the way, or it has become longer.
+            // The queue is not ours: other traffic fills the path, or the path has become longer.
             (self.shortest.0, self.shortest.1, self.retreat) = (shortest, shortest, None);
             return;
         }

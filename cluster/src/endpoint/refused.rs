@@ -1,7 +1,4 @@
-//! Counts what is refused, by reason, and logs it with the peer, though never more often than the
-//! log can bear.
-//!
-//! Not here: the decision to refuse (`identity::verify`, `accept`, `transport`, `control`).
+//! Counts refusals by reason, and logs them at a limited rate.
 
 #![allow(clippy::disallowed_methods, reason = "driver: spaces its log lines by the clock")]
 
@@ -16,11 +13,11 @@ use parking_lot::Mutex;
 use crate::id::NodeId;
 use crate::identity::Refusal;
 
-/// One line a second and reason: a stranger who knocks for ever must not fill the disk. The counter
-/// has them all.
+/// One log message per second and reason, so that a persistent client cannot fill the disk. The
+/// counter is exact.
 const LOG_EVERY: Duration = Duration::from_secs(1);
 
-/// How often each thing was refused, since the start.
+/// Counts of refusals since startup, by reason.
 #[derive(Clone, Default)]
 pub struct Refused(Arc<Table>);
 
@@ -31,7 +28,7 @@ struct Table {
 }
 
 impl Refused {
-    /// Counts and logs one.
+    /// Counts and logs a refusal.
     pub fn note(
         &self,
         refusal: Refusal,
@@ -47,19 +44,19 @@ impl Refused {
             .increment(1);
         if self.may_log(index) {
             let node = node.map(|node| node.0);
-            // It may quote a stranger, who must not write lines of his own.
+            // The detail may quote an untrusted peer: escape it to prevent log injection.
             let detail = detail.to_string();
             let detail = detail.escape_debug();
             tracing::warn!(%peer, node, reason = refusal.name(), %detail, "refused on the cluster port");
         }
     }
 
-    /// How often that was refused.
+    /// The number of refusals for this reason.
     pub fn count(&self, refusal: Refusal) -> u64 {
         self.0.counts.get(refusal.index()).map_or(0, |count| count.load(Ordering::Relaxed))
     }
 
-    /// Everything that was refused.
+    /// The total number of refusals.
     pub fn total(&self) -> u64 {
         self.0.counts.iter().map(|count| count.load(Ordering::Relaxed)).sum()
     }

@@ -1,6 +1,4 @@
-//! Real endpoints on loopback, and those who are not let in.
-//!
-//! Not here: the same for a whole cluster (`tests/cluster.rs`).
+//! Tests of admission and refusal with real endpoints on loopback.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -50,7 +48,7 @@ impl Node {
         Node::open(Identity::init(data.path(), now()).unwrap(), data)
     }
 
-    /// Another node of the same cluster, whose certificate was made at `signed`.
+    /// Another node of the same cluster, with a certificate issued at `signed`.
     fn another(&self, node: u64, signed: SystemTime) -> Node {
         let data = TestFolder::new();
         let authority = self.identity.authority().unwrap();
@@ -95,7 +93,7 @@ fn identity(
     Identity::create(data.path(), &pending, given).unwrap()
 }
 
-/// Believes every server: an attacker wants in, whoever it is.
+/// Accepts any server certificate, as an attacker would.
 #[derive(Debug)]
 struct Gullible;
 
@@ -135,7 +133,7 @@ impl ServerCertVerifier for Gullible {
     }
 }
 
-/// Knocks at `at` with a certificate, or none, without caring who answers; gives how it ended.
+/// Connects to `at` with or without a certificate, and returns how the connection ended.
 async fn knock(at: &Endpoint, shown: Option<&Identity>, alpn: &[u8]) -> ConnectionError {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let builder = rustls::ClientConfig::builder_with_provider(provider)
@@ -187,7 +185,7 @@ async fn a_caller_refuses_a_node_that_is_not_the_one_it_called() {
     let Err(ConnectError::Refused { refusal, .. }) = called else { panic!("{called:?}") };
     assert_eq!(refusal, Refusal::OtherNode);
     assert_eq!(two.endpoint.refused().count(Refusal::OtherNode), 1);
-    // Its own address, by a slip in the configuration.
+    // Its own address, as after a configuration mistake.
     let called = two.endpoint.connect(&two.address(), Alpn::Raft, Some(NodeId(1))).await;
     assert!(matches!(called, Err(ConnectError::Refused { .. })), "{called:?}");
 }
@@ -295,7 +293,7 @@ fn a_connection_to_a_process_that_was_killed_ends_as_soon_as_the_next_one_is_the
     let connecting = two.endpoint.connect(&called, Alpn::Raft, None);
     let connection = others.block_on(connecting).unwrap();
     let inbound = others.block_on(one.queues.raft.recv()).unwrap();
-    // No last word goes out.
+    // Stop without sending a close frame.
     first.shutdown_timeout(Duration::from_secs(5));
     let Node { identity, endpoint, queues, _data: data } = one;
     drop((identity, endpoint, queues, inbound));

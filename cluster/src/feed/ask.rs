@@ -1,9 +1,4 @@
-//! What a relay asks of the cluster: its own entry in the directory, a read that is current, a new
-//! certificate. It asks the origin that feeds it, which asks the leader.
-//!
-//! A driver file: awaits, reads the clock.
-//!
-//! Not here: what origins ask of each other (`cluster::propose`).
+//! A relay's requests, which the origin that feeds it forwards to the leader.
 
 #![allow(clippy::disallowed_methods, reason = "driver: questions have a deadline")]
 
@@ -17,16 +12,16 @@ use crate::id::NodeId;
 use crate::transport::link::ask_on;
 use crate::transport::wire::CONTROL_MAX;
 
-/// Between two attempts.
+/// Interval between a relay's attempts.
 const RETRY_EVERY: Duration = Duration::from_millis(50);
-/// Control requests go before media.
+/// Control requests rank above media.
 const PRIORITY: i32 = 5;
-/// How long a read waits for an origin to feed this relay: what finding another one takes.
+/// How long a relay's read waits for a feed: the time needed to find another origin.
 const FEEDER_WITHIN: Duration = Duration::from_millis(500);
-/// How long the last word of a relay that stops may take.
+/// Maximum time that a stopping relay spends announcing its shutdown.
 const GOODBYE_MAX: Duration = Duration::from_millis(300);
 
-/// Whether a relay may have this put into the log: what it says of itself.
+/// Whether this is a command that `relay` may propose: its own registration or drain.
 pub(crate) fn is_of_relay(command: &Command, relay: NodeId) -> bool {
     match command {
         Command::PutNode(info) => info.id == relay,
@@ -36,7 +31,8 @@ pub(crate) fn is_of_relay(command: &Command, relay: NodeId) -> bool {
 }
 
 impl Following {
-    /// Asks the origin that feeds this relay; `None`: there is none, or it does not answer.
+    /// Sends a request to the origin that feeds this relay; `None` if there is none or it does not
+    /// respond.
     pub(crate) async fn ask(&self, request: &Request, within: Duration) -> Option<Response> {
         let started = Instant::now();
         let live = match self.feeder() {
@@ -49,7 +45,7 @@ impl Following {
 }
 
 impl Inner {
-    /// As a relay: has a command put into the log.
+    /// On a relay: proposes through its origin.
     pub(crate) async fn propose_as_relay(
         &self,
         following: &Following,
@@ -74,14 +70,14 @@ impl Inner {
         }
     }
 
-    /// As a relay: waits until the view has all that was committed anywhere when this was called.
+    /// On a relay: waits until the view contains everything that was committed before this call.
     pub(crate) async fn linearizable_as_relay(
         &self,
         following: &Following,
     ) -> Result<(), ProposeError> {
         let deadline = Instant::now() + self.propose_within();
         let left = || deadline.saturating_duration_since(Instant::now());
-        // Who is cut off need not wait to know it.
+        // Without a feed, fail early.
         if following.wait(FEEDER_WITHIN.min(left())).await.is_none() {
             return Err(ProposeError::NoQuorum);
         }
@@ -97,7 +93,8 @@ impl Inner {
         }
     }
 
-    /// As a relay that stops: tells the others to take nothing new from it. Its next start ends that.
+    /// On a stopping relay: marks it as draining, so that no new subscriptions use it. A restart
+    /// clears that.
     pub(crate) async fn say_goodbye(&self, following: &Following) {
         let id = self.identity().node();
         let incarnation = self.identity().incarnation();

@@ -1,9 +1,5 @@
-//! Looks after the relays, on each origin: hears who is there, tells the leader, and as leader puts
-//! deaths and returns into the directory. And keeps followers told of who leads.
-//!
-//! A driver file: awaits, reads the clock.
-//!
-//! Not here: who is dead (`attendance`), feeds themselves (`server`).
+//! Drives `feed::presence` on each origin: reports connected relays to the leader, which marks them
+//! down or up. Also publishes leadership changes to the feeds.
 
 #![allow(clippy::disallowed_methods, reason = "driver: attendance lives by the clock")]
 
@@ -25,18 +21,18 @@ use crate::detect::Health;
 use crate::id::NodeId;
 use crate::transport::hello::frames;
 
-/// How long the leader may take to note who is here; the next word follows anyway.
+/// Timeout for a report to the leader; the next report follows anyway.
 const TELL_WITHIN: Duration = Duration::from_millis(200);
 
 #[derive(Default)]
 struct Seen {
-    /// Frames heard, by connection.
+    /// QUIC frames received, per connection.
     frames: BTreeMap<(NodeId, usize), u64>,
-    /// Nodes about which a proposal is on its way.
+    /// Nodes with a pending state proposal.
     proposing: Arc<Mutex<BTreeSet<NodeId>>>,
 }
 
-/// Looks until the node stops.
+/// Runs until the node stops.
 pub(crate) async fn run(cluster: Arc<Inner>, feeds: Arc<Feeds>, keep_alive: Duration) {
     let mut seen = Seen::default();
     let mut ticks = tokio::time::interval(keep_alive);
@@ -52,8 +48,8 @@ pub(crate) async fn run(cluster: Arc<Inner>, feeds: Arc<Feeds>, keep_alive: Dura
             }
             changed
         });
-        // One that is cut off hears of nobody. What it noted now could still be agreed on once its network
-        // is back, against relays that live.
+        // A partitioned leader gets no reports. Its proposals could be committed after the
+        // partition heals, and would mark live relays down.
         let leads =
             standing.leader == Some(cluster.identity().node()) && hears_a_majority(&cluster, now);
         feeds.attendance.lock().lead(leads, now);
@@ -66,7 +62,7 @@ pub(crate) async fn run(cluster: Arc<Inner>, feeds: Arc<Feeds>, keep_alive: Dura
     }
 }
 
-/// Who leads, as this origin knows.
+/// The leadership as this origin knows it.
 pub(crate) fn standing(cluster: &Inner, now: Instant) -> Standing {
     let Some(raft) = cluster.raft() else { return Standing::default() };
     let me = cluster.identity().node();
@@ -76,7 +72,7 @@ pub(crate) fn standing(cluster: &Inner, now: Instant) -> Standing {
     let leader = metrics.current_leader;
     let quorum = match leader {
         None => false,
-        // Its last word of a leader stands for ever.
+        // A stopped Raft keeps reporting its last leader.
         Some(_) if metrics.running_state.is_err() => false,
         Some(leader) if leader == me => {
             let acked = metrics.last_quorum_acked;
@@ -88,7 +84,7 @@ pub(crate) fn standing(cluster: &Inner, now: Instant) -> Standing {
     Standing { leader, term: metrics.current_term, quorum, voters }
 }
 
-/// Notes which relays were heard since the last look. Says whether there are any.
+/// Records which relays were active since the last tick. Returns whether the cluster has relays.
 fn look(cluster: &Inner, feeds: &Feeds, seen: &mut Seen, now: Instant) -> bool {
     let view = cluster.view();
     let relays = view.nodes().filter(|node| node.info.role == Role::Relay);
@@ -111,7 +107,7 @@ fn look(cluster: &Inner, feeds: &Feeds, seen: &mut Seen, now: Instant) -> bool {
     !relays.is_empty()
 }
 
-/// Tells the leader which relays are heard here.
+/// Reports the relays connected here to the leader.
 fn report(cluster: &Arc<Inner>, feeds: &Feeds, leader: Option<NodeId>, now: Instant) {
     let present = {
         let mut attendance = feeds.attendance.lock();
@@ -129,7 +125,7 @@ fn report(cluster: &Arc<Inner>, feeds: &Feeds, leader: Option<NodeId>, now: Inst
     });
 }
 
-/// As leader: brings the directory into line with who is heard.
+/// On the leader: commits changes in the relays' liveness to the directory.
 fn judge(cluster: &Arc<Inner>, feeds: &Feeds, seen: &Seen, now: Instant) {
     let view = cluster.view();
     for node in view.nodes().filter(|node| node.info.role == Role::Relay) {

@@ -1,11 +1,8 @@
-//! Which relays are alive, as origins find out together. Pure.
+//! Decides which relays are alive.
 //!
-//! A relay has a connection to one origin, so a failure detector by which every node hears every
-//! other one has no say about it. Instead each origin tells the leader whom it hears, several times
-//! a second, and the leader holds a relay for dead that nobody has spoken of for as long as a relay
-//! needs to find another origin.
-//!
-//! Not here: origins' own lives (`detect`), telling and proposing (`attend`).
+//! A relay connects to only one origin, so the all-to-all failure detector (`detect`) cannot cover
+//! it. Instead each origin reports its relays to the leader several times per second. The leader
+//! marks a relay down once it has gone unreported for longer than it needs to find another origin.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -16,16 +13,15 @@ use crate::id::{Incarnation, NodeId};
 /// Timings.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct AttendanceOptions {
-    /// A relay that was not heard for this long is not told of any more.
+    /// Silence after which an origin stops reporting a relay.
     pub(crate) suspect_after: Duration,
-    /// A relay that nobody has told of for this long is dead.
+    /// Time without any report after which a relay is down.
     pub(crate) gone_after: Duration,
 }
 
 impl AttendanceOptions {
-    /// With the cluster's `suspect_after`. A relay whose origin falls silent notices it after that
-    /// time, and needs a few attempts at a few round trips each to find another one; half a second
-    /// for those is five times what continents need.
+    /// A relay notices a silent origin after `suspect_after`, then needs a few attempts of a few
+    /// round trips each to find another. 500 ms for those is five intercontinental round trips.
     pub(crate) fn new(suspect_after: Duration) -> AttendanceOptions {
         let gone_after = suspect_after.saturating_mul(2).saturating_add(Duration::from_millis(500));
         AttendanceOptions { suspect_after, gone_after }
@@ -42,18 +38,18 @@ struct Heard {
 #[derive(Debug)]
 pub(crate) struct Attendance {
     options: AttendanceOptions,
-    /// The relays of the directory: since when this start of each is known.
+    /// The relays in the directory, and when each incarnation was first listed.
     known: BTreeMap<NodeId, Heard>,
-    /// Those that this origin hears itself.
+    /// Relays active on this origin.
     here: BTreeMap<NodeId, Heard>,
-    /// Those that any origin, this one included, hears.
+    /// Relays reported by any origin, including this one.
     anywhere: BTreeMap<NodeId, Heard>,
     leads_since: Option<Instant>,
-    /// When it last said whether it leads.
+    /// Time of the last call to `lead`.
     looked: Option<Instant>,
 }
 
-/// Notes that `node` was heard; a newer start replaces an older one.
+/// Records activity of `node`; a newer incarnation replaces an older one.
 fn note(table: &mut BTreeMap<NodeId, Heard>, node: NodeId, incarnation: Incarnation, at: Instant) {
     let heard = table.entry(node).or_insert(Heard { incarnation, at });
     if incarnation >= heard.incarnation {
@@ -73,7 +69,7 @@ impl Attendance {
         }
     }
 
-    /// Sets which relays there are.
+    /// Sets the relays to track.
     pub(crate) fn watch(
         &mut self,
         relays: impl IntoIterator<Item = (NodeId, Incarnation)>,
@@ -90,8 +86,8 @@ impl Attendance {
         self.anywhere.retain(|id, _| known.contains_key(id));
     }
 
-    /// Whether this origin leads, and so judges; to be said often. A new leader knows nothing of what the
-    /// one before was told, and gives everybody time; so does one that stood still itself.
+    /// Records whether this origin is the leader; call it on every tick. A new leader has no
+    /// reports yet, so it restarts the grace period, as does a leader that was stalled.
     pub(crate) fn lead(&mut self, leads: bool, now: Instant) {
         let stood_still =
             |looked| now.saturating_duration_since(looked) > self.options.suspect_after;
@@ -100,14 +96,14 @@ impl Attendance {
         self.looked = Some(now);
     }
 
-    /// This origin hears that start of the relay.
+    /// Records activity of a relay on this origin.
     pub(crate) fn heard(&mut self, relay: NodeId, incarnation: Incarnation, now: Instant) {
         if self.known.contains_key(&relay) {
             note(&mut self.here, relay, incarnation, now);
         }
     }
 
-    /// Whom this origin hears.
+    /// The relays recently active on this origin.
     pub(crate) fn present(&self, now: Instant) -> Vec<(NodeId, Incarnation)> {
         let fresh =
             |heard: &Heard| now.saturating_duration_since(heard.at) <= self.options.suspect_after;
@@ -115,7 +111,7 @@ impl Attendance {
         fresh.map(|(id, heard)| (*id, heard.incarnation)).collect()
     }
 
-    /// An origin tells whom it hears.
+    /// Records an origin's report.
     pub(crate) fn told(&mut self, relays: &[(NodeId, Incarnation)], now: Instant) {
         for (relay, incarnation) in relays {
             if self.known.contains_key(relay) {
@@ -124,7 +120,7 @@ impl Attendance {
         }
     }
 
-    /// What the leader should put into the directory about a relay that is in this state there.
+    /// The state change that the leader should propose for a relay listed as `state`, if any.
     pub(crate) fn verdict(
         &self,
         relay: NodeId,
@@ -206,7 +202,7 @@ mod tests {
         assert!(all.verdict(RELAY, NodeState::Up, begun + ms(10_101)).is_some());
         let anew = Incarnation(3);
         all.watch([(RELAY, anew)], begun + ms(20_000));
-        // What is told of the start before says nothing.
+        // Reports about the previous incarnation are ignored.
         all.told(&[(RELAY, START)], begun + ms(20_900));
         assert_eq!(all.verdict(RELAY, NodeState::Up, begun + ms(21_000)), None);
         let down = Some((anew, NodeState::Down));

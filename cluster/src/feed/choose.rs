@@ -1,10 +1,8 @@
-//! Which origin a relay asks next. Pure.
+//! Orders the origins that a relay asks for a feed.
 //!
-//! Origins that are up come first, those of the relay's own region before others; among equals each
-//! relay has an order of its own, so that a hundred relays spread over the origins and not all of
-//! them fall on the same one when theirs dies. One that has just failed comes last.
-//!
-//! Not here: asking (`find`), when another one is wanted (`follow`).
+//! Origins that are up rank first, then those in the relay's region; recently failed ones rank
+//! last. Each relay breaks ties differently, so that relays spread over the origins, also after one
+//! dies.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -14,14 +12,14 @@ use crate::id::{NodeId, Region};
 use crate::identity::Peer;
 use crate::view::View;
 
-/// How long an origin that failed is asked after all others. Longer than a restart's first moments,
-/// short enough that nobody stays away from his own region for long.
+/// How long a failed origin ranks last: longer than a restart, but short enough that a relay soon
+/// returns to its own region.
 const FAILED_FOR: Duration = Duration::from_secs(5);
 
-/// Whoever is found at an address: nodes are numbered from 1.
+/// Placeholder for whichever node answers at an address; real ids start at 1.
 pub(crate) const ANYBODY: NodeId = NodeId(0);
 
-/// Origins that failed of late.
+/// Origins that failed recently.
 #[derive(Debug, Default)]
 pub(crate) struct Failures(BTreeMap<NodeId, Instant>);
 
@@ -37,17 +35,17 @@ impl Failures {
     }
 }
 
-/// Who asks, and what it knows.
+/// A relay's inputs to the ordering.
 pub(crate) struct Asker<'a> {
     pub(crate) me: NodeId,
     pub(crate) region: &'a Region,
     pub(crate) view: &'a View,
-    /// Origins that it was told of when it joined.
+    /// The origins that it received when it joined.
     pub(crate) peers: &'a [Peer],
-    /// Where it was told to find some origin, for when all have moved.
+    /// The seed address, for when all origins have moved.
     pub(crate) meeting: Option<&'a str>,
     pub(crate) failures: &'a Failures,
-    /// The one that it has, which need not be asked.
+    /// Its current origin, which is excluded.
     pub(crate) current: Option<NodeId>,
 }
 
@@ -58,7 +56,7 @@ pub(crate) fn candidates(asker: &Asker<'_>, now: Instant) -> Vec<Peer> {
         let standing = match node.state() {
             NodeState::Up => 0,
             NodeState::Draining => 1,
-            // It may have come back, and nobody could tell this relay.
+            // It may have returned without this relay learning of it.
             NodeState::Down => 2,
         };
         let elsewhere = node.info.region != *asker.region;
@@ -81,7 +79,7 @@ pub(crate) fn candidates(asker: &Asker<'_>, now: Instant) -> Vec<Peer> {
     all.into_iter().map(|(_, _, peer)| peer).collect()
 }
 
-/// SplitMix64 of both numbers: an order of each relay's own.
+/// SplitMix64 of both ids, which gives each relay its own order.
 fn spread(relay: NodeId, origin: NodeId) -> u64 {
     let mix = |seed: u64| {
         let mut z = seed.wrapping_add(0x9e37_79b9_7f4a_7c15);

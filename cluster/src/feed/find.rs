@@ -1,9 +1,4 @@
-//! Finds an origin that feeds: asks several, each a little after the one before, and takes the first
-//! that answers. A dead origin costs no more than the pause before the next one is asked.
-//!
-//! A driver file: awaits, reads the clock.
-//!
-//! Not here: in which order (`choose`), what is done with the feed (`follow`).
+//! Finds an origin that provides a feed.
 
 #![allow(clippy::disallowed_methods, reason = "driver: notes when an origin failed")]
 
@@ -24,14 +19,14 @@ use crate::identity::{Peer, Refusal};
 use crate::transport::link::Live;
 use crate::transport::wire::{self, CONTROL_MAX, WireError};
 
-/// The next origin is asked when the one before has not answered for this long: a handshake and two
-/// questions within a continent take half of it.
+/// Delay before the next origin is tried in parallel. A handshake and two requests within a
+/// continent take half of it.
 const NEXT_AFTER: Duration = Duration::from_millis(150);
-/// Longest time for one attempt. An origin that has less than the relay first asks its leader, which
-/// may take a proposal's time.
+/// Timeout of one attempt. An origin that is behind the relay first asks its leader, which may take
+/// as long as a proposal.
 const ATTEMPT_MAX: Duration = Duration::from_secs(5);
 
-/// A feed that has begun.
+/// A newly opened feed.
 pub(crate) struct Opened {
     pub(crate) node: NodeId,
     pub(crate) live: Live,
@@ -40,18 +35,18 @@ pub(crate) struct Opened {
     pub(crate) receive: RecvStream,
 }
 
-/// What is looked for.
+/// Parameters of a search for an origin.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Search {
-    /// How far the relay has the log.
+    /// The relay's log position.
     pub(crate) from: Option<Position>,
-    /// The origin that it has, which need not be asked.
+    /// Its current origin, which is excluded.
     pub(crate) current: Option<NodeId>,
-    /// Take none that has no quorum.
+    /// Whether to reject origins without a quorum.
     pub(crate) fresh: bool,
 }
 
-/// Why an origin does not feed.
+/// Why an origin provides no feed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FindError {
     #[error(transparent)]
@@ -79,7 +74,8 @@ impl FindError {
     }
 }
 
-/// The first origin that begins to feed; `None`: nobody does now.
+/// Tries origins with staggered starts and returns the first feed that opens, so that a dead origin
+/// costs only [`NEXT_AFTER`].
 pub(crate) async fn find(cluster: Arc<Inner>, search: Search) -> Option<Opened> {
     let following = cluster.following()?.clone();
     let mut rest = order(&cluster, &following, &search).into_iter();

@@ -1,9 +1,5 @@
-//! The relay's side of feeds: follows an origin, notices when it falls silent or loses its quorum,
-//! and goes on with another one. Without any it keeps what it has.
-//!
-//! A driver file: awaits, reads the clock.
-//!
-//! Not here: what a feed's messages do (`follower`), finding origins (`find`).
+//! A relay's side of the feed: follows one origin, and switches when that becomes silent or loses
+//! its quorum. Without an origin the relay keeps its last state.
 
 #![allow(clippy::disallowed_methods, reason = "driver: silence is told by the clock")]
 
@@ -32,21 +28,21 @@ use crate::transport::link::Live;
 use crate::transport::wire::{self, SNAPSHOT_MAX};
 use crate::view::View;
 
-/// Between two searches when nobody feeds: first, and at most.
+/// Initial and maximum backoff between failed searches.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
-/// An origin without a quorum is left after this time, for one that has it: two elections.
+/// How long an origin may lack a quorum before the relay looks for another: two elections.
 const LEADERLESS_MAX: Duration = Duration::from_secs(1);
-/// Messages that may wait to be applied. Behind them QUIC's window holds the origin back.
+/// Maximum messages queued for applying; beyond that QUIC's flow control slows the origin.
 const WAITING_MAX: usize = 8;
 
-/// What the rest of the node knows of the feed.
+/// The feed's state, shared with the rest of the node.
 pub(crate) struct Following {
     feeder: watch::Sender<Option<Live>>,
     standing: Mutex<Standing>,
     failures: Mutex<Failures>,
-    /// What the last attempt failed for.
+    /// The error of the last attempt.
     trouble: Mutex<(String, Option<Refusal>)>,
-    /// The newest state and its place, to be kept.
+    /// The latest state and its position, for the cache file.
     newest: Mutex<Option<(Position, Arc<View>)>>,
 }
 
@@ -66,7 +62,7 @@ impl Following {
         self.feeder.borrow().clone().filter(|live| live.connection.close_reason().is_none())
     }
 
-    /// It, as soon as there is one; waits no longer than `within`.
+    /// Waits up to `within` for an origin to feed this relay.
     pub(crate) async fn wait(&self, within: Duration) -> Option<Live> {
         let mut feeder = self.feeder.subscribe();
         let up = feeder.wait_for(|live| {
@@ -75,17 +71,17 @@ impl Following {
         tokio::time::timeout(within, up).await.ok()?.ok()?.clone()
     }
 
-    /// What it says of the cluster's leadership.
+    /// The leadership as last reported by the origin.
     pub(crate) fn standing(&self) -> Standing {
         self.standing.lock().clone()
     }
 
-    /// Why an origin refuses this relay, if one does and none feeds it.
+    /// Why an origin refuses this relay, while no other one feeds it.
     pub(crate) fn refusal(&self) -> Option<Refusal> {
         self.trouble.lock().1
     }
 
-    /// Why nobody feeds it.
+    /// Why there is no feed.
     pub(crate) fn error(&self) -> String {
         self.trouble.lock().0.clone()
     }
@@ -103,13 +99,13 @@ impl Following {
         let (node, address) = (peer.node.0, &peer.address);
         let mut trouble = self.trouble.lock();
         let told = (format!("node {node}: {error}"), error.refusal());
-        // One that says what is wrong with this relay is not drowned out by others.
+        // A refusal that indicates a fault of this relay takes precedence over other errors.
         let is_of_us = |refusal: &Option<Refusal>| refusal.as_ref().is_some_and(is_of_us);
         if is_of_us(&trouble.1) && !is_of_us(&told.1) {
             return;
         }
         if *trouble != told {
-            // Once a change, not once an attempt.
+            // Log once per change, not per attempt.
             match told.1 {
                 Some(_) => tracing::warn!(node, %address, %error, "an origin refuses this relay"),
                 None => {
@@ -121,7 +117,7 @@ impl Following {
     }
 }
 
-/// What comes from a feed.
+/// An event from the feed's reader task.
 enum Incoming {
     Snapshot { at: Position, state: Box<State>, anew: bool },
     Entries { after: u64, to: Position, entries: Vec<Bytes> },
@@ -129,12 +125,12 @@ enum Incoming {
     Ended(String),
 }
 
-/// The feed that is followed.
+/// The current feed.
 struct Current {
     node: NodeId,
     connection: quinn::Connection,
     incoming: mpsc::Receiver<Incoming>,
-    /// Reads; ends with this value.
+    /// The reader task, aborted on drop.
     _reading: JoinSet<()>,
     frames: u64,
     heard: Instant,
@@ -142,7 +138,7 @@ struct Current {
 }
 
 impl Current {
-    /// The next message; never, where there is no feed.
+    /// The next event; never resolves without a feed.
     async fn next(current: &mut Option<Current>) -> Incoming {
         match current {
             Some(current) => {
@@ -167,7 +163,7 @@ struct Relay {
     keeper: Keeper,
 }
 
-/// Follows until the node stops.
+/// Follows a feed until the node stops.
 pub(crate) async fn run(
     cluster: Arc<Inner>,
     following: Arc<Following>,
@@ -187,7 +183,7 @@ pub(crate) async fn run(
         search_again: Instant::now(),
         keeper,
     };
-    // Twice a keep-alive: silence is then known half a keep-alive late at most.
+    // Two ticks per keep-alive: silence is detected at most half an interval late.
     let mut ticks = tokio::time::interval(keep_alive / 2);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
@@ -200,7 +196,6 @@ pub(crate) async fn run(
 }
 
 impl Relay {
-    /// What a feed brought.
     fn take(&mut self, incoming: Incoming) {
         let done = match incoming {
             Incoming::Snapshot { at, state, anew } => {
@@ -239,7 +234,7 @@ impl Relay {
         *self.following.standing.lock() = standing;
     }
 
-    /// The feed is over. What it brought stays.
+    /// Drops the current feed and searches for another. The state is kept.
     fn leave(&mut self, why: &str) {
         let Some(current) = self.current.take() else { return };
         let now = Instant::now();
@@ -251,7 +246,7 @@ impl Relay {
         self.search(now);
     }
 
-    /// Looks whether the origin is still there, and whether it is worth following.
+    /// Searches for another origin while the current one is silent or has no quorum.
     fn look(&mut self, now: Instant) {
         self.keeper.look(self.following.newest(), now);
         let suspect_after = self.cluster.suspect_after();
@@ -270,7 +265,7 @@ impl Relay {
         }
     }
 
-    /// Begins a search, unless one goes on or the last one has just failed.
+    /// Starts a search, unless one is running or the backoff has not elapsed.
     fn search(&mut self, now: Instant) {
         if !self.searching.is_empty() || now < self.search_again {
             return;
@@ -279,13 +274,13 @@ impl Relay {
         let search = Search {
             from: self.follower.at(),
             current: self.current.as_ref().map(|current| current.node),
-            // One that speaks is left only for a better one.
+            // A responsive origin is replaced only by one with a quorum.
             fresh: leaderless.is_some(),
         };
         self.searching.spawn(find(self.cluster.clone(), search));
     }
 
-    /// A search ended.
+    /// Handles the result of a search.
     fn found(&mut self, opened: Option<Opened>) {
         let now = Instant::now();
         let Some(opened) = opened else {

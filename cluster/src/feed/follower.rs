@@ -1,7 +1,5 @@
-//! A relay's copy of the directory: the state machine, and how far it has come. Pure: takes what a
-//! feed brings, and refuses what would take it back or leave a hole.
-//!
-//! Not here: feeds (`follow`), what a command does (`state`).
+//! A relay's replica of the directory. Applies feed messages, and rejects those that would move it
+//! backwards or leave a gap.
 
 use bytes::Bytes;
 
@@ -9,27 +7,27 @@ use super::wire::{Position, decode_entry};
 use crate::state::State;
 use crate::view::View;
 
-/// What an origin must not send.
+/// A protocol violation by the origin.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FeedError {
-    /// Entries are missing between what is here and what came.
+    /// Entries are missing between the replica and the message.
     #[error("a hole in the feed: {after} follows {here}")]
     Hole { here: u64, after: u64 },
-    /// The number of entries is not that of their indexes.
+    /// The number of entries does not match the index range.
     #[error("{entries} entries between {after} and {to}")]
     Count { entries: usize, after: u64, to: u64 },
-    /// An entry that cannot be read.
+    /// An entry cannot be decoded.
     #[error("entry {0} cannot be read")]
     Entry(u64),
-    /// A snapshot whose bytes are another place's.
+    /// A snapshot's content does not match its announced index.
     #[error("a snapshot of {inside} that says to be of {at}")]
     Place { at: u64, inside: u64 },
-    /// Something out of turn.
+    /// A message is out of order.
     #[error("{0}")]
     Turn(&'static str),
 }
 
-/// The copy.
+/// The replica and its position.
 #[derive(Debug, Default)]
 pub(crate) struct Follower {
     state: State,
@@ -37,7 +35,7 @@ pub(crate) struct Follower {
 }
 
 impl Follower {
-    /// Begins with what an earlier process has kept.
+    /// Starts from the state that an earlier process cached, if any.
     pub(crate) fn new(kept: Option<(Position, State)>) -> Follower {
         match kept {
             Some((at, state)) => Follower { state, at: Some(at) },
@@ -45,18 +43,17 @@ impl Follower {
         }
     }
 
-    /// The last entry that it has; `None`: nothing yet.
+    /// The position of the last applied entry.
     pub(crate) fn at(&self) -> Option<Position> {
         self.at
     }
 
-    /// As readers see it.
     pub(crate) fn view(&self) -> View {
         self.state.directory().into()
     }
 
-    /// The whole state came. One that is older than what is here changes nothing, unless the
-    /// history begins `anew`. Says whether something changed.
+    /// Installs a snapshot. An older one is ignored unless `anew` is set. Returns whether the state
+    /// changed.
     pub(crate) fn on_snapshot(
         &mut self,
         at: Position,
@@ -76,7 +73,7 @@ impl Follower {
         Ok(true)
     }
 
-    /// Entries came. Those that are here already are left out. Says whether something changed.
+    /// Applies entries, skipping those already applied. Returns whether the state changed.
     pub(crate) fn on_entries(
         &mut self,
         after: u64,
@@ -100,7 +97,7 @@ impl Follower {
             return Err(FeedError::Turn("entries of an earlier leader"));
         }
         let known = usize::try_from(here.index.saturating_sub(after)).unwrap_or(usize::MAX);
-        // All of them are read before any is applied.
+        // Decode all entries before applying any.
         let mut commands = Vec::with_capacity(entries.len().saturating_sub(known));
         let mut index = here.index;
         for entry in entries.iter().skip(known) {
@@ -146,7 +143,7 @@ mod tests {
         Position { term: 1, leader: NodeId(1), index }
     }
 
-    /// The log: entry `n` puts node `n`, but every fifth is empty.
+    /// A log in which entry `n` registers node `n`, and every fifth entry is blank.
     fn entry(index: u64) -> Option<Command> {
         (!index.is_multiple_of(5)).then(|| put(index))
     }
@@ -201,8 +198,8 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever overlapping pieces come, in whatever order two origins bring them, the copy is
-        /// what the log says at its index, and its index never falls.
+        /// For overlapping batches in any order, the replica equals the log's state at its index,
+        /// and the index never decreases.
         #[test]
         fn a_copy_is_the_state_at_its_index_and_never_an_older_one(
             start in 0_u64..20,

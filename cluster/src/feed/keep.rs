@@ -1,11 +1,5 @@
-//! A relay's memory over restarts: the newest state, in a file of the data folder. With it a relay
-//! knows its origins when it starts, goes on where it was, and can serve before it reaches one.
-//!
-//! Nothing depends on it: a file that is damaged or lost is a snapshot more.
-//!
-//! A driver file: reads and writes files.
-//!
-//! Not here: origins' logs and snapshots (`store`).
+//! A relay's cache of the directory on disk. After a restart the relay knows its origins, resumes
+//! its feed, and can serve before it reaches an origin. Losing the file only costs a snapshot.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -24,11 +18,12 @@ use crate::view::View;
 
 /// Name of the file.
 pub(crate) const FILE: &str = "directory";
-/// Place of the file's record, for its checksum.
+/// The record's key, for its checksum.
 const PLACE: u64 = u64::MAX - 1;
-/// Between two writes. What is lost by a crash is had from any origin in a moment.
+/// Interval between writes. Any origin quickly replaces what a crash loses.
 const EVERY: Duration = Duration::from_secs(60);
-/// Between two writes when origins came, went, or moved: whom to call must be known.
+/// Interval between writes when the origins or their addresses have changed, since the relay needs
+/// them to reconnect.
 const ORIGINS_EVERY: Duration = Duration::from_secs(1);
 
 /// Decides when to write, and writes in the background.
@@ -46,7 +41,7 @@ impl Keeper {
         Keeper { path, written: None, at: now, origins: BTreeMap::new(), writing: None }
     }
 
-    /// Writes what is newest, if it is time.
+    /// Saves the latest state if a write is due.
     pub(crate) fn look(&mut self, newest: Option<(Position, Arc<View>)>, now: Instant) {
         let Some((at, view)) = newest else { return };
         let since = now.saturating_duration_since(self.at);
@@ -70,7 +65,7 @@ fn origins(view: &View) -> BTreeMap<NodeId, String> {
     origins.map(|node| (node.info.id, node.info.address.clone())).collect()
 }
 
-/// Writes the state in place of the one before. A failure is told and costs nothing else.
+/// Replaces the file. A failure is only logged.
 pub(crate) fn save(path: &Path, at: Position, view: &View) {
     let text = |error: &dyn std::fmt::Display| error.to_string();
     let written = postcard::to_stdvec(&at).map_err(|error| text(&error)).and_then(|mut bytes| {
@@ -90,7 +85,7 @@ fn replace(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
     #[cfg(unix)]
     {
         use std::os::unix::fs::OpenOptionsExt as _;
-        // It has the keys that check viewers' tokens.
+        // The file contains the keys that verify viewer tokens.
         options.mode(0o600);
     }
     let mut file = options.open(&new)?;
@@ -99,7 +94,7 @@ fn replace(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
     std::fs::rename(&new, path)
 }
 
-/// What was kept in a folder, if it can be read.
+/// Loads the cached state, if it is readable.
 pub(crate) fn load(folder: &Path) -> Option<(Position, State)> {
     let path = folder.join(FILE);
     let length = usize::try_from(std::fs::metadata(&path).ok()?.len()).ok()?;

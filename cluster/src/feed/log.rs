@@ -1,7 +1,5 @@
-//! What an origin keeps for its followers: the newest entries, encoded once, and the state as of the
-//! last one. The state machine fills it as it applies.
-//!
-//! Not here: who follows (`server`), the log proper (`store`).
+//! An origin's buffer for its followers: the latest entries, encoded once, and the state after the
+//! last one. The state machine fills it.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -16,50 +14,48 @@ use super::{BATCH_BYTES, BATCH_ENTRIES, BYTES_MAX, ENTRIES_MAX};
 use crate::command::Command;
 use crate::view::View;
 
-/// What a follower at some place is sent next.
+/// What to send to a follower next.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Next {
-    /// It has everything.
+    /// The follower is up to date.
     Wait,
-    /// These, after the place that was asked for, up to `to`.
+    /// The entries after the requested index.
     Entries {
-        /// The last of them.
+        /// The position of the last entry.
         to: Position,
-        /// They.
         entries: Vec<Bytes>,
     },
-    /// What it lacks is gone: a snapshot.
+    /// The missing entries are no longer retained.
     Snapshot,
 }
 
-/// How a follower that has the log up to some place may go on.
+/// How a follower can resume from its position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Resume {
-    /// With what follows.
+    /// With the following entries.
     On,
-    /// With a snapshot; its place is not in the ring any more.
+    /// With a snapshot: its position is no longer in the ring.
     Snapshot,
-    /// It has an entry that is another one here: not the same history.
+    /// Its entry at that index differs from ours: the histories have diverged.
     Other,
-    /// It has more than there is here.
+    /// This origin is behind the follower.
     Behind,
 }
 
 struct Entry {
     at: Position,
     bytes: Bytes,
-    /// The version of commands that a follower must understand to read it.
+    /// The command version needed to decode it.
     since: u16,
 }
 
-/// The ring.
 #[derive(Default)]
 struct Ring {
-    /// The place before the first entry; `None`: nothing is known of what was before.
+    /// The position before the first entry, if known.
     base: Option<Position>,
     entries: VecDeque<Entry>,
     bytes: usize,
-    /// The newest state that readers may see, and its place.
+    /// The latest published state and its position.
     state: Option<(Position, Arc<View>)>,
 }
 
@@ -67,7 +63,7 @@ impl Ring {
     fn push(&mut self, at: Position, bytes: Bytes, since: u16) {
         let newest = self.entries.back().map(|entry| entry.at).or(self.base);
         if newest.is_some_and(|newest| newest.index.checked_add(1) != Some(at.index)) {
-            // Never in an orderly log; a hole must not be handed on.
+            // Cannot happen in a valid log, but a gap must never reach followers.
             self.begin(None);
         }
         self.bytes = self.bytes.saturating_add(bytes.len());
@@ -85,7 +81,7 @@ impl Ring {
         self.base = base;
     }
 
-    /// The entry at an index, as a place in `entries`.
+    /// The offset in `entries` of a log index.
     fn place(&self, index: u64) -> Option<usize> {
         let first = self.entries.front()?.at.index;
         let place = usize::try_from(index.checked_sub(first)?).ok()?;
@@ -97,7 +93,7 @@ impl Ring {
         known.map(|entry| entry.at).or(self.base.filter(|base| base.index == index))
     }
 
-    /// The newest place that readers have seen.
+    /// The latest published position.
     fn newest(&self) -> Option<Position> {
         self.state.as_ref().map(|(at, _)| *at)
     }
@@ -128,7 +124,7 @@ impl Ring {
                 break;
             }
             if entry.since > commands {
-                // A follower of an older version reads what came of it, not the command.
+                // An older follower gets the resulting state instead of a command it cannot decode.
                 return Next::Snapshot;
             }
             entries.push(entry.bytes.clone());
@@ -151,7 +147,7 @@ impl Default for FeedLog {
 }
 
 impl FeedLog {
-    /// An entry was applied. Followers see it after [`FeedLog::publish`].
+    /// Adds an applied entry. Followers see it after [`FeedLog::publish`].
     pub(crate) fn push(&self, at: Position, command: Option<&Command>) {
         match encode_entry(command) {
             Ok(bytes) => self.ring.lock().push(at, bytes, command.map_or(0, Command::since)),
@@ -162,13 +158,13 @@ impl FeedLog {
         }
     }
 
-    /// Readers see the state as of this place now.
+    /// Publishes the state at this position.
     pub(crate) fn publish(&self, at: Position, view: Arc<View>) {
         self.ring.lock().state = Some((at, view));
         self.newest.send_replace(Some(at));
     }
 
-    /// The state is that of a snapshot now: what led to it is not known.
+    /// Clears the ring after a snapshot was installed.
     pub(crate) fn begin(&self, at: Option<Position>) {
         self.ring.lock().begin(at);
     }
@@ -177,17 +173,17 @@ impl FeedLog {
         self.ring.lock().resume(from)
     }
 
-    /// What comes after a place, for a follower that understands commands up to this version.
+    /// What follows index `after`, for a follower that supports command versions up to `commands`.
     pub(crate) fn next(&self, after: u64, commands: u16) -> Next {
         self.ring.lock().next(after, commands)
     }
 
-    /// The newest state and its place.
+    /// The latest state and its position.
     pub(crate) fn state(&self) -> Option<(Position, Arc<View>)> {
         self.ring.lock().state.clone()
     }
 
-    /// Changes whenever there is more.
+    /// Changes whenever a new position is published.
     pub(crate) fn newest(&self) -> watch::Receiver<Option<Position>> {
         self.newest.subscribe()
     }
@@ -265,7 +261,7 @@ mod tests {
         }
         show(&mut ring, at(1, 100));
         assert!(ring.bytes <= BYTES_MAX && ring.entries.len() <= 10);
-        // One that is longer than a batch goes alone.
+        // An entry larger than a batch is sent alone.
         assert_eq!(count(ring.next(95, 1)), (96, 1));
     }
 

@@ -1,9 +1,4 @@
-//! The origin's side of feeds: sends each follower what it lacks.
-//!
-//! A driver file: awaits.
-//!
-//! Not here: what is kept for followers (`log`), what they make of it (`follower`), which relays are
-//! alive (`attend`).
+//! An origin's side of the feed: sends each follower the entries or snapshot that it lacks.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -23,19 +18,19 @@ use crate::cluster::Inner;
 use crate::id::NodeId;
 use crate::transport::wire::{self, WireError};
 
-/// What an origin has for its followers.
+/// The state shared by an origin's feeds.
 pub(crate) struct Feeds {
     pub(crate) log: Arc<FeedLog>,
     pub(crate) standing: watch::Sender<Standing>,
     pub(crate) attendance: Mutex<Attendance>,
-    /// One feed a node: its newer one ends the older.
+    /// One feed per node: a new one cancels the previous one.
     followers: Mutex<HashMap<NodeId, (u64, CancellationToken)>>,
     entered: AtomicU64,
-    /// The newest snapshot that was encoded: a hundred relays that come at once share it.
+    /// The last encoded snapshot, shared by relays that connect at the same time.
     snapshot: tokio::sync::Mutex<Option<(Position, Bytes)>>,
 }
 
-/// A feed that goes on; its end takes it off the list.
+/// Unregisters a feed on drop.
 struct Entered<'a> {
     feeds: &'a Feeds,
     node: NodeId,
@@ -81,8 +76,8 @@ impl Feeds {
         Entered { feeds: self, node, number, stop }
     }
 
-    /// A snapshot from which the ring goes on, of a place past `after`, and that place; `None` while there
-    /// is no state yet.
+    /// A snapshot newer than index `after` from which the ring continues; `None` while there is no
+    /// state yet.
     async fn snapshot(&self, after: u64) -> Result<Option<(Position, Bytes)>, WireError> {
         let mut kept = self.snapshot.lock().await;
         if let Some((at, bytes)) = &*kept
@@ -92,7 +87,7 @@ impl Feeds {
             return Ok(Some((*at, bytes.clone())));
         }
         let Some((at, view)) = self.log.state() else { return Ok(None) };
-        // Tens of milliseconds for a full table: not on a thread that has heartbeats to send.
+        // Takes tens of milliseconds for a full table, which would delay heartbeats on this thread.
         let encoded = tokio::task::spawn_blocking(move || view.directory().encode()).await;
         let bytes = match encoded {
             Ok(Ok(bytes)) => Bytes::from(bytes),
@@ -103,7 +98,7 @@ impl Feeds {
     }
 }
 
-/// Feeds `node`, which has the log up to `from`, until its stream or this node ends.
+/// Feeds `node` from position `from` until the stream closes or this node stops.
 pub(crate) async fn serve(
     cluster: &Inner,
     feeds: &Feeds,
@@ -171,7 +166,7 @@ impl Feed<'_> {
         let resume = match self.feeds.log.resume(from) {
             Resume::Behind => match self.cluster.linearizable().await {
                 Ok(()) => match self.feeds.log.resume(from) {
-                    // All that is committed is here, and the relay has more.
+                    // This origin has everything that is committed, yet the relay has more.
                     Resume::Behind => Resume::Other,
                     resume => resume,
                 },
@@ -191,7 +186,7 @@ impl Feed<'_> {
         }
     }
 
-    /// Sends the whole state as of a place past `after`; gives its index.
+    /// Sends a snapshot newer than index `after`, and returns its index.
     async fn send_snapshot(&mut self, after: u64) -> Result<u64, WireError> {
         let mut newest = self.feeds.log.newest();
         let (at, bytes) = loop {

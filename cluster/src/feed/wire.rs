@@ -1,7 +1,5 @@
-//! The feed's messages. Written with postcard, like all of control's: variants are only ever added
-//! at the end, and `hello::PROTOCOL` rises with them.
-//!
-//! Not here: when they are sent (`server`), what is made of them (`follower`).
+//! The feed's messages, encoded with postcard. Add variants only at the end, and increment
+//! `hello::PROTOCOL`.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -10,9 +8,9 @@ use crate::command::Command;
 use crate::id::NodeId;
 use crate::raft::LogId;
 
-/// A place in the cluster's log. Two logs that agree here agree on all before it.
+/// A position in the Raft log. Two logs that agree here agree on all earlier entries.
 ///
-/// Ordered as logs are: by the leader that wrote the entry, then by index.
+/// Ordered by the leader that wrote the entry, then by index.
 #[derive(
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Hash, Serialize, Deserialize,
 )]
@@ -26,7 +24,7 @@ pub(crate) struct Position {
 }
 
 impl Position {
-    /// Who wrote the entry.
+    /// The term and leader that wrote the entry.
     pub(crate) fn written_by(self) -> (u64, NodeId) {
         (self.term, self.leader)
     }
@@ -41,69 +39,62 @@ impl From<LogId> for Position {
 /// What an origin knows of the cluster's leadership.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Standing {
-    /// Who leads.
     pub(crate) leader: Option<NodeId>,
     /// Raft's term.
     pub(crate) term: u64,
-    /// Whether a majority was heard of a moment ago: what this origin feeds is fresh.
+    /// Whether a quorum was reachable recently, so that this origin's feed is current.
     pub(crate) quorum: bool,
-    /// Who votes.
     pub(crate) voters: Vec<NodeId>,
 }
 
-/// How a feed begins.
+/// How a feed starts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) enum How {
-    /// With the entry after the one that the relay named.
+    /// With the entry after the relay's position.
     On,
-    /// With a snapshot: what follows is not kept any more.
+    /// With a snapshot: the following entries are no longer retained.
     Snapshot,
-    /// With a snapshot, though it may be older than what the relay has: the cluster was recovered
-    /// by force from a node that had not heard all.
+    /// With a snapshot that may be older than the relay's state: the cluster was recovered by force
+    /// from a node that lacked entries.
     Anew,
-    /// Not: this origin has less than the relay, and cannot find out what is committed. Ask another.
+    /// Refused: this origin is behind the relay and cannot reach a quorum. The relay tries another.
     Behind,
 }
 
 /// What an origin sends on a feed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) enum Message {
-    /// Always the first.
+    /// Always the first message.
     Opening {
-        /// As it is now.
         standing: Standing,
-        /// What comes next.
         how: How,
     },
     /// The whole state; its bytes follow the message.
     Snapshot {
-        /// The last entry in it.
+        /// The last entry that it includes.
         at: Position,
-        /// How many bytes follow.
+        /// The number of bytes that follow.
         length: u64,
     },
-    /// What was applied since.
+    /// Newly applied entries.
     Entries {
-        /// The index before the first.
+        /// The index before the first entry.
         after: u64,
-        /// The last one.
+        /// The position of the last entry.
         to: Position,
-        /// Each as [`encode_entry`] wrote it: once, for all followers.
+        /// Encoded by [`encode_entry`], once for all followers.
         entries: Vec<Bytes>,
     },
-    /// Something about the leadership has changed.
+    /// The leadership has changed.
     Standing(Standing),
 }
 
-/// An entry as it travels; `None`: one without a command.
-///
-/// # Errors
-/// None that is known: the encoder writes into memory.
+/// Encodes an entry; `None` is an entry without a command.
 pub(crate) fn encode_entry(command: Option<&Command>) -> Result<Bytes, postcard::Error> {
     Ok(postcard::to_stdvec(&command)?.into())
 }
 
-/// What [`encode_entry`] wrote.
+/// Decodes the output of [`encode_entry`].
 pub(crate) fn decode_entry(bytes: &[u8]) -> Option<Option<Command>> {
     match postcard::take_from_bytes(bytes) {
         Ok((entry, [])) => Some(entry),

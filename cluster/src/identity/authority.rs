@@ -1,7 +1,4 @@
-//! The cluster's CA: made by its first node, held by every origin.
-//!
-//! Not here: to whom a certificate is given (`control::join`; a new one, `control::server`), where the
-//! key lies (`folder`).
+//! The cluster's CA, created by the first node and shared by all origins.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -15,14 +12,13 @@ use rustls::pki_types::{CertificateDer, CertificateSigningRequestDer};
 
 use super::{ClusterId, IdentityError, Subject, random, sha256};
 
-/// The CA's certificate outlives any hardware: exchanging it means a new cluster.
+/// Outlasts any hardware, because replacing the CA means creating a new cluster.
 const CA_VALIDITY: Duration = Duration::from_secs(20 * 365 * 86_400);
 
-/// Certificates hold from an hour before they are made, for nodes whose clocks are behind.
+/// Certificates are backdated for nodes whose clocks are behind.
 const BACKDATED: Duration = Duration::from_secs(3_600);
 
-/// The longest request for a certificate that is looked at, in bytes. One with a P-256 key takes
-/// about 250.
+/// Maximum size of a certificate request, in bytes. One with a P-256 key has about 250.
 pub(super) const REQUEST_MAX: usize = 2_048;
 
 /// The CA's certificate and key.
@@ -31,14 +27,14 @@ pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
 }
 
-/// A node's request for a certificate, whose signature was checked: the asker holds the key.
+/// A certificate request with a verified signature, which proves possession of the key.
 pub struct Request {
     public_key: rcgen::PublicKey,
 }
 
 impl Request {
-    /// Reads and checks one (PKCS #10, DER). Nothing but its key is used: the name in the
-    /// certificate is the signer's choice.
+    /// Parses and verifies a request (PKCS #10, DER). Only its key is used: the signer chooses the
+    /// certificate's subject.
     pub fn read(der: &[u8]) -> Result<Request, IdentityError> {
         if der.len() > REQUEST_MAX {
             return Err(IdentityError::Certificate("the request is too long".into()));
@@ -49,14 +45,14 @@ impl Request {
         Ok(Request { public_key: request.public_key })
     }
 
-    /// SHA-256 of the key: tells two askers apart.
+    /// SHA-256 of the public key, which identifies the requester.
     pub fn key_hash(&self) -> [u8; 32] {
         sha256(self.public_key.der_bytes())
     }
 }
 
 impl Authority {
-    /// A new CA for a new cluster.
+    /// Creates the CA of a new cluster.
     pub fn create(cluster: ClusterId, now: SystemTime) -> Result<Authority, IdentityError> {
         let key = KeyPair::generate().map_err(failed)?;
         let mut params = CertificateParams::default();
@@ -68,7 +64,7 @@ impl Authority {
         Ok(Authority { certificate, issuer: Issuer::new(params, key) })
     }
 
-    /// The CA of these files.
+    /// Loads a CA from its certificate and key.
     pub fn from_pem(certificate: &str, key: &str) -> Result<Authority, IdentityError> {
         let key = KeyPair::from_pem(key).map_err(failed)?;
         let certificate = CertificateDer::from_pem_slice(certificate.as_bytes())
@@ -77,17 +73,17 @@ impl Authority {
         Ok(Authority { certificate, issuer })
     }
 
-    /// Its certificate.
+    /// The CA's certificate.
     pub fn certificate(&self) -> &CertificateDer<'static> {
         &self.certificate
     }
 
-    /// Its key, in PEM. Secret.
+    /// The CA's secret key, as PEM.
     pub fn key_pem(&self) -> String {
         self.issuer.key().serialize_pem()
     }
 
-    /// A certificate for `subject`, which holds the key in `request`.
+    /// Issues a certificate for `subject` with the key in `request`.
     pub fn sign(
         &self,
         request: &Request,
@@ -109,14 +105,14 @@ impl Authority {
     }
 }
 
-/// A request (DER) for a certificate over `key`.
+/// Creates a certificate request (DER) for `key`.
 pub(super) fn request(key: &KeyPair) -> Result<Vec<u8>, IdentityError> {
     let mut params = CertificateParams::default();
     params.distinguished_name = name("Headwater node".into());
     Ok(params.serialize_request(key).map_err(failed)?.der().to_vec())
 }
 
-/// Sets the time for which it holds, and a random serial number.
+/// Sets the validity period and a random serial number.
 fn lifetime(
     params: &mut CertificateParams,
     now: SystemTime,

@@ -1,6 +1,4 @@
-//! Reads who a certificate names, and until when it holds.
-//!
-//! Not here: whether it may be believed (`verify`), making one (`authority`).
+//! Parses a node certificate's subject and validity. Verification is in `verify`.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -12,19 +10,19 @@ use super::{ClusterId, IdentityError, NodeId, Role};
 /// The scheme of the URI that names a node.
 const SCHEME: &str = "headwater://";
 
-/// Whom a certificate names.
+/// The node that a certificate identifies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Subject {
     /// The cluster.
     pub cluster: ClusterId,
-    /// The node in it.
+    /// The node's id.
     pub node: NodeId,
-    /// Whether it may vote and hold the CA's key, or neither.
+    /// Its role. Only origins vote and have the CA key.
     pub role: Role,
 }
 
 impl Subject {
-    /// The URI that stands in the certificate.
+    /// The URI in the certificate's subject alternative name.
     pub fn uri(&self) -> String {
         let role = match self.role {
             Role::Origin => "origin",
@@ -33,7 +31,7 @@ impl Subject {
         format!("{SCHEME}{}/{}/{role}", self.cluster, self.node.0)
     }
 
-    /// Reads such a URI; it must be spelled as `uri` spells it.
+    /// Parses the URI; only the canonical form from `uri` is accepted.
     pub fn from_uri(uri: &str) -> Option<Subject> {
         let mut parts = uri.strip_prefix(SCHEME)?.split('/');
         let cluster = parts.next()?.parse().ok()?;
@@ -48,19 +46,19 @@ impl Subject {
     }
 }
 
-/// What a node's certificate says.
+/// The contents of a node certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CertificateInfo {
-    /// Whom it names.
+    /// The node that it identifies.
     pub subject: Subject,
-    /// From when it holds.
+    /// Start of the validity period.
     pub not_before: SystemTime,
-    /// Until when it holds.
+    /// End of the validity period.
     pub not_after: SystemTime,
 }
 
 impl CertificateInfo {
-    /// Reads it. It must name exactly one node.
+    /// Parses a certificate, which must name exactly one node.
     pub fn read(certificate: &CertificateDer<'_>) -> Result<CertificateInfo, IdentityError> {
         let bad = |what: &str| IdentityError::Certificate(what.into());
         let (rest, parsed) = x509_parser::parse_x509_certificate(certificate)
@@ -88,8 +86,8 @@ impl CertificateInfo {
         })
     }
 
-    /// How long it still holds at `now`; zero when it no longer does, or does not yet: it was signed
-    /// by a clock that was ahead.
+    /// The remaining validity at `now`. Zero if the certificate has expired, or is not yet valid
+    /// because the signer's clock was ahead.
     pub fn remaining(&self, now: SystemTime) -> Duration {
         if now < self.not_before {
             return Duration::ZERO;
@@ -98,7 +96,7 @@ impl CertificateInfo {
     }
 }
 
-/// A certificate's time; what lies before 1970 counts as 1970.
+/// Converts a certificate's timestamp, clamped to 1970.
 fn time(seconds: i64) -> SystemTime {
     let seconds = Duration::from_secs(u64::try_from(seconds).unwrap_or(0));
     UNIX_EPOCH.checked_add(seconds).unwrap_or(UNIX_EPOCH)

@@ -1,22 +1,20 @@
-//! The data folder's files of the cluster, and how they are written.
+//! The cluster's files in the data folder.
 //!
 //! ```text
 //! DATA/cluster/format        the layout's version, one number
-//!              lock          held by the process that uses the folder
-//!              node.json     cluster, node, role; and whom to call: written once, at init or join
-//!              incarnation   how often a process has started on this folder; one number
+//!              lock          locked by the process that uses the folder
+//!              node.json     cluster, node, role and initial peers; written once, at init or join
+//!              incarnation   the number of starts on this folder
 //!              ca.pem        the CA's certificate
 //!              ca-key.pem    the CA's key (origins only; mode 0600)
 //!              node.pem      this node's key and certificate, in one file so that both change
 //!                            together (mode 0600)
 //!              raft.redb     log and vote (`store`)
-//!              raft.begun    there once they have been written to (`store`)
+//!              raft.begun    marks that log or vote have been written (`store`)
 //!              snapshot      the newest snapshot (`store`)
 //! ```
-//! A file is written under another name, synced, and renamed; the folder as a whole appears by a
-//! rename too, so that a crash leaves either nothing or all of it.
-//!
-//! Not here: what is in the files (`node`, `authority`, `store`).
+//! Each file is written under a temporary name, synced and renamed. The folder itself is also
+//! created by a rename, so that a crash leaves all of it or nothing.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Write as _};
@@ -24,24 +22,23 @@ use std::path::{Path, PathBuf};
 
 use super::IdentityError;
 
-/// The layout that this program writes, and the only one that it reads.
+/// The only layout version that this program reads and writes.
 pub const FORMAT: u32 = 1;
 
-/// No file but the store is longer than this, in bytes: what is longer was not written by us.
+/// Maximum size of a file outside the store, in bytes; a larger one is not ours.
 const FILE_MAX: u64 = 64 * 1024;
 
-/// More than the files have in the beginning, the store's aside.
+/// More than the initial size of all files outside the store.
 const PROBE_BYTES: usize = 64 * 1024;
 
-/// A data folder's part for the cluster. The folder stays locked while this value, or a clone of
-/// the lock, lives.
+/// The cluster's part of a data folder, locked until this value is dropped.
 #[derive(Debug)]
 pub struct Folder {
     path: PathBuf,
     _lock: File,
 }
 
-/// Who may read a file.
+/// A file's permissions.
 #[derive(Clone, Copy)]
 pub(super) enum Mode {
     Public,
@@ -49,7 +46,7 @@ pub(super) enum Mode {
 }
 
 impl Folder {
-    /// Where the cluster's files lie below `data`.
+    /// The path of the cluster's files within `data`.
     pub fn path_in(data: &Path) -> PathBuf {
         data.join("cluster")
     }
@@ -59,7 +56,7 @@ impl Folder {
         Folder::path_in(data).join("format").exists()
     }
 
-    /// Makes sure that one can be made in `data`, and that there is room for it.
+    /// Checks that `data` is writable and has space for an identity.
     pub fn probe(data: &Path) -> Result<(), IdentityError> {
         let new = data.join("cluster.new");
         remove(&new)?;
@@ -68,7 +65,7 @@ impl Folder {
         remove(&new)
     }
 
-    /// Opens and locks it.
+    /// Opens and locks the folder.
     pub fn open(data: &Path) -> Result<Folder, IdentityError> {
         let path = Folder::path_in(data);
         let format = read(&path.join("format"))?;
@@ -80,7 +77,7 @@ impl Folder {
         Ok(Folder { path, _lock: lock })
     }
 
-    /// Makes it, with these files, and locks it. `data` must have none yet.
+    /// Creates the folder with these files and locks it. Fails if `data` already has an identity.
     pub(super) fn create(
         data: &Path,
         files: &[(&str, Mode, String)],
@@ -98,14 +95,14 @@ impl Folder {
         }
         write(&new.join("format"), Mode::Public, &format!("{FORMAT}\n"))?;
         sync_folder(&new)?;
-        // An empty one, or one that was never finished, may be in the way; one with a format is not.
+        // An empty or unfinished folder may exist; one with a `format` file was rejected above.
         remove(&path)?;
         fs::rename(&new, &path).map_err(at(&path))?;
         sync_folder(data)?;
         Folder::open(data)
     }
 
-    /// Where it lies; the store keeps its files here, too.
+    /// The folder's path. The store keeps its files here too.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -118,7 +115,7 @@ impl Folder {
         self.path.join(name).exists()
     }
 
-    /// Writes a file in place of the one that is there.
+    /// Replaces a file atomically.
     pub(super) fn replace(&self, name: &str, mode: Mode, text: &str) -> Result<(), IdentityError> {
         let new = self.path.join(format!("{name}.new"));
         remove(&new)?;

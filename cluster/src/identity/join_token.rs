@@ -1,11 +1,8 @@
-//! Join tokens: what a new node must show, and what tells it that it speaks with the right cluster.
+//! Join tokens, which authenticate a new node and the cluster to each other.
 //!
-//! A token carries the cluster's id, the fingerprint of its CA and a secret. The joiner believes
-//! only a node whose certificate that CA signed, on its very first connection; the cluster stores
-//! the secret's hash alone, gives the secret one use and an end. A token for relays is stored under
-//! another hash, and so opens to them alone.
-//!
-//! Not here: whether it was used or has ended (`state`), where it is stored (`command`).
+//! A token contains the cluster's id, its CA's fingerprint and a secret. The joiner trusts only
+//! nodes certified by that CA. The cluster stores only the secret's hash, for a single use and with
+//! an expiry. Relay tokens are hashed differently, so they admit only relays.
 
 use std::fmt;
 use std::str::FromStr;
@@ -16,20 +13,20 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use super::{ClusterId, IdentityError, random, sha256};
 use crate::command::Role;
 
-/// What every token begins with; the digit is the version of its layout.
+/// The prefix of every token; the digit is the format version.
 const PREFIX: &str = "hwjoin1-";
 const ID: usize = 16;
 const HASH: usize = 32;
 const SUM: usize = 4;
 const LENGTH: usize = ID + HASH + HASH + SUM;
 
-/// SHA-256 of a token's secret: all that a cluster keeps of it.
+/// SHA-256 of a token's secret, the only part that the cluster stores.
 pub type TokenHash = [u8; 32];
 
-/// A join token, in clear. `Display` gives the text that an operator copies; `Debug` hides it.
+/// A join token. `Display` gives the text for operators to copy; `Debug` hides the secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct JoinToken {
-    /// The cluster that it opens.
+    /// The cluster that it is for.
     pub cluster: ClusterId,
     /// SHA-256 of the CA's certificate (DER).
     pub authority: [u8; HASH],
@@ -37,18 +34,18 @@ pub struct JoinToken {
 }
 
 impl JoinToken {
-    /// A new one, for the cluster whose CA's certificate this is.
+    /// Creates a token for the cluster with this CA certificate.
     pub fn create(cluster: ClusterId, authority: &[u8]) -> Result<JoinToken, IdentityError> {
         Ok(JoinToken { cluster, authority: sha256(authority), secret: random()? })
     }
 
-    /// What the cluster stores of it, where it is to let in a node with this role; what is for an origin
-    /// lets in relays, too.
+    /// The hash to store so that the token admits a node with this role. An origin token also
+    /// admits relays.
     pub fn hash_for(&self, role: Role) -> TokenHash {
         hash_of(&self.secret, role)
     }
 
-    /// What the joiner shows, once it knows that it speaks with the cluster.
+    /// Sent by the joiner after it has authenticated the cluster.
     pub(crate) fn secret(&self) -> &[u8; HASH] {
         &self.secret
     }
@@ -62,7 +59,7 @@ impl JoinToken {
     }
 }
 
-/// What a cluster stores of the secret of a token for such nodes.
+/// The stored hash of a token's secret, for this role.
 pub(crate) fn hash_of(secret: &[u8], role: Role) -> TokenHash {
     match role {
         Role::Origin => sha256(secret),
@@ -70,7 +67,7 @@ pub(crate) fn hash_of(secret: &[u8], role: Role) -> TokenHash {
     }
 }
 
-/// The first bytes of the hash of all before them: finds slips in copying, nothing else.
+/// A truncated hash that detects copying mistakes; it has no security function.
 fn sum(bytes: &[u8]) -> [u8; SUM] {
     let mut sum = [0; SUM];
     for (to, from) in sum.iter_mut().zip(sha256(bytes)) {

@@ -1,20 +1,18 @@
-//! Who this node is, and how it proves it: the cluster's CA, node certificates, join tokens, and
-//! the files of the data folder that hold them.
+//! A node's identity: the cluster's CA, node certificates, join tokens, and their files.
 //!
-//! Every node has a certificate of the cluster's own CA. The node's id, its role and the cluster's
-//! id stand in a URI among the certificate's alternative names (`headwater://CLUSTER/NODE/ROLE`),
-//! which the CA's holder writes; nothing that a node says of itself in a message counts.
+//! Every node has a certificate from the cluster's own CA. The signer puts the cluster id, node id
+//! and role into a subject alternative name (`headwater://CLUSTER/NODE/ROLE`); what a node claims
+//! about itself in a message is never trusted.
 //!
-//! **Who holds the CA's key.** Every origin, in a file of its own (mode 0600), received once, in
-//! the answer to its join, over the connection that its token authenticated. Any origin can
-//! therefore sign a joiner's or a renewed certificate, whichever nodes are lost, and a cluster
-//! never has to find "the CA node". A relay never gets it. The price: whoever reads an origin's
-//! disk can make certificates. That one could already claim every stream, and read every key that
-//! the directory holds; origins are one domain of trust, and relays are not in it. (A relay has the
-//! directory, and so the keys that check viewers' tokens: where relays stand on others' machines, sign
-//! tokens with EdDSA.) The key is not in the Raft log, so that neither snapshots nor backups of the log carry it.
+//! **The CA key.** Every origin receives it in its join response and stores it with mode 0600. Any
+//! origin can therefore sign certificates, whichever nodes are lost. The cost is that read access
+//! to an origin's disk allows issuing certificates. Such access already allows claiming every
+//! stream and reading every key in the directory: origins form one trust domain. The key is not in
+//! the Raft log, so snapshots and log backups do not contain it.
 //!
-//! Not here: sockets (`endpoint`), who is a member (`membership`, `state`).
+//! Relays are outside that domain and never get the CA key. They do have the directory, including
+//! the keys that verify viewer tokens: if relays run on third-party machines, sign tokens with
+//! EdDSA.
 
 mod authority;
 mod certificate;
@@ -43,23 +41,23 @@ pub(crate) use verify::{client_config, join_client_config, peer_of, server_confi
 use crate::command::Role;
 use crate::id::NodeId;
 
-/// A cluster's id: 16 random bytes, made with its CA. Written as 32 hexadecimal digits.
+/// A cluster's id: 16 random bytes, generated with its CA and written as 32 hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct ClusterId([u8; 16]);
 
 impl ClusterId {
-    /// A new one.
+    /// Generates an id.
     pub fn random() -> Result<ClusterId, IdentityError> {
         Ok(ClusterId(random()?))
     }
 
-    /// The one of these bytes.
+    /// The id with these bytes.
     pub const fn from_bytes(bytes: [u8; 16]) -> ClusterId {
         ClusterId(bytes)
     }
 
-    /// Its bytes.
+    /// The id's bytes.
     pub const fn as_bytes(&self) -> &[u8; 16] {
         &self.0
     }
@@ -104,61 +102,61 @@ impl From<ClusterId> for String {
     }
 }
 
-/// What can be wrong with an identity, its files or a token.
+/// An error in an identity, its files or a token.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum IdentityError {
     /// Not 32 lower-case hexadecimal digits.
     #[error("`{0}` is not a cluster id (32 hexadecimal digits)")]
     BadClusterId(String),
-    /// The operating system gives no random bytes.
+    /// The system's random number generator failed.
     #[error("the system's random numbers cannot be had")]
     Random,
-    /// A key or a certificate could not be made or read.
+    /// A key or certificate could not be created or parsed.
     #[error("certificate: {0}")]
     Certificate(String),
     /// A file could not be read or written.
     #[error("{path}: {source}")]
     File {
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
-    /// A file is there but not as this program writes it.
+    /// A file has invalid content.
     #[error("{path}: {what}")]
     Malformed {
-        /// Which.
+        /// The file.
         path: PathBuf,
         /// What is wrong with it.
         what: String,
     },
-    /// The folder was written by a program with another layout.
+    /// The folder has an unsupported layout version.
     #[error(
         "{path} has the format {found}, and this version of headwater knows {FORMAT}: \
          run the version that wrote it, or give the node a new data folder and let it join anew"
     )]
     Format {
-        /// Which folder.
+        /// The folder.
         path: PathBuf,
-        /// What it says.
+        /// The version found.
         found: String,
     },
     /// Another process uses the folder.
     #[error("{0} is in use by another process: a data folder belongs to one node")]
     InUse(PathBuf),
-    /// The folder has an identity, and was to be given another.
+    /// The folder already has an identity.
     #[error("{0} already belongs to a node of a cluster; to start anew, give another data folder")]
     NotEmpty(PathBuf),
     /// Not a join token, or one with a typing error.
     #[error("not a join token: {0}")]
     BadToken(&'static str),
-    /// A certificate was asked for by a node that holds no CA key.
+    /// This node has no CA key to sign with.
     #[error("this node holds no CA key: only origins sign certificates")]
     NoAuthority,
 }
 
-/// So many random bytes of the system's.
+/// `N` bytes from the system's random number generator.
 pub(crate) fn random<const N: usize>() -> Result<[u8; N], IdentityError> {
     let mut bytes = [0; N];
     aws_lc_rs::rand::fill(&mut bytes).map_err(|_| IdentityError::Random)?;

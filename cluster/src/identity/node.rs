@@ -1,7 +1,4 @@
-//! This node's identity: its certificate and key, the cluster's CA, its incarnation.
-//!
-//! Not here: when a new certificate is fetched and from whom (`cluster`), the files' form
-//! (`folder`).
+//! This node's identity: its certificate and key, the cluster's CA, and its incarnation.
 
 use std::fmt;
 use std::path::Path;
@@ -24,22 +21,22 @@ use super::{
 };
 use crate::id::Incarnation;
 
-/// How long a node's certificate holds. A node that was off for longer joins anew.
+/// Lifetime of a node certificate. A node that was offline for longer must rejoin.
 pub const VALIDITY: Duration = Duration::from_secs(90 * 86_400);
 
-/// A certificate that ends sooner than this is renewed: a third of its life is left for whatever
-/// hinders the renewal.
+/// A certificate is renewed this long before it expires, which leaves a third of its lifetime for
+/// retries.
 pub const RENEW_BEFORE: Duration = Duration::from_secs(30 * 86_400);
 
 const _: () = assert!(RENEW_BEFORE.as_secs() * 2 < VALIDITY.as_secs(), "renewed at once, for ever");
 
-/// Keeps the key of resets apart from what else the secret is used for.
+/// Domain separation for the stateless reset key.
 const RESET: &str = "headwater stateless reset";
 
-/// The first node of a cluster. Ids are given in the order of joining and never again.
+/// The id of a cluster's first node. Ids are assigned in order of joining and never reused.
 const FIRST: u64 = 1;
 
-/// The certificate and key that this node shows, exchanged at each renewal.
+/// The certificate and key used in handshakes, replaced at each renewal.
 pub(crate) struct Presented(RwLock<Arc<CertifiedKey>>);
 
 impl Presented {
@@ -65,23 +62,23 @@ struct NodeFile {
     peers: Vec<Peer>,
 }
 
-/// A node that a joiner may ask, until it has the directory.
+/// A node that a joiner can contact until it has the directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {
-    /// Its number.
+    /// The node's id.
     pub node: NodeId,
     /// `host:port` of its cluster endpoint.
     pub address: String,
 }
 
-/// A key that waits for its certificate: a joiner's, or that of a renewal.
+/// A key that awaits its certificate, for a join or a renewal.
 pub struct PendingKey {
     key: KeyPair,
     request: Vec<u8>,
 }
 
 impl PendingKey {
-    /// A new key (P-256) and the request for its certificate.
+    /// Generates a P-256 key and its certificate request.
     pub fn create() -> Result<PendingKey, IdentityError> {
         let key = KeyPair::generate().map_err(failed)?;
         let request = authority::request(&key)?;
@@ -94,11 +91,11 @@ impl PendingKey {
     }
 }
 
-/// What a joiner is given.
+/// The credentials that a joiner receives.
 pub struct Given {
     /// Its certificate (DER).
     pub certificate: Vec<u8>,
-    /// The CA's (DER), as the token's fingerprint promised.
+    /// The CA's certificate (DER), matching the token's fingerprint.
     pub authority: Vec<u8>,
     /// The CA's key (PEM), for an origin.
     pub authority_key: Option<String>,
@@ -120,7 +117,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Makes the first node of a new cluster in `data`.
+    /// Creates the identity of a new cluster's first node in `data`.
     pub fn init(data: &Path, now: SystemTime) -> Result<Identity, IdentityError> {
         let cluster = ClusterId::random()?;
         let authority = Authority::create(cluster, now)?;
@@ -136,7 +133,7 @@ impl Identity {
         Identity::create(data, &pending, given)
     }
 
-    /// Makes the identity that a cluster gave to this joiner, in `data`.
+    /// Stores a joiner's credentials in `data`.
     pub fn create(
         data: &Path,
         pending: &PendingKey,
@@ -166,7 +163,7 @@ impl Identity {
         Identity::open(data)
     }
 
-    /// Reads the identity in `data`, locks the folder, and counts its incarnation up, durably.
+    /// Loads the identity in `data`, locks the folder, and durably increments the incarnation.
     pub fn open(data: &Path) -> Result<Identity, IdentityError> {
         let folder = Folder::open(data)?;
         let file: NodeFile = serde_json::from_str(&folder.read("node.json")?)
@@ -199,7 +196,7 @@ impl Identity {
         })
     }
 
-    /// Who this is.
+    /// This node's cluster, id and role.
     pub fn subject(&self) -> Subject {
         self.subject
     }
@@ -209,12 +206,12 @@ impl Identity {
         self.subject.node
     }
 
-    /// How often a process has started on this folder: higher than that of any earlier one.
+    /// The number of starts on this folder, higher than that of any earlier process.
     pub fn incarnation(&self) -> Incarnation {
         self.incarnation
     }
 
-    /// Nodes that were members when this one joined; none on a cluster's first.
+    /// Nodes that were members when this one joined; empty on a cluster's first node.
     pub fn peers(&self) -> &[Peer] {
         &self.peers
     }
@@ -234,19 +231,20 @@ impl Identity {
         self.authority.as_ref().ok_or(IdentityError::NoAuthority)
     }
 
-    /// What this node's present certificate says.
+    /// The contents of the current certificate.
     pub fn certificate(&self) -> CertificateInfo {
         self.info.read().clone()
     }
 
     /// Whether it is time for a new certificate.
     pub fn is_renewal_due(&self, now: SystemTime) -> bool {
-        // One that lasts for longer than any does was signed by a clock ahead of ours.
+        // More than the full lifetime remains if the signer's clock was ahead of ours.
         let remaining = self.info.read().remaining(now);
         remaining < RENEW_BEFORE || remaining > VALIDITY + RENEW_BEFORE
     }
 
-    /// Takes a new certificate into use, durably. It must be this node's, of this cluster's CA.
+    /// Stores and activates a new certificate, which must be for this node and from this cluster's
+    /// CA.
     pub fn renew(&self, pending: &PendingKey, certificate: &[u8]) -> Result<(), IdentityError> {
         let text = node_pem(&pending.key, certificate);
         let (key, info) = load(&text, &self.authority_certificate)?;
@@ -259,13 +257,13 @@ impl Identity {
         Ok(())
     }
 
-    /// Signs QUIC's stateless resets (RFC 9000 §10.3): the same in the next process, unless the
-    /// certificate is renewed meanwhile.
+    /// The key for QUIC stateless resets (RFC 9000 §10.3). It survives restarts, unless the
+    /// certificate was renewed in between.
     pub(crate) fn reset_key(&self) -> hmac::Key {
         self.reset_key.clone()
     }
 
-    /// What is shown in handshakes.
+    /// The certificate resolver for handshakes.
     pub(crate) fn presented(&self) -> Arc<Presented> {
         self.presented.clone()
     }
@@ -288,8 +286,8 @@ fn next_incarnation(folder: &Folder) -> Result<Incarnation, IdentityError> {
     Ok(Incarnation(next))
 }
 
-/// Reads key and certificate, and puts the CA's certificate behind them: a joiner knows it by its
-/// fingerprint only.
+/// Parses key and certificate, and appends the CA's certificate to the chain: a joiner has only its
+/// fingerprint.
 fn load(
     text: &str,
     authority: &CertificateDer<'static>,

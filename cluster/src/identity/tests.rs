@@ -1,6 +1,4 @@
-//! Tests of identities: files, certificates, renewal.
-//!
-//! Not here: the same over real connections (`endpoint`'s tests).
+//! Tests of identity files, certificates and renewal.
 
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
@@ -12,7 +10,7 @@ fn now() -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_secs(1_800_000_000)
 }
 
-/// What an origin with the CA's key gives to a joiner.
+/// The credentials that an origin issues to a joiner.
 fn given(of: &Identity, pending: &PendingKey, node: u64, role: Role) -> Given {
     let authority = of.authority().unwrap();
     let subject = Subject { cluster: of.subject().cluster, node: NodeId(node), role };
@@ -143,7 +141,7 @@ fn garbage_is_no_request_for_a_certificate() {
     for at in 0..good.request().len() {
         let mut bad = good.request().to_vec();
         bad[at] ^= 0x55;
-        // Where a byte does not count (an algorithm's parameters), the key is still the signed one.
+        // Some bytes are ignored (algorithm parameters), but the key must remain the signed one.
         let same = |request: Request| request.key_hash() == hash;
         assert!(Request::read(&bad).map_or(true, same), "byte {at}");
     }

@@ -1,10 +1,7 @@
-//! TLS between nodes: version 1.3 alone, both sides with certificates of the cluster's own CA, and
-//! each side checks whom the other's certificate names.
+//! TLS between nodes: version 1.3 only, with mutual certificates from the cluster's CA.
 //!
-//! Sessions are never resumed and no data is sent before the handshake ends (0-RTT): a resumed
-//! session would not see that a certificate has expired, and early data can be replayed.
-//!
-//! Not here: whether the node so proven is a member, or was removed (`endpoint`'s `Admit`).
+//! Resumption and 0-RTT are disabled: a resumed session would miss an expired certificate, and
+//! early data can be replayed. Membership is checked afterwards, by `endpoint::Admit`.
 
 use std::fmt;
 use std::sync::Arc;
@@ -27,43 +24,42 @@ use super::{
 };
 use super::{node::Presented, sha256};
 
-/// Codes of refusals begin here; below are codes that are none (0: closed in order).
+/// First error code for refusals; lower codes have other meanings (0 is a normal close).
 const CODES: u32 = 0x100;
 
-/// Why a connection of a node, or of somebody who would be one, was refused. The label in
-/// `headwater_cluster_refused_total{reason}`.
+/// Why a peer was refused. Also the label of `headwater_cluster_refused_total{reason}`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// Shows no certificate where one is needed.
+    /// It presented no certificate where one is required.
     NoCertificate,
-    /// Its certificate is of another CA.
+    /// Its certificate is from another CA.
     ForeignCertificate,
-    /// Its certificate has expired, or does not hold yet (a clock that is wrong by much).
+    /// Its certificate has expired or is not yet valid (a badly wrong clock).
     ExpiredCertificate,
-    /// Its certificate says what its CA did not sign, or it lacks the certificate's key.
+    /// Its certificate has an invalid signature, or it lacks the private key.
     ForgedCertificate,
     /// Its certificate names another cluster, or no node.
     WrongSubject,
-    /// Says to be another node than its certificate.
+    /// It claims a node id that differs from its certificate.
     ForgedNodeId,
-    /// Not the node that was called.
+    /// It is not the expected node.
     OtherNode,
-    /// Was removed from the cluster.
+    /// It was removed from the cluster.
     RemovedNode,
     /// Another process with this node's id is alive.
     DuplicateNode,
-    /// A relay asks for what origins alone may.
+    /// A relay sent a request that only origins may send.
     NotAnOrigin,
-    /// Speaks another version of the protocol.
+    /// It uses an incompatible protocol version.
     Version,
-    /// More connections than a limit allows.
+    /// A connection limit is reached.
     TooManyConnections,
-    /// A handshake that did not come to its end.
+    /// The handshake did not complete.
     Handshake,
-    /// Bytes that are no message, or too many of them.
+    /// It sent an invalid or oversized message.
     Malformed,
-    /// A join token that is unknown, used, or has ended.
+    /// Its join token is unknown, used or expired.
     JoinToken,
 }
 
@@ -89,7 +85,7 @@ impl Refusal {
         }
     }
 
-    /// All, in the order of their codes.
+    /// All refusals, in the order of their codes.
     pub const ALL: [Refusal; 15] = [
         Refusal::NoCertificate,
         Refusal::ForeignCertificate,
@@ -108,23 +104,23 @@ impl Refusal {
         Refusal::JoinToken,
     ];
 
-    /// Its place in `ALL`.
+    /// Its index in `ALL`.
     pub(crate) fn index(self) -> usize {
         Refusal::ALL.iter().position(|other| *other == self).unwrap_or(0)
     }
 
-    /// The code with which a connection is closed for it (QUIC application error code).
+    /// Its QUIC application error code.
     pub(crate) fn code(self) -> u32 {
         CODES.saturating_add(u32::try_from(self.index()).unwrap_or(0))
     }
 
-    /// The refusal behind such a code.
+    /// The refusal with this error code.
     pub(crate) fn of_code(code: u64) -> Option<Refusal> {
         let index = code.checked_sub(u64::from(CODES))?;
         Refusal::ALL.get(usize::try_from(index).ok()?).copied()
     }
 
-    /// The refusal behind a TLS alert (RFC 8446 section 6.2), whoever sent it.
+    /// The refusal that corresponds to a TLS alert (RFC 8446 section 6.2) from either side.
     pub(crate) const fn of_alert(alert: u8) -> Refusal {
         match alert {
             48 => Refusal::ForeignCertificate,
@@ -144,16 +140,14 @@ impl fmt::Display for Refusal {
     }
 }
 
-/// Who stands at a connection's other end; `None` when it showed no certificate. What it showed
-/// was verified in the handshake.
+/// The peer's identity, verified in the handshake; `None` if it presented no certificate.
 pub(crate) fn peer_of(connection: &quinn::Connection) -> Option<Subject> {
     let chain = connection.peer_identity()?.downcast::<Vec<CertificateDer<'static>>>().ok()?;
     Some(CertificateInfo::read(chain.first()?).ok()?.subject)
 }
 
-/// The TLS of a node that is called. Certificates are asked for, and verified when shown; that one
-/// is shown is checked after the handshake, since a joiner has none yet (rustls chooses before the
-/// ALPN is known).
+/// The server's TLS configuration. Client certificates are requested and verified, but required
+/// only after the handshake: a joiner has none, and rustls decides before the ALPN is known.
 pub(crate) fn server_config(
     identity: &Identity,
     alpns: &[&[u8]],
@@ -177,7 +171,7 @@ pub(crate) fn server_config(
     Ok(config)
 }
 
-/// The TLS of a node that calls another; `node`, if it is known whom it calls.
+/// A member's client TLS configuration. `node` is the expected peer, if known.
 pub(crate) fn client_config(
     identity: &Identity,
     alpn: &[u8],
@@ -193,7 +187,7 @@ pub(crate) fn client_config(
     Ok(finish_client(config, alpn))
 }
 
-/// The TLS of a joiner: no certificate yet; believes only the CA that its token names.
+/// A joiner's TLS configuration: no certificate, and only the token's CA is trusted.
 pub(crate) fn join_client_config(
     token: &JoinToken,
     alpn: &[u8],
@@ -239,7 +233,7 @@ fn tls(error: Error) -> IdentityError {
     IdentityError::Certificate(error.to_string())
 }
 
-/// The certificate is well signed; it must name a node of this cluster, too.
+/// Checks that a validly signed certificate names a node of this cluster.
 fn subject(certificate: &CertificateDer<'_>, cluster: ClusterId) -> Result<Subject, Error> {
     let refused = Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure);
     match CertificateInfo::read(certificate) {
@@ -248,16 +242,16 @@ fn subject(certificate: &CertificateDer<'_>, cluster: ClusterId) -> Result<Subje
     }
 }
 
-/// Whom a caller believes.
+/// A client's trust anchor.
 #[derive(Debug)]
 enum Trust {
     /// Certificates of this CA.
     Roots(RootCertStore),
-    /// Certificates of the CA of this fingerprint, which comes along in the chain.
+    /// Certificates of the CA with this fingerprint, whose certificate is in the chain.
     Fingerprint([u8; 32]),
 }
 
-/// Verifies the node that was called.
+/// Verifies the server's certificate.
 #[derive(Debug)]
 struct ServerVerifier {
     trust: Trust,
@@ -301,7 +295,7 @@ impl ServerCertVerifier for ServerVerifier {
         let subject = subject(end_entity, self.cluster)?;
         let expected = match self.node {
             Some(node) => subject.node == node,
-            // A joiner may only be given its certificate, and a key, by a node that holds the CA's.
+            // A joiner may accept its certificate and the CA key only from an origin.
             None => subject.role == Role::Origin,
         };
         if !expected {
@@ -333,7 +327,7 @@ impl ServerCertVerifier for ServerVerifier {
     }
 }
 
-/// Verifies a caller that shows a certificate.
+/// Verifies a client's certificate, if it presents one.
 #[derive(Debug)]
 struct ClientVerifier {
     inner: Arc<dyn ClientCertVerifier>,
@@ -346,7 +340,7 @@ impl ClientCertVerifier for ClientVerifier {
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        // No hint: a stranger need not learn the cluster's name, and a node shows what it has.
+        // No hints: they would reveal the cluster's id, and a node has only one certificate.
         &[]
     }
 

@@ -1,6 +1,4 @@
-//! What the world remembers, and the rules that it is held to.
-//!
-//! Not here: what the replicas are told (`publisher`).
+//! The simulation's history, and the invariants checked against it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,16 +10,16 @@ use crate::command::Grant;
 use crate::state::Owner;
 use crate::view::View;
 
-/// All that was ever promised or done.
+/// Everything that was acknowledged or published.
 #[derive(Default)]
 pub(super) struct Ledger {
-    /// Who was seen to own a stream in an epoch.
+    /// The observed owner of each stream and epoch.
     holders: BTreeMap<(StreamName, Epoch), (Owner, SessionId, Grant)>,
-    /// Claims whose answer came back, with their index in the log.
+    /// Acknowledged claims, with their log index.
     acknowledged: Vec<(u64, StreamName, SessionId, Grant)>,
     /// Groups that were published, by number, with the epoch.
     groups: BTreeMap<(StreamName, GroupSeq), Epoch>,
-    /// Sums over the whole state, by index, and who showed it first.
+    /// Per index: the state's hash, the first node that had it, and its view.
     states: BTreeMap<u64, (u64, String, Arc<View>)>,
     /// All calls, by stream.
     pub(super) calls: BTreeMap<StreamName, Vec<Call>>,
@@ -34,7 +32,7 @@ fn sum(bytes: &[u8]) -> u64 {
     })
 }
 
-/// What two views that should be the same have of their own.
+/// The differences between two views that should be equal.
 fn difference(a: &View, b: &View) -> String {
     let lines = |view: &View| {
         let streams = view.streams().map(|(name, record)| format!("{name}: {record:?}"));
@@ -50,7 +48,7 @@ fn difference(a: &View, b: &View) -> String {
 }
 
 impl Ledger {
-    /// Notes the first rule that is broken.
+    /// Records the first violated invariant.
     pub(super) fn fail(&mut self, what: String) {
         self.broken.get_or_insert(what);
     }
@@ -67,7 +65,7 @@ impl Ledger {
         }
     }
 
-    /// A claim was answered.
+    /// Records an acknowledged claim.
     pub(super) fn acknowledge(
         &mut self,
         index: u64,
@@ -89,7 +87,7 @@ impl Ledger {
         }
     }
 
-    /// A replica shows a state.
+    /// Checks a replica's state.
     pub(super) fn check(&mut self, node: &str, view: &Arc<View>, encoded: &[u8]) {
         let index = view.index();
         let new = || (sum(encoded), node.to_owned(), view.clone());
@@ -122,7 +120,7 @@ impl Ledger {
         broken.into_iter().for_each(|what| self.fail(what));
     }
 
-    /// What can be said in the end.
+    /// Runs the checks that need the complete history.
     pub(super) fn finish(&mut self) -> Result<(), String> {
         self.result()?;
         let mut last: Option<(&StreamName, GroupSeq, Epoch)> = None;

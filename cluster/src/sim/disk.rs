@@ -1,6 +1,4 @@
-//! A disk that forgets what was not synced, when its node crashes.
-//!
-//! Not here: damage to what was synced (`store::tests`).
+//! A simulated disk that loses unsynced writes when its node crashes.
 
 use std::collections::VecDeque;
 use std::io;
@@ -23,18 +21,18 @@ struct Platters {
     durable: Recovered,
     waiting: VecDeque<(Write, Option<Done>)>,
     syncing: bool,
-    /// Rises at each crash: what an earlier process still does reaches nothing.
+    /// Incremented at each crash, so that writes of an earlier process are ignored.
     process: u64,
     /// Longest time of a sync, in microseconds.
     slowest: u64,
-    /// The planted bug: a vote is said to be durable, and is written some time later.
+    /// Planted bug: votes are reported as durable but written later.
     vote_unsynced: bool,
     chance: Chance,
-    /// Whose it is, for traces.
+    /// For traces.
     node: NodeId,
 }
 
-/// A write in words, for traces.
+/// Describes a write for traces.
 fn describe(write: &Write) -> String {
     match write {
         Write::Meta(MetaKey::Vote, record) => {
@@ -101,7 +99,7 @@ impl SimDisk {
         self.0.lock().slowest = u64::try_from(slowest.as_micros()).unwrap_or(u64::MAX).max(201);
     }
 
-    /// The process is gone. Of what waited, some of the first writes may have reached the disk.
+    /// Crashes the process. A random prefix of the pending writes reaches the disk.
     pub(super) fn crash(&self) {
         let dropped = {
             let mut disk = self.0.lock();
@@ -119,13 +117,13 @@ impl SimDisk {
         drop(dropped);
     }
 
-    /// What a new process finds, and its way to write.
+    /// The journal and recovered data for a new process.
     pub(super) fn open(&self) -> (Arc<dyn Journal>, Recovered) {
         let disk = self.0.lock();
         (Arc::new(Handle { disk: self.clone(), process: disk.process }), disk.durable.clone())
     }
 
-    /// Syncs until nothing waits.
+    /// Syncs until no write is pending.
     async fn sync(self, process: u64) {
         loop {
             let (count, latency) = {
@@ -160,7 +158,7 @@ impl SimDisk {
         }
     }
 
-    /// The bug: the vote is in some cache, and written seconds later.
+    /// Planted bug: the vote stays in a cache for seconds.
     async fn write_vote_late(self, process: u64, write: Write) {
         let late = Duration::from_millis(self.0.lock().chance.range(500, 5_000));
         tokio::time::sleep(late).await;

@@ -1,30 +1,27 @@
-//! Whether a recorded history of claims could have happened one at a time: a small checker after
-//! Wing and Gong, with Lowe's memory of what was tried.
+//! A linearizability checker for claim histories (Wing and Gong, with Lowe's memoization).
 //!
-//! Streams do not touch each other, so each is checked alone. An operation whose outcome is unknown
-//! may have happened at any time after it began, or never.
-//!
-//! Not here: what is recorded (`world`).
+//! Streams are independent, so each is checked separately. An operation with an unknown outcome may
+//! have taken effect at any time after it began, or never.
 
 use std::collections::HashSet;
 
 use headwater_media::id::{Epoch, SessionId};
 
-/// What was asked.
+/// An operation on a stream.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Op {
     Claim { session: SessionId, expects: Epoch, takeover: bool },
     Stop { epoch: Epoch },
 }
 
-/// What came of it.
+/// An operation's result.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Outcome {
     Granted(Epoch),
     Stale(Epoch),
     Busy,
     Done,
-    /// Refused for reasons that lie outside one stream; nothing changed.
+    /// Refused for a reason unrelated to this stream; nothing changed.
     Refused,
     Unknown,
 }
@@ -34,12 +31,12 @@ pub(super) enum Outcome {
 pub(super) struct Call {
     pub(super) op: Op,
     pub(super) outcome: Outcome,
-    /// When it began and ended, in ticks of any clock that all share.
+    /// Start and end time, on a clock shared by all nodes.
     pub(super) began: u64,
     pub(super) ended: u64,
 }
 
-/// A stream as the rules for claims see it.
+/// The sequential model of a stream.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 struct Model {
     epoch: Epoch,
@@ -48,8 +45,8 @@ struct Model {
 }
 
 impl Model {
-    /// The state after the operation, if it could have had this outcome; `None` if not. Whether
-    /// an owner was alive is not recorded, so that a live stream may be refused or granted.
+    /// The state after the operation, or `None` if this outcome is impossible. The owner's liveness
+    /// is not recorded, so a claim of a live stream may be refused or granted.
     fn after(self, op: Op, outcome: Outcome) -> Option<Self> {
         match (op, outcome) {
             (Op::Claim { session, expects, .. }, Outcome::Granted(epoch)) => {
@@ -75,14 +72,14 @@ impl Model {
             (Op::Stop { epoch }, Outcome::Stale(current)) => {
                 (epoch != self.epoch && current == self.epoch).then_some(self)
             }
-            // Somebody else holds the owner for dead, and it is not.
+            // The proposer considered the owner dead, but it is alive.
             (Op::Stop { epoch }, Outcome::Busy) => (epoch == self.epoch).then_some(self),
             (_, Outcome::Refused) => Some(self),
             _ => None,
         }
     }
 
-    /// The state after the operation, if it changed something, whatever was answered.
+    /// The state after an operation with an unknown outcome, assuming that it took effect.
     fn after_unknown(self, op: Op) -> Option<Self> {
         let outcome = match op {
             Op::Claim { .. } => Outcome::Granted(self.epoch.next()),
@@ -92,7 +89,7 @@ impl Model {
     }
 }
 
-/// Which calls are placed already.
+/// Bit set of the calls that are already linearized.
 type Placed = Vec<u64>;
 
 fn is_placed(placed: &Placed, call: usize) -> bool {
@@ -102,7 +99,7 @@ fn is_placed(placed: &Placed, call: usize) -> bool {
 /// Checks the calls of one stream.
 ///
 /// # Errors
-/// Says how far an order was found, and what did not fit.
+/// Describes the longest valid order and the remaining calls.
 pub(super) fn check(calls: &[Call]) -> Result<(), String> {
     let mut calls = calls.to_vec();
     calls.sort_by_key(|call| (call.began, call.ended));
@@ -112,7 +109,7 @@ pub(super) fn check(calls: &[Call]) -> Result<(), String> {
     while let Some((placed, model)) = stack.pop() {
         let open = |call: &usize| !is_placed(&placed, *call);
         let certain = |call: &usize| calls[*call].outcome != Outcome::Unknown;
-        // Nothing may be placed after something that had ended before it began.
+        // A call cannot be ordered before one that ended before it began.
         let first_end =
             (0..calls.len()).filter(open).filter(certain).map(|call| calls[call].ended).min();
         let Some(first_end) = first_end else { return Ok(()) };
@@ -217,7 +214,7 @@ mod tests {
         assert_eq!(check(&[lost]), Ok(()));
         // Never:
         assert_eq!(check(&[lost, claim(2, 0, granted(1), 20, 30)]), Ok(()));
-        // Long after it was given up:
+        // Long after it timed out:
         let calls = [
             lost,
             claim(2, 9, stale(0), 20, 30),

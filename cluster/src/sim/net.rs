@@ -1,6 +1,5 @@
-//! A network that delays, reorders, loses, doubles and cuts.
-//!
-//! Not here: QUIC (`crate::transport`).
+//! A simulated network that delays, reorders, drops and duplicates messages, and can be
+//! partitioned.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -23,17 +22,17 @@ use crate::id::NodeId;
 use crate::raft::{PeerAddress, Snapshot, SnapshotData, TypeConfig, Vote};
 use crate::transport::raft_server::install;
 
-/// A process of a node: nodes come back under a new number.
+/// A node's id and incarnation.
 pub(super) type Process = (NodeId, u64);
 
-/// How the network behaves.
+/// The network's current impairments.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Weather {
-    /// Messages lost, of a thousand.
+    /// Lost messages per thousand.
     pub(super) loss: u64,
-    /// Requests delivered twice, of a thousand.
+    /// Duplicated requests per thousand.
     pub(super) doubled: u64,
-    /// Longest delay one way, in microseconds. Each message has its own, so they overtake.
+    /// Maximum one-way delay in microseconds. It is drawn per message, which causes reordering.
     pub(super) slowest: u64,
 }
 
@@ -41,26 +40,26 @@ impl Weather {
     pub(super) const FAIR: Self = Self { loss: 0, doubled: 0, slowest: 1_000 };
 }
 
-/// The network. All nodes hold the same.
+/// The network, shared by all nodes.
 #[derive(Clone)]
 pub(super) struct Net(Arc<Mutex<Cables>>);
 
 struct Cables {
     processes: BTreeMap<NodeId, (u64, Raft)>,
-    /// Ways that are cut, each in one direction.
+    /// Links that are cut, each in one direction.
     cut: BTreeSet<(NodeId, NodeId)>,
     weather: Weather,
     chance: Chance,
-    /// Snapshots that arrived whole.
+    /// Number of delivered snapshots.
     snapshots: u64,
 }
 
-/// Why there is no answer.
+/// Why a call got no response.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Silence {
-    /// Nobody listens there.
+    /// The target is not running.
     Refused,
-    /// A message was lost; whoever waits does so until it gives up.
+    /// A message was lost; the caller waits until its timeout.
     Lost,
 }
 
@@ -103,7 +102,7 @@ impl Net {
         self.0.lock().processes.get(&node).is_some_and(|(running, _)| *running == process)
     }
 
-    /// A message goes from one node to another; false if it is lost.
+    /// Sends a message between two nodes; false if it is lost.
     async fn travel(&self, from: NodeId, to: NodeId) -> bool {
         let (lost, delay) = {
             let mut net = self.0.lock();
@@ -118,8 +117,8 @@ impl Net {
         !lost && !self.0.lock().cut.contains(&(from, to))
     }
 
-    /// Asks a node something and waits for the answer. What may be doubled is Raft's own messages,
-    /// which must bear it.
+    /// Calls a node and waits for the response. Only Raft's own messages are duplicated, since Raft
+    /// must tolerate that.
     pub(super) async fn call<T: Send + 'static, F>(
         &self,
         from: Process,
@@ -151,20 +150,20 @@ impl Net {
             });
         }
         let answer = ask(raft).await;
-        // What a process answers after its death is answered by nobody.
+        // A response from a crashed process is lost.
         let heard = self.is_running((to, process)) && self.travel(to, from.0).await;
         if heard && self.is_running(from) { Ok(answer) } else { Err(Silence::Lost) }
     }
 }
 
-/// Makes the ways to a process's peers.
+/// Creates a process's clients for its peers.
 #[derive(Clone)]
 pub(super) struct Factory {
     pub(super) net: Net,
     pub(super) from: Process,
 }
 
-/// The way to one peer.
+/// A client for one peer.
 pub(super) struct Way {
     net: Net,
     from: Process,
@@ -180,7 +179,7 @@ impl RaftNetworkFactory<TypeConfig> for Factory {
 }
 
 impl Way {
-    /// A call within the time that openraft gives it.
+    /// Makes a call with openraft's timeout.
     async fn ask<T, E, F>(
         &self,
         option: &RPCOption,

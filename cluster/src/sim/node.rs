@@ -1,6 +1,4 @@
-//! A node of the simulation: its disk, and the process that runs on it, if one does.
-//!
-//! Not here: what its publishers do (`publisher`).
+//! A simulated node: its disk and its running process, if any.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -23,7 +21,7 @@ use crate::view::View;
 
 pub(super) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
-/// What a process knows of a stream that it owns; gone when it crashes.
+/// A process's state for a stream that it owns; lost in a crash.
 #[derive(Clone, Debug)]
 pub(super) struct Owned {
     pub(super) epoch: Epoch,
@@ -46,10 +44,10 @@ pub(super) struct Running {
 pub(super) struct SimNode {
     pub(super) id: NodeId,
     pub(super) disk: SimDisk,
-    /// Kept in the data folder: rises at each start.
+    /// Survives crashes, and is incremented at each start.
     pub(super) incarnation: Incarnation,
     pub(super) running: Option<Running>,
-    /// How fast its clock runs, in thousandths.
+    /// Its clock's speed, in thousandths.
     rate: u64,
     /// How far its wall clock is ahead, in milliseconds.
     wall_ahead: u64,
@@ -90,7 +88,7 @@ impl SimNode {
 
     fn config(&mut self) -> Config {
         let timeout = if self.options.hasty { (200, 230) } else { (200, 400) };
-        // One value, not a range: chosen here, it comes from the seed.
+        // A single value instead of a range, so that the seed determines it.
         let election = self.chance.range(timeout.0, timeout.1) * self.rate / 1000;
         Config {
             heartbeat_interval: 50 * self.rate / 1000,
@@ -98,7 +96,7 @@ impl SimNode {
             election_timeout_max: election + 1,
             enable_pre_vote: Some(!self.options.hasty),
             enable_leader_restore: Some(self.options.leader_restore),
-            // Small, so that snapshots are made, sent and installed all the time.
+            // Small, so that snapshots are constantly built, sent and installed.
             snapshot_policy: SnapshotPolicy::LogsSinceLast(12),
             max_in_snapshot_log_to_keep: 3,
             replication_lag_threshold: 15,
@@ -107,7 +105,7 @@ impl SimNode {
         }
     }
 
-    /// Starts a process on what the disk has.
+    /// Starts a process from the disk's content.
     pub(super) async fn start(
         net: &Net,
         disk: &SimDisk,
@@ -126,26 +124,25 @@ impl SimNode {
         Ok(Running { raft, view: store.view, owned: BTreeMap::new(), checked: 0 })
     }
 
-    /// The next start of the node.
+    /// Prepares the node's next incarnation.
     pub(super) fn next_start(&mut self) -> (SimDisk, (NodeId, u64), Config) {
         self.incarnation.0 += 1;
         (self.disk.clone(), (self.id, self.incarnation.0), self.config())
     }
 
-    /// The process is gone, and all that it had not synced.
+    /// Kills the process, losing its unsynced writes.
     pub(super) fn crash(&mut self, net: &Net) {
         if let Some(running) = self.running.take() {
             net.unplug(self.id);
             self.disk.crash();
-            // It writes nothing and reaches nobody any more; its tasks are ended in the
-            // background.
+            // It can no longer write or send, so its tasks can stop in the background.
             tokio::spawn(async move {
                 let _ = running.raft.shutdown().await;
             });
         }
     }
 
-    /// What the process says when it is asked how far it is with a stream.
+    /// Fences a stream that this process owns in `epoch`, and returns its progress.
     pub(super) fn progress(&mut self, stream: &StreamName, epoch: Epoch) -> Option<Progress> {
         let owned = self.running.as_mut()?.owned.get_mut(stream)?;
         if owned.epoch != epoch {

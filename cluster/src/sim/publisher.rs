@@ -1,7 +1,5 @@
-//! A publisher's session on a node: claims a stream, publishes groups, reserves numbers, stops. And
-//! who ends the streams that nobody stops.
-//!
-//! Not here: the claim protocol itself (`crate::claim`).
+//! A simulated publisher: claims a stream, publishes groups, reserves numbers and stops. Also
+//! cleans up the streams of dead owners.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,7 +34,7 @@ impl Session {
         self.publish(grant).await;
     }
 
-    /// Ends the stream, if its owner is dead by what this node knows.
+    /// Ends the stream if this node considers its owner dead.
     pub(super) async fn tidy(mut self, guess: bool) {
         let Some(view) = self.world.view(self.process) else { return };
         let Some(record) = view.stream(&self.stream) else { return };
@@ -58,7 +56,7 @@ impl Session {
             now: self.world.wall(self.process),
         });
         let command = if guess { guessed } else { abandon };
-        // What it saw may be old by the time that it says so.
+        // The view may be stale by the time of the proposal.
         tokio::time::sleep(Duration::from_millis(self.chance.range(0, 600))).await;
         self.call(Op::Stop { epoch }, &command).await;
     }
@@ -125,8 +123,8 @@ impl Session {
         }
     }
 
-    /// Proposes until there is an answer; each try is a call of its own in the history, for one
-    /// that was given up may still happen.
+    /// Retries until there is an answer. Each attempt is a separate call in the history, because
+    /// one that timed out may still take effect.
     async fn propose_claim(&mut self, claim: &Claim) -> Option<(u64, Answer)> {
         let op =
             Op::Claim { session: claim.session, expects: claim.expects, takeover: claim.takeover };
@@ -168,7 +166,7 @@ impl Session {
         }
         for _ in 0..self.chance.range(3, 60) {
             tokio::time::sleep(Duration::from_millis(self.chance.range(5, 60))).await;
-            // Gone, fenced, or replaced by somebody else.
+            // Crashed, fenced or replaced.
             let Some(owned) = self.world.publish_group(self.process, &self.stream, grant.epoch)
             else {
                 return;
@@ -179,7 +177,7 @@ impl Session {
             }
         }
         if self.chance.permille(200) {
-            // The publisher vanishes, and the node never says so.
+            // The publisher disappears, and the node never releases the stream.
             return;
         }
         let Some(owned) = self.world.disown(self.process, &self.stream, grant.epoch) else {
@@ -220,7 +218,7 @@ impl Session {
                 true
             }
             Some((_, Answer::Extended { .. })) => false,
-            // Unknown: it goes on with what it has.
+            // Outcome unknown: continue with the current reservation.
             _ => true,
         }
     }

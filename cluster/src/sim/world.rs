@@ -1,6 +1,4 @@
-//! The world of one seed: its nodes, what befalls them, and how it must end.
-//!
-//! Not here: the rules (`check`), what publishers do (`publisher`).
+//! The simulated cluster of one seed, and the operations that sessions perform on it.
 
 mod faults;
 
@@ -25,33 +23,33 @@ use crate::id::{Incarnation, NodeId, WallTime};
 use crate::raft::PeerAddress;
 use crate::view::View;
 
-/// Virtual time between two looks at the world.
+/// Virtual time per step.
 const STEP: Duration = Duration::from_millis(25);
-/// Steps with faults: six seconds, some twenty election timeouts.
+/// Steps with faults: six seconds, about twenty election timeouts.
 const STEPS: u64 = 240;
-/// Streams that sessions fight for.
+/// Number of streams that sessions compete for.
 const STREAMS: u64 = 4;
-/// How long all may take to settle when the faults are off.
+/// Maximum time to converge after the faults stop.
 const SETTLE_WITHIN: Duration = Duration::from_secs(20);
 
-/// What kind of day it is.
+/// The scenario and planted bugs of a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Options {
     /// A planted bug: votes are given before they are durable.
     pub(super) vote_unsynced: bool,
-    /// Another: a leader that comes back leads on in the same term.
+    /// A planted bug: a restarted leader resumes in the same term.
     pub(super) leader_restore: bool,
-    /// Another: who ends a dead owner's stream tells the numbers that it knows as the last ones.
+    /// A planted bug: a dead owner's stream is released with possibly stale numbers.
     pub(super) guessed_numbers: bool,
-    /// Only faults that make elections: one node alone, others crash.
+    /// Inject only faults that cause elections: isolate one node and crash others.
     pub(super) elections: bool,
-    /// Beside other faults, nodes that publish are often held for dead, and their streams ended.
+    /// Also mark owners down frequently, and end their streams.
     pub(super) deaths: bool,
-    /// Elections come often, and meet.
+    /// Frequent, colliding elections.
     pub(super) hasty: bool,
 }
 
-/// What happened.
+/// Event counts of a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Report {
     crashes: u64,
@@ -88,7 +86,7 @@ pub(super) struct World {
     began: Instant,
 }
 
-/// What is under way against the world.
+/// Injects faults and sessions into the world.
 struct Chaos {
     world: Arc<World>,
     options: Options,
@@ -136,7 +134,7 @@ impl World {
         for running in running {
             let _ = running.raft.shutdown().await;
         }
-        // The first broken rule says more than what it led to.
+        // The first violated invariant is more informative than its consequences.
         world.ledger.lock().result()?;
         result?;
         let mut ledger = world.ledger.lock();
@@ -157,7 +155,7 @@ impl World {
         self.nodes.lock()[&process.0].wall(self.ticks() / 1000)
     }
 
-    /// Does something with a node, if the process still runs.
+    /// Runs `act` on a node, if this process is still running.
     fn with<T>(&self, process: Process, act: impl FnOnce(&mut SimNode) -> T) -> Option<T> {
         let mut nodes = self.nodes.lock();
         let node = nodes.get_mut(&process.0)?;
@@ -168,7 +166,7 @@ impl World {
         self.with(process, |node| node.running.as_ref().map(|r| r.view.borrow().clone()))?
     }
 
-    /// Asks a node how far it is with a stream; an owner stops for good before it answers.
+    /// Queries a node's progress in a stream; an owner is fenced before it answers.
     pub(super) async fn ask_progress(
         self: &Arc<Self>,
         from: Process,
@@ -218,7 +216,7 @@ impl World {
         None
     }
 
-    /// The process begins to own a stream; false if it is gone.
+    /// Makes the process the owner of a stream; false if it has crashed.
     pub(super) fn own(&self, process: Process, stream: &StreamName, owned: Owned) -> bool {
         self.with(process, |node| {
             if let Some(running) = &mut node.running {
@@ -228,8 +226,8 @@ impl World {
         .is_some()
     }
 
-    /// The owner's next group, if it still is the owner as far as it knows. The show goes on: also
-    /// past the numbers that are reserved.
+    /// Publishes the next group, if the process still considers itself the owner. Once its reserved
+    /// numbers are used up, the session continues without recording groups.
     pub(super) fn publish_group(
         &self,
         process: Process,
@@ -270,7 +268,7 @@ impl World {
         });
     }
 
-    /// The owner stops of itself; `None` if it was stopped before.
+    /// Ends ownership voluntarily; `None` if it was already lost.
     pub(super) fn disown(
         &self,
         process: Process,
@@ -291,7 +289,7 @@ impl World {
             .collect()
     }
 
-    /// Holds every replica to the rules.
+    /// Checks the invariants on every replica.
     fn check(&self) {
         let mut nodes = self.nodes.lock();
         let mut ledger = self.ledger.lock();
@@ -349,7 +347,7 @@ impl Chaos {
         if let Some(node) = world.nodes.lock().get_mut(&id) {
             node.running = Some(running);
         }
-        // It says that it is there, until the cluster knows.
+        // The node retries its registration until it is committed.
         let mut chance = self.chance.fork();
         tokio::spawn(async move {
             while let Some(info) = world.with(process, |node| node.info()) {
@@ -378,7 +376,7 @@ impl Chaos {
         ids[usize::try_from(at).unwrap()]
     }
 
-    /// Somebody says of a node that it is dead, or alive; true or not.
+    /// Marks a random node down or up, regardless of its real state.
     fn gossip(&mut self, ids: &[NodeId]) {
         let (id, running) = (self.any(ids), self.world.running());
         let Some(process) = running.first().copied() else { return };
@@ -395,7 +393,7 @@ impl Chaos {
         });
     }
 
-    /// Somebody at any node, with any of the streams in mind.
+    /// A session on a random node, for a random stream.
     fn somebody(&mut self) -> Option<Session> {
         let running = self.world.running();
         if running.is_empty() {
@@ -417,7 +415,7 @@ impl Chaos {
         }
     }
 
-    /// Faults off: all nodes come to one state, and every stream can be claimed.
+    /// With faults off, all nodes must converge and every stream must be claimable.
     async fn settle(&mut self, ids: &[NodeId]) -> Result<(), String> {
         self.world.net.heal();
         self.world.net.set_weather(Weather::FAIR);

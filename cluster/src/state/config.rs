@@ -1,10 +1,5 @@
-//! What is set for the whole cluster: policies, keys, limits. One version for all of it, which
-//! rises with each change.
-//!
-//! Today only policies are set, by the operator and by origins; keys and limits are proposed by
-//! nobody yet, and the limits' defaults hold.
-//!
-//! Not here: what policies and keys mean (`headwater` does).
+//! Cluster-wide configuration: policies, signing keys and limits, under one version number.
+//! Only policies are set so far; `headwater` interprets them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,17 +16,17 @@ use crate::command::{Answer, Field, Refusal, Settings, Table};
 /// The configuration that all nodes share.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Config {
-    /// Rises with each change.
+    /// Incremented with each change.
     pub version: u64,
-    /// What holds for streams, by the glob over their names.
+    /// Stream policies, keyed by a glob over stream names.
     pub policies: BTreeMap<String, Bytes>,
-    /// Keys that sign tokens, by their ids.
+    /// Token signing keys, keyed by id.
     pub token_keys: BTreeMap<String, Bytes>,
     /// Limits.
     pub settings: Settings,
 }
 
-/// Changes `table`, unless it is so already.
+/// Inserts or replaces an entry, unless that would exceed `max`.
 fn put(
     table: &mut BTreeMap<String, Bytes>,
     key: &str,
@@ -58,7 +53,7 @@ fn check_lengths(key: &str, value: &Bytes, value_max: usize) -> Result<(), Refus
 }
 
 impl State {
-    /// Changes the configuration if it is the one that the proposer saw.
+    /// Changes the configuration if its version is the expected one.
     fn reconfigure(
         &mut self,
         expects: Option<u64>,

@@ -1,7 +1,4 @@
-//! Who is in the cluster: nodes, their states, and the tokens with which new ones join.
-//!
-//! Not here: certificates and what a token looks like (`identity`); who finds a node dead
-//! (`detect`).
+//! Node records and join tokens in the replicated state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,14 +15,14 @@ use crate::id::{Incarnation, NodeId, WallTime};
 /// A node, as the cluster knows it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct NodeRecord {
-    /// What it said of itself.
+    /// What the node registered.
     pub info: NodeInfo,
     pub(crate) up: bool,
     pub(crate) draining: bool,
 }
 
 impl NodeRecord {
-    /// Whether it takes part. A draining node that dies and is heard again is still draining.
+    /// The node's availability. A draining node that goes down and returns is still draining.
     #[must_use]
     pub fn state(&self) -> NodeState {
         match (self.up, self.draining) {
@@ -36,25 +33,25 @@ impl NodeRecord {
     }
 }
 
-/// A token that was made.
+/// A registered join token.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct JoinToken {
-    /// When it ends.
+    /// When it expires.
     pub expires: WallTime,
-    /// Who joined with it: hash of its public key, and the number that it got.
+    /// The node that used it: the hash of its public key, and its id.
     pub used: Option<(Digest, NodeId)>,
 }
 
-/// What is kept so that nodes can join and no number is given twice.
+/// Join tokens and the allocation of node ids.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Joining {
-    /// The number of the next node that joins.
+    /// The id of the next node that joins.
     pub(crate) next_node: u64,
-    /// Tokens by their hashes.
+    /// Tokens, keyed by hash.
     pub(crate) tokens: BTreeMap<Digest, JoinToken>,
-    /// Numbers of nodes that were removed.
+    /// Ids of removed nodes.
     pub(crate) removed: BTreeSet<NodeId>,
-    /// Unknown numbers below this one count as removed.
+    /// Unknown ids below this one count as removed.
     pub(crate) removed_below: NodeId,
 }
 
@@ -102,7 +99,7 @@ impl State {
         Ok(Answer::Done)
     }
 
-    /// Whether a node with a number that is not in the table may enter it.
+    /// Checks that an unlisted node may register, and marks its id as taken.
     fn admit(&mut self, id: NodeId) -> Result<(), Refusal> {
         let joining = &self.directory.joining;
         if joining.is_removed(id) || id.0 > joining.next_node.saturating_add(NODE_ID_AHEAD_MAX) {

@@ -1,5 +1,4 @@
-//! Random histories of commands, checked against the rules in `state`'s header.
-//! Not here: the rules one by one (beside each command).
+//! Random command histories, checked against the invariants of `state`.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +12,7 @@ use crate::command::{
 };
 use crate::id::{Incarnation, NodeName, Region, WallTime};
 
-/// Numbers small enough that commands meet each other's nodes, streams and epochs.
+/// Small ranges, so that commands refer to the same nodes, streams and epochs.
 fn node_id() -> impl Strategy<Value = NodeId> {
     (1..=3_u64).prop_map(NodeId)
 }
@@ -53,7 +52,7 @@ fn node_info() -> impl Strategy<Value = NodeInfo> {
     })
 }
 
-/// 0 stands for "what the state has", so that most commands pass the first check.
+/// 0 means the current epoch, so that most commands pass the first check.
 fn epoch() -> impl Strategy<Value = Epoch> {
     prop_oneof![4 => Just(0_u64), 1 => 1..9_u64].prop_map(Epoch)
 }
@@ -148,7 +147,7 @@ fn command() -> impl Strategy<Value = Command> {
     ]
 }
 
-/// Puts the epoch that stands in place of 0, and the node's incarnation in place of the first.
+/// Replaces epoch 0 and incarnation 1 with the current values.
 fn aim(state: &State, command: &mut Command) {
     let epoch_of = |name: &StreamName| {
         let known = state.directory.streams.get(name);
@@ -194,12 +193,12 @@ fn same(a: &State, b: &State) -> Result<(), TestCaseError> {
     Ok(())
 }
 
-/// What the world remembers of the streams' numbers, apart from the state.
+/// An independent record of the streams' numbers.
 #[derive(Default)]
 struct Seen {
     epochs: BTreeMap<StreamName, Epoch>,
     owners: BTreeMap<(StreamName, Epoch), Owner>,
-    /// The first number that nobody can have used, unless the owner itself said a lower one.
+    /// The first number that cannot have been used, unless the owner reported a lower one.
     unused: BTreeMap<StreamName, GroupSeq>,
     firsts: BTreeMap<StreamName, GroupSeq>,
     discontinuities: BTreeMap<StreamName, DiscontinuitySeq>,
@@ -207,7 +206,7 @@ struct Seen {
 }
 
 impl Seen {
-    /// `before`: what the command's stream was before it.
+    /// `before` is the stream's publisher state before the command.
     fn note(
         &mut self,
         command: &Command,
@@ -251,7 +250,7 @@ impl Seen {
                 }
             }
             (Command::Pause(stop) | Command::Release(stop), Answer::Done) => {
-                // The owner's first word is exact; its release never counts for less.
+                // The owner's first report is exact; a later release never lowers it.
                 let release = matches!(command, Command::Release(_));
                 let first = self.firsts.get(&stop.stream).copied().unwrap_or_default();
                 let unused = self.unused.entry(stop.stream.clone()).or_default();
@@ -298,15 +297,15 @@ fn run(commands: Vec<Command>, settings: Option<Settings>) -> Result<(), TestCas
             return Err(TestCaseError::fail(format!("{broken} after {command:?}")));
         }
         seen.note(&command, &answer, before)?;
-        // The same history makes the same state, a snapshot in between or not.
+        // The same history yields the same state, with or without snapshots in between.
         prop_assert_eq!(&replay.apply(index, &command), &answer);
         prop_assert_eq!(&from_snapshot.apply(index, &command), &answer);
         from_snapshot = State::decode(&from_snapshot.directory.encode().unwrap()).unwrap();
-        // Repeated at once: the same answer, and nothing changes.
+        // An immediate repeat gets the same answer and changes nothing.
         let before = state.directory.encode().unwrap();
         prop_assert_eq!(&state.apply(index, &command), &answer, "{:?}", &command);
         prop_assert_eq!(before, state.directory.encode().unwrap(), "{:?} again", &command);
-        // Repeated late: a claim that was granted never takes the stream a second time.
+        // A late repeat of a granted claim never takes the stream again.
         if matches!(answer, Answer::Granted(_)) {
             granted.push(command);
         }
@@ -351,7 +350,7 @@ proptest! {
             bytes.truncate(at);
             prop_assert!(State::decode(&bytes).is_err());
         } else if let Some(byte) = bytes.get_mut(at) {
-            // Not every flipped bit is found here (the file has a checksum); none may panic.
+            // Only the file's checksum detects every flipped bit, but none may cause a panic.
             *byte ^= 1 << bit;
             let _ = State::decode(&bytes);
         }

@@ -1,9 +1,5 @@
-//! A map of streams that is cheap to copy: 256 shared pieces, of which a change copies one.
-//!
-//! Readers get a copy with each batch of commands (`view`), and a snapshot is written from one,
-//! while the state goes on.
-//!
-//! Not here: what a record means (`streams`).
+//! A copy-on-write map of streams in 256 shards, of which a change copies one.
+//! Views and snapshots are copies, taken while the state machine keeps applying entries.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +10,7 @@ const SHARDS: usize = 256;
 
 type Shard<V> = Arc<BTreeMap<StreamName, Arc<V>>>;
 
-/// A map from stream names. Copies share all that has not changed since.
+/// A map keyed by stream name. Copies share unchanged shards.
 #[derive(Clone, Debug)]
 pub(crate) struct Shards<V> {
     shards: Box<[Shard<V>; SHARDS]>,
@@ -27,7 +23,7 @@ impl<V> Default for Shards<V> {
     }
 }
 
-/// FNV-1a, folded to a byte: only spreads, decides nothing.
+/// FNV-1a, folded to a byte. Affects only the distribution over shards.
 fn shard_of(name: &StreamName) -> usize {
     let mut hash = 0x811c_9dc5_u32;
     for byte in name.as_str().bytes() {
@@ -38,17 +34,14 @@ fn shard_of(name: &StreamName) -> usize {
 }
 
 impl<V: Clone> Shards<V> {
-    /// How many names there are.
     pub(crate) fn len(&self) -> usize {
         self.len
     }
 
-    /// The record of a name.
     pub(crate) fn get(&self, name: &StreamName) -> Option<&Arc<V>> {
         self.shards[shard_of(name)].get(name)
     }
 
-    /// Sets the record of a name.
     pub(crate) fn insert(&mut self, name: StreamName, value: V) {
         let shard = Arc::make_mut(&mut self.shards[shard_of(&name)]);
         if shard.insert(name, Arc::new(value)).is_none() {
@@ -56,19 +49,18 @@ impl<V: Clone> Shards<V> {
         }
     }
 
-    /// Changes the record of a name, if there is one.
+    /// Changes a record, if it exists.
     pub(crate) fn change<T>(
         &mut self,
         name: &StreamName,
         change: impl FnOnce(&mut V) -> T,
     ) -> Option<T> {
-        // Looked up first: a name that is not there must not copy the piece.
+        // Look up first, so that a missing name does not copy the shard.
         self.get(name)?;
         let shard = Arc::make_mut(&mut self.shards[shard_of(name)]);
         shard.get_mut(name).map(|value| change(Arc::make_mut(value)))
     }
 
-    /// Takes the record of a name away.
     pub(crate) fn remove(&mut self, name: &StreamName) -> Option<Arc<V>> {
         self.get(name)?;
         let removed = Arc::make_mut(&mut self.shards[shard_of(name)]).remove(name);
@@ -78,7 +70,7 @@ impl<V: Clone> Shards<V> {
         removed
     }
 
-    /// All records, in no order that means anything (but the same on every node).
+    /// All records, in an arbitrary order that is the same on every node.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&StreamName, &Arc<V>)> {
         self.shards.iter().flat_map(|shard| shard.iter())
     }

@@ -1,6 +1,4 @@
-//! The state as bytes, and back.
-//!
-//! Not here: where the bytes lie (`crate::store`).
+//! Encodes and decodes snapshots of the state.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,22 +10,22 @@ use thiserror::Error;
 use super::{Config, Directory, Floor, Joining, NodeRecord, Shards, State, StreamRecord};
 use crate::id::NodeId;
 
-/// Rises when the form changes in a way that older programs cannot read.
+/// Incremented when the format changes incompatibly.
 const SNAPSHOT_VERSION: u16 = 1;
 
-/// Bytes that are no snapshot.
+/// Why a snapshot cannot be decoded.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum SnapshotError {
-    /// A newer program wrote it.
+    /// A newer version wrote it.
     #[error("the snapshot has version {0}, this program reads {SNAPSHOT_VERSION}: upgrade it")]
     Version(u16),
-    /// Damaged.
+    /// It is corrupt.
     #[error("the snapshot is damaged: {0}")]
     Damaged(String),
 }
 
-/// A stream as it is written.
+/// A stream's encoded form.
 #[derive(Serialize)]
 struct EntryRef<'a> {
     name: &'a StreamName,
@@ -62,10 +60,10 @@ struct Stored {
 }
 
 impl Directory {
-    /// Writes all of it.
+    /// Encodes the whole state.
     ///
     /// # Errors
-    /// None that is known: the encoder writes into memory.
+    /// None in practice: the encoder writes to memory.
     pub fn encode(&self) -> Result<Vec<u8>, SnapshotError> {
         let stored = StoredRef {
             version: SNAPSHOT_VERSION,
@@ -83,10 +81,10 @@ impl Directory {
 }
 
 impl State {
-    /// Reads what [`Directory::encode`] wrote.
+    /// Decodes the output of [`Directory::encode`].
     ///
     /// # Errors
-    /// Damaged bytes, or a newer program's.
+    /// The bytes are corrupt or from a newer version.
     pub fn decode(bytes: &[u8]) -> Result<Self, SnapshotError> {
         let damaged = |e: postcard::Error| SnapshotError::Damaged(e.to_string());
         let (version, rest) = postcard::take_from_bytes::<u16>(bytes).map_err(damaged)?;

@@ -1,6 +1,5 @@
-//! Who owns a stream: claims, reservations, pauses, ends; and the numbers, which outlive them.
-//!
-//! Not here: nodes (`nodes`); what is asked of other nodes before a claim (`crate::claim`).
+//! Stream ownership: claims, reservations, pauses and releases, and the numbering that outlives
+//! them.
 
 use headwater_media::id::{DiscontinuitySeq, Epoch, GroupSeq, SessionId, StreamName};
 use serde::{Deserialize, Serialize};
@@ -14,23 +13,23 @@ use crate::command::{
 };
 use crate::id::{Incarnation, NodeId, WallTime};
 
-/// A start of a node's process, as the holder of a stream.
+/// The process that owns a stream.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Owner {
     /// The node.
     pub node: NodeId,
-    /// Its start.
+    /// Its incarnation.
     pub incarnation: Incarnation,
 }
 
 /// Whether a stream has a publisher.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Publisher {
-    /// It publishes at the owner.
+    /// The publisher is connected to the owner.
     Live,
-    /// It left; the owner keeps the broadcast for a while, and any node may claim it.
+    /// The publisher left; the owner keeps the broadcast for a while, and any node may claim it.
     Waiting,
-    /// The stream is ended; only its numbers are kept.
+    /// The stream has ended; only its numbers are kept.
     None,
 }
 
@@ -43,28 +42,28 @@ pub struct Start {
     pub first_group: GroupSeq,
     /// The discontinuity number of that group.
     pub discontinuity: DiscontinuitySeq,
-    /// Where the tracks of the epoch before end.
+    /// Where the tracks of the previous epoch end.
     pub cut: Vec<Cut>,
 }
 
-/// What is known of a stream's name.
+/// A stream's record in the directory.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct StreamRecord {
-    /// Who was granted the epoch. Holds the stream unless `publisher` is `None`.
+    /// The process that was granted the epoch. It owns the stream unless `publisher` is `None`.
     pub claimant: Owner,
     /// Whether it has a publisher.
     pub publisher: Publisher,
     /// The publisher's session.
     pub session: SessionId,
-    /// What the newest claim was granted.
+    /// The grant of the latest claim.
     pub grant: Grant,
-    /// The number at which the next claim begins, at least: all lower ones may have been used.
+    /// Lower bound for the next claim's first group: all lower numbers may have been used.
     pub reserved_to: GroupSeq,
     /// The highest discontinuity number that is known to be used.
     pub discontinuity: DiscontinuitySeq,
-    /// The newest epochs' beginnings, newest last, [`STARTS_KEPT`] at most.
+    /// The starts of the last [`STARTS_KEPT`] epochs, oldest first.
     pub starts: Vec<Start>,
-    /// When the epoch began, by the claimer's clock.
+    /// When the epoch began, by the claimant's clock.
     pub since: WallTime,
     /// The log index of the record's last change.
     pub changed: u64,
@@ -73,7 +72,7 @@ pub struct StreamRecord {
 }
 
 impl StreamRecord {
-    /// Who holds the stream now.
+    /// The current owner.
     #[must_use]
     pub fn owner(&self) -> Option<Owner> {
         (self.publisher != Publisher::None).then_some(self.claimant)
@@ -110,26 +109,26 @@ impl StreamRecord {
         Ok(())
     }
 
-    /// Takes over the exact numbers of an owner that stopped.
+    /// Adopts the exact numbers of an owner that has stopped.
     fn stop(&mut self, stop: &Stop) {
         let next = stop.next_group.max(self.grant.first_group);
         self.reserved_to = match self.publisher {
             Publisher::Live => next,
-            // The numbers are exact already; they never fall.
+            // The numbers are already exact and never decrease.
             Publisher::Waiting | Publisher::None => next.max(self.reserved_to),
         };
         self.discontinuity = self.discontinuity.max(stop.discontinuity);
     }
 }
 
-/// Where the numbers of unknown names begin: above those of every name that was forgotten.
+/// Where the numbers of unknown streams start: above those of every evicted stream.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Floor {
-    /// The epoch that an unknown name counts as having.
+    /// The epoch of an unknown stream.
     pub epoch: Epoch,
-    /// The first group of an unknown name, at least.
+    /// Lower bound of an unknown stream's first group.
     pub group: GroupSeq,
-    /// The first discontinuity number of an unknown name, at least.
+    /// Lower bound of an unknown stream's discontinuity number.
     pub discontinuity: DiscontinuitySeq,
 }
 
@@ -141,7 +140,7 @@ impl Default for Floor {
 
 impl Floor {
     fn raise_over(&mut self, record: &StreamRecord) {
-        // Above the epoch itself: what was claimed while it stood may arrive late, and finds another.
+        // One above the record's epoch, so that a delayed claim for that epoch is stale.
         self.epoch = self.epoch.max(record.grant.epoch.next());
         self.group = self.group.max(record.reserved_to);
         self.discontinuity = self.discontinuity.max(record.discontinuity.next());
@@ -149,7 +148,7 @@ impl Floor {
 }
 
 fn check_group(group: GroupSeq) -> Result<(), Refusal> {
-    // Room for what a claim reserves.
+    // Leaves headroom for the claim's reservation.
     if group.0 > GROUP_MAX - RESERVE_GROUPS {
         return Err(Refusal::OverLimit { what: Field::Group });
     }
@@ -191,7 +190,7 @@ impl State {
         let (base, discontinuity) = match &record {
             None => (floor.group, floor.discontinuity),
             Some(record) => {
-                // Once it is paused or ended its numbers are exact, and nobody knows better.
+                // The numbers of a paused or ended stream are already exact.
                 let exact = claim.owner_answered && record.publisher == Publisher::Live;
                 let base = if exact { record.grant.first_group } else { record.reserved_to };
                 (base, record.discontinuity.next())
@@ -313,8 +312,8 @@ impl State {
         Ok(Answer::Done)
     }
 
-    /// Ends a stream in its owner's absence. What that had reserved when this is applied, it may
-    /// have used, whatever who proposes this had seen.
+    /// Ends a stream without its owner's numbers. Everything reserved when this is applied counts
+    /// as used, whatever the proposer had seen.
     pub(super) fn abandon(
         &mut self,
         index: u64,
@@ -333,8 +332,8 @@ impl State {
         Ok(Answer::Done)
     }
 
-    /// Ends the streams of starts of `node` before `incarnation` (of all starts, if `None`): no
-    /// such process is left that could publish them.
+    /// Ends the streams owned by incarnations of `node` below `before` (all, if `None`): those
+    /// processes no longer exist.
     pub(super) fn end_streams_of(&mut self, index: u64, node: NodeId, before: Option<Incarnation>) {
         let gone = |record: &StreamRecord| {
             record.publisher != Publisher::None
@@ -365,7 +364,7 @@ impl State {
         self.of_epoch(&stop.stream, stop.epoch)
     }
 
-    /// A stream's record, if its epoch is this one.
+    /// A stream's record, if it is in this epoch.
     fn of_epoch(&self, name: &StreamName, epoch: Epoch) -> Result<StreamRecord, Refusal> {
         match self.directory.streams.get(name) {
             Some(record) if record.grant.epoch == epoch => Ok(StreamRecord::clone(record)),
@@ -397,7 +396,7 @@ impl State {
         })
     }
 
-    /// Sees to it that one more stream may be owned, and one more name be known.
+    /// Enforces the limits for one more stream, evicting ended records if necessary.
     fn make_room(&mut self, known: bool, owned: bool) -> Result<(), Refusal> {
         let settings = self.directory.config.settings;
         let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
@@ -415,7 +414,7 @@ impl State {
         Ok(())
     }
 
-    /// Sets a record, and what is counted of it.
+    /// Stores a record and updates the owned count and the ended list.
     pub(super) fn set_record(&mut self, name: &StreamName, record: StreamRecord) {
         if let Some(old) = self.directory.streams.get(name) {
             match old.ended {

@@ -1,9 +1,7 @@
-//! Records with a checksum, so that what a disk changed is found before it is believed.
+//! Checksummed records, which detect accidental corruption.
 //!
-//! A record is the CRC-32C (RFC 3720, appendix B.4) of its place and its bytes, then the bytes.
-//! The place is part of the sum: a record that turns up at another place is damaged too.
-//!
-//! Not here: protection against people who change the file on purpose.
+//! A record is the CRC-32C (RFC 3720, appendix B.4) of its key and data, followed by the data.
+//! Including the key also detects a record that is stored under the wrong one.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -37,7 +35,7 @@ fn sum(place: u64, bytes: &[u8]) -> u32 {
     !crc32c(crc32c(!0, &place.to_le_bytes()), bytes)
 }
 
-/// Makes the record of `bytes` at `place`.
+/// Builds the record of `bytes` for `key`.
 pub(crate) fn seal(place: u64, bytes: &[u8]) -> Vec<u8> {
     let mut record = Vec::with_capacity(4 + bytes.len());
     record.extend_from_slice(&sum(place, bytes).to_le_bytes());
@@ -45,19 +43,19 @@ pub(crate) fn seal(place: u64, bytes: &[u8]) -> Vec<u8> {
     record
 }
 
-/// The bytes of the record at `place`, or `None` if it is damaged.
+/// The data of the record for `key`, or `None` if it is corrupt.
 pub(crate) fn unseal(place: u64, record: &[u8]) -> Option<&[u8]> {
     let (stored, bytes) = record.split_first_chunk::<4>()?;
     (u32::from_le_bytes(*stored) == sum(place, bytes)).then_some(bytes)
 }
 
-/// Makes the record of `value` at `place`.
+/// Builds the record of `value` for `key`.
 pub(super) fn seal_value(place: u64, value: &impl Serialize) -> std::io::Result<Vec<u8>> {
     let bytes = postcard::to_stdvec(value).map_err(std::io::Error::other)?;
     Ok(seal(place, &bytes))
 }
 
-/// The value of the record at `place`.
+/// Decodes the value of the record for `key`.
 pub(crate) fn unseal_value<T: DeserializeOwned>(place: u64, record: &[u8]) -> Result<T, String> {
     let bytes = unseal(place, record).ok_or("its checksum is wrong")?;
     postcard::from_bytes(bytes).map_err(|e| format!("it cannot be read: {e}"))

@@ -1,10 +1,8 @@
-//! The disk (d): a redb file for log and vote with a thread of its own, and a snapshot's file.
+//! The journal on disk: a redb file for log and vote, written by its own thread, and a snapshot
+//! file.
 //!
-//! The thread takes all writes that wait and makes one transaction of them, with one sync (group
-//! commit). It waits while the disk is full. One that failed otherwise is not used again: after a failed sync
-//! nobody knows what it holds.
-//!
-//! Not here: what the records mean (`log`, `machine`).
+//! The thread commits all queued writes with one sync (group commit). It waits while the disk is
+//! full. Any other failure is final, because the file's content is unknown after a failed sync.
 
 #![allow(clippy::disallowed_methods, reason = "a driver: measures how long the disk takes")]
 
@@ -27,25 +25,24 @@ use super::room::{PatientFile, Room};
 use super::{Done, Journal, LOG_FILE, MetaKey, Recovered, SNAPSHOT_FILE, StoreError, Write};
 use crate::campaign::TURN;
 
-/// Says that the log has been written to: a node that comes back without it would vote twice, or take itself
-/// for a new cluster.
+/// Marks that the log has been written. A node that restarted without its log would otherwise vote
+/// twice, or create a new cluster.
 const BEGUN_FILE: &str = "raft.begun";
-/// Writes that may wait for the thread. Openraft has few under way at once; whoever finds it full
-/// waits.
+/// Maximum queued writes; further ones wait. openraft has only a few in flight.
 const QUEUE_MAX: usize = 1_024;
-/// Most writes in one transaction: bounds how long the first of them waits for the last.
+/// Maximum writes per transaction, which bounds the latency of the first one.
 const BATCH_MAX: usize = 256;
-/// redb's cache. The log is small, and what is read is in memory already.
+/// redb's cache size. The log is small and mirrored in memory.
 const CACHE_BYTES: usize = 8 * 1024 * 1024;
-/// A sync that takes longer is told of: with such a disk no election is won in time.
+/// A slower sync is logged: with such a disk no election completes in time.
 const SLOW: Duration = TURN;
-/// Between two such warnings.
+/// Minimum interval between those warnings.
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
 const LOG: TableDefinition<u64, &[u8]> = TableDefinition::new("log");
 const META: TableDefinition<u64, &[u8]> = TableDefinition::new("meta");
 
-/// The disk's end that the store holds.
+/// The store's handle to the writer thread.
 #[derive(Debug)]
 pub(super) struct Disk {
     queue: mpsc::Sender<(Write, Option<Done>)>,
@@ -55,7 +52,7 @@ pub(super) struct Disk {
     room: Arc<Room>,
 }
 
-/// Opens the files in `folder`, reads them, starts the thread.
+/// Opens and reads the files in `folder`, and starts the writer thread.
 pub(super) fn open(folder: &Path, room: &Arc<Room>) -> Result<(Disk, Recovered), StoreError> {
     let (file, begun) = (folder.join(LOG_FILE), folder.join(BEGUN_FILE));
     let failed = |error| StoreError::Io { file: file.clone(), error };
@@ -68,7 +65,7 @@ pub(super) fn open(folder: &Path, room: &Arc<Room>) -> Result<(Disk, Recovered),
     if has_begun && !file.exists() {
         return Err(lost());
     }
-    // redb trusts what it reads, and panics where a page makes no sense.
+    // redb trusts its input and panics on invalid pages.
     let opened = catch_unwind(AssertUnwindSafe(|| open_log(&file, room)));
     let (database, mut recovered) = opened.unwrap_or_else(|_| {
         let what = "its pages make no sense".to_owned();
@@ -96,7 +93,7 @@ pub(super) fn open(folder: &Path, room: &Arc<Room>) -> Result<(Disk, Recovered),
     Ok((Disk { queue, folder, snapshots: Arc::default(), room }, recovered))
 }
 
-/// The next start takes an empty log for a new one.
+/// Makes the next start accept an empty log.
 pub(super) fn forget_begun(folder: &Path) {
     if let Err(error) = fs::remove_file(folder.join(BEGUN_FILE))
         && error.kind() != io::ErrorKind::NotFound
@@ -108,7 +105,7 @@ pub(super) fn forget_begun(folder: &Path) {
 fn open_log(file: &Path, room: &Arc<Room>) -> Result<(Database, Recovered), StoreError> {
     let wrong = |error: redb::Error| match error {
         redb::Error::DatabaseAlreadyOpen => StoreError::InUse { file: file.to_owned() },
-        // Some I/O errors are redb's way to say that it is no file of its own, or ends too soon.
+        // redb reports foreign or truncated files as I/O errors.
         redb::Error::Io(error) if !is_damage(&error) => {
             StoreError::Io { file: file.to_owned(), error }
         }
@@ -137,7 +134,7 @@ fn is_damage(error: &io::Error) -> bool {
 fn read_log(database: &Database) -> Result<Recovered, redb::Error> {
     let mut recovered = Recovered::default();
     let transaction = database.begin_read()?;
-    // Both tables are made with the first write.
+    // The first write creates both tables.
     let meta = match transaction.open_table(META) {
         Err(redb::TableError::TableDoesNotExist(_)) => return Ok(recovered),
         opened => opened?,
@@ -158,7 +155,7 @@ fn sync_folder(folder: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }
 
-/// The new snapshot takes the old one's place in one step.
+/// Replaces the snapshot atomically.
 fn write_snapshot(folder: &Path, record: &[u8]) -> io::Result<()> {
     let new = folder.join("snapshot.new");
     let mut file = File::create(&new)?;
@@ -188,16 +185,16 @@ impl Journal for Disk {
     }
 }
 
-/// The thread.
+/// The writer thread's state.
 struct Writer {
     database: Database,
-    /// Why the disk is no longer used.
+    /// The failure that stopped all writes.
     failed: Option<String>,
-    /// The newest record of what is committed, if it is not in the file yet.
+    /// The latest commit index record, if it is not written yet.
     late: Option<Vec<u8>>,
-    /// When it was last said that the disk is slow.
+    /// Time of the last slow-disk warning.
     warned: Option<Instant>,
-    /// The file that says that there is a log, until it is there.
+    /// The marker file that the first write must create.
     begun: Option<PathBuf>,
 }
 
@@ -213,14 +210,14 @@ impl Writer {
             }
             self.write(&mut batch);
         }
-        // The node stops: what waited for another write is written now.
+        // At shutdown, write the deferred commit index.
         if self.late.is_some() {
             self.commit(&[]);
         }
     }
 
     fn write(&mut self, batch: &mut Vec<(Write, Option<Done>)>) {
-        // That something is committed is worth no sync of its own.
+        // The commit index does not justify a sync of its own.
         batch.retain_mut(|(write, done)| match write {
             Write::Meta(MetaKey::Committed, record) if done.is_none() => {
                 self.late = Some(std::mem::take(record));
@@ -261,7 +258,7 @@ impl Writer {
         }
         self.late = None;
         if let Some(begun) = self.begun.take() {
-            // Without it a lost log is not noticed; the log itself is well.
+            // Not fatal: the marker only serves to detect a lost log.
             if let Err(error) = File::create(&begun).and_then(|file| file.sync_all()) {
                 tracing::warn!(file = %begun.display(), %error, "cannot be written");
             }

@@ -1,6 +1,4 @@
-//! Raft's log and vote, over a journal.
-//!
-//! Not here: files (`disk`).
+//! Raft's log and vote, stored in a journal.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -19,18 +17,18 @@ use super::checksum::{seal_value, unseal_value};
 use super::{Journal, MetaKey, Recovered, StoreError, Write};
 use crate::raft::{Entry, LogId, TypeConfig, Vote};
 
-/// Most bytes of entries in one message to a follower, the first entry apart: keeps messages far
-/// below what the transport allows, and heartbeats from waiting behind them.
+/// Maximum bytes of entries per append, unless the first entry is larger. Keeps messages far below
+/// the transport's limit, and heartbeats from queuing behind them.
 const REPLICATE_BYTES_MAX: usize = 1024 * 1024;
 
-/// The log.
+/// Raft's log storage.
 #[derive(Clone, Debug)]
 pub struct LogStore {
     mirror: Arc<Mutex<Mirror>>,
     journal: Arc<dyn Journal>,
 }
 
-/// Reads the log, while it is written to.
+/// Reads the log concurrently with writes.
 #[derive(Clone, Debug)]
 pub struct LogReader {
     mirror: Arc<Mutex<Mirror>>,
@@ -67,7 +65,7 @@ impl Mirror {
 }
 
 impl LogStore {
-    /// Reads what a journal has kept. Whatever was acknowledged is in it, or it is refused.
+    /// Loads the log from a journal's data. Fails if a record is corrupt or an entry is missing.
     pub(super) fn recover(
         journal: Arc<dyn Journal>,
         recovered: &Recovered,
@@ -109,9 +107,8 @@ impl LogStore {
         Ok(Self { mirror: Arc::new(Mutex::new(mirror)), journal })
     }
 
-    /// Brings the log into line with the snapshot beside it. A leader's snapshot may be durable
-    /// when the node dies, and what was to follow not: to take away the entries that it covers, and
-    /// those behind them that contradict it.
+    /// Reconciles the log with the snapshot. A node may crash after saving a leader's snapshot, but
+    /// before deleting the entries that it covers and those after it that conflict.
     pub(super) fn follow_snapshot(
         &self,
         snapshot: Option<LogId>,
@@ -125,22 +122,22 @@ impl LogStore {
         if there == Some(covered) {
             return Ok(());
         }
-        // What is behind another entry than the committed one was never committed.
+        // Entries after a conflicting one were never committed.
         mirror.entries.clear();
         mirror.purged = Some(covered);
         drop(mirror);
         let failed = |error| StoreError::Io { file: file.to_owned(), error };
         let record = seal_value(MetaKey::Purged.place(), &covered).map_err(failed)?;
         for write in [Write::TruncateFrom(0), Write::PurgeTo(covered.index, record)] {
-            // Nobody has written yet, so there is room. It is done again if the node dies before the
-            // next write makes it durable.
+            // The queue is still empty, so this does not block. If the node crashes before the next
+            // write makes it durable, it is repeated.
             let taken = self.journal.submit(write, None).now_or_never();
             taken.unwrap_or_else(|| Err(io::Error::other("the log is busy"))).map_err(failed)?;
         }
         Ok(())
     }
 
-    /// Refuses a log that ends before what is known to be committed.
+    /// Rejects a log that ends before the commit index, or was purged beyond the snapshot.
     pub(super) fn check_reaches(
         &self,
         snapshot: Option<u64>,
@@ -172,7 +169,7 @@ impl LogStore {
     async fn write(&self, write: Write) -> io::Result<()> {
         let (done, durable) = oneshot::channel();
         let done = Box::new(move |result| {
-            // Nobody waits any more: the node is being stopped.
+            // The receiver is gone if the node is stopping.
             let _ = done.send(result);
         });
         self.journal.submit(write, Some(done)).await?;
@@ -264,7 +261,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
         let from = last.map_or(0, |last| last.index.saturating_add(1));
         self.mirror.lock().entries.split_off(&from);
-        // Durable with whatever is written next: until then nothing was acknowledged on top of it.
+        // Becomes durable with the next write; until then nothing that depends on it is
+        // acknowledged.
         self.journal.submit(Write::TruncateFrom(from), None).await
     }
 

@@ -1,6 +1,4 @@
-//! The state machine as openraft drives it: applies entries, answers, makes and takes snapshots.
-//!
-//! Not here: what a command does (`state`), files (`disk`).
+//! openraft's state machine: applies entries to `state`, and builds and installs snapshots.
 
 use std::io;
 use std::path::Path;
@@ -21,7 +19,7 @@ use crate::raft::{LogId, Snapshot, SnapshotData, SnapshotMeta, StoredMembership,
 use crate::state::{Directory, SnapshotError, State};
 use crate::view::View;
 
-/// Place of the snapshot's record, for its checksum.
+/// The snapshot record's key, for its checksum.
 const SNAPSHOT_PLACE: u64 = u64::MAX;
 
 /// The state machine.
@@ -35,7 +33,7 @@ pub struct StateMachine {
     feed: Arc<FeedLog>,
 }
 
-/// Writes a snapshot of the state as it was when the builder was made.
+/// Writes a snapshot of the state at the time when the builder was created.
 #[derive(Debug)]
 pub struct SnapshotBuilder {
     directory: Directory,
@@ -43,8 +41,8 @@ pub struct SnapshotBuilder {
     kept: Kept,
 }
 
-/// The newest snapshot, on the disk and in memory. A leader's may arrive while this node still
-/// writes its own: whichever is written last, the newer one stays, for the log was purged up to it.
+/// The latest snapshot, on disk and in memory. A leader's snapshot may arrive while this node
+/// writes its own. The newer one must win in either order, because the log was purged up to it.
 #[derive(Debug, Clone)]
 struct Kept {
     newest: Arc<Mutex<Option<Snapshot>>>,
@@ -67,7 +65,7 @@ impl Kept {
     }
 }
 
-/// The record of a snapshot: what it covers, then its bytes.
+/// A snapshot's record: its metadata, then its data.
 fn record_of(meta: &SnapshotMeta, data: &[u8]) -> io::Result<Bytes> {
     let mut bytes = postcard::to_stdvec(meta).map_err(io::Error::other)?;
     bytes.extend_from_slice(data);
@@ -75,7 +73,7 @@ fn record_of(meta: &SnapshotMeta, data: &[u8]) -> io::Result<Bytes> {
 }
 
 impl StateMachine {
-    /// Starts from the snapshot that a journal has kept.
+    /// Starts from a journal's snapshot, if there is one.
     pub(super) fn recover(
         journal: Arc<dyn Journal>,
         record: Option<&[u8]>,
@@ -120,21 +118,21 @@ impl StateMachine {
         self.view.subscribe()
     }
 
-    /// What is kept for relays.
+    /// The entries retained for relays.
     pub(crate) fn feed(&self) -> Arc<FeedLog> {
         self.feed.clone()
     }
 
     fn publish(&self) {
         let view = Arc::new(View::from(self.state.directory()));
-        // First: what readers have seen, relays can be sent.
+        // Feed first, so that relays can be sent everything that local readers have seen.
         if let Some(applied) = self.applied {
             self.feed.publish(applied.into(), view.clone());
         }
         self.view.send_replace(view);
     }
 
-    /// Notes that the state is now that of a snapshot.
+    /// Adopts a snapshot's metadata and publishes the state.
     fn take(&mut self, meta: &SnapshotMeta) {
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
@@ -186,8 +184,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             self.applied = Some(log_id);
             answers.extend(responder.map(|responder| (responder, answer)));
         }
-        // Who gets an answer finds it in the view. And whoever waits is answered, also when the
-        // next entry could not be read.
+        // Publish before answering, so that a proposer finds its result in the view. Applied
+        // entries are answered even if the next one could not be read.
         self.publish();
         for (responder, answer) in answers {
             responder.send(answer);
@@ -229,8 +227,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     type SnapshotData = SnapshotData;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
-        // A full table takes tens of milliseconds to write down: not on a thread that also has
-        // heartbeats to send.
+        // Takes tens of milliseconds for a full table, which would delay heartbeats on this thread.
         let (directory, meta) = (self.directory.clone(), self.meta.clone());
         let made = tokio::task::spawn_blocking(move || {
             let data = directory.encode().map_err(io::Error::other)?;

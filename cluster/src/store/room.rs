@@ -1,6 +1,5 @@
-//! Waits for room on a full disk, so that a moment without it does not end Raft.
-//!
-//! Blocks: for the log's thread and others where that is allowed.
+//! Retries writes while the disk is full, so that a brief shortage does not stop Raft.
+//! Blocks the calling thread.
 
 use std::io;
 use std::ops::Bound;
@@ -11,10 +10,10 @@ use std::time::Duration;
 use redb::backends::FileBackend;
 use redb::{BackendError, StorageBackend};
 
-/// Between two attempts to write to a full disk.
+/// Retry interval while the disk is full.
 const RETRY_EVERY: Duration = Duration::from_millis(250);
 
-/// What is known of the room on the data folder's disk.
+/// Whether the data folder's disk is full, and whether writes wait for space.
 #[derive(Debug, Default)]
 pub(crate) struct Room {
     full: AtomicBool,
@@ -22,17 +21,17 @@ pub(crate) struct Room {
 }
 
 impl Room {
-    /// Whether a write waits for room.
+    /// Whether a write is waiting for space.
     pub(crate) fn is_full(&self) -> bool {
         self.full.load(Ordering::Relaxed)
     }
 
-    /// Whether writes wait for room; else they fail, as while the node starts and stops.
+    /// Sets whether writes wait for space. During startup and shutdown they fail instead.
     pub(crate) fn wait(&self, waits: bool) {
         self.waits.store(waits, Ordering::Relaxed);
     }
 
-    /// Does what may be repeated until the disk has room for it.
+    /// Repeats an idempotent write until the disk has space for it.
     pub(super) fn write(&self, mut write: impl FnMut() -> io::Result<()>) -> io::Result<()> {
         loop {
             let result = write();
@@ -50,7 +49,8 @@ fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
-/// The log's file, whose writes wait for room. A sync that fails is final: nobody knows what the disk holds then.
+/// The log's file, whose writes wait for space. A failed sync is not retried, because the file's
+/// content is then unknown.
 #[derive(Debug)]
 pub(super) struct PatientFile {
     pub(super) file: FileBackend,

@@ -1,4 +1,4 @@
-//! The store against openraft's own suite, and against damage.
+//! Runs openraft's storage suite, and tests recovery from corruption and crashes.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -51,7 +51,7 @@ async fn append(store: &mut Store, entries: Vec<Entry>) {
     durable.await.unwrap().unwrap();
 }
 
-/// Writes votes and entries and stops, as a process does that ends well.
+/// Writes a vote and entries, then shuts down cleanly.
 async fn filled(folder: &Path) {
     let mut store = Store::open(folder).unwrap();
     store.log.save_vote(&Vote::new(3, NodeId(1))).await.unwrap();
@@ -63,8 +63,7 @@ async fn filled(folder: &Path) {
     closed(folder).await;
 }
 
-/// Waits until a store that was dropped has let go of the log: its thread ends by itself, and
-/// writes until then.
+/// Waits until a dropped store has released the log: its thread keeps writing until it ends.
 async fn closed(folder: &Path) {
     let open = || redb::Database::open(folder.join(LOG_FILE));
     while matches!(open(), Err(redb::DatabaseError::DatabaseAlreadyOpen)) {
@@ -72,7 +71,7 @@ async fn closed(folder: &Path) {
     }
 }
 
-/// A folder with these bytes for a log.
+/// A folder whose log file has these bytes.
 fn with_log(bytes: &[u8]) -> TestFolder {
     let folder = TestFolder::new();
     fs::write(folder.path().join(LOG_FILE), bytes).unwrap();
@@ -110,7 +109,7 @@ async fn a_folder_is_opened_once() {
     assert!(matches!(error, StoreError::InUse { .. }), "{error}");
 }
 
-/// Damages a closed file by turning over every byte of a run of them.
+/// Corrupts a closed file by inverting a range of bytes.
 fn damage(file: &PathBuf, at: usize, len: usize) {
     let mut bytes = fs::read(file).unwrap();
     for byte in bytes.iter_mut().skip(at).take(len) {
@@ -119,7 +118,7 @@ fn damage(file: &PathBuf, at: usize, len: usize) {
     fs::write(file, bytes).unwrap();
 }
 
-/// Where in the file the newest copy of an entry lies.
+/// The file offset of the newest copy of a record.
 fn place_of(file: &PathBuf, record: &[u8]) -> usize {
     let bytes = fs::read(file).unwrap();
     bytes.windows(record.len()).rposition(|window| window == record).unwrap()
@@ -146,7 +145,7 @@ async fn damage_anywhere_is_refused_or_does_no_harm() {
     let whole = fs::read(&file).unwrap();
     let expected: Vec<_> = (0..45).map(|index| entry(3, index)).chain([entry(4, 45)]).collect();
     let mut refused = 0;
-    // Pages are 4 KiB; the file is mostly free ones.
+    // Pages are 4 KiB, and most of them are free.
     for at in (0..whole.len()).step_by(4096 * 3) {
         let folder = with_log(&whole);
         damage(&folder.path().join(LOG_FILE), at + 64, 512);
@@ -205,7 +204,7 @@ async fn a_log_without_its_snapshot_and_a_damaged_snapshot_are_refused() {
     }
 }
 
-/// What a leader sends that has all entries up to this one.
+/// The snapshot of a leader that has all entries up to `index`.
 async fn leaders_snapshot(term: u64, index: u64) -> Snapshot {
     let folder = TestFolder::new();
     let mut leader = Store::open(folder.path()).unwrap();
@@ -234,7 +233,8 @@ async fn a_snapshot_that_was_begun_before_a_newer_one_came_does_not_replace_it()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_dies_between_a_leaders_snapshot_and_the_purge_starts_with_the_snapshot() {
-    // Where the log ends, in whose term, and what is left of it behind the snapshot of entry 20.
+    // The log's term and length, the snapshot's term, and the expected last index after recovery
+    // with a snapshot at entry 20.
     let cases = [(3, 10, 4, 20), (3, 50, 4, 20), (4, 50, 4, 49)];
     for (log_term, end, term, last) in cases {
         let folder = TestFolder::new();

@@ -1,13 +1,8 @@
-//! The first message on each connection between members, both ways: which version, which node,
-//! which start of its process. And the check that no two processes go by one node's id.
+//! The hello that both sides send first on a connection: protocol versions, node id, incarnation.
 //!
-//! A node's certificate proves its id. What it cannot prove is that nobody copied the data folder.
-//! So each process draws a random number when it starts; while connections of one process of a
-//! node are alive, another's are refused.
-//!
-//! A driver file: awaits, reads the clock.
-//!
-//! Not here: certificates (`identity`), streams' messages (`wire`).
+//! A certificate proves a node's id, but not that its data folder was never copied. Each process
+//! therefore has a random instance id, and while one process of a node has live connections, any
+//! other is refused.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -21,32 +16,32 @@ use crate::endpoint::{ConnectError, Inbound, Refused, failure, refuse};
 use crate::id::{Incarnation, NodeId};
 use crate::identity::{IdentityError, Refusal, peer_of, random};
 
-/// The versions of the messages between nodes that this program speaks. A rolling upgrade needs
-/// each version to speak the one before, too.
+/// The oldest and newest supported protocol version. For rolling upgrades each release must also
+/// support the previous version.
 pub(crate) const PROTOCOL: (u16, u16) = (1, 3);
 
-/// So that bytes of something else are told from an old version.
+/// Distinguishes foreign data from an old version.
 const MAGIC: [u8; 4] = *b"HWCL";
 
-/// The first message must be there within this time.
+/// Maximum time for the hello exchange.
 const HELLO_WITHIN: Duration = Duration::from_secs(2);
 
-/// Longest text that says which program a peer is.
+/// Maximum length of [`Hello::program`].
 const PROGRAM_MAX: usize = 64;
 
-/// What nodes tell each other first. Its beginning, up to `program`, never changes.
+/// The first message in each direction. The fields up to `program` never change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Hello {
     magic: [u8; 4],
-    /// The oldest and the newest version that it speaks.
+    /// The oldest and newest supported protocol version.
     pub(crate) protocol: (u16, u16),
     /// `headwater 0.1.0`
     pub(crate) program: String,
-    /// The commands that it understands.
+    /// The highest supported command version.
     pub(crate) commands: u16,
     pub(crate) node: NodeId,
     pub(crate) incarnation: Incarnation,
-    /// Random, one a process.
+    /// Random, per process.
     pub(crate) instance: [u8; 16],
 }
 
@@ -65,8 +60,8 @@ impl Hello {
     }
 }
 
-/// Says what is wrong with a hello. (What a later version adds to it was not read, so that such a
-/// one is refused for its version, and not as garbage.)
+/// Validates a hello. Fields appended by later versions are ignored, so that such a peer is refused
+/// for its version and not as malformed.
 fn check(hello: &Hello) -> Result<(), (Refusal, String)> {
     if hello.magic != MAGIC || hello.program.len() > PROGRAM_MAX {
         return Err((Refusal::Malformed, "not a hello of headwater".into()));
@@ -91,18 +86,18 @@ pub(crate) fn program() -> String {
     format!("headwater {}", env!("CARGO_PKG_VERSION"))
 }
 
-/// A process that goes by a node's id.
+/// The process that currently uses a node's id.
 struct Known {
     hello: Hello,
     connections: Vec<quinn::Connection>,
 }
 
-/// This process, and those it has met.
+/// This process's hello, and the processes that have connected to it.
 pub(crate) struct Registry {
     me: Hello,
     known: Mutex<HashMap<NodeId, Known>>,
     refused: Refused,
-    /// A process that is alive is heard within this time.
+    /// Time within which a live process sends something.
     patience: Duration,
 }
 
@@ -122,7 +117,7 @@ impl Registry {
             incarnation,
             instance: random()?,
         };
-        // Three keep-alives and the way there and back.
+        // Three keep-alives plus a round trip.
         let patience = keep_alive.saturating_mul(3).saturating_add(Duration::from_millis(100));
         Ok(Registry { me, known: Mutex::default(), refused, patience })
     }
@@ -131,14 +126,14 @@ impl Registry {
         &self.refused
     }
 
-    /// The nodes that called.
+    /// The nodes that have connected.
     pub(crate) fn nodes(&self) -> Vec<NodeId> {
         self.known.lock().keys().copied().collect()
     }
 
-    /// The newest version of commands that all understand who have called: also those that are away
-    /// now, and come back as they were. Not those of which `newest` knows a later start: they may be of a
-    /// newer version since, and call others.
+    /// The highest command version supported by all nodes that have connected, including
+    /// disconnected ones, which may return unchanged. Nodes with a later incarnation in `newest`
+    /// are ignored: they may have been upgraded and connect elsewhere.
     pub(crate) fn commands_understood(
         &self,
         newest: impl Fn(NodeId) -> Option<Incarnation>,
@@ -150,12 +145,12 @@ impl Registry {
         current.map(|hello| hello.commands).fold(self.me.commands, u16::min)
     }
 
-    /// The newest version of commands that a node understands, as it last said.
+    /// The highest command version that a node last announced.
     pub(crate) fn commands_of(&self, node: NodeId) -> u16 {
         self.known.lock().get(&node).map_or(self.me.commands, |known| known.hello.commands)
     }
 
-    /// The connections on which nodes called, with what they said of themselves.
+    /// The open inbound connections, with each peer's id and incarnation.
     pub(crate) fn met(&self) -> Vec<(NodeId, Incarnation, quinn::Connection)> {
         let known = self.known.lock();
         let each = known.iter().flat_map(|(node, known)| {
@@ -165,7 +160,7 @@ impl Registry {
         each.filter(|(_, _, connection)| connection.close_reason().is_none()).collect()
     }
 
-    /// Forgets a node that was removed, and ends its connections.
+    /// Forgets a removed node and closes its connections.
     pub(crate) fn part_with(&self, node: NodeId) {
         if let Some(known) = self.known.lock().remove(&node) {
             for connection in known.connections {
@@ -174,7 +169,7 @@ impl Registry {
         }
     }
 
-    /// Says who we are on a connection that we opened, and hears who the other is.
+    /// Exchanges hellos on an outbound connection.
     pub(crate) async fn greet(
         &self,
         connection: &quinn::Connection,
@@ -215,8 +210,8 @@ impl Registry {
         }
     }
 
-    /// Hears who opened this connection, checks it, and answers. `None`: it was refused, counted,
-    /// and is closed.
+    /// Exchanges hellos on an inbound connection. On `None` the connection was refused, counted and
+    /// closed.
     pub(crate) async fn meet(&self, inbound: &Inbound) -> Option<Hello> {
         let connection = &inbound.connection;
         let node = inbound.peer.map(|peer| peer.node);
@@ -253,7 +248,7 @@ impl Registry {
         Ok(hello)
     }
 
-    /// Lets one living process go by one node's id.
+    /// Ensures that only one live process uses a node's id.
     async fn claim_name(
         &self,
         hello: &Hello,
@@ -288,7 +283,7 @@ impl Registry {
         if let Some(entry) = known.get_mut(&hello.node)
             && entry.hello.instance == hello.instance
         {
-            // Another connection of the same process has waited beside this one.
+            // Another connection of the same process was registered during the wait.
             entry.connections.push(connection.clone());
             return Ok(());
         }
@@ -297,8 +292,8 @@ impl Registry {
         Ok(())
     }
 
-    /// Notes a connection of the process that is known; gives the connections of another one that
-    /// may still be alive.
+    /// Registers the connection, unless another process with this id may still be alive; then
+    /// returns that process's connections.
     fn note(
         &self,
         hello: &Hello,
@@ -323,7 +318,7 @@ impl Registry {
     }
 }
 
-/// Whether anything is heard on one of the connections in this time. Keep-alives are.
+/// Whether any of the connections receives something, such as a keep-alive, in this time.
 async fn is_one_alive(connections: &[quinn::Connection], within: Duration) -> bool {
     let before: Vec<u64> = connections.iter().map(frames).collect();
     tokio::time::sleep(within).await;
@@ -332,7 +327,7 @@ async fn is_one_alive(connections: &[quinn::Connection], within: Duration) -> bo
     })
 }
 
-/// How many frames that only a living, authenticated peer sends have come in.
+/// The number of received QUIC frames of the kinds that only a live, authenticated peer sends.
 pub(crate) fn frames(connection: &quinn::Connection) -> u64 {
     let frames = connection.stats().frame_rx;
     frames.acks.wrapping_add(frames.ping).wrapping_add(frames.stream)

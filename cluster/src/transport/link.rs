@@ -1,8 +1,4 @@
-//! A persistent connection to one peer, for one protocol: opened anew whenever it breaks.
-//!
-//! A driver file: awaits, reads the clock.
-//!
-//! Not here: what is sent (`raft_client`, `control`).
+//! Persistent connections, one per peer and protocol, that reconnect when they break.
 
 #![allow(clippy::disallowed_methods, reason = "driver: paces its reconnections by the clock")]
 
@@ -23,21 +19,23 @@ use crate::endpoint::{Alpn, ConnectError, Endpoint};
 use crate::id::NodeId;
 use crate::identity::Refusal;
 
-/// First pause before a new attempt; doubled at each failure.
+/// Initial reconnect backoff, doubled after each failure.
 const BACKOFF_FIRST: Duration = Duration::from_millis(50);
-/// Longest pause: a node that comes back is found within a second.
+/// Maximum backoff: a returning node is found within a second.
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
-/// Places to call at: where the node is said to be, where it called from, where members meet.
+/// Attempts per cycle through a peer's addresses (listed, observed, seed); a multiple of 1, 2 and
+/// 3.
 const ATTEMPTS: usize = 6;
-/// A connection that held this long begins with short pauses again.
+/// A connection that lasted this long resets the backoff.
 const HELD: Duration = Duration::from_secs(5);
 
-/// A meeting place that is this node itself is tried again after so long.
+/// How long a seed address that led to this node itself is skipped.
 const OWN_AGAIN: Duration = Duration::from_secs(60);
-/// Longer than a round through all places takes.
+/// How long a refusal from an alternative address counts; longer than a cycle through all
+/// addresses.
 const REFUSAL_HOLDS: Duration = Duration::from_secs(20);
 
-/// Why a request had no answer.
+/// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum AskError {
     #[error("not connected: {0}")]
@@ -48,31 +46,32 @@ pub(crate) enum AskError {
     Wire(#[from] WireError),
 }
 
-/// A connection with what its other end said first.
+/// An established connection and the peer's hello.
 #[derive(Clone)]
 pub(crate) struct Live {
     pub(crate) connection: quinn::Connection,
     pub(crate) hello: Hello,
 }
 
-/// What all links know.
+/// State shared by all links.
 struct Common {
-    /// Links that are up.
+    /// Number of links that are up.
     up: AtomicUsize,
-    /// `host:port` of some member, by which a node finds the others that have all moved.
+    /// The seed address: `host:port` of any member, for when all peers have moved.
     meeting: Option<String>,
-    /// When that led to this node itself. A name may stand for several, or for another one later.
+    /// When the seed address last led to this node. A name may resolve to several nodes, or to
+    /// another one later.
     own: Mutex<Option<Instant>>,
-    /// Where members may be that are not where they are said to be: a node calls from where it listens.
+    /// Alternative addresses at which peers were observed; a node connects from its listen address.
     places: Mutex<HashMap<NodeId, String>>,
 }
 
-/// A connection that is kept up.
+/// A persistent connection.
 pub(crate) struct Link {
     node: NodeId,
     alpn: Alpn,
     address: Mutex<String>,
-    /// Where it was found when it was not where it was said to be.
+    /// The address at which the peer was reached, if it is not the listed one.
     found_at: Mutex<Option<String>>,
     common: Arc<Common>,
     moved: Notify,
@@ -81,7 +80,7 @@ pub(crate) struct Link {
     refusal: Mutex<Option<Refused>>,
 }
 
-/// What a node said when it refused us.
+/// A refusal of a connection attempt.
 #[derive(Clone)]
 struct Refused {
     refusal: Refusal,
@@ -90,7 +89,7 @@ struct Refused {
 }
 
 impl Refused {
-    /// What was said where the node is not said to be holds while it is said again.
+    /// A refusal from an alternative address expires unless it is repeated.
     fn holds(&self, told: &str) -> bool {
         self.address == told || self.at.elapsed() < REFUSAL_HOLDS
     }
@@ -102,7 +101,7 @@ impl Link {
         self.live.borrow().clone().filter(|live| live.connection.close_reason().is_none())
     }
 
-    /// Why it is not.
+    /// Why the link is down.
     pub(crate) fn error(&self) -> String {
         self.error.lock().clone()
     }
@@ -113,7 +112,7 @@ impl Link {
         self.refusal.lock().as_ref().filter(|known| known.holds(&told)).map(|known| known.refusal)
     }
 
-    /// The connection, as soon as it is up; waits no longer than `within`.
+    /// Waits up to `within` for the connection.
     pub(crate) async fn wait(&self, within: Duration) -> Option<Live> {
         let mut live = self.live.subscribe();
         let up = live.wait_for(|live| {
@@ -122,7 +121,7 @@ impl Link {
         tokio::time::timeout(within, up).await.ok()?.ok()?.clone()
     }
 
-    /// Sends a request on a stream of its own, and reads the answer.
+    /// Sends a request on a new stream and reads the response.
     pub(crate) async fn ask<Q: Serialize, A: DeserializeOwned>(
         &self,
         question: &Q,
@@ -144,8 +143,9 @@ impl Link {
         }
     }
 
-    /// Where to call at the attempt of that number, and whether the node was said to be there. One whose
-    /// address has changed cannot tell so through the log while its vote is missing there.
+    /// The address for this attempt, and whether it is the listed one. Alternatives are needed
+    /// because a node that moved cannot commit its new address while the quorum depends on its
+    /// vote.
     fn place(&self, attempt: usize) -> (String, bool) {
         let told = self.address.lock().clone();
         let perhaps_at = self.common.places.lock().get(&self.node).cloned();
@@ -230,7 +230,7 @@ impl Link {
             ConnectError::Refused { by_us, refusal, .. } if is_told || !by_us => Some(*refusal),
             _ => None,
         };
-        // What it was told at one address holds while another one is silent.
+        // A timeout at one address does not clear a refusal from another.
         let mut known = self.refusal.lock();
         let told = self.address.lock().clone();
         let holds = known.as_ref().filter(|known| known.holds(&told));
@@ -244,7 +244,7 @@ impl Link {
         let text = error.to_string();
         let mut last = self.error.lock();
         if *last != text {
-            // Once a change, not once an attempt.
+            // Log once per change, not per attempt.
             let node = self.node.0;
             match refusal {
                 Some(_) => tracing::warn!(node, address, error = text, "a node refuses us"),
@@ -255,7 +255,7 @@ impl Link {
     }
 }
 
-/// Counts a link among those that are up, for as long as it lives.
+/// Counts a link as up until it is dropped.
 struct Up<'a>(&'a AtomicUsize);
 
 impl<'a> Up<'a> {
@@ -271,7 +271,7 @@ impl Drop for Up<'_> {
     }
 }
 
-/// Sends a request on a stream of its own, and reads the answer.
+/// Sends a request on a new stream and reads the response.
 pub(crate) async fn ask_on<Q: Serialize, A: DeserializeOwned>(
     connection: &quinn::Connection,
     question: &Q,
@@ -292,12 +292,12 @@ pub(crate) async fn ask_on<Q: Serialize, A: DeserializeOwned>(
     }
 }
 
-/// The links to all peers. Without an endpoint (a cluster of one) there are none.
+/// The links to all peers; none without an endpoint.
 pub(crate) struct Links {
     endpoint: Option<(Endpoint, Arc<Registry>)>,
     links: Mutex<HashMap<(Alpn, NodeId), Kept>>,
     common: Arc<Common>,
-    /// What a call without an endpoint finds.
+    /// A link that is always down, returned when there is no endpoint.
     nowhere: Arc<Link>,
 }
 
@@ -307,7 +307,7 @@ struct Kept {
 }
 
 impl Links {
-    /// `meeting`: `host:port` of some member, for a node that finds none where they were.
+    /// `meeting` is `host:port` of any member, tried when no peer is at its listed address.
     pub(crate) fn new(
         endpoint: Option<(Endpoint, Arc<Registry>)>,
         meeting: Option<String>,
@@ -323,12 +323,12 @@ impl Links {
         Links { endpoint, links: Mutex::default(), common, nowhere }
     }
 
-    /// Where some member was said to be, for a node that finds none where they were.
+    /// The seed address.
     pub(crate) fn meeting(&self) -> Option<&str> {
         self.common.meeting.as_deref()
     }
 
-    /// The link to a node; begins it, or tells it a new address.
+    /// Returns the link to a node, creating it or updating its address.
     pub(crate) fn to(&self, alpn: Alpn, node: NodeId, address: &str) -> Arc<Link> {
         let Some((endpoint, registry)) = &self.endpoint else { return self.nowhere.clone() };
         let mut links = self.links.lock();
@@ -344,19 +344,19 @@ impl Links {
         link
     }
 
-    /// Tells a link, if there is one, where its node is now.
+    /// Updates the address of an existing link.
     pub(crate) fn readdress(&self, alpn: Alpn, node: NodeId, address: &str) {
         if let Some(kept) = self.links.lock().get(&(alpn, node)) {
             kept.link.readdress(address);
         }
     }
 
-    /// Tells where else a member may be.
+    /// Records an alternative address of a peer.
     pub(crate) fn perhaps_at(&self, node: NodeId, address: &str) {
         self.common.places.lock().insert(node, address.to_owned());
     }
 
-    /// Where a node is that has moved and could not tell all others yet.
+    /// The actual address of a connected node whose listed address is outdated.
     pub(crate) fn found_at(&self, node: NodeId) -> Option<String> {
         let link = self.get(Alpn::Control, node)?;
         link.live()?;
@@ -380,7 +380,7 @@ impl Links {
         self.links.lock().keys().map(|(_, node)| *node).collect()
     }
 
-    /// Ends the links to a node.
+    /// Closes the links to a node.
     pub(crate) fn part_with(&self, node: NodeId) {
         self.links.lock().retain(|(_, of), kept| {
             let part = *of == node;
@@ -391,7 +391,7 @@ impl Links {
         });
     }
 
-    /// Ends all.
+    /// Closes all links.
     pub(crate) fn stop(&self) {
         self.links.lock().clear();
     }

@@ -1,8 +1,4 @@
-//! Raft's requests to the other voters, and to learners.
-//!
-//! A driver file: awaits.
-//!
-//! Not here: answering them (`raft_server`), the connections (`link`).
+//! Sends Raft's RPCs to voters and learners.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -23,14 +19,14 @@ use crate::endpoint::Alpn;
 use crate::id::NodeId;
 use crate::raft::{PeerAddress, Snapshot, SnapshotData, SnapshotMeta, TypeConfig, Vote};
 
-/// A request of Raft's.
+/// A Raft RPC.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum RaftRequest {
     Append(AppendEntriesRequest<TypeConfig>),
     Vote(VoteRequest<TypeConfig>),
     PreVote(VoteRequest<TypeConfig>),
     TransferLeader(TransferLeaderRequest<TypeConfig>),
-    /// So many bytes of a snapshot follow on the stream.
+    /// `length` bytes of snapshot data follow on the stream.
     Snapshot {
         vote: Vote,
         meta: SnapshotMeta,
@@ -38,7 +34,7 @@ pub(crate) enum RaftRequest {
     },
 }
 
-/// What it is answered. `Failed`: the node's Raft has stopped, with the reason.
+/// The response to a [`RaftRequest`]. `Failed` says why the peer's Raft has stopped.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum RaftResponse {
     Append(AppendEntriesResponse<TypeConfig>),
@@ -48,26 +44,25 @@ pub(crate) enum RaftResponse {
     Failed(String),
 }
 
-/// What goes first on the wire.
+/// QUIC stream priorities; higher is sent first.
 const HEARTBEAT_PRIORITY: i32 = 20;
 const LOG_PRIORITY: i32 = 10;
 const SNAPSHOT_PRIORITY: i32 = -10;
 
-/// openraft allows an append the heartbeat's interval, 50 ms. A follower's disk may take longer
-/// now and then, and sending the same entries again would not make it faster: this is how long a
-/// disk may hang before the leader gives the request up. (Heartbeats have a client of their own.)
+/// Timeout of an append. openraft allows one heartbeat interval (50 ms), but a follower's disk
+/// sometimes takes longer, and resending would not help. Heartbeats use a separate client.
 const APPEND_WITHIN: Duration = Duration::from_secs(2);
 
-/// How long a snapshot may take on its way.
+/// Timeout of a snapshot transfer.
 const SNAPSHOT_WITHIN: Duration = Duration::from_secs(120);
 
-/// Pauses between attempts at a peer that cannot be reached.
+/// Retry interval for an unreachable peer.
 const RETRY_EVERY: Duration = Duration::from_millis(50);
 
-/// Makes clients for peers.
+/// Creates clients for peers.
 pub(crate) struct RaftNetwork(pub(crate) Arc<Links>);
 
-/// What a client is used for; each has streams of its own.
+/// A client's purpose; each has its own streams.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Use {
     Log,

@@ -1,11 +1,7 @@
-//! Answers Raft's requests of other nodes.
+//! Serves Raft's RPCs.
 //!
-//! What is checked here, because openraft believes what it is given: the connection's node is an
-//! origin (`Admit`), and a vote or an append speaks for that node and no other.
-//!
-//! A driver file: awaits.
-//!
-//! Not here: sending requests (`raft_client`), connections and hellos (`endpoint`, `hello`).
+//! openraft trusts its input, so the peer must be an origin (checked by `Admit`), and its votes and
+//! appends must name the peer itself.
 
 use std::sync::Arc;
 
@@ -24,10 +20,10 @@ use crate::id::NodeId;
 use crate::identity::Refusal;
 use crate::raft::{Snapshot, SnapshotData, TypeConfig, Vote};
 
-/// Snapshots that are received at once: each is held in memory until it is installed.
+/// Maximum concurrent inbound snapshots: each stays in memory until it is installed.
 const SNAPSHOTS_MAX: usize = 1;
 
-/// Answers until the endpoint is closed.
+/// Serves RPCs until the endpoint is closed.
 pub(crate) async fn serve<SM>(
     raft: Raft<TypeConfig, SM>,
     registry: Arc<Registry>,
@@ -64,7 +60,7 @@ pub(crate) async fn serve<SM>(
     }
 }
 
-/// One request and its answer.
+/// One request and its response.
 struct Exchange<SM>
 where
     SM: RaftStateMachine<TypeConfig, SnapshotData = SnapshotData>,
@@ -80,7 +76,7 @@ impl<SM> Exchange<SM>
 where
     SM: RaftStateMachine<TypeConfig, SnapshotData = SnapshotData>,
 {
-    /// An error is what the peer did wrong. A stream that breaks off is nobody's fault.
+    /// An error is a violation by the peer; a broken stream is not one.
     async fn run(mut self) -> Result<(), (Refusal, String)> {
         let request = match wire::read::<RaftRequest>(&mut self.receive, RAFT_MAX).await {
             Ok(request) => request,
@@ -117,7 +113,7 @@ where
         Ok(())
     }
 
-    /// A vote speaks for its sender: nobody may campaign, or lead, in another's name.
+    /// A vote must name its sender: no node may campaign or lead in another's name.
     fn check(&self, request: &RaftRequest) -> Result<(), (Refusal, String)> {
         let vote: &Vote = match request {
             RaftRequest::Append(request) => &request.vote,
@@ -134,10 +130,10 @@ where
     }
 }
 
-/// Gives a leader's snapshot to Raft, unless the log has what it covers already. That happens when
-/// entries arrive and the answer does not: the leader holds the node for one that is behind, and
-/// purges what it would send it. openraft would count the log back to the snapshot's end, which it
-/// takes for a fault of its own: its task ends, in a build with assertions.
+/// Installs a leader's snapshot, unless the log already covers it. That happens when entries arrive
+/// but their acknowledgement is lost: the leader considers this node behind and purges those
+/// entries. openraft would rewind the log to the snapshot's end, which trips one of its debug
+/// assertions.
 pub(crate) async fn install<SM>(
     raft: &Raft<TypeConfig, SM>,
     vote: Vote,
@@ -152,8 +148,8 @@ where
         *state.vote_ref() == vote && kept.is_some() && kept == covered
     });
     if has_it.await? {
-        // What is answered must be on the disk, and the entries may be on their way there. Raft
-        // answers an append, also an empty one, when all that it took before is durable.
+        // Only durable entries may be acknowledged, and these may not be synced yet. Raft answers
+        // even an empty append only once all earlier entries are durable.
         let nothing = AppendEntriesRequest {
             vote,
             prev_log_id: covered,

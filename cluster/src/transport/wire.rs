@@ -1,31 +1,26 @@
-//! Messages on a stream: four bytes of length, then postcard. Nothing longer than its limit is
-//! read, and no memory is set aside for what was announced but did not come.
-//!
-//! A driver file: awaits.
-//!
-//! Not here: what the messages say.
+//! Message framing: a four-byte length, then postcard. Oversized messages are rejected unread, and
+//! buffers grow with the received bytes, not with the announced length.
 
 use bytes::Bytes;
 use quinn::{ConnectionError, ReadError, ReadExactError, RecvStream, SendStream, WriteError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Longest first message of a connection, in bytes.
+/// Maximum size of a hello, in bytes.
 pub(crate) const HELLO_MAX: usize = 512;
-/// Longest request or answer of Raft's, in bytes, snapshots aside: a mebibyte of entries (the store
-/// sees to that), and one entry more.
+/// Maximum size of a Raft message, excluding snapshot data: 1 MiB of entries (limited by the store)
+/// plus one more entry.
 pub(crate) const RAFT_MAX: usize = 4 * 1024 * 1024;
-/// Longest control request or answer, in bytes: an extension of a thousand streams of the longest
-/// names.
+/// Maximum size of a control message: an `Extend` of a thousand streams with the longest names.
 pub(crate) const CONTROL_MAX: usize = 1024 * 1024;
-/// Requests that a member may have on their way on one connection.
+/// Maximum concurrent requests per connection.
 pub(crate) const REQUESTS_MAX: u32 = 64;
-/// Longest message of a joiner, in bytes; and of the answer to it.
+/// Maximum size of a join request or response, in bytes.
 pub(crate) const JOIN_MAX: usize = 16 * 1024;
-/// Longest snapshot, in bytes: a million names of the longest, and twice over.
+/// Maximum size of a snapshot: twice a million streams with the longest names.
 pub(crate) const SNAPSHOT_MAX: usize = 512 * 1024 * 1024;
 
-/// What can go wrong with a message.
+/// Why a message could not be sent or received.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum WireError {
     #[error("a message of {length} bytes, where {max} are allowed")]
@@ -111,7 +106,7 @@ async fn read_frame(stream: &mut RecvStream, max: usize) -> Result<Vec<u8>, Wire
     read_bytes(stream, length).await
 }
 
-/// Reads one message whose later versions may be longer: what follows it is not looked at.
+/// Reads one message and ignores trailing bytes, which later versions may append.
 pub(crate) async fn read_beginning<T: DeserializeOwned>(
     stream: &mut RecvStream,
     max: usize,
@@ -122,7 +117,7 @@ pub(crate) async fn read_beginning<T: DeserializeOwned>(
     Ok(message)
 }
 
-/// Reads so many bytes.
+/// Reads exactly `length` bytes.
 pub(crate) async fn read_bytes(
     stream: &mut RecvStream,
     length: usize,
@@ -138,7 +133,7 @@ pub(crate) async fn read_bytes(
     Ok(bytes)
 }
 
-/// Reads a message from all of `bytes`.
+/// Decodes a message that fills `bytes` exactly.
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, WireError> {
     match postcard::take_from_bytes(bytes) {
         Ok((message, [])) => Ok(message),
@@ -152,7 +147,6 @@ mod tests {
     use proptest::prelude::*;
 
     proptest! {
-        /// Whatever comes, it is a message or an error.
         #[test]
         fn bytes_of_any_kind_make_errors_and_no_panics(bytes in prop::collection::vec(any::<u8>(), 0..400)) {
             crate::control::read_as_everything(&bytes);

@@ -1,7 +1,5 @@
-//! Bad input on the cluster port, from strangers and from members: each is refused, counted, and
-//! harms nothing.
-//!
-//! Not here: bad certificates (`endpoint::tests`).
+//! Invalid input on the cluster port, from members and non-members, is refused, counted and
+//! harmless. Invalid certificates are in `endpoint::tests`.
 
 use headwater_media::id::{DiscontinuitySeq, Epoch};
 use quinn::VarInt;
@@ -18,7 +16,7 @@ use crate::transport::hello::Hello;
 use crate::transport::raft_client::RaftRequest;
 use crate::transport::wire;
 
-/// A member that does as it likes: a certificate of the cluster, and no code of ours behind it.
+/// A misbehaving member: it has a valid certificate, but sends arbitrary data.
 struct Rogue {
     endpoint: Endpoint,
     registry: Registry,
@@ -70,7 +68,7 @@ impl Rogue {
         self.endpoint.connect(&address, alpn, Some(NodeId(1))).await.unwrap()
     }
 
-    /// Calls and says hello, as a member does.
+    /// Connects and exchanges hellos like a real member.
     async fn greet(&self, nodes: &Nodes, alpn: Alpn) -> quinn::Connection {
         let connection = self.call(nodes, alpn).await;
         self.registry.greet(&connection, "").await.unwrap();
@@ -110,12 +108,12 @@ async fn garbage_and_oversized_frames_of_a_member_end_its_connection_and_nothing
         assert_eq!(say(&connection, &framed(&[0xff; 300])).await, Some(Refusal::Malformed));
         let connection = rogue.call(&nodes, alpn).await;
         assert_eq!(say(&connection, &[0xff; 64]).await, Some(Refusal::Malformed));
-        // Behind a hello that is in order.
+        // After a valid hello.
         for bytes in [framed(&[0xee; 40]), framed(&[]), u32::MAX.to_be_bytes().to_vec()] {
             let connection = rogue.greet(&nodes, alpn).await;
             assert_eq!(say(&connection, &bytes).await, Some(Refusal::Malformed), "{bytes:?}");
         }
-        // A frame that never ends holds nothing but itself up.
+        // An unfinished message blocks only its own stream.
         let connection = rogue.greet(&nodes, alpn).await;
         let (mut send, _receive) = connection.open_bi().await.unwrap();
         send.write_all(&1_000_u32.to_be_bytes()).await.unwrap();
@@ -131,14 +129,14 @@ async fn garbage_and_oversized_frames_of_a_member_end_its_connection_and_nothing
 async fn a_forged_node_id_is_refused_in_hello_vote_and_command() {
     let nodes = Nodes::open(1).await;
     let rogue = Rogue::of(&nodes, 9, Role::Origin);
-    // In the hello: it says to be 8.
+    // In the hello: it claims to be node 8.
     let eight =
         Registry::new(NodeId(8), Incarnation(1), Refused::default(), Duration::from_millis(100))
             .unwrap();
     let connection = rogue.call(&nodes, Alpn::Control).await;
     assert!(eight.greet(&connection, "").await.is_err());
     assert_eq!(refused(&connection).await, Some(Refusal::ForgedNodeId));
-    // In a vote and in an append: it speaks for node 1.
+    // In a vote and in an append: it names node 1.
     let term = nodes.clusters[0].status().term;
     let vote = crate::raft::Vote::new(term + 100, NodeId(1));
     let campaign = openraft::raft::VoteRequest::new(vote, None);
@@ -215,7 +213,7 @@ async fn replayed_requests_do_no_harm() {
         let answer: Response = wire::read(&mut receive, wire::CONTROL_MAX).await.unwrap();
         assert!(matches!(answer, Response::Answer(Answer::Done)), "{answer:?}");
     }
-    // An old leader's message, sent again: its term is over.
+    // A replayed message from a past term.
     let vote = crate::raft::Vote::new_committed(0, NodeId(9));
     let append = openraft::raft::AppendEntriesRequest {
         vote,
@@ -252,17 +250,17 @@ async fn a_join_token_lets_one_node_in_once_and_in_time() {
     assert!(given.authority_key.is_some());
     let again = ask(&token).await;
     assert!(matches!(&again, Err(JoinError::Refused(why)) if why.contains("used")));
-    // One that nobody made, of the right cluster and CA.
+    // An unregistered token with the right cluster and CA.
     let identity = first.inner.identity();
     let made_up =
         JoinToken::create(identity.subject().cluster, identity.authority_certificate()).unwrap();
     assert!(matches!(ask(&made_up).await, Err(JoinError::Refused(_))));
-    // One that has ended.
+    // An expired token.
     let short = first.join_token(Role::Origin, Duration::from_millis(1)).await.unwrap();
     tokio::time::sleep(Duration::from_millis(5)).await;
     assert!(matches!(ask(&short).await, Err(JoinError::Refused(_))));
     assert_eq!(nodes.refused(0, Refusal::JoinToken), 3);
-    // One for relays, which are given no key of the CA.
+    // A relay token, which does not yield the CA key.
     let edge = first.join_token(Role::Relay, Duration::from_secs(60)).await.unwrap();
     let pending = PendingKey::create().unwrap();
     let ask_as = async |token: &JoinToken, role: Role| {
@@ -271,7 +269,7 @@ async fn a_join_token_lets_one_node_in_once_and_in_time() {
     let refused = ask_as(&edge, Role::Origin).await;
     assert!(matches!(&refused, Err(JoinError::Refused(why)) if why.contains("for a relay")));
     assert!(ask_as(&edge, Role::Relay).await.unwrap().authority_key.is_none());
-    // Its answer may have been lost; but the node that it let in may have been removed since.
+    // A retry is accepted, since the response may have been lost, but only until the token expires.
     ask_as(&edge, Role::Relay).await.unwrap();
     let brief = Duration::from_secs(1);
     let short = first.join_token(Role::Origin, brief).await.unwrap();
@@ -279,7 +277,7 @@ async fn a_join_token_lets_one_node_in_once_and_in_time() {
     tokio::time::sleep(brief).await;
     let late = ask_as(&short, Role::Origin).await;
     assert!(matches!(&late, Err(JoinError::Refused(_))), "let in before: {let_in}");
-    // One of another cluster: the joiner itself turns away, and its secret is not shown.
+    // A token of another cluster: the joiner aborts before it sends the secret.
     let other = Nodes::open(1).await;
     let foreign =
         other.clusters[0].join_token(Role::Origin, Duration::from_secs(60)).await.unwrap();
@@ -303,7 +301,7 @@ async fn a_stranger_who_wants_to_join_with_garbage_is_refused() {
     let (_quic, connection) = crate::endpoint::call_to_join(&address, &token).await.unwrap();
     assert_eq!(say(&connection, &[0xff; 8]).await, Some(Refusal::Malformed));
     assert_eq!(nodes.refused(0, Refusal::Malformed), 2);
-    // A joiner of a later version is told which one this is.
+    // A joiner with a later version gets this node's version in response.
     let (_quic, connection) = crate::endpoint::call_to_join(&address, &token).await.unwrap();
     let (mut send, mut receive) = connection.open_bi().await.unwrap();
     let request = crate::control::messages::JoinRequest {
@@ -345,7 +343,7 @@ async fn a_version_that_does_not_fit_says_so_on_both_sides() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn of_two_nodes_with_one_id_the_second_is_refused_and_told() {
     let nodes = Nodes::open(3).await;
-    // A copy of the third node's folder, as a careless operator makes one.
+    // A copy of the third node's data folder.
     let copy = TestFolder::new();
     let (from, to) = (nodes.folders[2].path().join("cluster"), copy.path().join("cluster"));
     std::fs::create_dir_all(&to).unwrap();
@@ -359,7 +357,7 @@ async fn of_two_nodes_with_one_id_the_second_is_refused_and_told() {
     until("it learns of its double", || *fault.borrow() == Some(Fault::Duplicate)).await;
     let counted: u64 = (0..3).map(|at| nodes.refused(at, Refusal::DuplicateNode)).sum();
     assert!(counted > 0);
-    // The first one goes on, and its entry is untouched.
+    // The original keeps working, and its entry is unchanged.
     nodes.clusters[2].claim(wish(&nodes.clusters[2], "mine")).await.unwrap();
     let view = nodes.clusters[0].view();
     let known = view.borrow().node(NodeId(3)).unwrap().info.clone();

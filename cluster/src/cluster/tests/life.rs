@@ -1,12 +1,10 @@
-//! What happens to clusters in good order, and in ordinary bad luck.
-//!
-//! Not here: attacks (`hostile`).
+//! A cluster's life cycle: joins, restarts, drains, removals, failures and recovery.
 
 use super::*;
 use crate::cluster::upkeep::renew_now;
 use crate::command::Refusal;
 
-/// What about as many syncs take the disk as an opening needs.
+/// The time for about as many syncs as opening a cluster needs.
 fn twenty_syncs(folder: &std::path::Path) -> Duration {
     let began = Instant::now();
     for _ in 0..20 {
@@ -34,7 +32,7 @@ async fn a_cluster_of_one_opens_in_well_under_a_second_without_a_socket() {
     assert!(one.local_address().is_none());
     one.shutdown().await;
     drop(one);
-    // The same folder again: a restart, which has no streams but goes on above their numbers.
+    // After a restart the node owns no streams, but continues above their numbers.
     let started = Instant::now();
     let again = Cluster::open(options(folder.path().to_owned())).await.unwrap();
     let reopened = started.elapsed();
@@ -62,7 +60,7 @@ async fn three_nodes_join_by_tokens_and_go_on_when_their_leader_leaves() {
     let stolen = nodes.clusters[0].claim(wish(&nodes.clusters[0], "from/1")).await;
     let busy = Refusal::Busy { owner: nodes.clusters[1].node() };
     assert_eq!(stolen, Err(ClaimError::Refused(busy)));
-    // All three hold the CA's key: any of them can let the next one in.
+    // All three have the CA key, so any of them can admit a node.
     for cluster in &nodes.clusters {
         assert!(cluster.inner.identity().authority().is_ok());
     }
@@ -142,7 +140,7 @@ async fn a_dead_voter_is_removed_and_one_that_lost_its_data_joins_anew() {
     assert_eq!(nodes.clusters[0].remove(id).await, Ok(Answer::Done));
     until("its vote is gone", || nodes.clusters.iter().all(|c| !c.inner.voters().contains(&id)))
         .await;
-    // Its data folder is worth nothing now.
+    // The removed node's data folder is no longer accepted.
     let folder = nodes.folders.pop().unwrap();
     let back = Cluster::open(with_endpoint(folder.path().to_owned())).await.unwrap();
     let fault = back.fault();
@@ -207,7 +205,7 @@ async fn without_a_quorum_claims_say_so_and_force_makes_a_cluster_of_the_survivo
     assert!(next.epoch > grant.epoch && next.first_group >= GroupSeq(5_000), "{next:?}");
     let unknown = one.claim(wish(&one, "unknown")).await.unwrap();
     assert!(unknown.first_group >= GroupSeq(5_000), "{unknown:?}");
-    // The others come back and are refused.
+    // A removed node that returns is refused.
     let back = Cluster::open(with_endpoint(nodes.folders[1].path().to_owned())).await.unwrap();
     until("the removed node is refused", || {
         one.refused().unwrap().count(crate::identity::Refusal::RemovedNode) > 0
@@ -335,7 +333,7 @@ async fn a_leader_can_be_removed_while_it_leads() {
     nodes.close().await;
 }
 
-/// As by SIGKILL: nothing more is said, not even that connections end.
+/// Stops a node like SIGKILL, without closing its connections.
 fn kill(runtime: tokio::runtime::Runtime) {
     runtime.shutdown_background();
 }
@@ -352,7 +350,7 @@ fn a_leader_that_is_killed_is_replaced_and_its_streams_can_be_taken() {
     for runtime in runtimes.iter().flatten() {
         let folder = TestFolder::new();
         let mut options = with_endpoint(folder.path().to_owned());
-        // A busy machine may take long to choose the next leader.
+        // An election may be slow on a loaded machine.
         options.timings.propose_within = PATIENCE;
         if let Some(first) = nodes.clusters.first() {
             let token =
@@ -395,7 +393,7 @@ fn a_leader_that_is_killed_is_replaced_and_its_streams_can_be_taken() {
     }
 }
 
-/// Notes whether it was told to stop.
+/// Records whether it was fenced.
 #[derive(Default)]
 struct Notes(std::sync::atomic::AtomicBool);
 

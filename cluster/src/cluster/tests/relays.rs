@@ -1,13 +1,11 @@
-//! Relays follow origins, whichever live; whole clusters in one process.
-//!
-//! Not here: what a feed's pieces do (`feed`), silent processes (the project's end-to-end tests).
+//! Tests of relays that follow origins, with whole clusters in one process.
 
 use super::*;
 use crate::command::Role;
 use crate::feed::ENTRIES_MAX;
 use crate::feed::log::Resume;
 
-/// A relay, and the indexes that its readers saw.
+/// A relay, and every decrease of its view's index.
 struct Relay {
     cluster: Cluster,
     folder: TestFolder,
@@ -31,7 +29,7 @@ impl Relay {
         Relay::watched(cluster, folder)
     }
 
-    /// Its view's index must never fall: whoever reads it looks all the time.
+    /// Watches the view, whose index must never decrease.
     fn watched(cluster: Cluster, folder: TestFolder) -> Relay {
         let falls = Arc::new(Mutex::new(Vec::new()));
         let (mut view, found) = (cluster.view(), falls.clone());
@@ -93,7 +91,7 @@ async fn relays_follow_whichever_origin_lives_and_are_no_part_of_any_majority() 
         relay.cluster.linearizable().await.unwrap();
         assert!(relay.knows("one"), "what was committed is in the view after a current read");
         assert_eq!(relay.cluster.status().leader, origins.clusters[0].leader());
-        // Who votes it is told beside the log, now and then.
+        // The voters are sent separately from the log, and may lag.
         until("the relay knows who votes", || {
             let nodes = relay.cluster.status().nodes;
             let voters = nodes.iter().filter(|node| node.voter).map(|node| node.id.0);
@@ -122,7 +120,7 @@ async fn relays_follow_whichever_origin_lives_and_are_no_part_of_any_majority() 
             && ids.iter().all(|id| state_of(&origin, *id) == Some(NodeState::Up))
     })
     .await;
-    // A relay stops: it is dead until its next start.
+    // A relay that stops is down until its next start.
     let folder = relays.remove(0).stop().await;
     until("it said goodbye", || state_of(&origin, ids[0]) == Some(NodeState::Draining)).await;
     until("it is down", || state_of(&origin, ids[0]) == Some(NodeState::Down)).await;
@@ -130,7 +128,7 @@ async fn relays_follow_whichever_origin_lives_and_are_no_part_of_any_majority() 
     assert_eq!((again.cluster.node(), again.cluster.incarnation().0), (ids[0], 2));
     assert!(again.knows("two"), "it kept what it knew");
     until("it is back", || state_of(&origin, ids[0]) == Some(NodeState::Up)).await;
-    // And is removed.
+    // Remove it.
     assert_eq!(origin.remove(ids[0]).await, Ok(Answer::Done));
     let fault = again.cluster.fault();
     until("it learns that it was removed", || *fault.borrow() == Some(Fault::Removed)).await;
@@ -140,7 +138,7 @@ async fn relays_follow_whichever_origin_lives_and_are_no_part_of_any_majority() 
     origins.close().await;
 }
 
-/// Takes every stream from node 7.
+/// Reports every stream as received from node 7.
 struct Takes;
 
 impl Holder for Takes {
@@ -177,7 +175,7 @@ async fn origins_and_relays_can_ask_each_other_how_a_stream_comes() {
     until("all know it", || knows(origin) && knows(&other.cluster)).await;
     let expected = Arrival { parent: Some(NodeId(7)), bytes: 5, delay_micros: None };
     for asker in [origin, &other.cluster] {
-        // One question has a second, which may be too short on a busy machine.
+        // A query times out after a second, which may be too short on a loaded machine.
         let end = Instant::now() + PATIENCE;
         let mut answer = None;
         while answer.is_none() && Instant::now() < end {
@@ -202,7 +200,7 @@ async fn a_relay_that_is_cut_off_keeps_what_it_knows_and_one_far_behind_gets_a_s
     until("it is known", || relay.is_entered()).await;
     let listen = origin.local_address().unwrap();
     let folder = relay.stop().await;
-    // So much happens that nobody keeps it entry by entry.
+    // Commit more entries than the ring retains.
     let kept = crate::feed::keep::load(&folder.path().join("cluster")).unwrap().0;
     let mut many = tokio::task::JoinSet::new();
     for part in 0..64 {
@@ -223,7 +221,7 @@ async fn a_relay_that_is_cut_off_keeps_what_it_knows_and_one_far_behind_gets_a_s
     let bytes = |at: &Cluster| at.view().borrow().directory().encode().unwrap();
     until("it is known again", || relay.is_entered()).await;
     until("both are the same", || bytes(&relay.cluster) == bytes(&origin)).await;
-    // The only origin goes.
+    // The only origin stops.
     drop(origins.clusters.pop());
     origin.shutdown().await;
     drop(origin);
@@ -232,7 +230,7 @@ async fn a_relay_that_is_cut_off_keeps_what_it_knows_and_one_far_behind_gets_a_s
     let status = relay.cluster.status();
     let own = status.nodes.iter().find(|node| node.id == relay.cluster.node()).unwrap();
     assert!(!own.connected, "and says that it is cut off");
-    // Cut off, it starts anew and knows it still.
+    // It keeps its view across a restart without an origin.
     let folder = relay.stop().await;
     let relay = Relay::watched(Cluster::open(as_relay(&folder)).await.unwrap(), folder);
     assert!(relay.knows("one"));

@@ -7,13 +7,13 @@ use super::*;
 const MTU: u64 = 1_400;
 const TICK: Duration = Duration::from_micros(200);
 
-/// A way with a queue, on which packets are lost by chance too.
+/// A path with a queue and random loss.
 #[derive(Clone, Copy)]
 struct Way {
     mbps: f64,
-    /// There and back, without a queue.
+    /// Without queuing delay.
     round_trip: Duration,
-    /// No packet waits longer: it is dropped.
+    /// Packets that would queue for longer are dropped.
     queue: Duration,
     loss_percent: u64,
 }
@@ -32,7 +32,7 @@ struct Packet {
     answered: Option<Instant>,
 }
 
-/// Who sends over the way: as much as it may, or a stream of a rate.
+/// A sender that is either unlimited or has a fixed bitrate.
 struct Sender {
     window: Box<dyn FnMut(Event) -> u64>,
     mbps: Option<f64>,
@@ -52,7 +52,7 @@ enum Event {
     Look,
 }
 
-/// Ours.
+/// The controller under test.
 fn live(now: Instant) -> Box<dyn FnMut(Event) -> u64> {
     let mut live = Live::new(16 << 20, now, 1_400);
     Box::new(move |event| {
@@ -68,7 +68,7 @@ fn live(now: Instant) -> Box<dyn FnMut(Event) -> u64> {
     })
 }
 
-/// As TCP does: half the window after each loss.
+/// TCP Reno: halves the window after each loss.
 fn reno(now: Instant) -> Box<dyn FnMut(Event) -> u64> {
     let (mut window, mut starts, mut cut, mut last) = (10 * MTU, true, now, now);
     Box::new(move |event| {
@@ -147,7 +147,7 @@ impl Sender {
     }
 }
 
-/// What each sender got through from `after` to the end, in Mb/s, and the mean time in the queue.
+/// Each sender's throughput from second `after` to the end, in Mbit/s, and the mean queuing delay.
 fn run(way: Way, senders: &mut [Sender], after: u64, seconds: u64) -> (Vec<f64>, Duration) {
     let start = senders[0].heard;
     let (mut now, mut free_at, mut chance) = (start, start, 7u64);

@@ -1,6 +1,4 @@
-//! What goes wrong in a bad day, drawn from the seed.
-//!
-//! Not here: what must hold all the same (`check`), the day itself (`world`).
+//! Faults, drawn from the seed.
 
 use super::*;
 
@@ -28,7 +26,8 @@ impl Chaos {
         Ok(())
     }
 
-    /// One node is left alone, another one then, and who stood between them forgets what it can.
+    /// Isolates one node after another, and briefly crashes others so that they lose unsynced
+    /// votes.
     fn election_faults(&mut self, ids: &[NodeId]) {
         if !self.chance.permille(45) {
             return;
@@ -51,11 +50,11 @@ impl Chaos {
         }
     }
 
-    /// Nodes are held for dead, rightly or not, and somebody tidies up after them.
+    /// Marks nodes down, rightly or not, and cleans up their streams.
     fn deaths(&mut self, ids: &[NodeId]) {
         if self.chance.permille(150) {
             self.gossip(ids);
-            // An owner that is not answered goes on with the numbers that it has.
+            // An owner whose extension is lost continues with its current reservation.
             let loss = self.chance.range(0, 300);
             self.world.net.set_weather(Weather { loss, doubled: 0, slowest: 20_000 });
         }
@@ -81,7 +80,7 @@ impl Chaos {
             let (a, b) = (self.any(ids), self.any(ids));
             match self.chance.range(0, 3) {
                 0 => self.isolate(a, ids),
-                // One way only, or a node that some do not hear.
+                // A partition in one direction, or between two nodes only.
                 1 => self.world.net.cut(a, b),
                 _ => {
                     self.world.net.cut(a, b);
@@ -113,7 +112,7 @@ impl Chaos {
             self.hand_over(ids);
         }
         if self.chance.permille(8) {
-            // Most of them, and two at least.
+            // A majority of the nodes, and at least two.
             let mut voters: BTreeSet<NodeId> = ids.iter().copied().collect();
             voters.remove(&self.any(ids));
             if ids.len() > 3 && self.chance.permille(500) {
@@ -126,7 +125,7 @@ impl Chaos {
         }
     }
 
-    /// The raft of a node that holds itself for the leader.
+    /// The Raft of a node that considers itself the leader.
     fn leader(&self) -> Option<super::super::node::Raft> {
         let nodes = self.world.nodes.lock();
         let mut rafts = nodes.values().filter_map(|node| {
@@ -137,7 +136,7 @@ impl Chaos {
         rafts.next()
     }
 
-    /// The leader hands its office to somebody.
+    /// Transfers leadership to a random node.
     fn hand_over(&mut self, ids: &[NodeId]) {
         let to = self.any(ids);
         if let Some(raft) = self.leader() {
@@ -148,7 +147,7 @@ impl Chaos {
         }
     }
 
-    /// The leader changes who votes; the others go on as learners.
+    /// Changes the voters; the other nodes become learners.
     pub(super) fn set_voters(&mut self, voters: BTreeSet<NodeId>) {
         if let Some(raft) = self.leader() {
             self.report.memberships += 1;

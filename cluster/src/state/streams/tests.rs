@@ -1,4 +1,4 @@
-//! Streams whose owner cannot say how far it came.
+//! Tests of streams whose owner cannot report its progress.
 
 use super::*;
 use crate::command::{Command, NodeInfo};
@@ -16,7 +16,7 @@ fn stream() -> StreamName {
 struct Log(State);
 
 impl Log {
-    /// Two nodes, of which the first was granted the stream.
+    /// Two nodes, of which the first owns the stream.
     fn with_a_stream() -> Self {
         let mut log = Self(State::default());
         for id in [OWNER, OTHER] {
@@ -89,12 +89,12 @@ impl Log {
 #[test]
 fn numbers_that_a_dead_owner_reserved_last_are_never_given_out_again() {
     let mut log = Log::with_a_stream();
-    // Whoever ends the stream had not seen this yet.
+    // The node that abandons the stream has not seen this extension.
     assert_eq!(log.extend(50), Answer::Extended { stale: vec![] });
     log.owner_is(NodeState::Down);
     assert_eq!(log.abandon(OTHER, 1), Answer::Done);
     assert_eq!(log.record().owner(), None);
-    // It was not dead. What it says now changes nothing any more.
+    // The owner was alive after all, but its commands no longer change anything.
     let stale = vec![StaleStream { stream: stream(), current: Epoch(1) }];
     assert_eq!(log.extend(60), Answer::Extended { stale });
     let stop = Stop {
@@ -116,7 +116,7 @@ fn a_stream_whose_owner_lives_is_ended_by_nobody_else() {
     log.owner_is(NodeState::Up);
     assert_eq!(log.abandon(OTHER, 1), Answer::Refused(Refusal::Busy { owner: OWNER }));
     assert_eq!(log.record().publisher, Publisher::Live);
-    // Nobody publishes there, and it says so itself.
+    // The owner itself may abandon the stream.
     assert_eq!(log.abandon(OWNER, 1), Answer::Done);
     assert_eq!(log.record().publisher, Publisher::None);
     assert_eq!(log.record().reserved_to, GroupSeq(RESERVE_GROUPS));
