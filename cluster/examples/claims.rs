@@ -3,7 +3,7 @@
 //!
 //! `cargo run --release -p headwater-cluster --example claims`
 #![allow(clippy::expect_used, reason = "a tool for developers")]
-#![allow(clippy::print_stdout, reason = "its figures")]
+#![allow(clippy::print_stdout, reason = "prints its results")]
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::path::PathBuf;

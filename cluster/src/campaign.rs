@@ -81,7 +81,7 @@ mod tests {
         ALIVE.iter().filter(due).copied().collect()
     }
 
-    #[allow(clippy::disallowed_methods, reason = "a test needs some instant to begin at")]
+    #[allow(clippy::disallowed_methods, reason = "tests need a start time")]
     fn led_by_one() -> (Campaign, Instant) {
         let (mut campaign, now) = (Campaign::default(), Instant::now());
         campaign.look(vote(7, 1, true), now);

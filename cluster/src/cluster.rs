@@ -3,7 +3,7 @@
 //! A single-node cluster uses the same log and state machine. It needs no socket and elects itself
 //! when it is opened.
 
-#![allow(clippy::disallowed_methods, reason = "driver: gives commands their wall-clock time")]
+#![allow(clippy::disallowed_methods, reason = "driver: timestamps commands")]
 
 mod arrivals;
 mod claims;
@@ -283,7 +283,7 @@ impl Cluster {
         match &self.inner.mind {
             Mind::Votes { raft, .. } => {
                 if let Err(error) = raft.shutdown().await {
-                    tracing::warn!(%error, "raft did not stop in order");
+                    tracing::warn!(%error, "raft did not shut down cleanly");
                 }
             }
             Mind::Follows(following) => self.inner.keep_newest(following).await,
@@ -402,7 +402,7 @@ impl Inner {
         let kept =
             tokio::task::spawn_blocking(move || crate::feed::keep::save(&path, at, &view)).await;
         if kept.is_err() {
-            tracing::warn!("the directory was not kept for the next start");
+            tracing::warn!("cannot save the directory for the next start");
         }
     }
 

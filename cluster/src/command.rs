@@ -268,13 +268,13 @@ pub enum Refusal {
     #[error("the cluster has no such node")]
     UnknownNode,
     /// The node is marked down.
-    #[error("the node is held for dead")]
+    #[error("the node is marked down")]
     NodeDown,
     /// The node is about to leave.
     #[error("the node is draining")]
     NodeDraining,
     /// Only origins take publishers.
-    #[error("the node is no origin")]
+    #[error("the node is not an origin")]
     NotAnOrigin,
     /// The command names another incarnation of the node.
     #[error("the node's incarnation is {current}")]
@@ -283,13 +283,13 @@ pub enum Refusal {
         current: Incarnation,
     },
     /// The stream limit is reached.
-    #[error("the cluster has as many streams as it may have ({max})")]
+    #[error("the cluster has reached its limit of streams ({max})")]
     TooManyStreams {
         /// The limit.
         max: u32,
     },
     /// A table is full.
-    #[error("the cluster has as many {what} as it may have ({max})")]
+    #[error("the cluster has reached its limit of {what} ({max})")]
     TooMany {
         /// The table.
         what: Table,
@@ -412,7 +412,7 @@ impl fmt::Display for Command {
                 write!(f, "node {id} ({incarnation}) is {state:?}")
             }
             Self::EndDrain { id, incarnation } => {
-                write!(f, "node {id} ({incarnation}) drains no more")
+                write!(f, "end drain of node {id} ({incarnation})")
             }
             Self::RemoveNode { id } => write!(f, "remove node {id}"),
             Self::Claim(claim) => {

@@ -211,7 +211,7 @@ mod tests {
         Duration::from_millis(n)
     }
 
-    #[allow(clippy::disallowed_methods, reason = "a test needs some instant to begin at")]
+    #[allow(clippy::disallowed_methods, reason = "tests need a start time")]
     fn watching(peers: &[u64]) -> (Detector, Instant) {
         let now = Instant::now();
         let mut detector = Detector::new(DetectorOptions::default(), now);
@@ -266,7 +266,7 @@ mod tests {
         let (mut detector, t) = watching(&[2, 3]);
         detector.suspicion_from(NodeId(3), NodeId(2), ONE, t);
         let changes = pass(&mut detector, t, t + ms(400), &[3]);
-        assert_eq!(changes, [change(2, Health::Suspect)], "said before it fell silent");
+        assert_eq!(changes, [change(2, Health::Suspect)], "the report predates the silence");
         let now = t + ms(400);
         detector.suspicion_from(NodeId(9), NodeId(2), ONE, now);
         detector.suspicion_from(NodeId(2), NodeId(2), ONE, now);

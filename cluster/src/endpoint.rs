@@ -185,7 +185,7 @@ pub enum ConnectError {
         detail: String,
     },
     /// The address leads to this node.
-    #[error("this node itself is there")]
+    #[error("the address leads to this node itself")]
     Itself,
     /// The peer does not respond.
     #[error("{0} does not answer")]
@@ -314,7 +314,7 @@ fn socket(listen: SocketAddr) -> io::Result<std::net::UdpSocket> {
         tracing::info!(
             granted,
             wanted = SOCKET_BUFFER,
-            "the cluster socket's receive buffer is smaller than wished: raise net.core.rmem_max"
+            "the cluster socket's receive buffer is smaller than requested: raise net.core.rmem_max"
         );
     }
     socket.bind(&listen.into())?;
@@ -455,7 +455,7 @@ async fn call(
             Ok(Ok(connection))
                 if me.is_some() && peer_of(&connection).map(|peer| peer.node) == me =>
             {
-                connection.close(VarInt::from_u32(0), b"this node called itself");
+                connection.close(VarInt::from_u32(0), b"this node connected to itself");
                 last = (ConnectError::Itself, Some(target));
             }
             Ok(Ok(connection)) => return Ok(connection),
@@ -499,7 +499,7 @@ pub(crate) fn refusal_of(error: &ConnectionError) -> Option<(Refusal, String)> {
             Some((Refusal::of_code(close.error_code.into_inner())?, detail))
         }
         ConnectionError::VersionMismatch => {
-            Some((Refusal::Version, "speaks no QUIC version of ours".into()))
+            Some((Refusal::Version, "no common QUIC version".into()))
         }
         _ => None,
     }

@@ -63,7 +63,7 @@ pub fn next_change(situation: &Situation) -> Option<Change> {
     let (Some(current), true) = (voters.last(), voters.len() <= 1) else {
         return voters.last().map(|target| Change::Settle(target.clone()));
     };
-    // Where all voters are to go, they stay until another one can lead.
+    // If all voters are removed, they stay until another node can lead.
     let all_leave = current.iter().all(|voter| view.is_removed(*voter));
     let mut gone = addresses.keys().filter(|node| view.is_removed(**node));
     if let Some(gone) = gone.clone().find(|node| !all_leave || !current.contains(*node)) {

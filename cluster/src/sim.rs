@@ -164,7 +164,7 @@ fn must_be_caught(first: u64, options: Options) {
     let most = env("SIM_BUG_SEEDS").unwrap_or(400);
     let Outcome { total, failures, .. } = run_seeds(first, most, options, 1);
     let Some((seed, error)) = failures.first() else {
-        panic!("{most} seeds did not notice it: {total:?}");
+        panic!("{most} seeds did not detect the bug: {total:?}");
     };
     let healthy =
         Options { vote_unsynced: false, leader_restore: false, guessed_numbers: false, ..options };

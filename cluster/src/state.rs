@@ -77,7 +77,7 @@ pub struct Directory {
     pub(crate) nodes: Arc<BTreeMap<NodeId, NodeRecord>>,
     pub(crate) joining: Arc<Joining>,
     pub(crate) streams: Shards<StreamRecord>,
-    /// How many streams have an owner.
+    /// Number of streams that have an owner.
     pub(crate) owned: usize,
     pub(crate) floor: Floor,
     pub(crate) config: Arc<Config>,
@@ -167,11 +167,11 @@ impl State {
             return Err(format!("{owned} streams are owned, not {}", self.directory.owned));
         }
         if ended != self.ended {
-            return Err("the list of ended streams is not that of the records".into());
+            return Err("the list of ended streams does not match the records".into());
         }
         for id in self.directory.nodes.keys() {
             if id.0 >= self.directory.joining.next_node {
-                return Err(format!("the number of node {id} may be allotted again"));
+                return Err(format!("the id of node {id} could be assigned again"));
             }
         }
         Ok(())

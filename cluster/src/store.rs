@@ -52,8 +52,8 @@ pub const SNAPSHOT_FILE: &str = "snapshot";
 pub enum StoreError {
     /// The file is corrupt or truncated.
     #[error(
-        "{}: damaged ({what}). A node that has forgotten what it promised must not vote: move the \
-         data folder away and join the cluster anew with a token of `headwater cluster join-token`",
+        "{}: damaged ({what}). A node that has lost its log or vote must not vote again: move the \
+         data folder away and rejoin the cluster with a token from `headwater cluster join-token`",
         file.display()
     )]
     Corrupted {

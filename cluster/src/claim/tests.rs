@@ -59,7 +59,7 @@ fn progress(epoch: u64, fenced: bool, group: u64, frames: u32) -> Progress {
     }
 }
 
-#[allow(clippy::disallowed_methods, reason = "a test needs some instant to begin at")]
+#[allow(clippy::disallowed_methods, reason = "tests need a start time")]
 fn start() -> Instant {
     Instant::now()
 }
@@ -153,7 +153,7 @@ fn who_loses_the_race_looks_again_and_sees_the_winner() {
     propose(&mut state, 13, &mut loser, later);
     assert_eq!(loser.poll(later), Step::WaitForView(Epoch(2)));
     loser.on_view(&view(&state), later, WallTime(7));
-    let Step::Ask { owner, epoch, .. } = loser.poll(later) else { panic!("asks nobody") };
+    let Step::Ask { owner, epoch, .. } = loser.poll(later) else { panic!("no query") };
     assert_eq!((owner, epoch), (NodeId(3), Epoch(2)));
     // Progress in the previous epoch is ignored.
     loser.on_progress(NodeId(1), progress(1, true, 900, 2));
@@ -198,7 +198,7 @@ fn the_open_group_of_an_owner_that_has_restarted_ends_where_others_have_it() {
     info.incarnation = Incarnation(2);
     assert_eq!(state.apply(20, &Command::PutNode(info)), Answer::Done);
     let mut claiming = Claiming::new(wish(2, 2, false), &view(&state), now, WallTime(9));
-    let Step::Ask { nodes, owner, .. } = claiming.poll(now) else { panic!("nobody is asked") };
+    let Step::Ask { nodes, owner, .. } = claiming.poll(now) else { panic!("no query") };
     assert_eq!((nodes.len(), owner), (3, NodeId(1)));
     claiming.on_silence(NodeId(1));
     claiming.on_silence(NodeId(2));

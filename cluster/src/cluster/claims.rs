@@ -1,6 +1,6 @@
 //! Requests about one stream: drives a claim (see `claim`) and queries other nodes.
 
-#![allow(clippy::disallowed_methods, reason = "driver: claims are driven by the clock")]
+#![allow(clippy::disallowed_methods, reason = "driver: claims have deadlines")]
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

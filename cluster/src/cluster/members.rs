@@ -46,7 +46,7 @@ pub(crate) async fn run(cluster: Arc<Inner>) {
         match tokio::time::timeout(CHANGE_WITHIN, make(&cluster, &change)).await {
             Ok(Ok(())) => tracing::info!(?change, "membership changed"),
             Ok(Err(error)) => tracing::debug!(?change, error, "membership not changed"),
-            Err(_) => tracing::warn!(?change, "a change of membership takes long"),
+            Err(_) => tracing::warn!(?change, "membership change timed out"),
         }
     }
 }

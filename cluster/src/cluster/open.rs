@@ -1,6 +1,6 @@
 //! Starts a node's cluster: identity, store, endpoint, Raft and background tasks.
 
-#![allow(clippy::disallowed_methods, reason = "driver: begins the clocks of what it opens")]
+#![allow(clippy::disallowed_methods, reason = "driver: reads the clock at startup")]
 
 use std::collections::BTreeMap;
 use std::future::Future;

@@ -210,12 +210,12 @@ impl Inner {
             return Response::NotLeader { leader: None };
         }
         if link.live().is_some_and(|live| live.hello.protocol.1 < request.since()) {
-            return Response::Failed(format!("node {} does not know what it is asked yet", node.0));
+            return Response::Failed(format!("node {} is too old for this request", node.0));
         }
         match link.ask(request, PRIORITY, CONTROL_MAX, within).await {
             Ok(response) => response,
             Err(error) => {
-                tracing::debug!(node = node.0, %error, "a control request had no answer");
+                tracing::debug!(node = node.0, %error, "control request failed");
                 Response::NotLeader { leader: None }
             }
         }

@@ -49,7 +49,7 @@ fn rand() -> [u8; 16] {
 async fn until(what: &str, mut condition: impl FnMut() -> bool) {
     let end = Instant::now() + PATIENCE;
     while !condition() {
-        assert!(Instant::now() < end, "waited too long until {what}");
+        assert!(Instant::now() < end, "timed out waiting until {what}");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
@@ -97,7 +97,7 @@ impl Nodes {
 
     async fn leader(&self) -> usize {
         let mut at = None;
-        until("somebody leads", || {
+        until("there is a leader", || {
             at = self.clusters.iter().position(Cluster::is_leader);
             at.is_some()
         })

@@ -49,24 +49,24 @@ impl fmt::Display for Fault {
         match self {
             Fault::Duplicate => f.write_str(
                 "another process with this node's id is alive, or was after this data folder was \
-                 copied. Stop one of the two, and let it join anew with an empty data folder",
+                 copied. Stop one of the two, and let it rejoin with an empty data folder",
             ),
             Fault::Removed => f.write_str(
-                "this node was removed from the cluster; to come back it joins anew, with an \
-                 empty data folder and a new token",
+                "this node was removed from the cluster; rejoin with an empty data folder and a \
+                 new token",
             ),
             Fault::Expired => f.write_str(
-                "this node's certificate has ended while it was off; it joins anew, with an empty \
-                 data folder and a new token",
+                "this node's certificate expired while it was offline; rejoin with an empty data \
+                 folder and a new token",
             ),
             Fault::DiskFull => f.write_str(
                 "the disk that has the node's data folder is full: live streams go on, and no new ones \
-                 begin here until there is room",
+                 begin here until space is freed",
             ),
             Fault::Stopped(why) => write!(
                 f,
                 "this node has stopped taking part; its live streams go on, and no new ones begin here. \
-                 Mend the cause and start it again: {why}"
+                 Fix the cause and start it again: {why}"
             ),
         }
     }
@@ -267,7 +267,7 @@ pub(crate) async fn renew(cluster: Arc<Inner>) {
             failed = None;
             match renew_now(&cluster).await {
                 Ok(()) => tracing::info!("renewed this node's certificate"),
-                Err(error) => tracing::warn!(error, "this node's certificate is not renewed"),
+                Err(error) => tracing::warn!(error, "cannot renew this node's certificate"),
             }
             // A new certificate is due at once if the signer's clock is months off.
             if cluster.identity.is_renewal_due(now) {
@@ -290,7 +290,7 @@ pub(crate) async fn renew_now(cluster: &Inner) -> Result<(), String> {
         return identity.renew(&pending, &certificate).map_err(|error| error.to_string());
     }
     let Some(following) = cluster.following() else {
-        return Err("this origin has no authority".into());
+        return Err("this origin has no CA key".into());
     };
     let request = Request::Renew { request: pending.request().to_vec() };
     match following.ask(&request, SIGN_WITHIN).await {

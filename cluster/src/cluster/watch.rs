@@ -1,7 +1,7 @@
 //! Drives the failure detector (`detect`) for origins: records activity, exchanges suspicions,
 //! starts elections and, on the leader, marks nodes down or up.
 
-#![allow(clippy::disallowed_methods, reason = "driver: the failure detector lives by the clock")]
+#![allow(clippy::disallowed_methods, reason = "driver: failure detection needs the clock")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -137,7 +137,7 @@ fn look(cluster: &Inner, seen: &mut Seen, now: Instant) {
     seen.frames = heard;
     for change in detector.poll(now) {
         let (node, health) = (change.peer.0, change.health);
-        tracing::info!(node, ?health, "a node's health");
+        tracing::info!(node, ?health, "node health changed");
         metrics::counter!("headwater_cluster_health_changes_total").increment(1);
     }
 }
@@ -274,7 +274,7 @@ impl Inner {
         tokio::spawn(async move {
             let command = Command::SetNodeState { id, incarnation, state };
             if let Err(error) = cluster.propose(command).await {
-                tracing::debug!(node = id.0, %error, "a node's state is not noted yet");
+                tracing::debug!(node = id.0, %error, "cannot commit a node's state");
             }
             proposing.lock().remove(&id);
         });

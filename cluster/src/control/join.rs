@@ -120,7 +120,7 @@ pub(crate) async fn ask(
     match response {
         JoinResponse::Welcome { certificate, authority, authority_key, mut peers } => {
             if sha256(&authority) != token.authority {
-                return Err(JoinError::Answer("another CA than the token's".into()));
+                return Err(JoinError::Answer("its CA differs from the token's".into()));
             }
             if peers.is_empty() {
                 return Err(JoinError::Answer("names no node of the cluster".into()));
@@ -167,7 +167,7 @@ async fn answer(cluster: &Inner, inbound: &Inbound) -> Result<(), (Refusal, Stri
             return Err((Refusal::Malformed, error.to_string()));
         }
         Ok(Err(_)) => return Ok(()),
-        Err(_) => return Err((Refusal::Handshake, "a joiner that says nothing".into())),
+        Err(_) => return Err((Refusal::Handshake, "no join request in time".into())),
     };
     let response = decide(cluster, &request).await;
     if let JoinResponse::Refused(why) = &response
@@ -203,7 +203,7 @@ async fn decide(cluster: &Inner, joiner: &JoinRequest) -> JoinResponse {
     // Checked locally first, so that guessed tokens cannot fill the log.
     let Some((token, expires)) = cluster.known_join_token(&[any, relays], TOKEN_KNOWN_WITHIN).await
     else {
-        return JoinResponse::Refused("no such join token; it may have ended long ago".into());
+        return JoinResponse::Refused("no such join token; it may have expired".into());
     };
     if token == relays && joiner.role != Role::Relay {
         return JoinResponse::Refused(
@@ -220,7 +220,7 @@ async fn decide(cluster: &Inner, joiner: &JoinRequest) -> JoinResponse {
     let node = match cluster.propose(redeem).await {
         Ok(Answer::Redeemed { node }) => node,
         Ok(Answer::Refused(refusal)) => return JoinResponse::Refused(refusal.to_string()),
-        Ok(_) => return JoinResponse::Later("an odd answer from the log".into()),
+        Ok(_) => return JoinResponse::Later("unexpected answer from the log".into()),
         Err(error @ ProposeError::NoQuorum) => return JoinResponse::Later(error.to_string()),
         Err(error) => return JoinResponse::Later(error.to_string()),
     };

@@ -84,7 +84,7 @@ fn check(request: &Request, peer: &Subject) -> Result<(), (Refusal, String)> {
     let Request::Propose(command) = request else {
         return match (request, peer.role) {
             (Request::Suspect(_) | Request::Fence { .. } | Request::Attending(_), Role::Relay) => {
-                Err((Refusal::NotAnOrigin, "a relay asks for what origins alone may".into()))
+                Err((Refusal::NotAnOrigin, "only origins may send this request".into()))
             }
             _ => Ok(()),
         };

@@ -122,7 +122,7 @@ impl Door {
         let half = inner.options.strangers_max.div_ceil(2);
         let caller = self.callers.enter(peer.ip().to_canonical(), half);
         let (false, Ok(permit), Some(caller)) = (full, permit, caller) else {
-            let what = "as many connections as may be";
+            let what = "connection limit reached";
             inner.refused.note(Refusal::TooManyConnections, peer, None, &what);
             incoming.refuse();
             return;
@@ -146,7 +146,7 @@ impl Door {
         match tokio::time::timeout(HANDSHAKE_MAX, connecting).await {
             Ok(Ok(connection)) => self.introduce(connection),
             Ok(Err(error)) => note(refused, peer, &error),
-            Err(_) => refused.note(Refusal::Handshake, peer, None, &"took too long"),
+            Err(_) => refused.note(Refusal::Handshake, peer, None, &"timed out"),
         }
     }
 
@@ -196,8 +196,8 @@ impl Door {
         };
         let inbound = Inbound { peer, connection: connection.clone(), _counted: counted };
         if queue.try_send(inbound).is_err() {
-            refused.note(Refusal::TooManyConnections, address, node, &"nobody takes them");
-            refuse(&connection, Refusal::TooManyConnections, "nobody takes them");
+            refused.note(Refusal::TooManyConnections, address, node, &"accept queue is full");
+            refuse(&connection, Refusal::TooManyConnections, "accept queue is full");
         }
     }
 

@@ -1,6 +1,6 @@
 //! Counts refusals by reason, and logs them at a limited rate.
 
-#![allow(clippy::disallowed_methods, reason = "driver: spaces its log lines by the clock")]
+#![allow(clippy::disallowed_methods, reason = "driver: rate-limits its log")]
 
 use std::fmt;
 use std::net::SocketAddr;

@@ -88,7 +88,7 @@ impl Inner {
         let applied = view.wait_for(|view| view.index() >= index);
         match tokio::time::timeout(left(), applied).await {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(_)) => Err(ProposeError::Stopped("the relay follows no feed any more".into())),
+            Ok(Err(_)) => Err(ProposeError::Stopped("the relay's feed has stopped".into())),
             Err(_) => Err(ProposeError::NoQuorum),
         }
     }
@@ -102,7 +102,7 @@ impl Inner {
         if following.feeder().is_some() {
             let told = self.propose_as_relay(following, command);
             if tokio::time::timeout(GOODBYE_MAX, told).await.is_err() {
-                tracing::debug!("no origin has noted that this relay stops");
+                tracing::debug!("no origin confirmed this relay's shutdown");
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Drives `feed::presence` on each origin: reports connected relays to the leader, which marks them
 //! down or up. Also publishes leadership changes to the feeds.
 
-#![allow(clippy::disallowed_methods, reason = "driver: attendance lives by the clock")]
+#![allow(clippy::disallowed_methods, reason = "driver: failure detection needs the clock")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -148,7 +148,7 @@ impl Attendance {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::disallowed_methods, reason = "some instant to count from")]
+    #![allow(clippy::disallowed_methods, reason = "tests need a start time")]
 
     use super::*;
 

@@ -92,7 +92,7 @@ fn spread(relay: NodeId, origin: NodeId) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::disallowed_methods, reason = "some instant to count from")]
+    #![allow(clippy::disallowed_methods, reason = "tests need a start time")]
 
     use super::*;
     use crate::command::{Command, NodeInfo};
@@ -176,7 +176,7 @@ mod tests {
             |meeting| candidates(&Asker { meeting: Some(meeting), ..asker }, Instant::now());
         let anybody = Peer { node: ANYBODY, address: "10.1.0.1:4443".into() };
         assert_eq!(moved("10.1.0.1:4443"), [peers[0].clone(), anybody]);
-        assert_eq!(moved(&peers[0].address), [peers[0].clone()], "it is asked there anyway");
+        assert_eq!(moved(&peers[0].address), [peers[0].clone()], "no duplicate address");
     }
 
     #[test]

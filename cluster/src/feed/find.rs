@@ -55,13 +55,13 @@ pub(crate) enum FindError {
     Wire(#[from] WireError),
     #[error("does not answer in time")]
     Silent,
-    #[error("has less of the log than this relay, and no quorum to ask")]
+    #[error("is behind this relay and has no quorum to catch up with")]
     Behind,
     #[error("has no quorum either")]
     Leaderless,
     #[error("runs {0}, which feeds no relays: upgrade the origins first")]
     Old(String),
-    #[error("begins its feed with something else")]
+    #[error("sent an unexpected first message")]
     Odd,
 }
 

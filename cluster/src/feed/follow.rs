@@ -1,7 +1,7 @@
 //! A relay's side of the feed: follows one origin, and switches when that becomes silent or loses
 //! its quorum. Without an origin the relay keeps its last state.
 
-#![allow(clippy::disallowed_methods, reason = "driver: silence is told by the clock")]
+#![allow(clippy::disallowed_methods, reason = "driver: detects silence by the clock")]
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -52,7 +52,7 @@ impl Following {
             feeder: watch::Sender::new(None),
             standing: Mutex::default(),
             failures: Mutex::default(),
-            trouble: Mutex::new(("no origin was asked yet".into(), None)),
+            trouble: Mutex::new(("no origin was tried yet".into(), None)),
             newest: Mutex::default(),
         }
     }
@@ -200,7 +200,7 @@ impl Relay {
         let done = match incoming {
             Incoming::Snapshot { at, state, anew } => {
                 if anew {
-                    tracing::error!(index = at.index, "the cluster begins anew at an older entry");
+                    tracing::error!(index = at.index, "the cluster was reset to an older entry");
                 }
                 self.follower.on_snapshot(at, *state, anew)
             }

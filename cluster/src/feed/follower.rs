@@ -11,7 +11,7 @@ use crate::view::View;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FeedError {
     /// Entries are missing between the replica and the message.
-    #[error("a hole in the feed: {after} follows {here}")]
+    #[error("gap in the feed: {after} follows {here}")]
     Hole { here: u64, after: u64 },
     /// The number of entries does not match the index range.
     #[error("{entries} entries between {after} and {to}")]
@@ -20,7 +20,7 @@ pub(crate) enum FeedError {
     #[error("entry {0} cannot be read")]
     Entry(u64),
     /// A snapshot's content does not match its announced index.
-    #[error("a snapshot of {inside} that says to be of {at}")]
+    #[error("a snapshot of index {inside} was announced as {at}")]
     Place { at: u64, inside: u64 },
     /// A message is out of order.
     #[error("{0}")]

@@ -73,7 +73,7 @@ pub(crate) fn save(path: &Path, at: Position, view: &View) {
         replace(path, &seal(PLACE, &bytes)).map_err(|error| text(&error))
     });
     if let Err(error) = written {
-        tracing::warn!(path = %path.display(), error, "the directory is not kept for a restart");
+        tracing::warn!(path = %path.display(), error, "cannot save the directory cache");
     }
 }
 
@@ -101,7 +101,7 @@ pub(crate) fn load(folder: &Path) -> Option<(Position, State)> {
     let read = (length <= SNAPSHOT_MAX).then(|| std::fs::read(&path).ok()).flatten();
     let state = read.as_deref().and_then(parse);
     if state.is_none() {
-        tracing::warn!(path = %path.display(), "damaged; the origins have it all");
+        tracing::warn!(path = %path.display(), "ignoring a damaged directory cache");
     }
     state
 }

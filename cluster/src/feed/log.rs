@@ -152,7 +152,7 @@ impl FeedLog {
         match encode_entry(command) {
             Ok(bytes) => self.ring.lock().push(at, bytes, command.map_or(0, Command::since)),
             Err(error) => {
-                tracing::error!(index = at.index, %error, "an entry cannot be fed on");
+                tracing::error!(index = at.index, %error, "cannot encode an entry for the feed");
                 self.ring.lock().begin(Some(at));
             }
         }

@@ -112,7 +112,7 @@ pub(crate) async fn serve(
     match fed {
         Some(Ok(())) => tracing::debug!(node = node.0, "a feed ends"),
         Some(Err(error)) => tracing::debug!(node = node.0, %error, "a feed ends"),
-        None => tracing::debug!(node = node.0, "the node has begun another feed"),
+        None => tracing::debug!(node = node.0, "the node opened another feed"),
     }
     let _ = send.finish();
 }
@@ -129,7 +129,7 @@ impl Feed<'_> {
         let mut standing = self.feeds.standing.subscribe();
         let how = self.how(from).await;
         let now = standing.borrow_and_update().clone();
-        tracing::info!(node = self.node.0, ?how, ?from, "feeds a node");
+        tracing::info!(node = self.node.0, ?how, ?from, "feeding a node");
         self.write(&Message::Opening { standing: now, how }).await?;
         let mut after = match (how, from) {
             (How::Behind, _) => return Ok(()),
@@ -179,7 +179,7 @@ impl Feed<'_> {
             Resume::Snapshot => How::Snapshot,
             Resume::Other => {
                 let node = self.node.0;
-                tracing::warn!(node, ?from, "a node has what this cluster has not: it begins anew");
+                tracing::warn!(node, ?from, "resetting a node whose log has diverged");
                 How::Anew
             }
             Resume::Behind => How::Behind,
@@ -197,7 +197,12 @@ impl Feed<'_> {
             }
         };
         metrics::counter!("headwater_cluster_feed_snapshots_total").increment(1);
-        tracing::debug!(node = self.node.0, index = at.index, bytes = bytes.len(), "a snapshot");
+        tracing::debug!(
+            node = self.node.0,
+            index = at.index,
+            bytes = bytes.len(),
+            "sending a snapshot"
+        );
         let length = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
         self.write(&Message::Snapshot { at, length }).await?;
         self.send.write_chunk(bytes).await?;
@@ -231,7 +236,7 @@ mod tests {
         let place = async |after| feeds.snapshot(after).await.unwrap().unwrap().0.index;
         assert_eq!(place(0).await, 5);
         (6..=9).for_each(apply);
-        assert_eq!(place(0).await, 5, "what follows is in the ring");
-        assert_eq!(place(5).await, 9, "this one cannot read what follows");
+        assert_eq!(place(0).await, 5, "the ring has the following entries");
+        assert_eq!(place(5).await, 9, "this follower needs a newer snapshot");
     }
 }

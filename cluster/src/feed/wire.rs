@@ -65,10 +65,7 @@ pub(crate) enum How {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) enum Message {
     /// Always the first message.
-    Opening {
-        standing: Standing,
-        how: How,
-    },
+    Opening { standing: Standing, how: How },
     /// The whole state; its bytes follow the message.
     Snapshot {
         /// The last entry that it includes.

@@ -73,7 +73,8 @@ impl CertificateInfo {
         let mut subject = None;
         for name in &names.value.general_names {
             let GeneralName::URI(uri) = name else { continue };
-            let read = Subject::from_uri(uri).ok_or_else(|| bad("names something else"))?;
+            let read =
+                Subject::from_uri(uri).ok_or_else(|| bad("has a URI that is not a node's"))?;
             if subject.replace(read).is_some() {
                 return Err(bad("names more than one node"));
             }

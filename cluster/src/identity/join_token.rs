@@ -101,16 +101,14 @@ impl FromStr for JoinToken {
         if coded.len() > LENGTH * 2 {
             return Err(bad("it is too long"));
         }
-        let bytes = URL_SAFE_NO_PAD
-            .decode(coded)
-            .map_err(|_| bad("it has characters that no token has"))?;
-        let short = || bad("it has another length; was it copied whole?");
+        let bytes = URL_SAFE_NO_PAD.decode(coded).map_err(|_| bad("it has invalid characters"))?;
+        let short = || bad("it has the wrong length; was it copied whole?");
         let (body, end) = bytes.split_at_checked(LENGTH - SUM).ok_or_else(short)?;
         if end.len() != SUM {
             return Err(short());
         }
         if sum(body) != *end {
-            return Err(bad("its check digits do not fit: a character is wrong"));
+            return Err(bad("its checksum does not match: a character is wrong"));
         }
         let (cluster, rest) = body.split_first_chunk::<ID>().ok_or_else(short)?;
         let (authority, rest) = rest.split_first_chunk::<HASH>().ok_or_else(short)?;

@@ -110,7 +110,7 @@ pub enum IdentityError {
     #[error("`{0}` is not a cluster id (32 hexadecimal digits)")]
     BadClusterId(String),
     /// The system's random number generator failed.
-    #[error("the system's random numbers cannot be had")]
+    #[error("the system's random number generator failed")]
     Random,
     /// A key or certificate could not be created or parsed.
     #[error("certificate: {0}")]
@@ -134,7 +134,7 @@ pub enum IdentityError {
     /// The folder has an unsupported layout version.
     #[error(
         "{path} has the format {found}, and this version of headwater knows {FORMAT}: \
-         run the version that wrote it, or give the node a new data folder and let it join anew"
+         run the version that wrote it, or give the node a new data folder and let it rejoin"
     )]
     Format {
         /// The folder.
@@ -146,7 +146,7 @@ pub enum IdentityError {
     #[error("{0} is in use by another process: a data folder belongs to one node")]
     InUse(PathBuf),
     /// The folder already has an identity.
-    #[error("{0} already belongs to a node of a cluster; to start anew, give another data folder")]
+    #[error("{0} already belongs to a node of a cluster; to start over, use another data folder")]
     NotEmpty(PathBuf),
     /// Not a join token, or one with a typing error.
     #[error("not a join token: {0}")]

@@ -28,7 +28,7 @@ pub const VALIDITY: Duration = Duration::from_secs(90 * 86_400);
 /// retries.
 pub const RENEW_BEFORE: Duration = Duration::from_secs(30 * 86_400);
 
-const _: () = assert!(RENEW_BEFORE.as_secs() * 2 < VALIDITY.as_secs(), "renewed at once, for ever");
+const _: () = assert!(RENEW_BEFORE.as_secs() * 2 < VALIDITY.as_secs(), "renewal would loop");
 
 /// Domain separation for the stateless reset key.
 const RESET: &str = "headwater stateless reset";
@@ -281,7 +281,7 @@ fn next_incarnation(folder: &Folder) -> Result<Incarnation, IdentityError> {
         text.trim().parse().map_err(|_| folder.malformed("incarnation", "not a number"))?;
     let next = last
         .checked_add(1)
-        .ok_or_else(|| folder.malformed("incarnation", "no number comes after it"))?;
+        .ok_or_else(|| folder.malformed("incarnation", "the counter would overflow"))?;
     folder.replace("incarnation", Mode::Public, &format!("{next}\n"))?;
     Ok(Incarnation(next))
 }

@@ -94,7 +94,7 @@ impl Ledger {
         let (first, who, other) = self.states.entry(index).or_insert_with(new);
         if *first != sum(encoded) {
             let what = difference(other, view);
-            let what = format!("at index {index} {who} and {node} have other states: {what}");
+            let what = format!("at index {index} {who} and {node} differ: {what}");
             self.fail(what);
         }
         for (stream, record) in view.streams() {

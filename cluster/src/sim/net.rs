@@ -197,7 +197,7 @@ impl Way {
             // The peer's process is ending.
             Ok(Ok(Err(error))) => Err(RPCError::Unreachable(Unreachable::new(&error))),
             Ok(Err(Silence::Refused)) => {
-                let refused = io::Error::new(io::ErrorKind::ConnectionRefused, "nobody listens");
+                let refused = io::Error::new(io::ErrorKind::ConnectionRefused, "not running");
                 Err(RPCError::Unreachable(Unreachable::new(&refused)))
             }
             Ok(Err(Silence::Lost)) => {

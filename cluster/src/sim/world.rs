@@ -300,7 +300,7 @@ impl World {
             }
             let view = running.view.borrow().clone();
             if view.index() < running.checked {
-                ledger.fail(format!("node {} went back in time", node.id));
+                ledger.fail(format!("the index of node {} decreased", node.id));
             }
             if view.index() != running.checked {
                 running.checked = view.index();
@@ -464,7 +464,7 @@ impl Chaos {
                 return Ok(());
             }
             if Instant::now() > deadline {
-                return Err(format!("the nodes do not come to one state: {indexes:?}"));
+                return Err(format!("the nodes do not converge: {indexes:?}"));
             }
         }
     }

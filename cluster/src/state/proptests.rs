@@ -220,7 +220,7 @@ impl Seen {
                 let other = self.owners.insert((name.clone(), grant.epoch), owner);
                 prop_assert!(other.is_none_or(|other| other == owner), "two owners in one epoch");
                 let last = self.epochs.get(name).copied().unwrap_or_default();
-                prop_assert!(grant.epoch >= last, "the epoch of {} fell", name);
+                prop_assert!(grant.epoch >= last, "the epoch of {} decreased", name);
                 if grant.epoch == last {
                     return Ok(());
                 }

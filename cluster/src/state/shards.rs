@@ -96,6 +96,6 @@ mod tests {
         assert_eq!(copy.get(&name(8)).map(|v| **v), Some(8));
         assert_eq!(map.get(&name(7)).map(|v| **v), Some(70));
         assert_eq!(map.iter().count(), 999);
-        assert!(map.shards.iter().all(|shard| shard.len() < 20), "names spread over the pieces");
+        assert!(map.shards.iter().all(|shard| shard.len() < 20), "names spread over the shards");
     }
 }

@@ -93,7 +93,7 @@ impl State {
         }
         let (stored, rest) = postcard::take_from_bytes::<Stored>(rest).map_err(damaged)?;
         if !rest.is_empty() {
-            return Err(SnapshotError::Damaged(format!("{} bytes too many", rest.len())));
+            return Err(SnapshotError::Damaged(format!("{} trailing bytes", rest.len())));
         }
         let mut state = Self::default();
         let mut streams = Shards::default();

@@ -95,10 +95,10 @@ impl StreamRecord {
             return Err("the numbers are used up");
         }
         if self.discontinuity < self.grant.discontinuity {
-            return Err("the discontinuity number fell");
+            return Err("the discontinuity number decreased");
         }
         if self.ended.is_some() != (self.publisher == Publisher::None) {
-            return Err("ended and not ended");
+            return Err("`ended` and `publisher` disagree");
         }
         if self.starts.len() > STARTS_KEPT || !self.starts.is_sorted_by_key(|start| start.epoch) {
             return Err("the starts are not in order");

@@ -59,7 +59,7 @@ pub(super) fn open(folder: &Path, room: &Arc<Room>) -> Result<(Disk, Recovered),
     fs::create_dir_all(folder).map_err(failed)?;
     let has_begun = begun.exists();
     let lost = || {
-        let what = "what this node has voted for and agreed to is not in it any more".to_owned();
+        let what = "this node's vote and log entries are missing".to_owned();
         StoreError::Corrupted { file: file.clone(), what }
     };
     if has_begun && !file.exists() {
@@ -68,7 +68,7 @@ pub(super) fn open(folder: &Path, room: &Arc<Room>) -> Result<(Disk, Recovered),
     // redb trusts its input and panics on invalid pages.
     let opened = catch_unwind(AssertUnwindSafe(|| open_log(&file, room)));
     let (database, mut recovered) = opened.unwrap_or_else(|_| {
-        let what = "its pages make no sense".to_owned();
+        let what = "invalid database pages".to_owned();
         Err(StoreError::Corrupted { file: file.clone(), what })
     })?;
     if has_begun && recovered.meta.is_empty() && recovered.log.is_empty() {
@@ -248,7 +248,7 @@ impl Writer {
         let failure = match result {
             Ok(Ok(())) => None,
             Ok(Err(error)) => Some(error.to_string()),
-            Err(_) => Some("the file's pages make no sense".to_owned()),
+            Err(_) => Some("invalid database pages".to_owned()),
         };
         if let Some(why) = failure {
             tracing::error!(error = why, "the cluster's log cannot be written; this node stops");
@@ -260,7 +260,7 @@ impl Writer {
         if let Some(begun) = self.begun.take() {
             // Not fatal: the marker only serves to detect a lost log.
             if let Err(error) = File::create(&begun).and_then(|file| file.sync_all()) {
-                tracing::warn!(file = %begun.display(), %error, "cannot be written");
+                tracing::warn!(file = %begun.display(), %error, "cannot create the log's marker file");
             }
         }
         metrics::counter!("headwater_cluster_log_syncs_total").increment(1);

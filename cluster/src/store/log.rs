@@ -92,14 +92,14 @@ impl LogStore {
         for (index, record) in &recovered.log {
             if next.unwrap_or(0) != *index {
                 return Err(damaged(format!(
-                    "entry {index} follows where {} should",
+                    "found entry {index} instead of {}",
                     next.unwrap_or(0)
                 )));
             }
             let entry: Entry = unseal_value(*index, record)
                 .map_err(|what| damaged(format!("entry {index}: {what}")))?;
             if entry.index() != *index {
-                return Err(damaged(format!("entry {index} says it is {}", entry.index())));
+                return Err(damaged(format!("entry {index} has index {}", entry.index())));
             }
             mirror.entries.insert(*index, (entry, record.len()));
             next = index.checked_add(1);

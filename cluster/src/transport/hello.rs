@@ -64,7 +64,7 @@ impl Hello {
 /// for its version and not as malformed.
 fn check(hello: &Hello) -> Result<(), (Refusal, String)> {
     if hello.magic != MAGIC || hello.program.len() > PROGRAM_MAX {
-        return Err((Refusal::Malformed, "not a hello of headwater".into()));
+        return Err((Refusal::Malformed, "not a headwater hello".into()));
     }
     if hello.protocol.0 > PROTOCOL.1 || hello.protocol.1 < PROTOCOL.0 {
         let text = format!(
@@ -199,10 +199,10 @@ impl Registry {
             Ok(Ok(hello)) => match check(&hello) {
                 Err((refusal, detail)) => Err(refuse_for(refusal, detail)),
                 Ok(()) if hello.node == self.me.node => {
-                    Err(refuse_for(Refusal::DuplicateNode, "this node called itself".into()))
+                    Err(refuse_for(Refusal::DuplicateNode, "this node connected to itself".into()))
                 }
                 Ok(()) if peer_of(connection).map(|peer| peer.node) != Some(hello.node) => {
-                    let text = format!("says to be node {}", hello.node);
+                    let text = format!("claims to be node {}", hello.node);
                     Err(refuse_for(Refusal::ForgedNodeId, text))
                 }
                 Ok(()) => Ok(hello),
@@ -239,7 +239,7 @@ impl Registry {
         check(&hello)?;
         let proven = inbound.peer.map(|peer| peer.node);
         if proven != Some(hello.node) {
-            let text = format!("says to be node {}, which its certificate denies", hello.node);
+            let text = format!("claims to be node {}, contrary to its certificate", hello.node);
             return Err((Refusal::ForgedNodeId, text));
         }
         self.claim_name(&hello, connection).await?;
@@ -257,7 +257,7 @@ impl Registry {
         let duplicate = || {
             let text = format!(
                 "another process that is node {} is alive: its data folder was copied. Stop one \
-                 of the two, and let it join anew with an empty folder",
+                 of the two, and let it rejoin with an empty folder",
                 hello.node
             );
             Err((Refusal::DuplicateNode, text))
@@ -274,10 +274,10 @@ impl Registry {
         }
         let mut known = self.known.lock();
         for old in others {
-            old.close(0_u32.into(), b"the node has started anew");
+            old.close(0_u32.into(), b"the node has restarted");
         }
         if known.get(&hello.node).is_some_and(|known| known.hello.incarnation > hello.incarnation) {
-            let text = format!("node {} has started anew since", hello.node);
+            let text = format!("node {} has restarted since", hello.node);
             return Err((Refusal::DuplicateNode, text));
         }
         if let Some(entry) = known.get_mut(&hello.node)

@@ -1,6 +1,6 @@
 //! Persistent connections, one per peer and protocol, that reconnect when they break.
 
-#![allow(clippy::disallowed_methods, reason = "driver: paces its reconnections by the clock")]
+#![allow(clippy::disallowed_methods, reason = "driver: times its reconnections")]
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -217,8 +217,8 @@ impl Link {
         let connection = called?;
         let hello = registry.greet(&connection, address).await?;
         if hello.node != self.node {
-            connection.close(0_u32.into(), b"another node is looked for");
-            let text = format!("node {} is there", hello.node);
+            connection.close(0_u32.into(), b"expected another node");
+            let text = format!("node {} is at this address", hello.node);
             self.common.places.lock().insert(hello.node, address.to_owned());
             return Err(ConnectError::Broken(text));
         }

@@ -119,7 +119,7 @@ impl RaftPeer {
 }
 
 fn unexpected() -> RPCError<TypeConfig> {
-    RPCError::Network(NetworkError::from_string("an answer to something else"))
+    RPCError::Network(NetworkError::from_string("unexpected response"))
 }
 
 impl RaftNetworkV2<TypeConfig> for RaftPeer {
@@ -188,7 +188,7 @@ impl RaftNetworkV2<TypeConfig> for RaftPeer {
             RaftResponse::Failed(reason) => {
                 Err(StreamingError::Unreachable(Unreachable::from_string(reason)))
             }
-            _ => Err(StreamingError::Network(NetworkError::from_string("an odd answer"))),
+            _ => Err(StreamingError::Network(NetworkError::from_string("unexpected response"))),
         }
     }
 

@@ -123,7 +123,7 @@ where
         };
         let speaks_for = vote.leader_id.node_id;
         if speaks_for != self.peer {
-            let text = format!("speaks for node {speaks_for}");
+            let text = format!("sent a vote of node {speaks_for}");
             return Err((Refusal::ForgedNodeId, text));
         }
         Ok(())

@@ -23,7 +23,7 @@ pub(crate) const SNAPSHOT_MAX: usize = 512 * 1024 * 1024;
 /// Why a message could not be sent or received.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum WireError {
-    #[error("a message of {length} bytes, where {max} are allowed")]
+    #[error("a message of {length} bytes exceeds the limit of {max}")]
     TooLong { length: usize, max: usize },
     #[error("a message that cannot be read: {0}")]
     Malformed(&'static str),
@@ -112,8 +112,8 @@ pub(crate) async fn read_beginning<T: DeserializeOwned>(
     max: usize,
 ) -> Result<T, WireError> {
     let bytes = read_frame(stream, max).await?;
-    let (message, _) = postcard::take_from_bytes(&bytes)
-        .map_err(|_| WireError::Malformed("not of the kind expected"))?;
+    let (message, _) =
+        postcard::take_from_bytes(&bytes).map_err(|_| WireError::Malformed("unexpected format"))?;
     Ok(message)
 }
 
@@ -137,8 +137,8 @@ pub(crate) async fn read_bytes(
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, WireError> {
     match postcard::take_from_bytes(bytes) {
         Ok((message, [])) => Ok(message),
-        Ok(_) => Err(WireError::Malformed("bytes behind its end")),
-        Err(_) => Err(WireError::Malformed("not of the kind expected")),
+        Ok(_) => Err(WireError::Malformed("trailing bytes")),
+        Err(_) => Err(WireError::Malformed("unexpected format")),
     }
 }
 

@@ -276,7 +276,7 @@ async fn a_join_token_lets_one_node_in_once_and_in_time() {
     let let_in = ask_as(&short, Role::Relay).await.is_ok();
     tokio::time::sleep(brief).await;
     let late = ask_as(&short, Role::Origin).await;
-    assert!(matches!(&late, Err(JoinError::Refused(_))), "let in before: {let_in}");
+    assert!(matches!(&late, Err(JoinError::Refused(_))), "admitted earlier: {let_in}");
     // A token of another cluster: the joiner aborts before it sends the secret.
     let other = Nodes::open(1).await;
     let foreign =
@@ -313,7 +313,7 @@ async fn a_stranger_who_wants_to_join_with_garbage_is_refused() {
         request: vec![],
     };
     let mut bytes = postcard::to_stdvec(&request).unwrap();
-    bytes.extend_from_slice(b"what a later version has to say, too");
+    bytes.extend_from_slice(b"fields that a later version appends");
     send.write_all(&framed(&bytes)).await.unwrap();
     send.finish().unwrap();
     let answer: JoinResponse = wire::read(&mut receive, wire::JOIN_MAX).await.unwrap();
@@ -354,7 +354,7 @@ async fn of_two_nodes_with_one_id_the_second_is_refused_and_told() {
     let second = Cluster::open(with_endpoint(copy.path().to_owned())).await.unwrap();
     assert_eq!(second.node(), nodes.clusters[2].node());
     let fault = second.fault();
-    until("it learns of its double", || *fault.borrow() == Some(Fault::Duplicate)).await;
+    until("it detects the duplicate", || *fault.borrow() == Some(Fault::Duplicate)).await;
     let counted: u64 = (0..3).map(|at| nodes.refused(at, Refusal::DuplicateNode)).sum();
     assert!(counted > 0);
     // The original keeps working, and its entry is unchanged.

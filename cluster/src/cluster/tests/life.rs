@@ -159,13 +159,13 @@ async fn a_leader_that_drains_gives_leadership_away_and_takes_no_new_streams() {
     let draining = &nodes.clusters[leader];
     let other = &nodes.clusters[(leader + 1) % 3];
     assert_eq!(other.drain(draining.node()).await, Ok(Answer::Done));
-    until("somebody else leads", || other.leader().is_some_and(|leader| leader != draining.node()))
+    until("another node leads", || other.leader().is_some_and(|leader| leader != draining.node()))
         .await;
     let refused = draining.claim(wish(draining, "late")).await;
     assert_eq!(refused, Err(ClaimError::Refused(Refusal::NodeDraining)));
     other.claim(wish(other, "elsewhere")).await.unwrap();
     assert_eq!(other.end_drain(draining.node()).await, Ok(Answer::Done));
-    until("it hears of that", || {
+    until("it sees the end of the drain", || {
         let view = draining.view().borrow().clone();
         view.node(draining.node()).is_some_and(|own| own.state() == NodeState::Up)
     })
@@ -427,7 +427,7 @@ async fn without_a_quorum_nobody_is_stopped_for_a_claim_that_cannot_be_granted()
     assert_eq!(
         first.claim(taking()).await,
         Err(ClaimError::Propose(ProposeError::NoQuorum)),
-        "of two, one is no majority"
+        "one of two voters is no quorum"
     );
     assert!(!notes.0.load(std::sync::atomic::Ordering::Relaxed));
     nodes.close().await;

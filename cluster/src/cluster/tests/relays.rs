@@ -64,7 +64,7 @@ impl Relay {
     }
 
     async fn stop(self) -> TestFolder {
-        assert!(self.falls.lock().is_empty(), "its index fell: {:?}", self.falls.lock());
+        assert!(self.falls.lock().is_empty(), "its index decreased: {:?}", self.falls.lock());
         self.cluster.shutdown().await;
         self.folder
     }
@@ -89,10 +89,10 @@ async fn relays_follow_whichever_origin_lives_and_are_no_part_of_any_majority() 
     origins.clusters[0].claim(wish(&origins.clusters[0], "one")).await.unwrap();
     for relay in &relays {
         relay.cluster.linearizable().await.unwrap();
-        assert!(relay.knows("one"), "what was committed is in the view after a current read");
+        assert!(relay.knows("one"), "a linearizable read sees everything committed");
         assert_eq!(relay.cluster.status().leader, origins.clusters[0].leader());
         // The voters are sent separately from the log, and may lag.
-        until("the relay knows who votes", || {
+        until("the relay knows the voters", || {
             let nodes = relay.cluster.status().nodes;
             let voters = nodes.iter().filter(|node| node.voter).map(|node| node.id.0);
             nodes.len() == 5 && voters.eq(1..=3)
@@ -122,7 +122,7 @@ async fn relays_follow_whichever_origin_lives_and_are_no_part_of_any_majority() 
     .await;
     // A relay that stops is down until its next start.
     let folder = relays.remove(0).stop().await;
-    until("it said goodbye", || state_of(&origin, ids[0]) == Some(NodeState::Draining)).await;
+    until("it is draining", || state_of(&origin, ids[0]) == Some(NodeState::Draining)).await;
     until("it is down", || state_of(&origin, ids[0]) == Some(NodeState::Down)).await;
     let again = Relay::watched(Cluster::open(as_relay(&folder)).await.unwrap(), folder);
     assert_eq!((again.cluster.node(), again.cluster.incarnation().0), (ids[0], 2));
@@ -225,11 +225,11 @@ async fn a_relay_that_is_cut_off_keeps_what_it_knows_and_one_far_behind_gets_a_s
     drop(origins.clusters.pop());
     origin.shutdown().await;
     drop(origin);
-    until("nobody feeds it", || relay.fed_by().is_none()).await;
+    until("it has no feed", || relay.fed_by().is_none()).await;
     assert!(relay.knows("one"), "it keeps its view");
     let status = relay.cluster.status();
     let own = status.nodes.iter().find(|node| node.id == relay.cluster.node()).unwrap();
-    assert!(!own.connected, "and says that it is cut off");
+    assert!(!own.connected, "it reports that it is disconnected");
     // It keeps its view across a restart without an origin.
     let folder = relay.stop().await;
     let relay = Relay::watched(Cluster::open(as_relay(&folder)).await.unwrap(), folder);

@@ -1,4 +1,4 @@
-#![allow(clippy::disallowed_methods, reason = "a beginning of time for the simulation")]
+#![allow(clippy::disallowed_methods, reason = "the simulation needs a start time")]
 
 use std::collections::VecDeque;
 
@@ -197,7 +197,7 @@ fn alone(way: Way, window: fn(Instant) -> Box<dyn FnMut(Event) -> u64>) -> (f64,
 #[test]
 fn packets_that_are_lost_by_chance_cost_no_more_than_themselves() {
     let (tcp, _) = alone(LONG, reno);
-    assert!(tcp < 3.0, "the reason for all this: {tcp}");
+    assert!(tcp < 3.0, "Reno should collapse on this path: {tcp}");
     for loss_percent in [1, 3] {
         let start = Instant::now();
         let mut sender = Sender::new(start, live(start));
