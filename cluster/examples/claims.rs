@@ -9,7 +9,7 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use headwater_cluster::claim::Wish;
+use headwater_cluster::claim::ClaimRequest;
 use headwater_cluster::cluster::{Cluster, ClusterOptions, Join};
 use headwater_cluster::command::Role;
 use headwater_cluster::endpoint::EndpointOptions;
@@ -24,8 +24,8 @@ const CLAIMS_AT_ONCE: usize = 1_000;
 async fn main() {
     let folder = std::env::temp_dir().join(format!("headwater-claims-{}", std::process::id()));
     let mut clusters: Vec<Cluster> = Vec::new();
-    for place in 0..3 {
-        let mut options = options(folder.join(place.to_string()));
+    for index in 0..3 {
+        let mut options = options(folder.join(index.to_string()));
         if let Some(first) = clusters.first() {
             let token =
                 first.join_token(Role::Origin, Duration::from_secs(60)).await.expect("a token");
@@ -35,31 +35,31 @@ async fn main() {
         clusters.push(Cluster::open(options).await.expect("it opens"));
     }
     let all_vote = || {
-        let whole = |cluster: &Cluster| {
+        let complete = |cluster: &Cluster| {
             let nodes = cluster.status().nodes;
             nodes.len() == 3 && nodes.iter().all(|node| node.voter && node.state == "up")
         };
-        clusters.iter().all(whole)
+        clusters.iter().all(complete)
     };
     while !all_vote() {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    for (place, cluster) in clusters.iter().enumerate() {
+    for (index, cluster) in clusters.iter().enumerate() {
         let mut times = Vec::new();
         for n in 0..CLAIMS_EACH {
             let began = Instant::now();
-            let wish = wish(cluster, &format!("quiet/{place}-{n}"));
-            cluster.claim(wish).await.expect("granted");
+            let claim_request = claim_request(cluster, &format!("quiet/{index}-{n}"));
+            cluster.claim(claim_request).await.expect("granted");
             times.push(began.elapsed());
         }
-        let who = if cluster.is_leader() { "the leader" } else { "a follower" };
-        report(&format!("{CLAIMS_EACH} claims of {who}, one at a time"), times);
+        let role = if cluster.is_leader() { "the leader" } else { "a follower" };
+        report(&format!("{CLAIMS_EACH} claims of {role}, one at a time"), times);
     }
     let (began, mut claiming) = (Instant::now(), JoinSet::new());
     for n in 0..CLAIMS_AT_ONCE {
         let cluster = clusters[n % clusters.len()].clone();
         claiming.spawn(async move {
-            cluster.claim(wish(&cluster, &format!("many/{n}"))).await.expect("granted");
+            cluster.claim(claim_request(&cluster, &format!("many/{n}"))).await.expect("granted");
             began.elapsed()
         });
     }
@@ -80,13 +80,13 @@ fn options(data: PathBuf) -> ClusterOptions {
     options
 }
 
-fn wish(cluster: &Cluster, stream: &str) -> Wish {
+fn claim_request(cluster: &Cluster, stream: &str) -> ClaimRequest {
     let mut session = [0; 16];
     session[..8].copy_from_slice(&cluster.node().0.to_le_bytes());
-    for (byte, given) in session[8..].iter_mut().zip(stream.bytes().rev()) {
-        *byte = given;
+    for (byte, source) in session[8..].iter_mut().zip(stream.bytes().rev()) {
+        *byte = source;
     }
-    Wish {
+    ClaimRequest {
         stream: StreamName::parse(stream).expect("a name"),
         node: cluster.node(),
         incarnation: cluster.incarnation(),

@@ -33,7 +33,7 @@ pub struct Campaign {
 
 impl Campaign {
     /// Records the latest vote. Call it on every tick, also on the leader.
-    pub fn look(&mut self, vote: LastVote, now: Instant) {
+    pub fn observe(&mut self, vote: LastVote, now: Instant) {
         if self.last.is_none_or(|(last, _)| last != vote) {
             self.last = Some((vote, now));
         }
@@ -76,7 +76,7 @@ mod tests {
     }
 
     /// The voters whose turn it is, if all see the same state.
-    fn standing(campaign: &Campaign, free_from: Option<Instant>, now: Instant) -> Vec<NodeId> {
+    fn due_voters(campaign: &Campaign, free_from: Option<Instant>, now: Instant) -> Vec<NodeId> {
         let due = |me: &&NodeId| campaign.is_due(**me, free_from, &ALIVE, now);
         ALIVE.iter().filter(due).copied().collect()
     }
@@ -84,40 +84,40 @@ mod tests {
     #[allow(clippy::disallowed_methods, reason = "tests need a start time")]
     fn led_by_one() -> (Campaign, Instant) {
         let (mut campaign, now) = (Campaign::default(), Instant::now());
-        campaign.look(vote(7, 1, true), now);
+        campaign.observe(vote(7, 1, true), now);
         (campaign, now)
     }
 
     #[test]
-    fn nobody_stands_while_the_leader_is_heard_or_its_lease_lasts() {
+    fn no_voter_campaigns_while_the_leader_is_alive_or_has_its_lease() {
         let (campaign, t) = led_by_one();
-        assert_eq!(standing(&campaign, None, t + ms(10_000)), []);
-        assert_eq!(standing(&campaign, Some(t + ms(400)), t + ms(399)), []);
-        assert_eq!(standing(&Campaign::default(), Some(t), t + ms(400)), [], "nothing is known");
+        assert_eq!(due_voters(&campaign, None, t + ms(10_000)), []);
+        assert_eq!(due_voters(&campaign, Some(t + ms(400)), t + ms(399)), []);
+        assert_eq!(due_voters(&Campaign::default(), Some(t), t + ms(400)), [], "nothing is known");
     }
 
     #[test]
-    fn the_voters_that_live_stand_one_after_the_other() {
+    fn live_voters_campaign_in_turn() {
         let (campaign, t) = led_by_one();
         for (turn, who) in [(0, 2), (1, 3), (2, 5), (3, 2), (4, 3)] {
             for at in [t + TURN * turn, t + TURN * (turn + 1) - ms(1)] {
-                assert_eq!(standing(&campaign, Some(t), at), [NodeId(who)], "turn {turn}");
+                assert_eq!(due_voters(&campaign, Some(t), at), [NodeId(who)], "turn {turn}");
             }
         }
     }
 
     #[test]
-    fn a_candidate_has_its_turn_before_another_one_stands() {
+    fn a_candidate_gets_a_full_turn_before_the_next_campaigns() {
         let (mut campaign, t) = led_by_one();
         // The first voter's vote arrives just as the second voter's turn begins.
         let seen = t + TURN - ms(1);
-        campaign.look(vote(8, 2, false), seen);
-        campaign.look(vote(8, 2, false), seen + ms(50));
+        campaign.observe(vote(8, 2, false), seen);
+        campaign.observe(vote(8, 2, false), seen + ms(50));
         for late in [0, 1, 149] {
-            assert_eq!(standing(&campaign, Some(t), seen + ms(late)), []);
+            assert_eq!(due_voters(&campaign, Some(t), seen + ms(late)), []);
         }
-        assert_eq!(standing(&campaign, Some(t), seen + TURN), [NodeId(2)]);
-        campaign.look(vote(8, 2, true), seen + TURN);
-        assert_eq!(standing(&campaign, None, seen + TURN), [], "it leads");
+        assert_eq!(due_voters(&campaign, Some(t), seen + TURN), [NodeId(2)]);
+        campaign.observe(vote(8, 2, true), seen + TURN);
+        assert_eq!(due_voters(&campaign, None, seen + TURN), [], "it leads");
     }
 }

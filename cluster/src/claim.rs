@@ -15,16 +15,19 @@ use crate::id::{Incarnation, NodeId, WallTime};
 use crate::state::{CUT_TRACKS_MAX, Publisher};
 use crate::view::View;
 
+#[doc(hidden)]
+pub use crate::deprecated::claim::*;
+
 /// Minimum time for nodes to report their progress; distant ones get longer
 /// ([`Claiming::with_timeout`]).
-pub const ASK_MAX: Duration = Duration::from_millis(100);
+pub const QUERY_TIMEOUT: Duration = Duration::from_millis(100);
 /// Maximum attempts when the stream's epoch keeps changing. Each failure means that another claim
 /// won; more than a few in a row are a conflict that a policy must resolve.
 pub const ATTEMPTS_MAX: u32 = 8;
 
 /// A request to own a stream on behalf of a publisher.
 #[derive(Clone, Debug)]
-pub struct Wish {
+pub struct ClaimRequest {
     /// The stream.
     pub stream: StreamName,
     /// This node.
@@ -66,16 +69,16 @@ pub enum Step {
 /// A claim in progress.
 #[derive(Debug)]
 pub struct Claiming {
-    wish: Wish,
+    request: ClaimRequest,
     attempts: u32,
-    patience: Duration,
+    timeout: Duration,
     phase: Phase,
 }
 
 #[derive(Debug)]
 enum Phase {
-    Ask(Asking),
-    Asked(Asking),
+    Ask(Query),
+    Querying(Query),
     Propose(Box<Claim>),
     Proposed,
     View(Epoch),
@@ -83,10 +86,10 @@ enum Phase {
 }
 
 #[derive(Debug)]
-struct Asking {
+struct Query {
     owner: NodeId,
     epoch: Epoch,
-    silent: BTreeSet<NodeId>,
+    pending: BTreeSet<NodeId>,
     until: Instant,
     wall: WallTime,
     next_group: GroupSeq,
@@ -99,42 +102,42 @@ struct Asking {
 impl Claiming {
     /// Starts from the local view. `wall` is the claim's timestamp.
     #[must_use]
-    pub fn new(wish: Wish, view: &View, now: Instant, wall: WallTime) -> Self {
-        let phase = begin(&wish, view, now, wall);
-        Self { wish, attempts: 1, patience: ASK_MAX, phase }
+    pub fn new(request: ClaimRequest, view: &View, now: Instant, wall: WallTime) -> Self {
+        let phase = begin(&request, view, now, wall);
+        Self { request, attempts: 1, timeout: QUERY_TIMEOUT, phase }
     }
 
-    /// Sets the query timeout, which should exceed [`ASK_MAX`] for distant nodes.
+    /// Sets the query timeout, which should exceed [`QUERY_TIMEOUT`] for distant nodes.
     #[must_use]
-    pub fn patience(self, patience: Duration) -> Self {
-        Self { patience, ..self }
+    pub fn with_timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
     }
 
     /// The next action. Each query and proposal is returned only once.
     pub fn poll(&mut self, now: Instant) -> Step {
-        if let Phase::Asked(asking) = &self.phase
-            && (asking.exact.is_some() || asking.silent.is_empty() || now >= asking.until)
+        if let Phase::Querying(query) = &self.phase
+            && (query.exact.is_some() || query.pending.is_empty() || now >= query.until)
         {
-            self.phase = Phase::Propose(Box::new(asking.claim(&self.wish)));
+            self.phase = Phase::Propose(Box::new(query.claim(&self.request)));
         }
         match std::mem::replace(&mut self.phase, Phase::Proposed) {
-            Phase::Ask(mut asking) => {
-                asking.until = now + self.patience;
+            Phase::Ask(mut query) => {
+                query.until = now + self.timeout;
                 let step = Step::Ask {
-                    nodes: asking.silent.iter().copied().collect(),
-                    owner: asking.owner,
-                    epoch: asking.epoch,
+                    nodes: query.pending.iter().copied().collect(),
+                    owner: query.owner,
+                    epoch: query.epoch,
                 };
-                self.phase = Phase::Asked(asking);
+                self.phase = Phase::Querying(query);
                 step
             }
-            Phase::Asked(asking) => {
-                let until = asking.until;
-                self.phase = Phase::Asked(asking);
+            Phase::Querying(query) => {
+                let until = query.until;
+                self.phase = Phase::Querying(query);
                 Step::WaitUntil(until)
             }
             Phase::Propose(claim) => Step::Propose(claim),
-            Phase::Proposed => Step::WaitUntil(now + ASK_MAX),
+            Phase::Proposed => Step::WaitUntil(now + QUERY_TIMEOUT),
             Phase::View(epoch) => {
                 self.phase = Phase::View(epoch);
                 Step::WaitForView(epoch)
@@ -148,16 +151,16 @@ impl Claiming {
 
     /// Records a node's progress.
     pub fn on_progress(&mut self, from: NodeId, progress: Progress) {
-        if let Phase::Asked(asking) = &mut self.phase {
-            asking.silent.remove(&from);
-            asking.take(from, progress);
+        if let Phase::Querying(query) = &mut self.phase {
+            query.pending.remove(&from);
+            query.take(from, progress);
         }
     }
 
     /// Records that a node has none of the stream, or did not answer.
     pub fn on_silence(&mut self, from: NodeId) {
-        if let Phase::Asked(asking) = &mut self.phase {
-            asking.silent.remove(&from);
+        if let Phase::Querying(query) = &mut self.phase {
+            query.pending.remove(&from);
         }
     }
 
@@ -180,17 +183,17 @@ impl Claiming {
     pub fn on_view(&mut self, view: &View, now: Instant, wall: WallTime) {
         if matches!(self.phase, Phase::View(_)) {
             self.attempts += 1;
-            self.phase = begin(&self.wish, view, now, wall);
+            self.phase = begin(&self.request, view, now, wall);
         }
     }
 }
 
-fn begin(wish: &Wish, view: &View, now: Instant, wall: WallTime) -> Phase {
-    let record = view.stream(&wish.stream);
-    let granted_nothing = view.node(wish.node).is_some_and(|node| {
-        node.state() != NodeState::Up || node.info.incarnation != wish.incarnation
+fn begin(request: &ClaimRequest, view: &View, now: Instant, wall: WallTime) -> Phase {
+    let record = view.stream(&request.stream);
+    let ineligible = view.node(request.node).is_some_and(|node| {
+        node.state() != NodeState::Up || node.info.incarnation != request.incarnation
     });
-    let asking = record.filter(|record| {
+    let query = record.filter(|record| {
         let alive = view.is_alive(record.claimant.node, record.claimant.incarnation);
         // A claim that would be refused queries no node, since the owner would be fenced for
         // nothing. Neither does a retry after a lost answer. An owner that has restarted or was
@@ -200,20 +203,20 @@ fn begin(wish: &Wish, view: &View, now: Instant, wall: WallTime) -> Phase {
             Publisher::Waiting => false,
             Publisher::None => !alive,
         };
-        open && (wish.takeover || !alive) && record.session != wish.session && !granted_nothing
+        open && (request.takeover || !alive) && record.session != request.session && !ineligible
     });
-    let Some(record) = asking else {
+    let Some(record) = query else {
         // Either there is no publisher and the numbers are exact, or there is one and the leader
         // will refuse the claim.
         let claim = Claim {
-            stream: wish.stream.clone(),
-            node: wish.node,
-            incarnation: wish.incarnation,
-            session: wish.session,
-            expects: view.epoch_of(&wish.stream),
-            takeover: wish.takeover,
+            stream: request.stream.clone(),
+            node: request.node,
+            incarnation: request.incarnation,
+            session: request.session,
+            expects: view.epoch_of(&request.stream),
+            takeover: request.takeover,
             owner_answered: false,
-            first_group: wish.first_group,
+            first_group: request.first_group,
             discontinuity: DiscontinuitySeq(0),
             cut: Vec::new(),
             now: wall,
@@ -223,26 +226,26 @@ fn begin(wish: &Wish, view: &View, now: Instant, wall: WallTime) -> Phase {
     let owner = record.claimant.node;
     // Relays are not queried: there may be hundreds, at unreachable addresses. They mark frames of
     // the last group that only they have as truncated.
-    let mut silent: BTreeSet<NodeId> = (view.nodes())
+    let mut pending: BTreeSet<NodeId> = (view.nodes())
         .filter(|node| node.info.role == Role::Origin && node.state() != NodeState::Down)
         .map(|node| node.info.id)
         .collect();
     // The owner may be alive after all, and then its report is exact.
-    silent.insert(owner);
-    Phase::Ask(Asking {
+    pending.insert(owner);
+    Phase::Ask(Query {
         owner,
         epoch: record.epoch(),
-        silent,
-        until: now + ASK_MAX,
+        pending,
+        until: now + QUERY_TIMEOUT,
         wall,
-        next_group: wish.first_group,
+        next_group: request.first_group,
         discontinuity: None,
         furthest: BTreeMap::new(),
         exact: None,
     })
 }
 
-impl Asking {
+impl Query {
     fn take(&mut self, from: NodeId, progress: Progress) {
         // Progress in an older epoch is irrelevant; a newer epoch makes the claim stale.
         if progress.epoch != self.epoch {
@@ -263,7 +266,7 @@ impl Asking {
         }
     }
 
-    fn claim(&self, wish: &Wish) -> Claim {
+    fn claim(&self, request: &ClaimRequest) -> Claim {
         let next_group = self.exact.as_ref().map_or(self.next_group, |exact| exact.next_group);
         let cut = match &self.exact {
             Some(exact) => (exact.tracks.iter().take(CUT_TRACKS_MAX))
@@ -278,14 +281,14 @@ impl Asking {
                 .collect(),
         };
         Claim {
-            stream: wish.stream.clone(),
-            node: wish.node,
-            incarnation: wish.incarnation,
-            session: wish.session,
+            stream: request.stream.clone(),
+            node: request.node,
+            incarnation: request.incarnation,
+            session: request.session,
             expects: self.epoch,
-            takeover: wish.takeover,
+            takeover: request.takeover,
             owner_answered: self.exact.is_some(),
-            first_group: next_group.max(wish.first_group),
+            first_group: next_group.max(request.first_group),
             discontinuity: self.discontinuity.map_or(DiscontinuitySeq(0), DiscontinuitySeq::next),
             cut,
             now: self.wall,

@@ -5,18 +5,24 @@
 
 #![allow(clippy::disallowed_methods, reason = "driver: timestamps commands")]
 
-mod arrivals;
-mod claims;
+mod control_server;
+mod faults;
+mod feed_server;
+mod join_server;
+mod liveness;
 mod members;
 mod open;
 mod options;
 mod propose;
 mod recover;
+mod registration;
+mod relay_liveness;
+mod renewal;
 mod status;
+mod streams;
 #[cfg(test)]
 mod tests;
-pub(crate) mod upkeep;
-pub(crate) mod watch;
+mod upstream;
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -24,42 +30,43 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use headwater_media::id::StreamName;
-use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver as _;
+use openraft::{Instant as _, Raft};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, mpsc, watch as tokio_watch};
 use tokio_util::sync::CancellationToken;
 
-pub use self::claims::ClaimError;
+pub use self::faults::Fault;
+use self::feed_server::Feeds;
 pub use self::open::OpenError;
 pub use self::options::{ClusterOptions, Join, Timings};
 pub use self::propose::{NO_QUORUM, ProposeError};
 pub use self::recover::{RecoverError, Recovered, recover_force};
+use self::registration::Voters;
 pub use self::status::{ClusterStatus, NodeStatus};
-pub use self::upkeep::Fault;
-use self::upkeep::Voters;
-use crate::claim::Wish;
+pub use self::streams::ClaimError;
+use self::upstream::Upstream;
+use crate::claim::ClaimRequest;
 use crate::command::{Answer, Command, Grant, NodeState, Role};
-use crate::control::holder::{Arrival, Holder};
+use crate::control::holder::Arrival;
 use crate::detect::{Detector, Health};
 use crate::endpoint::{Alpn, ConnectError, Endpoint, Inbound, Refused};
-use crate::feed::follow::Following;
-use crate::feed::server::Feeds;
-use crate::id::{Incarnation, NodeId, Region, WallTime};
-use crate::identity::{Identity, JoinToken, TokenHash};
+use crate::feed::wire::Leadership;
+use crate::id::{Incarnation, NodeId, WallTime};
+use crate::identity::{Identity, JoinToken};
 use crate::raft::TypeConfig;
-use crate::store::{Room, StateMachine};
+use crate::store::{DiskSpace, StateMachine, relay_cache};
 use crate::transport::hello::Registry;
 use crate::transport::link::Links;
 use crate::view::View;
 
 /// State shared by the cluster's tasks.
-pub(crate) struct Inner {
+struct Inner {
     identity: Arc<Identity>,
     options: ClusterOptions,
     /// Advertised `host:port`; empty without an endpoint.
     address: String,
-    mind: Mind,
+    mode: Mode,
     view: tokio_watch::Receiver<Arc<View>>,
     net: Option<(Endpoint, Arc<Registry>)>,
     links: Arc<Links>,
@@ -70,16 +77,16 @@ pub(crate) struct Inner {
     relay_queue: Mutex<Option<mpsc::Receiver<Inbound>>>,
     fault: tokio_watch::Sender<Option<Fault>>,
     /// Space on the log's disk; unused on a relay.
-    room: Arc<Room>,
+    disk_space: Arc<DiskSpace>,
     stop: CancellationToken,
 }
 
 /// How a node learns the cluster's state.
-pub(crate) enum Mind {
+enum Mode {
     /// An origin takes part in Raft.
-    Votes { raft: Raft<TypeConfig, StateMachine>, feeds: Arc<Feeds> },
+    Origin { raft: Raft<TypeConfig, StateMachine>, feeds: Arc<Feeds> },
     /// A relay follows an origin's feed.
-    Follows(Arc<Following>),
+    Relay(Arc<Upstream>),
 }
 
 /// A handle to the node's cluster; clones share it. It runs until [`Cluster::shutdown`], even if
@@ -141,8 +148,8 @@ impl Cluster {
     ///
     /// # Errors
     /// The claim is refused or cannot be committed.
-    pub async fn claim(&self, wish: Wish) -> Result<Grant, ClaimError> {
-        Box::pin(self.inner.claim(wish)).await
+    pub async fn claim(&self, request: ClaimRequest) -> Result<Grant, ClaimError> {
+        Box::pin(self.inner.claim(request)).await
     }
 
     /// How long a stream's publisher at another node has been idle; `None` if it has no publisher
@@ -274,19 +281,19 @@ impl Cluster {
 
     /// Transfers leadership if necessary, stops, and closes the endpoint and the store.
     pub async fn shutdown(&self) {
-        self.inner.hand_over().await;
-        if let Some(following) = self.inner.following() {
-            self.inner.say_goodbye(following).await;
+        self.inner.transfer_leadership().await;
+        if let Some(upstream) = self.inner.upstream() {
+            self.inner.announce_shutdown(upstream).await;
         }
         self.inner.stop.cancel();
-        self.inner.room.wait(false);
-        match &self.inner.mind {
-            Mind::Votes { raft, .. } => {
+        self.inner.disk_space.set_waiting(false);
+        match &self.inner.mode {
+            Mode::Origin { raft, .. } => {
                 if let Err(error) = raft.shutdown().await {
                     tracing::warn!(%error, "raft did not shut down cleanly");
                 }
             }
-            Mind::Follows(following) => self.inner.keep_newest(following).await,
+            Mode::Relay(upstream) => self.inner.save_cache(upstream).await,
         }
         self.inner.links.stop();
         if let Some((endpoint, _)) = &self.inner.net {
@@ -311,112 +318,96 @@ pub enum TokenError {
 }
 
 impl Inner {
-    pub(crate) fn identity(&self) -> &Identity {
-        &self.identity
-    }
-
-    pub(crate) fn address(&self) -> &str {
-        &self.address
-    }
-
-    pub(crate) fn holder(&self) -> &dyn Holder {
-        &*self.options.holder
-    }
-
-    pub(crate) fn registry(&self) -> Option<&Arc<Registry>> {
+    fn registry(&self) -> Option<&Arc<Registry>> {
         self.net.as_ref().map(|(_, registry)| registry)
     }
 
-    pub(crate) fn view(&self) -> Arc<View> {
+    fn view(&self) -> Arc<View> {
         self.view.borrow().clone()
     }
 
     /// Raft; `None` on a relay.
-    pub(crate) fn raft(&self) -> Option<&Raft<TypeConfig, StateMachine>> {
-        match &self.mind {
-            Mind::Votes { raft, .. } => Some(raft),
-            Mind::Follows(_) => None,
+    fn raft(&self) -> Option<&Raft<TypeConfig, StateMachine>> {
+        match &self.mode {
+            Mode::Origin { raft, .. } => Some(raft),
+            Mode::Relay(_) => None,
         }
     }
 
     /// The feeds that this origin serves; `None` on a relay.
-    pub(crate) fn feeds(&self) -> Option<&Arc<Feeds>> {
-        match &self.mind {
-            Mind::Votes { feeds, .. } => Some(feeds),
-            Mind::Follows(_) => None,
+    fn feeds(&self) -> Option<&Arc<Feeds>> {
+        match &self.mode {
+            Mode::Origin { feeds, .. } => Some(feeds),
+            Mode::Relay(_) => None,
         }
     }
 
     /// The feed that this relay follows; `None` on an origin.
-    pub(crate) fn following(&self) -> Option<&Arc<Following>> {
-        match &self.mind {
-            Mind::Votes { .. } => None,
-            Mind::Follows(following) => Some(following),
+    fn upstream(&self) -> Option<&Arc<Upstream>> {
+        match &self.mode {
+            Mode::Origin { .. } => None,
+            Mode::Relay(upstream) => Some(upstream),
         }
     }
 
     /// Records which relays another origin is connected to.
-    pub(crate) fn attendance_told(&self, relays: &[(NodeId, Incarnation)]) {
+    fn record_relay_report(&self, relays: &[(NodeId, Incarnation)]) {
         if let Some(feeds) = self.feeds() {
-            feeds.attendance.lock().told(relays, Instant::now());
+            feeds.presence.lock().record_report(relays, Instant::now());
         }
     }
 
-    pub(crate) fn net(&self) -> Option<(&Endpoint, &Arc<Registry>)> {
-        self.net.as_ref().map(|(endpoint, registry)| (endpoint, registry))
-    }
-
-    pub(crate) fn meeting(&self) -> Option<&str> {
-        self.links.meeting()
-    }
-
-    pub(crate) fn region(&self) -> &Region {
-        &self.options.region
-    }
-
-    pub(crate) fn suspect_after(&self) -> Duration {
-        self.options.timings.suspect_after
-    }
-
-    pub(crate) fn propose_within(&self) -> Duration {
-        self.options.timings.propose_within
-    }
-
     /// How long a leader's lease lasts after the last acknowledgement by a quorum.
-    pub(crate) fn lease(&self) -> Duration {
+    fn lease(&self) -> Duration {
         self.options.timings.election.1
     }
 
-    pub(crate) fn health_of(&self, node: NodeId, now: Instant) -> Option<Health> {
-        self.detector.lock().health(node, now)
-    }
-
-    pub(crate) fn watch_view(&self) -> tokio_watch::Receiver<Arc<View>> {
-        self.view.clone()
-    }
-
     /// Saves a relay's directory for its next start.
-    async fn keep_newest(&self, following: &Following) {
-        let Some((at, view)) = following.newest() else { return };
-        let path = self.identity.folder().path().join(crate::feed::keep::FILE);
-        let kept =
-            tokio::task::spawn_blocking(move || crate::feed::keep::save(&path, at, &view)).await;
-        if kept.is_err() {
+    async fn save_cache(&self, upstream: &Upstream) {
+        let Some((at, view)) = upstream.newest() else { return };
+        let path = self.identity.folder().path().join(relay_cache::FILE);
+        let saved = tokio::task::spawn_blocking(move || relay_cache::save(&path, at, &view)).await;
+        if saved.is_err() {
             tracing::warn!("cannot save the directory for the next start");
         }
     }
 
-    pub(crate) fn leader(&self) -> Option<NodeId> {
-        match &self.mind {
-            Mind::Votes { raft, .. } => raft.metrics().borrow_watched().current_leader,
-            Mind::Follows(following) => following.standing().leader,
+    fn leader(&self) -> Option<NodeId> {
+        match &self.mode {
+            Mode::Origin { raft, .. } => raft.metrics().borrow_watched().current_leader,
+            Mode::Relay(upstream) => upstream.leadership().leader,
         }
     }
 
+    /// The leadership as this node knows it.
+    fn leadership(&self, now: Instant) -> Leadership {
+        let raft = match &self.mode {
+            Mode::Origin { raft, .. } => raft,
+            Mode::Relay(upstream) => return upstream.leadership(),
+        };
+        let me = self.identity.node();
+        let metrics = raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let voters: Vec<NodeId> = metrics.membership_config.voter_ids().collect();
+        let leader = metrics.current_leader;
+        let quorum = match leader {
+            None => false,
+            // A stopped Raft keeps reporting its last leader.
+            Some(_) if metrics.running_state.is_err() => false,
+            Some(leader) if leader == me => {
+                let acked = metrics.last_quorum_acked;
+                let lease = self.lease();
+                voters == [me] || acked.is_some_and(|acked| acked.elapsed() <= lease)
+            }
+            Some(leader) => self.detector.lock().health(leader, now) == Some(Health::Alive),
+        };
+        Leadership { leader, term: metrics.current_term, quorum, voters }
+    }
+
     fn term(&self) -> u64 {
-        match &self.mind {
-            Mind::Votes { raft, .. } => raft.metrics().borrow_watched().current_term,
-            Mind::Follows(following) => following.standing().term,
+        match &self.mode {
+            Mode::Origin { raft, .. } => raft.metrics().borrow_watched().current_term,
+            Mode::Relay(upstream) => upstream.leadership().term,
         }
     }
 
@@ -445,11 +436,11 @@ impl Inner {
         self.identity.certificate().remaining(self.wall_clock()).is_zero()
     }
 
-    pub(crate) fn wall_clock(&self) -> SystemTime {
+    fn wall_clock(&self) -> SystemTime {
         SystemTime::now()
     }
 
-    pub(crate) fn wall_time(&self) -> WallTime {
+    fn wall_time(&self) -> WallTime {
         let since = self.wall_clock().duration_since(UNIX_EPOCH).unwrap_or_default();
         WallTime(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
     }
@@ -468,20 +459,5 @@ impl Inner {
         }
         let peer = self.identity.peers().iter().find(|peer| peer.node == node);
         peer.map(|peer| peer.address.clone()).unwrap_or_default()
-    }
-
-    /// Waits up to `within` for one of these tokens to appear in the directory. Returns it with its
-    /// expiry.
-    pub(crate) async fn known_join_token(
-        &self,
-        hashes: &[TokenHash],
-        within: Duration,
-    ) -> Option<(TokenHash, WallTime)> {
-        let mut view = self.view.clone();
-        let find = |view: &View| {
-            hashes.iter().find_map(|hash| Some((*hash, view.join_token(hash)?.expires)))
-        };
-        let known = tokio::time::timeout(within, view.wait_for(|view| find(view).is_some()));
-        find(&*known.await.ok()?.ok()?)
     }
 }

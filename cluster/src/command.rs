@@ -211,6 +211,15 @@ pub enum Command {
 }
 
 impl Command {
+    /// Whether `relay` may propose this: only its own registration or drain.
+    pub(crate) fn is_allowed_for_relay(&self, relay: NodeId) -> bool {
+        match self {
+            Self::PutNode(info) => info.id == relay,
+            Self::SetNodeState { id, state, .. } => *id == relay && *state == NodeState::Draining,
+            _ => false,
+        }
+    }
+
     /// The first [`COMMAND_VERSION`] with this command. An older node cannot read a log that
     /// contains it.
     pub(crate) fn since(&self) -> u16 {

@@ -4,7 +4,6 @@
 pub mod holder;
 pub(crate) mod join;
 pub(crate) mod messages;
-pub(crate) mod server;
 
 /// Fuzz entry point: decodes `bytes` as every message that the cluster port accepts.
 #[doc(hidden)]
@@ -23,5 +22,17 @@ pub fn read_as_everything(bytes: &[u8]) {
     if let Ok(text) = std::str::from_utf8(bytes) {
         let _ = text.parse::<crate::identity::JoinToken>();
         let _ = crate::identity::Subject::from_uri(text);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn arbitrary_bytes_never_cause_a_panic(bytes in prop::collection::vec(any::<u8>(), 0..400)) {
+            super::read_as_everything(&bytes);
+        }
     }
 }

@@ -57,10 +57,10 @@ pub struct Change {
 #[derive(Debug)]
 struct Peer {
     incarnation: Incarnation,
-    heard: Instant,
+    last_active: Instant,
     /// The nodes that suspect it, and when each last reported that.
     suspected_by: BTreeMap<NodeId, Instant>,
-    told: Health,
+    reported: Health,
 }
 
 /// The detector of one node.
@@ -86,9 +86,9 @@ impl Detector {
             let known = old.remove(&id).filter(|peer| peer.incarnation >= incarnation);
             let peer = known.unwrap_or_else(|| Peer {
                 incarnation,
-                heard: now,
+                last_active: now,
                 suspected_by: BTreeMap::new(),
-                told: Health::Alive,
+                reported: Health::Alive,
             });
             self.peers.insert(id, peer);
         }
@@ -104,7 +104,7 @@ impl Detector {
             peer.incarnation = incarnation;
             peer.suspected_by.clear();
         }
-        peer.heard = peer.heard.max(now);
+        peer.last_active = peer.last_active.max(now);
     }
 
     /// Records that `observer` suspects this incarnation of the peer.
@@ -136,20 +136,20 @@ impl Detector {
     /// The peer's health; `None` if it is not monitored.
     #[must_use]
     pub fn health(&self, peer: NodeId, now: Instant) -> Option<Health> {
-        self.peers.get(&peer).map(|known| self.judge(peer, known, now))
+        self.peers.get(&peer).map(|known| self.evaluate(peer, known, now))
     }
 
     /// The peer's last activity; `None` if it is not monitored.
     #[must_use]
     pub fn heard_at(&self, peer: NodeId) -> Option<Instant> {
-        self.peers.get(&peer).map(|known| known.heard)
+        self.peers.get(&peer).map(|known| known.last_active)
     }
 
     fn is_silent(&self, peer: &Peer, now: Instant) -> bool {
-        now.saturating_duration_since(peer.heard) >= self.options.suspect_after
+        now.saturating_duration_since(peer.last_active) >= self.options.suspect_after
     }
 
-    fn judge(&self, id: NodeId, peer: &Peer, now: Instant) -> Health {
+    fn evaluate(&self, id: NodeId, peer: &Peer, now: Instant) -> Health {
         if !self.is_silent(peer, now) {
             return Health::Alive;
         }
@@ -159,8 +159,8 @@ impl Detector {
             .peekable();
         let alone = others.peek().is_none();
         let second = others.any(|other| {
-            peer.suspected_by.get(other).is_some_and(|said| {
-                now.saturating_duration_since(*said) < self.options.suspicion_lasts()
+            peer.suspected_by.get(other).is_some_and(|at| {
+                now.saturating_duration_since(*at) < self.options.suspicion_lasts()
             })
         });
         if alone || second { Health::Confirmed } else { Health::Suspect }
@@ -173,21 +173,21 @@ impl Detector {
         let gap = now.saturating_duration_since(self.polled);
         if gap >= self.options.suspect_after {
             for peer in self.peers.values_mut() {
-                peer.heard = now;
+                peer.last_active = now;
                 peer.suspected_by.clear();
             }
         }
         self.polled = self.polled.max(now);
         let mut changes = Vec::new();
         for (id, peer) in &self.peers {
-            let health = self.judge(*id, peer, now);
-            if health != peer.told {
+            let health = self.evaluate(*id, peer, now);
+            if health != peer.reported {
                 changes.push(Change { peer: *id, incarnation: peer.incarnation, health });
             }
         }
         for change in &changes {
             if let Some(peer) = self.peers.get_mut(&change.peer) {
-                peer.told = change.health;
+                peer.reported = change.health;
             }
         }
         changes
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn suspicions_that_are_old_retracted_strange_or_about_another_start_do_not_count() {
+    fn stale_retracted_and_invalid_suspicions_do_not_count() {
         let (mut detector, t) = watching(&[2, 3]);
         detector.suspicion_from(NodeId(3), NodeId(2), ONE, t);
         let changes = pass(&mut detector, t, t + ms(400), &[3]);
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_was_stopped_itself_accuses_nobody() {
+    fn a_stalled_node_suspects_no_peer() {
         let (mut detector, t) = watching(&[2, 3]);
         assert_eq!(pass(&mut detector, t, t + ms(200), &[2, 3]), []);
         let resumed = t + ms(10_000);
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_start_of_a_peer_begins_with_a_clean_sheet() {
+    fn a_new_incarnation_clears_all_suspicions() {
         let (mut detector, t) = watching(&[2, 3]);
         pass(&mut detector, t, t + ms(300), &[3]);
         let now = t + ms(300);

@@ -116,9 +116,9 @@ impl EndpointOptions {
 }
 
 /// Receive window of an unauthenticated peer, in bytes.
-const STRANGER_WINDOW: u32 = 64 * 1024;
+const UNAUTHENTICATED_WINDOW: u32 = 64 * 1024;
 /// Streams that an unauthenticated peer may open.
-const STRANGER_STREAMS: u32 = 4;
+const UNAUTHENTICATED_STREAMS: u32 = 4;
 /// Receive window of a member's connection: 1 Gbit/s at a round-trip time of 100 ms.
 const MEMBER_WINDOW: u32 = 16 * 1024 * 1024;
 /// Receive window of one stream, so that no single group or snapshot blocks the others.
@@ -262,8 +262,8 @@ impl Endpoint {
         let tls = client_config(&self.inner.identity, alpn.name().as_bytes(), node)?;
         let options = &self.inner.options;
         let client = client(tls, outbound_transport(options, alpn))?;
-        let called = call(&self.inner.quic, address, client, Some(self.node())).await;
-        called.map_err(|(error, peer)| {
+        let result = dial(&self.inner.quic, address, client, Some(self.node())).await;
+        result.map_err(|(error, peer)| {
             if let (ConnectError::Refused { by_us: true, refusal, detail }, Some(peer)) =
                 (&error, peer)
             {
@@ -322,7 +322,7 @@ fn socket(listen: SocketAddr) -> io::Result<std::net::UdpSocket> {
 }
 
 /// Connects as a joiner: without a certificate, trusting only the token's CA.
-pub(crate) async fn call_to_join(
+pub(crate) async fn connect_to_join(
     address: &str,
     token: &JoinToken,
 ) -> Result<(quinn::Endpoint, quinn::Connection), ConnectError> {
@@ -338,8 +338,8 @@ pub(crate) async fn call_to_join(
     };
     let quic = quinn::Endpoint::client(any)
         .map_err(|source| ConnectError::Address { address: address.into(), source })?;
-    let called = call(&quic, address, client(tls, transport)?, None).await;
-    Ok((quic, called.map_err(|(error, _)| error)?))
+    let result = dial(&quic, address, client(tls, transport)?, None).await;
+    Ok((quic, result.map_err(|(error, _)| error)?))
 }
 
 /// Why the endpoint could not be opened.
@@ -363,9 +363,9 @@ fn inbound_transport(options: &EndpointOptions) -> TransportConfig {
     let mut transport = TransportConfig::default();
     transport.mtu_discovery_config(Some(larger_datagrams()));
     transport.max_idle_timeout(idle(options.idle_timeout));
-    transport.max_concurrent_bidi_streams(VarInt::from_u32(STRANGER_STREAMS));
-    transport.max_concurrent_uni_streams(VarInt::from_u32(STRANGER_STREAMS));
-    transport.receive_window(VarInt::from_u32(STRANGER_WINDOW));
+    transport.max_concurrent_bidi_streams(VarInt::from_u32(UNAUTHENTICATED_STREAMS));
+    transport.max_concurrent_uni_streams(VarInt::from_u32(UNAUTHENTICATED_STREAMS));
+    transport.receive_window(VarInt::from_u32(UNAUTHENTICATED_WINDOW));
     transport.stream_receive_window(VarInt::from_u32(STREAM_WINDOW));
     transport.initial_rtt(INITIAL_RTT);
     transport.congestion_controller_factory(live());
@@ -431,7 +431,7 @@ async fn resolve(address: &str) -> Result<Vec<SocketAddr>, ConnectError> {
 
 /// Tries each address that the name resolves to, skipping those that lead to `me`. An error
 /// includes the address that it applies to.
-async fn call(
+async fn dial(
     quic: &quinn::Endpoint,
     address: &str,
     client: quinn::ClientConfig,

@@ -22,16 +22,10 @@
 //!
 //! The tasks that serve and follow feeds are in `cluster`.
 
-pub(crate) mod ask;
-pub(crate) mod attend;
-pub(crate) mod attendance;
-pub(crate) mod choose;
-pub(crate) mod find;
-pub(crate) mod follow;
+pub(crate) mod candidates;
 pub(crate) mod follower;
-pub(crate) mod keep;
 pub(crate) mod log;
-pub(crate) mod server;
+pub(crate) mod presence;
 pub(crate) mod wire;
 
 /// Entries that an origin retains for followers: a few seconds of a busy cluster.

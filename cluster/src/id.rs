@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_checked_also_when_they_come_from_the_wire() {
+    fn names_are_also_validated_when_decoded() {
         for good in ["a", "origin-1", "eu.west_2", &"a".repeat(64)] {
             assert!(NodeName::parse(good).is_ok(), "{good}");
         }

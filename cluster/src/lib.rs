@@ -6,6 +6,7 @@ pub mod claim;
 pub mod cluster;
 pub mod command;
 pub mod control;
+mod deprecated;
 pub mod detect;
 pub mod endpoint;
 pub mod feed;

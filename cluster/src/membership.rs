@@ -12,6 +12,9 @@ use crate::command::{NodeState, Role};
 use crate::id::NodeId;
 use crate::view::View;
 
+#[doc(hidden)]
+pub use crate::deprecated::membership::*;
+
 /// Maximum voters. Each commit waits for a majority, so more would be slower and hardly safer.
 /// Further origins stay learners.
 pub const VOTERS_MAX: usize = 7;
@@ -21,7 +24,7 @@ pub const CAUGHT_UP_ENTRIES: u64 = 100;
 
 /// The leader's knowledge of the membership.
 #[derive(Debug)]
-pub struct Situation {
+pub struct MembershipState {
     /// The directory.
     pub view: Arc<View>,
     /// The voters of each configuration; there are two during joint consensus.
@@ -34,11 +37,11 @@ pub struct Situation {
     pub last: u64,
 }
 
-impl Situation {
+impl MembershipState {
     /// A relay knows only the voters, from its feed.
-    pub(crate) fn of_relay(view: Arc<View>, voters: BTreeSet<NodeId>) -> Situation {
+    pub(crate) fn for_relay(view: Arc<View>, voters: BTreeSet<NodeId>) -> MembershipState {
         let (addresses, matched) = (BTreeMap::new(), BTreeMap::new());
-        Situation { view, voters: vec![voters], addresses, matched, last: 0 }
+        MembershipState { view, voters: vec![voters], addresses, matched, last: 0 }
     }
 }
 
@@ -58,8 +61,8 @@ pub enum Change {
 }
 
 /// The next change that is due.
-pub fn next_change(situation: &Situation) -> Option<Change> {
-    let Situation { view, voters, addresses, .. } = situation;
+pub fn next_change(members: &MembershipState) -> Option<Change> {
+    let MembershipState { view, voters, addresses, .. } = members;
     let (Some(current), true) = (voters.last(), voters.len() <= 1) else {
         return voters.last().map(|target| Change::Settle(target.clone()));
     };
@@ -83,8 +86,8 @@ pub fn next_change(situation: &Situation) -> Option<Change> {
             Some(_) if current.len() >= VOTERS_MAX => {}
             Some(_) if node.state() != NodeState::Up && leaves.is_none() => {}
             Some(_) => {
-                let matched = situation.matched.get(&id).copied().flatten();
-                let near = situation.last.saturating_sub(CAUGHT_UP_ENTRIES);
+                let matched = members.matched.get(&id).copied().flatten();
+                let near = members.last.saturating_sub(CAUGHT_UP_ENTRIES);
                 if matched.is_some_and(|matched| matched >= near) {
                     return Some(Change::Promote(id));
                 }
@@ -96,16 +99,16 @@ pub fn next_change(situation: &Situation) -> Option<Change> {
 
 /// The voter to transfer leadership to: one that is up, with the longest log. If this node was
 /// removed it cannot stay, so a draining voter is accepted too.
-pub fn successor(situation: &Situation, me: NodeId) -> Option<NodeId> {
-    let voters = situation.voters.last()?;
+pub fn successor(members: &MembershipState, me: NodeId) -> Option<NodeId> {
+    let voters = members.voters.last()?;
     let best = |wanted: NodeState| {
         let fit = voters.iter().filter(|node| {
-            let state = situation.view.node(**node).map(|node| node.state());
+            let state = members.view.node(**node).map(|node| node.state());
             **node != me && state == Some(wanted)
         });
-        fit.max_by_key(|node| situation.matched.get(node).copied().flatten()).copied()
+        fit.max_by_key(|node| members.matched.get(node).copied().flatten()).copied()
     };
-    let leaving = || situation.view.is_removed(me).then(|| best(NodeState::Draining)).flatten();
+    let leaving = || members.view.is_removed(me).then(|| best(NodeState::Draining)).flatten();
     best(NodeState::Up).or_else(leaving)
 }
 
@@ -137,9 +140,9 @@ mod tests {
         Arc::new(state.directory().into())
     }
 
-    fn situation(view: &Arc<View>, voters: &[u64], learners: &[u64]) -> Situation {
+    fn members(view: &Arc<View>, voters: &[u64], learners: &[u64]) -> MembershipState {
         let all = voters.iter().chain(learners);
-        Situation {
+        MembershipState {
             view: view.clone(),
             voters: vec![voters.iter().copied().map(NodeId).collect()],
             addresses: all.map(|id| (NodeId(*id), format!("10.0.0.{id}:4443"))).collect(),
@@ -155,17 +158,17 @@ mod tests {
     #[test]
     fn a_new_origin_learns_first_and_votes_when_it_has_caught_up() {
         let view = view(&[put(1), put(2), Command::PutNode(info(3, Role::Relay))]);
-        let mut now = situation(&view, &[1], &[]);
+        let mut now = members(&view, &[1], &[]);
         let learner = Change::AddLearner(NodeId(2), "10.0.0.2:4443".into());
         assert_eq!(next_change(&now), Some(learner));
-        now = situation(&view, &[1], &[2]);
+        now = members(&view, &[1], &[2]);
         for (matched, change) in
             [(None, None), (Some(899), None), (Some(900), Some(Change::Promote(NodeId(2))))]
         {
             now.matched.insert(NodeId(2), matched);
             assert_eq!(next_change(&now), change, "{matched:?}");
         }
-        assert_eq!(next_change(&situation(&view, &[1, 2], &[])), None);
+        assert_eq!(next_change(&members(&view, &[1, 2], &[])), None);
     }
 
     #[test]
@@ -176,23 +179,20 @@ mod tests {
             state: NodeState::Down,
         };
         let mut commands = vec![put(1), put(2), put(3), down];
-        assert_eq!(next_change(&situation(&view(&commands), &[1, 2, 3], &[])), None);
+        assert_eq!(next_change(&members(&view(&commands), &[1, 2, 3], &[])), None);
         commands.push(Command::RemoveNode { id: NodeId(2) });
         let view = view(&commands);
-        assert_eq!(
-            next_change(&situation(&view, &[1, 2, 3], &[])),
-            Some(Change::Remove(NodeId(2)))
-        );
+        assert_eq!(next_change(&members(&view, &[1, 2, 3], &[])), Some(Change::Remove(NodeId(2))));
     }
 
     #[test]
     fn voters_that_are_all_removed_stay_until_another_one_votes() {
         let removed = [1, 2].map(|id| Command::RemoveNode { id: NodeId(id) });
         let view = view(&[&[put(1), put(2), put(3)], &removed[..]].concat());
-        let mut now = situation(&view, &[1, 2], &[3]);
+        let mut now = members(&view, &[1, 2], &[3]);
         now.matched.insert(NodeId(3), Some(1_000));
         assert_eq!(next_change(&now), Some(Change::Promote(NodeId(3))));
-        let now = situation(&view, &[1, 2, 3], &[]);
+        let now = members(&view, &[1, 2, 3], &[]);
         assert_eq!(next_change(&now), Some(Change::Remove(NodeId(1))));
         assert_eq!(successor(&now, NodeId(1)), Some(NodeId(3)));
     }
@@ -200,21 +200,21 @@ mod tests {
     #[test]
     fn a_member_that_the_directory_does_not_know_yet_stays() {
         let view = view(&[]);
-        assert_eq!(next_change(&situation(&view, &[1], &[])), None);
+        assert_eq!(next_change(&members(&view, &[1], &[])), None);
     }
 
     #[test]
-    fn a_half_done_change_is_finished_before_another_is_begun() {
+    fn a_joint_configuration_is_completed_first() {
         let view = view(&[put(1), put(2), put(3)]);
-        let mut now = situation(&view, &[1], &[2]);
+        let mut now = members(&view, &[1], &[2]);
         now.voters.push([NodeId(1), NodeId(2)].into());
         assert_eq!(next_change(&now), Some(Change::Settle([NodeId(1), NodeId(2)].into())));
     }
 
     #[test]
-    fn a_node_that_moved_is_told_to_everybody() {
+    fn a_changed_address_is_replicated() {
         let view = view(&[put(1)]);
-        let mut now = situation(&view, &[1], &[]);
+        let mut now = members(&view, &[1], &[]);
         now.addresses.insert(NodeId(1), String::new());
         let change = Change::Readdress(NodeId(1), "10.0.0.1:4443".into());
         assert_eq!(next_change(&now), Some(change));
@@ -228,17 +228,17 @@ mod tests {
             state: NodeState::Draining,
         };
         let view = view(&[put(1), put(2), put(3), put(4), draining]);
-        let mut now = situation(&view, &[1, 2, 3, 4], &[]);
+        let mut now = members(&view, &[1, 2, 3, 4], &[]);
         now.matched = [(2, 10), (3, 12), (4, 99)].map(|(n, at)| (NodeId(n), Some(at))).into();
         assert_eq!(successor(&now, NodeId(1)), Some(NodeId(3)));
-        assert_eq!(successor(&situation(&view, &[1], &[]), NodeId(1)), None);
+        assert_eq!(successor(&members(&view, &[1], &[]), NodeId(1)), None);
     }
 
     #[test]
     fn there_are_seven_voters_at_most() {
         let commands: Vec<Command> = (1..=8).map(put).collect();
         let view = view(&commands);
-        let mut now = situation(&view, &[1, 2, 3, 4, 5, 6, 7], &[8]);
+        let mut now = members(&view, &[1, 2, 3, 4, 5, 6, 7], &[8]);
         now.matched.insert(NodeId(8), Some(1_000));
         assert_eq!(next_change(&now), None);
     }

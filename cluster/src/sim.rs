@@ -19,6 +19,7 @@
 //! considers acknowledged, and an openraft assertion stops the leader's task ("log reversion is not
 //! allowed"). No invariant was violated; the cause is unknown.
 
+mod chaos;
 mod check;
 mod disk;
 mod linear;
@@ -30,16 +31,33 @@ mod world;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use self::world::{Options, Report, World};
+use self::chaos::Report;
 
 /// A run stops after this many failed seeds: enough to see what they have in common.
 const FAILURES_MAX: usize = 20;
 
+/// The scenario and planted bugs of a run.
+#[derive(Clone, Copy, Debug, Default)]
+struct Options {
+    /// A planted bug: votes are given before they are durable.
+    vote_unsynced: bool,
+    /// A planted bug: a restarted leader resumes in the same term.
+    leader_restore: bool,
+    /// A planted bug: a dead owner's stream is released with possibly stale numbers.
+    guessed_numbers: bool,
+    /// Inject only faults that cause elections: isolate one node and crash others.
+    elections: bool,
+    /// Also mark owners down frequently, and end their streams.
+    deaths: bool,
+    /// Frequent, colliding elections.
+    fast_elections: bool,
+}
+
 /// A seeded random number generator (SplitMix64).
 #[derive(Debug, Clone)]
-pub(crate) struct Chance(u64);
+pub(crate) struct Rng(u64);
 
-impl Chance {
+impl Rng {
     pub(crate) fn new(seed: u64) -> Self {
         Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ 0x5851_f42d_4c95_7f2d)
     }
@@ -86,7 +104,7 @@ fn run(seed: u64, options: Options) -> Result<Report, String> {
         .start_paused(true)
         .build()
         .map_err(|e| e.to_string())?;
-    let result = runtime.block_on(World::run(seed, options));
+    let result = runtime.block_on(chaos::run(seed, options));
     runtime.shutdown_background();
     result
 }
@@ -174,12 +192,12 @@ fn must_be_caught(first: u64, options: Options) {
 
 #[test]
 fn a_vote_that_is_not_synced_is_caught() {
-    let options = Options { elections: true, hasty: true, ..Options::default() };
+    let options = Options { elections: true, fast_elections: true, ..Options::default() };
     must_be_caught(0, Options { vote_unsynced: true, ..options });
 }
 
 #[test]
-fn a_leader_that_leads_on_after_a_crash_is_caught() {
+fn a_leader_that_resumes_its_term_after_a_crash_is_caught() {
     must_be_caught(49, Options { leader_restore: true, ..Options::default() });
 }
 

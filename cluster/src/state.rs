@@ -155,7 +155,7 @@ impl State {
         let mut owned = 0;
         let mut ended = BTreeSet::new();
         for (name, record) in self.directory.streams.iter() {
-            record.check().map_err(|broken| format!("{name}: {broken}"))?;
+            record.check().map_err(|violation| format!("{name}: {violation}"))?;
             match record.ended {
                 Some(index) => {
                     ended.insert((index, name.clone()));

@@ -16,10 +16,11 @@
 
 mod checksum;
 mod disk;
+mod disk_space;
 mod journal;
 mod log;
 mod machine;
-mod room;
+pub(crate) mod relay_cache;
 #[cfg(test)]
 mod tests;
 
@@ -31,13 +32,12 @@ use tokio::sync::watch;
 
 #[cfg(test)]
 pub(crate) use self::checksum::unseal_value;
-pub(crate) use self::checksum::{seal, unseal};
+pub(crate) use self::disk_space::DiskSpace;
 #[cfg(test)]
 pub(crate) use self::journal::Pending;
 pub(crate) use self::journal::{Done, Journal, MetaKey, Recovered, Write};
 pub use self::log::{LogReader, LogStore};
 pub use self::machine::{SnapshotBuilder, StateMachine};
-pub(crate) use self::room::Room;
 use crate::feed::log::FeedLog;
 use crate::view::View;
 
@@ -98,7 +98,7 @@ pub struct Store {
     /// The entries retained for relays.
     pub(crate) feed: Arc<FeedLog>,
     /// Whether its disk is full.
-    pub(crate) room: Arc<Room>,
+    pub(crate) disk_space: Arc<DiskSpace>,
 }
 
 impl Store {
@@ -107,18 +107,18 @@ impl Store {
     /// # Errors
     /// A damaged file, a file in use, a failing disk; each names the file.
     pub fn open(folder: &Path) -> Result<Self, StoreError> {
-        let room = Arc::<Room>::default();
-        let (journal, recovered) = disk::open(folder, &room)?;
+        let disk_space = Arc::<DiskSpace>::default();
+        let (journal, recovered) = disk::open(folder, &disk_space)?;
         let store = Self::recover(Arc::new(journal), recovered, folder)?;
-        room.wait(true);
-        Ok(Self { room, ..store })
+        disk_space.set_waiting(true);
+        Ok(Self { disk_space, ..store })
     }
 
     /// Allows opening a folder that has a snapshot but has lost its log. Safe only for a node that
     /// will be the sole voter.
-    pub(crate) fn forget_begun(folder: &Path) {
+    pub(crate) fn allow_lost_log(folder: &Path) {
         if folder.join(SNAPSHOT_FILE).exists() {
-            disk::forget_begun(folder);
+            disk::allow_lost_log(folder);
         }
     }
 
@@ -136,6 +136,6 @@ impl Store {
         log.follow_snapshot(machine.applied(), &log_file)?;
         log.check_reaches(machine.applied().map(|applied| applied.index), &log_file)?;
         let (view, feed) = (machine.view(), machine.feed());
-        Ok(Self { log, machine, view, feed, room: Arc::default() })
+        Ok(Self { log, machine, view, feed, disk_space: Arc::default() })
     }
 }

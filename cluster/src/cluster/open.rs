@@ -13,22 +13,23 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch as tokio_watch};
 use tokio_util::sync::CancellationToken;
 
+use super::feed_server::Feeds;
 use super::options::{ClusterOptions, Timings};
-use super::upkeep::{Door, Voters};
-use super::{Cluster, Inner, Mind, members, upkeep, watch};
+use super::registration::{Admission, Voters};
+use super::upstream::{self, Upstream};
+use super::{
+    Cluster, Inner, Mode, control_server, faults, join_server, liveness, members, registration,
+    relay_liveness, renewal,
+};
 use crate::command::{NodeInfo, Role};
-use crate::control::join::JoinError;
-use crate::control::{join, server};
+use crate::control::join::{self, JoinError};
 use crate::detect::{Detector, DetectorOptions};
 use crate::endpoint::{self, Endpoint, InboundQueues};
-use crate::feed::attendance::AttendanceOptions;
-use crate::feed::follow::{self, Following};
 use crate::feed::follower::Follower;
-use crate::feed::server::Feeds;
-use crate::feed::{attend, keep};
+use crate::feed::presence::PresenceOptions;
 use crate::identity::{ClusterId, Folder, Identity, IdentityError, PendingKey};
 use crate::raft::{PeerAddress, TypeConfig};
-use crate::store::{StateMachine, Store, StoreError};
+use crate::store::{StateMachine, Store, StoreError, relay_cache};
 use crate::transport::hello::Registry;
 use crate::transport::link::Links;
 use crate::transport::raft_client::RaftNetwork;
@@ -36,10 +37,10 @@ use crate::transport::raft_server;
 use crate::view::View;
 
 /// Maximum time for a single node to elect itself; allows for a slow disk.
-const LEADS_WITHIN: Duration = Duration::from_secs(5);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum wait for a store that this process is still closing.
-const CLOSES_WITHIN: Duration = Duration::from_secs(2);
+const STORE_CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Maximum entries per append request (the store also limits their size).
 const ENTRIES_MAX: u64 = 512;
@@ -107,19 +108,20 @@ pub(super) async fn open(options: ClusterOptions) -> Result<Cluster, OpenError> 
         return Err(OpenError::NeedsEndpoint);
     }
     let store = open_store(&identity).await?;
-    let (view, feed, room) = (store.view.clone(), store.feed.clone(), store.room.clone());
+    let (view, feed, disk_space) =
+        (store.view.clone(), store.feed.clone(), store.disk_space.clone());
     let voters = Voters::default();
     let (net, queues) = open_endpoint(&options, &identity, (&view, &voters))?;
     let address = address(&options, net.as_ref().map(|(endpoint, _)| endpoint));
-    let links = Arc::new(Links::new(net.clone(), meeting(&options, &address)));
+    let links = Arc::new(Links::new(net.clone(), seed(&options, &address)));
     let network = RaftNetwork(links.clone());
     let raft = Raft::new(identity.node(), config, network, store.log, store.machine);
     let raft = Box::pin(raft).await.map_err(|error| OpenError::Raft(error.to_string()))?;
-    begin(&raft, &identity, &address).await?;
-    let attendance = AttendanceOptions::new(options.timings.suspect_after);
-    let mind = Mind::Votes { raft, feeds: Arc::new(Feeds::new(feed, attendance)) };
-    let inner = make(options, identity, mind, view, (net, links, voters));
-    let inner = Arc::new(Inner { room, ..inner });
+    bootstrap(&raft, &identity, &address).await?;
+    let presence = PresenceOptions::new(options.timings.suspect_after);
+    let mode = Mode::Origin { raft, feeds: Arc::new(Feeds::new(feed, presence)) };
+    let inner = new_inner(options, identity, mode, view, (net, links, voters));
+    let inner = Arc::new(Inner { disk_space, ..inner });
     start(&inner, queues).await;
     Ok(Cluster { inner })
 }
@@ -133,26 +135,26 @@ async fn open_relay(
         return Err(OpenError::NeedsEndpoint);
     }
     let folder = identity.folder().path().to_owned();
-    let follower = Follower::new(blocking(move || keep::load(&folder)).await?);
+    let follower = Follower::new(blocking(move || relay_cache::load(&folder)).await?);
     let (sender, view) = tokio_watch::channel(Arc::new(follower.view()));
     let voters = Voters::default();
     let (net, queues) = open_endpoint(&options, &identity, (&view, &voters))?;
     let own = address(&options, net.as_ref().map(|(endpoint, _)| endpoint));
-    let links = Arc::new(Links::new(net.clone(), meeting(&options, &own)));
-    let following = Arc::new(Following::new());
-    let mind = Mind::Follows(following.clone());
-    let inner = Arc::new(make(options, identity, mind, view, (net, links, voters)));
+    let links = Arc::new(Links::new(net.clone(), seed(&options, &own)));
+    let upstream = Arc::new(Upstream::new());
+    let mode = Mode::Relay(upstream.clone());
+    let inner = Arc::new(new_inner(options, identity, mode, view, (net, links, voters)));
     let keep_alive = keep_alive(&inner.options);
-    let follow = follow::run(inner.clone(), following, follower, sender, keep_alive);
+    let follow = upstream::run(inner.clone(), upstream, follower, sender, keep_alive);
     spawn(&inner, follow);
     start(&inner, queues).await;
     Ok(Cluster { inner })
 }
 
-fn make(
+fn new_inner(
     options: ClusterOptions,
     identity: Arc<Identity>,
-    mind: Mind,
+    mode: Mode,
     view: tokio_watch::Receiver<Arc<View>>,
     (net, links, voters_seen): (Net, Arc<Links>, Voters),
 ) -> Inner {
@@ -167,11 +169,11 @@ fn make(
         voters_seen,
         relay_queue: Mutex::new(None),
         fault: tokio_watch::Sender::new(None),
-        room: Arc::default(),
+        disk_space: Arc::default(),
         stop: CancellationToken::new(),
         identity,
         options,
-        mind,
+        mode,
         view,
         net,
         links,
@@ -208,15 +210,16 @@ async fn identity(options: &ClusterOptions) -> Result<Identity, OpenError> {
     blocking(move || Folder::probe(&probe)).await??;
     let pending = PendingKey::create()?;
     let listen = options.endpoint.as_ref().map(|endpoint| endpoint.listen);
-    let to_whom = (to.address.as_str(), listen);
-    let given = Box::pin(join::ask(to_whom, &to.token, options.role, &pending)).await?;
+    let target = (to.address.as_str(), listen);
+    let credentials =
+        Box::pin(join::request_credentials(target, &to.token, options.role, &pending)).await?;
     tracing::info!(address = to.address, cluster = %to.token.cluster, "joined");
-    Ok(blocking(move || Identity::create(&data, &pending, given)).await??)
+    Ok(blocking(move || Identity::create(&data, &pending, credentials)).await??)
 }
 
 /// We hold the folder's lock, so a store in use is one that this process is still closing.
 pub(super) async fn open_store(identity: &Identity) -> Result<Store, OpenError> {
-    let until = Instant::now() + CLOSES_WITHIN;
+    let until = Instant::now() + STORE_CLOSE_TIMEOUT;
     loop {
         let folder = identity.folder().path().to_owned();
         match blocking(move || Store::open(&folder)).await? {
@@ -242,12 +245,12 @@ fn open_endpoint(
     (view, voters): (&tokio_watch::Receiver<Arc<View>>, &Voters),
 ) -> Result<(Net, Option<InboundQueues>), OpenError> {
     let Some(endpoint) = &options.endpoint else { return Ok((None, None)) };
-    let door = Arc::new(Door {
+    let admission = Arc::new(Admission {
         view: view.clone(),
         role: identity.subject().role,
         voters: voters.clone(),
     });
-    let (endpoint, queues) = Endpoint::open(identity.clone(), endpoint.clone(), door)?;
+    let (endpoint, queues) = Endpoint::open(identity.clone(), endpoint.clone(), admission)?;
     let registry = Registry::new(
         identity.node(),
         identity.incarnation(),
@@ -262,7 +265,7 @@ fn keep_alive(options: &ClusterOptions) -> Duration {
 }
 
 /// The seed address, unless it is this node's own: nodes may share one configuration.
-fn meeting(options: &ClusterOptions, own: &str) -> Option<String> {
+fn seed(options: &ClusterOptions, own: &str) -> Option<String> {
     options.meeting.clone().filter(|address| address != own)
 }
 
@@ -294,7 +297,7 @@ fn raft_config(timings: &Timings) -> Result<Config, OpenError> {
 
 /// Initializes a new cluster on its first node, and elects a sole voter without waiting for a
 /// timeout.
-async fn begin(
+async fn bootstrap(
     raft: &Raft<TypeConfig, StateMachine>,
     identity: &Identity,
     address: &str,
@@ -313,7 +316,8 @@ async fn begin(
     } else {
         raft.trigger().elect(false).await.map_err(|error| failed(error.to_string()))?;
     }
-    let leads = raft.wait(Some(LEADS_WITHIN)).current_leader(me, "a cluster of one leads").await;
+    let leads =
+        raft.wait(Some(ELECTION_TIMEOUT)).current_leader(me, "a cluster of one leads").await;
     leads.map(|_| ()).map_err(|error| failed(error.to_string()))
 }
 
@@ -321,13 +325,13 @@ async fn begin(
 async fn start(inner: &Arc<Inner>, queues: Option<InboundQueues>) {
     if let (Some(queues), Some(registry)) = (queues, inner.registry()) {
         *inner.relay_queue.lock() = Some(queues.relay);
-        spawn(inner, server::serve(inner.clone(), queues.control));
-        spawn(inner, join::serve(inner.clone(), queues.join));
-        if let Mind::Votes { raft, feeds } = &inner.mind {
+        spawn(inner, control_server::serve(inner.clone(), queues.control));
+        spawn(inner, join_server::serve(inner.clone(), queues.join));
+        if let Mode::Origin { raft, feeds } = &inner.mode {
             let keep_alive = keep_alive(&inner.options);
             spawn(inner, raft_server::serve(raft.clone(), registry.clone(), queues.raft));
-            spawn(inner, watch::run(inner.clone(), keep_alive));
-            spawn(inner, attend::run(inner.clone(), feeds.clone(), keep_alive));
+            spawn(inner, liveness::run(inner.clone(), keep_alive));
+            spawn(inner, relay_liveness::run(inner.clone(), feeds.clone(), keep_alive));
         }
     }
     let info = NodeInfo {
@@ -342,11 +346,11 @@ async fn start(inner: &Arc<Inner>, queues: Option<InboundQueues>) {
     };
     if inner.leader() == Some(info.id) {
         // A single-node cluster must list its node by the time `open` returns.
-        upkeep::enter(inner, &info).await;
+        registration::register(inner, &info).await;
     }
-    spawn(inner, upkeep::run(inner.clone(), info));
-    spawn(inner, upkeep::look_out(inner.clone()));
-    spawn(inner, upkeep::renew(inner.clone()));
+    spawn(inner, registration::run(inner.clone(), info));
+    spawn(inner, faults::run(inner.clone()));
+    spawn(inner, renewal::run(inner.clone()));
     if inner.raft().is_some() {
         spawn(inner, members::run(inner.clone()));
     }

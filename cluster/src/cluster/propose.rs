@@ -8,20 +8,28 @@ use std::time::{Duration, Instant};
 use openraft::ReadPolicy;
 use openraft::errors::{ClientWriteError, LinearizableReadError, RaftError};
 
+use super::upstream::Upstream;
 use super::{Fault, Inner};
-use crate::command::{Answer, COMMAND_VERSION, Command};
-use crate::control::messages::{Request, Response};
+use crate::command::{Answer, COMMAND_VERSION, Command, NodeState};
+use crate::control::messages::{PRIORITY, Request, Response};
 use crate::endpoint::Alpn;
 use crate::id::NodeId;
 use crate::identity::Peer;
 use crate::transport::wire::CONTROL_MAX;
 
 /// Interval between attempts; an election lasts several of them.
-const RETRY_EVERY: Duration = Duration::from_millis(10);
+const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 /// Timeout of one attempt, so that a dead leader does not use up the proposal's deadline.
-const ASK_WITHIN: Duration = Duration::from_millis(500);
-/// Control requests rank above media and below heartbeats.
-const PRIORITY: i32 = 5;
+const ASK_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Interval between a relay's attempts.
+const RELAY_RETRY_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How long a relay's read waits for a feed: the time needed to find another origin.
+const FEED_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Maximum time that a stopping relay spends announcing its shutdown.
+const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Message for a lost quorum, with the remedy.
 pub const NO_QUORUM: &str = "most of the cluster's origins do not answer: start them again, or see \
@@ -51,9 +59,9 @@ pub enum ProposeError {
 
 impl Inner {
     /// Proposes locally or through the leader.
-    pub(crate) async fn propose(&self, command: Command) -> Result<Answer, ProposeError> {
-        if let Some(following) = self.following() {
-            return self.propose_as_relay(following, command).await;
+    pub(super) async fn propose(&self, command: Command) -> Result<Answer, ProposeError> {
+        if let Some(upstream) = self.upstream() {
+            return self.propose_as_relay(upstream, command).await;
         }
         if command.since() > self.commands_understood() {
             return Err(ProposeError::TooOld);
@@ -80,17 +88,17 @@ impl Inner {
     /// here. Nothing newer may be proposed during a rolling upgrade.
     fn commands_understood(&self) -> u16 {
         let links = self.links.all(Alpn::Control);
-        let called = links.iter().filter_map(|(_, link)| link.live());
-        let oldest = called.map(|live| live.hello.commands).fold(COMMAND_VERSION, u16::min);
+        let connected = links.iter().filter_map(|(_, link)| link.live());
+        let oldest = connected.map(|live| live.hello.commands).fold(COMMAND_VERSION, u16::min);
         let view = self.view();
         let newest = |node| view.node(node).map(|node| node.info.incarnation);
         self.registry().map_or(oldest, |registry| registry.commands_understood(newest).min(oldest))
     }
 
     /// Waits until this replica has applied everything that was committed before this call.
-    pub(crate) async fn linearizable(&self) -> Result<(), ProposeError> {
-        if let Some(following) = self.following() {
-            return self.linearizable_as_relay(following).await;
+    pub(super) async fn linearizable(&self) -> Result<(), ProposeError> {
+        if let Some(upstream) = self.upstream() {
+            return self.linearizable_as_relay(upstream).await;
         }
         let deadline = Instant::now() + self.options.timings.propose_within;
         let Response::Index(index) = self.at_leader(&Request::ReadIndex, deadline).await? else {
@@ -116,15 +124,15 @@ impl Inner {
         let mut turn = 0_usize;
         // After a store failure the local Raft state is stale, but this node's streams continue and
         // their updates must still reach the leader.
-        let astray = self.raft_failure().is_some() && request.is_of_an_owner();
+        let raft_failed = self.raft_failure().is_some() && request.is_owner_update();
         loop {
             if self.stop.is_cancelled() {
                 return Err(ProposeError::Stopped("it is shutting down".into()));
             }
             if let Some(fault) = &*self.fault.borrow()
                 && *fault != Fault::Duplicate
-                && !(astray && matches!(fault, Fault::Stopped(_)))
-                && !(*fault == Fault::DiskFull && request.is_of_an_owner())
+                && !(raft_failed && matches!(fault, Fault::Stopped(_)))
+                && !(*fault == Fault::DiskFull && request.is_owner_update())
             {
                 return Err(ProposeError::Stopped(fault.to_string()));
             }
@@ -132,14 +140,18 @@ impl Inner {
             if left.is_zero() {
                 return Err(ProposeError::NoQuorum);
             }
-            let leader = self.leader().filter(|_| !astray);
+            let leader = self.leader().filter(|_| !raft_failed);
             let response = if leader == Some(self.identity.node()) {
-                let here = self.here(request.clone());
-                tokio::time::timeout(left, here).await.unwrap_or(Response::NoQuorum)
+                let locally = self.locally(request.clone());
+                tokio::time::timeout(left, locally).await.unwrap_or(Response::NoQuorum)
             } else {
                 match self.candidate(hint.take(), leader, turn) {
-                    Some(node) if astray => self.ask(node, request, left.min(ASK_WITHIN)).await,
-                    Some(node) => self.ask_while_leading(node, request, left.min(ASK_WITHIN)).await,
+                    Some(node) if raft_failed => {
+                        self.request(node, request, left.min(ASK_TIMEOUT)).await
+                    }
+                    Some(node) => {
+                        self.request_while_leader(node, request, left.min(ASK_TIMEOUT)).await
+                    }
                     None => Response::NotLeader { leader: None },
                 }
             };
@@ -147,11 +159,11 @@ impl Inner {
                 Response::NotLeader { leader } => {
                     hint = leader.filter(|leader| leader.node != self.identity.node());
                     let pause =
-                        if hint.is_some() && turn < 2 { Duration::ZERO } else { RETRY_EVERY };
+                        if hint.is_some() && turn < 2 { Duration::ZERO } else { RETRY_INTERVAL };
                     turn = turn.saturating_add(1);
                     tokio::time::sleep(pause.min(left)).await;
                 }
-                Response::NoQuorum => tokio::time::sleep(RETRY_EVERY.min(left)).await,
+                Response::NoQuorum => tokio::time::sleep(RETRY_INTERVAL.min(left)).await,
                 response => return Ok(response),
             }
         }
@@ -166,7 +178,7 @@ impl Inner {
             if is_new {
                 self.links.to(Alpn::Control, peer.node, &peer.address);
             } else {
-                self.links.perhaps_at(peer.node, &peer.address);
+                self.links.add_alternative(peer.node, &peer.address);
             }
             return Some(peer.node);
         }
@@ -182,20 +194,20 @@ impl Inner {
 
     /// Asks one node, and gives up as soon as it is no longer the leader: connections to a dead
     /// leader stay open for a while.
-    async fn ask_while_leading(
+    async fn request_while_leader(
         &self,
         node: NodeId,
         request: &Request,
         within: Duration,
     ) -> Response {
-        let asked = self.ask(node, request, within);
+        let pending = self.request(node, request, within);
         if self.leader() != Some(node) {
-            return asked.await;
+            return pending.await;
         }
-        let Some(raft) = self.raft() else { return asked.await };
+        let Some(raft) = self.raft() else { return pending.await };
         let wait = raft.wait(Some(within));
         tokio::select! {
-            response = asked => response,
+            response = pending => response,
             _ = wait.metrics(|metrics| metrics.current_leader != Some(node), "another leads") => {
                 Response::NotLeader { leader: None }
             }
@@ -203,7 +215,12 @@ impl Inner {
     }
 
     /// Sends a control request to one node.
-    pub(crate) async fn ask(&self, node: NodeId, request: &Request, within: Duration) -> Response {
+    pub(super) async fn request(
+        &self,
+        node: NodeId,
+        request: &Request,
+        within: Duration,
+    ) -> Response {
         let address = self.address_of(node);
         let link = self.links.to(Alpn::Control, node, &address);
         if link.live().is_none() && link.wait(within).await.is_none() {
@@ -212,7 +229,7 @@ impl Inner {
         if link.live().is_some_and(|live| live.hello.protocol.1 < request.since()) {
             return Response::Failed(format!("node {} is too old for this request", node.0));
         }
-        match link.ask(request, PRIORITY, CONTROL_MAX, within).await {
+        match link.request(request, PRIORITY, CONTROL_MAX, within).await {
             Ok(response) => response,
             Err(error) => {
                 tracing::debug!(node = node.0, %error, "control request failed");
@@ -221,7 +238,7 @@ impl Inner {
         }
     }
 
-    async fn here(&self, request: Request) -> Response {
+    async fn locally(&self, request: Request) -> Response {
         match request {
             Request::Propose(command) => self.write(command).await,
             _ => self.read_index_here().await,
@@ -229,7 +246,7 @@ impl Inner {
     }
 
     /// Handles another node's proposal, if this node is the leader.
-    pub(crate) async fn propose_here(&self, command: Command) -> Response {
+    pub(super) async fn propose_here(&self, command: Command) -> Response {
         if self.raft_failure().is_some() {
             return Response::NotLeader { leader: None };
         }
@@ -266,7 +283,7 @@ impl Inner {
     }
 
     /// The index that a replica must have applied to serve a linearizable read.
-    pub(crate) async fn read_index_here(&self) -> Response {
+    pub(super) async fn read_index_here(&self) -> Response {
         let Some(raft) = self.raft() else { return Response::NotLeader { leader: None } };
         match raft.ensure_linearizable(ReadPolicy::ReadIndex).await {
             Ok(_) => Response::Index(self.view.borrow().index()),
@@ -283,8 +300,71 @@ impl Inner {
     /// retries.
     fn not_leader(&self, leader: Option<NodeId>) -> Response {
         let leader = leader.filter(|leader| *leader != self.identity.node());
-        let place = |node| self.links.found_at(node).unwrap_or_else(|| self.address_of(node));
-        let leader = leader.map(|node| Peer { node, address: place(node) });
+        let address_of = |node| self.links.found_at(node).unwrap_or_else(|| self.address_of(node));
+        let leader = leader.map(|node| Peer { node, address: address_of(node) });
         Response::NotLeader { leader }
+    }
+
+    /// On a relay: proposes through its origin.
+    pub(super) async fn propose_as_relay(
+        &self,
+        upstream: &Upstream,
+        command: Command,
+    ) -> Result<Answer, ProposeError> {
+        if !command.is_allowed_for_relay(self.identity.node()) {
+            return Err(ProposeError::Relay);
+        }
+        let deadline = Instant::now() + self.options.timings.propose_within;
+        let request = Request::Propose(command);
+        loop {
+            let left = deadline.saturating_duration_since(Instant::now());
+            if left.is_zero() {
+                return Err(ProposeError::NoQuorum);
+            }
+            match upstream.request(&request, left).await {
+                Some(Response::Answer(answer)) => return Ok(answer),
+                Some(Response::TooBusy) => return Err(ProposeError::TooBusy),
+                Some(Response::Failed(why)) => return Err(ProposeError::Stopped(why)),
+                _ => tokio::time::sleep(RELAY_RETRY_INTERVAL.min(left)).await,
+            }
+        }
+    }
+
+    /// On a relay: waits until the view contains everything that was committed before this call.
+    pub(super) async fn linearizable_as_relay(
+        &self,
+        upstream: &Upstream,
+    ) -> Result<(), ProposeError> {
+        let deadline = Instant::now() + self.options.timings.propose_within;
+        let left = || deadline.saturating_duration_since(Instant::now());
+        // Without a feed, fail early.
+        if upstream.wait(FEED_TIMEOUT.min(left())).await.is_none() {
+            return Err(ProposeError::NoQuorum);
+        }
+        let Some(Response::Index(index)) = upstream.request(&Request::ReadIndex, left()).await
+        else {
+            return Err(ProposeError::NoQuorum);
+        };
+        let mut view = self.view.clone();
+        let applied = view.wait_for(|view| view.index() >= index);
+        match tokio::time::timeout(left(), applied).await {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(_)) => Err(ProposeError::Stopped("the relay's feed has stopped".into())),
+            Err(_) => Err(ProposeError::NoQuorum),
+        }
+    }
+
+    /// On a stopping relay: marks it as draining, so that no new subscriptions use it. A restart
+    /// clears that.
+    pub(super) async fn announce_shutdown(&self, upstream: &Upstream) {
+        let id = self.identity.node();
+        let incarnation = self.identity.incarnation();
+        let command = Command::SetNodeState { id, incarnation, state: NodeState::Draining };
+        if upstream.connection().is_some() {
+            let proposal = self.propose_as_relay(upstream, command);
+            if tokio::time::timeout(ANNOUNCE_TIMEOUT, proposal).await.is_err() {
+                tracing::debug!("no origin confirmed this relay's shutdown");
+            }
+        }
     }
 }

@@ -65,7 +65,7 @@ pub async fn recover_force(data: &Path, first_group: GroupSeq) -> Result<Recover
     }
     let me = identity.node();
     // Earlier votes no longer matter, so a snapshot without a log is enough.
-    Store::forget_begun(identity.folder().path());
+    Store::allow_lost_log(identity.folder().path());
     let mut store = open_store(&identity).await?;
     let write = |error: &dyn std::fmt::Display| RecoverError::Write(error.to_string());
     let state = store.log.get_log_state().await.map_err(|error| write(&error))?;

@@ -69,7 +69,7 @@ impl Inner {
     /// connects to one origin.
     fn should_link_to(&self, node: &NodeRecord) -> bool {
         let mine = node.info.id == self.identity.node();
-        match self.following() {
+        match self.upstream() {
             Some(_) => mine,
             None => !mine && node.info.role == Role::Origin,
         }
@@ -77,20 +77,20 @@ impl Inner {
 
     /// Whether an origin feeds this relay; always true on an origin.
     fn is_fed(&self) -> bool {
-        self.following().is_none_or(|following| following.feeder().is_some())
+        self.upstream().is_none_or(|upstream| upstream.connection().is_some())
     }
 
-    fn why_not(&self, link: Option<&Link>) -> String {
+    fn connection_error(&self, link: Option<&Link>) -> String {
         let link = link.map(Link::error);
-        let feed = self.following().map(|following| following.error());
+        let feed = self.upstream().map(|upstream| upstream.error());
         link.or(feed).unwrap_or_default()
     }
 
-    pub(crate) fn status(&self) -> ClusterStatus {
-        let situation = self.situation(self.view());
+    pub(super) fn status(&self) -> ClusterStatus {
+        let membership = self.membership(self.view());
         let view = self.view();
         let leader = self.leader();
-        let voters: Vec<NodeId> = situation.voters.iter().flatten().copied().collect();
+        let voters: Vec<NodeId> = membership.voters.iter().flatten().copied().collect();
         let mut owned: BTreeMap<NodeId, usize> = BTreeMap::new();
         for owner in view.owned_streams().filter_map(|(_, record)| record.owner()) {
             let count = owned.entry(owner.node).or_default();
@@ -102,7 +102,7 @@ impl Inner {
             let connected = (id == self.identity.node() && self.is_fed())
                 || link.as_ref().is_some_and(|link| link.live().is_some())
                 || !self.should_link_to(node);
-            let matched = situation.matched.get(&id).copied().flatten();
+            let matched = membership.matched.get(&id).copied().flatten();
             NodeStatus {
                 id,
                 name: node.info.name.to_string(),
@@ -121,9 +121,9 @@ impl Inner {
                 address: node.info.address.clone(),
                 incarnation: node.info.incarnation.0,
                 streams: owned.get(&id).copied().unwrap_or(0),
-                lag: matched.map(|matched| situation.last.saturating_sub(matched)),
+                lag: matched.map(|matched| membership.last.saturating_sub(matched)),
                 connected,
-                error: (!connected).then(|| self.why_not(link.as_deref())),
+                error: (!connected).then(|| self.connection_error(link.as_deref())),
             }
         });
         ClusterStatus {
@@ -133,8 +133,8 @@ impl Inner {
             term: self.term(),
             applied: view.index(),
             fed_by: self
-                .following()
-                .and_then(|following| following.feeder())
+                .upstream()
+                .and_then(|upstream| upstream.connection())
                 .map(|it| it.hello.node),
             fault: self.fault.borrow().as_ref().map(ToString::to_string),
             nodes: nodes.collect(),

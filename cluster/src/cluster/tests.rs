@@ -16,7 +16,7 @@ use crate::id::{NodeName, Region};
 use crate::test_folder::TestFolder;
 
 /// Long enough for a loaded machine.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 fn options(data: PathBuf) -> ClusterOptions {
     let name = NodeName::parse("node").unwrap();
@@ -31,8 +31,8 @@ fn with_endpoint(data: PathBuf) -> ClusterOptions {
     options
 }
 
-fn wish(cluster: &Cluster, stream: &str) -> Wish {
-    Wish {
+fn claim_request(cluster: &Cluster, stream: &str) -> ClaimRequest {
+    ClaimRequest {
         stream: StreamName::parse(stream).unwrap(),
         node: cluster.node(),
         incarnation: cluster.incarnation(),
@@ -47,7 +47,7 @@ fn rand() -> [u8; 16] {
 }
 
 async fn until(what: &str, mut condition: impl FnMut() -> bool) {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TEST_TIMEOUT;
     while !condition() {
         assert!(Instant::now() < end, "timed out waiting until {what}");
         tokio::time::sleep(Duration::from_millis(10)).await;
@@ -80,10 +80,10 @@ impl Nodes {
         }
         self.clusters.push(Cluster::open(options).await.unwrap());
         self.folders.push(folder);
-        self.all_vote().await;
+        self.wait_for_voters().await;
     }
 
-    async fn all_vote(&self) {
+    async fn wait_for_voters(&self) {
         let count = self.clusters.len();
         until("all nodes vote and are up", || {
             self.clusters.iter().all(|cluster| {

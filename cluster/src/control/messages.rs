@@ -11,6 +11,9 @@ use crate::feed::wire::Position;
 use crate::id::{Incarnation, NodeId};
 use crate::identity::{ClusterId, Peer};
 
+/// Stream priority of control requests: above media, below heartbeats.
+pub(crate) const PRIORITY: i32 = 5;
+
 /// A request from one member to another.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Request {
@@ -32,7 +35,7 @@ pub(crate) enum Request {
     /// Opens a feed from this position. The response is a stream of `feed::wire` messages.
     Follow { from: Option<Position> },
     /// All relays that are active on the sender.
-    Attending(Vec<(NodeId, Incarnation)>),
+    ActiveRelays(Vec<(NodeId, Incarnation)>),
     /// How the receiver gets a stream.
     Arrival { stream: StreamName },
 }
@@ -42,14 +45,14 @@ impl Request {
     /// close the connection.
     pub(crate) fn since(&self) -> u16 {
         match self {
-            Request::Silence { .. } | Request::Follow { .. } | Request::Attending(_) => 2,
+            Request::Silence { .. } | Request::Follow { .. } | Request::ActiveRelays(_) => 2,
             Request::Arrival { .. } => 3,
             _ => 1,
         }
     }
 
     /// Whether this is an owner's update of its own streams.
-    pub(crate) fn is_of_an_owner(&self) -> bool {
+    pub(crate) fn is_owner_update(&self) -> bool {
         use Command::{Extend, Pause, Release};
         matches!(self, Self::Propose(Extend { .. } | Pause(_) | Release(_)))
     }

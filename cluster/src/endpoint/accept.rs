@@ -22,7 +22,7 @@ type PerNode = Arc<Mutex<HashMap<NodeId, usize>>>;
 #[derive(Debug)]
 pub(super) enum Counted {
     Member { node: NodeId, counts: PerNode },
-    Stranger { _permit: OwnedSemaphorePermit },
+    Joiner { _permit: OwnedSemaphorePermit },
 }
 
 impl Drop for Counted {
@@ -73,10 +73,10 @@ impl Drop for Caller {
     }
 }
 
-struct Door {
+struct Acceptor {
     endpoint: Endpoint,
     admit: Arc<dyn Admit>,
-    strangers: Arc<Semaphore>,
+    handshakes: Arc<Semaphore>,
     callers: Callers,
     /// Separate slots for joiners, which are unauthenticated and must not lock members out.
     joiners: Arc<Semaphore>,
@@ -93,10 +93,10 @@ pub(super) fn start(endpoint: &Endpoint, admit: Arc<dyn Admit>) -> InboundQueues
     let (control, control_queue) = mpsc::channel(INBOUND_MAX);
     let (relay, relay_queue) = mpsc::channel(INBOUND_MAX);
     let (join, join_queue) = mpsc::channel(INBOUND_MAX);
-    let door = Arc::new(Door {
+    let acceptor = Arc::new(Acceptor {
         endpoint: endpoint.clone(),
         admit,
-        strangers: Arc::new(Semaphore::new(endpoint.inner.options.strangers_max)),
+        handshakes: Arc::new(Semaphore::new(endpoint.inner.options.strangers_max)),
         callers: Callers::default(),
         joiners: Arc::new(Semaphore::new(endpoint.inner.options.strangers_max)),
         per_node: PerNode::default(),
@@ -106,19 +106,19 @@ pub(super) fn start(endpoint: &Endpoint, admit: Arc<dyn Admit>) -> InboundQueues
         join,
     });
     tokio::spawn(async move {
-        while let Some(incoming) = door.endpoint.inner.quic.accept().await {
-            door.clone().take(incoming);
+        while let Some(incoming) = acceptor.endpoint.inner.quic.accept().await {
+            acceptor.clone().take(incoming);
         }
     });
     InboundQueues { raft: raft_queue, control: control_queue, relay: relay_queue, join: join_queue }
 }
 
-impl Door {
+impl Acceptor {
     fn take(self: Arc<Self>, incoming: quinn::Incoming) {
         let inner = &self.endpoint.inner;
         let peer = incoming.remote_address();
         let full = inner.quic.open_connections() >= inner.options.connections_max;
-        let permit = self.strangers.clone().try_acquire_owned();
+        let permit = self.handshakes.clone().try_acquire_owned();
         let half = inner.options.strangers_max.div_ceil(2);
         let caller = self.callers.enter(peer.ip().to_canonical(), half);
         let (false, Ok(permit), Some(caller)) = (full, permit, caller) else {
@@ -128,15 +128,15 @@ impl Door {
             return;
         };
         // Half of the slots are reserved for clients with a validated address.
-        let crowded = self.strangers.available_permits() < inner.options.strangers_max / 2;
+        let crowded = self.handshakes.available_permits() < inner.options.strangers_max / 2;
         if crowded && !incoming.remote_address_validated() && incoming.may_retry() {
             let _ = incoming.retry();
             return;
         }
-        tokio::spawn(async move { self.shake_hands(incoming, (permit, caller)).await });
+        tokio::spawn(async move { self.handshake(incoming, (permit, caller)).await });
     }
 
-    async fn shake_hands(&self, incoming: quinn::Incoming, _place: (OwnedSemaphorePermit, Caller)) {
+    async fn handshake(&self, incoming: quinn::Incoming, _slot: (OwnedSemaphorePermit, Caller)) {
         let refused = &self.endpoint.inner.refused;
         let peer = incoming.remote_address();
         let connecting = match incoming.accept() {
@@ -144,14 +144,14 @@ impl Door {
             Err(error) => return note(refused, peer, &error),
         };
         match tokio::time::timeout(HANDSHAKE_MAX, connecting).await {
-            Ok(Ok(connection)) => self.introduce(connection),
+            Ok(Ok(connection)) => self.dispatch(connection),
             Ok(Err(error)) => note(refused, peer, &error),
             Err(_) => refused.note(Refusal::Handshake, peer, None, &"timed out"),
         }
     }
 
     /// Identifies and admits the peer after the handshake, and queues the connection by protocol.
-    fn introduce(&self, connection: quinn::Connection) {
+    fn dispatch(&self, connection: quinn::Connection) {
         let refused = &self.endpoint.inner.refused;
         let address = connection.remote_address();
         let alpn = connection
@@ -168,7 +168,7 @@ impl Door {
         };
         let counted = match (admitted, node) {
             (Ok(Alpn::Join), _) => match self.joiners.clone().try_acquire_owned() {
-                Ok(joiner) => Ok((Alpn::Join, Counted::Stranger { _permit: joiner })),
+                Ok(joiner) => Ok((Alpn::Join, Counted::Joiner { _permit: joiner })),
                 Err(_) => Err(Refusal::TooManyConnections),
             },
             (Ok(alpn), Some(node)) => self.count(node).map(|counted| (alpn, counted)),
@@ -223,13 +223,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_host_has_half_of_the_places_for_handshakes_at_most() {
+    fn one_host_gets_at_most_half_of_the_handshake_slots() {
         let callers = Callers::default();
         let [near, far] = [[10, 0, 0, 1], [10, 0, 0, 2]].map(IpAddr::from);
-        let held: Vec<_> = (0..3).map_while(|_| callers.enter(near, 2)).collect();
-        assert_eq!(held.len(), 2);
+        let guards: Vec<_> = (0..3).map_while(|_| callers.enter(near, 2)).collect();
+        assert_eq!(guards.len(), 2);
         assert!(callers.enter(near, 2).is_none() && callers.enter(far, 2).is_some());
-        drop(held);
+        drop(guards);
         assert!(callers.0.lock().is_empty());
     }
 }

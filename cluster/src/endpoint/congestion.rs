@@ -15,7 +15,7 @@ use quinn::congestion::{Controller, ControllerFactory};
 use quinn_proto::RttEstimator;
 
 /// Initial window: a frame or two at once, and no more than web servers start with.
-const WINDOW_FIRST: u64 = 32 * 1_200;
+const INITIAL_WINDOW: u64 = 32 * 1_200;
 /// Minimum window in packets. With fewer, a recovered path would not be noticed before a stream is
 /// abandoned.
 const PACKETS_MIN: u64 = 10;
@@ -33,7 +33,7 @@ const STEPS_MAX: u32 = 4;
 /// Minimum duration of a measurement round.
 const ROUND_MIN: Duration = Duration::from_millis(20);
 /// The minimum RTT is remembered for one to two times this long, because paths change.
-const SHORTEST_KEPT: Duration = Duration::from_secs(15);
+const MIN_RTT_PERIOD: Duration = Duration::from_secs(15);
 
 /// Creates a controller for each connection.
 #[derive(Debug, Clone, Copy)]
@@ -44,7 +44,7 @@ pub(super) struct LiveConfig {
 
 impl ControllerFactory for LiveConfig {
     fn build(self: Arc<Self>, now: Instant, current_mtu: u16) -> Box<dyn Controller> {
-        Box::new(Live::new(self.window_max, now, current_mtu))
+        Box::new(LiveController::new(self.window_max, now, current_mtu))
     }
 }
 
@@ -53,7 +53,7 @@ impl ControllerFactory for LiveConfig {
 struct Round {
     began: Instant,
     /// The minimum RTT.
-    shortest: Duration,
+    min_rtt: Duration,
     acked: u64,
     lost: u64,
     /// Maximum bytes in flight.
@@ -64,14 +64,14 @@ struct Round {
 
 impl Round {
     fn new(began: Instant) -> Self {
-        let (shortest, is_over) = (Duration::MAX, false);
-        Self { began, shortest, acked: 0, lost: 0, used: 0, marked: false, is_over }
+        let (min_rtt, is_over) = (Duration::MAX, false);
+        Self { began, min_rtt, acked: 0, lost: 0, used: 0, marked: false, is_over }
     }
 }
 
 /// The reductions since congestion was detected.
 #[derive(Debug, Clone, Copy)]
-struct Retreat {
+struct Backoff {
     /// The queuing delay at that time.
     queue: Duration,
     steps: u32,
@@ -79,57 +79,57 @@ struct Retreat {
 
 /// The controller of one connection.
 #[derive(Debug, Clone)]
-pub(super) struct Live {
+pub(super) struct LiveController {
     window: u64,
     window_max: u64,
     mtu: u64,
     /// Slow start: the window doubles every round trip.
-    starts: bool,
+    slow_start: bool,
     round: Round,
     /// Bytes acknowledged in the current batch of ACKs.
     batch: u64,
     /// The minimum RTT of the current and the previous period, and the current period's start.
-    shortest: (Duration, Duration, Instant),
-    retreat: Option<Retreat>,
+    min_rtt: (Duration, Duration, Instant),
+    backoff: Option<Backoff>,
 }
 
-impl Live {
+impl LiveController {
     fn new(window_max: u64, now: Instant, mtu: u16) -> Self {
         Self {
-            window: WINDOW_FIRST,
+            window: INITIAL_WINDOW,
             window_max,
             mtu: mtu.into(),
-            starts: true,
+            slow_start: true,
             round: Round::new(now),
             batch: 0,
-            shortest: (Duration::MAX, Duration::MAX, now),
-            retreat: None,
+            min_rtt: (Duration::MAX, Duration::MAX, now),
+            backoff: None,
         }
     }
 
     fn acked(&mut self, now: Instant, sent: Instant, bytes: u64) {
-        let took = now.saturating_duration_since(sent);
-        self.round.shortest = self.round.shortest.min(took);
-        self.shortest.0 = self.shortest.0.min(took);
+        let rtt = now.saturating_duration_since(sent);
+        self.round.min_rtt = self.round.min_rtt.min(rtt);
+        self.min_rtt.0 = self.min_rtt.0.min(rtt);
         self.round.acked += bytes;
         self.batch += bytes;
         self.round.is_over |= sent >= self.round.began;
     }
 
     /// Ends a batch of ACKs, with `in_flight` bytes still outstanding.
-    fn answered(&mut self, now: Instant, in_flight: u64) {
+    fn end_acks(&mut self, now: Instant, in_flight: u64) {
         let batch = std::mem::take(&mut self.batch);
         let used = in_flight + batch;
         self.round.used = self.round.used.max(used);
-        if self.retreat.is_none() && self.is_used(used) {
-            let step = if self.starts { batch } else { self.step(batch) };
+        if self.backoff.is_none() && self.is_used(used) {
+            let step = if self.slow_start { batch } else { self.step(batch) };
             self.set(self.window.saturating_add(step));
         }
         if self.round.is_over && now.saturating_duration_since(self.round.began) >= ROUND_MIN {
-            self.judge();
+            self.end_round();
             self.round = Round::new(now);
-            if now.saturating_duration_since(self.shortest.2) >= SHORTEST_KEPT {
-                self.shortest = (Duration::MAX, self.shortest.0, now);
+            if now.saturating_duration_since(self.min_rtt.2) >= MIN_RTT_PERIOD {
+                self.min_rtt = (Duration::MAX, self.min_rtt.0, now);
             }
         }
     }
@@ -148,49 +148,49 @@ impl Live {
         self.window = window.min(self.window_max).max(PACKETS_MIN * self.mtu);
     }
 
-    fn judge(&mut self) {
-        let Round { shortest, acked, lost, used, marked, .. } = self.round;
-        let base = self.shortest.0.min(self.shortest.1);
-        let queue = shortest.saturating_sub(base);
+    fn end_round(&mut self) {
+        let Round { min_rtt, acked, lost, used, marked, .. } = self.round;
+        let base = self.min_rtt.0.min(self.min_rtt.1);
+        let queue = min_rtt.saturating_sub(base);
         let long = QUEUE_MIN.max(base / QUEUE_SHARE);
         let loses = lost > (acked + lost) / LOSS_SHARE + LOSS_CHANCE_PACKETS * self.mtu;
         // Once reducing, continue until the queue is drained: other connections need an empty queue
         // to measure their minimum RTT.
-        let enough = if self.retreat.is_some() { long / 4 } else { long };
+        let enough = if self.backoff.is_some() { long / 4 } else { long };
         let queues = queue > enough && self.is_used(used);
         if !(loses || marked || queues) {
-            self.retreat = None;
+            self.backoff = None;
             return;
         }
-        self.starts = false;
-        let retreat = self.retreat.get_or_insert(Retreat { queue, steps: 0 });
-        retreat.steps += 1;
-        let stays = retreat.steps > STEPS_MAX && queue > retreat.queue / 4 * 3;
+        self.slow_start = false;
+        let backoff = self.backoff.get_or_insert(Backoff { queue, steps: 0 });
+        backoff.steps += 1;
+        let stays = backoff.steps > STEPS_MAX && queue > backoff.queue / 4 * 3;
         if stays && !loses && !marked {
             // The queue is not ours: other traffic fills the path, or the path has become longer.
-            (self.shortest.0, self.shortest.1, self.retreat) = (shortest, shortest, None);
+            (self.min_rtt.0, self.min_rtt.1, self.backoff) = (min_rtt, min_rtt, None);
             return;
         }
         self.set(self.window / 10 * 7);
     }
 
-    fn lost(&mut self, bytes: u64, nothing_arrives: bool) {
+    fn lost(&mut self, bytes: u64, persistent: bool) {
         self.round.lost += bytes;
         self.round.marked |= bytes == 0;
-        if nothing_arrives {
+        if persistent {
             self.set(0);
-            (self.starts, self.retreat) = (true, None);
+            (self.slow_start, self.backoff) = (true, None);
         }
     }
 }
 
-impl Controller for Live {
+impl Controller for LiveController {
     fn on_ack(&mut self, now: Instant, sent: Instant, bytes: u64, _: bool, _: &RttEstimator) {
         self.acked(now, sent, bytes);
     }
 
     fn on_end_acks(&mut self, now: Instant, in_flight: u64, _: bool, _: Option<u64>) {
-        self.answered(now, in_flight);
+        self.end_acks(now, in_flight);
     }
 
     fn on_congestion_event(
@@ -217,7 +217,7 @@ impl Controller for Live {
     }
 
     fn initial_window(&self) -> u64 {
-        WINDOW_FIRST
+        INITIAL_WINDOW
     }
 
     fn into_any(self: Box<Self>) -> Box<dyn Any> {

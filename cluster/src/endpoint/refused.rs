@@ -15,7 +15,7 @@ use crate::identity::Refusal;
 
 /// One log message per second and reason, so that a persistent client cannot fill the disk. The
 /// counter is exact.
-const LOG_EVERY: Duration = Duration::from_secs(1);
+const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Counts of refusals since startup, by reason.
 #[derive(Clone, Default)]
@@ -65,7 +65,7 @@ impl Refused {
         let now = Instant::now();
         let mut logged = self.0.logged.lock();
         let Some(last) = logged.get_mut(index) else { return false };
-        let due = last.is_none_or(|last| now.duration_since(last) >= LOG_EVERY);
+        let due = last.is_none_or(|last| now.duration_since(last) >= LOG_INTERVAL);
         if due {
             *last = Some(now);
         }

@@ -7,7 +7,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 
 use super::*;
 use crate::command::Role;
-use crate::identity::{Authority, ClusterId, Given, PendingKey, Request, VALIDITY};
+use crate::identity::{Authority, ClusterId, Credentials, PendingKey, Request, VALIDITY};
 use crate::test_folder::TestFolder;
 
 fn now() -> SystemTime {
@@ -15,9 +15,9 @@ fn now() -> SystemTime {
     SystemTime::now()
 }
 
-struct Everybody;
+struct RefuseNode66;
 
-impl Admit for Everybody {
+impl Admit for RefuseNode66 {
     fn admit(&self, subject: &Subject, _alpn: Alpn) -> Result<(), Refusal> {
         match subject.node {
             NodeId(66) => Err(Refusal::RemovedNode),
@@ -39,7 +39,7 @@ impl Node {
         let mut options = EndpointOptions::new("127.0.0.1:0".parse().unwrap());
         options.connections_per_node_max = 3;
         let (endpoint, queues) =
-            Endpoint::open(identity.clone(), options, Arc::new(Everybody)).unwrap();
+            Endpoint::open(identity.clone(), options, Arc::new(RefuseNode66)).unwrap();
         Node { identity, endpoint, queues, _data: data }
     }
 
@@ -84,20 +84,20 @@ fn identity(
     let pending = PendingKey::create().unwrap();
     let subject = Subject { cluster, node: NodeId(node), role: Role::Origin };
     let request = Request::read(pending.request()).unwrap();
-    let given = Given {
+    let credentials = Credentials {
         certificate: authority.sign(&request, &subject, signed, VALIDITY).unwrap().to_vec(),
         authority: authority.certificate().to_vec(),
         authority_key: None,
         peers: vec![],
     };
-    Identity::create(data.path(), &pending, given).unwrap()
+    Identity::create(data.path(), &pending, credentials).unwrap()
 }
 
 /// Accepts any server certificate, as an attacker would.
 #[derive(Debug)]
-struct Gullible;
+struct AcceptAnyServer;
 
-impl ServerCertVerifier for Gullible {
+impl ServerCertVerifier for AcceptAnyServer {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,
@@ -134,14 +134,14 @@ impl ServerCertVerifier for Gullible {
 }
 
 /// Connects to `at` with or without a certificate, and returns how the connection ended.
-async fn knock(at: &Endpoint, shown: Option<&Identity>, alpn: &[u8]) -> ConnectionError {
+async fn try_connect(at: &Endpoint, presented: Option<&Identity>, alpn: &[u8]) -> ConnectionError {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let builder = rustls::ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
         .unwrap()
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Gullible));
-    let mut tls = match shown {
+        .with_custom_certificate_verifier(Arc::new(AcceptAnyServer));
+    let mut tls = match presented {
         Some(identity) => builder.with_client_cert_resolver(identity.presented()),
         None => builder.with_no_client_auth(),
     };
@@ -181,23 +181,23 @@ async fn a_caller_refuses_a_node_that_is_not_the_one_it_called() {
     let one = Node::first();
     let two = one.another(2, now());
     let three = one.another(3, now());
-    let called = two.endpoint.connect(&three.address(), Alpn::Raft, Some(NodeId(1))).await;
-    let Err(ConnectError::Refused { refusal, .. }) = called else { panic!("{called:?}") };
+    let result = two.endpoint.connect(&three.address(), Alpn::Raft, Some(NodeId(1))).await;
+    let Err(ConnectError::Refused { refusal, .. }) = result else { panic!("{result:?}") };
     assert_eq!(refusal, Refusal::OtherNode);
     assert_eq!(two.endpoint.refused().count(Refusal::OtherNode), 1);
     // Its own address, as after a configuration mistake.
-    let called = two.endpoint.connect(&two.address(), Alpn::Raft, Some(NodeId(1))).await;
-    assert!(matches!(called, Err(ConnectError::Refused { .. })), "{called:?}");
+    let result = two.endpoint.connect(&two.address(), Alpn::Raft, Some(NodeId(1))).await;
+    assert!(matches!(result, Err(ConnectError::Refused { .. })), "{result:?}");
 }
 
 #[tokio::test]
 async fn a_node_of_another_cluster_is_refused_by_both_sides() {
     let one = Node::first();
     let foreign = Node::first();
-    let called = foreign.endpoint.connect(&one.address(), Alpn::Raft, Some(NodeId(1))).await;
-    let Err(ConnectError::Refused { refusal, .. }) = called else { panic!("{called:?}") };
+    let result = foreign.endpoint.connect(&one.address(), Alpn::Raft, Some(NodeId(1))).await;
+    let Err(ConnectError::Refused { refusal, .. }) = result else { panic!("{result:?}") };
     assert_eq!(refusal, Refusal::ForeignCertificate);
-    let end = knock(&one.endpoint, Some(&foreign.identity), RAFT).await;
+    let end = try_connect(&one.endpoint, Some(&foreign.identity), RAFT).await;
     assert_eq!(refusal_of(&end).unwrap().0, Refusal::ForeignCertificate, "{end:?}");
     one.refuses(Refusal::ForeignCertificate).await;
 }
@@ -206,11 +206,11 @@ async fn a_node_of_another_cluster_is_refused_by_both_sides() {
 async fn an_expired_certificate_is_refused() {
     let one = Node::first();
     let late = one.another(2, now() - VALIDITY - Duration::from_secs(60));
-    let end = knock(&one.endpoint, Some(&late.identity), RAFT).await;
+    let end = try_connect(&one.endpoint, Some(&late.identity), RAFT).await;
     assert_eq!(refusal_of(&end).unwrap().0, Refusal::ExpiredCertificate, "{end:?}");
     one.refuses(Refusal::ExpiredCertificate).await;
-    let called = one.endpoint.connect(&late.address(), Alpn::Raft, Some(NodeId(2))).await;
-    let Err(ConnectError::Refused { refusal, .. }) = called else { panic!("{called:?}") };
+    let result = one.endpoint.connect(&late.address(), Alpn::Raft, Some(NodeId(2))).await;
+    let Err(ConnectError::Refused { refusal, .. }) = result else { panic!("{result:?}") };
     assert_eq!(refusal, Refusal::ExpiredCertificate);
 }
 
@@ -221,7 +221,7 @@ async fn a_certificate_of_a_false_ca_of_the_same_name_is_refused() {
     let false_ca = Authority::create(cluster, now()).unwrap();
     let data = TestFolder::new();
     let forged = identity(&false_ca, cluster, 1, now(), &data);
-    let end = knock(&one.endpoint, Some(&forged), RAFT).await;
+    let end = try_connect(&one.endpoint, Some(&forged), RAFT).await;
     assert!(refusal_of(&end).is_some(), "{end:?}");
     one.refuses(Refusal::ForgedCertificate).await;
 }
@@ -232,7 +232,7 @@ async fn a_certificate_of_the_ca_that_names_another_cluster_is_refused() {
     let authority = one.identity.authority().unwrap();
     let data = TestFolder::new();
     let odd = identity(authority, ClusterId::from_bytes([1; 16]), 2, now(), &data);
-    let end = knock(&one.endpoint, Some(&odd), RAFT).await;
+    let end = try_connect(&one.endpoint, Some(&odd), RAFT).await;
     assert_eq!(refusal_of(&end).unwrap().0, Refusal::WrongSubject, "{end:?}");
     one.refuses(Refusal::WrongSubject).await;
 }
@@ -241,11 +241,11 @@ async fn a_certificate_of_the_ca_that_names_another_cluster_is_refused() {
 async fn without_a_certificate_nothing_but_joining_is_possible() {
     let mut one = Node::first();
     for alpn in [Alpn::Raft, Alpn::Control, Alpn::Relay] {
-        let end = knock(&one.endpoint, None, alpn.name().as_bytes()).await;
+        let end = try_connect(&one.endpoint, None, alpn.name().as_bytes()).await;
         assert_eq!(refusal_of(&end).unwrap().0, Refusal::NoCertificate, "{end:?}");
     }
     assert_eq!(one.endpoint.refused().count(Refusal::NoCertificate), 3);
-    let joiner = knock(&one.endpoint, None, Alpn::Join.name().as_bytes());
+    let joiner = try_connect(&one.endpoint, None, Alpn::Join.name().as_bytes());
     let inbound = async {
         let inbound = one.queues.join.recv().await.unwrap();
         assert_eq!(inbound.peer, None);
@@ -261,7 +261,7 @@ async fn without_a_certificate_nothing_but_joining_is_possible() {
 async fn another_version_of_a_protocol_is_refused_by_its_name() {
     let one = Node::first();
     let two = one.another(2, now());
-    let end = knock(&one.endpoint, Some(&two.identity), b"headwater-raft/9").await;
+    let end = try_connect(&one.endpoint, Some(&two.identity), b"headwater-raft/9").await;
     assert_eq!(refusal_of(&end).unwrap().0, Refusal::Version, "{end:?}");
     one.refuses(Refusal::Version).await;
 }
@@ -289,8 +289,8 @@ fn a_connection_to_a_process_that_was_killed_ends_as_soon_as_the_next_one_is_the
     drop(within);
     let _within = others.enter();
     let (two, address) = (one.another(2, now()), one.endpoint.local_address().unwrap());
-    let called = one.address();
-    let connecting = two.endpoint.connect(&called, Alpn::Raft, None);
+    let target = one.address();
+    let connecting = two.endpoint.connect(&target, Alpn::Raft, None);
     let connection = others.block_on(connecting).unwrap();
     let inbound = others.block_on(one.queues.raft.recv()).unwrap();
     // Stop without sending a close frame.
@@ -299,24 +299,24 @@ fn a_connection_to_a_process_that_was_killed_ends_as_soon_as_the_next_one_is_the
     drop((identity, endpoint, queues, inbound));
     let identity = Arc::new(Identity::open(data.path()).unwrap());
     let options = EndpointOptions::new(address);
-    let _again = Endpoint::open(identity, options, Arc::new(Everybody)).unwrap();
+    let _again = Endpoint::open(identity, options, Arc::new(RefuseNode66)).unwrap();
     let end = others.block_on(connection.closed());
     assert!(matches!(end, ConnectionError::Reset), "{end:?}");
 }
 
 #[tokio::test]
-async fn one_node_has_only_so_many_connections() {
+async fn connections_per_node_are_limited() {
     let mut one = Node::first();
     let two = one.another(2, now());
-    let mut held = Vec::new();
+    let mut open = Vec::new();
     for _ in 0..3 {
         let out = two.endpoint.connect(&one.address(), Alpn::Raft, None).await.unwrap();
-        held.push((out, one.queues.raft.recv().await.unwrap()));
+        open.push((out, one.queues.raft.recv().await.unwrap()));
     }
     let one_more = two.endpoint.connect(&one.address(), Alpn::Raft, None).await.unwrap();
     let end = one_more.closed().await;
     assert_eq!(refusal_of(&end).unwrap().0, Refusal::TooManyConnections, "{end:?}");
-    held.pop();
+    open.pop();
     let _again = two.endpoint.connect(&one.address(), Alpn::Raft, None).await.unwrap();
     assert!(one.queues.raft.recv().await.is_some());
 }
@@ -341,7 +341,7 @@ async fn datagrams_of_garbage_harm_nothing() {
 }
 
 #[tokio::test]
-async fn a_renewed_certificate_is_shown_at_the_next_handshake() {
+async fn a_renewed_certificate_is_used_in_the_next_handshake() {
     let mut one = Node::first();
     let two = one.another(2, now() - VALIDITY + Duration::from_secs(3_600));
     assert!(two.identity.is_renewal_due(now()));
@@ -358,7 +358,7 @@ async fn a_renewed_certificate_is_shown_at_the_next_handshake() {
 }
 
 #[test]
-fn refusals_are_told_by_codes_that_do_not_change() {
+fn refusal_codes_round_trip() {
     for (index, refusal) in Refusal::ALL.into_iter().enumerate() {
         assert_eq!(refusal.index(), index);
         assert_eq!(Refusal::of_code(u64::from(refusal.code())), Some(refusal));

@@ -12,7 +12,7 @@ use crate::view::View;
 pub(crate) enum FeedError {
     /// Entries are missing between the replica and the message.
     #[error("gap in the feed: {after} follows {here}")]
-    Hole { here: u64, after: u64 },
+    Gap { here: u64, after: u64 },
     /// The number of entries does not match the index range.
     #[error("{entries} entries between {after} and {to}")]
     Count { entries: usize, after: u64, to: u64 },
@@ -21,10 +21,10 @@ pub(crate) enum FeedError {
     Entry(u64),
     /// A snapshot's content does not match its announced index.
     #[error("a snapshot of index {inside} was announced as {at}")]
-    Place { at: u64, inside: u64 },
+    Index { at: u64, inside: u64 },
     /// A message is out of order.
     #[error("{0}")]
-    Turn(&'static str),
+    Order(&'static str),
 }
 
 /// The replica and its position.
@@ -36,8 +36,8 @@ pub(crate) struct Follower {
 
 impl Follower {
     /// Starts from the state that an earlier process cached, if any.
-    pub(crate) fn new(kept: Option<(Position, State)>) -> Follower {
-        match kept {
+    pub(crate) fn new(cached: Option<(Position, State)>) -> Follower {
+        match cached {
             Some((at, state)) => Follower { state, at: Some(at) },
             None => Follower::default(),
         }
@@ -52,20 +52,20 @@ impl Follower {
         self.state.directory().into()
     }
 
-    /// Installs a snapshot. An older one is ignored unless `anew` is set. Returns whether the state
+    /// Installs a snapshot. An older one is ignored unless `reset` is set. Returns whether the state
     /// changed.
     pub(crate) fn on_snapshot(
         &mut self,
         at: Position,
         state: State,
-        anew: bool,
+        reset: bool,
     ) -> Result<bool, FeedError> {
         let inside = state.applied();
         if inside != at.index {
-            return Err(FeedError::Place { at: at.index, inside });
+            return Err(FeedError::Index { at: at.index, inside });
         }
         let older = self.at.is_some_and(|here| at.index <= here.index);
-        if older && !anew {
+        if older && !reset {
             return Ok(false);
         }
         self.state = state;
@@ -81,20 +81,20 @@ impl Follower {
         entries: &[Bytes],
     ) -> Result<bool, FeedError> {
         let Some(here) = self.at else {
-            return Err(FeedError::Turn("entries before a snapshot"));
+            return Err(FeedError::Order("entries before a snapshot"));
         };
         let span = to.index.checked_sub(after).and_then(|span| usize::try_from(span).ok());
         if span != Some(entries.len()) {
             return Err(FeedError::Count { entries: entries.len(), after, to: to.index });
         }
         if after > here.index {
-            return Err(FeedError::Hole { here: here.index, after });
+            return Err(FeedError::Gap { here: here.index, after });
         }
         if to.index <= here.index {
             return Ok(false);
         }
         if to.written_by() < here.written_by() {
-            return Err(FeedError::Turn("entries of an earlier leader"));
+            return Err(FeedError::Order("entries of an earlier leader"));
         }
         let known = usize::try_from(here.index.saturating_sub(after)).unwrap_or(usize::MAX);
         // Decode all entries before applying any.
@@ -168,13 +168,13 @@ mod tests {
     }
 
     #[test]
-    fn entries_before_a_snapshot_and_after_a_hole_are_refused_and_change_nothing() {
+    fn entries_before_a_snapshot_or_after_a_gap_are_refused_and_change_nothing() {
         let mut follower = Follower::default();
         assert!(follower.on_entries(0, at(1), &entries(0, 1)).is_err());
         assert_eq!(follower.on_snapshot(at(10), state(10), false), Ok(true));
         let before = bytes(&follower);
-        let hole = FeedError::Hole { here: 10, after: 11 };
-        assert_eq!(follower.on_entries(11, at(12), &entries(11, 12)), Err(hole));
+        let gap = FeedError::Gap { here: 10, after: 11 };
+        assert_eq!(follower.on_entries(11, at(12), &entries(11, 12)), Err(gap));
         assert!(follower.on_entries(10, at(13), &entries(10, 12)).is_err());
         assert!(follower.on_entries(13, at(12), &[]).is_err());
         let mut broken = entries(10, 14);
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_snapshot_changes_nothing_unless_history_begins_anew() {
+    fn an_older_snapshot_is_ignored_unless_the_feed_is_reset() {
         let mut follower = Follower::default();
         assert_eq!(follower.on_snapshot(at(10), state(10), false), Ok(true));
         assert_eq!(follower.on_snapshot(at(8), state(8), false), Ok(false));

@@ -33,11 +33,11 @@ pub(crate) enum Next {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Resume {
     /// With the following entries.
-    On,
+    Continue,
     /// With a snapshot: its position is no longer in the ring.
     Snapshot,
     /// Its entry at that index differs from ours: the histories have diverged.
-    Other,
+    Diverged,
     /// This origin is behind the follower.
     Behind,
 }
@@ -82,14 +82,14 @@ impl Ring {
     }
 
     /// The offset in `entries` of a log index.
-    fn place(&self, index: u64) -> Option<usize> {
+    fn offset(&self, index: u64) -> Option<usize> {
         let first = self.entries.front()?.at.index;
-        let place = usize::try_from(index.checked_sub(first)?).ok()?;
-        (place < self.entries.len()).then_some(place)
+        let offset = usize::try_from(index.checked_sub(first)?).ok()?;
+        (offset < self.entries.len()).then_some(offset)
     }
 
     fn at(&self, index: u64) -> Option<Position> {
-        let known = self.place(index).and_then(|place| self.entries.get(place));
+        let known = self.offset(index).and_then(|offset| self.entries.get(offset));
         known.map(|entry| entry.at).or(self.base.filter(|base| base.index == index))
     }
 
@@ -102,8 +102,8 @@ impl Ring {
         match (self.newest(), self.at(from.index)) {
             (None, _) => Resume::Behind,
             (Some(newest), _) if newest.index < from.index => Resume::Behind,
-            (Some(_), Some(here)) if here == from => Resume::On,
-            (Some(_), Some(_)) => Resume::Other,
+            (Some(_), Some(here)) if here == from => Resume::Continue,
+            (Some(_), Some(_)) => Resume::Diverged,
             (Some(_), None) => Resume::Snapshot,
         }
     }
@@ -113,7 +113,7 @@ impl Ring {
         if after >= newest.index {
             return Next::Wait;
         }
-        let Some(first) = after.checked_add(1).and_then(|index| self.place(index)) else {
+        let Some(first) = after.checked_add(1).and_then(|index| self.offset(index)) else {
             return Next::Snapshot;
         };
         let (mut entries, mut bytes, mut to) = (Vec::new(), 0_usize, None);
@@ -212,11 +212,11 @@ mod tests {
         for index in range.clone() {
             ring.push(at(1, index), Bytes::from(vec![0; 10]), 1);
         }
-        show(&mut ring, at(1, *range.end()));
+        publish(&mut ring, at(1, *range.end()));
         ring
     }
 
-    fn show(ring: &mut Ring, newest: Position) {
+    fn publish(ring: &mut Ring, newest: Position) {
         ring.state = Some((newest, Arc::new(State::default().directory().into())));
     }
 
@@ -244,12 +244,12 @@ mod tests {
         ring.push(at(1, 11), Bytes::new(), 1);
         assert_eq!(ring.next(10, 1), Next::Wait);
         assert_eq!(count(ring.next(8, 1)), (10, 2));
-        show(&mut ring, at(1, 11));
+        publish(&mut ring, at(1, 11));
         assert_eq!(count(ring.next(10, 1)), (11, 1));
     }
 
     #[test]
-    fn the_ring_is_bounded_in_entries_and_in_bytes_and_who_falls_out_gets_a_snapshot() {
+    fn the_ring_is_bounded_and_a_follower_behind_it_gets_a_snapshot() {
         let last = ENTRIES_MAX as u64 + 100;
         let ring = filled(1..=last);
         assert_eq!(ring.entries.len(), ENTRIES_MAX);
@@ -259,42 +259,42 @@ mod tests {
         for index in 1..=100 {
             ring.push(at(1, index), Bytes::from(vec![0; BYTES_MAX / 10]), 1);
         }
-        show(&mut ring, at(1, 100));
+        publish(&mut ring, at(1, 100));
         assert!(ring.bytes <= BYTES_MAX && ring.entries.len() <= 10);
         // An entry larger than a batch is sent alone.
         assert_eq!(count(ring.next(95, 1)), (96, 1));
     }
 
     #[test]
-    fn who_resumes_is_told_whether_its_log_is_the_same() {
+    fn resuming_checks_that_the_logs_match() {
         let mut ring = filled(5..=20);
-        assert_eq!(ring.resume(at(1, 12)), Resume::On);
-        assert_eq!(ring.resume(at(1, 20)), Resume::On);
+        assert_eq!(ring.resume(at(1, 12)), Resume::Continue);
+        assert_eq!(ring.resume(at(1, 20)), Resume::Continue);
         assert_eq!(ring.resume(at(1, 21)), Resume::Behind);
-        assert_eq!(ring.resume(at(2, 12)), Resume::Other);
+        assert_eq!(ring.resume(at(2, 12)), Resume::Diverged);
         assert_eq!(ring.resume(at(1, 3)), Resume::Snapshot);
         ring.begin(Some(at(1, 20)));
-        assert_eq!(ring.resume(at(1, 20)), Resume::On);
+        assert_eq!(ring.resume(at(1, 20)), Resume::Continue);
         assert_eq!(ring.resume(at(1, 19)), Resume::Snapshot);
         assert_eq!(Ring::default().resume(at(1, 1)), Resume::Behind);
     }
 
     #[test]
-    fn a_follower_of_an_older_version_gets_the_state_in_place_of_a_command_it_cannot_read() {
+    fn an_older_follower_gets_a_snapshot_instead_of_an_unknown_command() {
         let mut ring = filled(1..=10);
         ring.push(at(1, 11), Bytes::new(), 2);
         ring.push(at(1, 12), Bytes::new(), 1);
-        show(&mut ring, at(1, 12));
+        publish(&mut ring, at(1, 12));
         assert_eq!(ring.next(8, 1), Next::Snapshot);
         assert_eq!(count(ring.next(8, 2)), (12, 4));
         assert_eq!(count(ring.next(11, 1)), (12, 1));
     }
 
     #[test]
-    fn a_hole_in_the_log_is_not_handed_on() {
+    fn a_gap_in_the_log_never_reaches_followers() {
         let mut ring = filled(1..=10);
         ring.push(at(1, 12), Bytes::new(), 1);
-        show(&mut ring, at(1, 12));
+        publish(&mut ring, at(1, 12));
         assert_eq!(ring.next(10, 1), Next::Snapshot);
         assert_eq!(count(ring.next(11, 1)), (12, 1));
     }

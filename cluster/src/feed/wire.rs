@@ -38,7 +38,7 @@ impl From<LogId> for Position {
 
 /// What an origin knows of the cluster's leadership.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Standing {
+pub(crate) struct Leadership {
     pub(crate) leader: Option<NodeId>,
     /// Raft's term.
     pub(crate) term: u64,
@@ -49,14 +49,14 @@ pub(crate) struct Standing {
 
 /// How a feed starts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(crate) enum How {
+pub(crate) enum FeedStart {
     /// With the entry after the relay's position.
-    On,
+    Continue,
     /// With a snapshot: the following entries are no longer retained.
     Snapshot,
     /// With a snapshot that may be older than the relay's state: the cluster was recovered by force
     /// from a node that lacked entries.
-    Anew,
+    Reset,
     /// Refused: this origin is behind the relay and cannot reach a quorum. The relay tries another.
     Behind,
 }
@@ -65,7 +65,7 @@ pub(crate) enum How {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) enum Message {
     /// Always the first message.
-    Opening { standing: Standing, how: How },
+    Opening { leadership: Leadership, start: FeedStart },
     /// The whole state; its bytes follow the message.
     Snapshot {
         /// The last entry that it includes.
@@ -83,7 +83,7 @@ pub(crate) enum Message {
         entries: Vec<Bytes>,
     },
     /// The leadership has changed.
-    Standing(Standing),
+    Leadership(Leadership),
 }
 
 /// Encodes an entry; `None` is an entry without a command.

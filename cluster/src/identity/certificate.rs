@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_is_named_by_one_spelling_only() {
+    fn only_the_canonical_uri_is_accepted() {
         let subject = Subject {
             cluster: ClusterId::from_bytes([0xab; 16]),
             node: NodeId(12),

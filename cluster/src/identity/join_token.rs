@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slip_in_copying_is_told_from_a_wrong_token() {
+    fn a_copying_mistake_is_detected() {
         let text = token().to_string();
         for at in PREFIX.len()..text.len() {
             let mut bad = text.clone().into_bytes();
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_does_not_show_in_logs() {
+    fn debug_output_hides_the_secret() {
         let token = token();
         let shown = format!("{token:?}");
         assert!(!shown.contains(&token.to_string()[80..]), "{shown}");

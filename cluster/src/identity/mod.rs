@@ -26,7 +26,9 @@ mod verify;
 use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
+use std::sync::Arc;
 
+use rustls::crypto::CryptoProvider;
 use serde::{Deserialize, Serialize};
 
 pub use authority::{Authority, Request};
@@ -34,12 +36,15 @@ pub use certificate::{CertificateInfo, Subject};
 pub use folder::{FORMAT, Folder};
 pub(crate) use join_token::hash_of;
 pub use join_token::{JoinToken, TokenHash};
-pub use node::{Given, Identity, Peer, PendingKey, RENEW_BEFORE, VALIDITY};
+pub use node::{Credentials, Identity, Peer, PendingKey, RENEW_BEFORE, VALIDITY};
 pub use verify::Refusal;
 pub(crate) use verify::{client_config, join_client_config, peer_of, server_config};
 
 use crate::command::Role;
 use crate::id::NodeId;
+
+#[doc(hidden)]
+pub use crate::deprecated::identity::*;
 
 /// A cluster's id: 16 random bytes, generated with its CA and written as 32 hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -169,4 +174,8 @@ pub(crate) fn sha256(data: &[u8]) -> [u8; 32] {
     let mut bytes = [0; 32];
     bytes.copy_from_slice(digest.as_ref());
     bytes
+}
+
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::aws_lc_rs::default_provider())
 }

@@ -15,9 +15,9 @@ use serde::{Deserialize, Serialize};
 
 use super::authority::{self, failed};
 use super::folder::Mode;
-use super::verify::provider;
 use super::{
     Authority, CertificateInfo, ClusterId, Folder, IdentityError, NodeId, Request, Role, Subject,
+    provider,
 };
 use crate::id::Incarnation;
 
@@ -92,7 +92,7 @@ impl PendingKey {
 }
 
 /// The credentials that a joiner receives.
-pub struct Given {
+pub struct Credentials {
     /// Its certificate (DER).
     pub certificate: Vec<u8>,
     /// The CA's certificate (DER), matching the token's fingerprint.
@@ -124,39 +124,39 @@ impl Identity {
         let subject = Subject { cluster, node: NodeId(FIRST), role: Role::Origin };
         let pending = PendingKey::create()?;
         let request = Request::read(pending.request())?;
-        let given = Given {
+        let credentials = Credentials {
             certificate: authority.sign(&request, &subject, now, VALIDITY)?.to_vec(),
             authority: authority.certificate().to_vec(),
             authority_key: Some(authority.key_pem()),
             peers: Vec::new(),
         };
-        Identity::create(data, &pending, given)
+        Identity::create(data, &pending, credentials)
     }
 
     /// Stores a joiner's credentials in `data`.
     pub fn create(
         data: &Path,
         pending: &PendingKey,
-        given: Given,
+        credentials: Credentials,
     ) -> Result<Identity, IdentityError> {
         std::fs::create_dir_all(data)
             .map_err(|source| IdentityError::File { path: data.to_owned(), source })?;
-        let subject = CertificateInfo::read(&given.certificate.as_slice().into())?.subject;
+        let subject = CertificateInfo::read(&credentials.certificate.as_slice().into())?.subject;
         let file = NodeFile {
             cluster: subject.cluster,
             node: subject.node.0,
             role: subject.role,
-            peers: given.peers,
+            peers: credentials.peers,
         };
         let json = serde_json::to_string_pretty(&file)
             .map_err(|error| IdentityError::Certificate(error.to_string()))?;
         let mut files = vec![
             ("node.json", Mode::Public, json + "\n"),
             ("incarnation", Mode::Public, "0\n".to_owned()),
-            ("ca.pem", Mode::Public, pem("CERTIFICATE", &given.authority)),
-            ("node.pem", Mode::Secret, node_pem(&pending.key, &given.certificate)),
+            ("ca.pem", Mode::Public, pem("CERTIFICATE", &credentials.authority)),
+            ("node.pem", Mode::Secret, node_pem(&pending.key, &credentials.certificate)),
         ];
-        if let Some(key) = given.authority_key.filter(|_| subject.role == Role::Origin) {
+        if let Some(key) = credentials.authority_key.filter(|_| subject.role == Role::Origin) {
             files.push(("ca-key.pem", Mode::Secret, key));
         }
         Folder::create(data, &files)?;

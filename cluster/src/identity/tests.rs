@@ -11,11 +11,11 @@ fn now() -> SystemTime {
 }
 
 /// The credentials that an origin issues to a joiner.
-fn given(of: &Identity, pending: &PendingKey, node: u64, role: Role) -> Given {
+fn credentials(of: &Identity, pending: &PendingKey, node: u64, role: Role) -> Credentials {
     let authority = of.authority().unwrap();
     let subject = Subject { cluster: of.subject().cluster, node: NodeId(node), role };
     let request = Request::read(pending.request()).unwrap();
-    Given {
+    Credentials {
         certificate: authority.sign(&request, &subject, now(), VALIDITY).unwrap().to_vec(),
         authority: authority.certificate().to_vec(),
         authority_key: Some(authority.key_pem()),
@@ -54,12 +54,14 @@ fn an_origin_gets_the_ca_key_and_a_relay_does_not() {
     let first = Identity::init(one.path(), now()).unwrap();
     let pending = PendingKey::create().unwrap();
     let origin =
-        Identity::create(two.path(), &pending, given(&first, &pending, 2, Role::Origin)).unwrap();
+        Identity::create(two.path(), &pending, credentials(&first, &pending, 2, Role::Origin))
+            .unwrap();
     assert!(origin.authority().is_ok());
     assert_eq!(origin.peers()[0].address, "127.0.0.1:4443");
     let pending = PendingKey::create().unwrap();
     let relay =
-        Identity::create(three.path(), &pending, given(&origin, &pending, 3, Role::Relay)).unwrap();
+        Identity::create(three.path(), &pending, credentials(&origin, &pending, 3, Role::Relay))
+            .unwrap();
     assert!(matches!(relay.authority(), Err(IdentityError::NoAuthority)));
     assert!(!three.path().join("cluster/ca-key.pem").exists());
     assert_eq!(relay.subject().cluster, first.subject().cluster);
@@ -122,7 +124,7 @@ fn damaged_files_are_refused_and_named() {
 }
 
 #[test]
-fn an_init_that_was_cut_short_is_begun_anew() {
+fn an_interrupted_init_is_restarted() {
     let data = TestFolder::new();
     std::fs::create_dir_all(data.path().join("cluster.new")).unwrap();
     std::fs::write(data.path().join("cluster.new/node.json"), "half").unwrap();
@@ -132,7 +134,7 @@ fn an_init_that_was_cut_short_is_begun_anew() {
 }
 
 #[test]
-fn garbage_is_no_request_for_a_certificate() {
+fn malformed_certificate_requests_are_rejected() {
     let good = PendingKey::create().unwrap();
     let hash = Request::read(good.request()).unwrap().key_hash();
     for end in 0..good.request().len() {

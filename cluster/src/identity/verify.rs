@@ -7,10 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{
-    CryptoProvider, WebPkiSupportedAlgorithms, aws_lc_rs, verify_tls12_signature,
-    verify_tls13_signature,
-};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
@@ -22,7 +19,7 @@ use rustls::{
 use super::{
     CertificateInfo, ClusterId, Identity, IdentityError, JoinToken, NodeId, Role, Subject,
 };
-use super::{node::Presented, sha256};
+use super::{node::Presented, provider, sha256};
 
 /// First error code for refusals; lower codes have other meanings (0 is a normal close).
 const CODES: u32 = 0x100;
@@ -103,6 +100,11 @@ impl Refusal {
         Refusal::Malformed,
         Refusal::JoinToken,
     ];
+
+    /// Whether this indicates a fault of the refused node, and not of the address that it tried.
+    pub(crate) fn is_own_fault(&self) -> bool {
+        matches!(self, Refusal::DuplicateNode | Refusal::RemovedNode | Refusal::ExpiredCertificate)
+    }
 
     /// Its index in `ALL`.
     pub(crate) fn index(self) -> usize {
@@ -217,10 +219,6 @@ fn finish_client(mut config: ClientConfig, alpn: &[u8]) -> ClientConfig {
     config.enable_early_data = false;
     config.enable_sni = false;
     config
-}
-
-pub(super) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(aws_lc_rs::default_provider())
 }
 
 fn roots(certificate: &CertificateDer<'_>) -> Result<RootCertStore, IdentityError> {

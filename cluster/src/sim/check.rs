@@ -14,7 +14,7 @@ use crate::view::View;
 #[derive(Default)]
 pub(super) struct Ledger {
     /// The observed owner of each stream and epoch.
-    holders: BTreeMap<(StreamName, Epoch), (Owner, SessionId, Grant)>,
+    owners: BTreeMap<(StreamName, Epoch), (Owner, SessionId, Grant)>,
     /// Acknowledged claims, with their log index.
     acknowledged: Vec<(u64, StreamName, SessionId, Grant)>,
     /// Groups that were published, by number, with the epoch.
@@ -74,13 +74,19 @@ impl Ledger {
         session: SessionId,
         grant: Grant,
     ) {
-        self.hold(stream, owner, session, grant);
+        self.record_owner(stream, owner, session, grant);
         self.acknowledged.push((index, stream.clone(), session, grant));
     }
 
-    fn hold(&mut self, stream: &StreamName, owner: Owner, session: SessionId, grant: Grant) {
+    fn record_owner(
+        &mut self,
+        stream: &StreamName,
+        owner: Owner,
+        session: SessionId,
+        grant: Grant,
+    ) {
         let new = (owner, session, grant);
-        let old = *self.holders.entry((stream.clone(), grant.epoch)).or_insert(new);
+        let old = *self.owners.entry((stream.clone(), grant.epoch)).or_insert(new);
         if old != new {
             let epoch = grant.epoch;
             self.fail(format!("two owners of {stream} in epoch {epoch}: {old:?} and {new:?}"));
@@ -98,7 +104,7 @@ impl Ledger {
             self.fail(what);
         }
         for (stream, record) in view.streams() {
-            self.hold(stream, record.claimant, record.session, record.grant);
+            self.record_owner(stream, record.claimant, record.session, record.grant);
         }
         let mut broken = Vec::new();
         for (acknowledged, stream, session, grant) in &self.acknowledged {

@@ -8,26 +8,26 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::Chance;
+use super::Rng;
 use crate::id::NodeId;
 use crate::raft::{Entry, Vote};
 use crate::store::{Done, Journal, MetaKey, Pending, Recovered, Write, unseal_value};
 
 /// A node's disk; it outlives the node's processes.
 #[derive(Clone, Debug)]
-pub(super) struct SimDisk(Arc<Mutex<Platters>>);
+pub(super) struct SimDisk(Arc<Mutex<DiskState>>);
 
-struct Platters {
+struct DiskState {
     durable: Recovered,
     waiting: VecDeque<(Write, Option<Done>)>,
     syncing: bool,
     /// Incremented at each crash, so that writes of an earlier process are ignored.
     process: u64,
     /// Longest time of a sync, in microseconds.
-    slowest: u64,
+    delay_max: u64,
     /// Planted bug: votes are reported as durable but written later.
     vote_unsynced: bool,
-    chance: Chance,
+    rng: Rng,
     /// For traces.
     node: NodeId,
 }
@@ -36,7 +36,7 @@ struct Platters {
 fn describe(write: &Write) -> String {
     match write {
         Write::Meta(MetaKey::Vote, record) => {
-            format!("vote {:?}", unseal_value::<Vote>(MetaKey::Vote.place(), record))
+            format!("vote {:?}", unseal_value::<Vote>(MetaKey::Vote.record_key(), record))
         }
         Write::Meta(key, _) => format!("{key:?}"),
         Write::Append(records) => {
@@ -52,13 +52,13 @@ fn describe(write: &Write) -> String {
     }
 }
 
-impl std::fmt::Debug for Platters {
+impl std::fmt::Debug for DiskState {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Platters").field("process", &self.process).finish_non_exhaustive()
     }
 }
 
-impl Platters {
+impl DiskState {
     fn apply(&mut self, write: Write) {
         match write {
             Write::Meta(key, record) => {
@@ -76,27 +76,27 @@ impl Platters {
     }
 
     fn latency(&mut self) -> Duration {
-        let slowest = self.slowest;
-        Duration::from_micros(self.chance.range(200, slowest))
+        let delay_max = self.delay_max;
+        Duration::from_micros(self.rng.range(200, delay_max))
     }
 }
 
 impl SimDisk {
-    pub(super) fn new(node: NodeId, chance: Chance, vote_unsynced: bool) -> Self {
-        Self(Arc::new(Mutex::new(Platters {
+    pub(super) fn new(node: NodeId, rng: Rng, vote_unsynced: bool) -> Self {
+        Self(Arc::new(Mutex::new(DiskState {
             durable: Recovered::default(),
             waiting: VecDeque::new(),
             syncing: false,
             process: 0,
-            slowest: 4_000,
+            delay_max: 4_000,
             vote_unsynced,
-            chance,
+            rng,
             node,
         })))
     }
 
-    pub(super) fn set_slowest(&self, slowest: Duration) {
-        self.0.lock().slowest = u64::try_from(slowest.as_micros()).unwrap_or(u64::MAX).max(201);
+    pub(super) fn set_delay_max(&self, delay_max: Duration) {
+        self.0.lock().delay_max = u64::try_from(delay_max.as_micros()).unwrap_or(u64::MAX).max(201);
     }
 
     /// Crashes the process. A random prefix of the pending writes reaches the disk.
@@ -107,7 +107,7 @@ impl SimDisk {
             disk.process += 1;
             disk.syncing = false;
             let waiting = u64::try_from(disk.waiting.len()).unwrap();
-            for _ in 0..disk.chance.range(0, waiting + 1) {
+            for _ in 0..disk.rng.range(0, waiting + 1) {
                 if let Some((write, _)) = disk.waiting.pop_front() {
                     disk.apply(write);
                 }
@@ -160,7 +160,7 @@ impl SimDisk {
 
     /// Planted bug: the vote stays in a cache for seconds.
     async fn write_vote_late(self, process: u64, write: Write) {
-        let late = Duration::from_millis(self.0.lock().chance.range(500, 5_000));
+        let late = Duration::from_millis(self.0.lock().rng.range(500, 5_000));
         tokio::time::sleep(late).await;
         let mut disk = self.0.lock();
         if disk.process == process {

@@ -90,10 +90,10 @@ impl Model {
 }
 
 /// Bit set of the calls that are already linearized.
-type Placed = Vec<u64>;
+type Linearized = Vec<u64>;
 
-fn is_placed(placed: &Placed, call: usize) -> bool {
-    placed.get(call / 64).is_some_and(|word| word >> (call % 64) & 1 == 1)
+fn is_linearized(linearized: &Linearized, call: usize) -> bool {
+    linearized.get(call / 64).is_some_and(|word| word >> (call % 64) & 1 == 1)
 }
 
 /// Checks the calls of one stream.
@@ -103,11 +103,11 @@ fn is_placed(placed: &Placed, call: usize) -> bool {
 pub(super) fn check(calls: &[Call]) -> Result<(), String> {
     let mut calls = calls.to_vec();
     calls.sort_by_key(|call| (call.began, call.ended));
-    let mut seen: HashSet<(Placed, Model)> = HashSet::new();
+    let mut seen: HashSet<(Linearized, Model)> = HashSet::new();
     let mut stack = vec![(vec![0_u64; calls.len().div_ceil(64)], Model::default())];
-    let mut furthest = (0, Model::default(), Placed::new());
-    while let Some((placed, model)) = stack.pop() {
-        let open = |call: &usize| !is_placed(&placed, *call);
+    let mut furthest = (0, Model::default(), Linearized::new());
+    while let Some((linearized, model)) = stack.pop() {
+        let open = |call: &usize| !is_linearized(&linearized, *call);
         let certain = |call: &usize| calls[*call].outcome != Outcome::Unknown;
         // A call cannot be ordered before one that ended before it began.
         let first_end =
@@ -115,7 +115,7 @@ pub(super) fn check(calls: &[Call]) -> Result<(), String> {
         let Some(first_end) = first_end else { return Ok(()) };
         let count = (0..calls.len()).filter(|call| !open(call)).count();
         if count >= furthest.0 {
-            furthest = (count, model, placed.clone());
+            furthest = (count, model, linearized.clone());
         }
         for call in (0..calls.len()).filter(open) {
             let Call { op, outcome, began, .. } = calls[call];
@@ -127,16 +127,18 @@ pub(super) fn check(calls: &[Call]) -> Result<(), String> {
                 outcome => model.after(op, outcome),
             };
             let Some(next) = next else { continue };
-            let mut placed = placed.clone();
-            placed[call / 64] |= 1 << (call % 64);
-            if seen.insert((placed.clone(), next)) {
-                stack.push((placed, next));
+            let mut linearized = linearized.clone();
+            linearized[call / 64] |= 1 << (call % 64);
+            if seen.insert((linearized.clone(), next)) {
+                stack.push((linearized, next));
             }
         }
     }
-    let (count, model, placed) = furthest;
-    let left: Vec<&Call> =
-        (0..calls.len()).filter(|call| !is_placed(&placed, *call)).map(|c| &calls[c]).collect();
+    let (count, model, linearized) = furthest;
+    let left: Vec<&Call> = (0..calls.len())
+        .filter(|call| !is_linearized(&linearized, *call))
+        .map(|c| &calls[c])
+        .collect();
     Err(format!("{count} of {} calls fit, then {model:?}; left: {left:?}", calls.len()))
 }
 
@@ -175,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn claims_at_the_same_time_may_have_happened_either_way() {
+    fn concurrent_claims_may_take_effect_in_any_order() {
         let calls = [
             claim(1, 0, stale(1), 0, 30),
             claim(2, 0, granted(1), 5, 25),
@@ -199,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_from_the_past_is_found() {
+    fn a_stale_answer_is_found() {
         let calls = [
             claim(1, 0, granted(1), 0, 10),
             claim(2, 1, granted(2), 20, 30),
@@ -209,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_unknown_may_have_happened_late_or_never() {
+    fn an_unknown_outcome_may_take_effect_late_or_never() {
         let lost = claim(1, 0, Outcome::Unknown, 0, 10);
         assert_eq!(check(&[lost]), Ok(()));
         // Never:
@@ -236,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stopped_stream_is_free_and_a_stop_of_the_past_changes_nothing() {
+    fn a_stopped_stream_is_free_and_a_stale_stop_changes_nothing() {
         let busy = Call {
             op: Op::Claim { session: session(2), expects: Epoch(1), takeover: false },
             outcome: Outcome::Busy,
@@ -255,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn sixty_calls_that_all_overlap_are_checked_soon() {
+    fn sixty_overlapping_calls_are_checked_quickly() {
         let mut calls = vec![];
         for n in 0..60_u8 {
             calls.push(claim(n, u64::from(n), granted(u64::from(n) + 1), 0, 1000));

@@ -16,47 +16,49 @@ use openraft::raft::{
 use openraft::{RaftNetworkFactory, RaftNetworkV2};
 use parking_lot::Mutex;
 
-use super::Chance;
-use super::node::Raft;
+use super::Rng;
 use crate::id::NodeId;
 use crate::raft::{PeerAddress, Snapshot, SnapshotData, TypeConfig, Vote};
+use crate::store::StateMachine;
 use crate::transport::raft_server::install;
+
+pub(super) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
 /// A node's id and incarnation.
 pub(super) type Process = (NodeId, u64);
 
 /// The network's current impairments.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Weather {
+pub(super) struct Conditions {
     /// Lost messages per thousand.
     pub(super) loss: u64,
     /// Duplicated requests per thousand.
-    pub(super) doubled: u64,
+    pub(super) duplicated: u64,
     /// Maximum one-way delay in microseconds. It is drawn per message, which causes reordering.
-    pub(super) slowest: u64,
+    pub(super) delay_max: u64,
 }
 
-impl Weather {
-    pub(super) const FAIR: Self = Self { loss: 0, doubled: 0, slowest: 1_000 };
+impl Conditions {
+    pub(super) const GOOD: Self = Self { loss: 0, duplicated: 0, delay_max: 1_000 };
 }
 
 /// The network, shared by all nodes.
 #[derive(Clone)]
-pub(super) struct Net(Arc<Mutex<Cables>>);
+pub(super) struct Net(Arc<Mutex<NetState>>);
 
-struct Cables {
+struct NetState {
     processes: BTreeMap<NodeId, (u64, Raft)>,
     /// Links that are cut, each in one direction.
     cut: BTreeSet<(NodeId, NodeId)>,
-    weather: Weather,
-    chance: Chance,
+    conditions: Conditions,
+    rng: Rng,
     /// Number of delivered snapshots.
     snapshots: u64,
 }
 
 /// Why a call got no response.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Silence {
+pub(super) enum CallError {
     /// The target is not running.
     Refused,
     /// A message was lost; the caller waits until its timeout.
@@ -64,21 +66,21 @@ pub(super) enum Silence {
 }
 
 impl Net {
-    pub(super) fn new(chance: Chance) -> Self {
-        Self(Arc::new(Mutex::new(Cables {
+    pub(super) fn new(rng: Rng) -> Self {
+        Self(Arc::new(Mutex::new(NetState {
             processes: BTreeMap::new(),
             cut: BTreeSet::new(),
-            weather: Weather::FAIR,
-            chance,
+            conditions: Conditions::GOOD,
+            rng,
             snapshots: 0,
         })))
     }
 
-    pub(super) fn plug_in(&self, (node, process): Process, raft: Raft) {
+    pub(super) fn attach(&self, (node, process): Process, raft: Raft) {
         self.0.lock().processes.insert(node, (process, raft));
     }
 
-    pub(super) fn unplug(&self, node: NodeId) {
+    pub(super) fn detach(&self, node: NodeId) {
         self.0.lock().processes.remove(&node);
     }
 
@@ -90,8 +92,8 @@ impl Net {
         self.0.lock().cut.clear();
     }
 
-    pub(super) fn set_weather(&self, weather: Weather) {
-        self.0.lock().weather = weather;
+    pub(super) fn set_conditions(&self, conditions: Conditions) {
+        self.0.lock().conditions = conditions;
     }
 
     pub(super) fn snapshots(&self) -> u64 {
@@ -103,12 +105,12 @@ impl Net {
     }
 
     /// Sends a message between two nodes; false if it is lost.
-    async fn travel(&self, from: NodeId, to: NodeId) -> bool {
+    async fn deliver(&self, from: NodeId, to: NodeId) -> bool {
         let (lost, delay) = {
             let mut net = self.0.lock();
-            let Weather { loss, slowest, .. } = net.weather;
-            let lost = net.chance.permille(loss) || net.cut.contains(&(from, to));
-            (lost, Duration::from_micros(net.chance.range(100, slowest)))
+            let Conditions { loss, delay_max, .. } = net.conditions;
+            let lost = net.rng.permille(loss) || net.cut.contains(&(from, to));
+            (lost, Duration::from_micros(net.rng.range(100, delay_max)))
         };
         if from == to {
             return true;
@@ -123,27 +125,27 @@ impl Net {
         &self,
         from: Process,
         to: NodeId,
-        may_double: bool,
+        may_duplicate: bool,
         ask: impl Fn(Raft) -> F + Send,
-    ) -> Result<T, Silence>
+    ) -> Result<T, CallError>
     where
         F: Future<Output = T> + Send + 'static,
     {
-        if !self.is_running(from) || !self.travel(from.0, to).await {
-            return Err(Silence::Lost);
+        if !self.is_running(from) || !self.deliver(from.0, to).await {
+            return Err(CallError::Lost);
         }
         let (process, raft, again) = {
             let mut net = self.0.lock();
-            let doubled = net.weather.doubled;
-            let again = may_double && net.chance.permille(doubled);
+            let duplicated = net.conditions.duplicated;
+            let again = may_duplicate && net.rng.permille(duplicated);
             let Some((process, raft)) = net.processes.get(&to) else {
-                return Err(Silence::Refused);
+                return Err(CallError::Refused);
             };
             (*process, raft.clone(), again)
         };
         if again {
             let late = ask(raft.clone());
-            let delay = Duration::from_micros(self.0.lock().chance.range(100, 30_000));
+            let delay = Duration::from_micros(self.0.lock().rng.range(100, 30_000));
             tokio::spawn(async move {
                 tokio::time::sleep(delay).await;
                 late.await;
@@ -151,8 +153,8 @@ impl Net {
         }
         let answer = ask(raft).await;
         // A response from a crashed process is lost.
-        let heard = self.is_running((to, process)) && self.travel(to, from.0).await;
-        if heard && self.is_running(from) { Ok(answer) } else { Err(Silence::Lost) }
+        let delivered = self.is_running((to, process)) && self.deliver(to, from.0).await;
+        if delivered && self.is_running(from) { Ok(answer) } else { Err(CallError::Lost) }
     }
 }
 
@@ -164,21 +166,21 @@ pub(super) struct Factory {
 }
 
 /// A client for one peer.
-pub(super) struct Way {
+pub(super) struct Client {
     net: Net,
     from: Process,
     to: NodeId,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Factory {
-    type Network = Way;
+    type Network = Client;
 
-    async fn new_client(&mut self, target: NodeId, _: &PeerAddress) -> Way {
-        Way { net: self.net.clone(), from: self.from, to: target }
+    async fn new_client(&mut self, target: NodeId, _: &PeerAddress) -> Client {
+        Client { net: self.net.clone(), from: self.from, to: target }
     }
 }
 
-impl Way {
+impl Client {
     /// Makes a call with openraft's timeout.
     async fn ask<T, E, F>(
         &self,
@@ -196,11 +198,11 @@ impl Way {
             Ok(Ok(Ok(answer))) => Ok(answer),
             // The peer's process is ending.
             Ok(Ok(Err(error))) => Err(RPCError::Unreachable(Unreachable::new(&error))),
-            Ok(Err(Silence::Refused)) => {
+            Ok(Err(CallError::Refused)) => {
                 let refused = io::Error::new(io::ErrorKind::ConnectionRefused, "not running");
                 Err(RPCError::Unreachable(Unreachable::new(&refused)))
             }
-            Ok(Err(Silence::Lost)) => {
+            Ok(Err(CallError::Lost)) => {
                 tokio::time::sleep(option.hard_ttl()).await;
                 Err(RPCError::Network(NetworkError::new(&lost())))
             }
@@ -209,7 +211,7 @@ impl Way {
     }
 }
 
-impl RaftNetworkV2<TypeConfig> for Way {
+impl RaftNetworkV2<TypeConfig> for Client {
     type SnapshotData = SnapshotData;
 
     async fn append_entries(
@@ -217,14 +219,14 @@ impl RaftNetworkV2<TypeConfig> for Way {
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let (from, to, told) = (self.from, self.to, format!("{rpc}"));
+        let (from, to, request) = (self.from, self.to, format!("{rpc}"));
         let answer = self
             .ask(&option, move |raft| {
                 let rpc = rpc.clone();
                 async move { raft.append_entries(rpc).await }
             })
             .await;
-        super::trace(|| format!("{}.{} to {to}: {told}: {answer:?}", from.0, from.1));
+        super::trace(|| format!("{}.{} to {to}: {request}: {answer:?}", from.0, from.1));
         answer
     }
 

@@ -8,18 +8,15 @@ use headwater_media::id::{DiscontinuitySeq, Epoch, GroupSeq, StreamName};
 use openraft::{Config, SnapshotPolicy};
 use tokio::sync::watch;
 
-use super::Chance;
 use super::disk::SimDisk;
-use super::net::{Factory, Net};
-use super::world::Options;
+use super::net::{Factory, Net, Raft};
+use super::{Options, Rng};
 use crate::claim::Progress;
 use crate::command::{NodeInfo, Role};
 use crate::id::{Incarnation, NodeId, NodeName, Region, WallTime};
-use crate::raft::{TypeConfig, safe_config};
-use crate::store::{StateMachine, Store};
+use crate::raft::safe_config;
+use crate::store::Store;
 use crate::view::View;
-
-pub(super) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
 /// A process's state for a stream that it owns; lost in a crash.
 #[derive(Clone, Debug)]
@@ -51,20 +48,20 @@ pub(super) struct SimNode {
     rate: u64,
     /// How far its wall clock is ahead, in milliseconds.
     wall_ahead: u64,
-    chance: Chance,
+    rng: Rng,
     options: Options,
 }
 
 impl SimNode {
-    pub(super) fn new(id: NodeId, mut chance: Chance, options: Options) -> Self {
+    pub(super) fn new(id: NodeId, mut rng: Rng, options: Options) -> Self {
         Self {
             id,
-            disk: SimDisk::new(id, chance.fork(), options.vote_unsynced),
+            disk: SimDisk::new(id, rng.fork(), options.vote_unsynced),
             incarnation: Incarnation(0),
             running: None,
-            rate: chance.range(800, 1_250),
-            wall_ahead: chance.range(0, 7_200_000),
-            chance,
+            rate: rng.range(800, 1_250),
+            wall_ahead: rng.range(0, 7_200_000),
+            rng,
             options,
         }
     }
@@ -87,14 +84,14 @@ impl SimNode {
     }
 
     fn config(&mut self) -> Config {
-        let timeout = if self.options.hasty { (200, 230) } else { (200, 400) };
+        let timeout = if self.options.fast_elections { (200, 230) } else { (200, 400) };
         // A single value instead of a range, so that the seed determines it.
-        let election = self.chance.range(timeout.0, timeout.1) * self.rate / 1000;
+        let election = self.rng.range(timeout.0, timeout.1) * self.rate / 1000;
         Config {
             heartbeat_interval: 50 * self.rate / 1000,
             election_timeout_min: election,
             election_timeout_max: election + 1,
-            enable_pre_vote: Some(!self.options.hasty),
+            enable_pre_vote: Some(!self.options.fast_elections),
             enable_leader_restore: Some(self.options.leader_restore),
             // Small, so that snapshots are constantly built, sent and installed.
             snapshot_policy: SnapshotPolicy::LogsSinceLast(12),
@@ -120,7 +117,7 @@ impl SimNode {
         let raft = Raft::new(process.0, config, factory, store.log, store.machine)
             .await
             .map_err(|error| format!("node {} does not start: {error}", process.0))?;
-        net.plug_in(process, raft.clone());
+        net.attach(process, raft.clone());
         Ok(Running { raft, view: store.view, owned: BTreeMap::new(), checked: 0 })
     }
 
@@ -133,7 +130,7 @@ impl SimNode {
     /// Kills the process, losing its unsynced writes.
     pub(super) fn crash(&mut self, net: &Net) {
         if let Some(running) = self.running.take() {
-            net.unplug(self.id);
+            net.detach(self.id);
             self.disk.crash();
             // It can no longer write or send, so its tasks can stop in the background.
             tokio::spawn(async move {

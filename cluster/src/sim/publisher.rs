@@ -6,36 +6,36 @@ use std::time::Duration;
 
 use headwater_media::id::{GroupSeq, SessionId, StreamName};
 
-use super::Chance;
+use super::Rng;
 use super::linear::{Call, Op, Outcome};
 use super::net::Process;
 use super::node::Owned;
 use super::world::World;
-use crate::claim::{Claiming, Step, Wish};
+use crate::claim::{ClaimRequest, Claiming, Step};
 use crate::command::{Answer, Claim, Command, Extension, Grant, Refusal, Stop};
 use crate::id::Incarnation;
 use crate::state::{Owner, RESERVE_GROUPS};
 
 /// How long a session tries to get its stream.
-const CLAIM_WITHIN: Duration = Duration::from_secs(3);
+const CLAIM_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A session.
 pub(super) struct Session {
     pub(super) world: Arc<World>,
     pub(super) process: Process,
     pub(super) stream: StreamName,
-    pub(super) chance: Chance,
+    pub(super) rng: Rng,
 }
 
 impl Session {
     pub(super) async fn run(mut self) {
-        let takeover = self.chance.permille(500);
+        let takeover = self.rng.permille(500);
         let Some(grant) = self.claim(takeover).await else { return };
         self.publish(grant).await;
     }
 
     /// Ends the stream if this node considers its owner dead.
-    pub(super) async fn tidy(mut self, guess: bool) {
+    pub(super) async fn clean_up(mut self, guess: bool) {
         let Some(view) = self.world.view(self.process) else { return };
         let Some(record) = view.stream(&self.stream) else { return };
         let (Some(owner), epoch) = (record.owner(), record.epoch()) else { return };
@@ -57,18 +57,18 @@ impl Session {
         });
         let command = if guess { guessed } else { abandon };
         // The view may be stale by the time of the proposal.
-        tokio::time::sleep(Duration::from_millis(self.chance.range(0, 600))).await;
+        tokio::time::sleep(Duration::from_millis(self.rng.range(0, 600))).await;
         self.call(Op::Stop { epoch }, &command).await;
     }
 
     /// Claims the stream; `None` if it was refused, or the node died.
     pub(super) async fn claim(&mut self, takeover: bool) -> Option<Grant> {
         let mut random = [0; 16];
-        random[..8].copy_from_slice(&self.chance.next().to_be_bytes());
+        random[..8].copy_from_slice(&self.rng.next().to_be_bytes());
         let session = SessionId::from_random(random);
         let world = self.world.clone();
-        let deadline = tokio::time::Instant::now() + CLAIM_WITHIN;
-        let wish = Wish {
+        let deadline = tokio::time::Instant::now() + CLAIM_TIMEOUT;
+        let request = ClaimRequest {
             stream: self.stream.clone(),
             node: self.process.0,
             incarnation: Incarnation(self.process.1),
@@ -78,7 +78,7 @@ impl Session {
         };
         let now = || tokio::time::Instant::now().into_std();
         let view = world.view(self.process)?;
-        let mut claiming = Claiming::new(wish, &view, now(), world.wall(self.process));
+        let mut claiming = Claiming::new(request, &view, now(), world.wall(self.process));
         loop {
             if tokio::time::Instant::now() >= deadline {
                 return None;
@@ -93,7 +93,7 @@ impl Session {
                             (node, world.ask_progress(from, node, stream, epoch).await)
                         });
                     }
-                    let within = tokio::time::Instant::now() + crate::claim::ASK_MAX;
+                    let within = tokio::time::Instant::now() + crate::claim::QUERY_TIMEOUT;
                     while let Ok(Some(Ok((node, progress)))) =
                         tokio::time::timeout_at(within, asked.join_next()).await
                     {
@@ -139,7 +139,7 @@ impl Session {
 
     async fn call(&mut self, op: Op, command: &Command) -> Option<(u64, Answer)> {
         let began = self.world.ticks();
-        let answered = self.world.propose(self.process, command, &mut self.chance).await;
+        let answered = self.world.propose(self.process, command, &mut self.rng).await;
         let outcome = match &answered {
             None => Outcome::Unknown,
             Some((_, Answer::Granted(grant))) => Outcome::Granted(grant.epoch),
@@ -164,8 +164,8 @@ impl Session {
         if !self.world.own(self.process, &self.stream, owned) {
             return;
         }
-        for _ in 0..self.chance.range(3, 60) {
-            tokio::time::sleep(Duration::from_millis(self.chance.range(5, 60))).await;
+        for _ in 0..self.rng.range(3, 60) {
+            tokio::time::sleep(Duration::from_millis(self.rng.range(5, 60))).await;
             // Crashed, fenced or replaced.
             let Some(owned) = self.world.publish_group(self.process, &self.stream, grant.epoch)
             else {
@@ -176,7 +176,7 @@ impl Session {
                 return;
             }
         }
-        if self.chance.permille(200) {
+        if self.rng.permille(200) {
             // The publisher disappears, and the node never releases the stream.
             return;
         }
@@ -191,7 +191,7 @@ impl Session {
             now: self.world.wall(self.process),
         };
         let command =
-            if self.chance.permille(500) { Command::Pause(stop) } else { Command::Release(stop) };
+            if self.rng.permille(500) { Command::Pause(stop) } else { Command::Release(stop) };
         for _ in 0..3 {
             if self.call(Op::Stop { epoch: grant.epoch }, &command).await.is_some() {
                 return;
@@ -212,7 +212,7 @@ impl Session {
                 discontinuity: owned.discontinuity,
             }],
         };
-        match self.world.propose(self.process, &command, &mut self.chance).await {
+        match self.world.propose(self.process, &command, &mut self.rng).await {
             Some((_, Answer::Extended { stale })) if stale.is_empty() => {
                 self.world.reserve(self.process, &self.stream, owned.epoch, reserved_to);
                 true

@@ -1,8 +1,6 @@
 //! The simulated cluster of one seed, and the operations that sessions perform on it.
 
-mod faults;
-
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,140 +10,23 @@ use openraft::errors::{ClientWriteError, RaftError};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::Chance;
+use super::Rng;
 use super::check::Ledger;
-use super::net::{Net, Process, Silence, Weather};
+use super::net::{CallError, Net, Process, Raft};
 use super::node::{Owned, SimNode};
-use super::publisher::Session;
 use crate::claim::Progress;
-use crate::command::{Answer, Command, NodeState};
-use crate::id::{Incarnation, NodeId, WallTime};
-use crate::raft::PeerAddress;
+use crate::command::{Answer, Command};
+use crate::id::{NodeId, WallTime};
 use crate::view::View;
-
-/// Virtual time per step.
-const STEP: Duration = Duration::from_millis(25);
-/// Steps with faults: six seconds, about twenty election timeouts.
-const STEPS: u64 = 240;
-/// Number of streams that sessions compete for.
-const STREAMS: u64 = 4;
-/// Maximum time to converge after the faults stop.
-const SETTLE_WITHIN: Duration = Duration::from_secs(20);
-
-/// The scenario and planted bugs of a run.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Options {
-    /// A planted bug: votes are given before they are durable.
-    pub(super) vote_unsynced: bool,
-    /// A planted bug: a restarted leader resumes in the same term.
-    pub(super) leader_restore: bool,
-    /// A planted bug: a dead owner's stream is released with possibly stale numbers.
-    pub(super) guessed_numbers: bool,
-    /// Inject only faults that cause elections: isolate one node and crash others.
-    pub(super) elections: bool,
-    /// Also mark owners down frequently, and end their streams.
-    pub(super) deaths: bool,
-    /// Frequent, colliding elections.
-    pub(super) hasty: bool,
-}
-
-/// Event counts of a run.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Report {
-    crashes: u64,
-    partitions: u64,
-    sessions: u64,
-    claims: u64,
-    groups: u64,
-    states: u64,
-    calls: u64,
-    snapshots: u64,
-    hand_overs: u64,
-    memberships: u64,
-}
-
-impl Report {
-    pub(super) fn add(&mut self, other: &Self) {
-        self.crashes += other.crashes;
-        self.partitions += other.partitions;
-        self.sessions += other.sessions;
-        self.claims += other.claims;
-        self.groups += other.groups;
-        self.states += other.states;
-        self.calls += other.calls;
-        self.snapshots += other.snapshots;
-        self.hand_overs += other.hand_overs;
-        self.memberships += other.memberships;
-    }
-}
 
 pub(super) struct World {
     pub(super) ledger: Mutex<Ledger>,
-    net: Net,
-    nodes: Mutex<BTreeMap<NodeId, SimNode>>,
-    began: Instant,
-}
-
-/// Injects faults and sessions into the world.
-struct Chaos {
-    world: Arc<World>,
-    options: Options,
-    chance: Chance,
-    /// When crashed nodes start again.
-    down: BTreeMap<NodeId, Instant>,
-    heal_at: Option<Instant>,
-    report: Report,
-}
-
-fn stream(n: u64) -> StreamName {
-    StreamName::parse(&format!("sim/{n}")).unwrap()
+    pub(super) net: Net,
+    pub(super) nodes: Mutex<BTreeMap<NodeId, SimNode>>,
+    pub(super) began: Instant,
 }
 
 impl World {
-    pub(super) async fn run(seed: u64, mut options: Options) -> Result<Report, String> {
-        let mut chance = Chance::new(seed);
-        options.elections |= chance.permille(250);
-        options.deaths |= seed % 4 == 3;
-        let count = if chance.permille(200) { 5 } else { 3 };
-        let net = Net::new(chance.fork());
-        let nodes = (1..=count)
-            .map(NodeId)
-            .map(|id| (id, SimNode::new(id, chance.fork(), options)))
-            .collect();
-        let world = Arc::new(Self {
-            ledger: Mutex::default(),
-            net,
-            nodes: Mutex::new(nodes),
-            began: Instant::now(),
-        });
-        let mut chaos = Chaos {
-            world: world.clone(),
-            options,
-            chance,
-            down: BTreeMap::new(),
-            heal_at: None,
-            report: Report::default(),
-        };
-        let result = chaos.day().await;
-        let running: Vec<_> = {
-            let mut nodes = world.nodes.lock();
-            nodes.values_mut().filter_map(|node| node.running.take()).collect()
-        };
-        for running in running {
-            let _ = running.raft.shutdown().await;
-        }
-        // The first violated invariant is more informative than its consequences.
-        world.ledger.lock().result()?;
-        result?;
-        let mut ledger = world.ledger.lock();
-        ledger.finish()?;
-        let mut report = chaos.report;
-        (report.claims, report.groups, report.states) = ledger.counts();
-        report.calls = ledger.calls.values().map(|calls| calls.len() as u64).sum();
-        report.snapshots = world.net.snapshots();
-        Ok(report)
-    }
-
     /// Microseconds since the beginning.
     pub(super) fn ticks(&self) -> u64 {
         u64::try_from(self.began.elapsed().as_micros()).unwrap()
@@ -156,7 +37,11 @@ impl World {
     }
 
     /// Runs `act` on a node, if this process is still running.
-    fn with<T>(&self, process: Process, act: impl FnOnce(&mut SimNode) -> T) -> Option<T> {
+    pub(super) fn with<T>(
+        &self,
+        process: Process,
+        act: impl FnOnce(&mut SimNode) -> T,
+    ) -> Option<T> {
         let mut nodes = self.nodes.lock();
         let node = nodes.get_mut(&process.0)?;
         (node.incarnation.0 == process.1 && node.running.is_some()).then(|| act(node))
@@ -187,7 +72,7 @@ impl World {
         &self,
         from: Process,
         command: &Command,
-        chance: &mut Chance,
+        rng: &mut Rng,
     ) -> Option<(u64, Answer)> {
         let mut target = self.with(from, |node| {
             let raft = &node.running.as_ref()?.raft;
@@ -196,9 +81,9 @@ impl World {
         for _ in 0..6 {
             let to = target.take().unwrap_or_else(|| {
                 let count = self.nodes.lock().len() as u64;
-                NodeId(chance.range(1, count + 1))
+                NodeId(rng.range(1, count + 1))
             });
-            let ask = |raft: super::node::Raft| {
+            let ask = |raft: Raft| {
                 let command = command.clone();
                 async move { raft.client_write(command).await }
             };
@@ -208,10 +93,10 @@ impl World {
                 Ok(Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))))) => {
                     target = forward.leader_id.filter(|leader| *leader != to);
                 }
-                Ok(Err(Silence::Refused)) => {}
-                Ok(Ok(Err(_)) | Err(Silence::Lost)) | Err(_) => return None,
+                Ok(Err(CallError::Refused)) => {}
+                Ok(Ok(Err(_)) | Err(CallError::Lost)) | Err(_) => return None,
             }
-            tokio::time::sleep(Duration::from_millis(chance.range(5, 60))).await;
+            tokio::time::sleep(Duration::from_millis(rng.range(5, 60))).await;
         }
         None
     }
@@ -282,7 +167,7 @@ impl World {
         })?
     }
 
-    fn running(&self) -> Vec<Process> {
+    pub(super) fn running(&self) -> Vec<Process> {
         (self.nodes.lock().values())
             .filter(|node| node.running.is_some())
             .map(|node| (node.id, node.incarnation.0))
@@ -290,7 +175,7 @@ impl World {
     }
 
     /// Checks the invariants on every replica.
-    fn check(&self) {
+    pub(super) fn check(&self) {
         let mut nodes = self.nodes.lock();
         let mut ledger = self.ledger.lock();
         for node in nodes.values_mut() {
@@ -306,165 +191,6 @@ impl World {
                 running.checked = view.index();
                 let encoded = view.directory().encode().unwrap();
                 ledger.check(&format!("node {}", node.id), &view, &encoded);
-            }
-        }
-    }
-}
-
-impl Chaos {
-    async fn day(&mut self) -> Result<(), String> {
-        let ids: Vec<NodeId> = self.world.nodes.lock().keys().copied().collect();
-        for id in &ids {
-            self.start(*id).await?;
-        }
-        let first = self.world.nodes.lock()[&NodeId(1)].running.as_ref().map(|r| r.raft.clone());
-        let members: BTreeMap<_, _> = ids.iter().map(|id| (*id, PeerAddress::default())).collect();
-        if let Some(raft) = first {
-            raft.initialize(members).await.map_err(|e| e.to_string())?;
-        }
-        for step in 0..STEPS {
-            if step > 12 {
-                self.faults(&ids).await?;
-            }
-            if self.chance.permille(140) {
-                self.session();
-            }
-            tokio::time::sleep(STEP).await;
-            self.world.check();
-            self.world.ledger.lock().result()?;
-        }
-        self.settle(&ids).await
-    }
-
-    async fn start(&mut self, id: NodeId) -> Result<(), String> {
-        let world = self.world.clone();
-        let Some((disk, process, config)) =
-            world.nodes.lock().get_mut(&id).map(SimNode::next_start)
-        else {
-            return Ok(());
-        };
-        let running = SimNode::start(&world.net, &disk, process, config).await?;
-        if let Some(node) = world.nodes.lock().get_mut(&id) {
-            node.running = Some(running);
-        }
-        // The node retries its registration until it is committed.
-        let mut chance = self.chance.fork();
-        tokio::spawn(async move {
-            while let Some(info) = world.with(process, |node| node.info()) {
-                let put = Command::PutNode(info);
-                if let Some((_, Answer::Done)) = world.propose(process, &put, &mut chance).await {
-                    return;
-                }
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-        });
-        Ok(())
-    }
-
-    fn crash(&mut self, id: NodeId, down_ms: (u64, u64)) {
-        let world = self.world.clone();
-        let mut nodes = world.nodes.lock();
-        let Some(node) = nodes.get_mut(&id).filter(|node| node.running.is_some()) else { return };
-        node.crash(&world.net);
-        self.report.crashes += 1;
-        let down = Duration::from_millis(self.chance.range(down_ms.0, down_ms.1));
-        self.down.insert(id, Instant::now() + down);
-    }
-
-    fn any(&mut self, ids: &[NodeId]) -> NodeId {
-        let at = self.chance.range(0, ids.len() as u64);
-        ids[usize::try_from(at).unwrap()]
-    }
-
-    /// Marks a random node down or up, regardless of its real state.
-    fn gossip(&mut self, ids: &[NodeId]) {
-        let (id, running) = (self.any(ids), self.world.running());
-        let Some(process) = running.first().copied() else { return };
-        let incarnation = self.world.nodes.lock()[&id].incarnation;
-        let state = if self.chance.permille(500) { NodeState::Down } else { NodeState::Up };
-        self.tell(process, id, incarnation, state);
-    }
-
-    fn tell(&mut self, from: Process, id: NodeId, incarnation: Incarnation, state: NodeState) {
-        let (world, mut chance) = (self.world.clone(), self.chance.fork());
-        tokio::spawn(async move {
-            let command = Command::SetNodeState { id, incarnation, state };
-            world.propose(from, &command, &mut chance).await;
-        });
-    }
-
-    /// A session on a random node, for a random stream.
-    fn somebody(&mut self) -> Option<Session> {
-        let running = self.world.running();
-        if running.is_empty() {
-            return None;
-        }
-        let at = self.chance.range(0, running.len() as u64);
-        Some(Session {
-            world: self.world.clone(),
-            process: running[usize::try_from(at).unwrap()],
-            stream: stream(self.chance.range(0, STREAMS)),
-            chance: self.chance.fork(),
-        })
-    }
-
-    fn session(&mut self) {
-        if let Some(session) = self.somebody() {
-            self.report.sessions += 1;
-            tokio::spawn(session.run());
-        }
-    }
-
-    /// With faults off, all nodes must converge and every stream must be claimable.
-    async fn settle(&mut self, ids: &[NodeId]) -> Result<(), String> {
-        self.world.net.heal();
-        self.world.net.set_weather(Weather::FAIR);
-        for id in std::mem::take(&mut self.down).into_keys() {
-            self.start(id).await?;
-        }
-        for node in self.world.nodes.lock().values() {
-            node.disk.set_slowest(Duration::from_millis(2));
-        }
-        let deadline = Instant::now() + SETTLE_WITHIN;
-        for n in 0..STREAMS {
-            let mut granted = false;
-            while !granted {
-                if Instant::now() > deadline {
-                    return Err(format!("{} cannot be claimed again", stream(n)));
-                }
-                self.set_voters(ids.iter().copied().collect());
-                for (at, process) in self.world.running().into_iter().enumerate() {
-                    let incarnation = Incarnation(process.1);
-                    self.tell(process, process.0, incarnation, NodeState::Up);
-                    if at as u64 != n % ids.len() as u64 {
-                        continue;
-                    }
-                    let mut session = Session {
-                        world: self.world.clone(),
-                        process,
-                        stream: stream(n),
-                        chance: self.chance.fork(),
-                    };
-                    granted = session.claim(true).await.is_some();
-                }
-                self.world.check();
-                self.world.ledger.lock().result()?;
-            }
-        }
-        loop {
-            tokio::time::sleep(STEP).await;
-            self.world.check();
-            self.world.ledger.lock().result()?;
-            let indexes: Vec<u64> = (self.world.nodes.lock().values())
-                .filter_map(|node| node.running.as_ref())
-                .map(|running| running.view.borrow().index())
-                .collect();
-            let same = indexes.windows(2).all(|pair| pair[0] == pair[1]);
-            if same && indexes.len() == ids.len() {
-                return Ok(());
-            }
-            if Instant::now() > deadline {
-                return Err(format!("the nodes do not converge: {indexes:?}"));
             }
         }
     }

@@ -148,7 +148,7 @@ fn command() -> impl Strategy<Value = Command> {
 }
 
 /// Replaces epoch 0 and incarnation 1 with the current values.
-fn aim(state: &State, command: &mut Command) {
+fn resolve_current(state: &State, command: &mut Command) {
     let epoch_of = |name: &StreamName| {
         let known = state.directory.streams.get(name);
         known.map_or(state.directory.floor.epoch, |record| record.grant.epoch)
@@ -172,8 +172,8 @@ fn aim(state: &State, command: &mut Command) {
         }
         Command::Extend { node, incarnation, streams } => {
             incarnation_of(*node, incarnation);
-            for wish in streams.iter_mut().filter(|wish| wish.epoch == Epoch(0)) {
-                wish.epoch = epoch_of(&wish.stream);
+            for extension in streams.iter_mut().filter(|extension| extension.epoch == Epoch(0)) {
+                extension.epoch = epoch_of(&extension.stream);
             }
         }
         Command::SetNodeState { id, incarnation, .. } => incarnation_of(*id, incarnation),
@@ -226,9 +226,9 @@ impl Seen {
                 }
                 self.epochs.insert(name.clone(), grant.epoch);
                 let unused = self.unused.get(name).copied().unwrap_or_default();
-                let owner_said = claim.owner_answered && before == Some(Publisher::Live);
+                let owner_reported = claim.owner_answered && before == Some(Publisher::Live);
                 prop_assert!(
-                    grant.first_group >= unused || owner_said,
+                    grant.first_group >= unused || owner_reported,
                     "{} would use {} again, {} is free",
                     name,
                     grant.first_group,
@@ -240,12 +240,13 @@ impl Seen {
                 prop_assert!(used.is_none_or(|used| used < grant.discontinuity));
             }
             (Command::Extend { streams, .. }, Answer::Extended { stale }) => {
-                for wish in streams {
-                    if stale.iter().all(|stale| stale.stream != wish.stream) {
-                        let unused = self.unused.entry(wish.stream.clone()).or_default();
-                        *unused = wish.reserved_to.max(*unused);
-                        let used = self.discontinuities.entry(wish.stream.clone()).or_default();
-                        *used = wish.discontinuity.max(*used);
+                for extension in streams {
+                    if stale.iter().all(|stale| stale.stream != extension.stream) {
+                        let unused = self.unused.entry(extension.stream.clone()).or_default();
+                        *unused = extension.reserved_to.max(*unused);
+                        let used =
+                            self.discontinuities.entry(extension.stream.clone()).or_default();
+                        *used = extension.discontinuity.max(*used);
                     }
                 }
             }
@@ -283,7 +284,7 @@ fn run(commands: Vec<Command>, settings: Option<Settings>) -> Result<(), TestCas
         }
     }
     for (index, mut command) in (2_u64..).zip(commands) {
-        aim(&state, &mut command);
+        resolve_current(&state, &mut command);
         let before = match &command {
             Command::Claim(Claim { stream, .. })
             | Command::Pause(Stop { stream, .. })
@@ -293,8 +294,8 @@ fn run(commands: Vec<Command>, settings: Option<Settings>) -> Result<(), TestCas
             _ => None,
         };
         let answer = state.apply(index, &command);
-        if let Err(broken) = state.check() {
-            return Err(TestCaseError::fail(format!("{broken} after {command:?}")));
+        if let Err(violation) = state.check() {
+            return Err(TestCaseError::fail(format!("{violation} after {command:?}")));
         }
         seen.note(&command, &answer, before)?;
         // The same history yields the same state, with or without snapshots in between.
@@ -323,12 +324,12 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 192, failure_persistence: None, ..Default::default() })]
 
     #[test]
-    fn any_history_keeps_the_rules(commands in prop::collection::vec(command(), 0..60)) {
+    fn any_history_preserves_the_invariants(commands in prop::collection::vec(command(), 0..60)) {
         run(commands, None)?;
     }
 
     #[test]
-    fn forgotten_names_keep_the_rules_too(commands in prop::collection::vec(command(), 0..80)) {
+    fn evicting_records_preserves_the_invariants(commands in prop::collection::vec(command(), 0..80)) {
         run(commands, Some(Settings { streams_max: 2, names_max: 2 }))?;
     }
 
@@ -341,7 +342,7 @@ proptest! {
     ) {
         let mut state = State::default();
         for (index, mut command) in (1_u64..).zip(commands) {
-            aim(&state, &mut command);
+            resolve_current(&state, &mut command);
             state.apply(index, &command);
         }
         let mut bytes = state.directory.encode().unwrap();

@@ -245,31 +245,31 @@ impl State {
         if streams.len() > EXTENSIONS_MAX {
             return Err(Refusal::OverLimit { what: Field::List });
         }
-        for wish in streams {
-            check_group(wish.reserved_to)?;
-            check_discontinuity(wish.discontinuity)?;
+        for extension in streams {
+            check_group(extension.reserved_to)?;
+            check_discontinuity(extension.discontinuity)?;
         }
         let owner = Owner { node, incarnation };
         let floor = self.directory.floor.epoch;
         let mut stale = Vec::new();
-        for wish in streams {
-            let current = self.directory.streams.get(&wish.stream);
+        for extension in streams {
+            let current = self.directory.streams.get(&extension.stream);
             let owned = current.is_some_and(|record| {
-                record.grant.epoch == wish.epoch
+                record.grant.epoch == extension.epoch
                     && record.claimant == owner
                     && record.publisher == Publisher::Live
             });
             if !owned {
                 let current = current.map_or(floor, |record| record.grant.epoch);
-                stale.push(StaleStream { stream: wish.stream.clone(), current });
+                stale.push(StaleStream { stream: extension.stream.clone(), current });
                 continue;
             }
-            self.directory.streams.change(&wish.stream, |record| {
-                if wish.reserved_to > record.reserved_to
-                    || wish.discontinuity > record.discontinuity
+            self.directory.streams.change(&extension.stream, |record| {
+                if extension.reserved_to > record.reserved_to
+                    || extension.discontinuity > record.discontinuity
                 {
-                    record.reserved_to = record.reserved_to.max(wish.reserved_to);
-                    record.discontinuity = record.discontinuity.max(wish.discontinuity);
+                    record.reserved_to = record.reserved_to.max(extension.reserved_to);
+                    record.discontinuity = record.discontinuity.max(extension.discontinuity);
                     record.changed = index;
                 }
             });

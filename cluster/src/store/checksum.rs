@@ -31,33 +31,33 @@ fn crc32c(seed: u32, bytes: &[u8]) -> u32 {
     })
 }
 
-fn sum(place: u64, bytes: &[u8]) -> u32 {
-    !crc32c(crc32c(!0, &place.to_le_bytes()), bytes)
+fn sum(key: u64, bytes: &[u8]) -> u32 {
+    !crc32c(crc32c(!0, &key.to_le_bytes()), bytes)
 }
 
 /// Builds the record of `bytes` for `key`.
-pub(crate) fn seal(place: u64, bytes: &[u8]) -> Vec<u8> {
+pub(super) fn seal(key: u64, bytes: &[u8]) -> Vec<u8> {
     let mut record = Vec::with_capacity(4 + bytes.len());
-    record.extend_from_slice(&sum(place, bytes).to_le_bytes());
+    record.extend_from_slice(&sum(key, bytes).to_le_bytes());
     record.extend_from_slice(bytes);
     record
 }
 
 /// The data of the record for `key`, or `None` if it is corrupt.
-pub(crate) fn unseal(place: u64, record: &[u8]) -> Option<&[u8]> {
+pub(super) fn unseal(key: u64, record: &[u8]) -> Option<&[u8]> {
     let (stored, bytes) = record.split_first_chunk::<4>()?;
-    (u32::from_le_bytes(*stored) == sum(place, bytes)).then_some(bytes)
+    (u32::from_le_bytes(*stored) == sum(key, bytes)).then_some(bytes)
 }
 
 /// Builds the record of `value` for `key`.
-pub(super) fn seal_value(place: u64, value: &impl Serialize) -> std::io::Result<Vec<u8>> {
+pub(super) fn seal_value(key: u64, value: &impl Serialize) -> std::io::Result<Vec<u8>> {
     let bytes = postcard::to_stdvec(value).map_err(std::io::Error::other)?;
-    Ok(seal(place, &bytes))
+    Ok(seal(key, &bytes))
 }
 
 /// Decodes the value of the record for `key`.
-pub(crate) fn unseal_value<T: DeserializeOwned>(place: u64, record: &[u8]) -> Result<T, String> {
-    let bytes = unseal(place, record).ok_or("its checksum is wrong")?;
+pub(crate) fn unseal_value<T: DeserializeOwned>(key: u64, record: &[u8]) -> Result<T, String> {
+    let bytes = unseal(key, record).ok_or("its checksum is wrong")?;
     postcard::from_bytes(bytes).map_err(|e| format!("it cannot be read: {e}"))
 }
 
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn any_flipped_bit_and_any_other_place_is_found() {
+    fn any_flipped_bit_or_wrong_key_is_detected() {
         let record = seal(7, b"some bytes");
         assert_eq!(unseal(7, &record), Some(&b"some bytes"[..]));
         assert_eq!(unseal(8, &record), None);

@@ -20,14 +20,14 @@ use redb::backends::FileBackend;
 use redb::{Database, DatabaseError, ReadableDatabase as _, ReadableTable as _, TableDefinition};
 use tokio::sync::mpsc;
 
+use super::disk_space::{DiskSpace, RetryingFile};
 use super::journal::Pending;
-use super::room::{PatientFile, Room};
 use super::{Done, Journal, LOG_FILE, MetaKey, Recovered, SNAPSHOT_FILE, StoreError, Write};
 use crate::campaign::TURN;
 
 /// Marks that the log has been written. A node that restarted without its log would otherwise vote
 /// twice, or create a new cluster.
-const BEGUN_FILE: &str = "raft.begun";
+const MARKER_FILE: &str = "raft.begun";
 /// Maximum queued writes; further ones wait. openraft has only a few in flight.
 const QUEUE_MAX: usize = 1_024;
 /// Maximum writes per transaction, which bounds the latency of the first one.
@@ -37,7 +37,7 @@ const CACHE_BYTES: usize = 8 * 1024 * 1024;
 /// A slower sync is logged: with such a disk no election completes in time.
 const SLOW: Duration = TURN;
 /// Minimum interval between those warnings.
-const WARN_EVERY: Duration = Duration::from_secs(60);
+const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
 const LOG: TableDefinition<u64, &[u8]> = TableDefinition::new("log");
 const META: TableDefinition<u64, &[u8]> = TableDefinition::new("meta");
@@ -49,29 +49,32 @@ pub(super) struct Disk {
     folder: PathBuf,
     /// One snapshot is written at a time.
     snapshots: Arc<Mutex<()>>,
-    room: Arc<Room>,
+    disk_space: Arc<DiskSpace>,
 }
 
 /// Opens and reads the files in `folder`, and starts the writer thread.
-pub(super) fn open(folder: &Path, room: &Arc<Room>) -> Result<(Disk, Recovered), StoreError> {
-    let (file, begun) = (folder.join(LOG_FILE), folder.join(BEGUN_FILE));
+pub(super) fn open(
+    folder: &Path,
+    disk_space: &Arc<DiskSpace>,
+) -> Result<(Disk, Recovered), StoreError> {
+    let (file, marker) = (folder.join(LOG_FILE), folder.join(MARKER_FILE));
     let failed = |error| StoreError::Io { file: file.clone(), error };
     fs::create_dir_all(folder).map_err(failed)?;
-    let has_begun = begun.exists();
+    let has_marker = marker.exists();
     let lost = || {
         let what = "this node's vote and log entries are missing".to_owned();
         StoreError::Corrupted { file: file.clone(), what }
     };
-    if has_begun && !file.exists() {
+    if has_marker && !file.exists() {
         return Err(lost());
     }
     // redb trusts its input and panics on invalid pages.
-    let opened = catch_unwind(AssertUnwindSafe(|| open_log(&file, room)));
+    let opened = catch_unwind(AssertUnwindSafe(|| open_log(&file, disk_space)));
     let (database, mut recovered) = opened.unwrap_or_else(|_| {
         let what = "invalid database pages".to_owned();
         Err(StoreError::Corrupted { file: file.clone(), what })
     })?;
-    if has_begun && recovered.meta.is_empty() && recovered.log.is_empty() {
+    if has_marker && recovered.meta.is_empty() && recovered.log.is_empty() {
         return Err(lost());
     }
     sync_folder(folder).map_err(failed)?;
@@ -85,24 +88,25 @@ pub(super) fn open(folder: &Path, room: &Arc<Room>) -> Result<(Disk, Recovered),
     thread::Builder::new()
         .name("raft-log".into())
         .spawn(move || {
-            let begun = Some(begun).filter(|_| !has_begun);
-            Writer { database, failed: None, late: None, warned: None, begun }.run(writes);
+            let marker = Some(marker).filter(|_| !has_marker);
+            Writer { database, failed: None, deferred_commit: None, warned: None, marker }
+                .run(writes);
         })
         .map_err(failed)?;
-    let (folder, room) = (folder.to_owned(), Arc::clone(room));
-    Ok((Disk { queue, folder, snapshots: Arc::default(), room }, recovered))
+    let (folder, disk_space) = (folder.to_owned(), Arc::clone(disk_space));
+    Ok((Disk { queue, folder, snapshots: Arc::default(), disk_space }, recovered))
 }
 
 /// Makes the next start accept an empty log.
-pub(super) fn forget_begun(folder: &Path) {
-    if let Err(error) = fs::remove_file(folder.join(BEGUN_FILE))
+pub(super) fn allow_lost_log(folder: &Path) {
+    if let Err(error) = fs::remove_file(folder.join(MARKER_FILE))
         && error.kind() != io::ErrorKind::NotFound
     {
-        tracing::warn!(%error, "cannot remove {BEGUN_FILE}");
+        tracing::warn!(%error, "cannot remove {MARKER_FILE}");
     }
 }
 
-fn open_log(file: &Path, room: &Arc<Room>) -> Result<(Database, Recovered), StoreError> {
+fn open_log(file: &Path, disk_space: &Arc<DiskSpace>) -> Result<(Database, Recovered), StoreError> {
     let wrong = |error: redb::Error| match error {
         redb::Error::DatabaseAlreadyOpen => StoreError::InUse { file: file.to_owned() },
         // redb reports foreign or truncated files as I/O errors.
@@ -120,7 +124,7 @@ fn open_log(file: &Path, room: &Arc<Room>) -> Result<(Database, Recovered), Stor
         Database::builder()
             .set_cache_size(CACHE_BYTES)
             .set_check_integrity_on_open(true)
-            .create_with_backend(PatientFile { file: backend, room: Arc::clone(room) })
+            .create_with_backend(RetryingFile { file: backend, disk_space: Arc::clone(disk_space) })
     });
     let database = database.map_err(|error| wrong(error.into()))?;
     let recovered = read_log(&database).map_err(wrong)?;
@@ -140,7 +144,7 @@ fn read_log(database: &Database) -> Result<Recovered, redb::Error> {
         opened => opened?,
     };
     for key in MetaKey::ALL {
-        if let Some(record) = meta.get(key.place())? {
+        if let Some(record) = meta.get(key.record_key())? {
             recovered.meta.insert(key, record.value().to_vec());
         }
     }
@@ -174,11 +178,12 @@ impl Journal for Disk {
     }
 
     fn save_snapshot(&self, record: Bytes) -> Pending {
-        let (folder, one, room) = (self.folder.clone(), self.snapshots.clone(), self.room.clone());
+        let (folder, one, disk_space) =
+            (self.folder.clone(), self.snapshots.clone(), self.disk_space.clone());
         Box::pin(async move {
             let written = tokio::task::spawn_blocking(move || {
                 let _one = one.lock();
-                room.write(|| write_snapshot(&folder, &record))
+                disk_space.write(|| write_snapshot(&folder, &record))
             });
             written.await.map_err(io::Error::other)?
         })
@@ -191,11 +196,11 @@ struct Writer {
     /// The failure that stopped all writes.
     failed: Option<String>,
     /// The latest commit index record, if it is not written yet.
-    late: Option<Vec<u8>>,
+    deferred_commit: Option<Vec<u8>>,
     /// Time of the last slow-disk warning.
     warned: Option<Instant>,
     /// The marker file that the first write must create.
-    begun: Option<PathBuf>,
+    marker: Option<PathBuf>,
 }
 
 impl Writer {
@@ -211,7 +216,7 @@ impl Writer {
             self.write(&mut batch);
         }
         // At shutdown, write the deferred commit index.
-        if self.late.is_some() {
+        if self.deferred_commit.is_some() {
             self.commit(&[]);
         }
     }
@@ -220,7 +225,7 @@ impl Writer {
         // The commit index does not justify a sync of its own.
         batch.retain_mut(|(write, done)| match write {
             Write::Meta(MetaKey::Committed, record) if done.is_none() => {
-                self.late = Some(std::mem::take(record));
+                self.deferred_commit = Some(std::mem::take(record));
                 false
             }
             _ => true,
@@ -256,11 +261,11 @@ impl Writer {
             self.failed = Some(format!("the log cannot be written: {why}"));
             return;
         }
-        self.late = None;
-        if let Some(begun) = self.begun.take() {
+        self.deferred_commit = None;
+        if let Some(marker) = self.marker.take() {
             // Not fatal: the marker only serves to detect a lost log.
-            if let Err(error) = File::create(&begun).and_then(|file| file.sync_all()) {
-                tracing::warn!(file = %begun.display(), %error, "cannot create the log's marker file");
+            if let Err(error) = File::create(&marker).and_then(|file| file.sync_all()) {
+                tracing::warn!(file = %marker.display(), %error, "cannot create the log's marker file");
             }
         }
         metrics::counter!("headwater_cluster_log_syncs_total").increment(1);
@@ -268,7 +273,7 @@ impl Writer {
             .increment(u64::try_from(batch.len()).unwrap_or(u64::MAX));
         let took = start.elapsed();
         metrics::histogram!("headwater_cluster_log_sync_seconds").record(took.as_secs_f64());
-        if took > SLOW && self.warned.is_none_or(|warned| warned.elapsed() >= WARN_EVERY) {
+        if took > SLOW && self.warned.is_none_or(|warned| warned.elapsed() >= WARN_INTERVAL) {
             self.warned = Some(Instant::now());
             let took_seconds = took.as_secs_f32();
             tracing::warn!(took_seconds, "the disk is slow to write the cluster's log");
@@ -281,13 +286,13 @@ impl Writer {
         {
             let mut log = transaction.open_table(LOG)?;
             let mut meta = transaction.open_table(META)?;
-            if let Some(record) = &self.late {
-                meta.insert(MetaKey::Committed.place(), record.as_slice())?;
+            if let Some(record) = &self.deferred_commit {
+                meta.insert(MetaKey::Committed.record_key(), record.as_slice())?;
             }
             for (write, _) in batch {
                 match write {
                     Write::Meta(key, record) => {
-                        meta.insert(key.place(), record.as_slice())?;
+                        meta.insert(key.record_key(), record.as_slice())?;
                     }
                     Write::Append(records) => {
                         for (index, record) in records {
@@ -297,7 +302,7 @@ impl Writer {
                     Write::TruncateFrom(from) => log.retain_in::<u64, _>(from.., |_, _| false)?,
                     Write::PurgeTo(to, record) => {
                         log.retain_in::<u64, _>(..=to, |_, _| false)?;
-                        meta.insert(MetaKey::Purged.place(), record.as_slice())?;
+                        meta.insert(MetaKey::Purged.record_key(), record.as_slice())?;
                     }
                 }
             }

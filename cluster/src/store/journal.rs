@@ -24,7 +24,7 @@ impl MetaKey {
     pub(crate) const ALL: [Self; 3] = [Self::Vote, Self::Committed, Self::Purged];
 
     /// The record's key in the file and in its checksum. No log entry has this index.
-    pub(crate) fn place(self) -> u64 {
+    pub(crate) fn record_key(self) -> u64 {
         u64::MAX
             - match self {
                 Self::Vote => 1,

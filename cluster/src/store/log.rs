@@ -74,17 +74,17 @@ impl LogStore {
         let damaged = |what: String| StoreError::Corrupted { file: file.to_owned(), what };
         let mut mirror = Mirror::default();
         for (key, record) in &recovered.meta {
-            let place = key.place();
+            let record_key = key.record_key();
             let broken = |what| damaged(format!("the record of {key:?}: {what}"));
             match key {
                 MetaKey::Vote => {
-                    mirror.vote = Some(unseal_value(place, record).map_err(broken)?);
+                    mirror.vote = Some(unseal_value(record_key, record).map_err(broken)?);
                 }
                 MetaKey::Committed => {
-                    mirror.committed = unseal_value(place, record).map_err(broken)?;
+                    mirror.committed = unseal_value(record_key, record).map_err(broken)?;
                 }
                 MetaKey::Purged => {
-                    mirror.purged = Some(unseal_value(place, record).map_err(broken)?);
+                    mirror.purged = Some(unseal_value(record_key, record).map_err(broken)?);
                 }
             }
         }
@@ -127,7 +127,7 @@ impl LogStore {
         mirror.purged = Some(covered);
         drop(mirror);
         let failed = |error| StoreError::Io { file: file.to_owned(), error };
-        let record = seal_value(MetaKey::Purged.place(), &covered).map_err(failed)?;
+        let record = seal_value(MetaKey::Purged.record_key(), &covered).map_err(failed)?;
         for write in [Write::TruncateFrom(0), Write::PurgeTo(covered.index, record)] {
             // The queue is still empty, so this does not block. If the node crashes before the next
             // write makes it durable, it is repeated.
@@ -221,14 +221,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        let record = seal_value(MetaKey::Vote.place(), vote)?;
+        let record = seal_value(MetaKey::Vote.record_key(), vote)?;
         self.write(Write::Meta(MetaKey::Vote, record)).await?;
         self.mirror.lock().vote = Some(*vote);
         Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
-        let record = seal_value(MetaKey::Committed.place(), &committed)?;
+        let record = seal_value(MetaKey::Committed.record_key(), &committed)?;
         self.mirror.lock().committed = committed;
         self.journal.submit(Write::Meta(MetaKey::Committed, record), None).await
     }
@@ -267,7 +267,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
-        let record = seal_value(MetaKey::Purged.place(), &log_id)?;
+        let record = seal_value(MetaKey::Purged.record_key(), &log_id)?;
         {
             let mut mirror = self.mirror.lock();
             mirror.entries = mirror.entries.split_off(&log_id.index.saturating_add(1));

@@ -20,7 +20,7 @@ use crate::state::{Directory, SnapshotError, State};
 use crate::view::View;
 
 /// The snapshot record's key, for its checksum.
-const SNAPSHOT_PLACE: u64 = u64::MAX;
+const SNAPSHOT_KEY: u64 = u64::MAX;
 
 /// The state machine.
 #[derive(Debug)]
@@ -28,7 +28,7 @@ pub struct StateMachine {
     state: State,
     applied: Option<LogId>,
     membership: StoredMembership,
-    kept: Kept,
+    snapshots: SnapshotStore,
     view: watch::Sender<Arc<View>>,
     feed: Arc<FeedLog>,
 }
@@ -38,24 +38,24 @@ pub struct StateMachine {
 pub struct SnapshotBuilder {
     directory: Directory,
     meta: SnapshotMeta,
-    kept: Kept,
+    snapshots: SnapshotStore,
 }
 
 /// The latest snapshot, on disk and in memory. A leader's snapshot may arrive while this node
 /// writes its own. The newer one must win in either order, because the log was purged up to it.
 #[derive(Debug, Clone)]
-struct Kept {
+struct SnapshotStore {
     newest: Arc<Mutex<Option<Snapshot>>>,
     /// One is written at a time.
-    turn: Arc<tokio::sync::Mutex<()>>,
+    write_lock: Arc<tokio::sync::Mutex<()>>,
     journal: Arc<dyn Journal>,
 }
 
-impl Kept {
+impl SnapshotStore {
     /// Makes a snapshot durable, unless there is a newer one.
     async fn save(&self, snapshot: &Snapshot, record: Bytes) -> io::Result<()> {
-        let _turn = self.turn.lock().await;
-        let is_newer = |kept: &Snapshot| kept.meta.last_log_id > snapshot.meta.last_log_id;
+        let _guard = self.write_lock.lock().await;
+        let is_newer = |saved: &Snapshot| saved.meta.last_log_id > snapshot.meta.last_log_id;
         if self.newest.lock().as_ref().is_some_and(is_newer) {
             return Ok(());
         }
@@ -69,7 +69,7 @@ impl Kept {
 fn record_of(meta: &SnapshotMeta, data: &[u8]) -> io::Result<Bytes> {
     let mut bytes = postcard::to_stdvec(meta).map_err(io::Error::other)?;
     bytes.extend_from_slice(data);
-    Ok(seal(SNAPSHOT_PLACE, &bytes).into())
+    Ok(seal(SNAPSHOT_KEY, &bytes).into())
 }
 
 impl StateMachine {
@@ -84,12 +84,16 @@ impl StateMachine {
             state: State::default(),
             applied: None,
             membership: StoredMembership::default(),
-            kept: Kept { newest: Arc::default(), turn: Arc::default(), journal },
+            snapshots: SnapshotStore {
+                newest: Arc::default(),
+                write_lock: Arc::default(),
+                journal,
+            },
             view: watch::Sender::default(),
             feed: Arc::default(),
         };
         if let Some(record) = record {
-            let bytes = unseal(SNAPSHOT_PLACE, record)
+            let bytes = unseal(SNAPSHOT_KEY, record)
                 .ok_or_else(|| damaged("its checksum is wrong".into()))?;
             let (meta, data) = postcard::take_from_bytes::<SnapshotMeta>(bytes)
                 .map_err(|e| damaged(e.to_string()))?;
@@ -100,9 +104,9 @@ impl StateMachine {
                 },
                 SnapshotError::Damaged(what) => damaged(what),
             })?;
-            machine.take(&meta);
+            machine.adopt(&meta);
             let snapshot = Bytes::copy_from_slice(data);
-            *machine.kept.newest.lock() = Some(Snapshot { meta, snapshot });
+            *machine.snapshots.newest.lock() = Some(Snapshot { meta, snapshot });
         }
         Ok(machine)
     }
@@ -133,7 +137,7 @@ impl StateMachine {
     }
 
     /// Adopts a snapshot's metadata and publishes the state.
-    fn take(&mut self, meta: &SnapshotMeta) {
+    fn adopt(&mut self, meta: &SnapshotMeta) {
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
         self.feed.begin(self.applied.map(Into::into));
@@ -200,7 +204,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 last_log_id: self.applied,
                 last_membership: self.membership.clone(),
             },
-            kept: self.kept.clone(),
+            snapshots: self.snapshots.clone(),
         }
     }
 
@@ -212,14 +216,14 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let invalid = |e: SnapshotError| io::Error::new(io::ErrorKind::InvalidData, e);
         let state = State::decode(&snapshot).map_err(invalid)?;
         let record = record_of(meta, &snapshot)?;
-        self.kept.save(&Snapshot { meta: meta.clone(), snapshot }, record).await?;
+        self.snapshots.save(&Snapshot { meta: meta.clone(), snapshot }, record).await?;
         self.state = state;
-        self.take(meta);
+        self.adopt(meta);
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
-        Ok(self.kept.newest.lock().clone())
+        Ok(self.snapshots.newest.lock().clone())
     }
 }
 
@@ -229,13 +233,13 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         // Takes tens of milliseconds for a full table, which would delay heartbeats on this thread.
         let (directory, meta) = (self.directory.clone(), self.meta.clone());
-        let made = tokio::task::spawn_blocking(move || {
+        let built = tokio::task::spawn_blocking(move || {
             let data = directory.encode().map_err(io::Error::other)?;
             Ok::<_, io::Error>((record_of(&meta, &data)?, Bytes::from(data)))
         });
-        let (record, data) = made.await.map_err(io::Error::other)??;
+        let (record, data) = built.await.map_err(io::Error::other)??;
         let snapshot = Snapshot { meta: self.meta.clone(), snapshot: data };
-        self.kept.save(&snapshot, record).await?;
+        self.snapshots.save(&snapshot, record).await?;
         Ok(snapshot)
     }
 }

@@ -31,7 +31,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TestFolder> for Builder {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn openrafts_own_suite_finds_nothing() {
+async fn openrafts_storage_suite_passes() {
     Suite::test_all(Builder).await.unwrap();
 }
 
@@ -119,7 +119,7 @@ fn damage(file: &PathBuf, at: usize, len: usize) {
 }
 
 /// The file offset of the newest copy of a record.
-fn place_of(file: &PathBuf, record: &[u8]) -> usize {
+fn offset_of(file: &PathBuf, record: &[u8]) -> usize {
     let bytes = fs::read(file).unwrap();
     bytes.windows(record.len()).rposition(|window| window == record).unwrap()
 }
@@ -130,7 +130,7 @@ async fn a_damaged_tail_is_refused_and_the_message_says_what_to_do() {
     filled(folder.path()).await;
     let file = folder.path().join(LOG_FILE);
     let tail = checksum::seal_value(45, &entry(4, 45)).unwrap();
-    damage(&file, place_of(&file, &tail), tail.len());
+    damage(&file, offset_of(&file, &tail), tail.len());
     let error = reopened(folder.path()).await.unwrap_err();
     assert!(matches!(error, StoreError::Corrupted { .. }), "{error}");
     let text = error.to_string();
@@ -162,7 +162,7 @@ async fn damage_anywhere_is_refused_or_does_no_harm() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cut_file_and_a_foreign_file_are_refused() {
+async fn a_truncated_file_and_a_foreign_file_are_refused() {
     let folder = TestFolder::new();
     filled(folder.path()).await;
     let whole = fs::read(folder.path().join(LOG_FILE)).unwrap();
@@ -214,7 +214,7 @@ async fn leaders_snapshot(term: u64, index: u64) -> Snapshot {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_that_was_begun_before_a_newer_one_came_does_not_replace_it() {
+async fn an_older_snapshot_that_finishes_later_does_not_replace_a_newer_one() {
     let folder = TestFolder::new();
     let mut store = Store::open(folder.path()).unwrap();
     append(&mut store, (0..10).map(|index| entry(3, index)).collect()).await;

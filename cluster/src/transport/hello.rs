@@ -24,7 +24,7 @@ pub(crate) const PROTOCOL: (u16, u16) = (1, 3);
 const MAGIC: [u8; 4] = *b"HWCL";
 
 /// Maximum time for the hello exchange.
-const HELLO_WITHIN: Duration = Duration::from_secs(2);
+const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Maximum length of [`Hello::program`].
 const PROGRAM_MAX: usize = 64;
@@ -98,7 +98,7 @@ pub(crate) struct Registry {
     known: Mutex<HashMap<NodeId, Known>>,
     refused: Refused,
     /// Time within which a live process sends something.
-    patience: Duration,
+    liveness_timeout: Duration,
 }
 
 impl Registry {
@@ -118,8 +118,9 @@ impl Registry {
             instance: random()?,
         };
         // Three keep-alives plus a round trip.
-        let patience = keep_alive.saturating_mul(3).saturating_add(Duration::from_millis(100));
-        Ok(Registry { me, known: Mutex::default(), refused, patience })
+        let liveness_timeout =
+            keep_alive.saturating_mul(3).saturating_add(Duration::from_millis(100));
+        Ok(Registry { me, known: Mutex::default(), refused, liveness_timeout })
     }
 
     pub(crate) fn refused(&self) -> &Refused {
@@ -151,7 +152,7 @@ impl Registry {
     }
 
     /// The open inbound connections, with each peer's id and incarnation.
-    pub(crate) fn met(&self) -> Vec<(NodeId, Incarnation, quinn::Connection)> {
+    pub(crate) fn inbound(&self) -> Vec<(NodeId, Incarnation, quinn::Connection)> {
         let known = self.known.lock();
         let each = known.iter().flat_map(|(node, known)| {
             let incarnation = known.hello.incarnation;
@@ -161,7 +162,7 @@ impl Registry {
     }
 
     /// Forgets a removed node and closes its connections.
-    pub(crate) fn part_with(&self, node: NodeId) {
+    pub(crate) fn disconnect(&self, node: NodeId) {
         if let Some(known) = self.known.lock().remove(&node) {
             for connection in known.connections {
                 refuse(&connection, Refusal::RemovedNode, "this node was removed from the cluster");
@@ -170,16 +171,16 @@ impl Registry {
     }
 
     /// Exchanges hellos on an outbound connection.
-    pub(crate) async fn greet(
+    pub(crate) async fn send_hello(
         &self,
         connection: &quinn::Connection,
         address: &str,
     ) -> Result<Hello, ConnectError> {
-        let talk = async {
+        let exchange = async {
             let (mut send, mut receive) = connection.open_bi().await?;
             wire::write(&mut send, &self.me, HELLO_MAX).await?;
             let _ = send.finish();
-            wire::read_beginning::<Hello>(&mut receive, HELLO_MAX).await
+            wire::read_prefix::<Hello>(&mut receive, HELLO_MAX).await
         };
         let refuse_for = |refusal: Refusal, detail: String| {
             refuse(connection, refusal, &detail);
@@ -187,7 +188,7 @@ impl Registry {
             self.refused.note(refusal, peer, None, &detail);
             ConnectError::Refused { by_us: true, refusal, detail }
         };
-        match tokio::time::timeout(HELLO_WITHIN, talk).await {
+        match tokio::time::timeout(HELLO_TIMEOUT, exchange).await {
             Err(_) => Err(ConnectError::Silent(address.to_owned())),
             Ok(Err(error)) if error.is_malformed() => {
                 Err(refuse_for(Refusal::Malformed, error.to_string()))
@@ -212,10 +213,10 @@ impl Registry {
 
     /// Exchanges hellos on an inbound connection. On `None` the connection was refused, counted and
     /// closed.
-    pub(crate) async fn meet(&self, inbound: &Inbound) -> Option<Hello> {
+    pub(crate) async fn accept_hello(&self, inbound: &Inbound) -> Option<Hello> {
         let connection = &inbound.connection;
         let node = inbound.peer.map(|peer| peer.node);
-        let refused = match tokio::time::timeout(HELLO_WITHIN, self.hear(inbound)).await {
+        let refused = match tokio::time::timeout(HELLO_TIMEOUT, self.read_hello(inbound)).await {
             Ok(Ok(hello)) => return Some(hello),
             Ok(Err(refused)) => refused,
             Err(_) => (Refusal::Handshake, "no hello in time".into()),
@@ -225,8 +226,8 @@ impl Registry {
         None
     }
 
-    async fn hear(&self, inbound: &Inbound) -> Result<Hello, (Refusal, String)> {
-        let cut = |error: WireError| match error.is_malformed() {
+    async fn read_hello(&self, inbound: &Inbound) -> Result<Hello, (Refusal, String)> {
+        let refusal = |error: WireError| match error.is_malformed() {
             true => (Refusal::Malformed, error.to_string()),
             false => (Refusal::Handshake, error.to_string()),
         };
@@ -235,21 +236,21 @@ impl Registry {
             .accept_bi()
             .await
             .map_err(|error| (Refusal::Handshake, error.to_string()))?;
-        let hello: Hello = wire::read_beginning(&mut receive, HELLO_MAX).await.map_err(cut)?;
+        let hello: Hello = wire::read_prefix(&mut receive, HELLO_MAX).await.map_err(refusal)?;
         check(&hello)?;
         let proven = inbound.peer.map(|peer| peer.node);
         if proven != Some(hello.node) {
             let text = format!("claims to be node {}, contrary to its certificate", hello.node);
             return Err((Refusal::ForgedNodeId, text));
         }
-        self.claim_name(&hello, connection).await?;
-        wire::write(&mut send, &self.me, HELLO_MAX).await.map_err(cut)?;
+        self.ensure_unique(&hello, connection).await?;
+        wire::write(&mut send, &self.me, HELLO_MAX).await.map_err(refusal)?;
         let _ = send.finish();
         Ok(hello)
     }
 
     /// Ensures that only one live process uses a node's id.
-    async fn claim_name(
+    async fn ensure_unique(
         &self,
         hello: &Hello,
         connection: &quinn::Connection,
@@ -265,11 +266,11 @@ impl Registry {
         if hello.node == self.me.node {
             return duplicate();
         }
-        let others = match self.note(hello, connection) {
+        let others = match self.register(hello, connection) {
             None => return Ok(()),
             Some(others) => others,
         };
-        if is_one_alive(&others, self.patience).await {
+        if any_alive(&others, self.liveness_timeout).await {
             return duplicate();
         }
         let mut known = self.known.lock();
@@ -294,7 +295,7 @@ impl Registry {
 
     /// Registers the connection, unless another process with this id may still be alive; then
     /// returns that process's connections.
-    fn note(
+    fn register(
         &self,
         hello: &Hello,
         connection: &quinn::Connection,
@@ -319,7 +320,7 @@ impl Registry {
 }
 
 /// Whether any of the connections receives something, such as a keep-alive, in this time.
-async fn is_one_alive(connections: &[quinn::Connection], within: Duration) -> bool {
+async fn any_alive(connections: &[quinn::Connection], within: Duration) -> bool {
     let before: Vec<u64> = connections.iter().map(frames).collect();
     tokio::time::sleep(within).await;
     connections.iter().zip(before).any(|(connection, before)| {

@@ -27,17 +27,17 @@ const BACKOFF_MAX: Duration = Duration::from_secs(1);
 /// 3.
 const ATTEMPTS: usize = 6;
 /// A connection that lasted this long resets the backoff.
-const HELD: Duration = Duration::from_secs(5);
+const STABLE_AFTER: Duration = Duration::from_secs(5);
 
 /// How long a seed address that led to this node itself is skipped.
-const OWN_AGAIN: Duration = Duration::from_secs(60);
+const OWN_SEED_RETRY: Duration = Duration::from_secs(60);
 /// How long a refusal from an alternative address counts; longer than a cycle through all
 /// addresses.
-const REFUSAL_HOLDS: Duration = Duration::from_secs(20);
+const REFUSAL_LIFETIME: Duration = Duration::from_secs(20);
 
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum AskError {
+pub(crate) enum RequestError {
     #[error("not connected: {0}")]
     NotConnected(String),
     #[error("no answer in time")]
@@ -48,7 +48,7 @@ pub(crate) enum AskError {
 
 /// An established connection and the peer's hello.
 #[derive(Clone)]
-pub(crate) struct Live {
+pub(crate) struct LiveConnection {
     pub(crate) connection: quinn::Connection,
     pub(crate) hello: Hello,
 }
@@ -58,12 +58,12 @@ struct Common {
     /// Number of links that are up.
     up: AtomicUsize,
     /// The seed address: `host:port` of any member, for when all peers have moved.
-    meeting: Option<String>,
+    seed: Option<String>,
     /// When the seed address last led to this node. A name may resolve to several nodes, or to
     /// another one later.
-    own: Mutex<Option<Instant>>,
+    seed_was_own: Mutex<Option<Instant>>,
     /// Alternative addresses at which peers were observed; a node connects from its listen address.
-    places: Mutex<HashMap<NodeId, String>>,
+    alternatives: Mutex<HashMap<NodeId, String>>,
 }
 
 /// A persistent connection.
@@ -75,7 +75,7 @@ pub(crate) struct Link {
     found_at: Mutex<Option<String>>,
     common: Arc<Common>,
     moved: Notify,
-    live: watch::Sender<Option<Live>>,
+    live: watch::Sender<Option<LiveConnection>>,
     error: Mutex<String>,
     refusal: Mutex<Option<Refused>>,
 }
@@ -90,14 +90,14 @@ struct Refused {
 
 impl Refused {
     /// A refusal from an alternative address expires unless it is repeated.
-    fn holds(&self, told: &str) -> bool {
-        self.address == told || self.at.elapsed() < REFUSAL_HOLDS
+    fn is_current(&self, listed: &str) -> bool {
+        self.address == listed || self.at.elapsed() < REFUSAL_LIFETIME
     }
 }
 
 impl Link {
     /// The connection, if it is up.
-    pub(crate) fn live(&self) -> Option<Live> {
+    pub(crate) fn live(&self) -> Option<LiveConnection> {
         self.live.borrow().clone().filter(|live| live.connection.close_reason().is_none())
     }
 
@@ -108,12 +108,16 @@ impl Link {
 
     /// Whether the peer refuses us, and why.
     pub(crate) fn refusal(&self) -> Option<Refusal> {
-        let told = self.address.lock().clone();
-        self.refusal.lock().as_ref().filter(|known| known.holds(&told)).map(|known| known.refusal)
+        let listed = self.address.lock().clone();
+        self.refusal
+            .lock()
+            .as_ref()
+            .filter(|known| known.is_current(&listed))
+            .map(|known| known.refusal)
     }
 
     /// Waits up to `within` for the connection.
-    pub(crate) async fn wait(&self, within: Duration) -> Option<Live> {
+    pub(crate) async fn wait(&self, within: Duration) -> Option<LiveConnection> {
         let mut live = self.live.subscribe();
         let up = live.wait_for(|live| {
             live.as_ref().is_some_and(|live| live.connection.close_reason().is_none())
@@ -122,17 +126,17 @@ impl Link {
     }
 
     /// Sends a request on a new stream and reads the response.
-    pub(crate) async fn ask<Q: Serialize, A: DeserializeOwned>(
+    pub(crate) async fn request<Q: Serialize, A: DeserializeOwned>(
         &self,
-        question: &Q,
+        request: &Q,
         priority: i32,
         max: usize,
         within: Duration,
-    ) -> Result<A, AskError> {
+    ) -> Result<A, RequestError> {
         let Some(live) = self.live() else {
-            return Err(AskError::NotConnected(self.error()));
+            return Err(RequestError::NotConnected(self.error()));
         };
-        ask_on(&live.connection, question, priority, max, within).await
+        request_on(&live.connection, request, priority, max, within).await
     }
 
     fn readdress(&self, address: &str) {
@@ -146,26 +150,27 @@ impl Link {
     /// The address for this attempt, and whether it is the listed one. Alternatives are needed
     /// because a node that moved cannot commit its new address while the quorum depends on its
     /// vote.
-    fn place(&self, attempt: usize) -> (String, bool) {
-        let told = self.address.lock().clone();
-        let perhaps_at = self.common.places.lock().get(&self.node).cloned();
+    fn candidate(&self, attempt: usize) -> (String, bool) {
+        let listed = self.address.lock().clone();
+        let add_alternative = self.common.alternatives.lock().get(&self.node).cloned();
         let alone = self.common.up.load(Ordering::Relaxed) == 0;
-        let own = self.common.own.lock().is_some_and(|at| at.elapsed() < OWN_AGAIN);
-        let meeting = self.common.meeting.clone().filter(|_| alone && !own);
-        let others = perhaps_at.into_iter().chain(meeting).filter(|other| *other != told);
-        let places: Vec<_> = std::iter::once(told.clone()).chain(others).collect();
-        match places.into_iter().cycle().nth(attempt) {
-            Some(other) if other != told => (other, false),
-            _ => (told, true),
+        let seed_was_own =
+            self.common.seed_was_own.lock().is_some_and(|at| at.elapsed() < OWN_SEED_RETRY);
+        let seed = self.common.seed.clone().filter(|_| alone && !seed_was_own);
+        let others = add_alternative.into_iter().chain(seed).filter(|other| *other != listed);
+        let alternatives: Vec<_> = std::iter::once(listed.clone()).chain(others).collect();
+        match alternatives.into_iter().cycle().nth(attempt) {
+            Some(other) if other != listed => (other, false),
+            _ => (listed, true),
         }
     }
 
     async fn run(self: Arc<Self>, endpoint: Endpoint, registry: Arc<Registry>) {
         let (mut backoff, mut attempt) = (BACKOFF_FIRST, 0);
         loop {
-            let (address, is_told) = self.place(attempt);
+            let (address, is_listed) = self.candidate(attempt);
             let since = Instant::now();
-            match self.open(&endpoint, &registry, (&address, is_told)).await {
+            match self.open(&endpoint, &registry, (&address, is_listed)).await {
                 Ok(live) => {
                     tracing::debug!(
                         node = self.node.0,
@@ -174,7 +179,7 @@ impl Link {
                         "connected"
                     );
                     *self.refusal.lock() = None;
-                    *self.found_at.lock() = (!is_told).then(|| address.clone());
+                    *self.found_at.lock() = (!is_listed).then(|| address.clone());
                     self.live.send_replace(Some(live.clone()));
                     let reason = {
                         let _up = Up::new(&self.common.up);
@@ -186,11 +191,11 @@ impl Link {
                     tracing::debug!(node = self.node.0, %reason, "connection ended");
                 }
                 Err(error) => {
-                    self.failed(&error, (&address, is_told));
+                    self.failed(&error, (&address, is_listed));
                     attempt = (attempt + 1) % ATTEMPTS;
                 }
             }
-            if since.elapsed() > HELD {
+            if since.elapsed() > STABLE_AFTER {
                 backoff = BACKOFF_FIRST;
             }
             tokio::select! {
@@ -205,41 +210,41 @@ impl Link {
         &self,
         endpoint: &Endpoint,
         registry: &Registry,
-        (address, is_told): (&str, bool),
-    ) -> Result<Live, ConnectError> {
-        let node = is_told.then_some(self.node);
-        let called = endpoint.connect(address, self.alpn, node).await;
-        if matches!(called, Err(ConnectError::Itself))
-            && self.common.meeting.as_deref() == Some(address)
+        (address, is_listed): (&str, bool),
+    ) -> Result<LiveConnection, ConnectError> {
+        let node = is_listed.then_some(self.node);
+        let connected = endpoint.connect(address, self.alpn, node).await;
+        if matches!(connected, Err(ConnectError::Itself))
+            && self.common.seed.as_deref() == Some(address)
         {
-            *self.common.own.lock() = Some(Instant::now());
+            *self.common.seed_was_own.lock() = Some(Instant::now());
         }
-        let connection = called?;
-        let hello = registry.greet(&connection, address).await?;
+        let connection = connected?;
+        let hello = registry.send_hello(&connection, address).await?;
         if hello.node != self.node {
             connection.close(0_u32.into(), b"expected another node");
             let text = format!("node {} is at this address", hello.node);
-            self.common.places.lock().insert(hello.node, address.to_owned());
+            self.common.alternatives.lock().insert(hello.node, address.to_owned());
             return Err(ConnectError::Broken(text));
         }
-        Ok(Live { connection, hello })
+        Ok(LiveConnection { connection, hello })
     }
 
-    fn failed(&self, error: &ConnectError, (address, is_told): (&str, bool)) {
+    fn failed(&self, error: &ConnectError, (address, is_listed): (&str, bool)) {
         let refusal = match error {
-            ConnectError::Refused { by_us, refusal, .. } if is_told || !by_us => Some(*refusal),
+            ConnectError::Refused { by_us, refusal, .. } if is_listed || !by_us => Some(*refusal),
             _ => None,
         };
         // A timeout at one address does not clear a refusal from another.
         let mut known = self.refusal.lock();
-        let told = self.address.lock().clone();
-        let holds = known.as_ref().filter(|known| known.holds(&told));
-        let is_elsewhere = holds.is_some_and(|known| known.address != address);
-        if refusal.is_none() && (is_elsewhere || !is_told) {
+        let listed = self.address.lock().clone();
+        let is_current = known.as_ref().filter(|known| known.is_current(&listed));
+        let from_other_address = is_current.is_some_and(|known| known.address != address);
+        if refusal.is_none() && (from_other_address || !is_listed) {
             return;
         }
-        let (address_there, at) = (address.to_owned(), Instant::now());
-        *known = refusal.map(|refusal| Refused { refusal, address: address_there, at });
+        let (refused_at, at) = (address.to_owned(), Instant::now());
+        *known = refusal.map(|refusal| Refused { refusal, address: refused_at, at });
         drop(known);
         let text = error.to_string();
         let mut last = self.error.lock();
@@ -272,88 +277,85 @@ impl Drop for Up<'_> {
 }
 
 /// Sends a request on a new stream and reads the response.
-pub(crate) async fn ask_on<Q: Serialize, A: DeserializeOwned>(
+pub(crate) async fn request_on<Q: Serialize, A: DeserializeOwned>(
     connection: &quinn::Connection,
-    question: &Q,
+    request: &Q,
     priority: i32,
     max: usize,
     within: Duration,
-) -> Result<A, AskError> {
-    let talk = async {
+) -> Result<A, RequestError> {
+    let exchange = async {
         let (mut send, mut receive) = connection.open_bi().await?;
         let _ = send.set_priority(priority);
-        wire::write(&mut send, question, max).await?;
+        wire::write(&mut send, request, max).await?;
         let _ = send.finish();
         wire::read::<A>(&mut receive, max).await
     };
-    match tokio::time::timeout(within, talk).await {
+    match tokio::time::timeout(within, exchange).await {
         Ok(answer) => Ok(answer?),
-        Err(_) => Err(AskError::Timeout),
+        Err(_) => Err(RequestError::Timeout),
     }
 }
 
 /// The links to all peers; none without an endpoint.
 pub(crate) struct Links {
     endpoint: Option<(Endpoint, Arc<Registry>)>,
-    links: Mutex<HashMap<(Alpn, NodeId), Kept>>,
+    links: Mutex<HashMap<(Alpn, NodeId), LinkTask>>,
     common: Arc<Common>,
     /// A link that is always down, returned when there is no endpoint.
-    nowhere: Arc<Link>,
+    disconnected: Arc<Link>,
 }
 
-struct Kept {
+struct LinkTask {
     link: Arc<Link>,
     _running: DropGuard,
 }
 
 impl Links {
-    /// `meeting` is `host:port` of any member, tried when no peer is at its listed address.
-    pub(crate) fn new(
-        endpoint: Option<(Endpoint, Arc<Registry>)>,
-        meeting: Option<String>,
-    ) -> Links {
+    /// `seed` is `host:port` of any member, tried when no peer is at its listed address.
+    pub(crate) fn new(endpoint: Option<(Endpoint, Arc<Registry>)>, seed: Option<String>) -> Links {
         let common = Arc::new(Common {
             up: AtomicUsize::new(0),
-            meeting,
-            own: Mutex::default(),
-            places: Mutex::default(),
+            seed,
+            seed_was_own: Mutex::default(),
+            alternatives: Mutex::default(),
         });
-        let nowhere = Arc::new(Link::new(NodeId(0), Alpn::Raft, "", common.clone()));
-        *nowhere.error.lock() = ConnectError::Closed.to_string();
-        Links { endpoint, links: Mutex::default(), common, nowhere }
+        let disconnected = Arc::new(Link::new(NodeId(0), Alpn::Raft, "", common.clone()));
+        *disconnected.error.lock() = ConnectError::Closed.to_string();
+        Links { endpoint, links: Mutex::default(), common, disconnected }
     }
 
     /// The seed address.
-    pub(crate) fn meeting(&self) -> Option<&str> {
-        self.common.meeting.as_deref()
+    pub(crate) fn seed(&self) -> Option<&str> {
+        self.common.seed.as_deref()
     }
 
     /// Returns the link to a node, creating it or updating its address.
     pub(crate) fn to(&self, alpn: Alpn, node: NodeId, address: &str) -> Arc<Link> {
-        let Some((endpoint, registry)) = &self.endpoint else { return self.nowhere.clone() };
+        let Some((endpoint, registry)) = &self.endpoint else { return self.disconnected.clone() };
         let mut links = self.links.lock();
-        if let Some(kept) = links.get(&(alpn, node)) {
-            kept.link.readdress(address);
-            return kept.link.clone();
+        if let Some(task) = links.get(&(alpn, node)) {
+            task.link.readdress(address);
+            return task.link.clone();
         }
         let link = Arc::new(Link::new(node, alpn, address, self.common.clone()));
         let stop = CancellationToken::new();
         let run = link.clone().run(endpoint.clone(), registry.clone());
         tokio::spawn(stop.clone().run_until_cancelled_owned(run));
-        links.insert((alpn, node), Kept { link: link.clone(), _running: stop.drop_guard() });
+        links.insert((alpn, node), LinkTask { link: link.clone(), _running: stop.drop_guard() });
         link
     }
 
     /// Updates the address of an existing link.
     pub(crate) fn readdress(&self, alpn: Alpn, node: NodeId, address: &str) {
-        if let Some(kept) = self.links.lock().get(&(alpn, node)) {
-            kept.link.readdress(address);
+        if let Some(task) = self.links.lock().get(&(alpn, node)) {
+            task.link.readdress(address);
         }
     }
 
     /// Records an alternative address of a peer.
-    pub(crate) fn perhaps_at(&self, node: NodeId, address: &str) {
-        self.common.places.lock().insert(node, address.to_owned());
+    pub(crate) fn add_alternative(&self, node: NodeId, address: &str) {
+        self.common.alternatives.lock().insert(node, address.to_owned());
     }
 
     /// The actual address of a connected node whose listed address is outdated.
@@ -365,14 +367,14 @@ impl Links {
 
     /// The link to a node, if there is one.
     pub(crate) fn get(&self, alpn: Alpn, node: NodeId) -> Option<Arc<Link>> {
-        self.links.lock().get(&(alpn, node)).map(|kept| kept.link.clone())
+        self.links.lock().get(&(alpn, node)).map(|task| task.link.clone())
     }
 
     /// All links of a protocol.
     pub(crate) fn all(&self, alpn: Alpn) -> Vec<(NodeId, Arc<Link>)> {
         let links = self.links.lock();
         let of = links.iter().filter(|((of, _), _)| *of == alpn);
-        of.map(|((_, node), kept)| (*node, kept.link.clone())).collect()
+        of.map(|((_, node), task)| (*node, task.link.clone())).collect()
     }
 
     /// The nodes to which there are links.
@@ -381,13 +383,13 @@ impl Links {
     }
 
     /// Closes the links to a node.
-    pub(crate) fn part_with(&self, node: NodeId) {
-        self.links.lock().retain(|(_, of), kept| {
-            let part = *of == node;
-            if let (true, Some(live)) = (part, kept.link.live()) {
+    pub(crate) fn disconnect(&self, node: NodeId) {
+        self.links.lock().retain(|(_, of), task| {
+            let remove = *of == node;
+            if let (true, Some(live)) = (remove, task.link.live()) {
                 live.connection.close(0_u32.into(), b"no longer a member");
             }
-            !part
+            !remove
         });
     }
 

@@ -13,7 +13,7 @@ use openraft::raft::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::link::{AskError, Link, Links};
+use super::link::{Link, Links, RequestError};
 use super::wire::{self, RAFT_MAX, SNAPSHOT_MAX, WireError};
 use crate::endpoint::Alpn;
 use crate::id::NodeId;
@@ -51,13 +51,13 @@ const SNAPSHOT_PRIORITY: i32 = -10;
 
 /// Timeout of an append. openraft allows one heartbeat interval (50 ms), but a follower's disk
 /// sometimes takes longer, and resending would not help. Heartbeats use a separate client.
-const APPEND_WITHIN: Duration = Duration::from_secs(2);
+const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Timeout of a snapshot transfer.
-const SNAPSHOT_WITHIN: Duration = Duration::from_secs(120);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Retry interval for an unreachable peer.
-const RETRY_EVERY: Duration = Duration::from_millis(50);
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Creates clients for peers.
 pub(crate) struct RaftNetwork(pub(crate) Arc<Links>);
@@ -99,18 +99,18 @@ impl RaftNetworkFactory<TypeConfig> for RaftNetwork {
 }
 
 impl RaftPeer {
-    async fn ask(
+    async fn request(
         &self,
         request: &RaftRequest,
         priority: i32,
         within: Duration,
     ) -> Result<RaftResponse, RPCError<TypeConfig>> {
-        match self.link.ask(request, priority, RAFT_MAX, within).await {
+        match self.link.request(request, priority, RAFT_MAX, within).await {
             Ok(RaftResponse::Failed(reason)) => {
                 Err(RPCError::Unreachable(Unreachable::from_string(reason)))
             }
             Ok(response) => Ok(response),
-            Err(error @ AskError::NotConnected(_)) => {
+            Err(error @ RequestError::NotConnected(_)) => {
                 Err(RPCError::Unreachable(Unreachable::new(&error)))
             }
             Err(error) => Err(RPCError::Network(NetworkError::new(&error))),
@@ -132,9 +132,9 @@ impl RaftNetworkV2<TypeConfig> for RaftPeer {
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
         let (priority, within) = match self.used_for {
             Use::Heartbeat => (HEARTBEAT_PRIORITY, option.hard_ttl()),
-            _ => (LOG_PRIORITY, option.hard_ttl().max(APPEND_WITHIN)),
+            _ => (LOG_PRIORITY, option.hard_ttl().max(APPEND_TIMEOUT)),
         };
-        match self.ask(&RaftRequest::Append(rpc), priority, within).await? {
+        match self.request(&RaftRequest::Append(rpc), priority, within).await? {
             RaftResponse::Append(response) => Ok(response),
             _ => Err(unexpected()),
         }
@@ -146,7 +146,7 @@ impl RaftNetworkV2<TypeConfig> for RaftPeer {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let request = RaftRequest::Vote(rpc);
-        match self.ask(&request, HEARTBEAT_PRIORITY, option.hard_ttl()).await? {
+        match self.request(&request, HEARTBEAT_PRIORITY, option.hard_ttl()).await? {
             RaftResponse::Vote(response) => Ok(response),
             _ => Err(unexpected()),
         }
@@ -158,7 +158,7 @@ impl RaftNetworkV2<TypeConfig> for RaftPeer {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let request = RaftRequest::PreVote(rpc);
-        match self.ask(&request, HEARTBEAT_PRIORITY, option.hard_ttl()).await? {
+        match self.request(&request, HEARTBEAT_PRIORITY, option.hard_ttl()).await? {
             RaftResponse::Vote(response) => Ok(response),
             _ => Err(unexpected()),
         }
@@ -171,16 +171,16 @@ impl RaftNetworkV2<TypeConfig> for RaftPeer {
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let failed = |error: &AskError| match error {
-            AskError::NotConnected(_) => StreamingError::Unreachable(Unreachable::new(error)),
+        let failed = |error: &RequestError| match error {
+            RequestError::NotConnected(_) => StreamingError::Unreachable(Unreachable::new(error)),
             _ => StreamingError::Network(NetworkError::new(error)),
         };
         let sent = send_snapshot(&self.link, vote, snapshot.meta, snapshot.snapshot);
         let response = tokio::select! {
             closed = cancel => return Err(StreamingError::Closed(closed)),
-            sent = tokio::time::timeout(SNAPSHOT_WITHIN, sent) => match sent {
+            sent = tokio::time::timeout(SNAPSHOT_TIMEOUT, sent) => match sent {
                 Ok(sent) => sent.map_err(|error| failed(&error))?,
-                Err(_) => return Err(failed(&AskError::Timeout)),
+                Err(_) => return Err(failed(&RequestError::Timeout)),
             },
         };
         match response {
@@ -198,14 +198,14 @@ impl RaftNetworkV2<TypeConfig> for RaftPeer {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         let request = RaftRequest::TransferLeader(req);
-        match self.ask(&request, HEARTBEAT_PRIORITY, option.hard_ttl()).await? {
+        match self.request(&request, HEARTBEAT_PRIORITY, option.hard_ttl()).await? {
             RaftResponse::TransferLeader(response) => Ok(response),
             _ => Err(unexpected()),
         }
     }
 
     fn backoff(&self) -> Option<Backoff> {
-        Some(Backoff::new(std::iter::repeat(RETRY_EVERY)))
+        Some(Backoff::new(std::iter::repeat(RETRY_INTERVAL)))
     }
 }
 
@@ -214,9 +214,9 @@ async fn send_snapshot(
     vote: Vote,
     meta: SnapshotMeta,
     bytes: Bytes,
-) -> Result<RaftResponse, AskError> {
+) -> Result<RaftResponse, RequestError> {
     let Some(live) = link.live() else {
-        return Err(AskError::NotConnected(link.error()));
+        return Err(RequestError::NotConnected(link.error()));
     };
     let length = bytes.len();
     if length > SNAPSHOT_MAX {

@@ -35,7 +35,7 @@ pub(crate) async fn serve<SM>(
     while let Some(inbound) = queue.recv().await {
         let (raft, registry, snapshots) = (raft.clone(), registry.clone(), snapshots.clone());
         tokio::spawn(async move {
-            let Some(hello) = registry.meet(&inbound).await else { return };
+            let Some(hello) = registry.accept_hello(&inbound).await else { return };
             inbound.connection.set_max_concurrent_bi_streams(REQUESTS_MAX.into());
             inbound.connection.set_max_concurrent_uni_streams(0_u32.into());
             while let Ok((send, receive)) = inbound.connection.accept_bi().await {

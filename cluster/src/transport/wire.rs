@@ -107,7 +107,7 @@ async fn read_frame(stream: &mut RecvStream, max: usize) -> Result<Vec<u8>, Wire
 }
 
 /// Reads one message and ignores trailing bytes, which later versions may append.
-pub(crate) async fn read_beginning<T: DeserializeOwned>(
+pub(crate) async fn read_prefix<T: DeserializeOwned>(
     stream: &mut RecvStream,
     max: usize,
 ) -> Result<T, WireError> {
@@ -139,17 +139,5 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, WireError> 
         Ok((message, [])) => Ok(message),
         Ok(_) => Err(WireError::Malformed("trailing bytes")),
         Err(_) => Err(WireError::Malformed("unexpected format")),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
-
-    proptest! {
-        #[test]
-        fn bytes_of_any_kind_make_errors_and_no_panics(bytes in prop::collection::vec(any::<u8>(), 0..400)) {
-            crate::control::read_as_everything(&bytes);
-        }
     }
 }

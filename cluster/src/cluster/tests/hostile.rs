@@ -10,7 +10,7 @@ use crate::control::join::JoinError;
 use crate::control::messages::{JOIN_VERSION, JoinResponse, Request, Response};
 use crate::endpoint::{InboundQueues, refusal_of};
 use crate::identity::{
-    Given, PendingKey, Refusal, Request as CertificateRequest, Subject, VALIDITY,
+    Credentials, PendingKey, Refusal, Request as CertificateRequest, Subject, VALIDITY,
 };
 use crate::transport::hello::Hello;
 use crate::transport::raft_client::RaftRequest;
@@ -24,9 +24,9 @@ struct Rogue {
     _data: TestFolder,
 }
 
-struct Anybody;
+struct AdmitAll;
 
-impl crate::endpoint::Admit for Anybody {
+impl crate::endpoint::Admit for AdmitAll {
     fn admit(&self, _: &Subject, _: Alpn) -> Result<(), Refusal> {
         Ok(())
     }
@@ -37,22 +37,21 @@ impl Rogue {
         let us = &nodes.clusters[0].inner;
         let data = TestFolder::new();
         let pending = PendingKey::create().unwrap();
-        let authority = us.identity().authority().unwrap();
-        let subject =
-            Subject { cluster: us.identity().subject().cluster, node: NodeId(node), role };
+        let authority = us.identity.authority().unwrap();
+        let subject = Subject { cluster: us.identity.subject().cluster, node: NodeId(node), role };
         let request = CertificateRequest::read(pending.request()).unwrap();
         let certificate =
             authority.sign(&request, &subject, us.wall_clock(), VALIDITY).unwrap().to_vec();
-        let given = Given {
+        let credentials = Credentials {
             certificate,
             authority: authority.certificate().to_vec(),
             authority_key: None,
             peers: vec![],
         };
-        let identity = Arc::new(Identity::create(data.path(), &pending, given).unwrap());
+        let identity = Arc::new(Identity::create(data.path(), &pending, credentials).unwrap());
         let options = EndpointOptions::new("127.0.0.1:0".parse().unwrap());
         let (endpoint, queues) =
-            Endpoint::open(identity.clone(), options, Arc::new(Anybody)).unwrap();
+            Endpoint::open(identity.clone(), options, Arc::new(AdmitAll)).unwrap();
         let registry = Registry::new(
             NodeId(node),
             Incarnation(1),
@@ -69,14 +68,14 @@ impl Rogue {
     }
 
     /// Connects and exchanges hellos like a real member.
-    async fn greet(&self, nodes: &Nodes, alpn: Alpn) -> quinn::Connection {
+    async fn send_hello(&self, nodes: &Nodes, alpn: Alpn) -> quinn::Connection {
         let connection = self.call(nodes, alpn).await;
-        self.registry.greet(&connection, "").await.unwrap();
+        self.registry.send_hello(&connection, "").await.unwrap();
         connection
     }
 }
 
-async fn say(connection: &quinn::Connection, bytes: &[u8]) -> Option<Refusal> {
+async fn send_raw(connection: &quinn::Connection, bytes: &[u8]) -> Option<Refusal> {
     let (mut send, _receive) = connection.open_bi().await.unwrap();
     let _ = send.write_all(bytes).await;
     let _ = send.finish();
@@ -84,7 +83,7 @@ async fn say(connection: &quinn::Connection, bytes: &[u8]) -> Option<Refusal> {
 }
 
 async fn refused(connection: &quinn::Connection) -> Option<Refusal> {
-    let end = tokio::time::timeout(PATIENCE, connection.closed()).await.unwrap();
+    let end = tokio::time::timeout(TEST_TIMEOUT, connection.closed()).await.unwrap();
     refusal_of(&end).map(|(refusal, _)| refusal)
 }
 
@@ -95,7 +94,7 @@ fn framed(bytes: &[u8]) -> Vec<u8> {
 }
 
 async fn still_works(nodes: &Nodes, stream: &str) {
-    nodes.clusters[0].claim(wish(&nodes.clusters[0], stream)).await.unwrap();
+    nodes.clusters[0].claim(claim_request(&nodes.clusters[0], stream)).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -105,16 +104,16 @@ async fn garbage_and_oversized_frames_of_a_member_end_its_connection_and_nothing
     for alpn in [Alpn::Raft, Alpn::Control] {
         // Instead of a hello.
         let connection = rogue.call(&nodes, alpn).await;
-        assert_eq!(say(&connection, &framed(&[0xff; 300])).await, Some(Refusal::Malformed));
+        assert_eq!(send_raw(&connection, &framed(&[0xff; 300])).await, Some(Refusal::Malformed));
         let connection = rogue.call(&nodes, alpn).await;
-        assert_eq!(say(&connection, &[0xff; 64]).await, Some(Refusal::Malformed));
+        assert_eq!(send_raw(&connection, &[0xff; 64]).await, Some(Refusal::Malformed));
         // After a valid hello.
         for bytes in [framed(&[0xee; 40]), framed(&[]), u32::MAX.to_be_bytes().to_vec()] {
-            let connection = rogue.greet(&nodes, alpn).await;
-            assert_eq!(say(&connection, &bytes).await, Some(Refusal::Malformed), "{bytes:?}");
+            let connection = rogue.send_hello(&nodes, alpn).await;
+            assert_eq!(send_raw(&connection, &bytes).await, Some(Refusal::Malformed), "{bytes:?}");
         }
         // An unfinished message blocks only its own stream.
-        let connection = rogue.greet(&nodes, alpn).await;
+        let connection = rogue.send_hello(&nodes, alpn).await;
         let (mut send, _receive) = connection.open_bi().await.unwrap();
         send.write_all(&1_000_u32.to_be_bytes()).await.unwrap();
         still_works(&nodes, &format!("beside/{}", alpn.name().replace('/', "-"))).await;
@@ -134,7 +133,7 @@ async fn a_forged_node_id_is_refused_in_hello_vote_and_command() {
         Registry::new(NodeId(8), Incarnation(1), Refused::default(), Duration::from_millis(100))
             .unwrap();
     let connection = rogue.call(&nodes, Alpn::Control).await;
-    assert!(eight.greet(&connection, "").await.is_err());
+    assert!(eight.send_hello(&connection, "").await.is_err());
     assert_eq!(refused(&connection).await, Some(Refusal::ForgedNodeId));
     // In a vote and in an append: it names node 1.
     let term = nodes.clusters[0].status().term;
@@ -147,9 +146,9 @@ async fn a_forged_node_id_is_refused_in_hello_vote_and_command() {
         leader_commit: None,
     };
     for request in [RaftRequest::Vote(campaign), RaftRequest::Append(append)] {
-        let connection = rogue.greet(&nodes, Alpn::Raft).await;
+        let connection = rogue.send_hello(&nodes, Alpn::Raft).await;
         let bytes = framed(&postcard::to_stdvec(&request).unwrap());
-        assert_eq!(say(&connection, &bytes).await, Some(Refusal::ForgedNodeId));
+        assert_eq!(send_raw(&connection, &bytes).await, Some(Refusal::ForgedNodeId));
     }
     // In a command: it claims for node 1.
     let claim = Claim {
@@ -165,10 +164,10 @@ async fn a_forged_node_id_is_refused_in_hello_vote_and_command() {
         cut: vec![],
         now: nodes.clusters[0].inner.wall_time(),
     };
-    let connection = rogue.greet(&nodes, Alpn::Control).await;
+    let connection = rogue.send_hello(&nodes, Alpn::Control).await;
     let propose = Request::Propose(Command::Claim(claim));
     let bytes = framed(&postcard::to_stdvec(&propose).unwrap());
-    assert_eq!(say(&connection, &bytes).await, Some(Refusal::ForgedNodeId));
+    assert_eq!(send_raw(&connection, &bytes).await, Some(Refusal::ForgedNodeId));
     assert_eq!(nodes.refused(0, Refusal::ForgedNodeId), 4);
     assert_eq!(nodes.clusters[0].status().term, term);
     assert_eq!(nodes.clusters[0].view().borrow().owned_streams_count(), 0);
@@ -186,9 +185,9 @@ async fn a_relay_may_not_speak_raft_nor_change_the_directory() {
         Request::Propose(Command::RemoveNode { id: NodeId(1) }),
         Request::Suspect(vec![(NodeId(1), Incarnation(1))]),
     ] {
-        let connection = relay.greet(&nodes, Alpn::Control).await;
+        let connection = relay.send_hello(&nodes, Alpn::Control).await;
         let bytes = framed(&postcard::to_stdvec(&request).unwrap());
-        assert_eq!(say(&connection, &bytes).await, Some(Refusal::NotAnOrigin));
+        assert_eq!(send_raw(&connection, &bytes).await, Some(Refusal::NotAnOrigin));
     }
     assert_eq!(nodes.refused(0, Refusal::NotAnOrigin), 3);
     still_works(&nodes, "fine").await;
@@ -199,7 +198,7 @@ async fn a_relay_may_not_speak_raft_nor_change_the_directory() {
 async fn replayed_requests_do_no_harm() {
     let nodes = Nodes::open(1).await;
     let rogue = Rogue::of(&nodes, 9, Role::Origin);
-    let connection = rogue.greet(&nodes, Alpn::Control).await;
+    let connection = rogue.send_hello(&nodes, Alpn::Control).await;
     let token = Command::PutJoinToken {
         token: [7; 32],
         expires: nodes.clusters[0].inner.wall_time().plus_ms(60_000),
@@ -221,7 +220,7 @@ async fn replayed_requests_do_no_harm() {
         entries: vec![],
         leader_commit: None,
     };
-    let connection = rogue.greet(&nodes, Alpn::Raft).await;
+    let connection = rogue.send_hello(&nodes, Alpn::Raft).await;
     let bytes = framed(&postcard::to_stdvec(&RaftRequest::Append(append)).unwrap());
     for _ in 0..3 {
         let (mut send, mut receive) = connection.open_bi().await.unwrap();
@@ -243,15 +242,16 @@ async fn a_join_token_lets_one_node_in_once_and_in_time() {
     let address = first.local_address().unwrap().to_string();
     let ask = async |token: &JoinToken| {
         let pending = PendingKey::create().unwrap();
-        crate::control::join::ask((&address, None), token, Role::Origin, &pending).await
+        crate::control::join::request_credentials((&address, None), token, Role::Origin, &pending)
+            .await
     };
     let token = first.join_token(Role::Origin, Duration::from_secs(60)).await.unwrap();
-    let given = ask(&token).await.unwrap();
-    assert!(given.authority_key.is_some());
+    let credentials = ask(&token).await.unwrap();
+    assert!(credentials.authority_key.is_some());
     let again = ask(&token).await;
     assert!(matches!(&again, Err(JoinError::Refused(why)) if why.contains("used")));
     // An unregistered token with the right cluster and CA.
-    let identity = first.inner.identity();
+    let identity = &first.inner.identity;
     let made_up =
         JoinToken::create(identity.subject().cluster, identity.authority_certificate()).unwrap();
     assert!(matches!(ask(&made_up).await, Err(JoinError::Refused(_))));
@@ -264,7 +264,7 @@ async fn a_join_token_lets_one_node_in_once_and_in_time() {
     let edge = first.join_token(Role::Relay, Duration::from_secs(60)).await.unwrap();
     let pending = PendingKey::create().unwrap();
     let ask_as = async |token: &JoinToken, role: Role| {
-        crate::control::join::ask((&address, None), token, role, &pending).await
+        crate::control::join::request_credentials((&address, None), token, role, &pending).await
     };
     let refused = ask_as(&edge, Role::Origin).await;
     assert!(matches!(&refused, Err(JoinError::Refused(why)) if why.contains("for a relay")));
@@ -273,10 +273,10 @@ async fn a_join_token_lets_one_node_in_once_and_in_time() {
     ask_as(&edge, Role::Relay).await.unwrap();
     let brief = Duration::from_secs(1);
     let short = first.join_token(Role::Origin, brief).await.unwrap();
-    let let_in = ask_as(&short, Role::Relay).await.is_ok();
+    let admitted = ask_as(&short, Role::Relay).await.is_ok();
     tokio::time::sleep(brief).await;
     let late = ask_as(&short, Role::Origin).await;
-    assert!(matches!(&late, Err(JoinError::Refused(_))), "admitted earlier: {let_in}");
+    assert!(matches!(&late, Err(JoinError::Refused(_))), "admitted earlier: {admitted}");
     // A token of another cluster: the joiner aborts before it sends the secret.
     let other = Nodes::open(1).await;
     let foreign =
@@ -290,19 +290,19 @@ async fn a_join_token_lets_one_node_in_once_and_in_time() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stranger_who_wants_to_join_with_garbage_is_refused() {
+async fn a_malformed_join_request_is_refused() {
     let nodes = Nodes::open(1).await;
     let first = &nodes.clusters[0];
     let address = first.local_address().unwrap().to_string();
     let token = first.join_token(Role::Origin, Duration::from_secs(60)).await.unwrap();
     let index = first.status().applied;
-    let (_quic, connection) = crate::endpoint::call_to_join(&address, &token).await.unwrap();
-    assert_eq!(say(&connection, &framed(&[0xaa; 20])).await, Some(Refusal::Malformed));
-    let (_quic, connection) = crate::endpoint::call_to_join(&address, &token).await.unwrap();
-    assert_eq!(say(&connection, &[0xff; 8]).await, Some(Refusal::Malformed));
+    let (_quic, connection) = crate::endpoint::connect_to_join(&address, &token).await.unwrap();
+    assert_eq!(send_raw(&connection, &framed(&[0xaa; 20])).await, Some(Refusal::Malformed));
+    let (_quic, connection) = crate::endpoint::connect_to_join(&address, &token).await.unwrap();
+    assert_eq!(send_raw(&connection, &[0xff; 8]).await, Some(Refusal::Malformed));
     assert_eq!(nodes.refused(0, Refusal::Malformed), 2);
     // A joiner with a later version gets this node's version in response.
-    let (_quic, connection) = crate::endpoint::call_to_join(&address, &token).await.unwrap();
+    let (_quic, connection) = crate::endpoint::connect_to_join(&address, &token).await.unwrap();
     let (mut send, mut receive) = connection.open_bi().await.unwrap();
     let request = crate::control::messages::JoinRequest {
         version: JOIN_VERSION + 1,
@@ -323,14 +323,14 @@ async fn a_stranger_who_wants_to_join_with_garbage_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_version_that_does_not_fit_says_so_on_both_sides() {
+async fn a_version_mismatch_names_both_versions() {
     let nodes = Nodes::open(1).await;
     let rogue = Rogue::of(&nodes, 9, Role::Origin);
     let connection = rogue.call(&nodes, Alpn::Control).await;
     let hello = Hello::for_test(NodeId(9), (7, 9));
     let mut bytes = postcard::to_stdvec(&hello).unwrap();
     bytes.extend_from_slice(b"fields of the future");
-    assert_eq!(say(&connection, &framed(&bytes)).await, Some(Refusal::Version));
+    assert_eq!(send_raw(&connection, &framed(&bytes)).await, Some(Refusal::Version));
     let end = connection.closed().await;
     let (_, text) = refusal_of(&end).unwrap();
     let (oldest, newest) = crate::transport::hello::PROTOCOL;
@@ -341,7 +341,7 @@ async fn a_version_that_does_not_fit_says_so_on_both_sides() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn of_two_nodes_with_one_id_the_second_is_refused_and_told() {
+async fn a_duplicate_node_is_refused_and_reports_the_fault() {
     let nodes = Nodes::open(3).await;
     // A copy of the third node's data folder.
     let copy = TestFolder::new();
@@ -358,7 +358,7 @@ async fn of_two_nodes_with_one_id_the_second_is_refused_and_told() {
     let counted: u64 = (0..3).map(|at| nodes.refused(at, Refusal::DuplicateNode)).sum();
     assert!(counted > 0);
     // The original keeps working, and its entry is unchanged.
-    nodes.clusters[2].claim(wish(&nodes.clusters[2], "mine")).await.unwrap();
+    nodes.clusters[2].claim(claim_request(&nodes.clusters[2], "mine")).await.unwrap();
     let view = nodes.clusters[0].view();
     let known = view.borrow().node(NodeId(3)).unwrap().info.clone();
     assert_eq!(known.incarnation, nodes.clusters[2].incarnation());

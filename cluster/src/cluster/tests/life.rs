@@ -1,7 +1,7 @@
 //! A cluster's life cycle: joins, restarts, drains, removals, failures and recovery.
 
 use super::*;
-use crate::cluster::upkeep::renew_now;
+use crate::cluster::renewal::renew_now;
 use crate::command::Refusal;
 
 /// The time for about as many syncs as opening a cluster needs.
@@ -24,7 +24,7 @@ async fn a_cluster_of_one_opens_in_well_under_a_second_without_a_socket() {
     assert!(one.is_leader());
     let allowed = Duration::from_secs(2) + 3 * twenty_syncs(folder.path());
     assert!(opened < allowed, "{opened:?} of {allowed:?}");
-    let grant = one.claim(wish(&one, "auction/lot-7")).await.unwrap();
+    let grant = one.claim(claim_request(&one, "auction/lot-7")).await.unwrap();
     one.linearizable().await.unwrap();
     let status = one.status();
     assert_eq!(status.nodes.len(), 1);
@@ -39,7 +39,7 @@ async fn a_cluster_of_one_opens_in_well_under_a_second_without_a_socket() {
     println!("opened in {opened:?}, again in {reopened:?}");
     let allowed = Duration::from_secs(2) + 3 * twenty_syncs(folder.path());
     assert!(reopened < allowed, "{reopened:?} of {allowed:?}");
-    let next = again.claim(wish(&again, "auction/lot-7")).await.unwrap();
+    let next = again.claim(claim_request(&again, "auction/lot-7")).await.unwrap();
     assert!(next.epoch > grant.epoch);
     assert!(next.first_group >= grant.reserved_to);
     again.shutdown().await;
@@ -51,18 +51,18 @@ async fn three_nodes_join_by_tokens_and_go_on_when_their_leader_leaves() {
     let ids: Vec<u64> = nodes.clusters.iter().map(|cluster| cluster.node().0).collect();
     assert_eq!(ids, [1, 2, 3]);
     for (at, cluster) in nodes.clusters.iter().enumerate() {
-        cluster.claim(wish(cluster, &format!("from/{at}"))).await.unwrap();
+        cluster.claim(claim_request(cluster, &format!("from/{at}"))).await.unwrap();
     }
     for cluster in &nodes.clusters {
         cluster.linearizable().await.unwrap();
         assert_eq!(cluster.view().borrow().owned_streams_count(), 3);
     }
-    let stolen = nodes.clusters[0].claim(wish(&nodes.clusters[0], "from/1")).await;
+    let stolen = nodes.clusters[0].claim(claim_request(&nodes.clusters[0], "from/1")).await;
     let busy = Refusal::Busy { owner: nodes.clusters[1].node() };
     assert_eq!(stolen, Err(ClaimError::Refused(busy)));
     // All three have the CA key, so any of them can admit a node.
     for cluster in &nodes.clusters {
-        assert!(cluster.inner.identity().authority().is_ok());
+        assert!(cluster.inner.identity.authority().is_ok());
     }
     let leader = nodes.leader().await;
     let gone = nodes.clusters[leader].node();
@@ -70,7 +70,7 @@ async fn three_nodes_join_by_tokens_and_go_on_when_their_leader_leaves() {
     let started = Instant::now();
     let rest: Vec<&Cluster> =
         nodes.clusters.iter().filter(|cluster| cluster.node() != gone).collect();
-    rest[0].claim(wish(rest[0], "after/1")).await.unwrap();
+    rest[0].claim(claim_request(rest[0], "after/1")).await.unwrap();
     println!("first claim after the leader left: {:?}", started.elapsed());
     until("the one that left is found dead", || {
         rest.iter().all(|cluster| {
@@ -83,7 +83,7 @@ async fn three_nodes_join_by_tokens_and_go_on_when_their_leader_leaves() {
     println!("found dead after {:?}", started.elapsed());
     // Its stream is free now.
     let stream = format!("from/{leader}");
-    rest[1].claim(wish(rest[1], &stream)).await.unwrap();
+    rest[1].claim(claim_request(rest[1], &stream)).await.unwrap();
     nodes.close().await;
 }
 
@@ -94,12 +94,12 @@ async fn a_node_that_restarts_is_taken_back_at_another_address() {
     let (id, before) = (last.node(), last.incarnation());
     last.shutdown().await;
     drop(last);
-    nodes.clusters[0].claim(wish(&nodes.clusters[0], "meanwhile")).await.unwrap();
+    nodes.clusters[0].claim(claim_request(&nodes.clusters[0], "meanwhile")).await.unwrap();
     let folder = nodes.folders[2].path().to_owned();
     let back = Cluster::open(with_endpoint(folder)).await.unwrap();
     assert_eq!((back.node(), back.incarnation().0), (id, before.0 + 1));
     nodes.clusters.push(back);
-    nodes.all_vote().await;
+    nodes.wait_for_voters().await;
     nodes.clusters[2].linearizable().await.unwrap();
     assert_eq!(nodes.clusters[2].view().borrow().owned_streams_count(), 1);
     nodes.close().await;
@@ -108,7 +108,7 @@ async fn a_node_that_restarts_is_taken_back_at_another_address() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_that_have_all_moved_find_each_other_by_one_of_them() {
     let mut nodes = Nodes::open(3).await;
-    nodes.clusters[0].claim(wish(&nodes.clusters[0], "before")).await.unwrap();
+    nodes.clusters[0].claim(claim_request(&nodes.clusters[0], "before")).await.unwrap();
     for cluster in nodes.clusters.drain(..) {
         cluster.shutdown().await;
     }
@@ -121,17 +121,17 @@ async fn nodes_that_have_all_moved_find_each_other_by_one_of_them() {
     let began = Instant::now();
     for cluster in &nodes.clusters {
         while cluster.linearizable().await.is_err() {
-            assert!(began.elapsed() < PATIENCE * 3, "they do not find each other");
+            assert!(began.elapsed() < TEST_TIMEOUT * 3, "they do not find each other");
         }
     }
     println!("found each other after {:?}", began.elapsed());
-    nodes.clusters[2].claim(wish(&nodes.clusters[2], "after")).await.unwrap();
-    nodes.all_vote().await;
+    nodes.clusters[2].claim(claim_request(&nodes.clusters[2], "after")).await.unwrap();
+    nodes.wait_for_voters().await;
     nodes.close().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_dead_voter_is_removed_and_one_that_lost_its_data_joins_anew() {
+async fn a_dead_voter_is_removed_and_rejoins_with_an_empty_folder() {
     let mut nodes = Nodes::open(3).await;
     let dead = nodes.clusters.pop().unwrap();
     let id = dead.node();
@@ -153,7 +153,7 @@ async fn a_dead_voter_is_removed_and_one_that_lost_its_data_joins_anew() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_drains_gives_leadership_away_and_takes_no_new_streams() {
+async fn a_draining_leader_transfers_leadership_and_takes_no_new_streams() {
     let nodes = Nodes::open(3).await;
     let leader = nodes.leader().await;
     let draining = &nodes.clusters[leader];
@@ -161,24 +161,24 @@ async fn a_leader_that_drains_gives_leadership_away_and_takes_no_new_streams() {
     assert_eq!(other.drain(draining.node()).await, Ok(Answer::Done));
     until("another node leads", || other.leader().is_some_and(|leader| leader != draining.node()))
         .await;
-    let refused = draining.claim(wish(draining, "late")).await;
+    let refused = draining.claim(claim_request(draining, "late")).await;
     assert_eq!(refused, Err(ClaimError::Refused(Refusal::NodeDraining)));
-    other.claim(wish(other, "elsewhere")).await.unwrap();
+    other.claim(claim_request(other, "elsewhere")).await.unwrap();
     assert_eq!(other.end_drain(draining.node()).await, Ok(Answer::Done));
     until("it sees the end of the drain", || {
         let view = draining.view().borrow().clone();
         view.node(draining.node()).is_some_and(|own| own.state() == NodeState::Up)
     })
     .await;
-    draining.claim(wish(draining, "late")).await.unwrap();
+    draining.claim(claim_request(draining, "late")).await.unwrap();
     nodes.close().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_quorum_claims_say_so_and_force_makes_a_cluster_of_the_survivor() {
+async fn claims_fail_without_a_quorum_and_forced_recovery_restores_service() {
     let mut nodes = Nodes::open(3).await;
     let survivor = nodes.clusters.remove(0);
-    let grant = survivor.claim(wish(&survivor, "kept")).await.unwrap();
+    let grant = survivor.claim(claim_request(&survivor, "kept")).await.unwrap();
     for cluster in &nodes.clusters {
         cluster.inner.stop.cancel();
         cluster.shutdown().await;
@@ -192,7 +192,7 @@ async fn without_a_quorum_claims_say_so_and_force_makes_a_cluster_of_the_survivo
     let mut alone = with_endpoint(folder.clone());
     alone.timings.propose_within = Duration::from_millis(700);
     let alone = Cluster::open(alone).await.unwrap();
-    let claimed = alone.claim(wish(&alone, "new")).await;
+    let claimed = alone.claim(claim_request(&alone, "new")).await;
     assert_eq!(claimed, Err(ClaimError::Propose(ProposeError::NoQuorum)));
     assert!(recover_force(&folder, GroupSeq(0)).await.is_err(), "the folder is in use");
     alone.shutdown().await;
@@ -201,9 +201,9 @@ async fn without_a_quorum_claims_say_so_and_force_makes_a_cluster_of_the_survivo
     assert_eq!(recovered.removed, [NodeId(2), NodeId(3)]);
     let one = Cluster::open(with_endpoint(folder)).await.unwrap();
     assert!(one.is_leader());
-    let next = one.claim(wish(&one, "kept")).await.unwrap();
+    let next = one.claim(claim_request(&one, "kept")).await.unwrap();
     assert!(next.epoch > grant.epoch && next.first_group >= GroupSeq(5_000), "{next:?}");
-    let unknown = one.claim(wish(&one, "unknown")).await.unwrap();
+    let unknown = one.claim(claim_request(&one, "unknown")).await.unwrap();
     assert!(unknown.first_group >= GroupSeq(5_000), "{unknown:?}");
     // A removed node that returns is refused.
     let back = Cluster::open(with_endpoint(nodes.folders[1].path().to_owned())).await.unwrap();
@@ -244,7 +244,9 @@ async fn many_claims_at_once_are_all_answered() {
     let mut claims = tokio::task::JoinSet::new();
     for n in 0..1_000 {
         let cluster = nodes.clusters[n % 3].clone();
-        claims.spawn(async move { cluster.claim(wish(&cluster, &format!("many/{n}"))).await });
+        claims.spawn(
+            async move { cluster.claim(claim_request(&cluster, &format!("many/{n}"))).await },
+        );
     }
     while let Some(claim) = claims.join_next().await {
         claim.unwrap().unwrap();
@@ -254,7 +256,7 @@ async fn many_claims_at_once_are_all_answered() {
     for n in 0..50 {
         let cluster = &nodes.clusters[n % 3];
         let started = Instant::now();
-        cluster.claim(wish(cluster, &format!("one/{n}"))).await.unwrap();
+        cluster.claim(claim_request(cluster, &format!("one/{n}"))).await.unwrap();
         times.push(started.elapsed());
     }
     times.sort();
@@ -266,7 +268,10 @@ async fn many_claims_at_once_are_all_answered() {
 async fn a_node_that_joins_late_starts_from_a_snapshot() {
     let mut nodes = Nodes::open(2).await;
     for n in 0..200 {
-        nodes.clusters[1].claim(wish(&nodes.clusters[1], &format!("early/{n}"))).await.unwrap();
+        nodes.clusters[1]
+            .claim(claim_request(&nodes.clusters[1], &format!("early/{n}")))
+            .await
+            .unwrap();
     }
     let leader = nodes.leader().await;
     let raft = nodes.clusters[leader].inner.raft().unwrap();
@@ -305,8 +310,8 @@ async fn connections_for_media_are_handed_to_the_node() {
     send.finish().unwrap();
     let mut receive = inbound.connection.accept_uni().await.unwrap();
     assert_eq!(receive.read_to_end(10).await.unwrap(), b"media");
-    let nobody = nodes.clusters[1].connect_relay(NodeId(99)).await;
-    assert!(nobody.is_err());
+    let unknown = nodes.clusters[1].connect_relay(NodeId(99)).await;
+    assert!(unknown.is_err());
     nodes.close().await;
 }
 
@@ -325,10 +330,11 @@ async fn a_leader_can_be_removed_while_it_leads() {
         })
     })
     .await;
-    rest[0].claim(wish(rest[0], "after")).await.unwrap();
+    rest[0].claim(claim_request(rest[0], "after")).await.unwrap();
     let fault = nodes.clusters[leader].fault();
     until("it learns that it was removed", || *fault.borrow() == Some(Fault::Removed)).await;
-    let refused = nodes.clusters[leader].claim(wish(&nodes.clusters[leader], "mine")).await;
+    let refused =
+        nodes.clusters[leader].claim(claim_request(&nodes.clusters[leader], "mine")).await;
     assert!(matches!(refused, Err(ClaimError::Propose(ProposeError::Stopped(_)))), "{refused:?}");
     nodes.close().await;
 }
@@ -351,7 +357,7 @@ fn a_leader_that_is_killed_is_replaced_and_its_streams_can_be_taken() {
         let folder = TestFolder::new();
         let mut options = with_endpoint(folder.path().to_owned());
         // An election may be slow on a loaded machine.
-        options.timings.propose_within = PATIENCE;
+        options.timings.propose_within = TEST_TIMEOUT;
         if let Some(first) = nodes.clusters.first() {
             let token =
                 main.block_on(first.join_token(Role::Origin, Duration::from_secs(60))).unwrap();
@@ -361,18 +367,18 @@ fn a_leader_that_is_killed_is_replaced_and_its_streams_can_be_taken() {
         let opened = runtime.block_on(Cluster::open(options)).unwrap();
         nodes.clusters.push(opened);
         nodes.folders.push(folder);
-        main.block_on(nodes.all_vote());
+        main.block_on(nodes.wait_for_voters());
     }
     let leader = main.block_on(nodes.leader());
     let dead = nodes.clusters[leader].node();
     let rest: Vec<Cluster> =
         nodes.clusters.iter().filter(|cluster| cluster.node() != dead).cloned().collect();
-    let held = nodes.clusters[leader].clone();
-    main.block_on(held.claim(wish(&held, "held"))).unwrap();
-    drop(held);
+    let owner = nodes.clusters[leader].clone();
+    main.block_on(owner.claim(claim_request(&owner, "owned"))).unwrap();
+    drop(owner);
     kill(runtimes[leader].take().unwrap());
     let killed = Instant::now();
-    main.block_on(rest[0].claim(wish(&rest[0], "new"))).unwrap();
+    main.block_on(rest[0].claim(claim_request(&rest[0], "new"))).unwrap();
     let claimed = killed.elapsed();
     main.block_on(until("the leader is found dead", || {
         rest.iter().all(|cluster| {
@@ -382,7 +388,7 @@ fn a_leader_that_is_killed_is_replaced_and_its_streams_can_be_taken() {
         })
     }));
     let found = killed.elapsed();
-    main.block_on(rest[1].claim(wish(&rest[1], "held"))).unwrap();
+    main.block_on(rest[1].claim(claim_request(&rest[1], "owned"))).unwrap();
     println!(
         "leader killed: new claim after {claimed:?}, found dead after {found:?}, its stream taken \
          after {:?}",
@@ -395,9 +401,9 @@ fn a_leader_that_is_killed_is_replaced_and_its_streams_can_be_taken() {
 
 /// Records whether it was fenced.
 #[derive(Default)]
-struct Notes(std::sync::atomic::AtomicBool);
+struct FenceRecorder(std::sync::atomic::AtomicBool);
 
-impl crate::control::holder::Holder for Notes {
+impl crate::control::holder::Holder for FenceRecorder {
     fn progress(&self, _: &StreamName) -> Option<crate::claim::Progress> {
         None
     }
@@ -413,23 +419,23 @@ impl crate::control::holder::Holder for Notes {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_quorum_nobody_is_stopped_for_a_claim_that_cannot_be_granted() {
-    let (folder, notes) = (TestFolder::new(), Arc::new(Notes::default()));
+async fn no_owner_is_fenced_without_a_quorum() {
+    let (folder, recorder) = (TestFolder::new(), Arc::new(FenceRecorder::default()));
     let mut first = with_endpoint(folder.path().to_owned());
     first.timings.propose_within = Duration::from_secs(5);
-    first.holder = notes.clone();
+    first.holder = recorder.clone();
     let first = Cluster::open(first).await.unwrap();
     let mut nodes = Nodes { clusters: vec![first.clone()], folders: vec![folder] };
     nodes.join().await;
-    first.claim(wish(&first, "kept")).await.unwrap();
+    first.claim(claim_request(&first, "kept")).await.unwrap();
     nodes.clusters[1].shutdown().await;
-    let taking = || Wish { takeover: true, ..wish(&first, "kept") };
+    let taking = || ClaimRequest { takeover: true, ..claim_request(&first, "kept") };
     assert_eq!(
         first.claim(taking()).await,
         Err(ClaimError::Propose(ProposeError::NoQuorum)),
         "one of two voters is no quorum"
     );
-    assert!(!notes.0.load(std::sync::atomic::Ordering::Relaxed));
+    assert!(!recorder.0.load(std::sync::atomic::Ordering::Relaxed));
     nodes.close().await;
 }
 
@@ -445,7 +451,7 @@ async fn of_two_nodes_either_can_be_removed_and_the_other_decides_alone() {
             stays.is_leader() && stays.inner.voters().into_iter().eq([stays.node()])
         })
         .await;
-        stays.claim(wish(stays, "alone")).await.unwrap();
+        stays.claim(claim_request(stays, "alone")).await.unwrap();
         nodes.close().await;
     }
 }

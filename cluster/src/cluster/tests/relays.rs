@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::command::Role;
+use crate::control::holder::Holder;
 use crate::feed::ENTRIES_MAX;
 use crate::feed::log::Resume;
 
@@ -9,7 +10,7 @@ use crate::feed::log::Resume;
 struct Relay {
     cluster: Cluster,
     folder: TestFolder,
-    falls: Arc<Mutex<Vec<(u64, u64)>>>,
+    decreases: Arc<Mutex<Vec<(u64, u64)>>>,
 }
 
 fn as_relay(folder: &TestFolder) -> ClusterOptions {
@@ -31,8 +32,8 @@ impl Relay {
 
     /// Watches the view, whose index must never decrease.
     fn watched(cluster: Cluster, folder: TestFolder) -> Relay {
-        let falls = Arc::new(Mutex::new(Vec::new()));
-        let (mut view, found) = (cluster.view(), falls.clone());
+        let decreases = Arc::new(Mutex::new(Vec::new()));
+        let (mut view, found) = (cluster.view(), decreases.clone());
         tokio::spawn(async move {
             let mut last = 0;
             while view.changed().await.is_ok() {
@@ -43,7 +44,7 @@ impl Relay {
                 last = index;
             }
         });
-        Relay { cluster, folder, falls }
+        Relay { cluster, folder, decreases }
     }
 
     fn knows(&self, stream: &str) -> bool {
@@ -56,7 +57,7 @@ impl Relay {
         self.cluster.status().fed_by
     }
 
-    fn is_entered(&self) -> bool {
+    fn is_registered(&self) -> bool {
         let view = self.cluster.view();
         let incarnation = self.cluster.incarnation();
         let known = view.borrow().node(self.cluster.node()).map(|node| node.info.incarnation);
@@ -64,7 +65,11 @@ impl Relay {
     }
 
     async fn stop(self) -> TestFolder {
-        assert!(self.falls.lock().is_empty(), "its index decreased: {:?}", self.falls.lock());
+        assert!(
+            self.decreases.lock().is_empty(),
+            "its index decreased: {:?}",
+            self.decreases.lock()
+        );
         self.cluster.shutdown().await;
         self.folder
     }
@@ -75,7 +80,7 @@ fn state_of(at: &Cluster, node: NodeId) -> Option<NodeState> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn relays_follow_whichever_origin_lives_and_are_no_part_of_any_majority() {
+async fn relays_follow_any_live_origin_and_do_not_vote() {
     let mut origins = Nodes::open(3).await;
     let mut relays = Vec::new();
     for at in 0..2 {
@@ -86,7 +91,7 @@ async fn relays_follow_whichever_origin_lives_and_are_no_part_of_any_majority() 
         ids.iter().all(|id| state_of(&origins.clusters[0], *id) == Some(NodeState::Up))
     })
     .await;
-    origins.clusters[0].claim(wish(&origins.clusters[0], "one")).await.unwrap();
+    origins.clusters[0].claim(claim_request(&origins.clusters[0], "one")).await.unwrap();
     for relay in &relays {
         relay.cluster.linearizable().await.unwrap();
         assert!(relay.knows("one"), "a linearizable read sees everything committed");
@@ -98,11 +103,14 @@ async fn relays_follow_whichever_origin_lives_and_are_no_part_of_any_majority() 
             nodes.len() == 5 && voters.eq(1..=3)
         })
         .await;
-        assert_eq!(relay.cluster.claim(wish(&relay.cluster, "x")).await, Err(ClaimError::Relay));
+        assert_eq!(
+            relay.cluster.claim(claim_request(&relay.cluster, "x")).await,
+            Err(ClaimError::Relay)
+        );
         let removal = relay.cluster.remove(NodeId(1)).await;
         assert_eq!(removal, Err(ProposeError::Relay));
-        crate::cluster::upkeep::renew_now(&relay.cluster.inner).await.unwrap();
-        assert!(relay.cluster.inner.identity().authority().is_err(), "no relay can sign");
+        crate::cluster::renewal::renew_now(&relay.cluster.inner).await.unwrap();
+        assert!(relay.cluster.inner.identity.authority().is_err(), "no relay can sign");
     }
     // The origin that feeds the first relay dies.
     let feeder = relays[0].fed_by().unwrap();
@@ -113,7 +121,7 @@ async fn relays_follow_whichever_origin_lives_and_are_no_part_of_any_majority() 
     until("another origin feeds it", || relays[0].fed_by().is_some_and(|id| id != feeder)).await;
     println!("another origin feeds it after {:?}", started.elapsed());
     let origin = origins.clusters[0].clone();
-    origin.claim(wish(&origin, "two")).await.unwrap();
+    origin.claim(claim_request(&origin, "two")).await.unwrap();
     until("both know what happened since", || relays.iter().all(|relay| relay.knows("two"))).await;
     until("the dead origin is down and the relays are not", || {
         state_of(&origin, feeder) == Some(NodeState::Down)
@@ -139,9 +147,9 @@ async fn relays_follow_whichever_origin_lives_and_are_no_part_of_any_majority() 
 }
 
 /// Reports every stream as received from node 7.
-struct Takes;
+struct FromNodeSeven;
 
-impl Holder for Takes {
+impl Holder for FromNodeSeven {
     fn progress(&self, _: &StreamName) -> Option<crate::claim::Progress> {
         None
     }
@@ -160,14 +168,14 @@ impl Holder for Takes {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn origins_and_relays_can_ask_each_other_how_a_stream_comes() {
+async fn origins_and_relays_can_query_how_a_node_receives_a_stream() {
     let origins = Nodes::open(1).await;
     let origin = &origins.clusters[0];
     let folder = TestFolder::new();
     let token = origin.join_token(Role::Origin, Duration::from_secs(60)).await.unwrap();
     let mut options = as_relay(&folder);
     options.join = Some(Join { address: origin.local_address().unwrap().to_string(), token });
-    options.holder = Arc::new(Takes);
+    options.holder = Arc::new(FromNodeSeven);
     let taking = Relay::watched(Cluster::open(options).await.unwrap(), folder);
     let other = Relay::join(origin).await;
     let (id, name) = (taking.cluster.node(), StreamName::parse("a").unwrap());
@@ -176,7 +184,7 @@ async fn origins_and_relays_can_ask_each_other_how_a_stream_comes() {
     let expected = Arrival { parent: Some(NodeId(7)), bytes: 5, delay_micros: None };
     for asker in [origin, &other.cluster] {
         // A query times out after a second, which may be too short on a loaded machine.
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TEST_TIMEOUT;
         let mut answer = None;
         while answer.is_none() && Instant::now() < end {
             answer = asker.arrival_at(id, &name).await;
@@ -191,17 +199,17 @@ async fn origins_and_relays_can_ask_each_other_how_a_stream_comes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_relay_that_is_cut_off_keeps_what_it_knows_and_one_far_behind_gets_a_snapshot() {
+async fn a_disconnected_relay_keeps_its_view_and_a_lagging_one_gets_a_snapshot() {
     let mut origins = Nodes::open(1).await;
     let relay = Relay::join(&origins.clusters[0]).await;
     let origin = origins.clusters[0].clone();
-    origin.claim(wish(&origin, "one")).await.unwrap();
+    origin.claim(claim_request(&origin, "one")).await.unwrap();
     until("it knows", || relay.knows("one")).await;
-    until("it is known", || relay.is_entered()).await;
+    until("it is known", || relay.is_registered()).await;
     let listen = origin.local_address().unwrap();
     let folder = relay.stop().await;
     // Commit more entries than the ring retains.
-    let kept = crate::feed::keep::load(&folder.path().join("cluster")).unwrap().0;
+    let kept = crate::store::relay_cache::load(&folder.path().join("cluster")).unwrap().0;
     let mut many = tokio::task::JoinSet::new();
     for part in 0..64 {
         let origin = origin.clone();
@@ -219,7 +227,7 @@ async fn a_relay_that_is_cut_off_keeps_what_it_knows_and_one_far_behind_gets_a_s
     until("it has it all", || relay.cluster.view().borrow().config().policies.len() == 64).await;
     relay.cluster.linearizable().await.unwrap();
     let bytes = |at: &Cluster| at.view().borrow().directory().encode().unwrap();
-    until("it is known again", || relay.is_entered()).await;
+    until("it is known again", || relay.is_registered()).await;
     until("both are the same", || bytes(&relay.cluster) == bytes(&origin)).await;
     // The only origin stops.
     drop(origins.clusters.pop());
@@ -239,7 +247,7 @@ async fn a_relay_that_is_cut_off_keeps_what_it_knows_and_one_far_behind_gets_a_s
     options.endpoint = Some(EndpointOptions::new(listen));
     let origin = Cluster::open(options).await.unwrap();
     until("it is fed again", || relay.fed_by() == Some(origin.node())).await;
-    origin.claim(wish(&origin, "three")).await.unwrap();
+    origin.claim(claim_request(&origin, "three")).await.unwrap();
     until("it goes on", || relay.knows("three")).await;
     relay.stop().await;
     origins.clusters.push(origin);

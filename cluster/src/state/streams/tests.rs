@@ -65,9 +65,9 @@ impl Log {
     fn extend(&mut self, reserved_to: u64) -> Answer {
         let (epoch, discontinuity) = (Epoch(1), DiscontinuitySeq(4));
         let reserved_to = GroupSeq(reserved_to);
-        let wish = Extension { stream: stream(), epoch, reserved_to, discontinuity };
+        let extension = Extension { stream: stream(), epoch, reserved_to, discontinuity };
         let (node, incarnation) = (OWNER, FIRST);
-        self.apply(&Command::Extend { node, incarnation, streams: vec![wish] })
+        self.apply(&Command::Extend { node, incarnation, streams: vec![extension] })
     }
 
     fn abandon(&mut self, node: NodeId, epoch: u64) -> Answer {
@@ -77,8 +77,8 @@ impl Log {
 
     fn owner_is(&mut self, state: NodeState) {
         let (id, incarnation) = (OWNER, FIRST);
-        let told = self.apply(&Command::SetNodeState { id, incarnation, state });
-        assert_eq!(told, Answer::Done);
+        let answer = self.apply(&Command::SetNodeState { id, incarnation, state });
+        assert_eq!(answer, Answer::Done);
     }
 
     fn record(&self) -> &StreamRecord {
@@ -110,7 +110,7 @@ fn numbers_that_a_dead_owner_reserved_last_are_never_given_out_again() {
 }
 
 #[test]
-fn a_stream_whose_owner_lives_is_ended_by_nobody_else() {
+fn only_a_live_owner_may_abandon_its_stream() {
     let mut log = Log::with_a_stream();
     log.owner_is(NodeState::Down);
     log.owner_is(NodeState::Up);
@@ -123,7 +123,7 @@ fn a_stream_whose_owner_lives_is_ended_by_nobody_else() {
 }
 
 #[test]
-fn what_is_said_of_an_epoch_that_is_over_ends_no_stream() {
+fn abandoning_a_past_epoch_is_refused() {
     let mut log = Log::with_a_stream();
     log.owner_is(NodeState::Down);
     log.claim(OTHER, Epoch(1));

@@ -8,26 +8,26 @@ use std::time::{Duration, Instant};
 
 use tokio::task::JoinHandle;
 
-use super::wire::Position;
+use super::checksum::{seal, unseal};
 use crate::command::Role;
+use crate::feed::wire::Position;
 use crate::id::NodeId;
 use crate::state::State;
-use crate::store::{seal, unseal};
 use crate::transport::wire::SNAPSHOT_MAX;
 use crate::view::View;
 
 /// Name of the file.
 pub(crate) const FILE: &str = "directory";
 /// The record's key, for its checksum.
-const PLACE: u64 = u64::MAX - 1;
+const KEY: u64 = u64::MAX - 1;
 /// Interval between writes. Any origin quickly replaces what a crash loses.
-const EVERY: Duration = Duration::from_secs(60);
+const SAVE_INTERVAL: Duration = Duration::from_secs(60);
 /// Interval between writes when the origins or their addresses have changed, since the relay needs
 /// them to reconnect.
-const ORIGINS_EVERY: Duration = Duration::from_secs(1);
+const ORIGINS_SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Decides when to write, and writes in the background.
-pub(crate) struct Keeper {
+pub(crate) struct CacheWriter {
     path: PathBuf,
     written: Option<Position>,
     at: Instant,
@@ -35,21 +35,21 @@ pub(crate) struct Keeper {
     writing: Option<JoinHandle<()>>,
 }
 
-impl Keeper {
-    pub(crate) fn new(folder: &Path, now: Instant) -> Keeper {
+impl CacheWriter {
+    pub(crate) fn new(folder: &Path, now: Instant) -> CacheWriter {
         let path = folder.join(FILE);
-        Keeper { path, written: None, at: now, origins: BTreeMap::new(), writing: None }
+        CacheWriter { path, written: None, at: now, origins: BTreeMap::new(), writing: None }
     }
 
     /// Saves the latest state if a write is due.
-    pub(crate) fn look(&mut self, newest: Option<(Position, Arc<View>)>, now: Instant) {
+    pub(crate) fn tick(&mut self, newest: Option<(Position, Arc<View>)>, now: Instant) {
         let Some((at, view)) = newest else { return };
         let since = now.saturating_duration_since(self.at);
         let busy = self.writing.as_ref().is_some_and(|writing| !writing.is_finished());
-        if self.written == Some(at) || since < ORIGINS_EVERY || busy {
+        if self.written == Some(at) || since < ORIGINS_SAVE_INTERVAL || busy {
             return;
         }
-        if since < EVERY && origins(&view) == self.origins {
+        if since < SAVE_INTERVAL && origins(&view) == self.origins {
             return;
         }
         self.origins = origins(&view);
@@ -70,7 +70,7 @@ pub(crate) fn save(path: &Path, at: Position, view: &View) {
     let text = |error: &dyn std::fmt::Display| error.to_string();
     let written = postcard::to_stdvec(&at).map_err(|error| text(&error)).and_then(|mut bytes| {
         bytes.extend(view.directory().encode().map_err(|error| text(&error))?);
-        replace(path, &seal(PLACE, &bytes)).map_err(|error| text(&error))
+        replace(path, &seal(KEY, &bytes)).map_err(|error| text(&error))
     });
     if let Err(error) = written {
         tracing::warn!(path = %path.display(), error, "cannot save the directory cache");
@@ -107,7 +107,7 @@ pub(crate) fn load(folder: &Path) -> Option<(Position, State)> {
 }
 
 fn parse(record: &[u8]) -> Option<(Position, State)> {
-    let bytes = unseal(PLACE, record)?;
+    let bytes = unseal(KEY, record)?;
     let (at, state) = postcard::take_from_bytes::<Position>(bytes).ok()?;
     Some((at, State::decode(state).ok()?))
 }
@@ -119,7 +119,7 @@ mod tests {
     use crate::test_folder::TestFolder;
 
     #[test]
-    fn what_is_kept_comes_back_and_what_is_damaged_does_not() {
+    fn a_saved_cache_loads_and_a_damaged_one_does_not() {
         let folder = TestFolder::new();
         std::fs::create_dir_all(folder.path()).unwrap();
         let path = folder.path().join(FILE);
@@ -128,8 +128,8 @@ mod tests {
         state.apply(7, &Command::DeletePolicy { glob: "x".into(), expects: None });
         let at = Position { term: 3, leader: NodeId(1), index: 7 };
         save(&path, at, &state.directory().into());
-        let (place, read) = load(folder.path()).unwrap();
-        assert_eq!((place, read.applied()), (at, 7));
+        let (position, read) = load(folder.path()).unwrap();
+        assert_eq!((position, read.applied()), (at, 7));
         let mut bytes = std::fs::read(&path).unwrap();
         let last = bytes.len() - 1;
         bytes[last] ^= 1;

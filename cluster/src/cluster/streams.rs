@@ -9,13 +9,16 @@ use headwater_media::id::{Epoch, StreamName};
 use tokio::sync::mpsc;
 
 use super::{Inner, ProposeError};
-use crate::claim::{ASK_MAX, Claiming, Progress, Step, Wish};
+use crate::claim::{ClaimRequest, Claiming, Progress, QUERY_TIMEOUT, Step};
 use crate::command::{Command, Grant, Refusal, Role};
+use crate::control::holder::Arrival;
 use crate::control::messages::{Request, Response};
 use crate::detect::Health;
 use crate::endpoint::Alpn;
 use crate::id::NodeId;
 use crate::state::Publisher;
+use crate::transport::link::{LiveConnection, request_on};
+use crate::transport::wire::CONTROL_MAX;
 
 /// Why a claim failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -34,38 +37,48 @@ pub enum ClaimError {
 
 /// Query timeout for a suspected node. It is still asked because its answer would be exact, but it
 /// is probably dead and viewers are waiting.
-const ASK_SILENT_MAX: Duration = Duration::from_millis(25);
+const SUSPECT_QUERY_TIMEOUT: Duration = Duration::from_millis(25);
 
 /// Upper bound of the query timeout, whatever the round-trip time.
-const ASK_FAR_MAX: Duration = Duration::from_secs(1);
+const QUERY_TIMEOUT_MAX: Duration = Duration::from_secs(1);
+
+/// Short, because an API client is waiting.
+const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Below all other control requests.
+const ARRIVAL_PRIORITY: i32 = 0;
 
 /// A node and its answer.
-type Told = (NodeId, Option<Progress>);
+type Reply = (NodeId, Option<Progress>);
 
 impl Inner {
-    pub(crate) async fn claim(self: &Arc<Self>, wish: Wish) -> Result<Grant, ClaimError> {
-        if self.following().is_some() {
+    pub(super) async fn claim(
+        self: &Arc<Self>,
+        request: ClaimRequest,
+    ) -> Result<Grant, ClaimError> {
+        if self.upstream().is_some() {
             return Err(ClaimError::Relay);
         }
-        let stream = wish.stream.clone();
-        if self.would_stop_somebody(&wish) {
+        let stream = request.stream.clone();
+        if self.would_fence_publisher(&request) {
             // Without a quorum nothing can be granted, so no publisher may be fenced.
             self.linearizable().await?;
         }
         let view = self.view();
         let origins = view.nodes().filter(|node| node.info.role == Role::Origin);
-        let patience = origins.map(|node| self.ask_within(node.info.id)).max().unwrap_or(ASK_MAX);
-        let claiming = Claiming::new(wish, &view, Instant::now(), self.wall_time());
-        let mut claiming = claiming.patience(patience.max(ASK_MAX));
+        let timeout =
+            origins.map(|node| self.query_timeout(node.info.id)).max().unwrap_or(QUERY_TIMEOUT);
+        let claiming = Claiming::new(request, &view, Instant::now(), self.wall_time());
+        let mut claiming = claiming.with_timeout(timeout.max(QUERY_TIMEOUT));
         drop(view);
-        let mut answers = mpsc::channel::<Told>(16);
+        let mut answers = mpsc::channel::<Reply>(16);
         loop {
             match claiming.poll(Instant::now()) {
                 Step::Ask { nodes, owner, epoch } => {
                     // A new channel discards late answers to an earlier attempt.
                     answers = mpsc::channel(16);
                     for node in nodes {
-                        self.ask_progress(
+                        self.query_progress(
                             node,
                             &stream,
                             (node == owner).then_some(epoch),
@@ -100,43 +113,43 @@ impl Inner {
     }
 
     /// Whether the claim would end a live session at a reachable node.
-    fn would_stop_somebody(&self, wish: &Wish) -> bool {
+    fn would_fence_publisher(&self, request: &ClaimRequest) -> bool {
         let view = self.view();
-        let Some(record) = view.stream(&wish.stream) else { return false };
+        let Some(record) = view.stream(&request.stream) else { return false };
         let health = self.detector.lock().health(record.claimant.node, Instant::now());
         let silent = matches!(health, Some(Health::Suspect | Health::Confirmed));
-        wish.takeover && record.publisher == Publisher::Live && !silent
+        request.takeover && record.publisher == Publisher::Live && !silent
     }
 
-    /// The query timeout for a node: two round trips, at least [`ASK_MAX`].
-    fn ask_within(&self, node: NodeId) -> Duration {
+    /// The query timeout for a node: two round trips, at least [`QUERY_TIMEOUT`].
+    fn query_timeout(&self, node: NodeId) -> Duration {
         let health = self.detector.lock().health(node, Instant::now());
         if matches!(health, Some(Health::Suspect | Health::Confirmed)) {
-            return ASK_SILENT_MAX;
+            return SUSPECT_QUERY_TIMEOUT;
         }
         let live = self.links.get(Alpn::Control, node).and_then(|link| link.live());
         let round_trip = live.map(|live| live.connection.rtt()).unwrap_or_default();
-        (round_trip * 2).clamp(ASK_MAX, ASK_FAR_MAX)
+        (round_trip * 2).clamp(QUERY_TIMEOUT, QUERY_TIMEOUT_MAX)
     }
 
     /// Asks a node how long its publisher of a stream has been idle.
-    pub(crate) async fn silence_at(&self, node: NodeId, stream: &StreamName) -> Option<Duration> {
+    pub(super) async fn silence_at(&self, node: NodeId, stream: &StreamName) -> Option<Duration> {
         let request = Request::Silence { stream: stream.clone() };
-        match self.ask(node, &request, self.ask_within(node)).await {
+        match self.request(node, &request, self.query_timeout(node)).await {
             Response::Silence(millis) => millis.map(Duration::from_millis),
             _ => None,
         }
     }
 
     /// Queries one node in a new task. With `fence`, the node owns that epoch and must stop first.
-    fn ask_progress(
+    fn query_progress(
         self: &Arc<Self>,
         node: NodeId,
         stream: &StreamName,
         fence: Option<Epoch>,
-        tell: &mpsc::Sender<Told>,
+        replies: &mpsc::Sender<Reply>,
     ) {
-        let (cluster, stream, tell) = (self.clone(), stream.clone(), tell.clone());
+        let (cluster, stream, replies) = (self.clone(), stream.clone(), replies.clone());
         tokio::spawn(async move {
             let progress = if node == cluster.identity.node() {
                 match fence {
@@ -148,12 +161,48 @@ impl Inner {
                     Some(epoch) => Request::Fence { stream, epoch },
                     None => Request::Progress { stream },
                 };
-                match cluster.ask(node, &request, cluster.ask_within(node)).await {
+                match cluster.request(node, &request, cluster.query_timeout(node)).await {
                     Response::Progress(progress) => progress,
                     _ => None,
                 }
             };
-            let _ = tell.send((node, progress)).await;
+            let _ = replies.send((node, progress)).await;
         });
+    }
+
+    pub(super) async fn arrival_at(&self, node: NodeId, stream: &StreamName) -> Option<Arrival> {
+        let request = Request::Arrival { stream: stream.clone() };
+        let query = async {
+            let linked = self.links.get(Alpn::Control, node).and_then(|link| link.live());
+            let live = match linked {
+                Some(live) => live,
+                None => self.connect_once(node).await?,
+            };
+            if live.hello.protocol.1 < request.since() {
+                return None;
+            }
+            let answer = request_on(
+                &live.connection,
+                &request,
+                ARRIVAL_PRIORITY,
+                CONTROL_MAX,
+                ARRIVAL_TIMEOUT,
+            )
+            .await;
+            match answer {
+                Ok(Response::Arrival(arrival)) => arrival,
+                _ => None,
+            }
+        };
+        tokio::time::timeout(ARRIVAL_TIMEOUT, query).await.ok()?
+    }
+
+    /// Opens a connection for one request, since there are no persistent links to relays.
+    async fn connect_once(&self, node: NodeId) -> Option<LiveConnection> {
+        let (endpoint, registry) = self.net.as_ref()?;
+        let address = self.address_of(node);
+        let connection = endpoint.connect(&address, Alpn::Control, Some(node)).await.ok()?;
+        let hello = registry.send_hello(&connection, &address).await.ok()?;
+        Some(LiveConnection { connection, hello })
     }
 }

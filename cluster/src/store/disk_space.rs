@@ -11,23 +11,23 @@ use redb::backends::FileBackend;
 use redb::{BackendError, StorageBackend};
 
 /// Retry interval while the disk is full.
-const RETRY_EVERY: Duration = Duration::from_millis(250);
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Whether the data folder's disk is full, and whether writes wait for space.
 #[derive(Debug, Default)]
-pub(crate) struct Room {
+pub(crate) struct DiskSpace {
     full: AtomicBool,
     waits: AtomicBool,
 }
 
-impl Room {
+impl DiskSpace {
     /// Whether a write is waiting for space.
     pub(crate) fn is_full(&self) -> bool {
         self.full.load(Ordering::Relaxed)
     }
 
     /// Sets whether writes wait for space. During startup and shutdown they fail instead.
-    pub(crate) fn wait(&self, waits: bool) {
+    pub(crate) fn set_waiting(&self, waits: bool) {
         self.waits.store(waits, Ordering::Relaxed);
     }
 
@@ -40,7 +40,7 @@ impl Room {
             if !full {
                 return result;
             }
-            thread::sleep(RETRY_EVERY);
+            thread::sleep(RETRY_INTERVAL);
         }
     }
 }
@@ -52,14 +52,14 @@ fn is_full(error: &io::Error) -> bool {
 /// The log's file, whose writes wait for space. A failed sync is not retried, because the file's
 /// content is then unknown.
 #[derive(Debug)]
-pub(super) struct PatientFile {
+pub(super) struct RetryingFile {
     pub(super) file: FileBackend,
-    pub(super) room: std::sync::Arc<Room>,
+    pub(super) disk_space: std::sync::Arc<DiskSpace>,
 }
 
 type Locked<T> = Result<T, BackendError>;
 
-impl StorageBackend for PatientFile {
+impl StorageBackend for RetryingFile {
     fn len(&self) -> io::Result<u64> {
         self.file.len()
     }
@@ -67,13 +67,13 @@ impl StorageBackend for PatientFile {
         self.file.read(offset, out)
     }
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.room.write(|| self.file.set_len(len))
+        self.disk_space.write(|| self.file.set_len(len))
     }
     fn sync_data(&self) -> io::Result<()> {
         self.file.sync_data()
     }
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.room.write(|| self.file.write(offset, data))
+        self.disk_space.write(|| self.file.write(offset, data))
     }
     fn close(&self) -> io::Result<()> {
         self.file.close()
@@ -105,29 +105,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_write_waits_for_room_unless_the_node_stops() {
-        let room = Arc::new(Room::default());
+    fn a_write_waits_for_disk_space_unless_the_node_stops() {
+        let disk_space = Arc::new(DiskSpace::default());
         let full = || Err(io::ErrorKind::StorageFull.into());
-        assert!(room.write(full).is_err(), "nothing waits while the node starts");
-        room.wait(true);
+        assert!(disk_space.write(full).is_err(), "nothing waits while the node starts");
+        disk_space.set_waiting(true);
         let mut attempts = 0;
-        let seen = Arc::clone(&room);
-        room.write(|| {
-            attempts += 1;
-            assert_eq!(seen.is_full(), attempts > 1);
-            if attempts < 3 { full() } else { Ok(()) }
-        })
-        .unwrap();
-        assert_eq!((attempts, room.is_full()), (3, false));
-        assert!(room.write(|| Err(io::ErrorKind::PermissionDenied.into())).is_err());
+        let seen = Arc::clone(&disk_space);
+        disk_space
+            .write(|| {
+                attempts += 1;
+                assert_eq!(seen.is_full(), attempts > 1);
+                if attempts < 3 { full() } else { Ok(()) }
+            })
+            .unwrap();
+        assert_eq!((attempts, disk_space.is_full()), (3, false));
+        assert!(disk_space.write(|| Err(io::ErrorKind::PermissionDenied.into())).is_err());
         let stopped = thread::spawn({
-            let room = Arc::clone(&room);
-            move || room.write(full)
+            let disk_space = Arc::clone(&disk_space);
+            move || disk_space.write(full)
         });
-        while !room.is_full() {
+        while !disk_space.is_full() {
             thread::yield_now();
         }
-        room.wait(false);
+        disk_space.set_waiting(false);
         assert!(stopped.join().unwrap().is_err());
     }
 }

@@ -8,23 +8,21 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 
-use super::messages::{Request, Response};
-use crate::cluster::{Inner, ProposeError};
+use super::{Inner, ProposeError, feed_server};
 use crate::command::{Command, Role};
+use crate::control::messages::{Request, Response};
 use crate::endpoint::{Inbound, refuse};
-use crate::feed;
-use crate::feed::ask::is_of_relay;
 use crate::id::NodeId;
 use crate::identity::{Refusal, Request as CertificateRequest, Subject, VALIDITY};
 use crate::transport::wire::{self, CONTROL_MAX, REQUESTS_MAX, WireError};
 
 /// Serves requests until the endpoint is closed.
-pub(crate) async fn serve(cluster: Arc<Inner>, mut queue: mpsc::Receiver<Inbound>) {
+pub(super) async fn serve(cluster: Arc<Inner>, mut queue: mpsc::Receiver<Inbound>) {
     while let Some(inbound) = queue.recv().await {
         let cluster = cluster.clone();
         tokio::spawn(async move {
             let (Some(registry), Some(peer)) = (cluster.registry(), inbound.peer) else { return };
-            if registry.meet(&inbound).await.is_none() {
+            if registry.accept_hello(&inbound).await.is_none() {
                 return;
             }
             inbound.connection.set_max_concurrent_bi_streams(REQUESTS_MAX.into());
@@ -61,7 +59,7 @@ async fn answer(
     check(&request, &peer)?;
     if let Request::Follow { from } = request {
         if let Some(feeds) = cluster.feeds() {
-            feed::server::serve(cluster, feeds, peer.node, from, send).await;
+            feed_server::serve(cluster, feeds, peer.node, from, send).await;
         }
         return Ok(());
     }
@@ -83,21 +81,22 @@ async fn answer(
 fn check(request: &Request, peer: &Subject) -> Result<(), (Refusal, String)> {
     let Request::Propose(command) = request else {
         return match (request, peer.role) {
-            (Request::Suspect(_) | Request::Fence { .. } | Request::Attending(_), Role::Relay) => {
-                Err((Refusal::NotAnOrigin, "only origins may send this request".into()))
-            }
+            (
+                Request::Suspect(_) | Request::Fence { .. } | Request::ActiveRelays(_),
+                Role::Relay,
+            ) => Err((Refusal::NotAnOrigin, "only origins may send this request".into())),
             _ => Ok(()),
         };
     };
     if let Some(author) = author(command)
         && author != peer.node
-        && !may_pass_on(command, peer)
+        && !may_forward(command, peer)
     {
         return Err((Refusal::ForgedNodeId, format!("a command in the name of node {author}")));
     }
     let own_entry = match command {
-        Command::PutNode(info) => info.role == peer.role || may_pass_on(command, peer),
-        _ => peer.role == Role::Relay && is_of_relay(command, peer.node),
+        Command::PutNode(info) => info.role == peer.role || may_forward(command, peer),
+        _ => peer.role == Role::Relay && command.is_allowed_for_relay(peer.node),
     };
     match (peer.role, own_entry, command) {
         (Role::Relay, false, _) | (Role::Origin, false, Command::PutNode(_)) => {
@@ -108,9 +107,9 @@ fn check(request: &Request, peer: &Subject) -> Result<(), (Refusal, String)> {
 }
 
 /// An origin forwards the registration of the relays that it feeds.
-fn may_pass_on(command: &Command, peer: &Subject) -> bool {
-    let of_relay = matches!(command, Command::PutNode(info) if info.role == Role::Relay);
-    of_relay && peer.role == Role::Origin
+fn may_forward(command: &Command, peer: &Subject) -> bool {
+    let for_relay = matches!(command, Command::PutNode(info) if info.role == Role::Relay);
+    for_relay && peer.role == Role::Origin
 }
 
 /// The node that a command names as its author.
@@ -139,22 +138,24 @@ async fn handle(cluster: &Inner, peer: &Subject, request: Request) -> Response {
         },
         Request::Propose(command) => cluster.propose_here(command).await,
         Request::ReadIndex => cluster.read_index_here().await,
-        Request::Progress { stream } => Response::Progress(cluster.holder().progress(&stream)),
+        Request::Progress { stream } => {
+            Response::Progress(cluster.options.holder.progress(&stream))
+        }
         Request::Fence { stream, epoch } => {
-            Response::Progress(cluster.holder().fence(&stream, epoch))
+            Response::Progress(cluster.options.holder.fence(&stream, epoch))
         }
         Request::Silence { stream } => {
             let millis = |silence: Duration| u64::try_from(silence.as_millis()).unwrap_or(u64::MAX);
-            Response::Silence(cluster.holder().silence(&stream).map(millis))
+            Response::Silence(cluster.options.holder.silence(&stream).map(millis))
         }
-        Request::Arrival { stream } => Response::Arrival(cluster.holder().arrival(&stream)),
+        Request::Arrival { stream } => Response::Arrival(cluster.options.holder.arrival(&stream)),
         Request::Suspect(suspects) => {
             cluster.suspicion_from(peer.node, &suspects);
             Response::Done
         }
         Request::Renew { request } => renew(cluster, peer, &request),
-        Request::Attending(relays) => {
-            cluster.attendance_told(&relays);
+        Request::ActiveRelays(relays) => {
+            cluster.record_relay_report(&relays);
             Response::Done
         }
         Request::Follow { .. } => Response::Failed("a feed has no answer".into()),
@@ -164,7 +165,7 @@ async fn handle(cluster: &Inner, peer: &Subject, request: Request) -> Response {
 /// Signs a new certificate for the same subject: the peer cannot choose its id or role.
 fn renew(cluster: &Inner, peer: &Subject, request: &[u8]) -> Response {
     let signed = CertificateRequest::read(request).and_then(|request| {
-        let authority = cluster.identity().authority()?;
+        let authority = cluster.identity.authority()?;
         authority.sign(&request, peer, cluster.wall_clock(), VALIDITY)
     });
     match signed {

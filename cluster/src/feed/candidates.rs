@@ -17,7 +17,7 @@ use crate::view::View;
 const FAILED_FOR: Duration = Duration::from_secs(5);
 
 /// Placeholder for whichever node answers at an address; real ids start at 1.
-pub(crate) const ANYBODY: NodeId = NodeId(0);
+pub(crate) const ANY_NODE: NodeId = NodeId(0);
 
 /// Origins that failed recently.
 #[derive(Debug, Default)]
@@ -36,45 +36,44 @@ impl Failures {
 }
 
 /// A relay's inputs to the ordering.
-pub(crate) struct Asker<'a> {
+pub(crate) struct Context<'a> {
     pub(crate) me: NodeId,
     pub(crate) region: &'a Region,
     pub(crate) view: &'a View,
     /// The origins that it received when it joined.
     pub(crate) peers: &'a [Peer],
     /// The seed address, for when all origins have moved.
-    pub(crate) meeting: Option<&'a str>,
+    pub(crate) seed: Option<&'a str>,
     pub(crate) failures: &'a Failures,
     /// Its current origin, which is excluded.
     pub(crate) current: Option<NodeId>,
 }
 
 /// The origins in the order in which they should be asked.
-pub(crate) fn candidates(asker: &Asker<'_>, now: Instant) -> Vec<Peer> {
-    let known = asker.view.nodes().filter(|node| node.info.role == Role::Origin);
+pub(crate) fn candidates(context: &Context<'_>, now: Instant) -> Vec<Peer> {
+    let known = context.view.nodes().filter(|node| node.info.role == Role::Origin);
     let known = known.map(|node| {
-        let standing = match node.state() {
+        let rank = match node.state() {
             NodeState::Up => 0,
             NodeState::Draining => 1,
             // It may have returned without this relay learning of it.
             NodeState::Down => 2,
         };
-        let elsewhere = node.info.region != *asker.region;
+        let remote = node.info.region != *context.region;
         let peer = Peer { node: node.info.id, address: node.info.address.clone() };
-        (standing, elsewhere, peer)
+        (rank, remote, peer)
     });
-    let told = asker
-        .peers
-        .iter()
-        .filter(|peer| asker.view.node(peer.node).is_none() && !asker.view.is_removed(peer.node));
-    let told = told.map(|peer| (2, true, peer.clone()));
-    let mut all: Vec<_> = known.chain(told).collect();
-    let meeting = asker.meeting.filter(|at| all.iter().all(|(_, _, peer)| peer.address != *at));
-    all.extend(meeting.map(|at| (3, true, Peer { node: ANYBODY, address: at.to_owned() })));
-    all.retain(|(_, _, peer)| !peer.address.is_empty() && Some(peer.node) != asker.current);
-    all.sort_by_key(|(standing, elsewhere, peer)| {
-        let failed = asker.failures.has(peer.node, now);
-        (failed, *standing, *elsewhere, spread(asker.me, peer.node), peer.node)
+    let initial = context.peers.iter().filter(|peer| {
+        context.view.node(peer.node).is_none() && !context.view.is_removed(peer.node)
+    });
+    let initial = initial.map(|peer| (2, true, peer.clone()));
+    let mut all: Vec<_> = known.chain(initial).collect();
+    let seed = context.seed.filter(|at| all.iter().all(|(_, _, peer)| peer.address != *at));
+    all.extend(seed.map(|at| (3, true, Peer { node: ANY_NODE, address: at.to_owned() })));
+    all.retain(|(_, _, peer)| !peer.address.is_empty() && Some(peer.node) != context.current);
+    all.sort_by_key(|(rank, remote, peer)| {
+        let failed = context.failures.has(peer.node, now);
+        (failed, *rank, *remote, spread(context.me, peer.node), peer.node)
     });
     all.into_iter().map(|(_, _, peer)| peer).collect()
 }
@@ -123,20 +122,20 @@ mod tests {
     }
 
     fn order(me: u64, view: &View, failures: &Failures, current: Option<u64>) -> Vec<u64> {
-        let asker = Asker {
+        let context = Context {
             me: NodeId(me),
             region: &Region::parse("eu").unwrap(),
             view,
             peers: &[],
-            meeting: None,
+            seed: None,
             failures,
             current: current.map(NodeId),
         };
-        candidates(&asker, Instant::now()).iter().map(|peer| peer.node.0).collect()
+        candidates(&context, Instant::now()).iter().map(|peer| peer.node.0).collect()
     }
 
     #[test]
-    fn who_is_up_and_near_is_asked_first_and_who_has_just_failed_last() {
+    fn live_nearby_origins_rank_first_and_recently_failed_ones_last() {
         use NodeState::{Down, Draining, Up};
         let origin = Role::Origin;
         let view = view(&[
@@ -154,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn whom_the_directory_does_not_know_is_asked_where_it_was_when_this_relay_joined() {
+    fn initial_peers_and_the_seed_address_are_fallbacks() {
         let peers =
             [7, 8].map(|id| Peer { node: NodeId(id), address: format!("10.0.0.{id}:4443") });
         let mut state = State::default();
@@ -162,20 +161,19 @@ mod tests {
         state.apply(2, &Command::RemoveNode { id: NodeId(8) });
         let view = View::from(state.directory());
         let (failures, region) = (Failures::default(), Region::parse("eu").unwrap());
-        let asker = Asker {
+        let context = Context {
             me: NodeId(9),
             region: &region,
             view: &view,
             peers: &peers,
-            meeting: None,
+            seed: None,
             failures: &failures,
             current: None,
         };
-        assert_eq!(candidates(&asker, Instant::now()), [peers[0].clone()]);
-        let moved =
-            |meeting| candidates(&Asker { meeting: Some(meeting), ..asker }, Instant::now());
-        let anybody = Peer { node: ANYBODY, address: "10.1.0.1:4443".into() };
-        assert_eq!(moved("10.1.0.1:4443"), [peers[0].clone(), anybody]);
+        assert_eq!(candidates(&context, Instant::now()), [peers[0].clone()]);
+        let moved = |seed| candidates(&Context { seed: Some(seed), ..context }, Instant::now());
+        let any_node = Peer { node: ANY_NODE, address: "10.1.0.1:4443".into() };
+        assert_eq!(moved("10.1.0.1:4443"), [peers[0].clone(), any_node]);
         assert_eq!(moved(&peers[0].address), [peers[0].clone()], "no duplicate address");
     }
 

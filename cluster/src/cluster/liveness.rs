@@ -21,56 +21,56 @@ use crate::id::{Incarnation, NodeId};
 use crate::transport::hello::frames;
 
 /// Timeout for reporting suspicions; the next report follows anyway.
-const TELL_WITHIN: Duration = Duration::from_millis(200);
+const REPORT_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Polling interval of a single-node cluster while the directory does not change.
-const LOOK_ALONE_EVERY: Duration = Duration::from_secs(1);
+const ALONE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Delays before warning about a lost quorum, and about a cluster with two voters.
-const TELL_ALONE_AFTER: Duration = Duration::from_secs(3);
-const TELL_TWO_AFTER: Duration = Duration::from_secs(60);
+const WARN_NO_QUORUM_AFTER: Duration = Duration::from_secs(3);
+const WARN_TWO_VOTERS_AFTER: Duration = Duration::from_secs(60);
 
 /// State carried from one tick to the next.
 #[derive(Default)]
-struct Seen {
+struct Monitor {
     /// QUIC frames received, per connection.
     frames: BTreeMap<(NodeId, usize), u64>,
     /// Whether the last report named suspects, and so may have to be retracted.
-    accused: bool,
+    reported: bool,
     campaign: Campaign,
     /// Nodes with a pending state proposal.
     proposing: Arc<Mutex<BTreeSet<NodeId>>>,
     /// Too few voters are reachable.
-    cut_off: Lasting,
+    no_quorum: DelayedWarning,
     /// There are exactly two voters, so neither may fail.
-    two: Lasting,
+    two_voters: DelayedWarning,
 }
 
 /// A warning that fires once, after its condition has persisted.
 #[derive(Default)]
-struct Lasting {
+struct DelayedWarning {
     since: Option<Instant>,
-    told: bool,
+    warned: bool,
 }
 
-impl Lasting {
-    /// Returns true once, when the condition has been true for `long`.
-    fn has_lasted(&mut self, is_so: bool, long: Duration, now: Instant) -> bool {
-        if !is_so {
+impl DelayedWarning {
+    /// Returns true once, when the condition has been true for `delay`.
+    fn is_due(&mut self, active: bool, delay: Duration, now: Instant) -> bool {
+        if !active {
             *self = Self::default();
             return false;
         }
         let since = *self.since.get_or_insert(now);
-        !self.told && now.saturating_duration_since(since) >= long && {
-            self.told = true;
+        !self.warned && now.saturating_duration_since(since) >= delay && {
+            self.warned = true;
             true
         }
     }
 }
 
 /// Runs until the node stops.
-pub(crate) async fn run(cluster: Arc<Inner>, keep_alive: Duration) {
-    let mut seen = Seen::default();
+pub(super) async fn run(cluster: Arc<Inner>, keep_alive: Duration) {
+    let mut monitor = Monitor::default();
     // Two ticks per keep-alive: silence is detected at most half an interval late.
     let mut ticks = tokio::time::interval(keep_alive / 2);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -79,21 +79,21 @@ pub(crate) async fn run(cluster: Arc<Inner>, keep_alive: Duration) {
         ticks.tick().await;
         // A single-node cluster has no peers to monitor, so it sleeps until one joins.
         while is_alone(&cluster) {
-            beat(&cluster, false);
-            let changed = tokio::time::timeout(LOOK_ALONE_EVERY, view.changed()).await;
+            set_raft_tick(&cluster, false);
+            let changed = tokio::time::timeout(ALONE_POLL_INTERVAL, view.changed()).await;
             if matches!(changed, Ok(Err(_))) {
                 return;
             }
         }
-        beat(&cluster, true);
+        set_raft_tick(&cluster, true);
         let now = Instant::now();
-        look(&cluster, &mut seen, now);
-        accuse(&cluster, &mut seen, now);
-        tell(&cluster, &mut seen, now);
+        record_activity(&cluster, &mut monitor, now);
+        report_suspects(&cluster, &mut monitor, now);
+        warn_about_quorum(&cluster, &mut monitor, now);
         if cluster.leader() == Some(cluster.identity.node()) {
-            judge(&cluster, &seen, now);
+            propose_states(&cluster, &monitor, now);
         }
-        campaign(&cluster, &mut seen, now).await;
+        campaign(&cluster, &mut monitor, now).await;
     }
 }
 
@@ -106,35 +106,35 @@ fn is_alone(cluster: &Inner) -> bool {
 }
 
 /// Enables or disables Raft's tick, which drives heartbeats and election timeouts.
-fn beat(cluster: &Inner, runs: bool) {
+fn set_raft_tick(cluster: &Inner, enabled: bool) {
     if let Some(raft) = cluster.raft() {
-        raft.runtime_config().tick(runs);
+        raft.runtime_config().tick(enabled);
     }
 }
 
 /// Records which origins were active since the last tick.
-fn look(cluster: &Inner, seen: &mut Seen, now: Instant) {
+fn record_activity(cluster: &Inner, monitor: &mut Monitor, now: Instant) {
     let me = cluster.identity.node();
     let view = cluster.view();
     // Relays are tracked in `relay_liveness`.
     let others = view.nodes().filter(|node| node.info.role == Role::Origin);
     let others = others.map(|node| (node.info.id, node.info.incarnation));
-    let mut heard = BTreeMap::new();
+    let mut counts = BTreeMap::new();
     let mut detector = cluster.detector.lock();
     detector.watch(others.filter(|(id, _)| *id != me), now);
     let out = cluster.links.all(Alpn::Control).into_iter();
     let out = out.filter_map(|(node, link)| link.live().map(|live| (node, live)));
     let out = out.map(|(node, live)| (node, live.hello.incarnation, live.connection));
-    let met = cluster.registry().map(|registry| registry.met()).unwrap_or_default();
-    for (node, incarnation, connection) in out.chain(met) {
+    let inbound = cluster.registry().map(|registry| registry.inbound()).unwrap_or_default();
+    for (node, incarnation, connection) in out.chain(inbound) {
         let key = (node, connection.stable_id());
         let count = frames(&connection);
-        if seen.frames.get(&key).is_none_or(|before| *before < count) {
+        if monitor.frames.get(&key).is_none_or(|before| *before < count) {
             detector.heard(node, incarnation, now);
         }
-        heard.insert(key, count);
+        counts.insert(key, count);
     }
-    seen.frames = heard;
+    monitor.frames = counts;
     for change in detector.poll(now) {
         let (node, health) = (change.peer.0, change.health);
         tracing::info!(node, ?health, "node health changed");
@@ -143,19 +143,20 @@ fn look(cluster: &Inner, seen: &mut Seen, now: Instant) {
 }
 
 /// Warns if the quorum is lost, or if no voter can be spared.
-fn tell(cluster: &Inner, seen: &mut Seen, now: Instant) {
+fn warn_about_quorum(cluster: &Inner, monitor: &mut Monitor, now: Instant) {
     if cluster.fault.borrow().is_some() || cluster.voters().is_empty() {
         // A faulty or removed node cannot judge the state of the others.
-        (seen.cut_off, seen.two) = (Lasting::default(), Lasting::default());
+        (monitor.no_quorum, monitor.two_voters) =
+            (DelayedWarning::default(), DelayedWarning::default());
         return;
     }
-    let (is_cut_off, was_told) = (!hears_a_majority(cluster, now), seen.cut_off.told);
-    if seen.cut_off.has_lasted(is_cut_off, TELL_ALONE_AFTER, now) {
+    let (lost_quorum, was_warned) = (!reaches_quorum(cluster, now), monitor.no_quorum.warned);
+    if monitor.no_quorum.is_due(lost_quorum, WARN_NO_QUORUM_AFTER, now) {
         tracing::warn!("{NO_QUORUM}; live streams go on, new publishers are refused");
-    } else if was_told && !is_cut_off {
+    } else if was_warned && !lost_quorum {
         tracing::info!("most of the cluster's origins answer again");
     }
-    if seen.two.has_lasted(cluster.voters().len() == 2, TELL_TWO_AFTER, now) {
+    if monitor.two_voters.is_due(cluster.voters().len() == 2, WARN_TWO_VOTERS_AFTER, now) {
         tracing::warn!(
             "two origins vote, and each needs the other: let a third one join, or remove one before you stop it"
         );
@@ -164,22 +165,22 @@ fn tell(cluster: &Inner, seen: &mut Seen, now: Instant) {
 
 /// Reports this node's suspects, and once more when there are none left. All peers get the report,
 /// because the leader may be the dead node and its successor must know.
-fn accuse(cluster: &Arc<Inner>, seen: &mut Seen, now: Instant) {
+fn report_suspects(cluster: &Arc<Inner>, monitor: &mut Monitor, now: Instant) {
     let view = cluster.view();
     let is_up = |node: NodeId| view.node(node).is_some_and(|node| node.state() != NodeState::Down);
     let suspects: Vec<(NodeId, Incarnation)> =
         cluster.detector.lock().suspected(now).filter(|(node, _)| is_up(*node)).collect();
-    if suspects.is_empty() && !seen.accused {
+    if suspects.is_empty() && !monitor.reported {
         return;
     }
-    seen.accused = !suspects.is_empty();
+    monitor.reported = !suspects.is_empty();
     for (node, link) in cluster.links.all(Alpn::Control) {
         if link.live().is_none() || suspects.iter().any(|(suspect, _)| *suspect == node) {
             continue;
         }
         let (cluster, suspects) = (cluster.clone(), suspects.clone());
         tokio::spawn(async move {
-            cluster.ask(node, &Request::Suspect(suspects), TELL_WITHIN).await;
+            cluster.request(node, &Request::Suspect(suspects), REPORT_TIMEOUT).await;
         });
     }
 }
@@ -187,14 +188,14 @@ fn accuse(cluster: &Arc<Inner>, seen: &mut Seen, now: Instant) {
 /// Starts an election as soon as a silent leader's lease ends, without waiting for Raft's timeouts,
 /// which must allow for slow leaders. Live voters campaign in turn and with pre-vote, which changes
 /// nothing if others still reach the leader.
-async fn campaign(cluster: &Inner, seen: &mut Seen, now: Instant) {
+async fn campaign(cluster: &Inner, monitor: &mut Monitor, now: Instant) {
     let Some(raft) = cluster.raft() else { return };
     let vote = {
         let metrics = raft.metrics();
         let vote = metrics.borrow_watched().vote;
         LastVote { term: vote.leader_id.term, node: vote.leader_id.node_id, leads: vote.committed }
     };
-    seen.campaign.look(vote, now);
+    monitor.campaign.observe(vote, now);
     let me = cluster.identity.node();
     if vote.leads && vote.node == me {
         return;
@@ -207,17 +208,17 @@ async fn campaign(cluster: &Inner, seen: &mut Seen, now: Instant) {
         let alive: Vec<NodeId> = cluster.voters().into_iter().filter(is_alive).collect();
         (heard.map(|heard| heard + cluster.lease()), alive)
     };
-    let due = alive.contains(&me) && seen.campaign.is_due(me, free_from, &alive, now);
+    let due = alive.contains(&me) && monitor.campaign.is_due(me, free_from, &alive, now);
     if due && raft.trigger().elect(true).await.is_err() {
         tracing::debug!("raft has stopped");
     }
 }
 
 /// On the leader: commits the detector's findings to the directory.
-fn judge(cluster: &Arc<Inner>, seen: &Seen, now: Instant) {
+fn propose_states(cluster: &Arc<Inner>, monitor: &Monitor, now: Instant) {
     let view = cluster.view();
     let me = cluster.identity.node();
-    if !hears_a_majority(cluster, now) {
+    if !reaches_quorum(cluster, now) {
         // This node is the partitioned one. Its proposals could be committed after the partition
         // heals, and would mark live nodes down.
         return;
@@ -237,17 +238,17 @@ fn judge(cluster: &Arc<Inner>, seen: &Seen, now: Instant) {
             }
             _ => continue,
         };
-        cluster.note_state(id, incarnation, state, &seen.proposing);
+        cluster.propose_state(id, incarnation, state, &monitor.proposing);
     }
 }
 
 /// Whether this node reaches a majority of the voters.
-pub(crate) fn hears_a_majority(cluster: &Inner, now: Instant) -> bool {
+pub(super) fn reaches_quorum(cluster: &Inner, now: Instant) -> bool {
     let (me, voters) = (cluster.identity.node(), cluster.voters());
     let detector = cluster.detector.lock();
-    let is_heard =
+    let is_alive =
         |node: &&NodeId| **node == me || detector.health(**node, now) == Some(Health::Alive);
-    voters.iter().filter(is_heard).count() * 2 > voters.len()
+    voters.iter().filter(is_alive).count() * 2 > voters.len()
 }
 
 /// The detector assumes that a newly listed node is alive; marking it up needs an actual
@@ -259,7 +260,7 @@ fn is_connected(cluster: &Inner, node: NodeId, incarnation: Incarnation) -> bool
 
 impl Inner {
     /// On the leader: proposes a node's state, unless a proposal for that node is pending.
-    pub(crate) fn note_state(
+    pub(super) fn propose_state(
         self: &Arc<Self>,
         id: NodeId,
         incarnation: Incarnation,
@@ -281,7 +282,7 @@ impl Inner {
     }
 
     /// Records another node's complete list of suspects.
-    pub(crate) fn suspicion_from(&self, observer: NodeId, suspects: &[(NodeId, Incarnation)]) {
+    pub(super) fn suspicion_from(&self, observer: NodeId, suspects: &[(NodeId, Incarnation)]) {
         let now = Instant::now();
         let suspects: BTreeMap<NodeId, Incarnation> = suspects.iter().copied().collect();
         let view = self.view();

@@ -10,79 +10,79 @@ use quinn::SendStream;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::MESSAGE_MAX;
-use super::attendance::{Attendance, AttendanceOptions};
-use super::log::{FeedLog, Next, Resume};
-use super::wire::{How, Message, Position, Standing};
-use crate::cluster::Inner;
+use super::Inner;
+use crate::feed::MESSAGE_MAX;
+use crate::feed::log::{FeedLog, Next, Resume};
+use crate::feed::presence::{Presence, PresenceOptions};
+use crate::feed::wire::{FeedStart, Leadership, Message, Position};
 use crate::id::NodeId;
 use crate::transport::wire::{self, WireError};
 
 /// The state shared by an origin's feeds.
-pub(crate) struct Feeds {
-    pub(crate) log: Arc<FeedLog>,
-    pub(crate) standing: watch::Sender<Standing>,
-    pub(crate) attendance: Mutex<Attendance>,
+pub(super) struct Feeds {
+    pub(super) log: Arc<FeedLog>,
+    pub(super) leadership: watch::Sender<Leadership>,
+    pub(super) presence: Mutex<Presence>,
     /// One feed per node: a new one cancels the previous one.
     followers: Mutex<HashMap<NodeId, (u64, CancellationToken)>>,
-    entered: AtomicU64,
+    next_number: AtomicU64,
     /// The last encoded snapshot, shared by relays that connect at the same time.
     snapshot: tokio::sync::Mutex<Option<(Position, Bytes)>>,
 }
 
 /// Unregisters a feed on drop.
-struct Entered<'a> {
+struct Registration<'a> {
     feeds: &'a Feeds,
     node: NodeId,
     number: u64,
     stop: CancellationToken,
 }
 
-impl Drop for Entered<'_> {
+impl Drop for Registration<'_> {
     fn drop(&mut self) {
         let mut followers = self.feeds.followers.lock();
         if followers.get(&self.node).is_some_and(|(number, _)| *number == self.number) {
             followers.remove(&self.node);
         }
-        tell(followers.len());
+        set_gauge(followers.len());
     }
 }
 
-fn tell(followers: usize) {
+fn set_gauge(followers: usize) {
     metrics::gauge!("headwater_cluster_feed_followers")
         .set(f64::from(u32::try_from(followers).unwrap_or(u32::MAX)));
 }
 
 impl Feeds {
-    pub(crate) fn new(log: Arc<FeedLog>, options: AttendanceOptions) -> Feeds {
+    pub(super) fn new(log: Arc<FeedLog>, options: PresenceOptions) -> Feeds {
         Feeds {
             log,
-            standing: watch::Sender::default(),
-            attendance: Mutex::new(Attendance::new(options)),
+            leadership: watch::Sender::default(),
+            presence: Mutex::new(Presence::new(options)),
             followers: Mutex::default(),
-            entered: AtomicU64::new(0),
+            next_number: AtomicU64::new(0),
             snapshot: tokio::sync::Mutex::default(),
         }
     }
 
-    fn enter(&self, node: NodeId) -> Entered<'_> {
+    fn register(&self, node: NodeId) -> Registration<'_> {
         let (number, stop) =
-            (self.entered.fetch_add(1, Ordering::Relaxed), CancellationToken::new());
+            (self.next_number.fetch_add(1, Ordering::Relaxed), CancellationToken::new());
         let mut followers = self.followers.lock();
         if let Some((_, before)) = followers.insert(node, (number, stop.clone())) {
             before.cancel();
         }
-        tell(followers.len());
-        Entered { feeds: self, node, number, stop }
+        set_gauge(followers.len());
+        Registration { feeds: self, node, number, stop }
     }
 
     /// A snapshot newer than index `after` from which the ring continues; `None` while there is no
     /// state yet.
     async fn snapshot(&self, after: u64) -> Result<Option<(Position, Bytes)>, WireError> {
-        let mut kept = self.snapshot.lock().await;
-        if let Some((at, bytes)) = &*kept
+        let mut cached = self.snapshot.lock().await;
+        if let Some((at, bytes)) = &*cached
             && at.index > after
-            && self.log.resume(*at) == Resume::On
+            && self.log.resume(*at) == Resume::Continue
         {
             return Ok(Some((*at, bytes.clone())));
         }
@@ -93,22 +93,22 @@ impl Feeds {
             Ok(Ok(bytes)) => Bytes::from(bytes),
             Ok(Err(_)) | Err(_) => return Err(WireError::Write("encoding a snapshot")),
         };
-        *kept = Some((at, bytes.clone()));
+        *cached = Some((at, bytes.clone()));
         Ok(Some((at, bytes)))
     }
 }
 
 /// Feeds `node` from position `from` until the stream closes or this node stops.
-pub(crate) async fn serve(
+pub(super) async fn serve(
     cluster: &Inner,
     feeds: &Feeds,
     node: NodeId,
     from: Option<Position>,
     mut send: SendStream,
 ) {
-    let entered = feeds.enter(node);
+    let registration = feeds.register(node);
     let feed = Feed { cluster, feeds, node, send: &mut send };
-    let fed = entered.stop.run_until_cancelled(feed.run(from)).await;
+    let fed = registration.stop.run_until_cancelled(feed.run(from)).await;
     match fed {
         Some(Ok(())) => tracing::debug!(node = node.0, "a feed ends"),
         Some(Err(error)) => tracing::debug!(node = node.0, %error, "a feed ends"),
@@ -126,14 +126,14 @@ struct Feed<'a> {
 
 impl Feed<'_> {
     async fn run(mut self, from: Option<Position>) -> Result<(), WireError> {
-        let mut standing = self.feeds.standing.subscribe();
-        let how = self.how(from).await;
-        let now = standing.borrow_and_update().clone();
-        tracing::info!(node = self.node.0, ?how, ?from, "feeding a node");
-        self.write(&Message::Opening { standing: now, how }).await?;
-        let mut after = match (how, from) {
-            (How::Behind, _) => return Ok(()),
-            (How::On, Some(from)) => from.index,
+        let mut leadership = self.feeds.leadership.subscribe();
+        let start = self.start(from).await;
+        let now = leadership.borrow_and_update().clone();
+        tracing::info!(node = self.node.0, ?start, ?from, "feeding a node");
+        self.write(&Message::Opening { leadership: now, start }).await?;
+        let mut after = match (start, from) {
+            (FeedStart::Behind, _) => return Ok(()),
+            (FeedStart::Continue, Some(from)) => from.index,
             _ => self.send_snapshot(0).await?,
         };
         let mut newest = self.feeds.log.newest();
@@ -148,12 +148,12 @@ impl Feed<'_> {
                 Next::Snapshot => after = self.send_snapshot(after).await?,
                 Next::Wait => tokio::select! {
                     changed = newest.changed() => if changed.is_err() { return Ok(()) },
-                    changed = standing.changed() => {
+                    changed = leadership.changed() => {
                         if changed.is_err() {
                             return Ok(());
                         }
-                        let now = standing.borrow_and_update().clone();
-                        self.write(&Message::Standing(now)).await?;
+                        let now = leadership.borrow_and_update().clone();
+                        self.write(&Message::Leadership(now)).await?;
                     }
                     _ = self.send.stopped() => return Ok(()),
                 },
@@ -161,28 +161,28 @@ impl Feed<'_> {
         }
     }
 
-    async fn how(&self, from: Option<Position>) -> How {
-        let Some(from) = from else { return How::Snapshot };
+    async fn start(&self, from: Option<Position>) -> FeedStart {
+        let Some(from) = from else { return FeedStart::Snapshot };
         let resume = match self.feeds.log.resume(from) {
             Resume::Behind => match self.cluster.linearizable().await {
                 Ok(()) => match self.feeds.log.resume(from) {
                     // This origin has everything that is committed, yet the relay has more.
-                    Resume::Behind => Resume::Other,
+                    Resume::Behind => Resume::Diverged,
                     resume => resume,
                 },
-                Err(_) => return How::Behind,
+                Err(_) => return FeedStart::Behind,
             },
             resume => resume,
         };
         match resume {
-            Resume::On => How::On,
-            Resume::Snapshot => How::Snapshot,
-            Resume::Other => {
+            Resume::Continue => FeedStart::Continue,
+            Resume::Snapshot => FeedStart::Snapshot,
+            Resume::Diverged => {
                 let node = self.node.0;
                 tracing::warn!(node, ?from, "resetting a node whose log has diverged");
-                How::Anew
+                FeedStart::Reset
             }
-            Resume::Behind => How::Behind,
+            Resume::Behind => FeedStart::Behind,
         }
     }
 
@@ -223,9 +223,9 @@ mod tests {
     use crate::state::State;
 
     #[tokio::test]
-    async fn a_snapshot_is_kept_for_who_needs_no_newer_one() {
+    async fn the_cached_snapshot_is_reused_unless_a_newer_one_is_needed() {
         let log = Arc::new(FeedLog::default());
-        let options = AttendanceOptions::new(Duration::from_millis(300));
+        let options = PresenceOptions::new(Duration::from_millis(300));
         let feeds = Feeds::new(Arc::clone(&log), options);
         let apply = |index| {
             let at = Position { term: 1, leader: NodeId(1), index };
@@ -233,10 +233,10 @@ mod tests {
             log.publish(at, Arc::new(State::default().directory().into()));
         };
         (1..=5).for_each(apply);
-        let place = async |after| feeds.snapshot(after).await.unwrap().unwrap().0.index;
-        assert_eq!(place(0).await, 5);
+        let index = async |after| feeds.snapshot(after).await.unwrap().unwrap().0.index;
+        assert_eq!(index(0).await, 5);
         (6..=9).for_each(apply);
-        assert_eq!(place(0).await, 5, "the ring has the following entries");
-        assert_eq!(place(5).await, 9, "this follower needs a newer snapshot");
+        assert_eq!(index(0).await, 5, "the ring has the following entries");
+        assert_eq!(index(5).await, 9, "this follower needs a newer snapshot");
     }
 }
