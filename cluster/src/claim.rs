@@ -1,12 +1,8 @@
-//! How a node comes to own a stream: what it asks other nodes, and the claim that it makes of
-//! their answers. Pure: a driver asks, proposes and waits.
+//! The claim protocol, without I/O: queries other nodes and builds a claim from their answers.
 //!
-//! Numbers are exact where the owner itself could say them (it paused, released, or was asked and
-//! stopped for good). Else the claim begins above all that the owner may have used, and the group
-//! that was in flight ends at the furthest frame that a node within reach holds.
-//!
-//! Not here: whether a publisher may have the stream (`headwater`), how a claim is judged
-//! (`state`).
+//! Numbering is exact if the owner reported it (it paused, released, or was fenced). Otherwise the
+//! claim starts above everything that the owner may have used, and the open group ends at the last
+//! frame that any reachable node has.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -19,68 +15,70 @@ use crate::id::{Incarnation, NodeId, WallTime};
 use crate::state::{CUT_TRACKS_MAX, Publisher};
 use crate::view::View;
 
-/// How long nodes have to say how far they are, at least; those that are far away have longer
-/// ([`Claiming::patience`]).
-pub const ASK_MAX: Duration = Duration::from_millis(100);
-/// How often a claim is made anew because the stream's epoch had moved on. Each time somebody
-/// else won; more than a few in a row are a fight that a policy must end.
+#[doc(hidden)]
+pub use crate::deprecated::claim::*;
+
+/// Minimum time for nodes to report their progress; distant ones get longer
+/// ([`Claiming::with_timeout`]).
+pub const QUERY_TIMEOUT: Duration = Duration::from_millis(100);
+/// Maximum attempts when the stream's epoch keeps changing. Each failure means that another claim
+/// won; more than a few in a row are a conflict that a policy must resolve.
 pub const ATTEMPTS_MAX: u32 = 8;
 
-/// A publisher's wish.
+/// A request to own a stream on behalf of a publisher.
 #[derive(Clone, Debug)]
-pub struct Wish {
+pub struct ClaimRequest {
     /// The stream.
     pub stream: StreamName,
     /// This node.
     pub node: NodeId,
-    /// Its start.
+    /// This node's incarnation.
     pub incarnation: Incarnation,
     /// The publisher's session.
     pub session: SessionId,
-    /// The policy lets it take the stream from another publisher.
+    /// Whether the policy allows taking the stream from another publisher.
     pub takeover: bool,
-    /// The number to begin at, at least.
+    /// Lower bound of the first group number.
     pub first_group: GroupSeq,
 }
 
-/// What is to be done next.
+/// The driver's next action.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Step {
-    /// Ask these nodes how far they are; the `owner` among them is to stop for good first. Give
-    /// each answer to [`Claiming::on_progress`], each failure to [`Claiming::on_silence`].
+    /// Query these nodes for their progress, fencing `owner` first. Pass each answer to
+    /// [`Claiming::on_progress`] and each failure to [`Claiming::on_silence`].
     Ask {
-        /// Whom.
+        /// The nodes to query.
         nodes: Vec<NodeId>,
-        /// Who must stop for good before it answers.
+        /// The node that must stop publishing before it answers.
         owner: NodeId,
-        /// The epoch in which it must.
+        /// The epoch to fence.
         epoch: Epoch,
     },
-    /// Nothing before this time, unless an answer comes.
+    /// Wait until this time, or until an answer arrives.
     WaitUntil(Instant),
-    /// Propose this, and give the answer to [`Claiming::on_answer`]. Where the outcome is unknown,
-    /// the same claim may be proposed again.
+    /// Propose this claim and pass the result to [`Claiming::on_answer`]. If the outcome is
+    /// unknown, the same claim may be proposed again.
     Propose(Box<Claim>),
-    /// Wait until the node's view has the stream at this epoch, then go on with
-    /// [`Claiming::on_view`].
+    /// Wait until the local view has the stream at this epoch, then call [`Claiming::on_view`].
     WaitForView(Epoch),
-    /// The end.
+    /// The final result.
     Done(Result<Grant, Refusal>),
 }
 
-/// A claim on its way.
+/// A claim in progress.
 #[derive(Debug)]
 pub struct Claiming {
-    wish: Wish,
+    request: ClaimRequest,
     attempts: u32,
-    patience: Duration,
+    timeout: Duration,
     phase: Phase,
 }
 
 #[derive(Debug)]
 enum Phase {
-    Ask(Asking),
-    Asked(Asking),
+    Ask(Query),
+    Querying(Query),
     Propose(Box<Claim>),
     Proposed,
     View(Epoch),
@@ -88,58 +86,58 @@ enum Phase {
 }
 
 #[derive(Debug)]
-struct Asking {
+struct Query {
     owner: NodeId,
     epoch: Epoch,
-    silent: BTreeSet<NodeId>,
+    pending: BTreeSet<NodeId>,
     until: Instant,
     wall: WallTime,
     next_group: GroupSeq,
     discontinuity: Option<DiscontinuitySeq>,
     furthest: BTreeMap<TrackName, (GroupSeq, u32)>,
-    /// The owner's own word.
+    /// The fenced owner's report.
     exact: Option<Progress>,
 }
 
 impl Claiming {
-    /// Begins with what the node's replica knows. `wall` goes into the claim.
+    /// Starts from the local view. `wall` is the claim's timestamp.
     #[must_use]
-    pub fn new(wish: Wish, view: &View, now: Instant, wall: WallTime) -> Self {
-        let phase = begin(&wish, view, now, wall);
-        Self { wish, attempts: 1, patience: ASK_MAX, phase }
+    pub fn new(request: ClaimRequest, view: &View, now: Instant, wall: WallTime) -> Self {
+        let phase = begin(&request, view, now, wall);
+        Self { request, attempts: 1, timeout: QUERY_TIMEOUT, phase }
     }
 
-    /// How long nodes have to answer: longer than [`ASK_MAX`] where they are far away.
+    /// Sets the query timeout, which should exceed [`QUERY_TIMEOUT`] for distant nodes.
     #[must_use]
-    pub fn patience(self, patience: Duration) -> Self {
-        Self { patience, ..self }
+    pub fn with_timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
     }
 
-    /// What is to be done next. Asks and proposals are told once.
+    /// The next action. Each query and proposal is returned only once.
     pub fn poll(&mut self, now: Instant) -> Step {
-        if let Phase::Asked(asking) = &self.phase
-            && (asking.exact.is_some() || asking.silent.is_empty() || now >= asking.until)
+        if let Phase::Querying(query) = &self.phase
+            && (query.exact.is_some() || query.pending.is_empty() || now >= query.until)
         {
-            self.phase = Phase::Propose(Box::new(asking.claim(&self.wish)));
+            self.phase = Phase::Propose(Box::new(query.claim(&self.request)));
         }
         match std::mem::replace(&mut self.phase, Phase::Proposed) {
-            Phase::Ask(mut asking) => {
-                asking.until = now + self.patience;
+            Phase::Ask(mut query) => {
+                query.until = now + self.timeout;
                 let step = Step::Ask {
-                    nodes: asking.silent.iter().copied().collect(),
-                    owner: asking.owner,
-                    epoch: asking.epoch,
+                    nodes: query.pending.iter().copied().collect(),
+                    owner: query.owner,
+                    epoch: query.epoch,
                 };
-                self.phase = Phase::Asked(asking);
+                self.phase = Phase::Querying(query);
                 step
             }
-            Phase::Asked(asking) => {
-                let until = asking.until;
-                self.phase = Phase::Asked(asking);
+            Phase::Querying(query) => {
+                let until = query.until;
+                self.phase = Phase::Querying(query);
                 Step::WaitUntil(until)
             }
             Phase::Propose(claim) => Step::Propose(claim),
-            Phase::Proposed => Step::WaitUntil(now + ASK_MAX),
+            Phase::Proposed => Step::WaitUntil(now + QUERY_TIMEOUT),
             Phase::View(epoch) => {
                 self.phase = Phase::View(epoch);
                 Step::WaitForView(epoch)
@@ -151,22 +149,22 @@ impl Claiming {
         }
     }
 
-    /// A node says how far it is.
+    /// Records a node's progress.
     pub fn on_progress(&mut self, from: NodeId, progress: Progress) {
-        if let Phase::Asked(asking) = &mut self.phase {
-            asking.silent.remove(&from);
-            asking.take(from, progress);
+        if let Phase::Querying(query) = &mut self.phase {
+            query.pending.remove(&from);
+            query.take(from, progress);
         }
     }
 
-    /// A node has nothing of the stream, or does not answer.
+    /// Records that a node has none of the stream, or did not answer.
     pub fn on_silence(&mut self, from: NodeId) {
-        if let Phase::Asked(asking) = &mut self.phase {
-            asking.silent.remove(&from);
+        if let Phase::Querying(query) = &mut self.phase {
+            query.pending.remove(&from);
         }
     }
 
-    /// The proposal was answered.
+    /// Handles the proposal's result.
     pub fn on_answer(&mut self, answer: Answer) {
         self.phase = match answer {
             Answer::Granted(grant) => Phase::Done(Ok(grant)),
@@ -174,51 +172,51 @@ impl Claiming {
                 Phase::View(current)
             }
             Answer::Refused(refusal) => Phase::Done(Err(refusal)),
-            // No state machine of this version says so; the claimer can only give up.
+            // This version's state machine never answers a claim with these.
             Answer::Nothing | Answer::Done | Answer::Extended { .. } | Answer::Redeemed { .. } => {
                 Phase::Done(Err(Refusal::Stale { current: Epoch(0) }))
             }
         };
     }
 
-    /// The node's replica has caught up: begins anew.
+    /// Retries after the local replica has caught up.
     pub fn on_view(&mut self, view: &View, now: Instant, wall: WallTime) {
         if matches!(self.phase, Phase::View(_)) {
             self.attempts += 1;
-            self.phase = begin(&self.wish, view, now, wall);
+            self.phase = begin(&self.request, view, now, wall);
         }
     }
 }
 
-fn begin(wish: &Wish, view: &View, now: Instant, wall: WallTime) -> Phase {
-    let record = view.stream(&wish.stream);
-    let granted_nothing = view.node(wish.node).is_some_and(|node| {
-        node.state() != NodeState::Up || node.info.incarnation != wish.incarnation
+fn begin(request: &ClaimRequest, view: &View, now: Instant, wall: WallTime) -> Phase {
+    let record = view.stream(&request.stream);
+    let ineligible = view.node(request.node).is_some_and(|node| {
+        node.state() != NodeState::Up || node.info.incarnation != request.incarnation
     });
-    let asking = record.filter(|record| {
+    let query = record.filter(|record| {
         let alive = view.is_alive(record.claimant.node, record.claimant.incarnation);
-        // One that would be refused asks nobody: the owner would stop for nothing. One whose own
-        // answer was lost has nothing to ask either. An owner that is back already, or was removed, left its
-        // last group open all the same.
+        // A claim that would be refused queries no node, since the owner would be fenced for
+        // nothing. Neither does a retry after a lost answer. An owner that has restarted or was
+        // removed still left its last group open.
         let open = match record.publisher {
             Publisher::Live => true,
             Publisher::Waiting => false,
             Publisher::None => !alive,
         };
-        open && (wish.takeover || !alive) && record.session != wish.session && !granted_nothing
+        open && (request.takeover || !alive) && record.session != request.session && !ineligible
     });
-    let Some(record) = asking else {
-        // Nobody publishes it: the numbers are exact as they are. Or somebody does: let the
-        // leader say so.
+    let Some(record) = query else {
+        // Either there is no publisher and the numbers are exact, or there is one and the leader
+        // will refuse the claim.
         let claim = Claim {
-            stream: wish.stream.clone(),
-            node: wish.node,
-            incarnation: wish.incarnation,
-            session: wish.session,
-            expects: view.epoch_of(&wish.stream),
-            takeover: wish.takeover,
+            stream: request.stream.clone(),
+            node: request.node,
+            incarnation: request.incarnation,
+            session: request.session,
+            expects: view.epoch_of(&request.stream),
+            takeover: request.takeover,
             owner_answered: false,
-            first_group: wish.first_group,
+            first_group: request.first_group,
             discontinuity: DiscontinuitySeq(0),
             cut: Vec::new(),
             now: wall,
@@ -226,30 +224,30 @@ fn begin(wish: &Wish, view: &View, now: Instant, wall: WallTime) -> Phase {
         return Phase::Propose(Box::new(claim));
     };
     let owner = record.claimant.node;
-    // Relays are not asked. There may be hundreds, behind addresses that nobody can call; what they
-    // alone have of the last group they mark as torn.
-    let mut silent: BTreeSet<NodeId> = (view.nodes())
+    // Relays are not queried: there may be hundreds, at unreachable addresses. They mark frames of
+    // the last group that only they have as truncated.
+    let mut pending: BTreeSet<NodeId> = (view.nodes())
         .filter(|node| node.info.role == Role::Origin && node.state() != NodeState::Down)
         .map(|node| node.info.id)
         .collect();
-    // It may be alive after all, and then its word is exact.
-    silent.insert(owner);
-    Phase::Ask(Asking {
+    // The owner may be alive after all, and then its report is exact.
+    pending.insert(owner);
+    Phase::Ask(Query {
         owner,
         epoch: record.epoch(),
-        silent,
-        until: now + ASK_MAX,
+        pending,
+        until: now + QUERY_TIMEOUT,
         wall,
-        next_group: wish.first_group,
+        next_group: request.first_group,
         discontinuity: None,
         furthest: BTreeMap::new(),
         exact: None,
     })
 }
 
-impl Asking {
+impl Query {
     fn take(&mut self, from: NodeId, progress: Progress) {
-        // What a node has of an older epoch says nothing; a newer epoch makes the claim stale.
+        // Progress in an older epoch is irrelevant; a newer epoch makes the claim stale.
         if progress.epoch != self.epoch {
             return;
         }
@@ -268,7 +266,7 @@ impl Asking {
         }
     }
 
-    fn claim(&self, wish: &Wish) -> Claim {
+    fn claim(&self, request: &ClaimRequest) -> Claim {
         let next_group = self.exact.as_ref().map_or(self.next_group, |exact| exact.next_group);
         let cut = match &self.exact {
             Some(exact) => (exact.tracks.iter().take(CUT_TRACKS_MAX))
@@ -283,14 +281,14 @@ impl Asking {
                 .collect(),
         };
         Claim {
-            stream: wish.stream.clone(),
-            node: wish.node,
-            incarnation: wish.incarnation,
-            session: wish.session,
+            stream: request.stream.clone(),
+            node: request.node,
+            incarnation: request.incarnation,
+            session: request.session,
             expects: self.epoch,
-            takeover: wish.takeover,
+            takeover: request.takeover,
             owner_answered: self.exact.is_some(),
-            first_group: next_group.max(wish.first_group),
+            first_group: next_group.max(request.first_group),
             discontinuity: self.discontinuity.map_or(DiscontinuitySeq(0), DiscontinuitySeq::next),
             cut,
             now: self.wall,

@@ -1,26 +1,28 @@
-//! The handle that a node holds on its cluster.
+//! A node's handle to its cluster, and the tasks that drive it.
 //!
-//! A cluster of one is a cluster like any other: the same log, the same state machine, only nobody
-//! to wait for. It needs no socket, and leads a moment after it was opened.
-//!
-//! A driver file: awaits, reads the wall clock.
-//!
-//! Not here: what a node does with its streams (`headwater`), media (`headwater-relay`).
+//! A single-node cluster uses the same log and state machine. It needs no socket and elects itself
+//! when it is opened.
 
-#![allow(clippy::disallowed_methods, reason = "driver: gives commands their wall-clock time")]
+#![allow(clippy::disallowed_methods, reason = "driver: timestamps commands")]
 
-mod arrivals;
-mod claims;
+mod control_server;
+mod faults;
+mod feed_server;
+mod join_server;
+mod liveness;
 mod members;
 mod open;
 mod options;
 mod propose;
 mod recover;
+mod registration;
+mod relay_liveness;
+mod renewal;
 mod status;
+mod streams;
 #[cfg(test)]
 mod tests;
-pub(crate) mod upkeep;
-pub(crate) mod watch;
+mod upstream;
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -28,66 +30,67 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use headwater_media::id::StreamName;
-use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver as _;
+use openraft::{Instant as _, Raft};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, mpsc, watch as tokio_watch};
 use tokio_util::sync::CancellationToken;
 
-pub use self::claims::ClaimError;
+pub use self::faults::Fault;
+use self::feed_server::Feeds;
 pub use self::open::OpenError;
 pub use self::options::{ClusterOptions, Join, Timings};
 pub use self::propose::{NO_QUORUM, ProposeError};
 pub use self::recover::{RecoverError, Recovered, recover_force};
+use self::registration::Voters;
 pub use self::status::{ClusterStatus, NodeStatus};
-pub use self::upkeep::Fault;
-use self::upkeep::Voters;
-use crate::claim::Wish;
+pub use self::streams::ClaimError;
+use self::upstream::Upstream;
+use crate::claim::ClaimRequest;
 use crate::command::{Answer, Command, Grant, NodeState, Role};
-use crate::control::holder::{Arrival, Holder};
+use crate::control::holder::Arrival;
 use crate::detect::{Detector, Health};
 use crate::endpoint::{Alpn, ConnectError, Endpoint, Inbound, Refused};
-use crate::feed::follow::Following;
-use crate::feed::server::Feeds;
-use crate::id::{Incarnation, NodeId, Region, WallTime};
-use crate::identity::{Identity, JoinToken, TokenHash};
+use crate::feed::wire::Leadership;
+use crate::id::{Incarnation, NodeId, WallTime};
+use crate::identity::{Identity, JoinToken};
 use crate::raft::TypeConfig;
-use crate::store::{Room, StateMachine};
+use crate::store::{DiskSpace, StateMachine, relay_cache};
 use crate::transport::hello::Registry;
 use crate::transport::link::Links;
 use crate::view::View;
 
-/// What all parts of the cluster's driver share.
-pub(crate) struct Inner {
+/// State shared by the cluster's tasks.
+struct Inner {
     identity: Arc<Identity>,
     options: ClusterOptions,
-    /// `host:port` for the others; empty without an endpoint.
+    /// Advertised `host:port`; empty without an endpoint.
     address: String,
-    mind: Mind,
+    mode: Mode,
     view: tokio_watch::Receiver<Arc<View>>,
     net: Option<(Endpoint, Arc<Registry>)>,
     links: Arc<Links>,
     detector: Mutex<Detector>,
     proposals: Semaphore,
-    /// For the door; see `upkeep`.
+    /// Shared with the admission check.
     voters_seen: Voters,
     relay_queue: Mutex<Option<mpsc::Receiver<Inbound>>>,
     fault: tokio_watch::Sender<Option<Fault>>,
-    /// On the disk of the log; a relay has none.
-    room: Arc<Room>,
+    /// Space on the log's disk; unused on a relay.
+    disk_space: Arc<DiskSpace>,
     stop: CancellationToken,
 }
 
-/// How a node knows what the cluster decided.
-pub(crate) enum Mind {
-    /// An origin takes part in deciding.
-    Votes { raft: Raft<TypeConfig, StateMachine>, feeds: Arc<Feeds> },
-    /// A relay is told.
-    Follows(Arc<Following>),
+/// How a node learns the cluster's state.
+enum Mode {
+    /// An origin takes part in Raft.
+    Origin { raft: Raft<TypeConfig, StateMachine>, feeds: Arc<Feeds> },
+    /// A relay follows an origin's feed.
+    Relay(Arc<Upstream>),
 }
 
-/// A node's cluster. Clones are the same one. It runs until [`Cluster::shutdown`]; dropping it does
-/// not end it.
+/// A handle to the node's cluster; clones share it. It runs until [`Cluster::shutdown`], even if
+/// all handles are dropped.
 #[derive(Clone)]
 pub struct Cluster {
     inner: Arc<Inner>,
@@ -100,43 +103,43 @@ impl fmt::Debug for Cluster {
 }
 
 impl Cluster {
-    /// Opens the cluster: reads the data folder, or joins, or begins a cluster of one. Returns
-    /// when the node takes part; whether there is a quorum is another matter.
+    /// Resumes from the data folder, joins a cluster, or creates a single-node cluster. Returns
+    /// once the node runs, with or without a quorum.
     ///
     /// # Errors
-    /// Each says what an operator should do.
+    /// Each error names its remedy.
     pub async fn open(options: ClusterOptions) -> Result<Cluster, OpenError> {
         Box::pin(open::open(options)).await
     }
 
-    /// This node's number.
+    /// This node's id.
     #[must_use]
     pub fn node(&self) -> NodeId {
         self.inner.identity.node()
     }
 
-    /// What this node does.
+    /// This node's role.
     #[must_use]
     pub fn role(&self) -> Role {
         self.inner.identity.subject().role
     }
 
-    /// Which start of this node's process this is.
+    /// This process's incarnation.
     #[must_use]
     pub fn incarnation(&self) -> Incarnation {
         self.inner.identity.incarnation()
     }
 
-    /// The state as this replica has it; changes as entries are applied.
+    /// The local replica's state, updated as entries are applied.
     #[must_use]
     pub fn view(&self) -> tokio_watch::Receiver<Arc<View>> {
         self.inner.view.clone()
     }
 
-    /// Puts a command into the log, and gives its answer. Safe to repeat.
+    /// Commits a command and returns its result. Safe to retry.
     ///
     /// # Errors
-    /// No quorum in time; too many waiting; this node has stopped.
+    /// No quorum in time, too many pending proposals, or this node has stopped.
     pub async fn propose(&self, command: Command) -> Result<Answer, ProposeError> {
         self.inner.propose(command).await
     }
@@ -144,39 +147,39 @@ impl Cluster {
     /// Claims a stream for a publisher's session on this node.
     ///
     /// # Errors
-    /// Refused, or undecidable.
-    pub async fn claim(&self, wish: Wish) -> Result<Grant, ClaimError> {
-        Box::pin(self.inner.claim(wish)).await
+    /// The claim is refused or cannot be committed.
+    pub async fn claim(&self, request: ClaimRequest) -> Result<Grant, ClaimError> {
+        Box::pin(self.inner.claim(request)).await
     }
 
-    /// For how long the publisher of a stream at another node has sent nothing; `None` if it has none
-    /// there, or the node does not say.
+    /// How long a stream's publisher at another node has been idle; `None` if it has no publisher
+    /// there or the node does not respond.
     pub async fn silence_at(&self, node: NodeId, stream: &StreamName) -> Option<Duration> {
         self.inner.silence_at(node, stream).await
     }
 
-    /// How a stream comes to another node; `None` if it does not, or the node does not say within a
+    /// How another node receives a stream; `None` if it does not, or does not respond within a
     /// second.
     pub async fn arrival_at(&self, node: NodeId, stream: &StreamName) -> Option<Arrival> {
         Box::pin(self.inner.arrival_at(node, stream)).await
     }
 
-    /// Whether this node leads.
+    /// Whether this node is the leader.
     #[must_use]
     pub fn is_leader(&self) -> bool {
         self.inner.leader() == Some(self.node())
     }
 
-    /// Who leads, as far as this node knows.
+    /// The leader, as far as this node knows.
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {
         self.inner.leader()
     }
 
-    /// Waits until the view has all that was committed anywhere when this was called.
+    /// Waits until the view contains everything that was committed before this call.
     ///
     /// # Errors
-    /// No quorum in time; this node has stopped.
+    /// No quorum in time, or this node has stopped.
     pub async fn linearizable(&self) -> Result<(), ProposeError> {
         self.inner.linearizable().await
     }
@@ -187,29 +190,29 @@ impl Cluster {
         self.inner.status()
     }
 
-    /// What is wrong with this node until an operator does something; `None`: nothing.
+    /// The fault that needs an operator's attention, if any.
     #[must_use]
     pub fn fault(&self) -> tokio_watch::Receiver<Option<Fault>> {
         self.inner.fault.subscribe()
     }
 
-    /// What was refused on the cluster port; `None` without an endpoint.
+    /// Counts of refusals on the cluster port; `None` without an endpoint.
     #[must_use]
     pub fn refused(&self) -> Option<Refused> {
         self.inner.net.as_ref().map(|(endpoint, _)| endpoint.refused().clone())
     }
 
-    /// Where the endpoint listens; `None` without one.
+    /// The endpoint's address; `None` without an endpoint.
     #[must_use]
     pub fn local_address(&self) -> Option<SocketAddr> {
         self.inner.net.as_ref().and_then(|(endpoint, _)| endpoint.local_address().ok())
     }
 
-    /// Makes a join token: single use, valid for so long. One for relays lets in no origin, which would
-    /// be given the key of the cluster's CA.
+    /// Creates a single-use join token. A relay token does not admit origins, which receive the CA
+    /// key.
     ///
     /// # Errors
-    /// No quorum in time; too many tokens; a life that is too long.
+    /// No quorum in time, too many tokens, or `valid_for` is too long.
     pub async fn join_token(
         &self,
         role: Role,
@@ -228,8 +231,8 @@ impl Cluster {
         }
     }
 
-    /// Lets a node leave gently: it takes no new streams, and gives leadership away. Its next start ends
-    /// that, or [`Self::end_drain`].
+    /// Drains a node: it takes no new streams and transfers leadership. A restart or
+    /// [`Self::end_drain`] ends the drain.
     ///
     /// # Errors
     /// No quorum in time, or no such node.
@@ -238,10 +241,10 @@ impl Cluster {
         self.propose(Command::SetNodeState { id, incarnation, state }).await
     }
 
-    /// Takes a node back that was to leave.
+    /// Returns a draining node to service.
     ///
     /// # Errors
-    /// No quorum in time, or no such node; a member of an older version.
+    /// No quorum in time, no such node, or a member is too old for this command.
     pub async fn end_drain(&self, id: NodeId) -> Result<Answer, ProposeError> {
         let incarnation = self.incarnation_of(id);
         self.propose(Command::EndDrain { id, incarnation }).await
@@ -251,8 +254,8 @@ impl Cluster {
         self.inner.view().node(node).map(|node| node.info.incarnation).unwrap_or_default()
     }
 
-    /// Removes a node for good: its streams may be claimed at once, its certificate is refused, and
-    /// its vote is taken out as soon as a leader can.
+    /// Removes a node permanently: its streams can be claimed at once, its certificate is refused,
+    /// and the leader removes its vote as soon as possible.
     ///
     /// # Errors
     /// No quorum in time, or no such node.
@@ -260,37 +263,37 @@ impl Cluster {
         self.propose(Command::RemoveNode { id: node }).await
     }
 
-    /// A connection to another node for media. The caller keeps it as long as it needs it.
+    /// Opens a media connection to another node. The caller owns it.
     ///
     /// # Errors
-    /// The node is not known, not there, or not who it should be.
+    /// The node is unknown or unreachable, or another node answers.
     pub async fn connect_relay(&self, node: NodeId) -> Result<quinn::Connection, ConnectError> {
         let Some((endpoint, _)) = &self.inner.net else { return Err(ConnectError::Closed) };
         let address = self.inner.address_of(node);
         endpoint.connect(&address, Alpn::Relay, Some(node)).await
     }
 
-    /// Connections for media that other nodes open. Can be taken once.
+    /// The queue of inbound media connections. Can be taken once.
     #[must_use]
     pub fn take_relay_connections(&self) -> Option<mpsc::Receiver<Inbound>> {
         self.inner.relay_queue.lock().take()
     }
 
-    /// Gives leadership away if it has it, stops, and closes the endpoint and the store.
+    /// Transfers leadership if necessary, stops, and closes the endpoint and the store.
     pub async fn shutdown(&self) {
-        self.inner.hand_over().await;
-        if let Some(following) = self.inner.following() {
-            self.inner.say_goodbye(following).await;
+        self.inner.transfer_leadership().await;
+        if let Some(upstream) = self.inner.upstream() {
+            self.inner.announce_shutdown(upstream).await;
         }
         self.inner.stop.cancel();
-        self.inner.room.wait(false);
-        match &self.inner.mind {
-            Mind::Votes { raft, .. } => {
+        self.inner.disk_space.set_waiting(false);
+        match &self.inner.mode {
+            Mode::Origin { raft, .. } => {
                 if let Err(error) = raft.shutdown().await {
-                    tracing::warn!(%error, "raft did not stop in order");
+                    tracing::warn!(%error, "raft did not shut down cleanly");
                 }
             }
-            Mind::Follows(following) => self.inner.keep_newest(following).await,
+            Mode::Relay(upstream) => self.inner.save_cache(upstream).await,
         }
         self.inner.links.stop();
         if let Some((endpoint, _)) = &self.inner.net {
@@ -299,128 +302,112 @@ impl Cluster {
     }
 }
 
-/// Why there is no join token.
+/// Why a join token was not created.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TokenError {
-    /// The cluster cannot decide now.
+    /// The command could not be committed.
     #[error(transparent)]
     Propose(#[from] ProposeError),
-    /// It refuses.
+    /// The cluster refused the token.
     #[error(transparent)]
     Refused(crate::command::Refusal),
-    /// The token could not be made.
+    /// The token could not be generated.
     #[error(transparent)]
     Identity(#[from] crate::identity::IdentityError),
 }
 
 impl Inner {
-    pub(crate) fn identity(&self) -> &Identity {
-        &self.identity
-    }
-
-    pub(crate) fn address(&self) -> &str {
-        &self.address
-    }
-
-    pub(crate) fn holder(&self) -> &dyn Holder {
-        &*self.options.holder
-    }
-
-    pub(crate) fn registry(&self) -> Option<&Arc<Registry>> {
+    fn registry(&self) -> Option<&Arc<Registry>> {
         self.net.as_ref().map(|(_, registry)| registry)
     }
 
-    pub(crate) fn view(&self) -> Arc<View> {
+    fn view(&self) -> Arc<View> {
         self.view.borrow().clone()
     }
 
     /// Raft; `None` on a relay.
-    pub(crate) fn raft(&self) -> Option<&Raft<TypeConfig, StateMachine>> {
-        match &self.mind {
-            Mind::Votes { raft, .. } => Some(raft),
-            Mind::Follows(_) => None,
+    fn raft(&self) -> Option<&Raft<TypeConfig, StateMachine>> {
+        match &self.mode {
+            Mode::Origin { raft, .. } => Some(raft),
+            Mode::Relay(_) => None,
         }
     }
 
-    /// What this origin has for relays; `None` on a relay.
-    pub(crate) fn feeds(&self) -> Option<&Arc<Feeds>> {
-        match &self.mind {
-            Mind::Votes { feeds, .. } => Some(feeds),
-            Mind::Follows(_) => None,
+    /// The feeds that this origin serves; `None` on a relay.
+    fn feeds(&self) -> Option<&Arc<Feeds>> {
+        match &self.mode {
+            Mode::Origin { feeds, .. } => Some(feeds),
+            Mode::Relay(_) => None,
         }
     }
 
     /// The feed that this relay follows; `None` on an origin.
-    pub(crate) fn following(&self) -> Option<&Arc<Following>> {
-        match &self.mind {
-            Mind::Votes { .. } => None,
-            Mind::Follows(following) => Some(following),
+    fn upstream(&self) -> Option<&Arc<Upstream>> {
+        match &self.mode {
+            Mode::Origin { .. } => None,
+            Mode::Relay(upstream) => Some(upstream),
         }
     }
 
-    /// Another origin tells which relays it hears.
-    pub(crate) fn attendance_told(&self, relays: &[(NodeId, Incarnation)]) {
+    /// Records which relays another origin is connected to.
+    fn record_relay_report(&self, relays: &[(NodeId, Incarnation)]) {
         if let Some(feeds) = self.feeds() {
-            feeds.attendance.lock().told(relays, Instant::now());
+            feeds.presence.lock().record_report(relays, Instant::now());
         }
     }
 
-    pub(crate) fn net(&self) -> Option<(&Endpoint, &Arc<Registry>)> {
-        self.net.as_ref().map(|(endpoint, registry)| (endpoint, registry))
-    }
-
-    pub(crate) fn meeting(&self) -> Option<&str> {
-        self.links.meeting()
-    }
-
-    pub(crate) fn region(&self) -> &Region {
-        &self.options.region
-    }
-
-    pub(crate) fn suspect_after(&self) -> Duration {
-        self.options.timings.suspect_after
-    }
-
-    pub(crate) fn propose_within(&self) -> Duration {
-        self.options.timings.propose_within
-    }
-
-    /// How long a leader counts as one after a majority was last heard.
-    pub(crate) fn lease(&self) -> Duration {
+    /// How long a leader's lease lasts after the last acknowledgement by a quorum.
+    fn lease(&self) -> Duration {
         self.options.timings.election.1
     }
 
-    pub(crate) fn health_of(&self, node: NodeId, now: Instant) -> Option<Health> {
-        self.detector.lock().health(node, now)
-    }
-
-    pub(crate) fn watch_view(&self) -> tokio_watch::Receiver<Arc<View>> {
-        self.view.clone()
-    }
-
-    /// Writes down what a relay has, for its next start.
-    async fn keep_newest(&self, following: &Following) {
-        let Some((at, view)) = following.newest() else { return };
-        let path = self.identity.folder().path().join(crate::feed::keep::FILE);
-        let kept =
-            tokio::task::spawn_blocking(move || crate::feed::keep::save(&path, at, &view)).await;
-        if kept.is_err() {
-            tracing::warn!("the directory was not kept for the next start");
+    /// Saves a relay's directory for its next start.
+    async fn save_cache(&self, upstream: &Upstream) {
+        let Some((at, view)) = upstream.newest() else { return };
+        let path = self.identity.folder().path().join(relay_cache::FILE);
+        let saved = tokio::task::spawn_blocking(move || relay_cache::save(&path, at, &view)).await;
+        if saved.is_err() {
+            tracing::warn!("cannot save the directory for the next start");
         }
     }
 
-    pub(crate) fn leader(&self) -> Option<NodeId> {
-        match &self.mind {
-            Mind::Votes { raft, .. } => raft.metrics().borrow_watched().current_leader,
-            Mind::Follows(following) => following.standing().leader,
+    fn leader(&self) -> Option<NodeId> {
+        match &self.mode {
+            Mode::Origin { raft, .. } => raft.metrics().borrow_watched().current_leader,
+            Mode::Relay(upstream) => upstream.leadership().leader,
         }
+    }
+
+    /// The leadership as this node knows it.
+    fn leadership(&self, now: Instant) -> Leadership {
+        let raft = match &self.mode {
+            Mode::Origin { raft, .. } => raft,
+            Mode::Relay(upstream) => return upstream.leadership(),
+        };
+        let me = self.identity.node();
+        let metrics = raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let voters: Vec<NodeId> = metrics.membership_config.voter_ids().collect();
+        let leader = metrics.current_leader;
+        let quorum = match leader {
+            None => false,
+            // A stopped Raft keeps reporting its last leader.
+            Some(_) if metrics.running_state.is_err() => false,
+            Some(leader) if leader == me => {
+                let acked = metrics.last_quorum_acked;
+                let lease = self.lease();
+                voters == [me] || acked.is_some_and(|acked| acked.elapsed() <= lease)
+            }
+            Some(leader) => self.detector.lock().health(leader, now) == Some(Health::Alive),
+        };
+        Leadership { leader, term: metrics.current_term, quorum, voters }
     }
 
     fn term(&self) -> u64 {
-        match &self.mind {
-            Mind::Votes { raft, .. } => raft.metrics().borrow_watched().current_term,
-            Mind::Follows(following) => following.standing().term,
+        match &self.mode {
+            Mode::Origin { raft, .. } => raft.metrics().borrow_watched().current_term,
+            Mode::Relay(upstream) => upstream.leadership().term,
         }
     }
 
@@ -449,16 +436,16 @@ impl Inner {
         self.identity.certificate().remaining(self.wall_clock()).is_zero()
     }
 
-    pub(crate) fn wall_clock(&self) -> SystemTime {
+    fn wall_clock(&self) -> SystemTime {
         SystemTime::now()
     }
 
-    pub(crate) fn wall_time(&self) -> WallTime {
+    fn wall_time(&self) -> WallTime {
         let since = self.wall_clock().duration_since(UNIX_EPOCH).unwrap_or_default();
         WallTime(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
     }
 
-    /// Where a node is reached; empty if nobody knows.
+    /// A node's address; empty if unknown.
     fn address_of(&self, node: NodeId) -> String {
         if let Some(known) = self.view.borrow().node(node) {
             return known.info.address.clone();
@@ -472,19 +459,5 @@ impl Inner {
         }
         let peer = self.identity.peers().iter().find(|peer| peer.node == node);
         peer.map(|peer| peer.address.clone()).unwrap_or_default()
-    }
-
-    /// The first of these tokens that is in the directory, or gets there within this time, and its end.
-    pub(crate) async fn known_join_token(
-        &self,
-        hashes: &[TokenHash],
-        within: Duration,
-    ) -> Option<(TokenHash, WallTime)> {
-        let mut view = self.view.clone();
-        let find = |view: &View| {
-            hashes.iter().find_map(|hash| Some((*hash, view.join_token(hash)?.expires)))
-        };
-        let known = tokio::time::timeout(within, view.wait_for(|view| find(view).is_some()));
-        find(&*known.await.ok()?.ok()?)
     }
 }

@@ -1,11 +1,8 @@
-//! Who is alive, as one node sees it and as its peers tell it. Pure: a driver feeds it, and the
-//! leader's driver proposes what it finds.
+//! The failure detector for origins, based on local activity and peers' reports.
 //!
-//! A peer that is not heard for `suspect_after` is suspected. It is confirmed dead once a second
-//! node that is itself alive suspects it too; a lone fault between two nodes kills nobody. Where
-//! no second node is left to ask, suspicion is enough.
-//!
-//! Not here: keep-alives (`endpoint`), what follows from a death (`state`).
+//! A peer that is silent for `suspect_after` is suspected. It is confirmed dead once a second live
+//! node suspects it too, so that one broken link marks no node down. If no second node is left,
+//! suspicion is enough.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -15,10 +12,9 @@ use crate::id::{Incarnation, NodeId};
 /// Timings.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct DetectorOptions {
-    /// How often peers tell that they live: sets how finely silence can be told.
+    /// The peers' keep-alive interval, which sets the detector's resolution.
     pub keep_alive: Duration,
-    /// How long a peer may be silent. Three keep-alives: survives one that is lost and one that
-    /// is late.
+    /// Silence after which a peer is suspected. Three keep-alives tolerate one lost and one late.
     pub suspect_after: Duration,
 }
 
@@ -29,42 +25,42 @@ impl Default for DetectorOptions {
 }
 
 impl DetectorOptions {
-    /// How long what a peer suspects counts without being said again; peers say it at each
+    /// How long a peer's suspicion counts without being repeated; peers repeat it at each
     /// keep-alive.
     fn suspicion_lasts(&self) -> Duration {
         self.suspect_after.max(self.keep_alive * 3)
     }
 }
 
-/// What a node is held for.
+/// A peer's health.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Health {
-    /// It is heard.
+    /// It is responsive.
     Alive,
-    /// It is silent; tell the leader.
+    /// It is silent; this is reported to the leader.
     Suspect,
-    /// It is silent, and not for this node alone: the leader declares it dead.
+    /// It is silent for another node too; the leader marks it down.
     Confirmed,
 }
 
-/// A change that somebody should hear of.
+/// A change in a peer's health.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Change {
     /// The peer.
     pub peer: NodeId,
-    /// The start of it that is meant.
+    /// Its incarnation.
     pub incarnation: Incarnation,
-    /// What it is now.
+    /// Its new health.
     pub health: Health,
 }
 
 #[derive(Debug)]
 struct Peer {
     incarnation: Incarnation,
-    heard: Instant,
-    /// Who suspects it, and when it last said so.
+    last_active: Instant,
+    /// The nodes that suspect it, and when each last reported that.
     suspected_by: BTreeMap<NodeId, Instant>,
-    told: Health,
+    reported: Health,
 }
 
 /// The detector of one node.
@@ -76,29 +72,29 @@ pub struct Detector {
 }
 
 impl Detector {
-    /// Knows nobody yet.
+    /// Creates a detector without peers.
     #[must_use]
     pub fn new(options: DetectorOptions, now: Instant) -> Self {
         Self { options, peers: BTreeMap::new(), polled: now }
     }
 
-    /// Sets who is watched: all nodes of the cluster but this one. New ones, and new starts of
-    /// known ones, count as heard now.
+    /// Sets the peers to monitor, excluding this node. New peers and new incarnations count as
+    /// active now.
     pub fn watch(&mut self, peers: impl IntoIterator<Item = (NodeId, Incarnation)>, now: Instant) {
         let mut old = std::mem::take(&mut self.peers);
         for (id, incarnation) in peers {
             let known = old.remove(&id).filter(|peer| peer.incarnation >= incarnation);
             let peer = known.unwrap_or_else(|| Peer {
                 incarnation,
-                heard: now,
+                last_active: now,
                 suspected_by: BTreeMap::new(),
-                told: Health::Alive,
+                reported: Health::Alive,
             });
             self.peers.insert(id, peer);
         }
     }
 
-    /// Something came from this start of the peer.
+    /// Records activity of this incarnation of the peer.
     pub fn heard(&mut self, peer: NodeId, incarnation: Incarnation, now: Instant) {
         let Some(peer) = self.peers.get_mut(&peer) else { return };
         if incarnation < peer.incarnation {
@@ -108,10 +104,10 @@ impl Detector {
             peer.incarnation = incarnation;
             peer.suspected_by.clear();
         }
-        peer.heard = peer.heard.max(now);
+        peer.last_active = peer.last_active.max(now);
     }
 
-    /// `observer` says that it does not hear this start of the peer.
+    /// Records that `observer` suspects this incarnation of the peer.
     pub fn suspicion_from(
         &mut self,
         observer: NodeId,
@@ -119,7 +115,7 @@ impl Detector {
         incarnation: Incarnation,
         now: Instant,
     ) {
-        // Strangers have no say, and nobody testifies about itself.
+        // Ignore unknown observers, and reports of a node about itself.
         if observer == peer || !self.peers.contains_key(&observer) {
             return;
         }
@@ -130,30 +126,30 @@ impl Detector {
         }
     }
 
-    /// `observer` hears the peer again.
+    /// Records that `observer` no longer suspects the peer.
     pub fn suspicion_ends(&mut self, observer: NodeId, peer: NodeId) {
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.suspected_by.remove(&observer);
         }
     }
 
-    /// What the peer is held for; `None` if it is not watched.
+    /// The peer's health; `None` if it is not monitored.
     #[must_use]
     pub fn health(&self, peer: NodeId, now: Instant) -> Option<Health> {
-        self.peers.get(&peer).map(|known| self.judge(peer, known, now))
+        self.peers.get(&peer).map(|known| self.evaluate(peer, known, now))
     }
 
-    /// When something last came from the peer; `None` if it is not watched.
+    /// The peer's last activity; `None` if it is not monitored.
     #[must_use]
     pub fn heard_at(&self, peer: NodeId) -> Option<Instant> {
-        self.peers.get(&peer).map(|known| known.heard)
+        self.peers.get(&peer).map(|known| known.last_active)
     }
 
     fn is_silent(&self, peer: &Peer, now: Instant) -> bool {
-        now.saturating_duration_since(peer.heard) >= self.options.suspect_after
+        now.saturating_duration_since(peer.last_active) >= self.options.suspect_after
     }
 
-    fn judge(&self, id: NodeId, peer: &Peer, now: Instant) -> Health {
+    fn evaluate(&self, id: NodeId, peer: &Peer, now: Instant) -> Health {
         if !self.is_silent(peer, now) {
             return Health::Alive;
         }
@@ -163,41 +159,41 @@ impl Detector {
             .peekable();
         let alone = others.peek().is_none();
         let second = others.any(|other| {
-            peer.suspected_by.get(other).is_some_and(|said| {
-                now.saturating_duration_since(*said) < self.options.suspicion_lasts()
+            peer.suspected_by.get(other).is_some_and(|at| {
+                now.saturating_duration_since(*at) < self.options.suspicion_lasts()
             })
         });
         if alone || second { Health::Confirmed } else { Health::Suspect }
     }
 
-    /// What has changed since the last time. Call it at least every `keep_alive`.
+    /// Returns the changes since the last call. Call it at least every `keep_alive`.
     pub fn poll(&mut self, now: Instant) -> Vec<Change> {
-        // Who was stopped itself (SIGSTOP, a suspended machine) heard nobody, and knows nothing
-        // of anybody.
+        // If this process was stalled (SIGSTOP, a suspended machine), the silence says nothing
+        // about its peers.
         let gap = now.saturating_duration_since(self.polled);
         if gap >= self.options.suspect_after {
             for peer in self.peers.values_mut() {
-                peer.heard = now;
+                peer.last_active = now;
                 peer.suspected_by.clear();
             }
         }
         self.polled = self.polled.max(now);
         let mut changes = Vec::new();
         for (id, peer) in &self.peers {
-            let health = self.judge(*id, peer, now);
-            if health != peer.told {
+            let health = self.evaluate(*id, peer, now);
+            if health != peer.reported {
                 changes.push(Change { peer: *id, incarnation: peer.incarnation, health });
             }
         }
         for change in &changes {
             if let Some(peer) = self.peers.get_mut(&change.peer) {
-                peer.told = change.health;
+                peer.reported = change.health;
             }
         }
         changes
     }
 
-    /// The peers that this node does not hear, to be told to the leader at each keep-alive.
+    /// The peers that this node suspects, to be reported at each keep-alive.
     pub fn suspected(&self, now: Instant) -> impl Iterator<Item = (NodeId, Incarnation)> {
         (self.peers.iter())
             .filter(move |(_, peer)| self.is_silent(peer, now))
@@ -215,7 +211,7 @@ mod tests {
         Duration::from_millis(n)
     }
 
-    #[allow(clippy::disallowed_methods, reason = "a test needs some instant to begin at")]
+    #[allow(clippy::disallowed_methods, reason = "tests need a start time")]
     fn watching(peers: &[u64]) -> (Detector, Instant) {
         let now = Instant::now();
         let mut detector = Detector::new(DetectorOptions::default(), now);
@@ -223,7 +219,7 @@ mod tests {
         (detector, now)
     }
 
-    /// Time passes in keep-alives, of which those of `alive` arrive.
+    /// Advances time in keep-alive steps, with keep-alives from the peers in `alive`.
     fn pass(detector: &mut Detector, from: Instant, to: Instant, alive: &[u64]) -> Vec<Change> {
         let mut changes = Vec::new();
         let mut now = from;
@@ -266,11 +262,11 @@ mod tests {
     }
 
     #[test]
-    fn suspicions_that_are_old_retracted_strange_or_about_another_start_do_not_count() {
+    fn stale_retracted_and_invalid_suspicions_do_not_count() {
         let (mut detector, t) = watching(&[2, 3]);
         detector.suspicion_from(NodeId(3), NodeId(2), ONE, t);
         let changes = pass(&mut detector, t, t + ms(400), &[3]);
-        assert_eq!(changes, [change(2, Health::Suspect)], "said before it fell silent");
+        assert_eq!(changes, [change(2, Health::Suspect)], "the report predates the silence");
         let now = t + ms(400);
         detector.suspicion_from(NodeId(9), NodeId(2), ONE, now);
         detector.suspicion_from(NodeId(2), NodeId(2), ONE, now);
@@ -282,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_was_stopped_itself_accuses_nobody() {
+    fn a_stalled_node_suspects_no_peer() {
         let (mut detector, t) = watching(&[2, 3]);
         assert_eq!(pass(&mut detector, t, t + ms(200), &[2, 3]), []);
         let resumed = t + ms(10_000);
@@ -291,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_start_of_a_peer_begins_with_a_clean_sheet() {
+    fn a_new_incarnation_clears_all_suspicions() {
         let (mut detector, t) = watching(&[2, 3]);
         pass(&mut detector, t, t + ms(300), &[3]);
         let now = t + ms(300);

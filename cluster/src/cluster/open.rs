@@ -1,10 +1,6 @@
-//! Opens a node's cluster: identity, store, endpoint, Raft, and the tasks that keep them going.
-//!
-//! A driver file: awaits, opens sockets and files.
-//!
-//! Not here: what the tasks do (`members`, `upkeep`, `watch`, `control`, `transport`).
+//! Starts a node's cluster: identity, store, endpoint, Raft and background tasks.
 
-#![allow(clippy::disallowed_methods, reason = "driver: begins the clocks of what it opens")]
+#![allow(clippy::disallowed_methods, reason = "driver: reads the clock at startup")]
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -17,63 +13,64 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch as tokio_watch};
 use tokio_util::sync::CancellationToken;
 
+use super::feed_server::Feeds;
 use super::options::{ClusterOptions, Timings};
-use super::upkeep::{Door, Voters};
-use super::{Cluster, Inner, Mind, members, upkeep, watch};
+use super::registration::{Admission, Voters};
+use super::upstream::{self, Upstream};
+use super::{
+    Cluster, Inner, Mode, control_server, faults, join_server, liveness, members, registration,
+    relay_liveness, renewal,
+};
 use crate::command::{NodeInfo, Role};
-use crate::control::join::JoinError;
-use crate::control::{join, server};
+use crate::control::join::{self, JoinError};
 use crate::detect::{Detector, DetectorOptions};
 use crate::endpoint::{self, Endpoint, InboundQueues};
-use crate::feed::attendance::AttendanceOptions;
-use crate::feed::follow::{self, Following};
 use crate::feed::follower::Follower;
-use crate::feed::server::Feeds;
-use crate::feed::{attend, keep};
+use crate::feed::presence::PresenceOptions;
 use crate::identity::{ClusterId, Folder, Identity, IdentityError, PendingKey};
 use crate::raft::{PeerAddress, TypeConfig};
-use crate::store::{StateMachine, Store, StoreError};
+use crate::store::{StateMachine, Store, StoreError, relay_cache};
 use crate::transport::hello::Registry;
 use crate::transport::link::Links;
 use crate::transport::raft_client::RaftNetwork;
 use crate::transport::raft_server;
 use crate::view::View;
 
-/// A cluster of one leads within this time after it was opened; a slow disk may take its part.
-const LEADS_WITHIN: Duration = Duration::from_secs(5);
+/// Maximum time for a single node to elect itself; allows for a slow disk.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A store that this process has shut is closed within this time.
-const CLOSES_WITHIN: Duration = Duration::from_secs(2);
+/// Maximum wait for a store that this process is still closing.
+const STORE_CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Most entries in one request to a follower (the store bounds their bytes, too).
+/// Maximum entries per append request (the store also limits their size).
 const ENTRIES_MAX: u64 = 512;
 
-/// Keep-alive where there is no endpoint to say otherwise.
+/// Keep-alive interval when there is no endpoint to configure it.
 const KEEP_ALIVE: Duration = Duration::from_millis(100);
 
 /// Why a cluster could not be opened.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum OpenError {
-    /// The data folder's identity.
+    /// The identity cannot be read or created.
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// The data folder's log.
+    /// The store cannot be opened.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The endpoint.
+    /// The endpoint cannot be opened.
     #[error(transparent)]
     Endpoint(#[from] endpoint::OpenError),
-    /// Joining.
+    /// Joining failed.
     #[error("joining the cluster: {0}")]
     Join(#[from] JoinError),
-    /// A node that has others must have an endpoint.
+    /// A node with peers needs an endpoint.
     #[error("a node that joins others needs its cluster endpoint: set [cluster] listen")]
     NeedsEndpoint,
-    /// A relay by itself has nothing to relay.
+    /// A relay cannot create a cluster.
     #[error("a relay joins a cluster: give --join HOST:PORT of an origin, and a token")]
     RelayAlone,
-    /// The folder belongs to another cluster than the one that is to be joined.
+    /// The data folder and the join token belong to different clusters.
     #[error(
         "{data} belongs to the cluster {own}, and the join token to {token}: join with an empty data folder, \
          or leave --join out",
@@ -82,15 +79,15 @@ pub enum OpenError {
     OtherCluster {
         /// The data folder.
         data: PathBuf,
-        /// Its cluster.
+        /// The folder's cluster.
         own: ClusterId,
-        /// The token's.
+        /// The token's cluster.
         token: ClusterId,
     },
-    /// The folder is an origin's.
+    /// A relay was started on an origin's data folder.
     #[error("the data folder is an origin's: a relay joins with an empty one")]
     OriginsFolder,
-    /// The times contradict each other.
+    /// The timings are inconsistent.
     #[error("[cluster]: {0}")]
     Timings(String),
     /// Raft did not start.
@@ -111,24 +108,25 @@ pub(super) async fn open(options: ClusterOptions) -> Result<Cluster, OpenError> 
         return Err(OpenError::NeedsEndpoint);
     }
     let store = open_store(&identity).await?;
-    let (view, feed, room) = (store.view.clone(), store.feed.clone(), store.room.clone());
+    let (view, feed, disk_space) =
+        (store.view.clone(), store.feed.clone(), store.disk_space.clone());
     let voters = Voters::default();
     let (net, queues) = open_endpoint(&options, &identity, (&view, &voters))?;
     let address = address(&options, net.as_ref().map(|(endpoint, _)| endpoint));
-    let links = Arc::new(Links::new(net.clone(), meeting(&options, &address)));
+    let links = Arc::new(Links::new(net.clone(), seed(&options, &address)));
     let network = RaftNetwork(links.clone());
     let raft = Raft::new(identity.node(), config, network, store.log, store.machine);
     let raft = Box::pin(raft).await.map_err(|error| OpenError::Raft(error.to_string()))?;
-    begin(&raft, &identity, &address).await?;
-    let attendance = AttendanceOptions::new(options.timings.suspect_after);
-    let mind = Mind::Votes { raft, feeds: Arc::new(Feeds::new(feed, attendance)) };
-    let inner = make(options, identity, mind, view, (net, links, voters));
-    let inner = Arc::new(Inner { room, ..inner });
+    bootstrap(&raft, &identity, &address).await?;
+    let presence = PresenceOptions::new(options.timings.suspect_after);
+    let mode = Mode::Origin { raft, feeds: Arc::new(Feeds::new(feed, presence)) };
+    let inner = new_inner(options, identity, mode, view, (net, links, voters));
+    let inner = Arc::new(Inner { disk_space, ..inner });
     start(&inner, queues).await;
     Ok(Cluster { inner })
 }
 
-/// A relay: no log and no vote, but the directory as an origin feeds it.
+/// Opens a relay, which has no log or vote and receives the directory from an origin.
 async fn open_relay(
     options: ClusterOptions,
     identity: Arc<Identity>,
@@ -137,26 +135,26 @@ async fn open_relay(
         return Err(OpenError::NeedsEndpoint);
     }
     let folder = identity.folder().path().to_owned();
-    let follower = Follower::new(blocking(move || keep::load(&folder)).await?);
+    let follower = Follower::new(blocking(move || relay_cache::load(&folder)).await?);
     let (sender, view) = tokio_watch::channel(Arc::new(follower.view()));
     let voters = Voters::default();
     let (net, queues) = open_endpoint(&options, &identity, (&view, &voters))?;
     let own = address(&options, net.as_ref().map(|(endpoint, _)| endpoint));
-    let links = Arc::new(Links::new(net.clone(), meeting(&options, &own)));
-    let following = Arc::new(Following::new());
-    let mind = Mind::Follows(following.clone());
-    let inner = Arc::new(make(options, identity, mind, view, (net, links, voters)));
+    let links = Arc::new(Links::new(net.clone(), seed(&options, &own)));
+    let upstream = Arc::new(Upstream::new());
+    let mode = Mode::Relay(upstream.clone());
+    let inner = Arc::new(new_inner(options, identity, mode, view, (net, links, voters)));
     let keep_alive = keep_alive(&inner.options);
-    let follow = follow::run(inner.clone(), following, follower, sender, keep_alive);
+    let follow = upstream::run(inner.clone(), upstream, follower, sender, keep_alive);
     spawn(&inner, follow);
     start(&inner, queues).await;
     Ok(Cluster { inner })
 }
 
-fn make(
+fn new_inner(
     options: ClusterOptions,
     identity: Arc<Identity>,
-    mind: Mind,
+    mode: Mode,
     view: tokio_watch::Receiver<Arc<View>>,
     (net, links, voters_seen): (Net, Arc<Links>, Voters),
 ) -> Inner {
@@ -171,18 +169,18 @@ fn make(
         voters_seen,
         relay_queue: Mutex::new(None),
         fault: tokio_watch::Sender::new(None),
-        room: Arc::default(),
+        disk_space: Arc::default(),
         stop: CancellationToken::new(),
         identity,
         options,
-        mind,
+        mode,
         view,
         net,
         links,
     }
 }
 
-/// The identity in the data folder, or a new one: of the cluster that is joined, or of a new one.
+/// Loads the identity from the data folder, or gets one by joining or creating a cluster.
 async fn identity(options: &ClusterOptions) -> Result<Identity, OpenError> {
     let data = options.data.clone();
     if Folder::exists(&data) {
@@ -207,20 +205,21 @@ async fn identity(options: &ClusterOptions) -> Result<Identity, OpenError> {
     if options.endpoint.is_none() {
         return Err(OpenError::NeedsEndpoint);
     }
-    // A token is good for one node: it must not be used up before what is given for it can be kept.
+    // A token is single-use: make sure that the identity can be saved before redeeming it.
     let probe = data.clone();
     blocking(move || Folder::probe(&probe)).await??;
     let pending = PendingKey::create()?;
     let listen = options.endpoint.as_ref().map(|endpoint| endpoint.listen);
-    let to_whom = (to.address.as_str(), listen);
-    let given = Box::pin(join::ask(to_whom, &to.token, options.role, &pending)).await?;
+    let target = (to.address.as_str(), listen);
+    let credentials =
+        Box::pin(join::request_credentials(target, &to.token, options.role, &pending)).await?;
     tracing::info!(address = to.address, cluster = %to.token.cluster, "joined");
-    Ok(blocking(move || Identity::create(&data, &pending, given)).await??)
+    Ok(blocking(move || Identity::create(&data, &pending, credentials)).await??)
 }
 
-/// The folder's lock is ours, so a store that is in use is one that this process is just closing.
+/// We hold the folder's lock, so a store in use is one that this process is still closing.
 pub(super) async fn open_store(identity: &Identity) -> Result<Store, OpenError> {
-    let until = Instant::now() + CLOSES_WITHIN;
+    let until = Instant::now() + STORE_CLOSE_TIMEOUT;
     loop {
         let folder = identity.folder().path().to_owned();
         match blocking(move || Store::open(&folder)).await? {
@@ -246,12 +245,12 @@ fn open_endpoint(
     (view, voters): (&tokio_watch::Receiver<Arc<View>>, &Voters),
 ) -> Result<(Net, Option<InboundQueues>), OpenError> {
     let Some(endpoint) = &options.endpoint else { return Ok((None, None)) };
-    let door = Arc::new(Door {
+    let admission = Arc::new(Admission {
         view: view.clone(),
         role: identity.subject().role,
         voters: voters.clone(),
     });
-    let (endpoint, queues) = Endpoint::open(identity.clone(), endpoint.clone(), door)?;
+    let (endpoint, queues) = Endpoint::open(identity.clone(), endpoint.clone(), admission)?;
     let registry = Registry::new(
         identity.node(),
         identity.incarnation(),
@@ -265,8 +264,8 @@ fn keep_alive(options: &ClusterOptions) -> Duration {
     options.endpoint.as_ref().map_or(KEEP_ALIVE, |endpoint| endpoint.keep_alive)
 }
 
-/// Where nodes that share one configuration look for each other; one of them is there itself.
-fn meeting(options: &ClusterOptions, own: &str) -> Option<String> {
+/// The seed address, unless it is this node's own: nodes may share one configuration.
+fn seed(options: &ClusterOptions, own: &str) -> Option<String> {
     options.meeting.clone().filter(|address| address != own)
 }
 
@@ -288,7 +287,7 @@ fn raft_config(timings: &Timings) -> Result<Config, OpenError> {
         election_timeout_min: ms(timings.election.0),
         election_timeout_max: ms(timings.election.1),
         max_payload_entries: ENTRIES_MAX,
-        // A replica that was away for less than this catches up by entries, not by a snapshot.
+        // A replica that is fewer entries behind catches up without a snapshot.
         max_in_snapshot_log_to_keep: 1_000,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(5_000),
         ..crate::raft::safe_config()
@@ -296,9 +295,9 @@ fn raft_config(timings: &Timings) -> Result<Config, OpenError> {
     config.validate().map_err(|error| OpenError::Timings(error.to_string()))
 }
 
-/// The first start of a cluster's first node makes a cluster of one; a node that is its cluster's
-/// only voter need not wait for anybody.
-async fn begin(
+/// Initializes a new cluster on its first node, and elects a sole voter without waiting for a
+/// timeout.
+async fn bootstrap(
     raft: &Raft<TypeConfig, StateMachine>,
     identity: &Identity,
     address: &str,
@@ -317,21 +316,22 @@ async fn begin(
     } else {
         raft.trigger().elect(false).await.map_err(|error| failed(error.to_string()))?;
     }
-    let leads = raft.wait(Some(LEADS_WITHIN)).current_leader(me, "a cluster of one leads").await;
+    let leads =
+        raft.wait(Some(ELECTION_TIMEOUT)).current_leader(me, "a cluster of one leads").await;
     leads.map(|_| ()).map_err(|error| failed(error.to_string()))
 }
 
-/// Starts everything that runs by itself.
+/// Starts the background tasks.
 async fn start(inner: &Arc<Inner>, queues: Option<InboundQueues>) {
     if let (Some(queues), Some(registry)) = (queues, inner.registry()) {
         *inner.relay_queue.lock() = Some(queues.relay);
-        spawn(inner, server::serve(inner.clone(), queues.control));
-        spawn(inner, join::serve(inner.clone(), queues.join));
-        if let Mind::Votes { raft, feeds } = &inner.mind {
+        spawn(inner, control_server::serve(inner.clone(), queues.control));
+        spawn(inner, join_server::serve(inner.clone(), queues.join));
+        if let Mode::Origin { raft, feeds } = &inner.mode {
             let keep_alive = keep_alive(&inner.options);
             spawn(inner, raft_server::serve(raft.clone(), registry.clone(), queues.raft));
-            spawn(inner, watch::run(inner.clone(), keep_alive));
-            spawn(inner, attend::run(inner.clone(), feeds.clone(), keep_alive));
+            spawn(inner, liveness::run(inner.clone(), keep_alive));
+            spawn(inner, relay_liveness::run(inner.clone(), feeds.clone(), keep_alive));
         }
     }
     let info = NodeInfo {
@@ -345,18 +345,18 @@ async fn start(inner: &Arc<Inner>, queues: Option<InboundQueues>) {
         incarnation: inner.identity.incarnation(),
     };
     if inner.leader() == Some(info.id) {
-        // So that a cluster of one knows its node when it is open.
-        upkeep::enter(inner, &info).await;
+        // A single-node cluster must list its node by the time `open` returns.
+        registration::register(inner, &info).await;
     }
-    spawn(inner, upkeep::run(inner.clone(), info));
-    spawn(inner, upkeep::look_out(inner.clone()));
-    spawn(inner, upkeep::renew(inner.clone()));
+    spawn(inner, registration::run(inner.clone(), info));
+    spawn(inner, faults::run(inner.clone()));
+    spawn(inner, renewal::run(inner.clone()));
     if inner.raft().is_some() {
         spawn(inner, members::run(inner.clone()));
     }
 }
 
-/// A task that ends when the node stops.
+/// Spawns a task that ends when the node stops.
 fn spawn(inner: &Inner, task: impl Future<Output = ()> + Send + 'static) {
     tokio::spawn(inner.stop.clone().run_until_cancelled_owned(task));
 }

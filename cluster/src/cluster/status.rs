@@ -1,6 +1,4 @@
-//! What an operator sees of the cluster, from this node.
-//!
-//! Not here: how it is printed (the node's commands and API).
+//! The cluster's status as seen from this node.
 
 use std::collections::BTreeMap;
 
@@ -20,79 +18,79 @@ pub struct ClusterStatus {
     pub cluster: String,
     /// This node.
     pub this: NodeId,
-    /// Who leads, if anybody does.
+    /// The leader, if there is one.
     pub leader: Option<NodeId>,
-    /// Raft's term: rises at each election.
+    /// Raft's term, which increases with each election.
     pub term: u64,
     /// Index of the newest entry that this replica has applied.
     pub applied: u64,
-    /// What is wrong with this node, in words.
+    /// A description of this node's fault, if any.
     pub fault: Option<String>,
     /// The origin that feeds this node, if it is a relay that has one.
     pub fed_by: Option<NodeId>,
-    /// All nodes, by number.
+    /// All nodes, ordered by id.
     pub nodes: Vec<NodeStatus>,
 }
 
-/// One node.
+/// One node's status.
 #[derive(Debug, Clone, Serialize)]
 pub struct NodeStatus {
-    /// Its number.
+    /// The node's id.
     pub id: NodeId,
-    /// What people call it.
+    /// Its display name.
     pub name: String,
     /// `origin` or `relay`.
     pub role: &'static str,
-    /// Where it stands.
+    /// Its region.
     pub region: String,
     /// `up`, `down` or `draining`.
     pub state: &'static str,
-    /// Whether it leads.
+    /// Whether it is the leader.
     pub leader: bool,
-    /// Whether it votes. A new origin learns first.
+    /// Whether it is a voter. A new origin starts as a learner.
     pub voter: bool,
     /// Its cluster address.
     pub address: String,
-    /// How often it started.
+    /// Number of times it has started.
     pub incarnation: u64,
-    /// Streams that it owns.
+    /// Number of streams that it owns.
     pub streams: usize,
-    /// Entries by which its log is behind; known to the leader only.
+    /// Replication lag in entries; known only on the leader.
     pub lag: Option<u64>,
-    /// Whether this node has the connection to it that it should have (where it should have none:
-    /// yes; a relay to itself: whether an origin feeds it).
+    /// Whether this node has the expected connection to it; true if none is expected. In a relay's
+    /// own entry: whether an origin feeds it.
     pub connected: bool,
-    /// Why not.
+    /// Why it is not connected.
     pub error: Option<String>,
 }
 
 impl Inner {
-    /// Whether this node keeps a connection to that one: origins to origins, and not to relays,
-    /// which call one origin; a relay to none but its own.
+    /// Whether this node should be connected to `node`. Origins link to each other; a relay
+    /// connects to one origin.
     fn should_link_to(&self, node: &NodeRecord) -> bool {
         let mine = node.info.id == self.identity.node();
-        match self.following() {
+        match self.upstream() {
             Some(_) => mine,
             None => !mine && node.info.role == Role::Origin,
         }
     }
 
-    /// Whether an origin feeds this relay; an origin needs none.
+    /// Whether an origin feeds this relay; always true on an origin.
     fn is_fed(&self) -> bool {
-        self.following().is_none_or(|following| following.feeder().is_some())
+        self.upstream().is_none_or(|upstream| upstream.connection().is_some())
     }
 
-    fn why_not(&self, link: Option<&Link>) -> String {
+    fn connection_error(&self, link: Option<&Link>) -> String {
         let link = link.map(Link::error);
-        let feed = self.following().map(|following| following.error());
+        let feed = self.upstream().map(|upstream| upstream.error());
         link.or(feed).unwrap_or_default()
     }
 
-    pub(crate) fn status(&self) -> ClusterStatus {
-        let situation = self.situation(self.view());
+    pub(super) fn status(&self) -> ClusterStatus {
+        let membership = self.membership(self.view());
         let view = self.view();
         let leader = self.leader();
-        let voters: Vec<NodeId> = situation.voters.iter().flatten().copied().collect();
+        let voters: Vec<NodeId> = membership.voters.iter().flatten().copied().collect();
         let mut owned: BTreeMap<NodeId, usize> = BTreeMap::new();
         for owner in view.owned_streams().filter_map(|(_, record)| record.owner()) {
             let count = owned.entry(owner.node).or_default();
@@ -104,7 +102,7 @@ impl Inner {
             let connected = (id == self.identity.node() && self.is_fed())
                 || link.as_ref().is_some_and(|link| link.live().is_some())
                 || !self.should_link_to(node);
-            let matched = situation.matched.get(&id).copied().flatten();
+            let matched = membership.matched.get(&id).copied().flatten();
             NodeStatus {
                 id,
                 name: node.info.name.to_string(),
@@ -123,9 +121,9 @@ impl Inner {
                 address: node.info.address.clone(),
                 incarnation: node.info.incarnation.0,
                 streams: owned.get(&id).copied().unwrap_or(0),
-                lag: matched.map(|matched| situation.last.saturating_sub(matched)),
+                lag: matched.map(|matched| membership.last.saturating_sub(matched)),
                 connected,
-                error: (!connected).then(|| self.why_not(link.as_deref())),
+                error: (!connected).then(|| self.connection_error(link.as_deref())),
             }
         });
         ClusterStatus {
@@ -135,8 +133,8 @@ impl Inner {
             term: self.term(),
             applied: view.index(),
             fed_by: self
-                .following()
-                .and_then(|following| following.feeder())
+                .upstream()
+                .and_then(|upstream| upstream.connection())
                 .map(|it| it.hello.node),
             fault: self.fault.borrow().as_ref().map(ToString::to_string),
             nodes: nodes.collect(),

@@ -1,6 +1,4 @@
-//! Whole clusters in one process, on loopback.
-//!
-//! Not here: partitions and crashes (the simulation), processes (the project's end-to-end tests).
+//! Tests of whole clusters in one process, on loopback. Partitions and crashes are in `sim`.
 
 mod hostile;
 mod life;
@@ -17,8 +15,8 @@ use crate::endpoint::EndpointOptions;
 use crate::id::{NodeName, Region};
 use crate::test_folder::TestFolder;
 
-/// Long enough for a machine that is busy with other things.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// Long enough for a loaded machine.
+const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 fn options(data: PathBuf) -> ClusterOptions {
     let name = NodeName::parse("node").unwrap();
@@ -33,8 +31,8 @@ fn with_endpoint(data: PathBuf) -> ClusterOptions {
     options
 }
 
-fn wish(cluster: &Cluster, stream: &str) -> Wish {
-    Wish {
+fn claim_request(cluster: &Cluster, stream: &str) -> ClaimRequest {
+    ClaimRequest {
         stream: StreamName::parse(stream).unwrap(),
         node: cluster.node(),
         incarnation: cluster.incarnation(),
@@ -49,21 +47,21 @@ fn rand() -> [u8; 16] {
 }
 
 async fn until(what: &str, mut condition: impl FnMut() -> bool) {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TEST_TIMEOUT;
     while !condition() {
-        assert!(Instant::now() < end, "waited too long until {what}");
+        assert!(Instant::now() < end, "timed out waiting until {what}");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
 
-/// Nodes of one cluster, and their folders.
+/// The nodes of one cluster and their data folders.
 struct Nodes {
     clusters: Vec<Cluster>,
     folders: Vec<TestFolder>,
 }
 
 impl Nodes {
-    /// The first, and others that join by tokens, one after the other, until all vote.
+    /// Starts `count` nodes one after the other and waits until all are voters.
     async fn open(count: usize) -> Nodes {
         let mut nodes = Nodes { clusters: Vec::new(), folders: Vec::new() };
         for _ in 0..count {
@@ -82,10 +80,10 @@ impl Nodes {
         }
         self.clusters.push(Cluster::open(options).await.unwrap());
         self.folders.push(folder);
-        self.all_vote().await;
+        self.wait_for_voters().await;
     }
 
-    async fn all_vote(&self) {
+    async fn wait_for_voters(&self) {
         let count = self.clusters.len();
         until("all nodes vote and are up", || {
             self.clusters.iter().all(|cluster| {
@@ -99,7 +97,7 @@ impl Nodes {
 
     async fn leader(&self) -> usize {
         let mut at = None;
-        until("somebody leads", || {
+        until("there is a leader", || {
             at = self.clusters.iter().position(Cluster::is_leader);
             at.is_some()
         })

@@ -1,54 +1,41 @@
-//! A new node's first request, from both ends.
+//! The client side of joining a cluster.
 //!
-//! The joiner believes only a node whose certificate the CA of its token signed; then it shows the
-//! token's secret and a request for a certificate. The node it asks redeems the token through the
-//! log (one use, by one key, in time), gets the joiner's number from there, and signs.
-//!
-//! A driver file: awaits.
-//!
-//! Not here: how the joiner becomes a voter (`membership`).
+//! The joiner trusts only a node certified by the CA that its token names. It then sends the
+//! token's secret and a certificate request, and receives its id and certificate.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::mpsc;
-
 use super::messages::{JOIN_VERSION, JoinRequest, JoinResponse};
-use crate::cluster::{Inner, ProposeError};
-use crate::command::{Answer, Command, Refusal as CommandRefusal, Role};
-use crate::endpoint::{ConnectError, Inbound, call_to_join, failure, refuse};
-use crate::identity::{
-    Given, IdentityError, JoinToken, Peer, PendingKey, Refusal, Request, Subject, VALIDITY,
-    hash_of, sha256,
-};
+use crate::command::Role;
+use crate::endpoint::{ConnectError, connect_to_join, failure};
+use crate::identity::{Credentials, IdentityError, JoinToken, PendingKey, sha256};
 use crate::transport::hello::program;
-use crate::transport::wire::{self, JOIN_MAX, WireError};
+use crate::transport::wire::{self, JOIN_MAX};
 
-/// A joiner says its word within this time, or goes.
-const REQUEST_WITHIN: Duration = Duration::from_secs(5);
-/// A token made a moment ago on another node is known here within this time.
-const TOKEN_KNOWN_WITHIN: Duration = Duration::from_secs(1);
-/// How long a joiner waits for its answer: a proposal's time and an election's.
-const ANSWER_WITHIN: Duration = Duration::from_secs(15);
+/// Maximum wait for the response: enough for a proposal and an election.
+pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Maximum peers in a join response.
+pub(crate) const PEERS_MAX: usize = 16;
 
 /// Why a node could not join.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum JoinError {
-    /// Nobody answers.
+    /// The node does not respond.
     #[error(
         "{0} does not answer: other machines reach that node only if its [cluster] listen is no loopback \
          address, and by UDP"
     )]
     Silent(String),
-    /// Not a node of the token's cluster.
+    /// The connection failed, or the node is not in the token's cluster.
     #[error("{0}")]
     Connect(#[from] ConnectError),
     /// The cluster refuses the token, or the node.
     #[error("the cluster refuses: {0}")]
     Refused(String),
-    /// This node could not be called back.
+    /// Peers could not connect back to this node.
     #[error(
         "{peer} is another machine, which cannot call this node at {listen}: set [cluster] listen to an \
          address that it can reach"
@@ -56,23 +43,23 @@ pub enum JoinError {
     Unreachable {
         /// A node of the cluster.
         peer: SocketAddr,
-        /// Where this one would listen.
+        /// This node's listen address.
         listen: SocketAddr,
     },
-    /// It cannot decide now; the token is still good.
+    /// The cluster cannot commit now; the token is still valid.
     #[error("the cluster cannot take a node now, try again: {0}")]
     Later(String),
-    /// Another version.
+    /// The cluster uses another version of the join protocol.
     #[error(
         "the cluster runs {program}, whose join protocol is version {version}, not {JOIN_VERSION}"
     )]
     Version {
-        /// What it runs.
+        /// The cluster's program and version.
         program: String,
-        /// Its version.
+        /// Its join protocol version.
         version: u16,
     },
-    /// The answer cannot be read.
+    /// The response is invalid.
     #[error("the cluster's answer cannot be read: {0}")]
     Answer(String),
     /// The identity could not be stored.
@@ -80,19 +67,20 @@ pub enum JoinError {
     Identity(#[from] IdentityError),
 }
 
-/// Asks a node at `address` for an identity, for a node that will `listen` there.
-pub(crate) async fn ask(
+/// Requests an identity from the node at `address`, for a node that will listen on `listen`.
+pub(crate) async fn request_credentials(
     (address, listen): (&str, Option<SocketAddr>),
     token: &JoinToken,
     role: Role,
     pending: &PendingKey,
-) -> Result<Given, JoinError> {
-    let (quic, connection) = call_to_join(address, token).await.map_err(|error| match error {
-        ConnectError::Silent(address) => JoinError::Silent(address),
-        other => other.into(),
-    })?;
+) -> Result<Credentials, JoinError> {
+    let (quic, connection) =
+        connect_to_join(address, token).await.map_err(|error| match error {
+            ConnectError::Silent(address) => JoinError::Silent(address),
+            other => other.into(),
+        })?;
     let peer = connection.remote_address();
-    // Before the token is used up.
+    // Checked before the token is redeemed.
     if let Some(listen) = listen.filter(|listen| listen.ip().is_loopback())
         && !peer.ip().to_canonical().is_loopback()
     {
@@ -107,13 +95,13 @@ pub(crate) async fn ask(
         role,
         request: pending.request().to_vec(),
     };
-    let talk = async {
+    let exchange = async {
         let (mut send, mut receive) = connection.open_bi().await?;
         wire::write(&mut send, &request, JOIN_MAX).await?;
         let _ = send.finish();
         wire::read::<JoinResponse>(&mut receive, JOIN_MAX).await
     };
-    let response = tokio::time::timeout(ANSWER_WITHIN, talk).await;
+    let response = tokio::time::timeout(ANSWER_TIMEOUT, exchange).await;
     let reason = connection.close_reason();
     quic.close(0_u32.into(), b"done");
     let response = match (response, reason) {
@@ -125,141 +113,16 @@ pub(crate) async fn ask(
     match response {
         JoinResponse::Welcome { certificate, authority, authority_key, mut peers } => {
             if sha256(&authority) != token.authority {
-                return Err(JoinError::Answer("another CA than the token's".into()));
+                return Err(JoinError::Answer("its CA differs from the token's".into()));
             }
             if peers.is_empty() {
                 return Err(JoinError::Answer("names no node of the cluster".into()));
             }
             peers.truncate(PEERS_MAX);
-            Ok(Given { certificate, authority, authority_key, peers })
+            Ok(Credentials { certificate, authority, authority_key, peers })
         }
         JoinResponse::Refused(why) => Err(JoinError::Refused(why)),
         JoinResponse::Later(why) => Err(JoinError::Later(why)),
         JoinResponse::Version { program, version } => Err(JoinError::Version { program, version }),
     }
-}
-
-/// Nodes that a joiner is told of.
-const PEERS_MAX: usize = 16;
-
-/// Answers joiners until the endpoint is closed.
-pub(crate) async fn serve(cluster: Arc<Inner>, mut queue: mpsc::Receiver<Inbound>) {
-    while let Some(inbound) = queue.recv().await {
-        let cluster = cluster.clone();
-        tokio::spawn(async move {
-            let answered = tokio::time::timeout(ANSWER_WITHIN, answer(&cluster, &inbound)).await;
-            if let (Ok(Err((refusal, detail))), Some(registry)) = (answered, cluster.registry()) {
-                let address = inbound.connection.remote_address();
-                registry.refused().note(refusal, address, None, &detail);
-                refuse(&inbound.connection, refusal, refusal.name());
-                return;
-            }
-            // The joiner closes when it has read the answer.
-            let _ = tokio::time::timeout(REQUEST_WITHIN, inbound.connection.closed()).await;
-        });
-    }
-}
-
-async fn answer(cluster: &Inner, inbound: &Inbound) -> Result<(), (Refusal, String)> {
-    let hear = async {
-        let (send, mut receive) = inbound.connection.accept_bi().await?;
-        let request: JoinRequest = wire::read_beginning(&mut receive, JOIN_MAX).await?;
-        Ok::<_, WireError>((send, request))
-    };
-    let (mut send, request) = match tokio::time::timeout(REQUEST_WITHIN, hear).await {
-        Ok(Ok(heard)) => heard,
-        Ok(Err(error)) if error.is_malformed() => {
-            return Err((Refusal::Malformed, error.to_string()));
-        }
-        Ok(Err(_)) => return Ok(()),
-        Err(_) => return Err((Refusal::Handshake, "a joiner that says nothing".into())),
-    };
-    let response = decide(cluster, &request).await;
-    if let JoinResponse::Refused(why) = &response
-        && let Some(registry) = cluster.registry()
-    {
-        let address = inbound.connection.remote_address();
-        registry.refused().note(Refusal::JoinToken, address, None, why);
-    }
-    if wire::write(&mut send, &response, JOIN_MAX).await.is_ok() {
-        let _ = send.finish();
-    }
-    Ok(())
-}
-
-/// Redeems the token and signs the certificate.
-async fn decide(cluster: &Inner, joiner: &JoinRequest) -> JoinResponse {
-    if joiner.version != JOIN_VERSION {
-        return JoinResponse::Version { program: program(), version: JOIN_VERSION };
-    }
-    let us = cluster.identity().subject();
-    if us.role == Role::Relay {
-        return JoinResponse::Refused("this node is a relay: join at one of the origins".into());
-    }
-    if joiner.cluster != us.cluster {
-        return JoinResponse::Refused("the token is another cluster's".into());
-    }
-    let request = match Request::read(&joiner.request) {
-        Ok(request) => request,
-        Err(error) => return JoinResponse::Refused(error.to_string()),
-    };
-    let (any, relays) =
-        (hash_of(&joiner.secret, Role::Origin), hash_of(&joiner.secret, Role::Relay));
-    // A stranger's guesses must not fill the log.
-    let Some((token, expires)) = cluster.known_join_token(&[any, relays], TOKEN_KNOWN_WITHIN).await
-    else {
-        return JoinResponse::Refused("no such join token; it may have ended long ago".into());
-    };
-    if token == relays && joiner.role != Role::Relay {
-        return JoinResponse::Refused(
-            "the token is for a relay, and this node is an origin".into(),
-        );
-    }
-    // The log lets the same key in again, as its answer may have been lost: for as long as a token lives.
-    if expires <= cluster.wall_time() {
-        return JoinResponse::Refused(CommandRefusal::TokenExpired.to_string());
-    }
-    let redeem =
-        Command::RedeemJoinToken { token, joiner: request.key_hash(), now: cluster.wall_time() };
-    let node = match cluster.propose(redeem).await {
-        Ok(Answer::Redeemed { node }) => node,
-        Ok(Answer::Refused(refusal)) => return JoinResponse::Refused(refusal.to_string()),
-        Ok(_) => return JoinResponse::Later("an odd answer from the log".into()),
-        Err(error @ ProposeError::NoQuorum) => return JoinResponse::Later(error.to_string()),
-        Err(error) => return JoinResponse::Later(error.to_string()),
-    };
-    let view = cluster.view();
-    let other_role = view.node(node).is_some_and(|known| known.info.role != joiner.role);
-    if other_role || view.is_removed(node) {
-        return JoinResponse::Refused("this node had joined before: it needs a new token".into());
-    }
-    drop(view);
-    let subject = Subject { cluster: us.cluster, node, role: joiner.role };
-    let authority = match cluster.identity().authority() {
-        Ok(authority) => authority,
-        Err(error) => return JoinResponse::Refused(error.to_string()),
-    };
-    match authority.sign(&request, &subject, cluster.wall_clock(), VALIDITY) {
-        Err(error) => JoinResponse::Refused(error.to_string()),
-        Ok(certificate) => {
-            tracing::info!(node = node.0, role = ?joiner.role, "a node joins");
-            JoinResponse::Welcome {
-                certificate: certificate.to_vec(),
-                authority: authority.certificate().to_vec(),
-                authority_key: (joiner.role == Role::Origin).then(|| authority.key_pem()),
-                peers: peers(cluster),
-            }
-        }
-    }
-}
-
-/// Origins that the joiner may ask, this one first.
-fn peers(cluster: &Inner) -> Vec<Peer> {
-    let us = Peer { node: cluster.identity().node(), address: cluster.address().to_owned() };
-    let view = cluster.view();
-    let others = view.nodes().filter(|node| node.info.role == Role::Origin);
-    let others = others
-        .filter(|node| node.info.id != us.node && !node.info.address.is_empty())
-        .map(|node| Peer { node: node.info.id, address: node.info.address.clone() });
-    std::iter::once(us.clone()).chain(others).take(PEERS_MAX).collect()
 }

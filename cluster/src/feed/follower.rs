@@ -1,7 +1,5 @@
-//! A relay's copy of the directory: the state machine, and how far it has come. Pure: takes what a
-//! feed brings, and refuses what would take it back or leave a hole.
-//!
-//! Not here: feeds (`follow`), what a command does (`state`).
+//! A relay's replica of the directory. Applies feed messages, and rejects those that would move it
+//! backwards or leave a gap.
 
 use bytes::Bytes;
 
@@ -9,27 +7,27 @@ use super::wire::{Position, decode_entry};
 use crate::state::State;
 use crate::view::View;
 
-/// What an origin must not send.
+/// A protocol violation by the origin.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FeedError {
-    /// Entries are missing between what is here and what came.
-    #[error("a hole in the feed: {after} follows {here}")]
-    Hole { here: u64, after: u64 },
-    /// The number of entries is not that of their indexes.
+    /// Entries are missing between the replica and the message.
+    #[error("gap in the feed: {after} follows {here}")]
+    Gap { here: u64, after: u64 },
+    /// The number of entries does not match the index range.
     #[error("{entries} entries between {after} and {to}")]
     Count { entries: usize, after: u64, to: u64 },
-    /// An entry that cannot be read.
+    /// An entry cannot be decoded.
     #[error("entry {0} cannot be read")]
     Entry(u64),
-    /// A snapshot whose bytes are another place's.
-    #[error("a snapshot of {inside} that says to be of {at}")]
-    Place { at: u64, inside: u64 },
-    /// Something out of turn.
+    /// A snapshot's content does not match its announced index.
+    #[error("a snapshot of index {inside} was announced as {at}")]
+    Index { at: u64, inside: u64 },
+    /// A message is out of order.
     #[error("{0}")]
-    Turn(&'static str),
+    Order(&'static str),
 }
 
-/// The copy.
+/// The replica and its position.
 #[derive(Debug, Default)]
 pub(crate) struct Follower {
     state: State,
@@ -37,38 +35,37 @@ pub(crate) struct Follower {
 }
 
 impl Follower {
-    /// Begins with what an earlier process has kept.
-    pub(crate) fn new(kept: Option<(Position, State)>) -> Follower {
-        match kept {
+    /// Starts from the state that an earlier process cached, if any.
+    pub(crate) fn new(cached: Option<(Position, State)>) -> Follower {
+        match cached {
             Some((at, state)) => Follower { state, at: Some(at) },
             None => Follower::default(),
         }
     }
 
-    /// The last entry that it has; `None`: nothing yet.
+    /// The position of the last applied entry.
     pub(crate) fn at(&self) -> Option<Position> {
         self.at
     }
 
-    /// As readers see it.
     pub(crate) fn view(&self) -> View {
         self.state.directory().into()
     }
 
-    /// The whole state came. One that is older than what is here changes nothing, unless the
-    /// history begins `anew`. Says whether something changed.
+    /// Installs a snapshot. An older one is ignored unless `reset` is set. Returns whether the state
+    /// changed.
     pub(crate) fn on_snapshot(
         &mut self,
         at: Position,
         state: State,
-        anew: bool,
+        reset: bool,
     ) -> Result<bool, FeedError> {
         let inside = state.applied();
         if inside != at.index {
-            return Err(FeedError::Place { at: at.index, inside });
+            return Err(FeedError::Index { at: at.index, inside });
         }
         let older = self.at.is_some_and(|here| at.index <= here.index);
-        if older && !anew {
+        if older && !reset {
             return Ok(false);
         }
         self.state = state;
@@ -76,7 +73,7 @@ impl Follower {
         Ok(true)
     }
 
-    /// Entries came. Those that are here already are left out. Says whether something changed.
+    /// Applies entries, skipping those already applied. Returns whether the state changed.
     pub(crate) fn on_entries(
         &mut self,
         after: u64,
@@ -84,23 +81,23 @@ impl Follower {
         entries: &[Bytes],
     ) -> Result<bool, FeedError> {
         let Some(here) = self.at else {
-            return Err(FeedError::Turn("entries before a snapshot"));
+            return Err(FeedError::Order("entries before a snapshot"));
         };
         let span = to.index.checked_sub(after).and_then(|span| usize::try_from(span).ok());
         if span != Some(entries.len()) {
             return Err(FeedError::Count { entries: entries.len(), after, to: to.index });
         }
         if after > here.index {
-            return Err(FeedError::Hole { here: here.index, after });
+            return Err(FeedError::Gap { here: here.index, after });
         }
         if to.index <= here.index {
             return Ok(false);
         }
         if to.written_by() < here.written_by() {
-            return Err(FeedError::Turn("entries of an earlier leader"));
+            return Err(FeedError::Order("entries of an earlier leader"));
         }
         let known = usize::try_from(here.index.saturating_sub(after)).unwrap_or(usize::MAX);
-        // All of them are read before any is applied.
+        // Decode all entries before applying any.
         let mut commands = Vec::with_capacity(entries.len().saturating_sub(known));
         let mut index = here.index;
         for entry in entries.iter().skip(known) {
@@ -146,7 +143,7 @@ mod tests {
         Position { term: 1, leader: NodeId(1), index }
     }
 
-    /// The log: entry `n` puts node `n`, but every fifth is empty.
+    /// A log in which entry `n` registers node `n`, and every fifth entry is blank.
     fn entry(index: u64) -> Option<Command> {
         (!index.is_multiple_of(5)).then(|| put(index))
     }
@@ -171,13 +168,13 @@ mod tests {
     }
 
     #[test]
-    fn entries_before_a_snapshot_and_after_a_hole_are_refused_and_change_nothing() {
+    fn entries_before_a_snapshot_or_after_a_gap_are_refused_and_change_nothing() {
         let mut follower = Follower::default();
         assert!(follower.on_entries(0, at(1), &entries(0, 1)).is_err());
         assert_eq!(follower.on_snapshot(at(10), state(10), false), Ok(true));
         let before = bytes(&follower);
-        let hole = FeedError::Hole { here: 10, after: 11 };
-        assert_eq!(follower.on_entries(11, at(12), &entries(11, 12)), Err(hole));
+        let gap = FeedError::Gap { here: 10, after: 11 };
+        assert_eq!(follower.on_entries(11, at(12), &entries(11, 12)), Err(gap));
         assert!(follower.on_entries(10, at(13), &entries(10, 12)).is_err());
         assert!(follower.on_entries(13, at(12), &[]).is_err());
         let mut broken = entries(10, 14);
@@ -189,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_snapshot_changes_nothing_unless_history_begins_anew() {
+    fn an_older_snapshot_is_ignored_unless_the_feed_is_reset() {
         let mut follower = Follower::default();
         assert_eq!(follower.on_snapshot(at(10), state(10), false), Ok(true));
         assert_eq!(follower.on_snapshot(at(8), state(8), false), Ok(false));
@@ -201,8 +198,8 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever overlapping pieces come, in whatever order two origins bring them, the copy is
-        /// what the log says at its index, and its index never falls.
+        /// For overlapping batches in any order, the replica equals the log's state at its index,
+        /// and the index never decreases.
         #[test]
         fn a_copy_is_the_state_at_its_index_and_never_an_older_one(
             start in 0_u64..20,

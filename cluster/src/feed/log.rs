@@ -1,7 +1,5 @@
-//! What an origin keeps for its followers: the newest entries, encoded once, and the state as of the
-//! last one. The state machine fills it as it applies.
-//!
-//! Not here: who follows (`server`), the log proper (`store`).
+//! An origin's buffer for its followers: the latest entries, encoded once, and the state after the
+//! last one. The state machine fills it.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -16,50 +14,48 @@ use super::{BATCH_BYTES, BATCH_ENTRIES, BYTES_MAX, ENTRIES_MAX};
 use crate::command::Command;
 use crate::view::View;
 
-/// What a follower at some place is sent next.
+/// What to send to a follower next.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Next {
-    /// It has everything.
+    /// The follower is up to date.
     Wait,
-    /// These, after the place that was asked for, up to `to`.
+    /// The entries after the requested index.
     Entries {
-        /// The last of them.
+        /// The position of the last entry.
         to: Position,
-        /// They.
         entries: Vec<Bytes>,
     },
-    /// What it lacks is gone: a snapshot.
+    /// The missing entries are no longer retained.
     Snapshot,
 }
 
-/// How a follower that has the log up to some place may go on.
+/// How a follower can resume from its position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Resume {
-    /// With what follows.
-    On,
-    /// With a snapshot; its place is not in the ring any more.
+    /// With the following entries.
+    Continue,
+    /// With a snapshot: its position is no longer in the ring.
     Snapshot,
-    /// It has an entry that is another one here: not the same history.
-    Other,
-    /// It has more than there is here.
+    /// Its entry at that index differs from ours: the histories have diverged.
+    Diverged,
+    /// This origin is behind the follower.
     Behind,
 }
 
 struct Entry {
     at: Position,
     bytes: Bytes,
-    /// The version of commands that a follower must understand to read it.
+    /// The command version needed to decode it.
     since: u16,
 }
 
-/// The ring.
 #[derive(Default)]
 struct Ring {
-    /// The place before the first entry; `None`: nothing is known of what was before.
+    /// The position before the first entry, if known.
     base: Option<Position>,
     entries: VecDeque<Entry>,
     bytes: usize,
-    /// The newest state that readers may see, and its place.
+    /// The latest published state and its position.
     state: Option<(Position, Arc<View>)>,
 }
 
@@ -67,7 +63,7 @@ impl Ring {
     fn push(&mut self, at: Position, bytes: Bytes, since: u16) {
         let newest = self.entries.back().map(|entry| entry.at).or(self.base);
         if newest.is_some_and(|newest| newest.index.checked_add(1) != Some(at.index)) {
-            // Never in an orderly log; a hole must not be handed on.
+            // Cannot happen in a valid log, but a gap must never reach followers.
             self.begin(None);
         }
         self.bytes = self.bytes.saturating_add(bytes.len());
@@ -85,19 +81,19 @@ impl Ring {
         self.base = base;
     }
 
-    /// The entry at an index, as a place in `entries`.
-    fn place(&self, index: u64) -> Option<usize> {
+    /// The offset in `entries` of a log index.
+    fn offset(&self, index: u64) -> Option<usize> {
         let first = self.entries.front()?.at.index;
-        let place = usize::try_from(index.checked_sub(first)?).ok()?;
-        (place < self.entries.len()).then_some(place)
+        let offset = usize::try_from(index.checked_sub(first)?).ok()?;
+        (offset < self.entries.len()).then_some(offset)
     }
 
     fn at(&self, index: u64) -> Option<Position> {
-        let known = self.place(index).and_then(|place| self.entries.get(place));
+        let known = self.offset(index).and_then(|offset| self.entries.get(offset));
         known.map(|entry| entry.at).or(self.base.filter(|base| base.index == index))
     }
 
-    /// The newest place that readers have seen.
+    /// The latest published position.
     fn newest(&self) -> Option<Position> {
         self.state.as_ref().map(|(at, _)| *at)
     }
@@ -106,8 +102,8 @@ impl Ring {
         match (self.newest(), self.at(from.index)) {
             (None, _) => Resume::Behind,
             (Some(newest), _) if newest.index < from.index => Resume::Behind,
-            (Some(_), Some(here)) if here == from => Resume::On,
-            (Some(_), Some(_)) => Resume::Other,
+            (Some(_), Some(here)) if here == from => Resume::Continue,
+            (Some(_), Some(_)) => Resume::Diverged,
             (Some(_), None) => Resume::Snapshot,
         }
     }
@@ -117,7 +113,7 @@ impl Ring {
         if after >= newest.index {
             return Next::Wait;
         }
-        let Some(first) = after.checked_add(1).and_then(|index| self.place(index)) else {
+        let Some(first) = after.checked_add(1).and_then(|index| self.offset(index)) else {
             return Next::Snapshot;
         };
         let (mut entries, mut bytes, mut to) = (Vec::new(), 0_usize, None);
@@ -128,7 +124,7 @@ impl Ring {
                 break;
             }
             if entry.since > commands {
-                // A follower of an older version reads what came of it, not the command.
+                // An older follower gets the resulting state instead of a command it cannot decode.
                 return Next::Snapshot;
             }
             entries.push(entry.bytes.clone());
@@ -151,24 +147,24 @@ impl Default for FeedLog {
 }
 
 impl FeedLog {
-    /// An entry was applied. Followers see it after [`FeedLog::publish`].
+    /// Adds an applied entry. Followers see it after [`FeedLog::publish`].
     pub(crate) fn push(&self, at: Position, command: Option<&Command>) {
         match encode_entry(command) {
             Ok(bytes) => self.ring.lock().push(at, bytes, command.map_or(0, Command::since)),
             Err(error) => {
-                tracing::error!(index = at.index, %error, "an entry cannot be fed on");
+                tracing::error!(index = at.index, %error, "cannot encode an entry for the feed");
                 self.ring.lock().begin(Some(at));
             }
         }
     }
 
-    /// Readers see the state as of this place now.
+    /// Publishes the state at this position.
     pub(crate) fn publish(&self, at: Position, view: Arc<View>) {
         self.ring.lock().state = Some((at, view));
         self.newest.send_replace(Some(at));
     }
 
-    /// The state is that of a snapshot now: what led to it is not known.
+    /// Clears the ring after a snapshot was installed.
     pub(crate) fn begin(&self, at: Option<Position>) {
         self.ring.lock().begin(at);
     }
@@ -177,17 +173,17 @@ impl FeedLog {
         self.ring.lock().resume(from)
     }
 
-    /// What comes after a place, for a follower that understands commands up to this version.
+    /// What follows index `after`, for a follower that supports command versions up to `commands`.
     pub(crate) fn next(&self, after: u64, commands: u16) -> Next {
         self.ring.lock().next(after, commands)
     }
 
-    /// The newest state and its place.
+    /// The latest state and its position.
     pub(crate) fn state(&self) -> Option<(Position, Arc<View>)> {
         self.ring.lock().state.clone()
     }
 
-    /// Changes whenever there is more.
+    /// Changes whenever a new position is published.
     pub(crate) fn newest(&self) -> watch::Receiver<Option<Position>> {
         self.newest.subscribe()
     }
@@ -216,11 +212,11 @@ mod tests {
         for index in range.clone() {
             ring.push(at(1, index), Bytes::from(vec![0; 10]), 1);
         }
-        show(&mut ring, at(1, *range.end()));
+        publish(&mut ring, at(1, *range.end()));
         ring
     }
 
-    fn show(ring: &mut Ring, newest: Position) {
+    fn publish(ring: &mut Ring, newest: Position) {
         ring.state = Some((newest, Arc::new(State::default().directory().into())));
     }
 
@@ -248,12 +244,12 @@ mod tests {
         ring.push(at(1, 11), Bytes::new(), 1);
         assert_eq!(ring.next(10, 1), Next::Wait);
         assert_eq!(count(ring.next(8, 1)), (10, 2));
-        show(&mut ring, at(1, 11));
+        publish(&mut ring, at(1, 11));
         assert_eq!(count(ring.next(10, 1)), (11, 1));
     }
 
     #[test]
-    fn the_ring_is_bounded_in_entries_and_in_bytes_and_who_falls_out_gets_a_snapshot() {
+    fn the_ring_is_bounded_and_a_follower_behind_it_gets_a_snapshot() {
         let last = ENTRIES_MAX as u64 + 100;
         let ring = filled(1..=last);
         assert_eq!(ring.entries.len(), ENTRIES_MAX);
@@ -263,42 +259,42 @@ mod tests {
         for index in 1..=100 {
             ring.push(at(1, index), Bytes::from(vec![0; BYTES_MAX / 10]), 1);
         }
-        show(&mut ring, at(1, 100));
+        publish(&mut ring, at(1, 100));
         assert!(ring.bytes <= BYTES_MAX && ring.entries.len() <= 10);
-        // One that is longer than a batch goes alone.
+        // An entry larger than a batch is sent alone.
         assert_eq!(count(ring.next(95, 1)), (96, 1));
     }
 
     #[test]
-    fn who_resumes_is_told_whether_its_log_is_the_same() {
+    fn resuming_checks_that_the_logs_match() {
         let mut ring = filled(5..=20);
-        assert_eq!(ring.resume(at(1, 12)), Resume::On);
-        assert_eq!(ring.resume(at(1, 20)), Resume::On);
+        assert_eq!(ring.resume(at(1, 12)), Resume::Continue);
+        assert_eq!(ring.resume(at(1, 20)), Resume::Continue);
         assert_eq!(ring.resume(at(1, 21)), Resume::Behind);
-        assert_eq!(ring.resume(at(2, 12)), Resume::Other);
+        assert_eq!(ring.resume(at(2, 12)), Resume::Diverged);
         assert_eq!(ring.resume(at(1, 3)), Resume::Snapshot);
         ring.begin(Some(at(1, 20)));
-        assert_eq!(ring.resume(at(1, 20)), Resume::On);
+        assert_eq!(ring.resume(at(1, 20)), Resume::Continue);
         assert_eq!(ring.resume(at(1, 19)), Resume::Snapshot);
         assert_eq!(Ring::default().resume(at(1, 1)), Resume::Behind);
     }
 
     #[test]
-    fn a_follower_of_an_older_version_gets_the_state_in_place_of_a_command_it_cannot_read() {
+    fn an_older_follower_gets_a_snapshot_instead_of_an_unknown_command() {
         let mut ring = filled(1..=10);
         ring.push(at(1, 11), Bytes::new(), 2);
         ring.push(at(1, 12), Bytes::new(), 1);
-        show(&mut ring, at(1, 12));
+        publish(&mut ring, at(1, 12));
         assert_eq!(ring.next(8, 1), Next::Snapshot);
         assert_eq!(count(ring.next(8, 2)), (12, 4));
         assert_eq!(count(ring.next(11, 1)), (12, 1));
     }
 
     #[test]
-    fn a_hole_in_the_log_is_not_handed_on() {
+    fn a_gap_in_the_log_never_reaches_followers() {
         let mut ring = filled(1..=10);
         ring.push(at(1, 12), Bytes::new(), 1);
-        show(&mut ring, at(1, 12));
+        publish(&mut ring, at(1, 12));
         assert_eq!(ring.next(10, 1), Next::Snapshot);
         assert_eq!(count(ring.next(11, 1)), (12, 1));
     }

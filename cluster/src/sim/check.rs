@@ -1,6 +1,4 @@
-//! What the world remembers, and the rules that it is held to.
-//!
-//! Not here: what the replicas are told (`publisher`).
+//! The simulation's history, and the invariants checked against it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,16 +10,16 @@ use crate::command::Grant;
 use crate::state::Owner;
 use crate::view::View;
 
-/// All that was ever promised or done.
+/// Everything that was acknowledged or published.
 #[derive(Default)]
 pub(super) struct Ledger {
-    /// Who was seen to own a stream in an epoch.
-    holders: BTreeMap<(StreamName, Epoch), (Owner, SessionId, Grant)>,
-    /// Claims whose answer came back, with their index in the log.
+    /// The observed owner of each stream and epoch.
+    owners: BTreeMap<(StreamName, Epoch), (Owner, SessionId, Grant)>,
+    /// Acknowledged claims, with their log index.
     acknowledged: Vec<(u64, StreamName, SessionId, Grant)>,
     /// Groups that were published, by number, with the epoch.
     groups: BTreeMap<(StreamName, GroupSeq), Epoch>,
-    /// Sums over the whole state, by index, and who showed it first.
+    /// Per index: the state's hash, the first node that had it, and its view.
     states: BTreeMap<u64, (u64, String, Arc<View>)>,
     /// All calls, by stream.
     pub(super) calls: BTreeMap<StreamName, Vec<Call>>,
@@ -34,7 +32,7 @@ fn sum(bytes: &[u8]) -> u64 {
     })
 }
 
-/// What two views that should be the same have of their own.
+/// The differences between two views that should be equal.
 fn difference(a: &View, b: &View) -> String {
     let lines = |view: &View| {
         let streams = view.streams().map(|(name, record)| format!("{name}: {record:?}"));
@@ -50,7 +48,7 @@ fn difference(a: &View, b: &View) -> String {
 }
 
 impl Ledger {
-    /// Notes the first rule that is broken.
+    /// Records the first violated invariant.
     pub(super) fn fail(&mut self, what: String) {
         self.broken.get_or_insert(what);
     }
@@ -67,7 +65,7 @@ impl Ledger {
         }
     }
 
-    /// A claim was answered.
+    /// Records an acknowledged claim.
     pub(super) fn acknowledge(
         &mut self,
         index: u64,
@@ -76,31 +74,37 @@ impl Ledger {
         session: SessionId,
         grant: Grant,
     ) {
-        self.hold(stream, owner, session, grant);
+        self.record_owner(stream, owner, session, grant);
         self.acknowledged.push((index, stream.clone(), session, grant));
     }
 
-    fn hold(&mut self, stream: &StreamName, owner: Owner, session: SessionId, grant: Grant) {
+    fn record_owner(
+        &mut self,
+        stream: &StreamName,
+        owner: Owner,
+        session: SessionId,
+        grant: Grant,
+    ) {
         let new = (owner, session, grant);
-        let old = *self.holders.entry((stream.clone(), grant.epoch)).or_insert(new);
+        let old = *self.owners.entry((stream.clone(), grant.epoch)).or_insert(new);
         if old != new {
             let epoch = grant.epoch;
             self.fail(format!("two owners of {stream} in epoch {epoch}: {old:?} and {new:?}"));
         }
     }
 
-    /// A replica shows a state.
+    /// Checks a replica's state.
     pub(super) fn check(&mut self, node: &str, view: &Arc<View>, encoded: &[u8]) {
         let index = view.index();
         let new = || (sum(encoded), node.to_owned(), view.clone());
         let (first, who, other) = self.states.entry(index).or_insert_with(new);
         if *first != sum(encoded) {
             let what = difference(other, view);
-            let what = format!("at index {index} {who} and {node} have other states: {what}");
+            let what = format!("at index {index} {who} and {node} differ: {what}");
             self.fail(what);
         }
         for (stream, record) in view.streams() {
-            self.hold(stream, record.claimant, record.session, record.grant);
+            self.record_owner(stream, record.claimant, record.session, record.grant);
         }
         let mut broken = Vec::new();
         for (acknowledged, stream, session, grant) in &self.acknowledged {
@@ -122,7 +126,7 @@ impl Ledger {
         broken.into_iter().for_each(|what| self.fail(what));
     }
 
-    /// What can be said in the end.
+    /// Runs the checks that need the complete history.
     pub(super) fn finish(&mut self) -> Result<(), String> {
         self.result()?;
         let mut last: Option<(&StreamName, GroupSeq, Epoch)> = None;

@@ -1,30 +1,27 @@
-//! Whether a recorded history of claims could have happened one at a time: a small checker after
-//! Wing and Gong, with Lowe's memory of what was tried.
+//! A linearizability checker for claim histories (Wing and Gong, with Lowe's memoization).
 //!
-//! Streams do not touch each other, so each is checked alone. An operation whose outcome is unknown
-//! may have happened at any time after it began, or never.
-//!
-//! Not here: what is recorded (`world`).
+//! Streams are independent, so each is checked separately. An operation with an unknown outcome may
+//! have taken effect at any time after it began, or never.
 
 use std::collections::HashSet;
 
 use headwater_media::id::{Epoch, SessionId};
 
-/// What was asked.
+/// An operation on a stream.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Op {
     Claim { session: SessionId, expects: Epoch, takeover: bool },
     Stop { epoch: Epoch },
 }
 
-/// What came of it.
+/// An operation's result.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Outcome {
     Granted(Epoch),
     Stale(Epoch),
     Busy,
     Done,
-    /// Refused for reasons that lie outside one stream; nothing changed.
+    /// Refused for a reason unrelated to this stream; nothing changed.
     Refused,
     Unknown,
 }
@@ -34,12 +31,12 @@ pub(super) enum Outcome {
 pub(super) struct Call {
     pub(super) op: Op,
     pub(super) outcome: Outcome,
-    /// When it began and ended, in ticks of any clock that all share.
+    /// Start and end time, on a clock shared by all nodes.
     pub(super) began: u64,
     pub(super) ended: u64,
 }
 
-/// A stream as the rules for claims see it.
+/// The sequential model of a stream.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 struct Model {
     epoch: Epoch,
@@ -48,8 +45,8 @@ struct Model {
 }
 
 impl Model {
-    /// The state after the operation, if it could have had this outcome; `None` if not. Whether
-    /// an owner was alive is not recorded, so that a live stream may be refused or granted.
+    /// The state after the operation, or `None` if this outcome is impossible. The owner's liveness
+    /// is not recorded, so a claim of a live stream may be refused or granted.
     fn after(self, op: Op, outcome: Outcome) -> Option<Self> {
         match (op, outcome) {
             (Op::Claim { session, expects, .. }, Outcome::Granted(epoch)) => {
@@ -75,14 +72,14 @@ impl Model {
             (Op::Stop { epoch }, Outcome::Stale(current)) => {
                 (epoch != self.epoch && current == self.epoch).then_some(self)
             }
-            // Somebody else holds the owner for dead, and it is not.
+            // The proposer considered the owner dead, but it is alive.
             (Op::Stop { epoch }, Outcome::Busy) => (epoch == self.epoch).then_some(self),
             (_, Outcome::Refused) => Some(self),
             _ => None,
         }
     }
 
-    /// The state after the operation, if it changed something, whatever was answered.
+    /// The state after an operation with an unknown outcome, assuming that it took effect.
     fn after_unknown(self, op: Op) -> Option<Self> {
         let outcome = match op {
             Op::Claim { .. } => Outcome::Granted(self.epoch.next()),
@@ -92,33 +89,33 @@ impl Model {
     }
 }
 
-/// Which calls are placed already.
-type Placed = Vec<u64>;
+/// Bit set of the calls that are already linearized.
+type Linearized = Vec<u64>;
 
-fn is_placed(placed: &Placed, call: usize) -> bool {
-    placed.get(call / 64).is_some_and(|word| word >> (call % 64) & 1 == 1)
+fn is_linearized(linearized: &Linearized, call: usize) -> bool {
+    linearized.get(call / 64).is_some_and(|word| word >> (call % 64) & 1 == 1)
 }
 
 /// Checks the calls of one stream.
 ///
 /// # Errors
-/// Says how far an order was found, and what did not fit.
+/// Describes the longest valid order and the remaining calls.
 pub(super) fn check(calls: &[Call]) -> Result<(), String> {
     let mut calls = calls.to_vec();
     calls.sort_by_key(|call| (call.began, call.ended));
-    let mut seen: HashSet<(Placed, Model)> = HashSet::new();
+    let mut seen: HashSet<(Linearized, Model)> = HashSet::new();
     let mut stack = vec![(vec![0_u64; calls.len().div_ceil(64)], Model::default())];
-    let mut furthest = (0, Model::default(), Placed::new());
-    while let Some((placed, model)) = stack.pop() {
-        let open = |call: &usize| !is_placed(&placed, *call);
+    let mut furthest = (0, Model::default(), Linearized::new());
+    while let Some((linearized, model)) = stack.pop() {
+        let open = |call: &usize| !is_linearized(&linearized, *call);
         let certain = |call: &usize| calls[*call].outcome != Outcome::Unknown;
-        // Nothing may be placed after something that had ended before it began.
+        // A call cannot be ordered before one that ended before it began.
         let first_end =
             (0..calls.len()).filter(open).filter(certain).map(|call| calls[call].ended).min();
         let Some(first_end) = first_end else { return Ok(()) };
         let count = (0..calls.len()).filter(|call| !open(call)).count();
         if count >= furthest.0 {
-            furthest = (count, model, placed.clone());
+            furthest = (count, model, linearized.clone());
         }
         for call in (0..calls.len()).filter(open) {
             let Call { op, outcome, began, .. } = calls[call];
@@ -130,16 +127,18 @@ pub(super) fn check(calls: &[Call]) -> Result<(), String> {
                 outcome => model.after(op, outcome),
             };
             let Some(next) = next else { continue };
-            let mut placed = placed.clone();
-            placed[call / 64] |= 1 << (call % 64);
-            if seen.insert((placed.clone(), next)) {
-                stack.push((placed, next));
+            let mut linearized = linearized.clone();
+            linearized[call / 64] |= 1 << (call % 64);
+            if seen.insert((linearized.clone(), next)) {
+                stack.push((linearized, next));
             }
         }
     }
-    let (count, model, placed) = furthest;
-    let left: Vec<&Call> =
-        (0..calls.len()).filter(|call| !is_placed(&placed, *call)).map(|c| &calls[c]).collect();
+    let (count, model, linearized) = furthest;
+    let left: Vec<&Call> = (0..calls.len())
+        .filter(|call| !is_linearized(&linearized, *call))
+        .map(|c| &calls[c])
+        .collect();
     Err(format!("{count} of {} calls fit, then {model:?}; left: {left:?}", calls.len()))
 }
 
@@ -178,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn claims_at_the_same_time_may_have_happened_either_way() {
+    fn concurrent_claims_may_take_effect_in_any_order() {
         let calls = [
             claim(1, 0, stale(1), 0, 30),
             claim(2, 0, granted(1), 5, 25),
@@ -202,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_from_the_past_is_found() {
+    fn a_stale_answer_is_found() {
         let calls = [
             claim(1, 0, granted(1), 0, 10),
             claim(2, 1, granted(2), 20, 30),
@@ -212,12 +211,12 @@ mod tests {
     }
 
     #[test]
-    fn what_is_unknown_may_have_happened_late_or_never() {
+    fn an_unknown_outcome_may_take_effect_late_or_never() {
         let lost = claim(1, 0, Outcome::Unknown, 0, 10);
         assert_eq!(check(&[lost]), Ok(()));
         // Never:
         assert_eq!(check(&[lost, claim(2, 0, granted(1), 20, 30)]), Ok(()));
-        // Long after it was given up:
+        // Long after it timed out:
         let calls = [
             lost,
             claim(2, 9, stale(0), 20, 30),
@@ -239,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stopped_stream_is_free_and_a_stop_of_the_past_changes_nothing() {
+    fn a_stopped_stream_is_free_and_a_stale_stop_changes_nothing() {
         let busy = Call {
             op: Op::Claim { session: session(2), expects: Epoch(1), takeover: false },
             outcome: Outcome::Busy,
@@ -258,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn sixty_calls_that_all_overlap_are_checked_soon() {
+    fn sixty_overlapping_calls_are_checked_quickly() {
         let mut calls = vec![];
         for n in 0..60_u8 {
             calls.push(claim(n, u64::from(n), granted(u64::from(n) + 1), 0, 1000));

@@ -1,6 +1,4 @@
-//! A node of the simulation: its disk, and the process that runs on it, if one does.
-//!
-//! Not here: what its publishers do (`publisher`).
+//! A simulated node: its disk and its running process, if any.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,20 +8,17 @@ use headwater_media::id::{DiscontinuitySeq, Epoch, GroupSeq, StreamName};
 use openraft::{Config, SnapshotPolicy};
 use tokio::sync::watch;
 
-use super::Chance;
 use super::disk::SimDisk;
-use super::net::{Factory, Net};
-use super::world::Options;
+use super::net::{Factory, Net, Raft};
+use super::{Options, Rng};
 use crate::claim::Progress;
 use crate::command::{NodeInfo, Role};
 use crate::id::{Incarnation, NodeId, NodeName, Region, WallTime};
-use crate::raft::{TypeConfig, safe_config};
-use crate::store::{StateMachine, Store};
+use crate::raft::safe_config;
+use crate::store::Store;
 use crate::view::View;
 
-pub(super) type Raft = openraft::Raft<TypeConfig, StateMachine>;
-
-/// What a process knows of a stream that it owns; gone when it crashes.
+/// A process's state for a stream that it owns; lost in a crash.
 #[derive(Clone, Debug)]
 pub(super) struct Owned {
     pub(super) epoch: Epoch,
@@ -46,27 +41,27 @@ pub(super) struct Running {
 pub(super) struct SimNode {
     pub(super) id: NodeId,
     pub(super) disk: SimDisk,
-    /// Kept in the data folder: rises at each start.
+    /// Survives crashes, and is incremented at each start.
     pub(super) incarnation: Incarnation,
     pub(super) running: Option<Running>,
-    /// How fast its clock runs, in thousandths.
+    /// Its clock's speed, in thousandths.
     rate: u64,
     /// How far its wall clock is ahead, in milliseconds.
     wall_ahead: u64,
-    chance: Chance,
+    rng: Rng,
     options: Options,
 }
 
 impl SimNode {
-    pub(super) fn new(id: NodeId, mut chance: Chance, options: Options) -> Self {
+    pub(super) fn new(id: NodeId, mut rng: Rng, options: Options) -> Self {
         Self {
             id,
-            disk: SimDisk::new(id, chance.fork(), options.vote_unsynced),
+            disk: SimDisk::new(id, rng.fork(), options.vote_unsynced),
             incarnation: Incarnation(0),
             running: None,
-            rate: chance.range(800, 1_250),
-            wall_ahead: chance.range(0, 7_200_000),
-            chance,
+            rate: rng.range(800, 1_250),
+            wall_ahead: rng.range(0, 7_200_000),
+            rng,
             options,
         }
     }
@@ -89,16 +84,16 @@ impl SimNode {
     }
 
     fn config(&mut self) -> Config {
-        let timeout = if self.options.hasty { (200, 230) } else { (200, 400) };
-        // One value, not a range: chosen here, it comes from the seed.
-        let election = self.chance.range(timeout.0, timeout.1) * self.rate / 1000;
+        let timeout = if self.options.fast_elections { (200, 230) } else { (200, 400) };
+        // A single value instead of a range, so that the seed determines it.
+        let election = self.rng.range(timeout.0, timeout.1) * self.rate / 1000;
         Config {
             heartbeat_interval: 50 * self.rate / 1000,
             election_timeout_min: election,
             election_timeout_max: election + 1,
-            enable_pre_vote: Some(!self.options.hasty),
+            enable_pre_vote: Some(!self.options.fast_elections),
             enable_leader_restore: Some(self.options.leader_restore),
-            // Small, so that snapshots are made, sent and installed all the time.
+            // Small, so that snapshots are constantly built, sent and installed.
             snapshot_policy: SnapshotPolicy::LogsSinceLast(12),
             max_in_snapshot_log_to_keep: 3,
             replication_lag_threshold: 15,
@@ -107,7 +102,7 @@ impl SimNode {
         }
     }
 
-    /// Starts a process on what the disk has.
+    /// Starts a process from the disk's content.
     pub(super) async fn start(
         net: &Net,
         disk: &SimDisk,
@@ -122,30 +117,29 @@ impl SimNode {
         let raft = Raft::new(process.0, config, factory, store.log, store.machine)
             .await
             .map_err(|error| format!("node {} does not start: {error}", process.0))?;
-        net.plug_in(process, raft.clone());
+        net.attach(process, raft.clone());
         Ok(Running { raft, view: store.view, owned: BTreeMap::new(), checked: 0 })
     }
 
-    /// The next start of the node.
+    /// Prepares the node's next incarnation.
     pub(super) fn next_start(&mut self) -> (SimDisk, (NodeId, u64), Config) {
         self.incarnation.0 += 1;
         (self.disk.clone(), (self.id, self.incarnation.0), self.config())
     }
 
-    /// The process is gone, and all that it had not synced.
+    /// Kills the process, losing its unsynced writes.
     pub(super) fn crash(&mut self, net: &Net) {
         if let Some(running) = self.running.take() {
-            net.unplug(self.id);
+            net.detach(self.id);
             self.disk.crash();
-            // It writes nothing and reaches nobody any more; its tasks are ended in the
-            // background.
+            // It can no longer write or send, so its tasks can stop in the background.
             tokio::spawn(async move {
                 let _ = running.raft.shutdown().await;
             });
         }
     }
 
-    /// What the process says when it is asked how far it is with a stream.
+    /// Fences a stream that this process owns in `epoch`, and returns its progress.
     pub(super) fn progress(&mut self, stream: &StreamName, epoch: Epoch) -> Option<Progress> {
         let owned = self.running.as_mut()?.owned.get_mut(stream)?;
         if owned.epoch != epoch {

@@ -1,5 +1,4 @@
-//! Random histories of commands, checked against the rules in `state`'s header.
-//! Not here: the rules one by one (beside each command).
+//! Random command histories, checked against the invariants of `state`.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +12,7 @@ use crate::command::{
 };
 use crate::id::{Incarnation, NodeName, Region, WallTime};
 
-/// Numbers small enough that commands meet each other's nodes, streams and epochs.
+/// Small ranges, so that commands refer to the same nodes, streams and epochs.
 fn node_id() -> impl Strategy<Value = NodeId> {
     (1..=3_u64).prop_map(NodeId)
 }
@@ -53,7 +52,7 @@ fn node_info() -> impl Strategy<Value = NodeInfo> {
     })
 }
 
-/// 0 stands for "what the state has", so that most commands pass the first check.
+/// 0 means the current epoch, so that most commands pass the first check.
 fn epoch() -> impl Strategy<Value = Epoch> {
     prop_oneof![4 => Just(0_u64), 1 => 1..9_u64].prop_map(Epoch)
 }
@@ -148,8 +147,8 @@ fn command() -> impl Strategy<Value = Command> {
     ]
 }
 
-/// Puts the epoch that stands in place of 0, and the node's incarnation in place of the first.
-fn aim(state: &State, command: &mut Command) {
+/// Replaces epoch 0 and incarnation 1 with the current values.
+fn resolve_current(state: &State, command: &mut Command) {
     let epoch_of = |name: &StreamName| {
         let known = state.directory.streams.get(name);
         known.map_or(state.directory.floor.epoch, |record| record.grant.epoch)
@@ -173,8 +172,8 @@ fn aim(state: &State, command: &mut Command) {
         }
         Command::Extend { node, incarnation, streams } => {
             incarnation_of(*node, incarnation);
-            for wish in streams.iter_mut().filter(|wish| wish.epoch == Epoch(0)) {
-                wish.epoch = epoch_of(&wish.stream);
+            for extension in streams.iter_mut().filter(|extension| extension.epoch == Epoch(0)) {
+                extension.epoch = epoch_of(&extension.stream);
             }
         }
         Command::SetNodeState { id, incarnation, .. } => incarnation_of(*id, incarnation),
@@ -194,12 +193,12 @@ fn same(a: &State, b: &State) -> Result<(), TestCaseError> {
     Ok(())
 }
 
-/// What the world remembers of the streams' numbers, apart from the state.
+/// An independent record of the streams' numbers.
 #[derive(Default)]
 struct Seen {
     epochs: BTreeMap<StreamName, Epoch>,
     owners: BTreeMap<(StreamName, Epoch), Owner>,
-    /// The first number that nobody can have used, unless the owner itself said a lower one.
+    /// The first number that cannot have been used, unless the owner reported a lower one.
     unused: BTreeMap<StreamName, GroupSeq>,
     firsts: BTreeMap<StreamName, GroupSeq>,
     discontinuities: BTreeMap<StreamName, DiscontinuitySeq>,
@@ -207,7 +206,7 @@ struct Seen {
 }
 
 impl Seen {
-    /// `before`: what the command's stream was before it.
+    /// `before` is the stream's publisher state before the command.
     fn note(
         &mut self,
         command: &Command,
@@ -221,15 +220,15 @@ impl Seen {
                 let other = self.owners.insert((name.clone(), grant.epoch), owner);
                 prop_assert!(other.is_none_or(|other| other == owner), "two owners in one epoch");
                 let last = self.epochs.get(name).copied().unwrap_or_default();
-                prop_assert!(grant.epoch >= last, "the epoch of {} fell", name);
+                prop_assert!(grant.epoch >= last, "the epoch of {} decreased", name);
                 if grant.epoch == last {
                     return Ok(());
                 }
                 self.epochs.insert(name.clone(), grant.epoch);
                 let unused = self.unused.get(name).copied().unwrap_or_default();
-                let owner_said = claim.owner_answered && before == Some(Publisher::Live);
+                let owner_reported = claim.owner_answered && before == Some(Publisher::Live);
                 prop_assert!(
-                    grant.first_group >= unused || owner_said,
+                    grant.first_group >= unused || owner_reported,
                     "{} would use {} again, {} is free",
                     name,
                     grant.first_group,
@@ -241,17 +240,18 @@ impl Seen {
                 prop_assert!(used.is_none_or(|used| used < grant.discontinuity));
             }
             (Command::Extend { streams, .. }, Answer::Extended { stale }) => {
-                for wish in streams {
-                    if stale.iter().all(|stale| stale.stream != wish.stream) {
-                        let unused = self.unused.entry(wish.stream.clone()).or_default();
-                        *unused = wish.reserved_to.max(*unused);
-                        let used = self.discontinuities.entry(wish.stream.clone()).or_default();
-                        *used = wish.discontinuity.max(*used);
+                for extension in streams {
+                    if stale.iter().all(|stale| stale.stream != extension.stream) {
+                        let unused = self.unused.entry(extension.stream.clone()).or_default();
+                        *unused = extension.reserved_to.max(*unused);
+                        let used =
+                            self.discontinuities.entry(extension.stream.clone()).or_default();
+                        *used = extension.discontinuity.max(*used);
                     }
                 }
             }
             (Command::Pause(stop) | Command::Release(stop), Answer::Done) => {
-                // The owner's first word is exact; its release never counts for less.
+                // The owner's first report is exact; a later release never lowers it.
                 let release = matches!(command, Command::Release(_));
                 let first = self.firsts.get(&stop.stream).copied().unwrap_or_default();
                 let unused = self.unused.entry(stop.stream.clone()).or_default();
@@ -284,7 +284,7 @@ fn run(commands: Vec<Command>, settings: Option<Settings>) -> Result<(), TestCas
         }
     }
     for (index, mut command) in (2_u64..).zip(commands) {
-        aim(&state, &mut command);
+        resolve_current(&state, &mut command);
         let before = match &command {
             Command::Claim(Claim { stream, .. })
             | Command::Pause(Stop { stream, .. })
@@ -294,19 +294,19 @@ fn run(commands: Vec<Command>, settings: Option<Settings>) -> Result<(), TestCas
             _ => None,
         };
         let answer = state.apply(index, &command);
-        if let Err(broken) = state.check() {
-            return Err(TestCaseError::fail(format!("{broken} after {command:?}")));
+        if let Err(violation) = state.check() {
+            return Err(TestCaseError::fail(format!("{violation} after {command:?}")));
         }
         seen.note(&command, &answer, before)?;
-        // The same history makes the same state, a snapshot in between or not.
+        // The same history yields the same state, with or without snapshots in between.
         prop_assert_eq!(&replay.apply(index, &command), &answer);
         prop_assert_eq!(&from_snapshot.apply(index, &command), &answer);
         from_snapshot = State::decode(&from_snapshot.directory.encode().unwrap()).unwrap();
-        // Repeated at once: the same answer, and nothing changes.
+        // An immediate repeat gets the same answer and changes nothing.
         let before = state.directory.encode().unwrap();
         prop_assert_eq!(&state.apply(index, &command), &answer, "{:?}", &command);
         prop_assert_eq!(before, state.directory.encode().unwrap(), "{:?} again", &command);
-        // Repeated late: a claim that was granted never takes the stream a second time.
+        // A late repeat of a granted claim never takes the stream again.
         if matches!(answer, Answer::Granted(_)) {
             granted.push(command);
         }
@@ -324,12 +324,12 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 192, failure_persistence: None, ..Default::default() })]
 
     #[test]
-    fn any_history_keeps_the_rules(commands in prop::collection::vec(command(), 0..60)) {
+    fn any_history_preserves_the_invariants(commands in prop::collection::vec(command(), 0..60)) {
         run(commands, None)?;
     }
 
     #[test]
-    fn forgotten_names_keep_the_rules_too(commands in prop::collection::vec(command(), 0..80)) {
+    fn evicting_records_preserves_the_invariants(commands in prop::collection::vec(command(), 0..80)) {
         run(commands, Some(Settings { streams_max: 2, names_max: 2 }))?;
     }
 
@@ -342,7 +342,7 @@ proptest! {
     ) {
         let mut state = State::default();
         for (index, mut command) in (1_u64..).zip(commands) {
-            aim(&state, &mut command);
+            resolve_current(&state, &mut command);
             state.apply(index, &command);
         }
         let mut bytes = state.directory.encode().unwrap();
@@ -351,7 +351,7 @@ proptest! {
             bytes.truncate(at);
             prop_assert!(State::decode(&bytes).is_err());
         } else if let Some(byte) = bytes.get_mut(at) {
-            // Not every flipped bit is found here (the file has a checksum); none may panic.
+            // Only the file's checksum detects every flipped bit, but none may cause a panic.
             *byte ^= 1 << bit;
             let _ = State::decode(&bytes);
         }

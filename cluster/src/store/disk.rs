@@ -1,10 +1,8 @@
-//! The disk (d): a redb file for log and vote with a thread of its own, and a snapshot's file.
+//! The journal on disk: a redb file for log and vote, written by its own thread, and a snapshot
+//! file.
 //!
-//! The thread takes all writes that wait and makes one transaction of them, with one sync (group
-//! commit). It waits while the disk is full. One that failed otherwise is not used again: after a failed sync
-//! nobody knows what it holds.
-//!
-//! Not here: what the records mean (`log`, `machine`).
+//! The thread commits all queued writes with one sync (group commit). It waits while the disk is
+//! full. Any other failure is final, because the file's content is unknown after a failed sync.
 
 #![allow(clippy::disallowed_methods, reason = "a driver: measures how long the disk takes")]
 
@@ -22,59 +20,61 @@ use redb::backends::FileBackend;
 use redb::{Database, DatabaseError, ReadableDatabase as _, ReadableTable as _, TableDefinition};
 use tokio::sync::mpsc;
 
+use super::disk_space::{DiskSpace, RetryingFile};
 use super::journal::Pending;
-use super::room::{PatientFile, Room};
 use super::{Done, Journal, LOG_FILE, MetaKey, Recovered, SNAPSHOT_FILE, StoreError, Write};
 use crate::campaign::TURN;
 
-/// Says that the log has been written to: a node that comes back without it would vote twice, or take itself
-/// for a new cluster.
-const BEGUN_FILE: &str = "raft.begun";
-/// Writes that may wait for the thread. Openraft has few under way at once; whoever finds it full
-/// waits.
+/// Marks that the log has been written. A node that restarted without its log would otherwise vote
+/// twice, or create a new cluster.
+const MARKER_FILE: &str = "raft.begun";
+/// Maximum queued writes; further ones wait. openraft has only a few in flight.
 const QUEUE_MAX: usize = 1_024;
-/// Most writes in one transaction: bounds how long the first of them waits for the last.
+/// Maximum writes per transaction, which bounds the latency of the first one.
 const BATCH_MAX: usize = 256;
-/// redb's cache. The log is small, and what is read is in memory already.
+/// redb's cache size. The log is small and mirrored in memory.
 const CACHE_BYTES: usize = 8 * 1024 * 1024;
-/// A sync that takes longer is told of: with such a disk no election is won in time.
+/// A slower sync is logged: with such a disk no election completes in time.
 const SLOW: Duration = TURN;
-/// Between two such warnings.
-const WARN_EVERY: Duration = Duration::from_secs(60);
+/// Minimum interval between those warnings.
+const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
 const LOG: TableDefinition<u64, &[u8]> = TableDefinition::new("log");
 const META: TableDefinition<u64, &[u8]> = TableDefinition::new("meta");
 
-/// The disk's end that the store holds.
+/// The store's handle to the writer thread.
 #[derive(Debug)]
 pub(super) struct Disk {
     queue: mpsc::Sender<(Write, Option<Done>)>,
     folder: PathBuf,
     /// One snapshot is written at a time.
     snapshots: Arc<Mutex<()>>,
-    room: Arc<Room>,
+    disk_space: Arc<DiskSpace>,
 }
 
-/// Opens the files in `folder`, reads them, starts the thread.
-pub(super) fn open(folder: &Path, room: &Arc<Room>) -> Result<(Disk, Recovered), StoreError> {
-    let (file, begun) = (folder.join(LOG_FILE), folder.join(BEGUN_FILE));
+/// Opens and reads the files in `folder`, and starts the writer thread.
+pub(super) fn open(
+    folder: &Path,
+    disk_space: &Arc<DiskSpace>,
+) -> Result<(Disk, Recovered), StoreError> {
+    let (file, marker) = (folder.join(LOG_FILE), folder.join(MARKER_FILE));
     let failed = |error| StoreError::Io { file: file.clone(), error };
     fs::create_dir_all(folder).map_err(failed)?;
-    let has_begun = begun.exists();
+    let has_marker = marker.exists();
     let lost = || {
-        let what = "what this node has voted for and agreed to is not in it any more".to_owned();
+        let what = "this node's vote and log entries are missing".to_owned();
         StoreError::Corrupted { file: file.clone(), what }
     };
-    if has_begun && !file.exists() {
+    if has_marker && !file.exists() {
         return Err(lost());
     }
-    // redb trusts what it reads, and panics where a page makes no sense.
-    let opened = catch_unwind(AssertUnwindSafe(|| open_log(&file, room)));
+    // redb trusts its input and panics on invalid pages.
+    let opened = catch_unwind(AssertUnwindSafe(|| open_log(&file, disk_space)));
     let (database, mut recovered) = opened.unwrap_or_else(|_| {
-        let what = "its pages make no sense".to_owned();
+        let what = "invalid database pages".to_owned();
         Err(StoreError::Corrupted { file: file.clone(), what })
     })?;
-    if has_begun && recovered.meta.is_empty() && recovered.log.is_empty() {
+    if has_marker && recovered.meta.is_empty() && recovered.log.is_empty() {
         return Err(lost());
     }
     sync_folder(folder).map_err(failed)?;
@@ -88,27 +88,28 @@ pub(super) fn open(folder: &Path, room: &Arc<Room>) -> Result<(Disk, Recovered),
     thread::Builder::new()
         .name("raft-log".into())
         .spawn(move || {
-            let begun = Some(begun).filter(|_| !has_begun);
-            Writer { database, failed: None, late: None, warned: None, begun }.run(writes);
+            let marker = Some(marker).filter(|_| !has_marker);
+            Writer { database, failed: None, deferred_commit: None, warned: None, marker }
+                .run(writes);
         })
         .map_err(failed)?;
-    let (folder, room) = (folder.to_owned(), Arc::clone(room));
-    Ok((Disk { queue, folder, snapshots: Arc::default(), room }, recovered))
+    let (folder, disk_space) = (folder.to_owned(), Arc::clone(disk_space));
+    Ok((Disk { queue, folder, snapshots: Arc::default(), disk_space }, recovered))
 }
 
-/// The next start takes an empty log for a new one.
-pub(super) fn forget_begun(folder: &Path) {
-    if let Err(error) = fs::remove_file(folder.join(BEGUN_FILE))
+/// Makes the next start accept an empty log.
+pub(super) fn allow_lost_log(folder: &Path) {
+    if let Err(error) = fs::remove_file(folder.join(MARKER_FILE))
         && error.kind() != io::ErrorKind::NotFound
     {
-        tracing::warn!(%error, "cannot remove {BEGUN_FILE}");
+        tracing::warn!(%error, "cannot remove {MARKER_FILE}");
     }
 }
 
-fn open_log(file: &Path, room: &Arc<Room>) -> Result<(Database, Recovered), StoreError> {
+fn open_log(file: &Path, disk_space: &Arc<DiskSpace>) -> Result<(Database, Recovered), StoreError> {
     let wrong = |error: redb::Error| match error {
         redb::Error::DatabaseAlreadyOpen => StoreError::InUse { file: file.to_owned() },
-        // Some I/O errors are redb's way to say that it is no file of its own, or ends too soon.
+        // redb reports foreign or truncated files as I/O errors.
         redb::Error::Io(error) if !is_damage(&error) => {
             StoreError::Io { file: file.to_owned(), error }
         }
@@ -123,7 +124,7 @@ fn open_log(file: &Path, room: &Arc<Room>) -> Result<(Database, Recovered), Stor
         Database::builder()
             .set_cache_size(CACHE_BYTES)
             .set_check_integrity_on_open(true)
-            .create_with_backend(PatientFile { file: backend, room: Arc::clone(room) })
+            .create_with_backend(RetryingFile { file: backend, disk_space: Arc::clone(disk_space) })
     });
     let database = database.map_err(|error| wrong(error.into()))?;
     let recovered = read_log(&database).map_err(wrong)?;
@@ -137,13 +138,13 @@ fn is_damage(error: &io::Error) -> bool {
 fn read_log(database: &Database) -> Result<Recovered, redb::Error> {
     let mut recovered = Recovered::default();
     let transaction = database.begin_read()?;
-    // Both tables are made with the first write.
+    // The first write creates both tables.
     let meta = match transaction.open_table(META) {
         Err(redb::TableError::TableDoesNotExist(_)) => return Ok(recovered),
         opened => opened?,
     };
     for key in MetaKey::ALL {
-        if let Some(record) = meta.get(key.place())? {
+        if let Some(record) = meta.get(key.record_key())? {
             recovered.meta.insert(key, record.value().to_vec());
         }
     }
@@ -158,7 +159,7 @@ fn sync_folder(folder: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }
 
-/// The new snapshot takes the old one's place in one step.
+/// Replaces the snapshot atomically.
 fn write_snapshot(folder: &Path, record: &[u8]) -> io::Result<()> {
     let new = folder.join("snapshot.new");
     let mut file = File::create(&new)?;
@@ -177,28 +178,29 @@ impl Journal for Disk {
     }
 
     fn save_snapshot(&self, record: Bytes) -> Pending {
-        let (folder, one, room) = (self.folder.clone(), self.snapshots.clone(), self.room.clone());
+        let (folder, one, disk_space) =
+            (self.folder.clone(), self.snapshots.clone(), self.disk_space.clone());
         Box::pin(async move {
             let written = tokio::task::spawn_blocking(move || {
                 let _one = one.lock();
-                room.write(|| write_snapshot(&folder, &record))
+                disk_space.write(|| write_snapshot(&folder, &record))
             });
             written.await.map_err(io::Error::other)?
         })
     }
 }
 
-/// The thread.
+/// The writer thread's state.
 struct Writer {
     database: Database,
-    /// Why the disk is no longer used.
+    /// The failure that stopped all writes.
     failed: Option<String>,
-    /// The newest record of what is committed, if it is not in the file yet.
-    late: Option<Vec<u8>>,
-    /// When it was last said that the disk is slow.
+    /// The latest commit index record, if it is not written yet.
+    deferred_commit: Option<Vec<u8>>,
+    /// Time of the last slow-disk warning.
     warned: Option<Instant>,
-    /// The file that says that there is a log, until it is there.
-    begun: Option<PathBuf>,
+    /// The marker file that the first write must create.
+    marker: Option<PathBuf>,
 }
 
 impl Writer {
@@ -213,17 +215,17 @@ impl Writer {
             }
             self.write(&mut batch);
         }
-        // The node stops: what waited for another write is written now.
-        if self.late.is_some() {
+        // At shutdown, write the deferred commit index.
+        if self.deferred_commit.is_some() {
             self.commit(&[]);
         }
     }
 
     fn write(&mut self, batch: &mut Vec<(Write, Option<Done>)>) {
-        // That something is committed is worth no sync of its own.
+        // The commit index does not justify a sync of its own.
         batch.retain_mut(|(write, done)| match write {
             Write::Meta(MetaKey::Committed, record) if done.is_none() => {
-                self.late = Some(std::mem::take(record));
+                self.deferred_commit = Some(std::mem::take(record));
                 false
             }
             _ => true,
@@ -251,7 +253,7 @@ impl Writer {
         let failure = match result {
             Ok(Ok(())) => None,
             Ok(Err(error)) => Some(error.to_string()),
-            Err(_) => Some("the file's pages make no sense".to_owned()),
+            Err(_) => Some("invalid database pages".to_owned()),
         };
         if let Some(why) = failure {
             tracing::error!(error = why, "the cluster's log cannot be written; this node stops");
@@ -259,11 +261,11 @@ impl Writer {
             self.failed = Some(format!("the log cannot be written: {why}"));
             return;
         }
-        self.late = None;
-        if let Some(begun) = self.begun.take() {
-            // Without it a lost log is not noticed; the log itself is well.
-            if let Err(error) = File::create(&begun).and_then(|file| file.sync_all()) {
-                tracing::warn!(file = %begun.display(), %error, "cannot be written");
+        self.deferred_commit = None;
+        if let Some(marker) = self.marker.take() {
+            // Not fatal: the marker only serves to detect a lost log.
+            if let Err(error) = File::create(&marker).and_then(|file| file.sync_all()) {
+                tracing::warn!(file = %marker.display(), %error, "cannot create the log's marker file");
             }
         }
         metrics::counter!("headwater_cluster_log_syncs_total").increment(1);
@@ -271,7 +273,7 @@ impl Writer {
             .increment(u64::try_from(batch.len()).unwrap_or(u64::MAX));
         let took = start.elapsed();
         metrics::histogram!("headwater_cluster_log_sync_seconds").record(took.as_secs_f64());
-        if took > SLOW && self.warned.is_none_or(|warned| warned.elapsed() >= WARN_EVERY) {
+        if took > SLOW && self.warned.is_none_or(|warned| warned.elapsed() >= WARN_INTERVAL) {
             self.warned = Some(Instant::now());
             let took_seconds = took.as_secs_f32();
             tracing::warn!(took_seconds, "the disk is slow to write the cluster's log");
@@ -284,13 +286,13 @@ impl Writer {
         {
             let mut log = transaction.open_table(LOG)?;
             let mut meta = transaction.open_table(META)?;
-            if let Some(record) = &self.late {
-                meta.insert(MetaKey::Committed.place(), record.as_slice())?;
+            if let Some(record) = &self.deferred_commit {
+                meta.insert(MetaKey::Committed.record_key(), record.as_slice())?;
             }
             for (write, _) in batch {
                 match write {
                     Write::Meta(key, record) => {
-                        meta.insert(key.place(), record.as_slice())?;
+                        meta.insert(key.record_key(), record.as_slice())?;
                     }
                     Write::Append(records) => {
                         for (index, record) in records {
@@ -300,7 +302,7 @@ impl Writer {
                     Write::TruncateFrom(from) => log.retain_in::<u64, _>(from.., |_, _| false)?,
                     Write::PurgeTo(to, record) => {
                         log.retain_in::<u64, _>(..=to, |_, _| false)?;
-                        meta.insert(MetaKey::Purged.place(), record.as_slice())?;
+                        meta.insert(MetaKey::Purged.record_key(), record.as_slice())?;
                     }
                 }
             }

@@ -1,6 +1,4 @@
-//! Raft's log and vote, over a journal.
-//!
-//! Not here: files (`disk`).
+//! Raft's log and vote, stored in a journal.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -19,18 +17,18 @@ use super::checksum::{seal_value, unseal_value};
 use super::{Journal, MetaKey, Recovered, StoreError, Write};
 use crate::raft::{Entry, LogId, TypeConfig, Vote};
 
-/// Most bytes of entries in one message to a follower, the first entry apart: keeps messages far
-/// below what the transport allows, and heartbeats from waiting behind them.
+/// Maximum bytes of entries per append, unless the first entry is larger. Keeps messages far below
+/// the transport's limit, and heartbeats from queuing behind them.
 const REPLICATE_BYTES_MAX: usize = 1024 * 1024;
 
-/// The log.
+/// Raft's log storage.
 #[derive(Clone, Debug)]
 pub struct LogStore {
     mirror: Arc<Mutex<Mirror>>,
     journal: Arc<dyn Journal>,
 }
 
-/// Reads the log, while it is written to.
+/// Reads the log concurrently with writes.
 #[derive(Clone, Debug)]
 pub struct LogReader {
     mirror: Arc<Mutex<Mirror>>,
@@ -67,7 +65,7 @@ impl Mirror {
 }
 
 impl LogStore {
-    /// Reads what a journal has kept. Whatever was acknowledged is in it, or it is refused.
+    /// Loads the log from a journal's data. Fails if a record is corrupt or an entry is missing.
     pub(super) fn recover(
         journal: Arc<dyn Journal>,
         recovered: &Recovered,
@@ -76,17 +74,17 @@ impl LogStore {
         let damaged = |what: String| StoreError::Corrupted { file: file.to_owned(), what };
         let mut mirror = Mirror::default();
         for (key, record) in &recovered.meta {
-            let place = key.place();
+            let record_key = key.record_key();
             let broken = |what| damaged(format!("the record of {key:?}: {what}"));
             match key {
                 MetaKey::Vote => {
-                    mirror.vote = Some(unseal_value(place, record).map_err(broken)?);
+                    mirror.vote = Some(unseal_value(record_key, record).map_err(broken)?);
                 }
                 MetaKey::Committed => {
-                    mirror.committed = unseal_value(place, record).map_err(broken)?;
+                    mirror.committed = unseal_value(record_key, record).map_err(broken)?;
                 }
                 MetaKey::Purged => {
-                    mirror.purged = Some(unseal_value(place, record).map_err(broken)?);
+                    mirror.purged = Some(unseal_value(record_key, record).map_err(broken)?);
                 }
             }
         }
@@ -94,14 +92,14 @@ impl LogStore {
         for (index, record) in &recovered.log {
             if next.unwrap_or(0) != *index {
                 return Err(damaged(format!(
-                    "entry {index} follows where {} should",
+                    "found entry {index} instead of {}",
                     next.unwrap_or(0)
                 )));
             }
             let entry: Entry = unseal_value(*index, record)
                 .map_err(|what| damaged(format!("entry {index}: {what}")))?;
             if entry.index() != *index {
-                return Err(damaged(format!("entry {index} says it is {}", entry.index())));
+                return Err(damaged(format!("entry {index} has index {}", entry.index())));
             }
             mirror.entries.insert(*index, (entry, record.len()));
             next = index.checked_add(1);
@@ -109,9 +107,8 @@ impl LogStore {
         Ok(Self { mirror: Arc::new(Mutex::new(mirror)), journal })
     }
 
-    /// Brings the log into line with the snapshot beside it. A leader's snapshot may be durable
-    /// when the node dies, and what was to follow not: to take away the entries that it covers, and
-    /// those behind them that contradict it.
+    /// Reconciles the log with the snapshot. A node may crash after saving a leader's snapshot, but
+    /// before deleting the entries that it covers and those after it that conflict.
     pub(super) fn follow_snapshot(
         &self,
         snapshot: Option<LogId>,
@@ -125,22 +122,22 @@ impl LogStore {
         if there == Some(covered) {
             return Ok(());
         }
-        // What is behind another entry than the committed one was never committed.
+        // Entries after a conflicting one were never committed.
         mirror.entries.clear();
         mirror.purged = Some(covered);
         drop(mirror);
         let failed = |error| StoreError::Io { file: file.to_owned(), error };
-        let record = seal_value(MetaKey::Purged.place(), &covered).map_err(failed)?;
+        let record = seal_value(MetaKey::Purged.record_key(), &covered).map_err(failed)?;
         for write in [Write::TruncateFrom(0), Write::PurgeTo(covered.index, record)] {
-            // Nobody has written yet, so there is room. It is done again if the node dies before the
-            // next write makes it durable.
+            // The queue is still empty, so this does not block. If the node crashes before the next
+            // write makes it durable, it is repeated.
             let taken = self.journal.submit(write, None).now_or_never();
             taken.unwrap_or_else(|| Err(io::Error::other("the log is busy"))).map_err(failed)?;
         }
         Ok(())
     }
 
-    /// Refuses a log that ends before what is known to be committed.
+    /// Rejects a log that ends before the commit index, or was purged beyond the snapshot.
     pub(super) fn check_reaches(
         &self,
         snapshot: Option<u64>,
@@ -172,7 +169,7 @@ impl LogStore {
     async fn write(&self, write: Write) -> io::Result<()> {
         let (done, durable) = oneshot::channel();
         let done = Box::new(move |result| {
-            // Nobody waits any more: the node is being stopped.
+            // The receiver is gone if the node is stopping.
             let _ = done.send(result);
         });
         self.journal.submit(write, Some(done)).await?;
@@ -224,14 +221,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        let record = seal_value(MetaKey::Vote.place(), vote)?;
+        let record = seal_value(MetaKey::Vote.record_key(), vote)?;
         self.write(Write::Meta(MetaKey::Vote, record)).await?;
         self.mirror.lock().vote = Some(*vote);
         Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
-        let record = seal_value(MetaKey::Committed.place(), &committed)?;
+        let record = seal_value(MetaKey::Committed.record_key(), &committed)?;
         self.mirror.lock().committed = committed;
         self.journal.submit(Write::Meta(MetaKey::Committed, record), None).await
     }
@@ -264,12 +261,13 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
         let from = last.map_or(0, |last| last.index.saturating_add(1));
         self.mirror.lock().entries.split_off(&from);
-        // Durable with whatever is written next: until then nothing was acknowledged on top of it.
+        // Becomes durable with the next write; until then nothing that depends on it is
+        // acknowledged.
         self.journal.submit(Write::TruncateFrom(from), None).await
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
-        let record = seal_value(MetaKey::Purged.place(), &log_id)?;
+        let record = seal_value(MetaKey::Purged.record_key(), &log_id)?;
         {
             let mut mirror = self.mirror.lock();
             mirror.entries = mirror.entries.split_off(&log_id.index.saturating_add(1));

@@ -1,8 +1,4 @@
-//! Raft's requests to the other voters, and to learners.
-//!
-//! A driver file: awaits.
-//!
-//! Not here: answering them (`raft_server`), the connections (`link`).
+//! Sends Raft's RPCs to voters and learners.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -17,20 +13,20 @@ use openraft::raft::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::link::{AskError, Link, Links};
+use super::link::{Link, Links, RequestError};
 use super::wire::{self, RAFT_MAX, SNAPSHOT_MAX, WireError};
 use crate::endpoint::Alpn;
 use crate::id::NodeId;
 use crate::raft::{PeerAddress, Snapshot, SnapshotData, SnapshotMeta, TypeConfig, Vote};
 
-/// A request of Raft's.
+/// A Raft RPC.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum RaftRequest {
     Append(AppendEntriesRequest<TypeConfig>),
     Vote(VoteRequest<TypeConfig>),
     PreVote(VoteRequest<TypeConfig>),
     TransferLeader(TransferLeaderRequest<TypeConfig>),
-    /// So many bytes of a snapshot follow on the stream.
+    /// `length` bytes of snapshot data follow on the stream.
     Snapshot {
         vote: Vote,
         meta: SnapshotMeta,
@@ -38,7 +34,7 @@ pub(crate) enum RaftRequest {
     },
 }
 
-/// What it is answered. `Failed`: the node's Raft has stopped, with the reason.
+/// The response to a [`RaftRequest`]. `Failed` says why the peer's Raft has stopped.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum RaftResponse {
     Append(AppendEntriesResponse<TypeConfig>),
@@ -48,26 +44,25 @@ pub(crate) enum RaftResponse {
     Failed(String),
 }
 
-/// What goes first on the wire.
+/// QUIC stream priorities; higher is sent first.
 const HEARTBEAT_PRIORITY: i32 = 20;
 const LOG_PRIORITY: i32 = 10;
 const SNAPSHOT_PRIORITY: i32 = -10;
 
-/// openraft allows an append the heartbeat's interval, 50 ms. A follower's disk may take longer
-/// now and then, and sending the same entries again would not make it faster: this is how long a
-/// disk may hang before the leader gives the request up. (Heartbeats have a client of their own.)
-const APPEND_WITHIN: Duration = Duration::from_secs(2);
+/// Timeout of an append. openraft allows one heartbeat interval (50 ms), but a follower's disk
+/// sometimes takes longer, and resending would not help. Heartbeats use a separate client.
+const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long a snapshot may take on its way.
-const SNAPSHOT_WITHIN: Duration = Duration::from_secs(120);
+/// Timeout of a snapshot transfer.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Pauses between attempts at a peer that cannot be reached.
-const RETRY_EVERY: Duration = Duration::from_millis(50);
+/// Retry interval for an unreachable peer.
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Makes clients for peers.
+/// Creates clients for peers.
 pub(crate) struct RaftNetwork(pub(crate) Arc<Links>);
 
-/// What a client is used for; each has streams of its own.
+/// A client's purpose; each has its own streams.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Use {
     Log,
@@ -104,18 +99,18 @@ impl RaftNetworkFactory<TypeConfig> for RaftNetwork {
 }
 
 impl RaftPeer {
-    async fn ask(
+    async fn request(
         &self,
         request: &RaftRequest,
         priority: i32,
         within: Duration,
     ) -> Result<RaftResponse, RPCError<TypeConfig>> {
-        match self.link.ask(request, priority, RAFT_MAX, within).await {
+        match self.link.request(request, priority, RAFT_MAX, within).await {
             Ok(RaftResponse::Failed(reason)) => {
                 Err(RPCError::Unreachable(Unreachable::from_string(reason)))
             }
             Ok(response) => Ok(response),
-            Err(error @ AskError::NotConnected(_)) => {
+            Err(error @ RequestError::NotConnected(_)) => {
                 Err(RPCError::Unreachable(Unreachable::new(&error)))
             }
             Err(error) => Err(RPCError::Network(NetworkError::new(&error))),
@@ -124,7 +119,7 @@ impl RaftPeer {
 }
 
 fn unexpected() -> RPCError<TypeConfig> {
-    RPCError::Network(NetworkError::from_string("an answer to something else"))
+    RPCError::Network(NetworkError::from_string("unexpected response"))
 }
 
 impl RaftNetworkV2<TypeConfig> for RaftPeer {
@@ -137,9 +132,9 @@ impl RaftNetworkV2<TypeConfig> for RaftPeer {
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
         let (priority, within) = match self.used_for {
             Use::Heartbeat => (HEARTBEAT_PRIORITY, option.hard_ttl()),
-            _ => (LOG_PRIORITY, option.hard_ttl().max(APPEND_WITHIN)),
+            _ => (LOG_PRIORITY, option.hard_ttl().max(APPEND_TIMEOUT)),
         };
-        match self.ask(&RaftRequest::Append(rpc), priority, within).await? {
+        match self.request(&RaftRequest::Append(rpc), priority, within).await? {
             RaftResponse::Append(response) => Ok(response),
             _ => Err(unexpected()),
         }
@@ -151,7 +146,7 @@ impl RaftNetworkV2<TypeConfig> for RaftPeer {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let request = RaftRequest::Vote(rpc);
-        match self.ask(&request, HEARTBEAT_PRIORITY, option.hard_ttl()).await? {
+        match self.request(&request, HEARTBEAT_PRIORITY, option.hard_ttl()).await? {
             RaftResponse::Vote(response) => Ok(response),
             _ => Err(unexpected()),
         }
@@ -163,7 +158,7 @@ impl RaftNetworkV2<TypeConfig> for RaftPeer {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let request = RaftRequest::PreVote(rpc);
-        match self.ask(&request, HEARTBEAT_PRIORITY, option.hard_ttl()).await? {
+        match self.request(&request, HEARTBEAT_PRIORITY, option.hard_ttl()).await? {
             RaftResponse::Vote(response) => Ok(response),
             _ => Err(unexpected()),
         }
@@ -176,16 +171,16 @@ impl RaftNetworkV2<TypeConfig> for RaftPeer {
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let failed = |error: &AskError| match error {
-            AskError::NotConnected(_) => StreamingError::Unreachable(Unreachable::new(error)),
+        let failed = |error: &RequestError| match error {
+            RequestError::NotConnected(_) => StreamingError::Unreachable(Unreachable::new(error)),
             _ => StreamingError::Network(NetworkError::new(error)),
         };
         let sent = send_snapshot(&self.link, vote, snapshot.meta, snapshot.snapshot);
         let response = tokio::select! {
             closed = cancel => return Err(StreamingError::Closed(closed)),
-            sent = tokio::time::timeout(SNAPSHOT_WITHIN, sent) => match sent {
+            sent = tokio::time::timeout(SNAPSHOT_TIMEOUT, sent) => match sent {
                 Ok(sent) => sent.map_err(|error| failed(&error))?,
-                Err(_) => return Err(failed(&AskError::Timeout)),
+                Err(_) => return Err(failed(&RequestError::Timeout)),
             },
         };
         match response {
@@ -193,7 +188,7 @@ impl RaftNetworkV2<TypeConfig> for RaftPeer {
             RaftResponse::Failed(reason) => {
                 Err(StreamingError::Unreachable(Unreachable::from_string(reason)))
             }
-            _ => Err(StreamingError::Network(NetworkError::from_string("an odd answer"))),
+            _ => Err(StreamingError::Network(NetworkError::from_string("unexpected response"))),
         }
     }
 
@@ -203,14 +198,14 @@ impl RaftNetworkV2<TypeConfig> for RaftPeer {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         let request = RaftRequest::TransferLeader(req);
-        match self.ask(&request, HEARTBEAT_PRIORITY, option.hard_ttl()).await? {
+        match self.request(&request, HEARTBEAT_PRIORITY, option.hard_ttl()).await? {
             RaftResponse::TransferLeader(response) => Ok(response),
             _ => Err(unexpected()),
         }
     }
 
     fn backoff(&self) -> Option<Backoff> {
-        Some(Backoff::new(std::iter::repeat(RETRY_EVERY)))
+        Some(Backoff::new(std::iter::repeat(RETRY_INTERVAL)))
     }
 }
 
@@ -219,9 +214,9 @@ async fn send_snapshot(
     vote: Vote,
     meta: SnapshotMeta,
     bytes: Bytes,
-) -> Result<RaftResponse, AskError> {
+) -> Result<RaftResponse, RequestError> {
     let Some(live) = link.live() else {
-        return Err(AskError::NotConnected(link.error()));
+        return Err(RequestError::NotConnected(link.error()));
     };
     let length = bytes.len();
     if length > SNAPSHOT_MAX {

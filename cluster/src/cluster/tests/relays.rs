@@ -1,17 +1,16 @@
-//! Relays follow origins, whichever live; whole clusters in one process.
-//!
-//! Not here: what a feed's pieces do (`feed`), silent processes (the project's end-to-end tests).
+//! Tests of relays that follow origins, with whole clusters in one process.
 
 use super::*;
 use crate::command::Role;
+use crate::control::holder::Holder;
 use crate::feed::ENTRIES_MAX;
 use crate::feed::log::Resume;
 
-/// A relay, and the indexes that its readers saw.
+/// A relay, and every decrease of its view's index.
 struct Relay {
     cluster: Cluster,
     folder: TestFolder,
-    falls: Arc<Mutex<Vec<(u64, u64)>>>,
+    decreases: Arc<Mutex<Vec<(u64, u64)>>>,
 }
 
 fn as_relay(folder: &TestFolder) -> ClusterOptions {
@@ -31,10 +30,10 @@ impl Relay {
         Relay::watched(cluster, folder)
     }
 
-    /// Its view's index must never fall: whoever reads it looks all the time.
+    /// Watches the view, whose index must never decrease.
     fn watched(cluster: Cluster, folder: TestFolder) -> Relay {
-        let falls = Arc::new(Mutex::new(Vec::new()));
-        let (mut view, found) = (cluster.view(), falls.clone());
+        let decreases = Arc::new(Mutex::new(Vec::new()));
+        let (mut view, found) = (cluster.view(), decreases.clone());
         tokio::spawn(async move {
             let mut last = 0;
             while view.changed().await.is_ok() {
@@ -45,7 +44,7 @@ impl Relay {
                 last = index;
             }
         });
-        Relay { cluster, folder, falls }
+        Relay { cluster, folder, decreases }
     }
 
     fn knows(&self, stream: &str) -> bool {
@@ -58,7 +57,7 @@ impl Relay {
         self.cluster.status().fed_by
     }
 
-    fn is_entered(&self) -> bool {
+    fn is_registered(&self) -> bool {
         let view = self.cluster.view();
         let incarnation = self.cluster.incarnation();
         let known = view.borrow().node(self.cluster.node()).map(|node| node.info.incarnation);
@@ -66,7 +65,11 @@ impl Relay {
     }
 
     async fn stop(self) -> TestFolder {
-        assert!(self.falls.lock().is_empty(), "its index fell: {:?}", self.falls.lock());
+        assert!(
+            self.decreases.lock().is_empty(),
+            "its index decreased: {:?}",
+            self.decreases.lock()
+        );
         self.cluster.shutdown().await;
         self.folder
     }
@@ -77,7 +80,7 @@ fn state_of(at: &Cluster, node: NodeId) -> Option<NodeState> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn relays_follow_whichever_origin_lives_and_are_no_part_of_any_majority() {
+async fn relays_follow_any_live_origin_and_do_not_vote() {
     let mut origins = Nodes::open(3).await;
     let mut relays = Vec::new();
     for at in 0..2 {
@@ -88,23 +91,26 @@ async fn relays_follow_whichever_origin_lives_and_are_no_part_of_any_majority() 
         ids.iter().all(|id| state_of(&origins.clusters[0], *id) == Some(NodeState::Up))
     })
     .await;
-    origins.clusters[0].claim(wish(&origins.clusters[0], "one")).await.unwrap();
+    origins.clusters[0].claim(claim_request(&origins.clusters[0], "one")).await.unwrap();
     for relay in &relays {
         relay.cluster.linearizable().await.unwrap();
-        assert!(relay.knows("one"), "what was committed is in the view after a current read");
+        assert!(relay.knows("one"), "a linearizable read sees everything committed");
         assert_eq!(relay.cluster.status().leader, origins.clusters[0].leader());
-        // Who votes it is told beside the log, now and then.
-        until("the relay knows who votes", || {
+        // The voters are sent separately from the log, and may lag.
+        until("the relay knows the voters", || {
             let nodes = relay.cluster.status().nodes;
             let voters = nodes.iter().filter(|node| node.voter).map(|node| node.id.0);
             nodes.len() == 5 && voters.eq(1..=3)
         })
         .await;
-        assert_eq!(relay.cluster.claim(wish(&relay.cluster, "x")).await, Err(ClaimError::Relay));
+        assert_eq!(
+            relay.cluster.claim(claim_request(&relay.cluster, "x")).await,
+            Err(ClaimError::Relay)
+        );
         let removal = relay.cluster.remove(NodeId(1)).await;
         assert_eq!(removal, Err(ProposeError::Relay));
-        crate::cluster::upkeep::renew_now(&relay.cluster.inner).await.unwrap();
-        assert!(relay.cluster.inner.identity().authority().is_err(), "no relay can sign");
+        crate::cluster::renewal::renew_now(&relay.cluster.inner).await.unwrap();
+        assert!(relay.cluster.inner.identity.authority().is_err(), "no relay can sign");
     }
     // The origin that feeds the first relay dies.
     let feeder = relays[0].fed_by().unwrap();
@@ -115,22 +121,22 @@ async fn relays_follow_whichever_origin_lives_and_are_no_part_of_any_majority() 
     until("another origin feeds it", || relays[0].fed_by().is_some_and(|id| id != feeder)).await;
     println!("another origin feeds it after {:?}", started.elapsed());
     let origin = origins.clusters[0].clone();
-    origin.claim(wish(&origin, "two")).await.unwrap();
+    origin.claim(claim_request(&origin, "two")).await.unwrap();
     until("both know what happened since", || relays.iter().all(|relay| relay.knows("two"))).await;
     until("the dead origin is down and the relays are not", || {
         state_of(&origin, feeder) == Some(NodeState::Down)
             && ids.iter().all(|id| state_of(&origin, *id) == Some(NodeState::Up))
     })
     .await;
-    // A relay stops: it is dead until its next start.
+    // A relay that stops is down until its next start.
     let folder = relays.remove(0).stop().await;
-    until("it said goodbye", || state_of(&origin, ids[0]) == Some(NodeState::Draining)).await;
+    until("it is draining", || state_of(&origin, ids[0]) == Some(NodeState::Draining)).await;
     until("it is down", || state_of(&origin, ids[0]) == Some(NodeState::Down)).await;
     let again = Relay::watched(Cluster::open(as_relay(&folder)).await.unwrap(), folder);
     assert_eq!((again.cluster.node(), again.cluster.incarnation().0), (ids[0], 2));
     assert!(again.knows("two"), "it kept what it knew");
     until("it is back", || state_of(&origin, ids[0]) == Some(NodeState::Up)).await;
-    // And is removed.
+    // Remove it.
     assert_eq!(origin.remove(ids[0]).await, Ok(Answer::Done));
     let fault = again.cluster.fault();
     until("it learns that it was removed", || *fault.borrow() == Some(Fault::Removed)).await;
@@ -140,10 +146,10 @@ async fn relays_follow_whichever_origin_lives_and_are_no_part_of_any_majority() 
     origins.close().await;
 }
 
-/// Takes every stream from node 7.
-struct Takes;
+/// Reports every stream as received from node 7.
+struct FromNodeSeven;
 
-impl Holder for Takes {
+impl Holder for FromNodeSeven {
     fn progress(&self, _: &StreamName) -> Option<crate::claim::Progress> {
         None
     }
@@ -162,14 +168,14 @@ impl Holder for Takes {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn origins_and_relays_can_ask_each_other_how_a_stream_comes() {
+async fn origins_and_relays_can_query_how_a_node_receives_a_stream() {
     let origins = Nodes::open(1).await;
     let origin = &origins.clusters[0];
     let folder = TestFolder::new();
     let token = origin.join_token(Role::Origin, Duration::from_secs(60)).await.unwrap();
     let mut options = as_relay(&folder);
     options.join = Some(Join { address: origin.local_address().unwrap().to_string(), token });
-    options.holder = Arc::new(Takes);
+    options.holder = Arc::new(FromNodeSeven);
     let taking = Relay::watched(Cluster::open(options).await.unwrap(), folder);
     let other = Relay::join(origin).await;
     let (id, name) = (taking.cluster.node(), StreamName::parse("a").unwrap());
@@ -177,8 +183,8 @@ async fn origins_and_relays_can_ask_each_other_how_a_stream_comes() {
     until("all know it", || knows(origin) && knows(&other.cluster)).await;
     let expected = Arrival { parent: Some(NodeId(7)), bytes: 5, delay_micros: None };
     for asker in [origin, &other.cluster] {
-        // One question has a second, which may be too short on a busy machine.
-        let end = Instant::now() + PATIENCE;
+        // A query times out after a second, which may be too short on a loaded machine.
+        let end = Instant::now() + TEST_TIMEOUT;
         let mut answer = None;
         while answer.is_none() && Instant::now() < end {
             answer = asker.arrival_at(id, &name).await;
@@ -193,17 +199,17 @@ async fn origins_and_relays_can_ask_each_other_how_a_stream_comes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_relay_that_is_cut_off_keeps_what_it_knows_and_one_far_behind_gets_a_snapshot() {
+async fn a_disconnected_relay_keeps_its_view_and_a_lagging_one_gets_a_snapshot() {
     let mut origins = Nodes::open(1).await;
     let relay = Relay::join(&origins.clusters[0]).await;
     let origin = origins.clusters[0].clone();
-    origin.claim(wish(&origin, "one")).await.unwrap();
+    origin.claim(claim_request(&origin, "one")).await.unwrap();
     until("it knows", || relay.knows("one")).await;
-    until("it is known", || relay.is_entered()).await;
+    until("it is known", || relay.is_registered()).await;
     let listen = origin.local_address().unwrap();
     let folder = relay.stop().await;
-    // So much happens that nobody keeps it entry by entry.
-    let kept = crate::feed::keep::load(&folder.path().join("cluster")).unwrap().0;
+    // Commit more entries than the ring retains.
+    let kept = crate::store::relay_cache::load(&folder.path().join("cluster")).unwrap().0;
     let mut many = tokio::task::JoinSet::new();
     for part in 0..64 {
         let origin = origin.clone();
@@ -221,18 +227,18 @@ async fn a_relay_that_is_cut_off_keeps_what_it_knows_and_one_far_behind_gets_a_s
     until("it has it all", || relay.cluster.view().borrow().config().policies.len() == 64).await;
     relay.cluster.linearizable().await.unwrap();
     let bytes = |at: &Cluster| at.view().borrow().directory().encode().unwrap();
-    until("it is known again", || relay.is_entered()).await;
+    until("it is known again", || relay.is_registered()).await;
     until("both are the same", || bytes(&relay.cluster) == bytes(&origin)).await;
-    // The only origin goes.
+    // The only origin stops.
     drop(origins.clusters.pop());
     origin.shutdown().await;
     drop(origin);
-    until("nobody feeds it", || relay.fed_by().is_none()).await;
+    until("it has no feed", || relay.fed_by().is_none()).await;
     assert!(relay.knows("one"), "it keeps its view");
     let status = relay.cluster.status();
     let own = status.nodes.iter().find(|node| node.id == relay.cluster.node()).unwrap();
-    assert!(!own.connected, "and says that it is cut off");
-    // Cut off, it starts anew and knows it still.
+    assert!(!own.connected, "it reports that it is disconnected");
+    // It keeps its view across a restart without an origin.
     let folder = relay.stop().await;
     let relay = Relay::watched(Cluster::open(as_relay(&folder)).await.unwrap(), folder);
     assert!(relay.knows("one"));
@@ -241,7 +247,7 @@ async fn a_relay_that_is_cut_off_keeps_what_it_knows_and_one_far_behind_gets_a_s
     options.endpoint = Some(EndpointOptions::new(listen));
     let origin = Cluster::open(options).await.unwrap();
     until("it is fed again", || relay.fed_by() == Some(origin.node())).await;
-    origin.claim(wish(&origin, "three")).await.unwrap();
+    origin.claim(claim_request(&origin, "three")).await.unwrap();
     until("it goes on", || relay.knows("three")).await;
     relay.stop().await;
     origins.clusters.push(origin);

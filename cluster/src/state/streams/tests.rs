@@ -1,4 +1,4 @@
-//! Streams whose owner cannot say how far it came.
+//! Tests of streams whose owner cannot report its progress.
 
 use super::*;
 use crate::command::{Command, NodeInfo};
@@ -16,7 +16,7 @@ fn stream() -> StreamName {
 struct Log(State);
 
 impl Log {
-    /// Two nodes, of which the first was granted the stream.
+    /// Two nodes, of which the first owns the stream.
     fn with_a_stream() -> Self {
         let mut log = Self(State::default());
         for id in [OWNER, OTHER] {
@@ -65,9 +65,9 @@ impl Log {
     fn extend(&mut self, reserved_to: u64) -> Answer {
         let (epoch, discontinuity) = (Epoch(1), DiscontinuitySeq(4));
         let reserved_to = GroupSeq(reserved_to);
-        let wish = Extension { stream: stream(), epoch, reserved_to, discontinuity };
+        let extension = Extension { stream: stream(), epoch, reserved_to, discontinuity };
         let (node, incarnation) = (OWNER, FIRST);
-        self.apply(&Command::Extend { node, incarnation, streams: vec![wish] })
+        self.apply(&Command::Extend { node, incarnation, streams: vec![extension] })
     }
 
     fn abandon(&mut self, node: NodeId, epoch: u64) -> Answer {
@@ -77,8 +77,8 @@ impl Log {
 
     fn owner_is(&mut self, state: NodeState) {
         let (id, incarnation) = (OWNER, FIRST);
-        let told = self.apply(&Command::SetNodeState { id, incarnation, state });
-        assert_eq!(told, Answer::Done);
+        let answer = self.apply(&Command::SetNodeState { id, incarnation, state });
+        assert_eq!(answer, Answer::Done);
     }
 
     fn record(&self) -> &StreamRecord {
@@ -89,12 +89,12 @@ impl Log {
 #[test]
 fn numbers_that_a_dead_owner_reserved_last_are_never_given_out_again() {
     let mut log = Log::with_a_stream();
-    // Whoever ends the stream had not seen this yet.
+    // The node that abandons the stream has not seen this extension.
     assert_eq!(log.extend(50), Answer::Extended { stale: vec![] });
     log.owner_is(NodeState::Down);
     assert_eq!(log.abandon(OTHER, 1), Answer::Done);
     assert_eq!(log.record().owner(), None);
-    // It was not dead. What it says now changes nothing any more.
+    // The owner was alive after all, but its commands no longer change anything.
     let stale = vec![StaleStream { stream: stream(), current: Epoch(1) }];
     assert_eq!(log.extend(60), Answer::Extended { stale });
     let stop = Stop {
@@ -110,20 +110,20 @@ fn numbers_that_a_dead_owner_reserved_last_are_never_given_out_again() {
 }
 
 #[test]
-fn a_stream_whose_owner_lives_is_ended_by_nobody_else() {
+fn only_a_live_owner_may_abandon_its_stream() {
     let mut log = Log::with_a_stream();
     log.owner_is(NodeState::Down);
     log.owner_is(NodeState::Up);
     assert_eq!(log.abandon(OTHER, 1), Answer::Refused(Refusal::Busy { owner: OWNER }));
     assert_eq!(log.record().publisher, Publisher::Live);
-    // Nobody publishes there, and it says so itself.
+    // The owner itself may abandon the stream.
     assert_eq!(log.abandon(OWNER, 1), Answer::Done);
     assert_eq!(log.record().publisher, Publisher::None);
     assert_eq!(log.record().reserved_to, GroupSeq(RESERVE_GROUPS));
 }
 
 #[test]
-fn what_is_said_of_an_epoch_that_is_over_ends_no_stream() {
+fn abandoning_a_past_epoch_is_refused() {
     let mut log = Log::with_a_stream();
     log.owner_is(NodeState::Down);
     log.claim(OTHER, Epoch(1));

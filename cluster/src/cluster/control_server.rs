@@ -1,34 +1,28 @@
-//! Answers other members' requests.
+//! Serves other members' control requests.
 //!
-//! What a member may ask: origins all of it; relays nothing that changes the directory but their
-//! own entry, and that they are to be drained. A command that names a node as its author must come from that node.
-//!
-//! A driver file: awaits.
-//!
-//! Not here: what is done for a request (`cluster`), joiners (`join`).
+//! Origins may send any request. Relays may change only their own entry and drain state. A command
+//! that names a node as its author must be sent by that node.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::mpsc;
 
-use super::messages::{Request, Response};
-use crate::cluster::{Inner, ProposeError};
+use super::{Inner, ProposeError, feed_server};
 use crate::command::{Command, Role};
+use crate::control::messages::{Request, Response};
 use crate::endpoint::{Inbound, refuse};
-use crate::feed;
-use crate::feed::ask::is_of_relay;
 use crate::id::NodeId;
 use crate::identity::{Refusal, Request as CertificateRequest, Subject, VALIDITY};
 use crate::transport::wire::{self, CONTROL_MAX, REQUESTS_MAX, WireError};
 
-/// Answers until the endpoint is closed.
-pub(crate) async fn serve(cluster: Arc<Inner>, mut queue: mpsc::Receiver<Inbound>) {
+/// Serves requests until the endpoint is closed.
+pub(super) async fn serve(cluster: Arc<Inner>, mut queue: mpsc::Receiver<Inbound>) {
     while let Some(inbound) = queue.recv().await {
         let cluster = cluster.clone();
         tokio::spawn(async move {
             let (Some(registry), Some(peer)) = (cluster.registry(), inbound.peer) else { return };
-            if registry.meet(&inbound).await.is_none() {
+            if registry.accept_hello(&inbound).await.is_none() {
                 return;
             }
             inbound.connection.set_max_concurrent_bi_streams(REQUESTS_MAX.into());
@@ -50,7 +44,7 @@ pub(crate) async fn serve(cluster: Arc<Inner>, mut queue: mpsc::Receiver<Inbound
     }
 }
 
-/// One request. An error is what the peer did wrong; the connection is then closed.
+/// Serves one request. An error is a violation by the peer and closes the connection.
 async fn answer(
     cluster: &Inner,
     peer: Subject,
@@ -65,7 +59,7 @@ async fn answer(
     check(&request, &peer)?;
     if let Request::Follow { from } = request {
         if let Some(feeds) = cluster.feeds() {
-            feed::server::serve(cluster, feeds, peer.node, from, send).await;
+            feed_server::serve(cluster, feeds, peer.node, from, send).await;
         }
         return Ok(());
     }
@@ -83,25 +77,26 @@ async fn answer(
     Ok(())
 }
 
-/// Whether this peer may ask this.
+/// Authorizes a request.
 fn check(request: &Request, peer: &Subject) -> Result<(), (Refusal, String)> {
     let Request::Propose(command) = request else {
         return match (request, peer.role) {
-            (Request::Suspect(_) | Request::Fence { .. } | Request::Attending(_), Role::Relay) => {
-                Err((Refusal::NotAnOrigin, "a relay asks for what origins alone may".into()))
-            }
+            (
+                Request::Suspect(_) | Request::Fence { .. } | Request::ActiveRelays(_),
+                Role::Relay,
+            ) => Err((Refusal::NotAnOrigin, "only origins may send this request".into())),
             _ => Ok(()),
         };
     };
     if let Some(author) = author(command)
         && author != peer.node
-        && !may_pass_on(command, peer)
+        && !may_forward(command, peer)
     {
         return Err((Refusal::ForgedNodeId, format!("a command in the name of node {author}")));
     }
     let own_entry = match command {
-        Command::PutNode(info) => info.role == peer.role || may_pass_on(command, peer),
-        _ => peer.role == Role::Relay && is_of_relay(command, peer.node),
+        Command::PutNode(info) => info.role == peer.role || may_forward(command, peer),
+        _ => peer.role == Role::Relay && command.is_allowed_for_relay(peer.node),
     };
     match (peer.role, own_entry, command) {
         (Role::Relay, false, _) | (Role::Origin, false, Command::PutNode(_)) => {
@@ -111,13 +106,13 @@ fn check(request: &Request, peer: &Subject) -> Result<(), (Refusal, String)> {
     }
 }
 
-/// An origin asks the leader for the relays that it feeds.
-fn may_pass_on(command: &Command, peer: &Subject) -> bool {
-    let of_relay = matches!(command, Command::PutNode(info) if info.role == Role::Relay);
-    of_relay && peer.role == Role::Origin
+/// An origin forwards the registration of the relays that it feeds.
+fn may_forward(command: &Command, peer: &Subject) -> bool {
+    let for_relay = matches!(command, Command::PutNode(info) if info.role == Role::Relay);
+    for_relay && peer.role == Role::Origin
 }
 
-/// The node that a command says it comes from.
+/// The node that a command names as its author.
 fn author(command: &Command) -> Option<NodeId> {
     match command {
         Command::PutNode(info) => Some(info.id),
@@ -129,7 +124,7 @@ fn author(command: &Command) -> Option<NodeId> {
 
 async fn handle(cluster: &Inner, peer: &Subject, request: Request) -> Response {
     match request {
-        // A relay knows one origin, which asks the leader for it.
+        // A relay knows only one origin, which forwards to the leader.
         Request::Propose(command) if peer.role == Role::Relay => {
             match cluster.propose(command).await {
                 Ok(answer) => Response::Answer(answer),
@@ -143,32 +138,34 @@ async fn handle(cluster: &Inner, peer: &Subject, request: Request) -> Response {
         },
         Request::Propose(command) => cluster.propose_here(command).await,
         Request::ReadIndex => cluster.read_index_here().await,
-        Request::Progress { stream } => Response::Progress(cluster.holder().progress(&stream)),
+        Request::Progress { stream } => {
+            Response::Progress(cluster.options.holder.progress(&stream))
+        }
         Request::Fence { stream, epoch } => {
-            Response::Progress(cluster.holder().fence(&stream, epoch))
+            Response::Progress(cluster.options.holder.fence(&stream, epoch))
         }
         Request::Silence { stream } => {
             let millis = |silence: Duration| u64::try_from(silence.as_millis()).unwrap_or(u64::MAX);
-            Response::Silence(cluster.holder().silence(&stream).map(millis))
+            Response::Silence(cluster.options.holder.silence(&stream).map(millis))
         }
-        Request::Arrival { stream } => Response::Arrival(cluster.holder().arrival(&stream)),
+        Request::Arrival { stream } => Response::Arrival(cluster.options.holder.arrival(&stream)),
         Request::Suspect(suspects) => {
             cluster.suspicion_from(peer.node, &suspects);
             Response::Done
         }
         Request::Renew { request } => renew(cluster, peer, &request),
-        Request::Attending(relays) => {
-            cluster.attendance_told(&relays);
+        Request::ActiveRelays(relays) => {
+            cluster.record_relay_report(&relays);
             Response::Done
         }
         Request::Follow { .. } => Response::Failed("a feed has no answer".into()),
     }
 }
 
-/// A new certificate for the same subject: neither id nor role are the asker's to choose.
+/// Signs a new certificate for the same subject: the peer cannot choose its id or role.
 fn renew(cluster: &Inner, peer: &Subject, request: &[u8]) -> Response {
     let signed = CertificateRequest::read(request).and_then(|request| {
-        let authority = cluster.identity().authority()?;
+        let authority = cluster.identity.authority()?;
         authority.sign(&request, peer, cluster.wall_clock(), VALIDITY)
     });
     match signed {

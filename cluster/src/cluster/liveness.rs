@@ -1,11 +1,7 @@
-//! Watches the other nodes: feeds the failure detector with what connections hear, tells the leader
-//! whom this node does not hear, and as leader puts deaths and returns into the directory.
-//!
-//! A driver file: awaits, reads the clock.
-//!
-//! Not here: who is dead (`detect`), what follows (`state`).
+//! Drives the failure detector (`detect`) for origins: records activity, exchanges suspicions,
+//! starts elections and, on the leader, marks nodes down or up.
 
-#![allow(clippy::disallowed_methods, reason = "driver: the failure detector lives by the clock")]
+#![allow(clippy::disallowed_methods, reason = "driver: failure detection needs the clock")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,86 +20,84 @@ use crate::endpoint::Alpn;
 use crate::id::{Incarnation, NodeId};
 use crate::transport::hello::frames;
 
-/// How long the leader may take to note a suspicion; the next one follows anyway.
-const TELL_WITHIN: Duration = Duration::from_millis(200);
+/// Timeout for reporting suspicions; the next report follows anyway.
+const REPORT_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// How often a node that is alone looks whether it still is, though nothing tells of a change.
-const LOOK_ALONE_EVERY: Duration = Duration::from_secs(1);
+/// Polling interval of a single-node cluster while the directory does not change.
+const ALONE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// After so long without a majority the log says what to do, and after so long with two voters.
-const TELL_ALONE_AFTER: Duration = Duration::from_secs(3);
-const TELL_TWO_AFTER: Duration = Duration::from_secs(60);
+/// Delays before warning about a lost quorum, and about a cluster with two voters.
+const WARN_NO_QUORUM_AFTER: Duration = Duration::from_secs(3);
+const WARN_TWO_VOTERS_AFTER: Duration = Duration::from_secs(60);
 
-/// What the watch remembers between two looks.
+/// State carried from one tick to the next.
 #[derive(Default)]
-struct Seen {
-    /// Frames heard, by connection.
+struct Monitor {
+    /// QUIC frames received, per connection.
     frames: BTreeMap<(NodeId, usize), u64>,
-    /// Whether the others were told of a suspicion that may have ended.
-    accused: bool,
-    /// The elections.
+    /// Whether the last report named suspects, and so may have to be retracted.
+    reported: bool,
     campaign: Campaign,
-    /// Nodes about which a proposal is on its way.
+    /// Nodes with a pending state proposal.
     proposing: Arc<Mutex<BTreeSet<NodeId>>>,
-    /// Too few voters are heard.
-    cut_off: Lasting,
-    /// There are two, of which none may go.
-    two: Lasting,
+    /// Too few voters are reachable.
+    no_quorum: DelayedWarning,
+    /// There are exactly two voters, so neither may fail.
+    two_voters: DelayedWarning,
 }
 
-/// Something that is told of once it has lasted.
+/// A warning that fires once, after its condition has persisted.
 #[derive(Default)]
-struct Lasting {
+struct DelayedWarning {
     since: Option<Instant>,
-    told: bool,
+    warned: bool,
 }
 
-impl Lasting {
-    /// Whether it has lasted for so long just now.
-    fn has_lasted(&mut self, is_so: bool, long: Duration, now: Instant) -> bool {
-        if !is_so {
+impl DelayedWarning {
+    /// Returns true once, when the condition has been true for `delay`.
+    fn is_due(&mut self, active: bool, delay: Duration, now: Instant) -> bool {
+        if !active {
             *self = Self::default();
             return false;
         }
         let since = *self.since.get_or_insert(now);
-        !self.told && now.saturating_duration_since(since) >= long && {
-            self.told = true;
+        !self.warned && now.saturating_duration_since(since) >= delay && {
+            self.warned = true;
             true
         }
     }
 }
 
-/// Watches until the node stops.
-pub(crate) async fn run(cluster: Arc<Inner>, keep_alive: Duration) {
-    let mut seen = Seen::default();
-    // Twice a keep-alive: silence is then known half a keep-alive late at most.
+/// Runs until the node stops.
+pub(super) async fn run(cluster: Arc<Inner>, keep_alive: Duration) {
+    let mut monitor = Monitor::default();
+    // Two ticks per keep-alive: silence is detected at most half an interval late.
     let mut ticks = tokio::time::interval(keep_alive / 2);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut view = cluster.view.clone();
     loop {
         ticks.tick().await;
-        // There is nobody to hear, nor to be heard by: the one node of a cluster of one sleeps until
-        // somebody comes.
+        // A single-node cluster has no peers to monitor, so it sleeps until one joins.
         while is_alone(&cluster) {
-            beat(&cluster, false);
-            let changed = tokio::time::timeout(LOOK_ALONE_EVERY, view.changed()).await;
+            set_raft_tick(&cluster, false);
+            let changed = tokio::time::timeout(ALONE_POLL_INTERVAL, view.changed()).await;
             if matches!(changed, Ok(Err(_))) {
                 return;
             }
         }
-        beat(&cluster, true);
+        set_raft_tick(&cluster, true);
         let now = Instant::now();
-        look(&cluster, &mut seen, now);
-        accuse(&cluster, &mut seen, now);
-        tell(&cluster, &mut seen, now);
+        record_activity(&cluster, &mut monitor, now);
+        report_suspects(&cluster, &mut monitor, now);
+        warn_about_quorum(&cluster, &mut monitor, now);
         if cluster.leader() == Some(cluster.identity.node()) {
-            judge(&cluster, &seen, now);
+            propose_states(&cluster, &monitor, now);
         }
-        campaign(&cluster, &mut seen, now).await;
+        campaign(&cluster, &mut monitor, now).await;
     }
 }
 
-/// Whether this node leads a cluster of itself alone.
+/// Whether this node leads a single-node cluster.
 fn is_alone(cluster: &Inner) -> bool {
     let me = cluster.identity.node();
     cluster.view().nodes().count() == 1
@@ -111,96 +105,97 @@ fn is_alone(cluster: &Inner) -> bool {
         && cluster.voters().into_iter().eq([me])
 }
 
-/// Lets Raft's clock run, by which leaders are heard and followers stand for election, or stops it.
-fn beat(cluster: &Inner, runs: bool) {
+/// Enables or disables Raft's tick, which drives heartbeats and election timeouts.
+fn set_raft_tick(cluster: &Inner, enabled: bool) {
     if let Some(raft) = cluster.raft() {
-        raft.runtime_config().tick(runs);
+        raft.runtime_config().tick(enabled);
     }
 }
 
-/// Notes who was heard since the last look.
-fn look(cluster: &Inner, seen: &mut Seen, now: Instant) {
+/// Records which origins were active since the last tick.
+fn record_activity(cluster: &Inner, monitor: &mut Monitor, now: Instant) {
     let me = cluster.identity.node();
     let view = cluster.view();
-    // Relays are others' affair (`feed::attend`).
+    // Relays are tracked in `relay_liveness`.
     let others = view.nodes().filter(|node| node.info.role == Role::Origin);
     let others = others.map(|node| (node.info.id, node.info.incarnation));
-    let mut heard = BTreeMap::new();
+    let mut counts = BTreeMap::new();
     let mut detector = cluster.detector.lock();
     detector.watch(others.filter(|(id, _)| *id != me), now);
     let out = cluster.links.all(Alpn::Control).into_iter();
     let out = out.filter_map(|(node, link)| link.live().map(|live| (node, live)));
     let out = out.map(|(node, live)| (node, live.hello.incarnation, live.connection));
-    let met = cluster.registry().map(|registry| registry.met()).unwrap_or_default();
-    for (node, incarnation, connection) in out.chain(met) {
+    let inbound = cluster.registry().map(|registry| registry.inbound()).unwrap_or_default();
+    for (node, incarnation, connection) in out.chain(inbound) {
         let key = (node, connection.stable_id());
         let count = frames(&connection);
-        if seen.frames.get(&key).is_none_or(|before| *before < count) {
+        if monitor.frames.get(&key).is_none_or(|before| *before < count) {
             detector.heard(node, incarnation, now);
         }
-        heard.insert(key, count);
+        counts.insert(key, count);
     }
-    seen.frames = heard;
+    monitor.frames = counts;
     for change in detector.poll(now) {
         let (node, health) = (change.peer.0, change.health);
-        tracing::info!(node, ?health, "a node's health");
+        tracing::info!(node, ?health, "node health changed");
         metrics::counter!("headwater_cluster_health_changes_total").increment(1);
     }
 }
 
-/// Tells the operator where too few voters are left, or none to spare.
-fn tell(cluster: &Inner, seen: &mut Seen, now: Instant) {
+/// Warns if the quorum is lost, or if no voter can be spared.
+fn warn_about_quorum(cluster: &Inner, monitor: &mut Monitor, now: Instant) {
     if cluster.fault.borrow().is_some() || cluster.voters().is_empty() {
-        // It takes no part, be it that the others have removed it, and cannot say how they are.
-        (seen.cut_off, seen.two) = (Lasting::default(), Lasting::default());
+        // A faulty or removed node cannot judge the state of the others.
+        (monitor.no_quorum, monitor.two_voters) =
+            (DelayedWarning::default(), DelayedWarning::default());
         return;
     }
-    let (is_cut_off, was_told) = (!hears_a_majority(cluster, now), seen.cut_off.told);
-    if seen.cut_off.has_lasted(is_cut_off, TELL_ALONE_AFTER, now) {
+    let (lost_quorum, was_warned) = (!reaches_quorum(cluster, now), monitor.no_quorum.warned);
+    if monitor.no_quorum.is_due(lost_quorum, WARN_NO_QUORUM_AFTER, now) {
         tracing::warn!("{NO_QUORUM}; live streams go on, new publishers are refused");
-    } else if was_told && !is_cut_off {
+    } else if was_warned && !lost_quorum {
         tracing::info!("most of the cluster's origins answer again");
     }
-    if seen.two.has_lasted(cluster.voters().len() == 2, TELL_TWO_AFTER, now) {
+    if monitor.two_voters.is_due(cluster.voters().len() == 2, WARN_TWO_VOTERS_AFTER, now) {
         tracing::warn!(
             "two origins vote, and each needs the other: let a third one join, or remove one before you stop it"
         );
     }
 }
 
-/// Tells the others whom this node does not hear; also, once, that there is nobody any more. All are
-/// told, not the leader alone: it may be the leader that is dead, and the next one must know.
-fn accuse(cluster: &Arc<Inner>, seen: &mut Seen, now: Instant) {
+/// Reports this node's suspects, and once more when there are none left. All peers get the report,
+/// because the leader may be the dead node and its successor must know.
+fn report_suspects(cluster: &Arc<Inner>, monitor: &mut Monitor, now: Instant) {
     let view = cluster.view();
     let is_up = |node: NodeId| view.node(node).is_some_and(|node| node.state() != NodeState::Down);
     let suspects: Vec<(NodeId, Incarnation)> =
         cluster.detector.lock().suspected(now).filter(|(node, _)| is_up(*node)).collect();
-    if suspects.is_empty() && !seen.accused {
+    if suspects.is_empty() && !monitor.reported {
         return;
     }
-    seen.accused = !suspects.is_empty();
+    monitor.reported = !suspects.is_empty();
     for (node, link) in cluster.links.all(Alpn::Control) {
         if link.live().is_none() || suspects.iter().any(|(suspect, _)| *suspect == node) {
             continue;
         }
         let (cluster, suspects) = (cluster.clone(), suspects.clone());
         tokio::spawn(async move {
-            cluster.ask(node, &Request::Suspect(suspects), TELL_WITHIN).await;
+            cluster.request(node, &Request::Suspect(suspects), REPORT_TIMEOUT).await;
         });
     }
 }
 
-/// A leader that is silent need not be waited for until Raft's own timeouts, which must allow for
-/// leaders that are slow: as soon as its lease is over, the voters that are alive campaign, in turn
-/// and by pre-vote, which changes nothing where the leader is heard by others.
-async fn campaign(cluster: &Inner, seen: &mut Seen, now: Instant) {
+/// Starts an election as soon as a silent leader's lease ends, without waiting for Raft's timeouts,
+/// which must allow for slow leaders. Live voters campaign in turn and with pre-vote, which changes
+/// nothing if others still reach the leader.
+async fn campaign(cluster: &Inner, monitor: &mut Monitor, now: Instant) {
     let Some(raft) = cluster.raft() else { return };
     let vote = {
         let metrics = raft.metrics();
         let vote = metrics.borrow_watched().vote;
         LastVote { term: vote.leader_id.term, node: vote.leader_id.node_id, leads: vote.committed }
     };
-    seen.campaign.look(vote, now);
+    monitor.campaign.observe(vote, now);
     let me = cluster.identity.node();
     if vote.leads && vote.node == me {
         return;
@@ -213,26 +208,26 @@ async fn campaign(cluster: &Inner, seen: &mut Seen, now: Instant) {
         let alive: Vec<NodeId> = cluster.voters().into_iter().filter(is_alive).collect();
         (heard.map(|heard| heard + cluster.lease()), alive)
     };
-    let due = alive.contains(&me) && seen.campaign.is_due(me, free_from, &alive, now);
+    let due = alive.contains(&me) && monitor.campaign.is_due(me, free_from, &alive, now);
     if due && raft.trigger().elect(true).await.is_err() {
         tracing::debug!("raft has stopped");
     }
 }
 
-/// As leader: brings the directory into line with what the detector says.
-fn judge(cluster: &Arc<Inner>, seen: &Seen, now: Instant) {
+/// On the leader: commits the detector's findings to the directory.
+fn propose_states(cluster: &Arc<Inner>, monitor: &Monitor, now: Instant) {
     let view = cluster.view();
     let me = cluster.identity.node();
-    if !hears_a_majority(cluster, now) {
-        // It is this node that is cut off. What it noted now could still be agreed on once its
-        // network is back, against nodes that live.
+    if !reaches_quorum(cluster, now) {
+        // This node is the partitioned one. Its proposals could be committed after the partition
+        // heals, and would mark live nodes down.
         return;
     }
     for node in view.nodes().filter(|node| node.info.role == Role::Origin) {
         let (id, incarnation) = (node.info.id, node.info.incarnation);
         let health = cluster.detector.lock().health(id, now);
         let state = match (health, node.state()) {
-            // Held for dead by the leader before it, which did not come to take that back.
+            // The previous leader marked this node down and did not get to revert it.
             (_, NodeState::Down) if id == me && incarnation == cluster.identity.incarnation() => {
                 NodeState::Up
             }
@@ -243,29 +238,29 @@ fn judge(cluster: &Arc<Inner>, seen: &Seen, now: Instant) {
             }
             _ => continue,
         };
-        cluster.note_state(id, incarnation, state, &seen.proposing);
+        cluster.propose_state(id, incarnation, state, &monitor.proposing);
     }
 }
 
-/// Whether this node is not the one that is cut off.
-pub(crate) fn hears_a_majority(cluster: &Inner, now: Instant) -> bool {
+/// Whether this node reaches a majority of the voters.
+pub(super) fn reaches_quorum(cluster: &Inner, now: Instant) -> bool {
     let (me, voters) = (cluster.identity.node(), cluster.voters());
     let detector = cluster.detector.lock();
-    let is_heard =
+    let is_alive =
         |node: &&NodeId| **node == me || detector.health(**node, now) == Some(Health::Alive);
-    voters.iter().filter(is_heard).count() * 2 > voters.len()
+    voters.iter().filter(is_alive).count() * 2 > voters.len()
 }
 
-/// A node that has just come into the directory counts as heard; to be called alive again, it must
-/// have been heard in fact.
+/// The detector assumes that a newly listed node is alive; marking it up needs an actual
+/// connection.
 fn is_connected(cluster: &Inner, node: NodeId, incarnation: Incarnation) -> bool {
     let live = cluster.links.get(Alpn::Control, node).and_then(|link| link.live());
     live.is_some_and(|live| live.hello.incarnation == incarnation)
 }
 
 impl Inner {
-    /// As leader: puts a node's state into the directory, unless a proposal about it is on its way.
-    pub(crate) fn note_state(
+    /// On the leader: proposes a node's state, unless a proposal for that node is pending.
+    pub(super) fn propose_state(
         self: &Arc<Self>,
         id: NodeId,
         incarnation: Incarnation,
@@ -280,14 +275,14 @@ impl Inner {
         tokio::spawn(async move {
             let command = Command::SetNodeState { id, incarnation, state };
             if let Err(error) = cluster.propose(command).await {
-                tracing::debug!(node = id.0, %error, "a node's state is not noted yet");
+                tracing::debug!(node = id.0, %error, "cannot commit a node's state");
             }
             proposing.lock().remove(&id);
         });
     }
 
-    /// Another node tells whom it does not hear: all of them.
-    pub(crate) fn suspicion_from(&self, observer: NodeId, suspects: &[(NodeId, Incarnation)]) {
+    /// Records another node's complete list of suspects.
+    pub(super) fn suspicion_from(&self, observer: NodeId, suspects: &[(NodeId, Incarnation)]) {
         let now = Instant::now();
         let suspects: BTreeMap<NodeId, Incarnation> = suspects.iter().copied().collect();
         let view = self.view();
