@@ -1,6 +1,5 @@
 //! Source checks that no lint covers: module headers, links in the docs, machine-specific paths,
 //! metric help texts.
-#![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,9 +7,7 @@ use std::path::{Path, PathBuf};
 /// Shorter files need no header.
 const HEADER_WANTED_FROM_LINES: usize = 5;
 
-fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the package is inside the workspace")
-}
+use crate::root;
 
 /// All files in the work tree with one of these suffixes, except build output and downloads.
 fn files(endings: &[&str]) -> Vec<PathBuf> {

@@ -1,0 +1,12 @@
+//! Checks of the workspace itself: its sources, its crate graph and its released Rust API.
+#![allow(clippy::expect_used, reason = "a test fails by panicking")]
+
+mod crates;
+mod released_api;
+mod sources;
+
+use std::path::Path;
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the package is inside the workspace")
+}
