@@ -1,4 +1,4 @@
-//! Compares two builds of the node, each started anew for every run of the same scenario.
+//! Compares two builds of the node, each restarted for every run of the same scenario.
 
 use std::path::{Path, PathBuf};
 
@@ -29,7 +29,7 @@ pub(super) async fn run(binaries: &Binaries) -> anyhow::Result<Comparison> {
     let mut compared = Comparison {
         a: binaries.a.display().to_string(),
         b: binaries.b.display().to_string(),
-        what: "the same load on a node started anew for each run".to_owned(),
+        what: "the same load on a node restarted for each run".to_owned(),
         ..Comparison::default()
     };
     let run = async |side| {

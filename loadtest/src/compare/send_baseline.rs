@@ -11,7 +11,7 @@ use crate::view::hls::poller_thread::allow_connections;
 /// Bursts sent; the median counts.
 const BURSTS: usize = 5;
 
-/// Measures one burst of `bytes` to each of `connections` on loopback. Nobody reads meanwhile.
+/// Measures one burst of `bytes` to each of `connections` on loopback. The peers do not read.
 /// Blocks.
 ///
 /// # Errors

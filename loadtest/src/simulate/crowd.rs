@@ -13,7 +13,7 @@ pub enum Curve {
     Steady,
     /// A third is watching; the others join within ten seconds, all for one stream
     Goal,
-    /// All join within five seconds, for one stream that nobody watched before
+    /// All join within five seconds, for one stream without earlier viewers
     Flash,
     /// As `steady`; after 90 seconds a region fails, and its viewers move to the nearest others
     RegionLost,

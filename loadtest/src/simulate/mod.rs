@@ -14,6 +14,7 @@ mod pulls;
 mod report;
 mod rng;
 mod run;
+mod sample;
 mod traffic;
 mod world;
 

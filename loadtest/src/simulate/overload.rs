@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::report::Sample;
+use super::sample::Sample;
 
 /// Demand beyond the nodes' capacity.
 #[derive(Debug, Clone, Copy, Default, Serialize)]
