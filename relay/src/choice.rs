@@ -81,7 +81,7 @@ pub struct Prospects {
 impl Prospects {
     /// The candidates for a [`Choice`], the best first, and whether each is a last resort: the
     /// planned first parent; the present one, if it [may stay](may_stay); the planned second
-    /// parent; and the owner, if nobody has delivered the stream for a while.
+    /// parent; and the owner, if no parent has delivered the stream for a while.
     pub fn parents(self, may_stay: impl FnOnce(u64) -> bool) -> impl Iterator<Item = (u64, bool)> {
         let first = self.planned.map_or(self.owner, |planned| planned.first);
         // Ahead of the second parent, so that only the first replaces it.
@@ -240,7 +240,7 @@ impl Choice {
         self.starved_since
     }
 
-    /// Whether no parent has delivered the stream for so long that a last resort may be used.
+    /// Whether no parent has delivered the stream for long enough that a last resort may be used.
     #[must_use]
     pub fn starves(&self, now: Instant) -> bool {
         self.starved_since.is_some_and(|since| now >= self.last_resort_at(since))
@@ -270,7 +270,7 @@ impl Choice {
     }
 
     /// Takes the total weight of abandoned groups
-    /// ([`Intake::strain`](crate::intake::Intake::strain)), or `None` for a stream that nobody
+    /// ([`Intake::strain`](crate::intake::Intake::strain)), or `None` for a stream that no viewer
     /// watches. Returns `true` if the present parent answers but keeps abandoning groups: then
     /// [choose](Self::choose) again.
     pub fn observe_strain(&mut self, strain: Option<u64>, now: Instant) -> bool {

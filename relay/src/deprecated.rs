@@ -5,9 +5,10 @@ use std::time::Instant;
 use crate::child::Child;
 use crate::choice::Choice;
 use crate::intake::{Intake, SourceId};
-use crate::pulls::{Pulls, ReceiveStats};
-use crate::route::Route;
+use crate::pulls::{Pull, Pulls, ReceiveStats};
+use crate::route::{Route, StreamPath};
 use headwater_media::StreamName;
+use tokio::sync::watch;
 
 /// The old name of [`crate::drop_policy`].
 pub mod feed {
@@ -30,6 +31,30 @@ pub(crate) mod pulls {
     pub use crate::pulls::ReceiveStats as Coming;
     #[deprecated(note = "use `SWITCH_TIMEOUT`")]
     pub use crate::pulls::SWITCH_TIMEOUT as NEXT_WITHIN;
+}
+
+pub(crate) mod intake {
+    #[deprecated(note = "use `STRAIN_INCOMPLETE`")]
+    pub use crate::intake::STRAIN_INCOMPLETE as STRAIN_TORN;
+}
+
+pub(crate) mod route {
+    #[deprecated(note = "use `StreamPath`")]
+    pub use crate::route::StreamPath as Standing;
+}
+
+pub(crate) mod stream_code {
+    #[deprecated(note = "use `INCOMPLETE`")]
+    pub use crate::wire::stream_code::INCOMPLETE as TORN;
+}
+
+impl Pull {
+    /// See [`Self::path`].
+    #[must_use]
+    #[deprecated(note = "use `path`")]
+    pub fn standing(&self) -> watch::Receiver<StreamPath> {
+        self.path()
+    }
 }
 
 impl Child {
@@ -79,6 +104,13 @@ impl Choice {
 }
 
 impl Intake {
+    /// See [`Self::path`].
+    #[must_use]
+    #[deprecated(note = "use `path`")]
+    pub fn standing(&self) -> watch::Receiver<StreamPath> {
+        self.path()
+    }
+
     /// See [`Self::delivers`].
     #[must_use]
     #[deprecated(note = "use `delivers`")]

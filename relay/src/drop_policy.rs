@@ -105,7 +105,7 @@ mod tests {
 
     #[test]
     fn a_group_in_flight_is_abandoned_only_when_late_and_for_a_newer_independent_one() {
-        // Groups of one second at 30 frames a second.
+        // Groups of one second at 30 fps.
         let groups = window(&[(1, 30, true), (2, 30, true), (3, 5, true)]);
         assert!(!should_abandon(&groups, &groups[0], 10, AGE), "1.8 s late");
         assert!(should_abandon(&groups, &groups[0], 3, AGE), "2.1 s late");

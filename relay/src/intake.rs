@@ -20,7 +20,9 @@ use tokio::sync::watch;
 use self::removed_tracks::OwnerAge;
 use self::subscription::{Subscription, Verdict};
 use self::track::{ListedTrack, LocalTrack, Turn};
-use crate::route::Standing;
+#[doc(hidden)]
+pub use crate::deprecated::intake::*;
+use crate::route::StreamPath;
 use crate::wire::{Position, TrackEntry};
 
 /// Maximum number of group streams of one track that wait for their turn; beyond it, the oldest go
@@ -109,7 +111,7 @@ pub enum CutOutcome {
 pub const STRAIN_GIVEN_UP: u64 = 2;
 /// The weight of a group that the parent itself lacked in part: it may well find a better parent,
 /// which helps all nodes below it.
-pub const STRAIN_TORN: u64 = 1;
+pub const STRAIN_INCOMPLETE: u64 = 1;
 
 /// Why a group's stream broke off.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -149,7 +151,7 @@ pub struct Intake {
     owner_age: OwnerAge,
     turns: watch::Sender<u64>,
     /// What children are told.
-    standing: watch::Sender<Standing>,
+    path: watch::Sender<StreamPath>,
     /// Where to start for a child that resumes there; the frame index is not used.
     from: Vec<Position>,
     /// The total weight of groups that parents abandoned, and the last such group.
@@ -179,7 +181,7 @@ impl Intake {
             ended_by: None,
             owner_age: OwnerAge::default(),
             turns: watch::channel(0).0,
-            standing: watch::channel(Standing::default()).0,
+            path: watch::channel(StreamPath::default()).0,
             from: Vec::new(),
             strain: (0, None),
         }
@@ -246,7 +248,7 @@ impl Intake {
     /// is taken from other nodes any more.
     pub fn detach(&mut self) -> (Broadcast, Vec<TrackWriter>) {
         // Children's senders must check at once who has the stream now.
-        self.standing.send_modify(|_| {});
+        self.path.send_modify(|_| {});
         (self.subscription, self.next) = (None, None);
         let writers = self.local_tracks.drain(..).filter_map(|local| local.writer).collect();
         // Viewers keep the broadcast, which continues.
@@ -282,7 +284,7 @@ impl Intake {
         let lacks = sub.route.as_ref().is_some_and(|route| !route.flowing);
         if lacks && state != BroadcastState::Ended {
             // The parent lacks the stream at present, so its list is outdated or empty.
-            self.update_standing();
+            self.update_path();
             return;
         }
         let ended = self.broadcast.borrow().state() == BroadcastState::Ended;
@@ -298,7 +300,7 @@ impl Intake {
         }
         self.finish_complete();
         // Last, so that a child that is told that the stream flows finds all tracks.
-        self.update_standing();
+        self.update_path();
         self.turn();
     }
 
@@ -434,7 +436,7 @@ impl Intake {
         self.fence = before.max(sub.epoch);
         let taken = match verdict {
             Verdict::Resubscribe => {
-                self.update_standing();
+                self.update_path();
                 return Admission::Refuse(RefuseReason::Replaced);
             }
             Verdict::Reject => Err(RefuseReason::Fenced),
@@ -444,7 +446,7 @@ impl Intake {
             }
         };
         if self.fence > before {
-            self.update_standing();
+            self.update_path();
         }
         match taken {
             Ok(()) => {
@@ -518,7 +520,7 @@ impl Intake {
             let (strain, last) = self.strain;
             // Count groups of two tracks that are lost together only once.
             if last < Some(ticket.seq) {
-                let more = if how == Break::Torn { STRAIN_TORN } else { STRAIN_GIVEN_UP };
+                let more = if how == Break::Torn { STRAIN_INCOMPLETE } else { STRAIN_GIVEN_UP };
                 self.strain = (strain + more, Some(ticket.seq));
             }
         }
@@ -526,7 +528,7 @@ impl Intake {
     }
 
     /// The total weight of groups that parents abandoned: each adds [`STRAIN_GIVEN_UP`] or
-    /// [`STRAIN_TORN`].
+    /// [`STRAIN_INCOMPLETE`].
     #[must_use]
     pub fn strain(&self) -> u64 {
         self.strain.0

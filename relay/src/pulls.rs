@@ -31,7 +31,7 @@ use crate::choice::ChoiceOptions;
 use crate::hop::{FetchError, Flow, Hold, Hop, PulledStream};
 use crate::intake::{CutOutcome, Intake, RefuseReason};
 use crate::parent::{Refusal, Terms};
-use crate::route::Standing;
+use crate::route::StreamPath;
 use crate::wire::StartAt;
 
 #[doc(hidden)]
@@ -206,8 +206,8 @@ impl Pull {
 
     /// The stream's status on this node, for children.
     #[must_use]
-    pub fn standing(&self) -> watch::Receiver<Standing> {
-        self.pulled.intake.lock().standing()
+    pub fn path(&self) -> watch::Receiver<StreamPath> {
+        self.pulled.intake.lock().path()
     }
 
     /// Whether the stream is still pulled by this instance: a publisher of this node may have

@@ -5,6 +5,9 @@
 
 use headwater_media::Epoch;
 
+#[doc(hidden)]
+pub use crate::deprecated::route::*;
+
 /// Maximum number of nodes on a route, including the owner: more than any planned tree has.
 pub const ROUTE_NODES_MAX: usize = 16;
 
@@ -55,7 +58,7 @@ impl Route {
 
 /// The status of a stream on a node.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Standing {
+pub struct StreamPath {
     /// The current epoch.
     pub epoch: Epoch,
     /// The route by which it arrives.

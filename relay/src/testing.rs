@@ -165,7 +165,12 @@ pub(crate) fn contents(track: &Track) -> Vec<String> {
             let frame = Frame { payload: Bytes::new(), ..group.frame(index).unwrap().clone() };
             format!("{frame:?}, {} bytes, hash {:x}", payload.len(), hasher.finish())
         }));
-        out.push(format!("{} {:?} torn {}", group.seq(), group.final_len(), group.is_incomplete()));
+        out.push(format!(
+            "{} {:?} incomplete {}",
+            group.seq(),
+            group.final_len(),
+            group.is_incomplete()
+        ));
     }
     out
 }

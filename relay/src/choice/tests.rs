@@ -93,7 +93,7 @@ fn a_silent_parent_is_replaced_at_once_and_taken_back_when_stable() {
     fixture.delivers(1_010);
     fixture.fitness[0] = Fitness::Ready(fixture.at(2_000));
     assert_eq!(fixture.choose(11_999), None);
-    // It becomes silent again: the ten seconds start anew.
+    // It becomes silent again: the ten seconds start again.
     fixture.fitness[0] = Fitness::Ready(fixture.at(11_900));
     assert_eq!(fixture.choose(12_000), None);
     assert_eq!(fixture.choose(21_900), Some((1, SwitchReason::Better)));

@@ -27,7 +27,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 use crate::intake::SourceId;
 use crate::parent::{FETCHES_MAX, ProtocolError, Refusal, Terms};
-use crate::route::{Route, Standing};
+use crate::route::{Route, StreamPath};
 use crate::wire::{Announced, Load, StartAt, WireError, close_code};
 
 use self::priority_gate::PriorityGate;
@@ -82,7 +82,7 @@ pub struct Found {
     /// The stream.
     pub broadcast: Broadcast,
     /// The epoch that this node follows and the stream's route to it; may change.
-    pub standing: watch::Receiver<Standing>,
+    pub standing: watch::Receiver<StreamPath>,
     /// Held while the stream is sent to the child: for example a relay's own [`crate::pulls::Pull`]
     /// of it.
     pub hold: Option<Arc<dyn Hold>>,
@@ -99,8 +99,8 @@ impl Found {
     /// A stream that this node owns.
     #[must_use]
     pub fn owned(broadcast: Broadcast, epoch: Epoch) -> Self {
-        let standing = Standing { epoch, route: Route::owner() };
-        Self { broadcast, standing: watch::channel(standing).1, hold: None }
+        let path = StreamPath { epoch, route: Route::owner() };
+        Self { broadcast, standing: watch::channel(path).1, hold: None }
     }
 }
 

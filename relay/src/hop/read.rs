@@ -193,7 +193,7 @@ async fn take_frames(
                     Stop::Lost | Stop::Finished | Stop::Reset(stream_code::UNSUBSCRIBED) => {
                         Break::Interrupted
                     }
-                    Stop::Reset(stream_code::TORN) => Break::Torn,
+                    Stop::Reset(stream_code::INCOMPLETE) => Break::Torn,
                     Stop::Reset(_) => Break::Reset,
                     Stop::Wire(error) => {
                         tracing::warn!(stream = %subscription.pulled.name, %error,

@@ -125,7 +125,7 @@ impl TrackSender {
                 Item::GroupEnd(group) => {
                     let Some(mut out) = current.take() else { continue };
                     if group.is_incomplete() {
-                        self.abandon(Some(out), stream_code::TORN);
+                        self.abandon(Some(out), stream_code::INCOMPLETE);
                         skipping = self.track.kind() == MediaKind::Video;
                     } else {
                         let len = group.final_len().unwrap_or(group.len());

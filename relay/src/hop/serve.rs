@@ -17,7 +17,7 @@ use super::{Context, Counted, Hold, HopError, HopStatus, ServeCommand};
 use crate::parent::{
     FetchRequest, Parent, ParentOptions, ParentOutput, Refusal, Subscription, Terms,
 };
-use crate::route::Standing;
+use crate::route::StreamPath;
 use crate::wire::{
     FRAME_HEAD_BYTES_MAX, FrameCoder, GroupHead, Message, Position, RefusalCode, StartAt,
     StreamKind, TRACKS_MAX, TrackEntry, encode_group_end, encode_group_head,
@@ -203,7 +203,7 @@ impl Server {
             cancel: served.cancel.clone(),
             terms: terms_seen,
             broadcast: found.broadcast,
-            standing: found.standing,
+            path: found.standing,
             wanted,
             _hold: found.hold,
         };
@@ -329,7 +329,7 @@ struct StreamSender {
     cancel: CancellationToken,
     terms: watch::Receiver<Terms>,
     broadcast: Broadcast,
-    standing: watch::Receiver<Standing>,
+    path: watch::Receiver<StreamPath>,
     wanted: Subscription,
     /// Held while the stream is sent.
     _hold: Option<Arc<dyn Hold>>,
@@ -355,11 +355,11 @@ impl StreamSender {
         loop {
             // Read before the tracks: when the stream is reported as flowing, all tracks are
             // listed.
-            let standing = self.standing.borrow_and_update().clone();
+            let path = self.path.borrow_and_update().clone();
             let state = self.broadcast.state();
             // The child ignores lists until the stream flows. Groups that it cannot assign
             // meanwhile would fill the flow-control window shared by all streams of the hop.
-            started |= standing.route.flowing || state == BroadcastState::Ended;
+            started |= path.route.flowing || state == BroadcastState::Ended;
             if started {
                 self.list(&mut listed, &mut next_id, &mut senders);
             }
@@ -371,7 +371,7 @@ impl StreamSender {
                 other => other,
             };
             let tracks: Vec<_> = listed.iter().map(|one| one.entry.clone()).collect();
-            let message = self.message(state, tracks, standing);
+            let message = self.message(state, tracks, path);
             if last_sent.as_ref() != Some(&message) {
                 if self.control.send(message.clone()).is_err() {
                     // The reader notices the hop's end; a blocked hop is closed here.
@@ -389,7 +389,7 @@ impl StreamSender {
                 () = self.cancel.cancelled() => break,
                 // Cannot fail: `self` holds the broadcast.
                 _ = watch.changed() => {}
-                changed = self.standing.changed(), if may_change => may_change = changed.is_ok(),
+                changed = self.path.changed(), if may_change => may_change = changed.is_ok(),
                 Some(sent) = senders.join_next() => {
                     if let Ok((id, orders)) = sent
                         && let Some(one) = listed.iter_mut().find(|one| one.entry.id == id)
@@ -402,15 +402,10 @@ impl StreamSender {
         while senders.join_next().await.is_some() {}
     }
 
-    fn message(
-        &self,
-        state: BroadcastState,
-        tracks: Vec<TrackEntry>,
-        standing: Standing,
-    ) -> Message {
-        let epoch = epoch_of(&self.broadcast, standing.epoch);
+    fn message(&self, state: BroadcastState, tracks: Vec<TrackEntry>, path: StreamPath) -> Message {
+        let epoch = epoch_of(&self.broadcast, path.epoch);
         let own = self.context.options.id;
-        let route = own.map_or(standing.route.clone(), |own| standing.route.through(own));
+        let route = own.map_or(path.route.clone(), |own| path.route.through(own));
         Message::Tracks { id: self.wanted.id, epoch, state, tracks, route }
     }
 

@@ -6,7 +6,7 @@ use tokio::sync::watch;
 
 use super::track::{ListedTrack, LocalTrack};
 use super::{Intake, SourceId};
-use crate::route::{Route, Standing};
+use crate::route::{Route, StreamPath};
 use crate::wire::{Position, StartAt};
 
 /// What is received from one parent.
@@ -89,7 +89,7 @@ impl Intake {
         self.accept_end();
         self.subscription = Some(Subscription::new(source));
         self.next = None;
-        self.update_standing();
+        self.update_path();
         self.turn();
         self.wanted()
     }
@@ -110,7 +110,7 @@ impl Intake {
         self.next.take_if(|next| next.source == source);
         if self.subscription.as_ref().is_some_and(|sub| sub.source == source) {
             self.replace();
-            self.update_standing();
+            self.update_path();
             self.turn();
         }
     }
@@ -187,8 +187,8 @@ impl Intake {
 
     /// What this node tells its children about the stream; changes can be watched.
     #[must_use]
-    pub fn standing(&self) -> watch::Receiver<Standing> {
-        self.standing.subscribe()
+    pub fn path(&self) -> watch::Receiver<StreamPath> {
+        self.path.subscribe()
     }
 
     /// Raises the current epoch to `epoch`: data from a parent that knows only a lower one is
@@ -197,7 +197,7 @@ impl Intake {
         self.fence = self.fence.max(epoch);
         self.agreed = self.agreed.max(epoch);
         self.ended_in_old_epoch();
-        self.update_standing();
+        self.update_path();
         // Its first groups may have waited for this.
         self.turn();
     }
@@ -214,11 +214,11 @@ impl Intake {
     pub fn go_back(&mut self, epoch: Epoch) {
         (self.fence, self.agreed) = (epoch, epoch);
         self.local_tracks.iter_mut().for_each(|local| local.go_back(epoch));
-        self.update_standing();
+        self.update_path();
     }
 
     /// Updates what children are told.
-    pub(super) fn update_standing(&self) {
+    pub(super) fn update_path(&self) {
         let delivers = |sub: &&Subscription| sub.delivers(self.fence);
         let told = self.subscription.as_ref().and_then(|sub| sub.route.clone());
         let mut route = told.unwrap_or_default();
@@ -226,10 +226,10 @@ impl Intake {
         if let Some(ahead) = route.clock_micros {
             self.broadcast.borrow().set_clock_ahead(ahead);
         }
-        let now = Standing { epoch: self.fence, route };
-        self.standing.send_if_modified(|standing| {
-            let changed = *standing != now;
-            *standing = now;
+        let now = StreamPath { epoch: self.fence, route };
+        self.path.send_if_modified(|path| {
+            let changed = *path != now;
+            *path = now;
             changed
         });
     }
@@ -246,7 +246,7 @@ impl Intake {
     pub fn clock(&mut self, source: SourceId, route: &Route) {
         if let Some(known) = self.subscription_mut(source).and_then(|sub| sub.route.as_mut()) {
             known.clock_micros = route.clock_micros;
-            self.update_standing();
+            self.update_path();
         }
     }
 
@@ -254,7 +254,7 @@ impl Intake {
     pub fn silent(&mut self, source: SourceId, is_silent: bool) {
         if let Some(sub) = self.subscription_mut(source).filter(|sub| sub.is_silent != is_silent) {
             sub.is_silent = is_silent;
-            self.update_standing();
+            self.update_path();
         }
     }
 

@@ -128,12 +128,13 @@ fn the_wait_for_a_missing_group_is_limited() {
     let Admission::Go(mut second) = fixture.admit_at(FIRST, 1, 6, 0, later) else { panic!() };
     assert_eq!(fixture.take(&mut first, 3), Err(RefuseReason::Old));
     fixture.take(&mut second, 3).unwrap();
-    let torn = fixture.here().into_iter().find(|line| line.ends_with("torn true")).unwrap();
-    assert!(torn.starts_with("5 Some(2)"), "{torn}");
+    let incomplete =
+        fixture.here().into_iter().find(|line| line.ends_with("incomplete true")).unwrap();
+    assert!(incomplete.starts_with("5 Some(2)"), "{incomplete}");
 }
 
 #[test]
-fn an_abandoned_group_is_torn_and_the_next_one_must_be_independent() {
+fn an_abandoned_group_is_incomplete_and_the_next_one_must_be_independent() {
     let mut fixture = Fixture::new();
     fixture.publisher.whole_group(5, 3);
     fixture.publisher.group(6, false);
@@ -322,7 +323,7 @@ fn the_group_in_flight_ends_at_the_agreed_frame() {
     assert_eq!(fixture.intake.cut(&track, GroupSeq(5), 6), CutOutcome::Missing(4));
     let frames = (3..6).map(|index| group.frame(index).unwrap().clone()).collect();
     fixture.intake.fetched(&track, GroupSeq(5), 3, frames).unwrap();
-    assert!(fixture.here().last().unwrap().starts_with("5 Some(6) torn false"));
+    assert!(fixture.here().last().unwrap().starts_with("5 Some(6) incomplete false"));
 
     let mut fixture = Fixture::new();
     fixture.publisher.whole_group(5, 10);
@@ -330,12 +331,12 @@ fn the_group_in_flight_ends_at_the_agreed_frame() {
     fixture.take(&mut ticket, 4).unwrap();
     assert_eq!(fixture.intake.cut(&track, GroupSeq(5), 3), CutOutcome::Complete);
     assert!(
-        fixture.here().last().unwrap().starts_with("5 Some(3) torn false"),
+        fixture.here().last().unwrap().starts_with("5 Some(3) incomplete false"),
         "later frames are dropped"
     );
     assert_eq!(fixture.intake.cut(&track, GroupSeq(5), 2), CutOutcome::NotOpen);
     assert!(
-        fixture.here().last().unwrap().starts_with("5 Some(2) torn false"),
+        fixture.here().last().unwrap().starts_with("5 Some(2) incomplete false"),
         "it had ended too late"
     );
 }
@@ -360,7 +361,7 @@ fn a_new_owners_first_group_waits_for_the_rest_of_the_one_in_flight_but_not_for_
             assert!(matches!(late, Admission::Go(_)), "{late:?}");
         }
         let of_five = fixture.here().into_iter().find(|line| line.starts_with("5 ")).unwrap();
-        assert_eq!(of_five.contains("torn true"), !rest_comes, "{of_five}");
+        assert_eq!(of_five.contains("incomplete true"), !rest_comes, "{of_five}");
     }
 }
 
@@ -380,7 +381,7 @@ fn a_new_owner_known_only_to_a_parent_does_not_end_the_group_in_flight() {
     fixture.intake.fence(Epoch(2));
     assert_eq!(fixture.intake.settled(), Epoch(2));
     fixture.go(SECOND, 0, 22, 0);
-    assert!(fixture.here().iter().any(|line| line.starts_with("5 Some(4) torn false")));
+    assert!(fixture.here().iter().any(|line| line.starts_with("5 Some(4) incomplete false")));
 }
 
 #[test]
@@ -462,7 +463,7 @@ fn a_parent_that_learns_the_new_epoch_is_subscribed_again_from_the_first_ignored
     fixture.publisher.writer.end_group();
     fixture.publisher.epoch = 2;
     fixture.publisher.whole_group(7, 2);
-    // A group's head can also show the new epoch: the group in flight must not be torn by it.
+    // A group's head can also show the new epoch: the group in flight must not be aborted by it.
     assert_eq!(Fixture::refused(fixture.admit(FIRST, 1, 7, 0)), RefuseReason::Replaced);
     assert!(fixture.intake.wants_resume(FIRST) && fixture.intake.delivers(FIRST));
     let (epoch, start) = fixture.intake.begin(SECOND);

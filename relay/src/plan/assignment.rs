@@ -62,7 +62,7 @@ impl Homes {
     }
 }
 
-const NOBODY: u32 = u32::MAX;
+const VACANT: u32 = u32::MAX;
 
 /// Up to this many slots are planned without heap allocation, which would take a third of the time.
 const FEW: usize = 16;
@@ -88,7 +88,7 @@ const HAS_SLOT: u32 = 1 << 31;
 #[derive(Debug)]
 pub(super) struct Assignment {
     pub(super) shape: Shape,
-    /// The member in each slot; `NOBODY` in the owner's.
+    /// The member in each slot; `VACANT` in the owner's.
     holders: Vec<u32>,
     /// The slot of each member, marked with `HAS_SLOT`, or the slot whose child it is.
     placements: Vec<u32>,
@@ -102,7 +102,7 @@ impl Assignment {
         let slots = layout.shape.slots as usize;
         let mut this = Self {
             shape: layout.shape,
-            holders: vec![NOBODY; slots],
+            holders: vec![VACANT; slots],
             placements: vec![0; region.ids.len()],
             loads: Vec::new(),
         };
@@ -153,7 +153,7 @@ impl Assignment {
     ) {
         let (mut few, mut many) = ([(worst, 0); FEW], Vec::new());
         let slots = scratch(self.holders.len(), (worst, 0_u32), &mut few, &mut many);
-        let owner = layout.owner.map_or(NOBODY, count);
+        let owner = layout.owner.map_or(VACANT, count);
         let staying = count(region.staying);
         let pick = layout.homes();
         for ((key, placement), member) in region.keys.iter().zip(&mut self.placements).zip(0_u32..)
@@ -177,10 +177,10 @@ impl Assignment {
         }
     }
 
-    /// Gives slots that are nobody's home to the best members without one, draining ones last.
+    /// Gives slots that are no member's home to the best members without one, draining ones last.
     fn fill_rest(&mut self, region: &Region, stream: u64, layout: &Layout<'_>) {
         for slot in layout.taken as usize..self.holders.len() {
-            if self.holders[slot] != NOBODY {
+            if self.holders[slot] != VACANT {
                 continue;
             }
             let free = |member: &usize| {
@@ -237,7 +237,7 @@ impl Assignment {
     /// The member in a slot; none in the owner's.
     pub(super) fn holder(&self, slot: u32) -> Option<usize> {
         let holder = *self.holders.get(slot as usize)?;
-        (holder != NOBODY).then_some(holder as usize)
+        (holder != VACANT).then_some(holder as usize)
     }
 
     /// The members without a slot that are children of this one. Includes the owner where it is a

@@ -63,7 +63,7 @@ pub struct Node {
     /// Whether it takes part. An unusable node has no parents and no children, but an owner keeps
     /// its children until the stream has another owner.
     pub usable: bool,
-    /// Whether it is about to shut down: it has no children unless nobody else can have them.
+    /// Whether it is about to shut down: it has no children unless no other node can have them.
     pub draining: bool,
 }
 

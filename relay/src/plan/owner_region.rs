@@ -1,6 +1,6 @@
 //! Plans the owner's region and connects the gateways of other regions to it.
 //!
-//! The owner has the first slot of its region. While it has capacity it feeds everybody itself: the
+//! The owner has the first slot of its region. While it has capacity it feeds all members itself: the
 //! gateways of other regions and the nodes of its own. Beyond that, some of its region's nodes get
 //! slots below it; gateways use the owner's capacity first, then theirs. When the whole region is
 //! full, the remaining gateways receive the stream from other regions that have it.

@@ -40,7 +40,7 @@ impl Shape {
         Self { top_slots, slots, fan_out: max_children.div_ceil(2).max(1) }
     }
 
-    /// The owner, which feeds everybody, and `spare` further slots as second parents.
+    /// The owner, which feeds all members, and `spare` further slots as second parents.
     pub(super) fn flat(spare: u32) -> Self {
         Self { top_slots: 1, slots: 1 + spare, fan_out: spare.max(1) }
     }

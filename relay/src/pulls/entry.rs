@@ -45,7 +45,7 @@ struct PreparedParent {
     until: Instant,
 }
 
-/// How long an epoch that only a parent reported is kept while nobody delivers the stream. News of
+/// How long an epoch that only a parent reported is kept while no parent delivers the stream. News of
 /// an owner takes milliseconds, or some seconds where a leader has to be elected.
 const UNCONFIRMED_MAX: Duration = Duration::from_secs(5);
 
@@ -103,7 +103,7 @@ impl Entry {
     }
 
     /// The directory reports this epoch. A higher one that only a parent reported is kept while
-    /// somebody delivers the stream, and a while longer.
+    /// a parent delivers the stream, and a while longer.
     pub(super) fn confirm(&mut self, epoch: Epoch, now: Instant) {
         let starved = self.choice.starved_since().is_some_and(|at| now >= at + UNCONFIRMED_MAX);
         let mut intake = self.pulled.intake.lock();

@@ -264,7 +264,7 @@ const UNSUBSCRIBE: u64 = 6;
 const TRACKS: u64 = 7;
 const REFUSED: u64 = 8;
 const DROPPED: u64 = 9;
-const KEYFRAME_WISH: u64 = 10;
+const KEYFRAME_REQUEST: u64 = 10;
 const FETCH: u64 = 11;
 const GOAWAY: u64 = 12;
 const PING: u64 = 13;
@@ -351,7 +351,7 @@ fn put_body(out: &mut BytesMut, message: &Message) -> u64 {
         Message::KeyframeWish { id, track } => {
             put_uint(out, *id);
             put_uint(out, *track);
-            KEYFRAME_WISH
+            KEYFRAME_REQUEST
         }
         Message::Fetch { id, stream, track, group, frame } => {
             put_uint(out, *id);
@@ -470,7 +470,7 @@ fn read_body(kind: u64, input: &mut Input<'_>) -> Result<Option<Message>, WireEr
         TRACKS => {
             let (id, epoch, state) = (input.uint()?, epoch(input)?, state(input)?);
             let (mut tracks, route) = (read_tracks(input)?, read_route(input)?);
-            // Nodes of before there were labels end here.
+            // Older nodes send no labels.
             if !input.is_empty() {
                 tracks.iter_mut().try_for_each(|track| read_labels(input, &mut track.labels))?;
             }
@@ -485,7 +485,7 @@ fn read_body(kind: u64, input: &mut Input<'_>) -> Result<Option<Message>, WireEr
         DROPPED => {
             Message::Dropped { id: input.uint()?, track: input.uint()?, order: input.uint()? }
         }
-        KEYFRAME_WISH => Message::KeyframeWish { id: input.uint()?, track: input.uint()? },
+        KEYFRAME_REQUEST => Message::KeyframeWish { id: input.uint()?, track: input.uint()? },
         FETCH => Message::Fetch {
             id: input.uint()?,
             stream: stream(input)?,

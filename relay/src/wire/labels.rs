@@ -1,6 +1,4 @@
 //! What a track's publisher says of it, on the wire.
-//!
-//! Not here: what follows from it for playlists (the node).
 
 use bytes::{BufMut, BytesMut};
 use headwater_media::codec::VideoRange;

@@ -43,10 +43,13 @@ pub const PARAMETER_SETS_MAX: usize = 255;
 
 /// Codes with which group streams are reset or stopped (QUIC application error codes).
 pub mod stream_code {
+    #[doc(hidden)]
+    pub use crate::deprecated::stream_code::*;
+
     /// The group lags by more than the subscription's maximum age: newer ones go first.
     pub const TOO_OLD: u32 = 1;
     /// The sender lacks part of the group itself.
-    pub const TORN: u32 = 2;
+    pub const INCOMPLETE: u32 = 2;
     /// The subscription is over.
     pub const UNSUBSCRIBED: u32 = 3;
     /// The receiver has the group already, or has a higher epoch.

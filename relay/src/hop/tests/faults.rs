@@ -133,20 +133,22 @@ async fn a_slow_child_misses_whole_groups_and_each_is_counted() {
     assert!(counted >= skipped as u64, "{left_out} + {given_up} counted, {skipped} skipped");
     let missing = holes(&received_video) + holes(&received_audio);
     assert_eq!(counters.of("headwater_relay_groups_skipped_total"), missing);
-    let torn_of = |track: &headwater_media::Track| {
+    let incomplete_of = |track: &headwater_media::Track| {
         track.window().iter().filter(|group| group.is_incomplete()).count()
     };
-    let (torn, torn_audio) = (torn_of(&received_video), torn_of(&received_audio));
+    let (incomplete, incomplete_audio) =
+        (incomplete_of(&received_video), incomplete_of(&received_audio));
     let counted = counters.of("headwater_relay_groups_torn_total");
-    assert_eq!(counted, (torn + torn_audio) as u64);
-    assert!(whole(&received_video) > 1, "{torn} torn of {groups}");
+    assert_eq!(counted, (incomplete + incomplete_audio) as u64);
+    assert!(whole(&received_video) > 1, "{incomplete} incomplete of {groups}");
     let (all, want) = (contents(&received_video), contents(&video.track()));
     // Complete groups are exactly what was sent.
-    for group in received_video.window().iter().filter(|g| !g.is_incomplete() && g.final_len().is_some())
+    for group in
+        received_video.window().iter().filter(|g| !g.is_incomplete() && g.final_len().is_some())
     {
         assert_eq!(group.final_len(), Some(15), "group {}", group.seq());
     }
-    assert!(all.iter().filter(|line| !line.contains("torn")).all(|line| want.contains(line)));
+    assert!(all.iter().filter(|line| !line.contains("incomplete")).all(|line| want.contains(line)));
 }
 
 /// Groups missing between others.

@@ -50,9 +50,9 @@ async fn a_chain_of_nodes_is_built_on_demand_and_all_have_the_same_frames() {
     video.frames(5);
     let pull = chain[2].edge.pull("a");
     until("the stream's arrival", || started(&pull)).await;
-    let standing = pull.standing().borrow().clone();
-    assert_eq!((standing.epoch, &standing.route.nodes[..]), (Epoch(1), &[1, 2, 3][..]));
-    assert!(standing.route.flowing);
+    let path = pull.path().borrow().clone();
+    assert_eq!((path.epoch, &path.route.nodes[..]), (Epoch(1), &[1, 2, 3][..]));
+    assert!(path.route.flowing);
     video.frames(5);
     video.writer.end_group();
     video.whole_group(3, 10);
@@ -63,7 +63,7 @@ async fn a_chain_of_nodes_is_built_on_demand_and_all_have_the_same_frames() {
         until_same(&track, &video.track()).await;
     }
     // All on one machine: the offsets along the route add up to almost nothing.
-    let clock = || pull.standing().borrow().route.clock_micros;
+    let clock = || pull.path().borrow().route.clock_micros;
     until("the clocks are known", || clock().is_some_and(|micros| micros.abs() < 20_000)).await;
 }
 
@@ -201,7 +201,7 @@ async fn two_relays_that_choose_each_other_as_parent_both_find_the_owner() {
     for pull in &pulls {
         let there = track(pull).unwrap();
         until_same(&there, &video.track()).await;
-        let nodes = pull.standing().borrow().route.nodes.clone();
+        let nodes = pull.path().borrow().route.nodes.clone();
         assert!(nodes.len() <= 2 && nodes[0] == 1, "{nodes:?}");
     }
 }

@@ -114,8 +114,8 @@ impl Source for Pulls {
     ) -> Result<Found, Refusal> {
         let limit = |_| Refusal::new(RefusalCode::Limit);
         let pull = self.pull_from(stream, from, terms.priority).map_err(limit)?;
-        let (broadcast, standing) = (pull.broadcast(), pull.standing());
-        Ok(Found { broadcast, standing, hold: Some(Arc::new(pull)) })
+        let (broadcast, path) = (pull.broadcast(), pull.path());
+        Ok(Found { broadcast, standing: path, hold: Some(Arc::new(pull)) })
     }
 }
 
