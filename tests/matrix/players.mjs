@@ -1,5 +1,4 @@
-// The matrix's players: real programs that decode. Each says how much it has decoded so far.
-// Not here: what they have to show (`cells.mjs`).
+// The players of the matrix: real programs, each of which reports how much it has decoded.
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -9,17 +8,17 @@ import { Program } from '../e2e/lib/processes.mjs';
 /** Where `tests/run` installs aiortc. */
 const AIORTC = process.env.E2E_AIORTC ?? '';
 /** VLC refuses to run as root. */
-const NOBODY = 65_534;
+const UNPRIVILEGED_ID = 65_534;
 
-/** Counts what a program prints about its frames. */
-class Printed {
+/** A player whose decoded frames are counted from its log. */
+class LoggingPlayer {
   #program;
   #at = 0;
   #rest = '';
   #seen = { video: 0, audio: 0, errors: 0, size: null };
   #lines;
 
-  /** `lines` has patterns for a frame of `video`, with its size, for one of `audio`, and for decoding `errors`. */
+  /** `lines` holds the patterns for a `video` frame (capturing its size), an `audio` frame, and decoding `errors`. */
   constructor(program, lines) {
     this.#program = program;
     this.#lines = lines;
@@ -46,14 +45,15 @@ class Printed {
   }
 }
 
-/** VLC tells its totals when asked. */
+/** VLC prints its totals on the `stats` command. */
 class Vlc {
   #program;
 
   constructor(name, url) {
     const home = fs.mkdtempSync(path.join(os.tmpdir(), 'headwater-vlc-'));
-    fs.chownSync(home, NOBODY, NOBODY);
-    const drop = process.getuid() === 0 ? ['setpriv', `--reuid=${NOBODY}`, `--regid=${NOBODY}`, '--clear-groups'] : [];
+    fs.chownSync(home, UNPRIVILEGED_ID, UNPRIVILEGED_ID);
+    const ids = [`--reuid=${UNPRIVILEGED_ID}`, `--regid=${UNPRIVILEGED_ID}`];
+    const drop = process.getuid() === 0 ? ['setpriv', ...ids, '--clear-groups'] : [];
     const [command, ...args] = [...drop, 'vlc', '-I', 'rc', '--rc-fake-tty', '--vout', 'vdummy', '--aout', 'adummy',
       '--no-sub-autodetect-file', url];
     this.#program = new Program(name, command, args, { HOME: home }, 'pipe');
@@ -62,8 +62,8 @@ class Vlc {
 
   async seen() {
     if (this.#program.alive) this.#program.child.stdin.write('stats\n');
-    const said = this.#program.log(60);
-    const last = (what) => Number([...said.matchAll(new RegExp(`${what} *: *(\\d+)`, 'g'))].at(-1)?.[1] ?? 0);
+    const output = this.#program.log(60);
+    const last = (what) => Number([...output.matchAll(new RegExp(`${what} *: *(\\d+)`, 'g'))].at(-1)?.[1] ?? 0);
     return { video: last('frames displayed'), audio: last('buffers played'), errors: 0, size: null,
       ended: this.#program.ended };
   }
@@ -74,7 +74,7 @@ class Vlc {
   }
 }
 
-/** What players cannot do, as `docs/play.md` says: it counts as no fault. */
+/** Limits of players that `docs/play.md` documents. They do not count as failures. */
 export const LIMITS = { vlc: 'stops when the publisher leaves: it fetches gaps, which have no media' };
 
 const FILTERS = { video: /showinfo.* n: *\d+ .* s:(\d+x\d+)/, audio: /ashowinfo.* n: *\d+ /,
@@ -82,7 +82,7 @@ const FILTERS = { video: /showinfo.* n: *\d+ .* s:(\d+x\d+)/, audio: /ashowinfo.
 
 const hls = (node, stream) => `${node.url}/hls/${stream}/index.m3u8`;
 
-/** Each begins to play: `(name, scene, stream)`, and returns what has `seen` and `stop`. */
+/** Each takes `(name, fixture, stream)`, starts playing, and returns an object with `seen` and `stop`. */
 export const PLAYERS = {
   ...Object.fromEntries(IN_BROWSERS.filter((player) => player !== 'video.js').map((player) => [player, async (name, { node, browser, players }, stream) => {
     const page = await openPlayer(browser, players, player);
@@ -90,17 +90,17 @@ export const PLAYERS = {
     return { seen: () => page.evaluate(() => window.counts()), stop: () => page.context().close() };
   }])),
   vlc: (name, { node }, stream) => new Vlc(name, hls(node, stream)),
-  mpv: (name, { node }, stream) => new Printed(new Program(name, 'mpv', ['--no-config', '--vo=null', '--ao=null',
+  mpv: (name, { node }, stream) => new LoggingPlayer(new Program(name, 'mpv', ['--no-config', '--vo=null', '--ao=null',
     '--vf=lavfi=[showinfo]', '--af=lavfi=[ashowinfo]', '--msg-level=all=warn,ffmpeg=v',
     hls(node, stream)]), FILTERS),
-  ffmpeg: (name, { node }, stream) => new Printed(new Program(name, 'ffmpeg', ['-hide_banner', '-nostdin', '-nostats',
+  ffmpeg: (name, { node }, stream) => new LoggingPlayer(new Program(name, 'ffmpeg', ['-hide_banner', '-nostdin', '-nostats',
     '-i', hls(node, stream), '-map', '0:v:0', '-map', '0:a:0', '-vf', 'showinfo', '-af', 'ashowinfo',
     '-f', 'null', '-']), FILTERS),
-  gstreamer: (name, { node }, stream) => new Printed(new Program(name, 'gst-launch-1.0', ['-v', 'playbin',
+  gstreamer: (name, { node }, stream) => new LoggingPlayer(new Program(name, 'gst-launch-1.0', ['-v', 'playbin',
     `uri=${hls(node, stream)}`, 'video-sink=fakesink name=seen-video silent=false sync=true',
     'audio-sink=fakesink name=seen-audio silent=false sync=true']), {
     video: /seen-video.*last-message = chain/, audio: /seen-audio.*last-message = chain/, errors: /^ERROR/ }),
-  'whep (aiortc)': (name, { node }, stream) => new Printed(new Program(name, 'python3', [
+  'whep (aiortc)': (name, { node }, stream) => new LoggingPlayer(new Program(name, 'python3', [
     path.join(import.meta.dirname, 'whep.py'), `${node.url}/whep/${stream}`], { PYTHONPATH: AIORTC }), {
     video: /^video (\d+x\d+)/, audio: /^audio/, errors: /^Traceback/ }),
 };

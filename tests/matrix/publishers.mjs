@@ -1,9 +1,7 @@
-// The matrix's publishers: real programs, each by a protocol. All send H.264 and audio, 15 frames a second, a
-// keyframe every two seconds.
-// Not here: the players (`players.mjs`), when publishers stop and return (`cells.mjs`).
+// The publishers of the matrix: real programs that send H.264 at 15 fps with a keyframe every two seconds, and audio.
 import path from 'node:path';
 import { Program } from '../e2e/lib/processes.mjs';
-import { publishPattern } from '../e2e/lib/scene.mjs';
+import { publishPattern } from '../e2e/lib/fixture.mjs';
 
 export const FPS = 15;
 const KEYFRAMES = String(2 * FPS);
@@ -36,10 +34,10 @@ function gstreamer(name, [width, height], audio, output) {
   return new Program(name, 'gst-launch-1.0', ['-e', ...pipeline.split(/\s+/)]);
 }
 
-/** Each starts to publish: `(name, scene, stream, [width, height])`, and returns what has `stop`. */
+/** Each takes `(name, fixture, stream, [width, height])`, starts publishing, and returns an object with `stop`. */
 export const PUBLISHERS = {
-  chromium: async (name, scene, stream, [width, height]) => {
-    const page = await publishPattern(scene, stream, { width, height, fps: FPS, bitrate: 400_000 });
+  chromium: async (name, fixture, stream, [width, height]) => {
+    const page = await publishPattern(fixture, stream, { width, height, fps: FPS, bitrate: 400_000 });
     return { stop: () => page.context().close() };
   },
   'ffmpeg-whip': (name, { node }, stream, size) => (
@@ -48,7 +46,7 @@ export const PUBLISHERS = {
     ffmpeg(name, FFMPEG, size, [...x264, ...aac, '-f', 'mpegts', srt(node, stream)])),
   'ffmpeg-rtmp': (name, { node }, stream, size) => (
     ffmpeg(name, FFMPEG, size, [...x264, ...aac, '-f', 'flv', `rtmp://127.0.0.1:${node.ports.rtmp}/${stream}`])),
-  // As hardware encoders send it: a constant bitrate, several slices a frame, much audio in a PES packet.
+  // Like hardware encoders: constant bitrate, several slices per frame, many audio frames per PES packet.
   'ffmpeg-ts': (name, { node }, stream, size) => (
     ffmpeg(name, FFMPEG, size, [...x264, '-x264-params', 'slices=4', ...aac, '-f', 'mpegts',
       '-muxrate', '1500k', '-pes_payload_size', '8000', srt(node, stream)])),

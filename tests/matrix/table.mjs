@@ -1,10 +1,9 @@
-// The whole matrix: each publisher by each player, the publisher returning with the same size and with another one.
-// Prints a table, and why a cell failed. `tests/matrix/run` runs it.
-// Not here: what a cell is (`cells.mjs`).
+// The whole matrix, started by `tests/matrix/run`: every publisher against every player, reconnecting at the same size
+// and at another. Prints a table and the reason for each failed cell.
 import { launch, open } from '../e2e/lib/browser.mjs';
 import { startNode } from '../e2e/lib/node.mjs';
 import { servePlayers } from '../e2e/lib/players.mjs';
-import { meet } from './cells.mjs';
+import { runRow } from './cells.mjs';
 import { LIMITS, PLAYERS } from './players.mjs';
 import { PUBLISHERS } from './publishers.mjs';
 
@@ -13,9 +12,9 @@ const publishers = chosen('PUBLISHERS', Object.keys(PUBLISHERS));
 const players = chosen('PLAYERS', Object.keys(PLAYERS));
 const sizes = chosen('SIZES', ['same', 'other']);
 
-const scene = { browser: await launch(), players: await servePlayers(),
+const fixture = { browser: await launch(), players: await servePlayers(),
   node: await startNode('matrix') };
-scene.open = (suffix, route, more) => open(scene.browser, `matrix-${suffix}`, scene.node.url + route, more);
+fixture.open = (suffix, route, more) => open(fixture.browser, `matrix-${suffix}`, fixture.node.url + route, more);
 
 const rows = [];
 const faults = [];
@@ -24,7 +23,7 @@ for (const publisher of publishers) {
     const row = `${publisher}, ${size} size`;
     let cells;
     try {
-      cells = await meet(scene, publisher, players, { larger: size === 'other' });
+      cells = await runRow(fixture, publisher, players, { larger: size === 'other' });
     } catch (error) {
       faults.push(`${row}: ${error.message.split('\n')[0]}`);
       cells = [];
@@ -34,7 +33,7 @@ for (const publisher of publishers) {
       if (!cell) return '-';
       if (cell.began.ok && cell.returned.ok) return 'yes';
       if (cell.began.ok && LIMITS[player]) return 'known limit';
-      const what = cell.began.ok ? `after the return: ${cell.returned.why}` : `at the start: ${cell.began.why}`;
+      const what = cell.began.ok ? `after the reconnect: ${cell.returned.why}` : `at the start: ${cell.began.why}`;
       faults.push(`${row}, ${player}: ${what}`);
       return cell.began.ok ? 'stops' : 'no';
     });
@@ -42,9 +41,9 @@ for (const publisher of publishers) {
     console.log(`${row}: ${players.map((player, i) => `${player} ${marks[i]}`).join(', ')}`);
   }
 }
-await scene.browser.close();
-scene.players.stop();
-await scene.node.stop();
+await fixture.browser.close();
+fixture.players.stop();
+await fixture.node.stop();
 
 console.log(`\n| publisher returns with | ${players.join(' | ')} |`);
 console.log(`|${' --- |'.repeat(players.length + 1)}`);

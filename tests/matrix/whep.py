@@ -1,6 +1,6 @@
-"""Plays by WHEP with aiortc, which decodes, and prints a line for each frame: "video 320x180" or "audio".
+"""Plays by WHEP with aiortc and prints a line for each decoded frame: "video 320x180" or "audio".
 
-Usage: whep.py URL. Begins a new session where one ends, as players do.
+Usage: whep.py URL. Starts a new session when one ends, as players do.
 """
 import asyncio
 import sys

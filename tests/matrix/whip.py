@@ -1,4 +1,4 @@
-"""Publishes a test picture and a tone by WHIP with GStreamer's webrtcbin, as its whipsink does.
+"""Publishes a test pattern and a tone by WHIP with GStreamer's webrtcbin, as its whipsink does.
 
 Usage: whip.py URL WIDTH HEIGHT FPS; ends the session when it is terminated.
 """
@@ -31,7 +31,7 @@ PIPELINE = """
 
 
 def certificate():
-    """A certificate and its key: GStreamer makes one with RSA before 1.28, which the node does not take."""
+    """An ECDSA certificate and its key, instead of the RSA one that GStreamer generates before 1.28."""
     command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=whip -keyout - -out -"
     return subprocess.run(command.split(), check=True, capture_output=True, text=True).stdout
 
@@ -50,7 +50,7 @@ class Publisher:
         self.rtc = self.pipeline.get_by_name("rtc")
         self.certificate = certificate()
         self.pipeline.connect("deep-element-added", self.element_added)
-        # Kept, since GStreamer 1.22 gives the agent away without a reference of its own.
+        # Keep a reference: GStreamer 1.22 returns the agent without adding one.
         self.agent = self.rtc.get_property("ice-agent")
         # Loopback is left out of the candidates otherwise.
         self.agent.emit("add-local-ip-address", "127.0.0.1")
@@ -64,9 +64,9 @@ class Publisher:
             element.set_property("pem", self.certificate)
 
     def make_offer(self, rtc):
-        rtc.emit("create-offer", None, Gst.Promise.new_with_change_func(self.offer_made))
+        rtc.emit("create-offer", None, Gst.Promise.new_with_change_func(self.offer_created))
 
-    def offer_made(self, promise):
+    def offer_created(self, promise):
         # The offer lives as long as the reply.
         reply = promise.get_reply()
         self.rtc.emit("set-local-description", reply.get_value("offer"), Gst.Promise.new())

@@ -1,7 +1,5 @@
-// Bad links of this network: to a UDP port, of which the kernel drops datagrams (nftables) and a
-// relay holds each back for a while, both ways; and none at all for a time. Only inside a network of its own (`unshare -n`), whose rules
-// are nobody else's.
-// Not here: what crosses the link.
+// Impaired UDP links: packet loss by nftables, jitter by a relay. The rules apply to the whole network namespace, so
+// use these only under `tests/e2e/alone`.
 import { execFileSync } from 'node:child_process';
 import dgram from 'node:dgram';
 
@@ -11,7 +9,7 @@ function nft(...lines) {
   execFileSync('nft', ['-f', '-'], { input: lines.join('\n') });
 }
 
-/** Numbers from 0 to 1 that are the same in every run (xorshift). */
+/** Seeded random numbers from 0 to 1 (xorshift). */
 function random(seed) {
   let state = seed;
   return () => {
@@ -30,7 +28,7 @@ function bound(address = '127.0.0.1') {
   });
 }
 
-/** A link to `target` for one client: `lossPercent` each way, up to `jitterMs` more delay. */
+/** A relay to port `target` for one client, with `lossPercent` loss and up to `jitterMs` delay in each direction. */
 export async function badLink(target, { lossPercent, jitterMs, seed = 7 }) {
   const next = random(seed);
   const front = await bound();
@@ -56,8 +54,8 @@ export async function badLink(target, { lossPercent, jitterMs, seed = 7 }) {
     port,
     /** Datagrams dropped and passed so far. */
     counts() {
-      const said = execFileSync('nft', ['list', 'table', 'ip', TABLE], { encoding: 'utf8' });
-      const dropped = [...said.matchAll(/packets (\d+)/g)].reduce((sum, [, n]) => sum + Number(n), 0);
+      const output = execFileSync('nft', ['list', 'table', 'ip', TABLE], { encoding: 'utf8' });
+      const dropped = [...output.matchAll(/packets (\d+)/g)].reduce((sum, [, n]) => sum + Number(n), 0);
       return { dropped, passed };
     },
     close() {
@@ -69,18 +67,18 @@ export async function badLink(target, { lossPercent, jitterMs, seed = 7 }) {
   };
 }
 
-/** Of the media that these ports send, so much gets lost until `mend` is called; not what is short. */
+/** Drops media packets (over 300 bytes) sent from ports `first` to `last` until `restore` is called. */
 export function lossyDown(first, last, lossPercent) {
   const table = `inet ${TABLE}_down`;
   nft(`add table ${table}`, `add chain ${table} in { type filter hook input priority 0; }`,
     `add rule ${table} in udp sport ${first}-${last} udp length > 300 numgen random mod 100 < ${lossPercent} drop`);
-  return { mend: () => nft(`delete table ${table}`) };
+  return { restore: () => nft(`delete table ${table}`) };
 }
 
-/** No datagram arrives anywhere until `mend` is called. */
+/** Drops all UDP packets until `restore` is called. */
 export function deadLink() {
   const table = `inet ${TABLE}_dead`;
   nft(`add table ${table}`, `add chain ${table} in { type filter hook input priority 0; }`,
     `add rule ${table} in meta l4proto udp drop`);
-  return { mend: () => nft(`delete table ${table}`) };
+  return { restore: () => nft(`delete table ${table}`) };
 }

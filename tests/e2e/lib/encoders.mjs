@@ -1,5 +1,4 @@
-// Publishers that are not browsers: ffmpeg by SRT, RTMP and WHIP.
-// Not here: the node's side.
+// ffmpeg as a publisher, by SRT, RTMP and WHIP.
 import { BAND_DIVISOR, COLUMNS, VALUE_BITS, check } from '../../../origin/web/js/clockcode.js';
 import { Program } from './processes.mjs';
 
@@ -12,7 +11,7 @@ const source = ({ size = '640x360', rate = 30 } = {}) => [
   '-re', '-f', 'lavfi', '-i', `testsrc2=size=${size}:rate=${rate}`,
   '-re', '-f', 'lavfi', '-i', 'sine=frequency=440:beep_factor=2:sample_rate=48000',
 ];
-/** `gop` is in frames; with `clock` the frames bear the code of `clockcode.js`. */
+/** `gop` is in frames; with `clock` the frames carry the clock code of `clockcode.js`. */
 const video = ({ size = '640x360', rate = 30, gop = rate * 2, clock = false } = {}) => [
   ...(clock ? ['-vf', clockFilter(size, Date.now())] : []),
   '-c:v', 'libx264', '-preset', 'ultrafast', '-tune', 'zerolatency', '-profile:v', 'baseline',
@@ -21,7 +20,7 @@ const video = ({ size = '640x360', rate = 30, gop = rate * 2, clock = false } = 
 const aac = ['-c:a', 'aac', '-b:a', '96k', '-ar', '48000', '-ac', '2'];
 const opus = ['-c:a', 'libopus', '-b:a', '64k', '-ar', '48000', '-ac', '2'];
 
-/** Draws the clock code into frames that are made from `startMs` on: a box a column, white where its bit is set. */
+/** A filter that draws the clock code, counting from `startMs`: one box per column, white where its bit is set. */
 function clockFilter(size, startMs) {
   const [width, height] = size.split('x').map(Number);
   const box = (column, columns, colour, when) => {
@@ -31,20 +30,20 @@ function clockFilter(size, startMs) {
   };
   const value = `st(0,floor(mod(${startMs % 2 ** VALUE_BITS}+t*1000,${2 ** VALUE_BITS})))`;
   const odd = (sum) => `:enable='${value};mod(${sum.join('+')},2)'`;
-  const bit = (place) => `floor(ld(0)/${2 ** place})`;
-  const places = Array.from({ length: VALUE_BITS }, (_, i) => VALUE_BITS - 1 - i);
-  const boxes = places.map((place, i) => box(2 + i, 1, 'white', odd([bit(place)])));
+  const bit = (index) => `floor(ld(0)/${2 ** index})`;
+  const indexes = Array.from({ length: VALUE_BITS }, (_, i) => VALUE_BITS - 1 - i);
+  const boxes = indexes.map((index, i) => box(2 + i, 1, 'white', odd([bit(index)])));
   // Each bit of the check is the parity of some of the value's bits, and a constant.
   for (let i = 0; i < 8; i += 1) {
     const bitOf = (byte) => (byte >> (7 - i)) & 1;
-    const counted = places.filter((place) => bitOf(check(2 ** place) ^ check(0)));
+    const counted = indexes.filter((index) => bitOf(check(2 ** index) ^ check(0)));
     boxes.push(box(2 + VALUE_BITS + i, 1, 'white', odd([bitOf(check(0)), ...counted.map(bit)])));
   }
   const ends = [0, COLUMNS - 1].map((column) => box(column, 1, 'white', ''));
   return [box(0, COLUMNS, 'black', ''), ...ends, ...boxes].join(',');
 }
 
-/** `host` is the address at which SRT and RTMP look for the node. */
+/** `host` is the node's address. */
 export function publishSrt(name, node, stream, { host = '127.0.0.1', ...options } = {}) {
   const query = new URLSearchParams({ mode: 'caller', streamid: `publish:${stream}`,
     // ffmpeg takes microseconds.
@@ -54,7 +53,7 @@ export function publishSrt(name, node, stream, { host = '127.0.0.1', ...options 
     '-f', 'mpegts', `srt://${host}:${node.ports.srt}?${decodeURIComponent(query)}`]);
 }
 
-/** By RTMP a stream's name has two parts: application and key. `more` are options of ffmpeg, such as `-an`. */
+/** An RTMP stream name has two parts: application and key. `more` holds further ffmpeg options, such as `-an`. */
 export function publishRtmp(name, node, stream, { host = '127.0.0.1', more = [], ...options } = {}) {
   return new Program(name, FFMPEG, [...source(options), ...video(options), ...aac, ...more,
     '-f', 'flv', `rtmp://${host}:${node.ports.rtmp}/${stream}`]);

@@ -1,6 +1,4 @@
-// Starts a Headwater node, or several as one cluster, on free loopback ports with data folders of
-// their own.
-// Not here: publishers (`encoders.mjs`), browsers (`browser.mjs`).
+// Starts a Headwater node, or a cluster, on free loopback ports with temporary data folders.
 import { execFileSync } from 'node:child_process';
 import dgram from 'node:dgram';
 import fs from 'node:fs';
@@ -13,7 +11,7 @@ import { until } from './wait.mjs';
 export const ROOT = path.resolve(import.meta.dirname, '../../..');
 export const BINARY = process.env.E2E_HEADWATER
   ?? path.join(process.env.CARGO_TARGET_DIR ?? path.join(ROOT, 'target'), 'debug/headwater');
-/** WebRTC takes a port a worker, from its first one up. */
+/** WebRTC uses one port per worker, counting up from the configured one. */
 export const WEBRTC_PORTS = 8;
 let nextPort = 21_000 + (process.pid % 1000) * 10;
 
@@ -33,7 +31,7 @@ function freeUdp(port) {
   });
 }
 
-/** The first of `count` neighbouring ports that are free for TCP and UDP. */
+/** The first of `count` consecutive ports that are free for TCP and UDP. */
 async function ports(count = 1) {
   for (;;) {
     const first = nextPort;
@@ -47,9 +45,8 @@ async function ports(count = 1) {
 }
 
 /**
- * Starts a node and waits until it is ready; `env` adds or overrides settings. With `join`, a node of
- * a cluster, it joins that cluster. It listens at loopback, and for what `everywhere` names at every
- * address.
+ * Starts a node and waits until it is ready. `env` adds or overrides settings; `join` is a node whose cluster it
+ * joins. It listens on loopback, except for the protocols in `everywhere`, which listen on all addresses.
  */
 export async function startNode(name, { env = {}, args = [], command = 'serve', join = null,
   everywhere = [] } = {}) {
@@ -83,7 +80,7 @@ export async function startNode(name, { env = {}, args = [], command = 'serve', 
   };
   try {
     await until(`${name} is ready`, async () => !program.alive || (await fetch(`${url}/readyz`)).ok);
-    if (!program.alive) throw new Error(`the node ended at once: ${program.ended}`);
+    if (!program.alive) throw new Error(`the node exited at startup: ${program.ended}`);
   } catch (error) {
     await node.stop();
     throw new Error(`${error.message}\n${program.log()}`);

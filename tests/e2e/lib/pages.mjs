@@ -1,6 +1,5 @@
-// Serves the pages' sources without a node, and lets the player's page play from a peer
-// connection in the same page: the browser's own floor, and a test of the pages alone.
-// Not here: how a node serves them (`origin/src/assets.rs`).
+// Serves the built-in pages without a node, and feeds the player page from a peer connection in the same page. This
+// tests the pages alone, and measures the browser's own latency.
 import fs from 'node:fs';
 import http from 'node:http';
 import path from 'node:path';
@@ -21,7 +20,7 @@ function fileOf(route) {
 const NOT_LIVE = { type: 'stream-not-found', title: 'Stream not found', status: 404,
   detail: 'Nothing is published under this name.' };
 
-/** Starts the server; `answers` maps routes of the API to what they give. */
+/** Starts the server; `answers` maps API routes to their responses. */
 export async function servePages(answers = {}) {
   const server = http.createServer((request, response) => {
     const { pathname } = new URL(request.url, 'http://pages');
@@ -49,8 +48,8 @@ export async function servePages(answers = {}) {
 }
 
 /**
- * Runs in the page before its scripts: answers WHEP offers for the stream `loop` from a peer
- * connection here, which sends the test pattern as the publisher's page would.
+ * Runs in the page before its scripts. Answers WHEP offers for the stream `loop` from a local peer connection, which
+ * sends the test pattern as the publisher page does.
  */
 export function loopInPage() {
   const outside = window.fetch.bind(window);

@@ -1,5 +1,4 @@
-// Pages that play HLS with other projects' players, and with the browser's own: one player a page.
-// Not here: what runs in the page (`players/page.js`), the node's own pages (`pages.mjs`).
+// Serves and opens the page (`players/`) that plays HLS with a third-party player or the browser's native one.
 import fs from 'node:fs';
 import http from 'node:http';
 import path from 'node:path';
@@ -16,7 +15,7 @@ const FILES = {
 };
 const TYPES = { '.html': 'text/html', '.js': 'text/javascript' };
 
-/** The browser's players of HLS, with their defaults but for `video.js (segments)`. */
+/** HLS players in the browser. All use their defaults except `video.js (segments)`. */
 export const PLAYERS = ['hls.js', 'shaka', 'video.js', 'video.js (segments)', 'native'];
 
 function fileOf(pathname) {
@@ -24,7 +23,7 @@ function fileOf(pathname) {
   return module ? path.join(WEB, module[1]) : FILES[pathname];
 }
 
-/** Serves the pages from an origin of their own. */
+/** Serves the page from a different origin than the node's. */
 export async function servePlayers() {
   const server = http.createServer((request, response) => {
     const file = fileOf(new URL(request.url, 'http://players').pathname);

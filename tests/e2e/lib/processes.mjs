@@ -1,5 +1,4 @@
-// Starts programs, keeps their output, and ends them by their id.
-// Not here: which programs (`node.mjs`, `encoders.mjs`).
+// Starts programs, logs their output, and ends them by process id.
 import { spawn } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
@@ -9,10 +8,10 @@ import { OUT } from './wait.mjs';
 const TERM_GRACE_MS = 12_000;
 const running = new Set();
 process.on('exit', () => { for (const child of running) child.kill('SIGKILL'); });
-// From the runner, when a file takes too long.
+// The test runner sends this when a file times out.
 process.on('SIGTERM', () => process.exit(1));
 
-/** One program that runs; its output goes to `tests/out/{name}.log`. */
+/** A running program; its output goes to `tests/out/{name}.log`. */
 export class Program {
   constructor(name, command, args, env = {}, stdin = 'ignore') {
     this.name = name;
@@ -22,12 +21,12 @@ export class Program {
     fs.closeSync(log);
     running.add(this.child);
     this.exited = new Promise((resolve) => {
-      this.child.once('exit', (code, signal) => this.#over(code ?? signal, resolve));
-      this.child.once('error', (error) => this.#over(error.message, resolve));
+      this.child.once('exit', (code, signal) => this.#onExit(code ?? signal, resolve));
+      this.child.once('error', (error) => this.#onExit(error.message, resolve));
     });
   }
 
-  #over(how, resolve) {
+  #onExit(how, resolve) {
     running.delete(this.child);
     this.ended = String(how);
     resolve(this.ended);
@@ -37,7 +36,7 @@ export class Program {
     return this.ended === undefined;
   }
 
-  /** The end of what the program wrote. */
+  /** The last lines of the program's output. */
   log(lines = 30) {
     return fs.readFileSync(this.logPath, 'utf8').trimEnd().split('\n').slice(-lines).join('\n');
   }
@@ -47,7 +46,7 @@ export class Program {
     return this.exited;
   }
 
-  /** Asks the program to end, and makes it where it does not. Returns how it ended. */
+  /** Sends SIGTERM, then SIGKILL after a grace period. Returns the exit code or signal. */
   async stop() {
     this.child.kill('SIGTERM');
     const timer = setTimeout(() => this.child.kill('SIGKILL'), TERM_GRACE_MS);

@@ -1,25 +1,24 @@
-// Starts players at random moments of a segment, and says what each start showed.
-// Not here: how a page plays (`players/page.js`), what is played (the specs).
+// Starts players at random moments of a segment and evaluates each start.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { openPlayer } from './players.mjs';
 import { percentile } from './wait.mjs';
 
-/** Long enough for the first three segments, at whose ends players have stood still. */
+/** Covers the first three segment boundaries, where players have stalled in the past. */
 const OBSERVED_MS = 7000;
-const PATIENCE_MS = 15_000;
-/** Frames count from here after the first one: a start may take a moment to settle. */
+const TIMEOUT_MS = 15_000;
+/** The frame rate is measured from this long after the first frame, once the start has settled. */
 const SETTLED_MS = 2000;
 /** A gap between frames that a viewer notices. */
-const STILL_MS = 250;
-/** A player that loads whole segments asks once in two seconds; one that stopped asks for nothing in this time. */
+const FREEZE_MS = 250;
+/** Longest pause between media requests. A player that loads whole segments makes one every two seconds. */
 const SILENT_MS = 3500;
-/** Of the source's frames, the screen may miss some that came within one of its own refreshes. */
+/** Share of the source's frames that must be presented: frames within one display refresh may be skipped. */
 const FULL_RATE = 0.93;
 
-/** What one start showed, from what its page noted. */
+/** Summarizes the page's record of one start. */
 export function summary({ began, now, frames, requests, errors, delays }) {
   const [first] = frames;
-  if (!first) return { played: false, errors, askedMs: longestGap(requests, began, now) };
+  if (!first) return { played: false, errors, silentMs: longestGap(requests, began, now) };
   const shown = frames.map(([at]) => at);
   const settled = frames.filter(([at]) => at >= first[0] + SETTLED_MS);
   const presented = settled.length ? settled.at(-1)[1] - settled[0][1] : 0;
@@ -28,14 +27,14 @@ export function summary({ began, now, frames, requests, errors, delays }) {
     played: true,
     startupMs: Math.round(first[0] - began),
     fps: presented / ((now - first[0] - SETTLED_MS) / 1000),
-    stills: steps.filter((step) => step > STILL_MS).map(Math.round),
+    freezes: steps.filter((step) => step > FREEZE_MS).map(Math.round),
     silentMs: Math.round(longestGap(requests, first[0], now)),
     latencyMs: percentile(delays.slice(-60), 0.5),
     errors,
   };
 }
 
-/** The longest time in which no request for media was under way. */
+/** The longest time without a media request in flight. */
 function longestGap(requests, from, until) {
   let [quietSince, longest] = [from, 0];
   for (const [began, ended] of requests.slice().sort(([a], [b]) => a - b)) {
@@ -45,22 +44,22 @@ function longestGap(requests, from, until) {
   return Math.max(longest, until - quietSince);
 }
 
-/** What is wrong with a start; null where it is as it should be. */
+/** What is wrong with a start, or null. */
 export function fault(start, sourceFps) {
   if (!start.played) return 'no frame';
-  if (start.silentMs > SILENT_MS) return 'stopped asking for media';
-  if (start.fps < sourceFps * FULL_RATE) return 'frames are missing';
+  if (start.silentMs > SILENT_MS) return 'stopped requesting media';
+  if (start.fps < sourceFps * FULL_RATE) return 'low frame rate';
   return null;
 }
 
-export function line(player, source, start, sourceFps) {
+export function formatStart(player, source, start, sourceFps) {
   const named = `${player.padEnd(19)} ${source.padEnd(16)}`;
   const errors = start.errors.length ? `; errors: ${[...new Set(start.errors)].join(', ')}` : '';
-  const judged = (fault(start, sourceFps) ?? 'fine').padEnd(24);
+  const judged = (fault(start, sourceFps) ?? 'ok').padEnd(24);
   if (!start.played) return `${named} ${judged} ${errors}`;
-  return `${named} ${judged} ${start.fps.toFixed(1)} of ${sourceFps} frames/s, `
+  return `${named} ${judged} ${start.fps.toFixed(1)} of ${sourceFps} fps, `
     + `latency ${start.latencyMs ?? '?'} ms, first frame after ${start.startupMs} ms, `
-    + `stood still for [${start.stills}] ms, asked for nothing for ${start.silentMs} ms${errors}`;
+    + `freezes [${start.freezes}] ms, longest request pause ${start.silentMs} ms${errors}`;
 }
 
 /** Starts `player` once on a fresh page, at a random moment of a segment of `segmentMs`. */
@@ -69,7 +68,7 @@ export async function startOnce(browser, players, player, url, segmentMs = 2000)
   try {
     await sleep(Math.random() * segmentMs);
     return summary(await page.evaluate((given) => window.watch(...given),
-      [player, url, OBSERVED_MS, PATIENCE_MS]));
+      [player, url, OBSERVED_MS, TIMEOUT_MS]));
   } finally {
     await page.context().close();
   }

@@ -1,5 +1,4 @@
-// Waiting on conditions, and where the tests leave what they saw.
-// Not here: anything about the node or the browser.
+// Polling, reports and percentiles.
 import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,7 +8,7 @@ fs.mkdirSync(OUT, { recursive: true });
 
 const POLL_MS = 50;
 
-/** Polls until `probe` gives something truthy, which it returns; fails with what it last saw. */
+/** Polls until `probe` returns something truthy, and returns that. On timeout, fails with the last result. */
 export async function until(what, probe, timeoutMs = 20_000) {
   const deadline = Date.now() + timeoutMs;
   let last;

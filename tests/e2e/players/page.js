@@ -1,5 +1,4 @@
-// Starts one player with its defaults in this page, and notes what it shows and what it asks for.
-// Not here: judging that (`lib/starts.mjs`).
+// Starts one player in this page and records its frames, requests and errors for `lib/starts.mjs` and the matrix.
 import { PictureClock } from '/assets/js/latency.js';
 
 const LIBRARIES = { 'hls.js': 'hls.js', shaka: 'shaka.js', 'video.js': 'video.js', 'video.js (segments)': 'video.js',
@@ -23,7 +22,7 @@ const STARTERS = {
     player.on('error', () => fail(player.error()?.message));
     player.src({ src: url, type: 'application/x-mpegURL' });
   },
-  // As `docs/play.md` has it.
+  // The setting that `docs/play.md` recommends.
   'video.js (segments)': (video, url, fail) => {
     STARTERS['video.js'](video, url, fail, { html5: { vhs: { llhls: false } } });
   },
@@ -40,7 +39,7 @@ function load(library) {
   });
 }
 
-/** Requests for media, as [began, ended] in milliseconds; `since` is the start of the list. */
+/** Appends each media request to `list`, as [start, end] in milliseconds. */
 function watchRequests(list) {
   new PerformanceObserver((entries) => {
     for (const { name, startTime, responseEnd } of entries.getEntries()) {
@@ -49,7 +48,7 @@ function watchRequests(list) {
   }).observe({ type: 'resource', buffered: true });
 }
 
-/** Plays `url` from now on; `window.seen` grows with what happens. Times are this page's. */
+/** Plays `url` and records events in `window.seen`. Times are those of `performance.now()`. */
 async function play(name, url) {
   const video = document.querySelector('video');
   const seen = { began: performance.now(), frames: [], requests: [], errors: [], sizes: [] };
@@ -66,11 +65,11 @@ async function play(name, url) {
   } catch (error) {
     fail(`start: ${error.code ?? error.message}`);
   }
-  // Without the attribute's help: a player may have taken the element's first source away.
+  // `autoplay` is not enough: a player may have replaced the element's source.
   video.play().catch(() => {});
 }
 
-/** What has happened so far, as plain data. */
+/** The record so far, as plain data. */
 function report() {
   const { clock, ...seen } = window.seen;
   const video = document.querySelector('video');
@@ -78,19 +77,19 @@ function report() {
     audioBytes: video.webkitAudioDecodedByteCount, time: video.currentTime };
 }
 
-/** What has been decoded so far. */
+/** Decoder counters. */
 function counts() {
   const video = document.querySelector('video');
   return { video: video.getVideoPlaybackQuality().totalVideoFrames, audio: video.webkitAudioDecodedByteCount,
-    errors: 0, size: `${video.videoWidth}x${video.videoHeight}`, said: window.seen.errors };
+    errors: 0, size: `${video.videoWidth}x${video.videoHeight}`, messages: window.seen.errors };
 }
 
-/** Plays and watches for `observeMs` after the first frame, for which it waits `patienceMs` at most. */
-async function watch(name, url, observeMs, patienceMs) {
+/** Plays until `observeMs` after the first frame, for which it waits at most `timeoutMs`. */
+async function watch(name, url, observeMs, timeoutMs) {
   await play(name, url);
   const { frames, began } = window.seen;
   const pause = () => new Promise((resolve) => { setTimeout(resolve, 100); });
-  while (!frames.length && performance.now() < began + patienceMs) await pause();
+  while (!frames.length && performance.now() < began + timeoutMs) await pause();
   while (frames.length && performance.now() < frames[0][0] + observeMs) await pause();
   return report();
 }

@@ -1,5 +1,5 @@
-// Encoders of another machine: a node that is not open turns them away, by SRT and by RTMP.
-// Not here: who is let in (`origin/src/auth.rs`), WHIP and WHEP (`origin/tests/node/webrtc.rs`).
+// A node that is not open refuses SRT and RTMP publishers from other machines.
+// WHIP and WHEP are tested in `origin/tests`.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { after, before, test } from 'node:test';
@@ -7,9 +7,9 @@ import { publishRtmp, publishSrt } from '../lib/encoders.mjs';
 import { startNode } from '../lib/node.mjs';
 import { until } from '../lib/wait.mjs';
 
-/** An address of this network that is not loopback: whoever calls from there is a stranger. */
-const ELSEWHERE = '192.0.2.1';
-const address = (change) => execFileSync('ip', ['addr', change, `${ELSEWHERE}/32`, 'dev', 'lo']);
+/** A non-loopback address in this namespace: the node treats callers from it as remote. */
+const REMOTE = '192.0.2.1';
+const address = (change) => execFileSync('ip', ['addr', change, `${REMOTE}/32`, 'dev', 'lo']);
 let node;
 
 before(async () => {
@@ -21,7 +21,7 @@ after(async () => {
   address('del');
 });
 
-/** What an encoder says that is turned away. */
+/** Checks that an encoder is refused, and returns its output. */
 async function refused(encoder) {
   try {
     await until('the encoder is refused', () => !encoder.alive);
@@ -33,14 +33,14 @@ async function refused(encoder) {
   return encoder.log();
 }
 
-test('an encoder of another machine is refused by SRT with 1401', async () => {
-  const said = await refused(publishSrt('access-srt', node, 'live/srt', { host: ELSEWHERE }));
-  assert.match(said, /Application-defined rejection/);
-  // Not every ffmpeg tells the code.
-  await until('the node has told its code', () => /192\.0\.2\.1:\d+ code=1401 /.test(node.program.log()));
+test('a remote SRT publisher is refused with code 1401', async () => {
+  const output = await refused(publishSrt('access-srt', node, 'live/srt', { host: REMOTE }));
+  assert.match(output, /Application-defined rejection/);
+  // Not every ffmpeg prints the code.
+  await until('the node logs the code', () => /192\.0\.2\.1:\d+ code=1401 /.test(node.program.log()));
 });
 
-test('an encoder of another machine is refused by RTMP and told why', async () => {
-  const said = await refused(publishRtmp('access-rtmp', node, 'live/rtmp', { host: ELSEWHERE }));
-  assert.match(said, /192\.0\.2\.1 may not publish here/);
+test('a remote RTMP publisher is refused with the reason', async () => {
+  const output = await refused(publishRtmp('access-rtmp', node, 'live/rtmp', { host: REMOTE }));
+  assert.match(output, /192\.0\.2\.1 may not publish here/);
 });

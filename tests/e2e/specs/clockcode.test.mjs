@@ -1,10 +1,10 @@
-// The clock in the picture, without a browser: what `clockcode.js` draws it reads back.
+// The clock code, without a browser: `clockcode.js` reads back what it draws.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BAND_DIVISOR, age, check, columns, draw, read, rowsToRead }
   from '../../../origin/web/js/clockcode.js';
 
-/** A canvas context of luma alone. */
+/** A luma-only canvas context. */
 function raster(width, height) {
   const luma = new Uint8Array(width * height).fill(128);
   return {
@@ -23,7 +23,7 @@ function readBack(luma, width, height) {
   return read(luma.subarray(first * width), width, count, width);
 }
 
-test('the layout is the one that the comment promises', () => {
+test('the code has the documented layout', () => {
   assert.equal(check(0x123456), 0x57);
   const bits = columns(0x5_123456);
   assert.equal(bits.length, 36);
@@ -44,7 +44,7 @@ test('a drawn code is read back at every common size', () => {
   }
 });
 
-test('noise, a blank picture and a flipped column are not read as a time', () => {
+test('a blank frame or a flipped column is not read as a time', () => {
   const [width, height] = [640, 360];
   const context = raster(width, height);
   assert.equal(readBack(context.luma, width, height), null);
@@ -60,7 +60,7 @@ test('noise, a blank picture and a flipped column are not read as a time', () =>
   }
 });
 
-test('an age survives the wrap of the value', () => {
+test('ages are correct across the wraparound', () => {
   assert.equal(age(0xfffff0, 2 ** 24 + 0x10), 0x20);
   assert.equal(age(0x10, 2 ** 24 + 0x05), -11);
   assert.equal(age(1_800_000_000_000 % 2 ** 24, 1_800_000_000_250), 250);

@@ -1,18 +1,16 @@
-// A node that is stopped in order waits for its viewers by WHEP: their players connect to another node
-// first and leave then, so that the picture moves on.
-// Not here: nodes that die (`failover`).
-// `E2E_QUIET=1` says that nothing else runs, and holds the pause to what is promised.
+// A draining node waits for its WHEP viewers: the player connects to another node before it leaves, so the video does
+// not freeze. `E2E_QUIET=1` (nothing else runs) enforces the documented freeze time.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { launch, moving, open, read } from '../lib/browser.mjs';
+import { launch, open, read, waitForFrames } from '../lib/browser.mjs';
 import { publishWhip } from '../lib/encoders.mjs';
 import { startCluster } from '../lib/node.mjs';
 import { report, until } from '../lib/wait.mjs';
 
 const STREAM = 'show/goes-on';
-/** The longest that a picture may stand still, in milliseconds. */
-const STILL_MAX_MS = process.env.E2E_QUIET ? 250 : 5000;
+/** Longest allowed freeze. */
+const FREEZE_MAX_MS = process.env.E2E_QUIET ? 250 : 5000;
 const TRIES_MAX = 3;
 
 let browser;
@@ -32,15 +30,15 @@ after(async () => {
   await stopAll();
 });
 
-/** Runs in the page: notes the longest time between two pictures of the player. */
+/** Runs in the page: records the longest interval between two frames. */
 function watch() {
   const video = document.querySelector('video');
-  const seen = { longest: 0, pictures: 0 };
+  const seen = { longest: 0, frames: 0 };
   let last = performance.now();
   const each = () => {
     const now = performance.now();
     seen.longest = Math.max(seen.longest, now - last);
-    seen.pictures += 1;
+    seen.frames += 1;
     last = now;
     video.requestVideoFrameCallback(each);
   };
@@ -49,10 +47,10 @@ function watch() {
 }
 
 /**
- * Stops the node of a viewer in order while the stream is published at `owner`, by its place. With `stood`,
- * the other node has just stood still for so long that it may be held for dead for a moment.
+ * Drains a viewer's node while the stream is published at node number `owner`. With `paused`, the other node has just
+ * been suspended for long enough to be briefly considered dead.
  */
-async function drain(name, owner, { stood = false } = {}) {
+async function drain(name, owner, { paused = false } = {}) {
   const nodes = await startCluster(name, 2);
   running.push(...nodes);
   const encoder = publishWhip(`${name}-encoder`, nodes[owner], STREAM);
@@ -61,9 +59,9 @@ async function drain(name, owner, { stood = false } = {}) {
   const [first, second] = nodes;
   const servers = nodes.map(({ url }) => url).join(',');
   const page = await open(browser, `${name}-play`, `${first.url}/play/${STREAM}?${new URLSearchParams({ servers })}`);
-  await moving(page, 'whep', { frames: 60 });
+  await waitForFrames(page, 'whep', { frames: 60 });
   await page.evaluate(watch);
-  if (stood) {
+  if (paused) {
     second.program.child.kill('SIGSTOP');
     await sleep(1000);
     second.program.child.kill('SIGCONT');
@@ -75,41 +73,41 @@ async function drain(name, owner, { stood = false } = {}) {
 }
 
 /**
- * The same, until the player has moved because the node said that it would stop. On a machine that stood still
- * meanwhile, the player may rightly have taken the node for dead.
+ * Repeats `drain` until the player moves because the node announced the drain. If the machine stalls, the player may
+ * rightly consider the node dead instead.
  */
-async function drainInOrder(name, owner, options) {
+async function drainGracefully(name, owner, options) {
   for (let tries = 1; ; tries += 1) {
     const { page, first } = await drain(`${name}-${tries}`, owner, options);
     const moved = await page.evaluate(() => window.headwater.whep.route.moved);
     if (moved.inOrder) return { page, first };
-    assert.ok(tries < TRIES_MAX, `the player took the node for dead:\n${first.program.log()}`);
+    assert.ok(tries < TRIES_MAX, `the player considered the node dead:\n${first.program.log()}`);
     await page.close();
     await stopAll();
   }
 }
 
-async function sawNoBreak({ page, first }, name) {
+async function assertNoInterruption({ page, first }, name) {
   const seen = await page.evaluate(() => window.seen);
   report(name, seen);
-  assert.ok(seen.longest <= STILL_MAX_MS, `it stood still for ${Math.round(seen.longest)} ms`);
+  assert.ok(seen.longest <= FREEZE_MAX_MS, `the video froze for ${Math.round(seen.longest)} ms`);
   const { reconnects, phase, message } = await read(page, 'whep');
-  assert.equal(reconnects, 0, `it connected anew (${phase}: ${message}):\n${first.program.log()}`);
+  assert.equal(reconnects, 0, `the player reconnected (${phase}: ${message}):\n${first.program.log()}`);
   assert.deepEqual(page.failures, []);
 }
 
-test('a viewer by WHEP sees no break when its node is stopped in order', async () => {
-  const { page, first } = await drainInOrder('drain', 1);
-  await moving(page, 'whep', { frames: 60 });
-  await sawNoBreak({ page, first }, 'drain');
-  await until('the node has ended', () => !first.program.alive);
+test('a WHEP viewer sees no interruption when its node drains', async () => {
+  const { page, first } = await drainGracefully('drain', 1);
+  await waitForFrames(page, 'whep', { frames: 60 });
+  await assertNoInterruption({ page, first }, 'drain');
+  await until('the node has exited', () => !first.program.alive);
   await page.close();
   await stopAll();
 });
 
-test('a node that is stopped in order keeps its publishers until its viewers have left', async () => {
-  const { page, first } = await drainInOrder('drain-owner', 0, { stood: true });
-  // The next node had the stream from here.
-  await sawNoBreak({ page, first }, 'drain-owner');
-  await until('the node has ended', () => !first.program.alive);
+test('a draining node keeps its publishers until its viewers have left', async () => {
+  const { page, first } = await drainGracefully('drain-owner', 0, { paused: true });
+  // The other node got the stream from the draining one.
+  await assertNoInterruption({ page, first }, 'drain-owner');
+  await until('the node has exited', () => !first.program.alive);
 });

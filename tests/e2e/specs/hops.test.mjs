@@ -1,14 +1,12 @@
-// Delay in the picture through two hops on loopback: an origin, a relay that takes the stream from it,
-// and one that takes it from that relay, where the browser plays.
-// `E2E_QUIET=1` says that nothing else runs, and holds the delays to the goals.
-// Not here: long ways between the nodes (`regions.test.mjs`).
+// Glass-to-glass latency over two hops on loopback: origin, relay, and a second relay from which the browser plays.
+// `E2E_QUIET=1` (nothing else runs) enforces the goals. Links with real delay are in `regions.test.mjs`.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { after, before, test } from 'node:test';
 import { launch, open } from '../lib/browser.mjs';
-import { floorOf, hlsStarts, judgeHls, overFloor, whepOf } from '../lib/delays.mjs';
+import { allowedOverFloor, checkHls, measureFloor, measureHls, measureWhep } from '../lib/latency.mjs';
 import { BINARY, startNode } from '../lib/node.mjs';
-import { publishPattern } from '../lib/scene.mjs';
+import { publishPattern } from '../lib/fixture.mjs';
 import { report, until } from '../lib/wait.mjs';
 
 const STREAM = 'far/away';
@@ -18,7 +16,7 @@ const TRIES_MAX = 3;
 
 let browser;
 const nodes = [];
-/** What the usual moves take for a node and the browser. */
+/** A minimal fixture for one node. */
 const at = (node) => ({ open: (name, route, more) => open(browser, `hops-${name}`, node.url + route, more) });
 
 before(async () => {
@@ -33,33 +31,33 @@ after(async () => {
   for (const node of nodes.reverse()) await node.stop();
 });
 
-test('two hops add little to what a viewer waits', async () => {
+test('two relay hops add little latency', async () => {
   const [origin] = nodes;
-  const floor = await floorOf(at(origin));
+  const floor = await measureFloor(at(origin));
   const publisher = await publishPattern(at(origin), STREAM);
   const tree = (node) => node.api(`/api/v1/cluster/tree/${STREAM}`);
-  const leaf = await until('a relay takes it from the other', async () => {
+  const leaf = await until('one relay is planned below the other', async () => {
     const { nodes: planned } = await tree(origin);
     const id = planned.find(({ depth }) => depth === 2)?.id;
     return nodes[id - 1];
   });
   const other = nodes.find((node) => node !== origin && node !== leaf);
   const page = await open(browser, 'hops-first', `${leaf.url}/play/${STREAM}?hls=0`);
-  // A node that stood still for a moment may take it from the origin for a while.
+  // After a brief stall of the other relay, the leaf may subscribe at the origin for a while.
   const planned = async () => nodes[(await tree(leaf)).coming?.parent - 1] === other;
   let whep;
   let hls;
   for (let tries = 1; ; tries += 1) {
-    await until('it comes by way of the other relay', planned, 90_000);
-    whep = await whepOf(at(leaf), STREAM);
-    hls = await hlsStarts(at(leaf), STREAM);
+    await until('the stream arrives through the other relay', planned, 90_000);
+    whep = await measureWhep(at(leaf), STREAM);
+    hls = await measureHls(at(leaf), STREAM);
     if (await planned()) break;
-    assert.ok(tries < TRIES_MAX, 'it did not stay with the other relay');
+    assert.ok(tries < TRIES_MAX, 'the leaf keeps changing its parent');
   }
   const { coming } = await tree(leaf);
   for (const one of [publisher, page]) await one.context().close();
   const over = whep.p50 - floor.p50;
   report('hops', { floor, whep, whepOverFloorMs: over, hls, delayMs: coming.delay_ms });
-  assert.ok(over <= overFloor(floor, WHEP_OVER_FLOOR_MS), `WHEP is ${over} ms over the browser's floor`);
-  judgeHls(hls, HLS_P95_MS, 100);
+  assert.ok(over <= allowedOverFloor(floor, WHEP_OVER_FLOOR_MS), `WHEP is ${over} ms over the browser's floor`);
+  checkHls(hls, HLS_P95_MS, 100);
 });

@@ -4,25 +4,25 @@ import path from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { lossyDown } from '../lib/badlink.mjs';
-import { moving, read } from '../lib/browser.mjs';
+import { read, waitForFrames } from '../lib/browser.mjs';
 import { WEBRTC_PORTS } from '../lib/node.mjs';
-import { publishPattern, scene } from '../lib/scene.mjs';
+import { publishPattern, useFixture } from '../lib/fixture.mjs';
 import { OUT, until } from '../lib/wait.mjs';
 
-const made = scene('layers');
+const fixture = useFixture('layers');
 
-// A stall of the browser alone counts as a bad line, which has to be good for a while then.
-const width = (player, wanted, timeoutMs = 90_000) => until(`the picture is ${wanted} wide`, async () => {
+// A stall of the browser also counts as a bad link, and the node then waits a while before it switches up again.
+const width = (player, wanted, timeoutMs = 90_000) => until(`the video is ${wanted} pixels wide`, async () => {
   const { stats, phase } = await read(player, 'whep');
   assert.equal(phase, 'playing');
   return stats.width === wanted;
 }, timeoutMs);
 
-test('a viewer chooses the layer that it is sent, and keeps its connection', async () => {
-  const publisher = await publishPattern(made, 'layered', { layers: '2', codec: 'VP8' });
-  const player = await made.open('layered-play', '/play/layered?hls=0');
-  await moving(player, 'whep');
-  // By itself the largest.
+test('a viewer selects a layer without reconnecting', async () => {
+  const publisher = await publishPattern(fixture, 'layered', { layers: '2', codec: 'VP8' });
+  const player = await fixture.open('layered-play', '/play/layered?hls=0');
+  await waitForFrames(player, 'whep');
+  // The largest layer is the default.
   await width(player, 640);
   await until('both layers are listed', async () => {
     await player.getByRole('heading', { name: 'WebRTC' }).hover();
@@ -42,16 +42,16 @@ test('a viewer chooses the layer that it is sent, and keeps its connection', asy
   await publisher.context().close();
 });
 
-test('a viewer whose line is bad is sent a smaller layer until it is good again', async () => {
-  const publisher = await publishPattern(made, 'strained', { layers: '2', codec: 'VP8' });
-  const player = await made.open('strained-play', '/play/strained?hls=0');
+test('a viewer on a bad link gets a smaller layer until the link recovers', async () => {
+  const publisher = await publishPattern(fixture, 'strained', { layers: '2', codec: 'VP8' });
+  const player = await fixture.open('strained-play', '/play/strained?hls=0');
   await width(player, 640);
-  const { webrtc } = made.node.ports;
-  const line = lossyDown(webrtc, webrtc + WEBRTC_PORTS - 1, 25);
+  const { webrtc } = fixture.node.ports;
+  const link = lossyDown(webrtc, webrtc + WEBRTC_PORTS - 1, 25);
   try {
     await width(player, 320);
   } finally {
-    line.mend();
+    link.restore();
   }
   await width(player, 640, 180_000);
   assert.equal((await read(player, 'whep')).reconnects, 0);
@@ -59,36 +59,36 @@ test('a viewer whose line is bad is sent a smaller layer until it is good again'
   await publisher.context().close();
 });
 
-test('a viewer whose line bears no picture is sent keyframes alone until it does', async () => {
-  const publisher = await publishPattern(made, 'thin', { codec: 'VP8' });
-  const player = await made.open('thin-play', '/play/thin?hls=0');
+test('a viewer whose link cannot carry video gets only keyframes until the link recovers', async () => {
+  const publisher = await publishPattern(fixture, 'thin', { codec: 'VP8' });
+  const player = await fixture.open('thin-play', '/play/thin?hls=0');
   await width(player, 640);
   const sent = async () => {
-    const { sessions } = await made.node.api('/api/v1/sessions');
+    const { sessions } = await fixture.node.api('/api/v1/sessions');
     return sessions.find(({ role, stream }) => role === 'viewer' && stream === 'thin').frames_out;
   };
   const perSecond = async () => {
-    const [before, begun] = [await sent(), Date.now()];
+    const [before, since] = [await sent(), Date.now()];
     await sleep(2000);
-    return ((await sent() - before) * 1000) / (Date.now() - begun);
+    return ((await sent() - before) * 1000) / (Date.now() - since);
   };
   const usual = await perSecond();
-  const { webrtc } = made.node.ports;
-  const line = lossyDown(webrtc, webrtc + WEBRTC_PORTS - 1, 60);
+  const { webrtc } = fixture.node.ports;
+  const link = lossyDown(webrtc, webrtc + WEBRTC_PORTS - 1, 60);
   try {
-    // Thirty pictures fewer; the sound goes on.
-    await until('pictures are left out', async () => await perSecond() < usual - 20, 60_000);
+    // The count includes audio frames, which continue; video accounts for 30 per second.
+    await until('delta frames are dropped', async () => await perSecond() < usual - 20, 60_000);
     const decoded = async () => (await read(player, 'whep')).stats.frames;
     const before = await decoded();
-    await until('still pictures come', async () => await decoded() >= before + 3, 60_000);
-    await until('the page says so', () => player.getByText('Still pictures', { exact: true }).isVisible());
+    await until('keyframes are decoded', async () => await decoded() >= before + 3, 60_000);
+    await until('the page shows a notice', () => player.getByText('Still pictures', { exact: true }).isVisible());
     await player.screenshot({ path: path.join(OUT, 'still.png') });
   } finally {
-    line.mend();
+    link.restore();
   }
-  await until('all is sent again', async () => await perSecond() > usual - 10, 90_000);
-  await moving(player, 'whep');
-  await until('the page takes that back', () => player.getByText('Still pictures', { exact: true }).isHidden());
+  await until('all frames are sent again', async () => await perSecond() > usual - 10, 90_000);
+  await waitForFrames(player, 'whep');
+  await until('the page hides the notice', () => player.getByText('Still pictures', { exact: true }).isHidden());
   assert.equal((await read(player, 'whep')).reconnects, 0);
   await player.context().close();
   await publisher.context().close();

@@ -1,19 +1,19 @@
-// Each publisher of the matrix once, and each player once, all at the same time: the publisher stops in the middle
-// and returns, half of them with another size. `tests/matrix/run` has every publisher meet every player.
+// Each publisher and each player of the matrix once, all concurrently. The publishers stop midway and reconnect, half
+// of them at another size. `tests/matrix/run` runs all combinations.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { meet } from '../../matrix/cells.mjs';
+import { runRow } from '../../matrix/cells.mjs';
 import { LIMITS, PLAYERS } from '../../matrix/players.mjs';
 import { PUBLISHERS } from '../../matrix/publishers.mjs';
 import { servePlayers } from '../lib/players.mjs';
-import { scene } from '../lib/scene.mjs';
+import { useFixture } from '../lib/fixture.mjs';
 
-const made = scene('matrix');
-before(async () => { made.players = await servePlayers(); });
-after(() => made.players?.stop());
+const fixture = useFixture('matrix');
+before(async () => { fixture.players = await servePlayers(); });
+after(() => fixture.players?.stop());
 
-/** Publishers and their players; with `larger` it returns with another size. */
-const MEETINGS = [
+/** Publishers and their players; with `larger` the publisher reconnects at another size. */
+const ROWS = [
   ['chromium', ['mpv'], { larger: true }],
   ['ffmpeg-whip', ['hls.js']],
   ['ffmpeg-srt', ['whep (aiortc)'], { larger: true }],
@@ -24,17 +24,17 @@ const MEETINGS = [
   ['gstreamer-rtmp', ['gstreamer']],
 ];
 
-test('every publisher and every player is among them', () => {
-  assert.deepEqual(MEETINGS.map(([publisher]) => publisher).sort(), Object.keys(PUBLISHERS).sort());
-  assert.deepEqual(MEETINGS.flatMap(([, players]) => players).sort(), Object.keys(PLAYERS).sort());
+test('the rows cover every publisher and every player', () => {
+  assert.deepEqual(ROWS.map(([publisher]) => publisher).sort(), Object.keys(PUBLISHERS).sort());
+  assert.deepEqual(ROWS.flatMap(([, players]) => players).sort(), Object.keys(PLAYERS).sort());
 });
 
-test('players go on when their publisher returns', { concurrency: true }, async (t) => {
-  await Promise.all(MEETINGS.map(([publisher, players, options]) => (
-    t.test(`${publisher} by ${players.join(' and ')}${options ? ', at another size' : ''}`, async () => {
-      for (const { player, began, returned } of await meet(made, publisher, players, options)) {
+test('players continue when their publisher reconnects', { concurrency: true }, async (t) => {
+  await Promise.all(ROWS.map(([publisher, players, options]) => (
+    t.test(`${publisher} to ${players.join(' and ')}${options ? ', at another size' : ''}`, async () => {
+      for (const { player, began, returned } of await runRow(fixture, publisher, players, options)) {
         assert.ok(began.ok, `${player}: ${began.why}`);
-        assert.ok(returned.ok || LIMITS[player], `${player} after the return: ${returned.why}`);
+        assert.ok(returned.ok || LIMITS[player], `${player} after the reconnect: ${returned.why}`);
       }
     }))));
 });

@@ -1,8 +1,8 @@
-// The pages without a node: what they show, how they wait, and that the player reads the delay
-// from the picture of a peer connection in the same browser.
+// The built-in pages without a node: what they show, how they wait, and that the player reads its latency from the
+// clock code of a peer connection in the same browser.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { delays, heard, launch, moving, open, read } from '../lib/browser.mjs';
+import { launch, open, read, sampleLatency, waitForAudio, waitForFrames } from '../lib/browser.mjs';
 import { loopInPage, servePages } from '../lib/pages.mjs';
 import { percentile, report, until } from '../lib/wait.mjs';
 
@@ -45,7 +45,7 @@ after(async () => {
   pages?.stop();
 });
 
-test('the overview lists what is live and leads to it', async () => {
+test('the overview lists live streams and links to them', async () => {
   const page = await open(browser, 'overview', pages.url);
   await page.getByText('1 live').waitFor();
   const names = await page.locator('.stream .name').allTextContents();
@@ -69,14 +69,14 @@ test('the overview lists what is live and leads to it', async () => {
   await page.context().close();
 });
 
-test("a stream's tree is drawn with its owner, gateways and others, on a phone too", async () => {
+test("a stream's tree shows its owner, gateways and other nodes, also on a phone", async () => {
   for (const viewport of [{ width: 1200, height: 900 }, { width: 360, height: 740 }]) {
     const page = await open(browser, `tree-${viewport.width}`, pages.url, { viewport });
     await page.locator('[data-tree="demo"]').click();
     await page.getByText('13 nodes, 2 hops at most.').waitFor();
-    const picture = page.locator('#tree-picture svg');
-    const names = await picture.locator('text').allTextContents();
-    assert.equal(names.length, 10, `the many are summed up: ${names}`);
+    const diagram = page.locator('#tree-picture svg');
+    const names = await diagram.locator('text').allTextContents();
+    assert.equal(names.length, 10, `long lists are collapsed: ${names}`);
     assert.match(names[0], /origin-1.*eu-west/);
     assert.match(names.find((name) => name.includes('relay-4')), /draining/);
     assert.equal(names[8], 'and 4 more');
@@ -84,19 +84,19 @@ test("a stream's tree is drawn with its owner, gateways and others, on a phone t
     assert.match(names[1], /37 ms by this hop · 40 ms behind the camera/);
     assert.match(names[2], /2 ms by this hop · 42 ms behind the camera/);
     assert.match(names[3], /now from origin-2/);
-    assert.equal(await picture.locator('.owner').count(), 1);
-    assert.equal(await picture.locator('.gateway title').textContent(),
+    assert.equal(await diagram.locator('.owner').count(), 1);
+    assert.equal(await diagram.locator('.gateway title').textContent(),
       'gateway 1 of its region; else from origin-2');
     const wide = await page.evaluate(() => document.documentElement.scrollWidth - window.innerWidth);
     assert.ok(wide <= 0, `the page is ${wide} pixels too wide`);
     await page.getByRole('button', { name: 'Close' }).click();
-    assert.equal(await picture.isVisible(), false);
+    assert.equal(await diagram.isVisible(), false);
     assert.deepEqual(page.failures, []);
     await page.context().close();
   }
 });
 
-test('an overview that the node refuses says why, on a phone too', async () => {
+test('the overview shows why the node refuses it, also on a phone', async () => {
   const closed = await servePages();
   try {
     const phone = { viewport: { width: 390, height: 800 } };
@@ -111,7 +111,7 @@ test('an overview that the node refuses says why, on a phone too', async () => {
 });
 
 test('a player waits for a stream that is not live, and says so', async () => {
-  const page = await open(browser, 'waiting', `${pages.url}/play/nobody`);
+  const page = await open(browser, 'waiting', `${pages.url}/play/missing`);
   for (const which of ['whep', 'hls']) {
     await until(`${which} waits`, async () => (await read(page, which)).phase === 'waiting');
   }
@@ -124,7 +124,7 @@ test('a player waits for a stream that is not live, and says so', async () => {
   await page.context().close();
 });
 
-test('the publisher page takes its settings from the address and tells of a refusal', async () => {
+test('the publisher page reads its settings from the URL and shows a refusal', async () => {
   const address = `${pages.url}/publish/x?source=pattern&codec=VP9&width=320&height=180&fps=25`
     + '&bitrate=300000&autostart=1';
   const page = await open(browser, 'refused', address);
@@ -132,7 +132,7 @@ test('the publisher page takes its settings from the address and tells of a refu
   assert.equal(await page.locator('#codec').inputValue(), 'VP9');
   assert.equal(await page.locator('#size').inputValue(), '320x180');
   assert.equal(await page.locator('#fps').inputValue(), '25');
-  const size = await until('the preview has a picture', () => page.evaluate(
+  const size = await until('the preview has a frame', () => page.evaluate(
     () => { const { videoWidth: w, videoHeight: h } = document.querySelector('video'); return w && [w, h]; }));
   assert.deepEqual(size, [320, 180]);
   await page.getByRole('button', { name: 'Stop' }).click();
@@ -142,16 +142,16 @@ test('the publisher page takes its settings from the address and tells of a refu
 });
 
 for (const codec of ['H264', 'VP8', 'VP9', 'AV1']) {
-  test(`the delay of ${codec} is read from the picture of a loop in the browser`, async () => {
+  test(`the latency of ${codec} is read from the clock code of a loop in the browser`, async () => {
     const page = await open(browser, `loop-${codec}`,
       `${pages.url}/play/loop?hls=0&log=1&codec=${codec}`, { before: loopInPage });
-    const { stats } = await moving(page, 'whep', { frames: 60 });
-    assert.equal(stats.width, 640, 'the picture keeps its size');
+    const { stats } = await waitForFrames(page, 'whep', { frames: 60 });
+    assert.equal(stats.width, 640, 'the video keeps its size');
     assert.equal(stats.codec, codec);
-    await heard(page, 'whep');
-    const found = await delays(page, 'whep', 5000, 60);
+    await waitForAudio(page, 'whep');
+    const found = await sampleLatency(page, 'whep', 5000, 60);
     const p50 = percentile(found, 0.5);
-    assert.ok(p50 >= 0 && p50 < 5000, `the delay is ${p50} ms`);
+    assert.ok(p50 >= 0 && p50 < 5000, `the latency is ${p50} ms`);
     report(`loop-${codec}`, { codec, samples: found.length, p50, p95: percentile(found, 0.95) });
     await page.keyboard.press('w');
     const methods = await page.evaluate(() => window.loopMethods);
@@ -161,7 +161,7 @@ for (const codec of ['H264', 'VP8', 'VP9', 'AV1']) {
   });
 }
 
-test('a picture that the browser refuses to start waits until it is asked for', async () => {
+test('when the browser blocks autoplay, the player waits for a click', async () => {
   const page = await open(browser, 'refused', `${pages.url}/play/loop?hls=0&whep=0&muted=0`, { before: loopInPage });
   await page.evaluate(() => {
     const { play } = HTMLMediaElement.prototype;
@@ -176,13 +176,13 @@ test('a picture that the browser refuses to start waits until it is asked for', 
   await page.getByText('plays only what you ask for').waitFor();
   await page.evaluate(() => { window.asked = true; });
   await ask.click();
-  await moving(page, 'whep', { frames: 10 });
+  await waitForFrames(page, 'whep', { frames: 10 });
   await ask.waitFor({ state: 'hidden' });
-  // A key of the keyboard can pause it, too, and the page has no other way to go on.
+  // A media key can pause it too, and the page has no other control to resume.
   await page.evaluate(() => document.querySelector('video').pause());
   await page.getByText('Paused').waitFor();
   await ask.click();
-  await moving(page, 'whep', { frames: 10 });
+  await waitForFrames(page, 'whep', { frames: 10 });
   await ask.waitFor({ state: 'hidden' });
   await page.context().close();
 });

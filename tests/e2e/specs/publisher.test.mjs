@@ -1,6 +1,5 @@
-// The built-in publisher's page when its node dies, when an operator ends its session, when somebody else takes
-// its stream, and when its media does not get through.
-// Not here: other publishers that come back (`comeback`), what browsers can send (`whip`).
+// The built-in publisher page when its node dies, an operator ends its session, another publisher takes over its
+// stream, or its media does not get through.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,29 +8,29 @@ import { startCluster, startNode } from '../lib/node.mjs';
 import { until } from '../lib/wait.mjs';
 
 const STREAM = 'show/from-a-page';
-/** A page that began anew by itself would have done so within this time. */
-const WOULD_RETURN_MS = 3000;
-/** A page that waited for its connection to fall silent would take longer. */
-const SOON_MS = 5000;
+/** A page that reconnects by itself does so within this time. */
+const RECONNECT_MS = 3000;
+/** Shorter than the page would need to notice that its connection has gone silent. */
+const TAKEOVER_MS = 5000;
 
 let browser;
 let nodes = [];
-let shut;
-/** Nodes at which a second publisher takes the stream. */
-let yielding = [];
-/** Where it publishes at a node that answers, at an address where nobody takes its media. It takes its time. */
-let unreached;
+let unreachable;
+/** A cluster in which a second publisher replaces the first. */
+let replacing = [];
+/** A page whose node announces an unreachable media address. Opened first, because its timeout is long. */
+let unreachablePage;
 
 before(async () => {
   browser = await launch();
   nodes = await startCluster('publisher', 3);
-  shut = await startNode('publisher-shut', { env: { HEADWATER_WEBRTC__PUBLIC_ADDRESSES: '192.0.2.1' } });
-  yielding = await startCluster('publisher-yielding', 2, { env: { HEADWATER_INGEST__POLICY: 'replace' } });
-  unreached = await open(browser, 'publisher-shut', `${shut.url}/publish/a?source=pattern&autostart=1`);
+  unreachable = await startNode('publisher-unreachable', { env: { HEADWATER_WEBRTC__PUBLIC_ADDRESSES: '192.0.2.1' } });
+  replacing = await startCluster('publisher-replacing', 2, { env: { HEADWATER_INGEST__POLICY: 'replace' } });
+  unreachablePage = await open(browser, 'publisher-unreachable', `${unreachable.url}/publish/a?source=pattern&autostart=1`);
 });
 after(async () => {
   await browser?.close();
-  for (const node of [...nodes, ...yielding, shut]) await node?.stop();
+  for (const node of [...nodes, ...replacing, unreachable]) await node?.stop();
 });
 
 const publisherOf = (page) => page.evaluate(() => {
@@ -39,7 +38,7 @@ const publisherOf = (page) => page.evaluate(() => {
   return { phase, message };
 });
 
-test('a page goes on by another node when its own dies, and not when it was sent away', async () => {
+test('a page reconnects to another node when its own dies, but not after it was kicked', async () => {
   const [first, second, third] = nodes;
   const address = `${second.url}/publish/${STREAM}?source=pattern&autostart=1&width=320&height=180`;
   const page = await open(browser, 'publisher', address);
@@ -52,41 +51,41 @@ test('a page goes on by another node when its own dies, and not when it was sent
     const { publisher } = await node.api(`/api/v1/streams/${STREAM}`).catch(() => ({}));
     return publisher && { node, session: publisher.id };
   };
-  const found = await until('another node has it', async () => await publishedAt(first) ?? publishedAt(third));
+  const found = await until('another node has the stream', async () => await publishedAt(first) ?? publishedAt(third));
   await until('the page is live again', live);
 
   const { node, session } = found;
   const kicked = await fetch(`${node.url}/api/v1/sessions/${session}`, { method: 'DELETE' });
   assert.ok(kicked.ok, `${kicked.status}`);
-  await until('the page says so', async () => (await publisherOf(page)).phase === 'failed');
-  await sleep(WOULD_RETURN_MS);
+  await until('the page reports the failure', async () => (await publisherOf(page)).phase === 'failed');
+  await sleep(RECONNECT_MS);
   assert.deepEqual(await publisherOf(page), { phase: 'failed', message: 'An operator has ended this session.' });
 });
 
-test('a page gives way at once to another that takes its stream over, at whatever node', async () => {
+test('a page stops at once when another takes over its stream, on any node', async () => {
   const phase = async (page) => (await publisherOf(page)).phase;
   const pages = [];
-  for (const node of [yielding[0], yielding[0], yielding[1]]) {
+  for (const node of [replacing[0], replacing[0], replacing[1]]) {
     const page = await open(browser, 'publisher-next', `${node.url}/publish/a?source=pattern&autostart=1&width=320&height=180`);
     pages.push(page);
     await until('the page is live', async () => await phase(page) === 'live');
     await node.live('a');
     if (pages.length === 1) {
-      // As behind a proxy that keeps the API to itself: the session's own answer has to do.
+      // As behind a proxy that blocks the API: the session's own response must be enough.
       await page.route('**/api/v1/streams/**', (route) => route.fulfill({ status: 403, body: 'Forbidden' }));
       continue;
     }
     const last = pages.at(-2);
-    await until('the one before has given way', async () => await phase(last) === 'failed', SOON_MS);
-    await sleep(WOULD_RETURN_MS);
+    await until('the previous page has stopped', async () => await phase(last) === 'failed', TAKEOVER_MS);
+    await sleep(RECONNECT_MS);
     const message = 'Someone else has taken the stream over.';
     assert.deepEqual(await publisherOf(last), { phase: 'failed', message });
     assert.equal(await phase(page), 'live');
   }
 });
 
-test('a page whose offer was taken, though the answer got lost, does not give way to itself', async () => {
-  const [node] = yielding;
+test('a page whose answer was lost does not mistake its own session for a takeover', async () => {
+  const [node] = replacing;
   const page = await open(browser, 'publisher-lost', `${node.url}/publish/lost?source=pattern&autostart=1&width=320&height=180`);
   const phase = async () => (await publisherOf(page)).phase;
   await until('the page is live', async () => await phase() === 'live');
@@ -107,7 +106,7 @@ test('a page whose offer was taken, though the answer got lost, does not give wa
   await page.context().close();
 });
 
-test('a page says so where no media gets through', async () => {
-  const said = async () => (await publisherOf(unreached)).message.includes('no media gets through');
-  await until('the page says so', said, 40_000);
+test('a page reports when no media gets through', async () => {
+  const reported = async () => (await publisherOf(unreachablePage)).message.includes('no media gets through');
+  await until('the page reports it', reported, 40_000);
 });

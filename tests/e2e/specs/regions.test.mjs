@@ -1,18 +1,16 @@
-// Nine nodes in three regions, brought up by the very commands of `docs/regions.md`; Chromium plays by
-// WHEP and by hls.js from a relay that takes the stream from another relay.
-// They are a load for a small machine: `E2E_REGIONS=1` runs it.
-// Not here: delays without long ways (`hops.test.mjs`), what befalls nodes meanwhile
-// (`tests/tests/regions`).
+// Nine nodes in three regions, started with the commands of `docs/regions.md`. Chromium plays by WHEP and by hls.js
+// from a relay below another relay. This is heavy for a small machine, so it runs only with `E2E_REGIONS=1`.
+// Node failures in such a network are tested in `tests/tests/regions`.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { after, test } from 'node:test';
-import { delays, launch, open, read } from '../lib/browser.mjs';
+import { launch, open, read, sampleLatency } from '../lib/browser.mjs';
 import { BINARY, ROOT } from '../lib/node.mjs';
 import { Program } from '../lib/processes.mjs';
-import { playAll, publishPattern } from '../lib/scene.mjs';
+import { playAll, publishPattern } from '../lib/fixture.mjs';
 import { OUT, percentile, report, until } from '../lib/wait.mjs';
 
 const STREAM = 'live/cam';
@@ -29,7 +27,7 @@ after(async () => {
   fs.rmSync(folder, { recursive: true, force: true });
 });
 
-/** The page's blocks of code, in their order. */
+/** The document's shell blocks, in order. */
 const blocks = [...fs.readFileSync(path.join(ROOT, 'docs/regions.md'), 'utf8')
   .matchAll(/^```(?:sh|bash)\n(.*?)^```/gms)].map(([, code]) => code);
 const blockWith = (text) => {
@@ -38,7 +36,7 @@ const blockWith = (text) => {
   return found;
 };
 
-/** The network of the page, until its input ends. */
+/** Starts the document's emulated network, which runs until its stdin is closed. */
 async function network() {
   const [line] = blockWith('wan a1=a').split('\n').filter((one) => one.startsWith('wan '));
   const log = fs.openSync(path.join(OUT, 'regions-wan.log'), 'w');
@@ -48,12 +46,12 @@ async function network() {
     child.stdin.end();
     return exited;
   });
-  const said = () => fs.readFileSync(path.join(OUT, 'regions-wan.log'), 'utf8');
-  await until('there is a network', () => child.exitCode !== null || said().includes('Ctrl-D'));
-  assert.equal(child.exitCode, null, said());
+  const output = () => fs.readFileSync(path.join(OUT, 'regions-wan.log'), 'utf8');
+  await until('the network is up', () => child.exitCode !== null || output().includes('Ctrl-D'));
+  assert.equal(child.exitCode, null, output());
 }
 
-/** The nodes of the page: they run until the shell that started them is told to end them. */
+/** Starts the document's nodes, which run until their shell is terminated. */
 async function nodes() {
   const script = `${blockWith('node a1 a 1')}\necho all are there\ntrap 'kill $(jobs -p); wait' TERM\nwait`;
   const shell = new Program('regions-nodes', 'bash', ['-euc', `cd ${folder}\n${script}`], env);
@@ -68,7 +66,7 @@ test('Chromium plays from a relay below a relay, by WHEP and by hls.js', { skip,
   await nodes();
   const browser = await launch();
   ends.push(() => browser.close());
-  /** What the usual moves take for a node and a browser. */
+  /** A minimal fixture for one node. */
   const at = (url) => ({ open: (name, route) => open(browser, `regions-${name}`, url + route) });
   await publishPattern(at(FIRST), STREAM);
   const tree = await until('the stream has a tree', async () => {
@@ -76,22 +74,22 @@ test('Chromium plays from a relay below a relay, by WHEP and by hls.js', { skip,
     return answer.ok && answer.json();
   });
   const leaf = tree.nodes.find(({ depth, region }) => depth === 2 && region === 'b');
-  assert.ok(leaf, `a relay takes it from another one: ${JSON.stringify(tree)}`);
+  assert.ok(leaf, `no relay is below another: ${JSON.stringify(tree)}`);
   const url = `http://10.98.0.${leaf.id}:8080`;
   const page = await playAll(at(url), STREAM);
   const { coming } = await (await fetch(`${url}/api/v1/cluster/tree/${STREAM}`)).json();
   const parent = tree.nodes.find(({ id }) => id === coming.parent);
-  assert.equal(parent.role, 'relay', 'it comes by way of a relay');
+  assert.equal(parent.role, 'relay', 'the stream arrives through a relay');
   const figures = { node: leaf.name, from: parent.name, delayMs: coming.delay_ms };
   for (const which of ['whep', 'hls']) {
-    const seen = await delays(page, which, 10_000, 30);
+    const seen = await sampleLatency(page, which, 10_000, 30);
     const { startupMs, reconnects, stalls } = await read(page, which);
     figures[which] = { p50: percentile(seen, 0.5), p95: percentile(seen, 0.95), frames: seen.length, startupMs, reconnects, stalls };
   }
   await page.screenshot({ path: path.join(OUT, 'regions-play.png') });
   const overview = await open(browser, 'regions-overview', url);
   await overview.locator(`[data-tree="${STREAM}"]`).click();
-  // Rates are there with the second look.
+  // Bitrates appear with the second poll.
   await overview.locator('svg.tree').getByText(/b\/s.* by this hop .* behind the camera/).first().waitFor();
   await overview.screenshot({ path: path.join(OUT, 'regions-tree.png') });
   report('regions', figures);

@@ -1,20 +1,19 @@
-// How the player reads lists of nodes and playlists, and how long it waits between tries, without a
-// browser.
+// The built-in player's handling of server lists, playlists and retry back-off, without a browser.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { since, span } from '../../../origin/web/js/loader.js';
 import { backOff, baseOf, isRelated } from '../../../origin/web/js/servers.js';
 
-test('a playlist says which segments it has whole, those that it skips included', () => {
+test("a playlist's span covers its complete segments, skipped ones included", () => {
   const head = '#EXTM3U\n#EXT-X-PART-INF:PART-TARGET=0.2\n#EXT-X-MEDIA-SEQUENCE:7\n';
   const two = '#EXTINF:2.0,\n7.m4s\n#EXTINF:2.0,\n8.m4s\n#EXT-X-PART:DURATION=0.2,URI="9.0.m4s"\n';
   assert.deepEqual(span(head + two), { first: 7, last: 8 });
   assert.deepEqual(span(`${head}#EXT-X-SKIP:SKIPPED-SEGMENTS=10\n${two}`), { first: 7, last: 18 });
   const parts = '#EXT-X-PART:DURATION=0.2,URI="7.0.m4s"\n';
-  assert.deepEqual(span(head + parts), { first: 7, last: 6 }, 'parts alone are none');
+  assert.deepEqual(span(head + parts), { first: 7, last: 6 }, 'parts are not a complete segment');
 });
 
-test('a playlist of another node begins no earlier than the one before did', () => {
+test("another node's playlist is trimmed to start no earlier than the previous one", () => {
   const head = (first, discontinuity) => `#EXTM3U\n#EXT-X-MEDIA-SEQUENCE:${first}\n`
     + `#EXT-X-DISCONTINUITY-SEQUENCE:${discontinuity}\n`;
   const map = (version) => `#EXT-X-MAP:URI="init-${version}.mp4"\n`;
@@ -34,7 +33,7 @@ test('a playlist of another node begins no earlier than the one before did', () 
   assert.equal(since(delta, 8), head(8, 3) + segment(8) + open);
 });
 
-test('base URLs are taken without their last slash, and refused where a page could not use them', () => {
+test('base URLs lose their trailing slash, and unusable ones are refused', () => {
   const page = 'http://a.example/play/x';
   for (const [text, base] of [
     ['http://b.example:8080/', 'http://b.example:8080'],
@@ -45,7 +44,7 @@ test('base URLs are taken without their last slash, and refused where a page cou
   assert.equal(baseOf('http://b.example', 'https://a.example/play/x'), null, 'http under https');
 });
 
-test('a link to a page with a name has it play from nodes of the same domain alone', () => {
+test('a page on a named host accepts only servers in the same domain', () => {
   for (const [page, base, related] of [
     ['https://live.example.org/play/x', 'https://live.example.org:8443', true],
     ['https://live.example.org/play/x', 'https://eu-2.example.org', true],
@@ -63,7 +62,7 @@ test('a link to a page with a name has it play from nodes of the same domain alo
   ]) assert.equal(isRelated(base, page), related, `${base} from ${page}`);
 });
 
-test('tries come further apart, by chance, and not without end', () => {
+test('the back-off grows, is jittered, and is capped', () => {
   assert.deepEqual([0, 1, 2, 9].map((tries) => backOff(tries, 1)), [250, 500, 1000, 5000]);
   assert.equal(backOff(3, 0), backOff(3, 1) / 2);
 });

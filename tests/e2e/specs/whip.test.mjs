@@ -1,25 +1,24 @@
-// A browser publishes by WHIP, another page plays: each codec by WHEP, and by hls.js what LL-HLS
-// can carry.
+// A browser publishes each codec by WHIP. Another page plays it by WHEP, and by hls.js if LL-HLS can carry it.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { read } from '../lib/browser.mjs';
-import { playAll, publishPattern, scene } from '../lib/scene.mjs';
+import { playAll, publishPattern, useFixture } from '../lib/fixture.mjs';
 import { until } from '../lib/wait.mjs';
 
-const made = scene('whip');
+const fixture = useFixture('whip');
 
 for (const [codec, hls] of [['H264', true], ['VP8', false], ['VP9', true], ['AV1', true]]) {
   const also = hls ? ' and by hls.js' : '';
-  test(`${codec} from a browser is seen and heard by WHEP${also}`, async () => {
+  test(`${codec} from a browser plays with audio by WHEP${also}`, async () => {
     const stream = `browser-${codec.toLowerCase()}`;
-    const publisher = await publishPattern(made, stream, { codec });
+    const publisher = await publishPattern(fixture, stream, { codec });
     assert.equal((await read(publisher, 'publisher')).stats.codec, codec);
-    const player = await playAll(made, stream, { hls });
+    const player = await playAll(fixture, stream, { hls });
     assert.equal((await read(player, 'whep')).stats.codec, codec);
     await player.context().close();
     await publisher.getByRole('button', { name: 'Stop' }).click();
     await until('the stream is gone or waits for its publisher', async () => {
-      const response = await fetch(`${made.node.url}/api/v1/streams/${stream}`);
+      const response = await fetch(`${fixture.node.url}/api/v1/streams/${stream}`);
       return response.status === 404 || (await response.json()).state !== 'live';
     });
     assert.deepEqual(publisher.failures, []);
@@ -27,7 +26,7 @@ for (const [codec, hls] of [['H264', true], ['VP8', false], ['VP9', true], ['AV1
   });
 }
 
-test('a publisher is live though its page was busy while it connected', async () => {
+test('a publisher goes live even if its page was busy while connecting', async () => {
   const before = () => {
     const { setParameters } = RTCRtpSender.prototype;
     const pause = (ms) => new Promise((resolve) => { setTimeout(resolve, ms); });
@@ -37,6 +36,6 @@ test('a publisher is live though its page was busy while it connected', async ()
       return setParameters.call(this, parameters);
     };
   };
-  const publisher = await publishPattern(made, 'busy-page', {}, { before });
+  const publisher = await publishPattern(fixture, 'busy-page', {}, { before });
   await publisher.context().close();
 });
