@@ -12,6 +12,9 @@ import { OUT, until } from './wait.mjs';
  */
 const DISABLED_FEATURES = ['WebRtcHideLocalIpsWithMdns', 'WebUIOmniboxPopup', 'WebUIOmniboxAimPopup'];
 
+/** Audio level (0 to 1) that counts as audible. The test tone is at 0.05. */
+const AUDIBLE = 0.01;
+
 const FLAGS = [
   '--no-sandbox', '--disable-gpu', '--disable-quic', '--no-first-run',
   '--disable-background-networking', '--disable-component-update', '--disable-sync',
@@ -90,9 +93,9 @@ export function waitUntilLive(page, timeoutMs = 20_000) {
   }, timeoutMs);
 }
 
-/** The peak audio level (0 to 1) of a player over one second. */
-export function peakLevel(page, which) {
-  return page.evaluate(async (name) => {
+/** Whether a player's audio exceeds `AUDIBLE` within one second. */
+function isAudible(page, which) {
+  return page.evaluate(async ([name, threshold]) => {
     const video = document.querySelectorAll('video')[name === 'hls' ? 1 : 0];
     video.muted = false;
     const context = new AudioContext();
@@ -101,21 +104,21 @@ export function peakLevel(page, which) {
     const analyser = new AnalyserNode(context, { fftSize: 2048 });
     context.createMediaStreamSource(new MediaStream(stream.getAudioTracks())).connect(analyser);
     const samples = new Float32Array(analyser.fftSize);
-    let peak = 0;
+    let audible = false;
     const end = performance.now() + 1000;
-    while (performance.now() < end) {
+    while (!audible && performance.now() < end) {
       analyser.getFloatTimeDomainData(samples);
-      for (const sample of samples) peak = Math.max(peak, Math.abs(sample));
+      audible = samples.some((sample) => Math.abs(sample) > threshold);
       await new Promise((resolve) => { setTimeout(resolve, 20); });
     }
     await context.close();
-    return peak;
-  }, which);
+    return audible;
+  }, [which, AUDIBLE]);
 }
 
-/** Waits until a player outputs audio. The test tone, at 5 % of full scale, is far above the threshold. */
+/** Waits until a player outputs audio. */
 export function waitForAudio(page, which) {
-  return until(`${which} outputs audio`, async () => (await peakLevel(page, which)) > 0.01);
+  return until(`${which} outputs audio`, () => isAudible(page, which));
 }
 
 /**

@@ -43,11 +43,11 @@ export async function playAll(fixture, stream, { whep = true, hls = true, audio 
   const settings = new URLSearchParams({ whep: whep ? '1' : '0', hls: hls ? '1' : '0',
     hlsjs: 'defaults', log: '1', ...query });
   const page = await fixture.open(`${stream}-play`, `/play/${stream}?${settings}`);
-  for (const which of [whep && 'whep', hls && 'hls'].filter(Boolean)) {
+  await Promise.all([whep && 'whep', hls && 'hls'].filter(Boolean).map(async (which) => {
     const { stats } = await waitForFrames(page, which, { frames: 60 });
     if (size) assert.deepEqual([stats.width, stats.height], size, `${which} plays at full size`);
     if (audio) await waitForAudio(page, which);
-  }
+  }));
   assert.deepEqual(page.failures, []);
   return page;
 }

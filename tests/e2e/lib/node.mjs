@@ -68,6 +68,11 @@ export async function startNode(name, { env = {}, args = [], command = 'serve', 
       fs.rmSync(data, { recursive: true, force: true });
       return how;
     },
+    /** Ends the node without waiting for it to drain. */
+    async kill() {
+      await program.kill();
+      await node.stop();
+    },
     async api(route) {
       const response = await fetch(url + route);
       if (!response.ok) throw new Error(`${route}: ${response.status} ${await response.text()}`);

@@ -20,10 +20,7 @@ before(async () => {
   browser = await launch();
 });
 async function stopAll() {
-  for (const one of running.splice(0).reverse()) {
-    if (one.stop) await one.stop();
-    else if (one.alive) await one.kill();
-  }
+  for (const one of running.splice(0)) await one.kill();
 }
 after(async () => {
   await browser?.close();

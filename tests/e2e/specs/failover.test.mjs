@@ -31,9 +31,7 @@ before(async () => {
 after(async () => {
   await browser?.close();
   if (encoder?.alive) await encoder.kill();
-  // One node was killed and one is suspended: neither can unreachable down by itself.
-  for (const { program } of [nodes[0], nodes[2]].filter(Boolean)) if (program.alive) await program.kill();
-  for (const node of nodes) await node.stop();
+  for (const node of nodes) await node.kill();
 });
 
 /** Runs in the page: samples the video and audio of both players at every display refresh. */
@@ -147,7 +145,7 @@ test('a player continues from the next node when its own dies', async () => {
   let page;
   for (let tries = 1; ; tries += 1) {
     page = await open(browser, 'failover-play', `${first.url}/play/${STREAM}?${query}`);
-    for (const which of ['whep', 'hls']) await waitForFrames(page, which, { frames: 60 });
+    await Promise.all(['whep', 'hls'].map((which) => waitForFrames(page, which, { frames: 60 })));
     const at = await Promise.all(['whep', 'hls'].map((which) => nodeOf(page, which)));
     // A node that stalls for a second is considered dead.
     if (at.every((url) => url === first.url)) break;

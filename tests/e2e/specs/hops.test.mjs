@@ -28,7 +28,7 @@ before(async () => {
 });
 after(async () => {
   await browser?.close();
-  for (const node of nodes.reverse()) await node.stop();
+  for (const node of nodes) await node.kill();
 });
 
 test('two relay hops add little latency', async () => {

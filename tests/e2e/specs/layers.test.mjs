@@ -18,7 +18,7 @@ const width = (player, wanted, timeoutMs = 90_000) => until(`the video is ${want
   return stats.width === wanted;
 }, timeoutMs);
 
-test('a viewer selects a layer without reconnecting', async () => {
+test('a viewer switches layers without reconnecting: by choice, and while its link is bad', async () => {
   const publisher = await publishPattern(fixture, 'layered', { layers: '2', codec: 'VP8' });
   const player = await fixture.open('layered-play', '/play/layered?hls=0');
   await waitForFrames(player, 'whep');
@@ -38,14 +38,7 @@ test('a viewer selects a layer without reconnecting', async () => {
   assert.equal((await read(player, 'whep')).reconnects, 0);
   assert.deepEqual(player.failures, []);
   await player.screenshot({ path: path.join(OUT, 'layers.png') });
-  await player.context().close();
-  await publisher.context().close();
-});
 
-test('a viewer on a bad link gets a smaller layer until the link recovers', async () => {
-  const publisher = await publishPattern(fixture, 'strained', { layers: '2', codec: 'VP8' });
-  const player = await fixture.open('strained-play', '/play/strained?hls=0');
-  await width(player, 640);
   const { webrtc } = fixture.node.ports;
   const link = lossyDown(webrtc, webrtc + WEBRTC_PORTS - 1, 25);
   try {

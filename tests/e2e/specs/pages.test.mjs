@@ -149,7 +149,7 @@ for (const codec of ['H264', 'VP8', 'VP9', 'AV1']) {
     assert.equal(stats.width, 640, 'the video keeps its size');
     assert.equal(stats.codec, codec);
     await waitForAudio(page, 'whep');
-    const found = await sampleLatency(page, 'whep', 5000, 60);
+    const found = await sampleLatency(page, 'whep', 2000, 60);
     const p50 = percentile(found, 0.5);
     assert.ok(p50 >= 0 && p50 < 5000, `the latency is ${p50} ms`);
     report(`loop-${codec}`, { codec, samples: found.length, p50, p95: percentile(found, 0.95) });

@@ -8,6 +8,7 @@ import { startCluster, startNode } from '../lib/node.mjs';
 import { until } from '../lib/wait.mjs';
 
 const STREAM = 'show/from-a-page';
+const QUERY = 'source=pattern&autostart=1&width=320&height=180';
 /** A page that reconnects by itself does so within this time. */
 const RECONNECT_MS = 3000;
 /** Shorter than the page would need to notice that its connection has gone silent. */
@@ -23,14 +24,14 @@ let unreachablePage;
 
 before(async () => {
   browser = await launch();
-  nodes = await startCluster('publisher', 3);
   unreachable = await startNode('publisher-unreachable', { env: { HEADWATER_WEBRTC__PUBLIC_ADDRESSES: '192.0.2.1' } });
+  unreachablePage = await open(browser, 'publisher-unreachable', `${unreachable.url}/publish/a?${QUERY}`);
+  nodes = await startCluster('publisher', 3);
   replacing = await startCluster('publisher-replacing', 2, { env: { HEADWATER_INGEST__POLICY: 'replace' } });
-  unreachablePage = await open(browser, 'publisher-unreachable', `${unreachable.url}/publish/a?source=pattern&autostart=1`);
 });
 after(async () => {
   await browser?.close();
-  for (const node of [...nodes, ...replacing, unreachable]) await node?.stop();
+  for (const node of [...nodes, ...replacing, unreachable]) await node?.kill();
 });
 
 const publisherOf = (page) => page.evaluate(() => {
@@ -40,7 +41,7 @@ const publisherOf = (page) => page.evaluate(() => {
 
 test('a page reconnects to another node when its own dies, but not after it was kicked', async () => {
   const [first, second, third] = nodes;
-  const address = `${second.url}/publish/${STREAM}?source=pattern&autostart=1&width=320&height=180`;
+  const address = `${second.url}/publish/${STREAM}?${QUERY}`;
   const page = await open(browser, 'publisher', address);
   const live = async () => (await publisherOf(page)).phase === 'live';
   await until('the page is live', live);
@@ -60,13 +61,14 @@ test('a page reconnects to another node when its own dies, but not after it was 
   await until('the page reports the failure', async () => (await publisherOf(page)).phase === 'failed');
   await sleep(RECONNECT_MS);
   assert.deepEqual(await publisherOf(page), { phase: 'failed', message: 'An operator has ended this session.' });
+  await page.context().close();
 });
 
 test('a page stops at once when another takes over its stream, on any node', async () => {
   const phase = async (page) => (await publisherOf(page)).phase;
   const pages = [];
   for (const node of [replacing[0], replacing[0], replacing[1]]) {
-    const page = await open(browser, 'publisher-next', `${node.url}/publish/a?source=pattern&autostart=1&width=320&height=180`);
+    const page = await open(browser, 'publisher-next', `${node.url}/publish/a?${QUERY}`);
     pages.push(page);
     await until('the page is live', async () => await phase(page) === 'live');
     await node.live('a');
@@ -82,11 +84,12 @@ test('a page stops at once when another takes over its stream, on any node', asy
     assert.deepEqual(await publisherOf(last), { phase: 'failed', message });
     assert.equal(await phase(page), 'live');
   }
+  for (const page of pages) await page.context().close();
 });
 
 test('a page whose answer was lost does not mistake its own session for a takeover', async () => {
   const [node] = replacing;
-  const page = await open(browser, 'publisher-lost', `${node.url}/publish/lost?source=pattern&autostart=1&width=320&height=180`);
+  const page = await open(browser, 'publisher-lost', `${node.url}/publish/lost?${QUERY}`);
   const phase = async () => (await publisherOf(page)).phase;
   await until('the page is live', async () => await phase() === 'live');
   await node.live('lost');

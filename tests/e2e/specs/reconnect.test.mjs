@@ -52,24 +52,23 @@ for (const [protocol, publish] of [['SRT', publishSrt], ['RTMP', publishRtmp]]) 
   });
 }
 
-for (const [what, lacking, codec, plays] of [
+// Concurrent: both mostly wait for the player's next poll of the multivariant playlist.
+test('an LL-HLS player picks up a track that appears later', { concurrency: true }, (t) => Promise.all([
   ['audio', '-an', 'audioCodec', waitForAudio], ['video', '-vn', 'codec', waitForFrames],
-]) {
-  test(`an LL-HLS player that started without ${what} picks it up later`, async () => {
-    const stream = `reconnect/later${lacking}`;
-    const first = fixture.keep(publishRtmp(`later${lacking}-1`, fixture.node, stream, { more: [lacking] }));
-    await fixture.node.live(stream);
-    const page = await fixture.open(`later${lacking}`, `/play/${stream}?whep=0`);
-    await until('it plays', async () => (await read(page, 'hls')).phase === 'playing');
-    await first.kill();
-    const again = reconnecting(fixture, (n) => publishRtmp(`later${lacking}-${n}`, fixture.node, stream));
-    await until(`the player has ${what}`, async () => (await read(page, 'hls')).stats[codec], 40_000);
-    await plays(page, 'hls');
-    assert.deepEqual(page.failures, []);
-    await page.context().close();
-    await again.stop();
-  });
-}
+].map(([what, lacking, codec, plays]) => t.test(what, async () => {
+  const stream = `reconnect/later${lacking}`;
+  const first = fixture.keep(publishRtmp(`later${lacking}-1`, fixture.node, stream, { more: [lacking] }));
+  await fixture.node.live(stream);
+  const page = await fixture.open(`later${lacking}`, `/play/${stream}?whep=0`);
+  await until('it plays', async () => (await read(page, 'hls')).phase === 'playing');
+  await first.kill();
+  const again = reconnecting(fixture, (n) => publishRtmp(`later${lacking}-${n}`, fixture.node, stream));
+  await until(`the player has ${what}`, async () => (await read(page, 'hls')).stats[codec], 40_000);
+  await plays(page, 'hls');
+  assert.deepEqual(page.failures, []);
+  await page.context().close();
+  await again.stop();
+}))));
 
 test("LL-HLS players keep playing, and new ones start, after the publisher's link was down for 3 s", async () => {
   const publisher = await publishPattern(fixture, 'dead-link');
