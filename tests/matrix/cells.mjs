@@ -16,9 +16,7 @@ const PLAYED_OUT_MS = 12_000;
 const TIMEOUT_MS = 30_000;
 /** Decoded frames and audio are counted over this window. */
 const WINDOW_MS = 4000;
-const MIN_FRAME_SHARE = 0.75;
-/** Some starts of Shaka show a few frames a second (docs/play.md): here it counts that it plays at all. */
-const MOST_BY = { shaka: 0.03 };
+const MIN_FPS = 0.75 * FPS;
 
 /** Publishes until stopped. Retries when refused: the node may not have noticed yet that the last publisher left. */
 async function publish(publisher, name, fixture, stream, size) {
@@ -40,18 +38,18 @@ async function publish(publisher, name, fixture, stream, size) {
 }
 
 /** Waits until a player decodes audio and most video frames of one window. On failure, `why` says what was missing. */
-async function plays(player, { timeoutMs = TIMEOUT_MS, most = MIN_FRAME_SHARE } = {}) {
+async function plays(player) {
   const samples = [];
-  const deadline = Date.now() + timeoutMs;
+  const deadline = Date.now() + TIMEOUT_MS;
   for (;;) {
     const now = { at: Date.now(), ...await player.seen() };
     samples.push(now);
     const from = samples.findLast(({ at }) => at <= now.at - WINDOW_MS);
     const [frames, audio, errors] = ['video', 'audio', 'errors'].map((what) => (from ? now[what] - from[what] : 0));
     const rate = from ? frames / ((now.at - from.at) / 1000) : 0;
-    if (rate >= FPS * most && audio > 0 && errors === 0) return { ok: true, size: now.size };
+    if (rate >= MIN_FPS && audio > 0 && errors === 0) return { ok: true, size: now.size };
     if (now.ended !== undefined || now.at > deadline) {
-      const why = [now.ended !== undefined && `ended (${now.ended})`, rate < FPS * most && `${rate.toFixed(1)} fps`,
+      const why = [now.ended !== undefined && `ended (${now.ended})`, rate < MIN_FPS && `${rate.toFixed(1)} fps`,
         audio <= 0 && 'no audio', errors > 0 && `${errors} decoding errors`, ...(now.messages ?? [])];
       return { ok: false, size: now.size, why: why.filter(Boolean).join(', ') };
     }
@@ -74,14 +72,14 @@ export async function runRow(fixture, publisher, players, { larger = false } = {
     for (const player of players) {
       started.push([player, await PLAYERS[player](`${name}-${player.replace(/\W+/g, '-')}`, fixture, stream)]);
     }
-    const began = await Promise.all(started.map(([name, player]) => plays(player, { most: MOST_BY[name] })));
+    const began = await Promise.all(started.map(([, player]) => plays(player)));
     await end();
     await sleep(AWAY_MS);
     end = await publish(publisher, `${name}-2`, fixture, stream, larger ? LARGER : SIZE);
     await until(`${stream} is live again`, async () => (
       (await fixture.node.api(`/api/v1/streams/${stream}`)).state === 'live'));
     await sleep(PLAYED_OUT_MS);
-    const went = await Promise.all(started.map(([name, player]) => plays(player, { most: MOST_BY[name] })));
+    const went = await Promise.all(started.map(([, player]) => plays(player)));
     return started.map(([player], i) => ({ publisher, player, larger, began: began[i], returned: went[i] }));
   } finally {
     await Promise.all(started.map(([, player]) => player.stop()));
