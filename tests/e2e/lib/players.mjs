@@ -15,8 +15,11 @@ const FILES = {
 };
 const TYPES = { '.html': 'text/html', '.js': 'text/javascript' };
 
-/** HLS players in the browser. All use their defaults except `video.js (segments)`. */
-export const PLAYERS = ['hls.js', 'shaka', 'video.js', 'video.js (segments)', 'native'];
+/**
+ * HLS players in the browser. All use their defaults except Video.js: in low-latency mode it starts, and resumes, at
+ * parts without a keyframe, and shows no video until the next one. The page also knows that mode, as `video.js`.
+ */
+export const PLAYERS = ['hls.js', 'shaka', 'video.js (segments)', 'native'];
 
 function fileOf(pathname) {
   const module = /^\/assets\/(js\/[a-z]+\.js)$/.exec(pathname);

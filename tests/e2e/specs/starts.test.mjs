@@ -4,6 +4,7 @@
 // and with two busy loops beside the browser. `STARTS_PLAYERS`, `STARTS_SOURCES` and `STARTS_LOADS` select a subset, as
 // in `STARTS_PLAYERS=hls.js,shaka`. Without `STARTS` there are only a few starts.
 import assert from 'node:assert/strict';
+import os from 'node:os';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { launch } from '../lib/browser.mjs';
@@ -16,11 +17,12 @@ import { report } from '../lib/wait.mjs';
 
 const fullSeries = process.env.STARTS !== undefined;
 const count = Number(process.env.STARTS ?? 1);
-/** With its defaults Video.js shows stills for seconds in one start of five. */
-const dependable = PLAYERS.filter((player) => player !== 'video.js');
 const chosen = (name, usual) => process.env[`STARTS_${name}`]?.split(',') ?? usual;
-/** Two cores can run two players; published figures are measured with one. */
-const atOnce = fullSeries ? 1 : 2;
+/**
+ * Players at a time. The full series gives each idle start two cores, since its frame rate and latency are published.
+ * Busy starts only have to keep requesting media, and a second player just adds to their load.
+ */
+const atOnce = (load) => (fullSeries && load === 'idle' ? Math.max(1, Math.floor(os.availableParallelism() / 2)) : 2);
 const FPS = 30;
 /** Time for the playlist to reach the length that players need to start. */
 const FILLED_MS = 8000;
@@ -63,7 +65,7 @@ for (const load of chosen('LOADS', fullSeries ? ['idle', 'busy'] : ['idle'])) {
       const quiet = load === 'busy' ? busyLoops() : () => {};
       const browser = await launch({ nice: load === 'busy' });
       const seen = [];
-      const queue = Array.from({ length: count }, () => chosen('PLAYERS', fullSeries ? PLAYERS : dependable)).flat();
+      const queue = Array.from({ length: count }, () => chosen('PLAYERS', PLAYERS)).flat();
       const startAll = async () => {
         for (let player = queue.shift(); player; player = queue.shift()) {
           const start = await startOnce(browser, players, player, `${fixture.node.url}/hls/${stream}/index.m3u8`);
@@ -71,7 +73,7 @@ for (const load of chosen('LOADS', fullSeries ? ['idle', 'busy'] : ['idle'])) {
           seen.push({ player, ...start, fault: fault(start, load === 'idle' ? FPS : 0) });
         }
       };
-      await Promise.all(Array.from({ length: atOnce }, startAll));
+      await Promise.all(Array.from({ length: atOnce(load) }, startAll));
       await browser.close();
       await quiet();
       await end();
