@@ -1,5 +1,4 @@
-// Pages that play HLS with other projects' players, and with the browser's own: one player a page.
-// Not here: what runs in the page (`players/page.js`), the node's own pages (`pages.mjs`).
+// Serves and opens the page (`players/`) that plays HLS with a third-party player or the browser's native one.
 import fs from 'node:fs';
 import http from 'node:http';
 import path from 'node:path';
@@ -16,15 +15,18 @@ const FILES = {
 };
 const TYPES = { '.html': 'text/html', '.js': 'text/javascript' };
 
-/** The browser's players of HLS, with their defaults but for `video.js (segments)`. */
-export const PLAYERS = ['hls.js', 'shaka', 'video.js', 'video.js (segments)', 'native'];
+/**
+ * HLS players in the browser. All use their defaults except Video.js: in low-latency mode it starts, and resumes, at
+ * parts without a keyframe, and shows no video until the next one. The page also knows that mode, as `video.js`.
+ */
+export const PLAYERS = ['hls.js', 'shaka', 'video.js (segments)', 'native'];
 
 function fileOf(pathname) {
   const module = /^\/assets\/(js\/[a-z]+\.js)$/.exec(pathname);
   return module ? path.join(WEB, module[1]) : FILES[pathname];
 }
 
-/** Serves the pages from an origin of their own. */
+/** Serves the page from a different origin than the node's. */
 export async function servePlayers() {
   const server = http.createServer((request, response) => {
     const file = fileOf(new URL(request.url, 'http://players').pathname);
