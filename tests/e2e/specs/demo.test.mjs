@@ -16,7 +16,7 @@ test('the demo plays by WHEP and by LL-HLS, and its clock code can be read', asy
     const samples = await sampleLatency(page, which, 3000, 30);
     found[which] = { samples: samples.length, p50: percentile(samples, 0.5) };
     assert.ok(found[which].p50 > -50 && found[which].p50 < 30_000, `${which} has a latency of ${found[which].p50} ms`);
-    assert.match((await read(page, which)).stats.latencyFrom, /picture/);
+    assert.match((await read(page, which)).stats.latencyFrom, /burnt-in clock/);
   }));
   const { viewers, hls_viewers: byHls } = await fixture.node.api('/api/v1/streams/demo');
   assert.deepEqual([viewers, byHls], [1, 1], 'each player is counted');

@@ -74,14 +74,14 @@ test('a viewer whose link cannot carry video gets only keyframes until the link 
     const decoded = async () => (await read(player, 'whep')).stats.frames;
     const before = await decoded();
     await until('keyframes are decoded', async () => await decoded() >= before + 3, 60_000);
-    await until('the page shows a notice', () => player.getByText('Still pictures', { exact: true }).isVisible());
+    await until('the page shows a notice', () => player.getByText('Keyframes only', { exact: true }).isVisible());
     await player.screenshot({ path: path.join(OUT, 'still.png') });
   } finally {
     link.restore();
   }
   await until('all frames are sent again', async () => await perSecond() > usual - 10, 90_000);
   await waitForFrames(player, 'whep');
-  await until('the page hides the notice', () => player.getByText('Still pictures', { exact: true }).isHidden());
+  await until('the page hides the notice', () => player.getByText('Keyframes only', { exact: true }).isHidden());
   assert.equal((await read(player, 'whep')).reconnects, 0);
   await player.context().close();
   await publisher.context().close();

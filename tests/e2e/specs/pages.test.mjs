@@ -81,12 +81,12 @@ test("a stream's tree shows its owner, gateways and other nodes, also on a phone
     assert.match(names.find((name) => name.includes('relay-4')), /draining/);
     assert.equal(names[8], 'and 4 more');
     assert.match(names[0], /(?<!\d)3 ms behind the camera/);
-    assert.match(names[1], /37 ms by this hop · 40 ms behind the camera/);
-    assert.match(names[2], /2 ms by this hop · 42 ms behind the camera/);
+    assert.match(names[1], /37 ms on this hop · 40 ms behind the camera/);
+    assert.match(names[2], /2 ms on this hop · 42 ms behind the camera/);
     assert.match(names[3], /now from origin-2/);
     assert.equal(await diagram.locator('.owner').count(), 1);
     assert.equal(await diagram.locator('.gateway title').textContent(),
-      'gateway 1 of its region; else from origin-2');
+      'gateway 1 of its region; fallback: origin-2');
     const wide = await page.evaluate(() => document.documentElement.scrollWidth - window.innerWidth);
     assert.ok(wide <= 0, `the page is ${wide} pixels too wide`);
     await page.getByRole('button', { name: 'Close' }).click();
@@ -173,7 +173,7 @@ test('when the browser blocks autoplay, the player waits for a click', async () 
   await page.getByRole('button', { name: 'Start WebRTC' }).click();
   const ask = page.getByRole('button', { name: 'Play', exact: true });
   await ask.waitFor();
-  await page.getByText('plays only what you ask for').waitFor();
+  await page.getByText('blocks autoplay').waitFor();
   await page.evaluate(() => { window.asked = true; });
   await ask.click();
   await waitForFrames(page, 'whep', { frames: 10 });

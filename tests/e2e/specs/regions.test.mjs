@@ -90,7 +90,7 @@ test('Chromium plays from a relay below a relay, by WHEP and by hls.js', { skip,
   const overview = await open(browser, 'regions-overview', url);
   await overview.locator(`[data-tree="${STREAM}"]`).click();
   // Bitrates appear with the second poll.
-  await overview.locator('svg.tree').getByText(/b\/s.* by this hop .* behind the camera/).first().waitFor();
+  await overview.locator('svg.tree').getByText(/b\/s.* on this hop .* behind the camera/).first().waitFor();
   await overview.screenshot({ path: path.join(OUT, 'regions-tree.png') });
   report('regions', figures);
   assert.deepEqual([...page.failures, ...overview.failures], []);
