@@ -5,7 +5,7 @@
  * in power-saving mode), dispatches a `refused` event on the element.
  * @param {HTMLVideoElement} video
  */
-export async function playPicture(video) {
+export async function playVideo(video) {
   try {
     await video.play();
   } catch (error) {
@@ -16,6 +16,6 @@ export async function playPicture(video) {
       return;
     }
     video.muted = true;
-    await playPicture(video);
+    await playVideo(video);
   }
 }

@@ -1,9 +1,9 @@
 // LL-HLS player: uses hls.js if the browser has Media Source Extensions, native HLS otherwise.
 // Failover between nodes is in `loader.js`.
-import { playPicture } from './autoplay.js';
+import { playVideo } from './autoplay.js';
 import { NodeError, firstOf, json, messageOf } from './api.js';
 import { nodeTime } from './clock.js';
-import { PictureClock, percentile } from './latency.js';
+import { BurntInClock, percentile } from './latency.js';
 import { following } from './loader.js';
 import { Route, pause } from './servers.js';
 import { retryDelay } from './webrtc.js';
@@ -101,7 +101,7 @@ export class HlsPlayer {
     this.#video = video;
     this.#onChange = onChange;
     this.route = new Route(servers, onChange);
-    this.picture = new PictureClock(video, () => this.#onFrame());
+    this.burntInClock = new BurntInClock(video, () => this.#onFrame());
     video.addEventListener('playing', () => { if (this.#run) this.#setPhase('playing', ''); });
     video.addEventListener('waiting', () => {
       if (this.#run && this.phase === 'playing' && !video.seeking) {
@@ -144,7 +144,7 @@ export class HlsPlayer {
         const kinds = kindsIn(await multivariant.text());
         if (this.phase === 'waiting') this.#setPhase('connecting', '');
         this.startupMs = null;
-        this.picture.clear();
+        this.burntInClock.clear();
         if (played) this.reconnects += 1;
         const end = Library && useLibrary
           ? this.#playWithLibrary(Library, run.signal) : this.#playNatively(run.signal);
@@ -223,9 +223,9 @@ export class HlsPlayer {
         resolve(response?.code ? `LL-HLS stopped: ${details} (${response.code})` : `LL-HLS stopped: ${details}`);
       });
       this.#video.addEventListener('ended', () => resolve('ended'), { once: true, signal });
-      hls.on(Library.Events.MANIFEST_PARSED, () => playPicture(this.#video));
+      hls.on(Library.Events.MANIFEST_PARSED, () => playVideo(this.#video));
       // hls.js may reattach by itself to recover, which pauses the video.
-      hls.on(Library.Events.MEDIA_ATTACHED, () => { if (this.startupMs !== null) playPicture(this.#video); });
+      hls.on(Library.Events.MEDIA_ATTACHED, () => { if (this.startupMs !== null) playVideo(this.#video); });
       hls.loadSource(this.route.canonicalUrl(this.#path));
       hls.attachMedia(this.#video);
     });
@@ -243,7 +243,7 @@ export class HlsPlayer {
       this.#video.addEventListener('ended', () => resolve('ended'), options);
       this.#video.addEventListener('error', () => resolve('Native HLS playback failed'), options);
       this.#video.src = this.route.url(this.#path);
-      playPicture(this.#video);
+      playVideo(this.#video);
     });
   }
 
@@ -395,9 +395,9 @@ export class HlsPlayer {
    * @returns {Latency}
    */
   #latency(hls) {
-    if (this.picture.visible) {
-      return { latencyMs: this.picture.latest, latencyFrom: 'from the burnt-in clock',
-        p95Ms: percentile(this.picture.samples, 0.95) };
+    if (this.burntInClock.visible) {
+      return { latencyMs: this.burntInClock.latest, latencyFrom: 'from the burnt-in clock',
+        p95Ms: percentile(this.burntInClock.samples, 0.95) };
     }
     const date = hls?.playingDate ?? startDate(this.#video);
     if (date) return { latencyMs: nodeTime() - date.getTime(), latencyFrom: 'from PROGRAM-DATE-TIME' };

@@ -20,7 +20,7 @@ export function percentile(values, fraction) {
 }
 
 /** Reads the burnt-in clock from the frames that a video element presents. */
-export class PictureClock {
+export class BurntInClock {
   #video;
   #buffer = new Uint8Array(0);
   #misses = 0;

@@ -16,7 +16,7 @@ const nameInput = find('#name', HTMLInputElement);
 const treeView = {
   section: find('#tree'),
   title: find('#tree-title'),
-  drawing: find('#tree-picture'),
+  drawing: find('#tree-drawing'),
   note: find('#tree-note'),
   /**
    * The stream whose tree is shown.

@@ -4,7 +4,7 @@
 // `hlsjs=defaults` (no catch-up or seek to live), `log=1` (keep every latency sample), `token=…`,
 // `servers=URL,URL` (nodes to play from; by default, the cluster of the page's node).
 import { keepScreenOn } from './awake.js';
-import { playPicture } from './autoplay.js';
+import { playVideo } from './autoplay.js';
 import { streamOfPage, validName } from './api.js';
 import { followClock } from './clock.js';
 import { HlsPlayer } from './hls.js';
@@ -70,8 +70,8 @@ class Panel {
     for (const name of ['playing', 'emptied']) this.video.addEventListener(name, showPaused(''));
     // Media keys pause the video, and so may leaving picture-in-picture or full screen.
     this.video.addEventListener('pause', () => { if (!this.video.ended) showPaused('Paused')(); });
-    this.video.addEventListener('webkitendfullscreen', () => { if (this.player.running) playPicture(this.video); });
-    this.find('.resume').addEventListener('click', () => playPicture(this.video));
+    this.video.addEventListener('webkitendfullscreen', () => { if (this.player.running) playVideo(this.video); });
+    this.find('.resume').addEventListener('click', () => playVideo(this.video));
     find('#players').append(this.root);
     this.show();
   }

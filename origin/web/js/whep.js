@@ -1,10 +1,10 @@
 // WHEP player: waits for the stream, reconnects, switches nodes when its own dies or drains, and
 // collects stats.
 import { NodeError, UNAVAILABLE, firstOf, hasStatus, messageOf, request, withToken } from './api.js';
-import { playPicture } from './autoplay.js';
+import { playVideo } from './autoplay.js';
 import { nodeTime } from './clock.js';
 import { Hold } from './hold.js';
-import { PictureClock, percentile } from './latency.js';
+import { BurntInClock, percentile } from './latency.js';
 import { Route, backOff, pause } from './servers.js';
 import { KICKED, Session, UNREACHED, codecOf, lost, pathOf, retryDelay } from './webrtc.js';
 
@@ -120,7 +120,7 @@ export class WhepPlayer {
     this.#hold = new Hold(video);
     this.#onChange = onChange;
     this.route = new Route(servers, onChange);
-    this.picture = new PictureClock(video, (time) => this.#onFrame(time));
+    this.burntInClock = new BurntInClock(video, (time) => this.#onFrame(time));
   }
 
   get running() {
@@ -310,7 +310,7 @@ export class WhepPlayer {
     this.#lastFrame = this.#lastMotion = this.#attachedAt = performance.now();
     this.route.isReceiving = packetDetector(pc);
     this.#video.srcObject = media;
-    playPicture(this.#video);
+    playVideo(this.#video);
     const finished = new AbortController();
     this.#watchDrain(firstOf([signal, leaving, finished.signal]));
     /**
@@ -336,7 +336,7 @@ export class WhepPlayer {
    */
   async #open(connection, signal, wait) {
     this.startupMs = null;
-    this.picture.clear();
+    this.burntInClock.clear();
     this.#startedAt = performance.now();
     const done = this.route.trackRequest();
     try {
@@ -492,9 +492,9 @@ export class WhepPlayer {
    * @returns {Latency}
    */
   #latency(video, rttMs, buffer) {
-    if (this.picture.visible) {
-      return { latencyMs: this.picture.latest, latencyFrom: 'from the burnt-in clock',
-        p95Ms: percentile(this.picture.samples, 0.95) };
+    if (this.burntInClock.visible) {
+      return { latencyMs: this.burntInClock.latest, latencyFrom: 'from the burnt-in clock',
+        p95Ms: percentile(this.burntInClock.samples, 0.95) };
     }
     const estimated = video?.estimatedPlayoutTimestamp ?? 0;
     if (estimated > 0) {

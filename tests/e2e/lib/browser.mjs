@@ -129,7 +129,7 @@ export async function sampleLatency(page, which, milliseconds, minCount) {
   const from = Date.now();
   await sleep(milliseconds);
   return until(`${which} reads the clock code in ${minCount} frames`, async () => {
-    const log = await page.evaluate((name) => window.headwater[name].picture.log, which);
+    const log = await page.evaluate((name) => window.headwater[name].burntInClock.log, which);
     const found = log.filter(([at]) => at >= from).map(([, delay]) => delay);
     if (found.length < minCount) throw new Error(`${found.length} so far`);
     return found;

@@ -62,7 +62,7 @@ export async function measureHls(fixture, stream) {
     frames.push(...samples);
     const { stats, startupMs, stalls } = await read(page, 'hls');
     // The latency it started with: on a slow machine hls.js stalls later and falls behind.
-    const log = await page.evaluate(() => window.headwater.hls.picture.log.map(([, delay]) => delay));
+    const log = await page.evaluate(() => window.headwater.hls.burntInClock.log.map(([, delay]) => delay));
     const initialMs = percentile(log, 0.1);
     starts.push({ ...figuresOf(samples), initialMs, targetMs: stats.targetMs, startupMs, stalls });
     await page.context().close();

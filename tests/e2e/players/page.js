@@ -1,5 +1,5 @@
 // Starts one player in this page and records its frames, requests and errors for `lib/starts.mjs` and the matrix.
-import { PictureClock } from '/assets/js/latency.js';
+import { BurntInClock } from '/assets/js/latency.js';
 
 const LIBRARIES = { 'hls.js': 'hls.js', shaka: 'shaka.js', 'video.js': 'video.js', 'video.js (segments)': 'video.js',
   native: null };
@@ -56,7 +56,7 @@ async function play(name, url) {
   const fail = (what) => { if (seen.errors.length < 20) seen.errors.push(what); };
   video.addEventListener('error', () => fail(`media element: ${video.error?.message}`));
   video.addEventListener('resize', () => seen.sizes.push([video.videoWidth, video.videoHeight]));
-  seen.clock = new PictureClock(video, ({ presentationTime, presentedFrames }) => {
+  seen.clock = new BurntInClock(video, ({ presentationTime, presentedFrames }) => {
     seen.frames.push([presentationTime, presentedFrames]);
   });
   watchRequests(seen.requests);

@@ -74,7 +74,7 @@ test("a stream's tree shows its owner, gateways and other nodes, also on a phone
     const page = await open(browser, `tree-${viewport.width}`, pages.url, { viewport });
     await page.locator('[data-tree="demo"]').click();
     await page.getByText('13 nodes, 2 hops at most.').waitFor();
-    const diagram = page.locator('#tree-picture svg');
+    const diagram = page.locator('#tree-drawing svg');
     const names = await diagram.locator('text').allTextContents();
     assert.equal(names.length, 10, `long lists are collapsed: ${names}`);
     assert.match(names[0], /origin-1.*eu-west/);
