@@ -1,13 +1,11 @@
-//! AMF0: the values in RTMP's commands and metadata (Action Message Format, version 0).
-//!
-//! Not here: AMF3. Its command wrapper, which carries AMF0 in practice, is opened in `session`.
+//! AMF0 (Action Message Format), the encoding of RTMP commands and metadata.
 
 use bytes::{BufMut, BytesMut};
 use thiserror::Error;
 
-/// Deepest nesting of objects and arrays: metadata needs 2.
+/// Maximum nesting of objects and arrays. Metadata needs 2.
 pub const DEPTH_MAX: usize = 16;
-/// Most values in one message, nested ones and properties counted: encoders send about 40.
+/// Maximum values per message, nested ones included. Encoders send about 40.
 pub const VALUES_MAX: usize = 2_048;
 
 const NUMBER: u8 = 0x00;
@@ -26,14 +24,14 @@ const UNSUPPORTED: u8 = 0x0d;
 const XML_DOCUMENT: u8 = 0x0f;
 const TYPED_OBJECT: u8 = 0x10;
 
-/// Why bytes are not AMF0. The peer's fault.
+/// Invalid AMF0 from the peer.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum AmfError {
-    /// The bytes end inside a value.
+    /// The input ends inside a value.
     #[error("a value is cut short")]
     Truncated,
-    /// A type that is reserved, AMF3's, or unknown.
+    /// A reserved, AMF3 or unknown type.
     #[error("values of type {0:#04x} are not supported")]
     Type(u8),
     /// Nesting beyond [`DEPTH_MAX`].
@@ -44,7 +42,7 @@ pub enum AmfError {
     TooMany,
 }
 
-/// A value. Text that is not UTF-8 has its bad bytes replaced.
+/// An AMF0 value. Invalid UTF-8 in strings is replaced.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value {
     /// A double.
@@ -53,15 +51,15 @@ pub enum Value {
     Boolean(bool),
     /// A string, long string or XML document.
     String(String),
-    /// An object, typed object or ECMA array: properties in the order in which they came.
+    /// An object, typed object or ECMA array, with properties in wire order.
     Object(Vec<(String, Value)>),
     /// A strict array.
     Array(Vec<Value>),
     /// Milliseconds since 1970.
     Date(f64),
-    /// Null, unsupported, or a reference; undefined too, where it is read.
+    /// Null. Undefined, unsupported and references also decode to this.
     Null,
-    /// Undefined, where it is written.
+    /// Undefined; used only for encoding.
     Undefined,
 }
 
@@ -108,10 +106,10 @@ impl Value {
     }
 }
 
-/// Reads all values of a message.
+/// Decodes all values of a message.
 ///
 /// # Errors
-/// When the bytes are not AMF0 or pass a limit.
+/// If the input is not AMF0 or exceeds a limit.
 pub fn decode_all(bytes: &[u8]) -> Result<Vec<Value>, AmfError> {
     let mut decoder = Decoder { rest: bytes, values: 0 };
     let mut values = Vec::new();
@@ -174,7 +172,7 @@ impl<'a> Decoder<'a> {
             NULL | UNDEFINED | UNSUPPORTED => Ok(Value::Null),
             REFERENCE => self.take(2).map(|_| Value::Null),
             ECMA_ARRAY => {
-                // The count is a hint that encoders get wrong; the end marker rules.
+                // Encoders get the count wrong: rely on the end marker.
                 self.take(4)?;
                 self.properties(depth).map(Value::Object)
             }
@@ -263,7 +261,7 @@ pub fn encode(value: &Value, out: &mut BytesMut) {
     }
 }
 
-/// A string without its type, cut at the 65,535 bytes that its length field can say.
+/// Writes a string without a type marker, truncated to 65,535 bytes.
 fn put_short(text: &str, out: &mut BytesMut) {
     let length = u16::try_from(text.len()).unwrap_or(u16::MAX);
     out.put_u16(length);

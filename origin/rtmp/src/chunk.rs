@@ -1,7 +1,5 @@
-//! RTMP's chunk streams: messages cut into chunks and put together again (RTMP 1.0 §5.3).
-//!
-//! A payload is copied once, from the read buffer into its message's own buffer.
-//! Not here: what messages mean (`session`).
+//! RTMP chunk streams: splits and reassembles messages (RTMP 1.0 §5.3). A payload is copied once,
+//! from the read buffer into its message.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -10,14 +8,14 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::error::RtmpError;
 
-/// The chunk size of both sides until they announce another (RTMP 1.0 §5.4.1).
+/// The chunk size until a side announces another (RTMP 1.0 §5.4.1).
 pub const CHUNK_BYTES_DEFAULT: usize = 128;
-/// Room made for a message at its first chunk; more only as bytes come, whatever its header says.
+/// Maximum preallocation per message. Beyond it, the buffer grows only as data arrives.
 const MESSAGE_BYTES_RESERVED: usize = 256 * 1024;
-/// In the 24-bit field: the time stamp follows in 32 bits.
+/// In the 24-bit timestamp field: a 32-bit extended timestamp follows.
 const EXTENDED: u32 = 0x00ff_ffff;
 
-/// A whole message.
+/// A complete message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Message {
     /// Message type id.
@@ -26,26 +24,26 @@ pub struct Message {
     pub stream: u32,
     /// Milliseconds, wrapping at 2^32.
     pub timestamp: u32,
-    /// What it carries.
+    /// The message body.
     pub payload: Bytes,
 }
 
-/// Bounds on what a connection may make us hold.
+/// Memory limits per connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ChunkLimits {
-    /// Most chunk streams.
+    /// Maximum chunk streams.
     pub streams: usize,
-    /// Longest message, in bytes.
+    /// Maximum message size in bytes.
     pub message_bytes: usize,
-    /// Most bytes of incomplete messages, over all chunk streams.
+    /// Maximum bytes of incomplete messages across all chunk streams.
     pub buffered_bytes: usize,
 }
 
-/// What the last headers of a chunk stream said, and its incomplete message.
+/// A chunk stream's last header fields and its incomplete message.
 #[derive(Debug, Default)]
 struct ChunkStream {
     timestamp: u32,
-    /// The last header's time stamp field: what a header without one repeats.
+    /// The last timestamp field, reused by headers that omit it.
     field: u32,
     /// Whether that field was extended.
     extended: bool,
@@ -55,7 +53,7 @@ struct ChunkStream {
     partial: Option<BytesMut>,
 }
 
-/// A chunk's header as read, and what its chunk stream becomes by it.
+/// A chunk header, with omitted fields filled in from its chunk stream.
 struct Header {
     id: u32,
     bytes: usize,
@@ -68,14 +66,14 @@ struct Header {
     continues: bool,
 }
 
-/// Puts messages together.
+/// Reassembles messages from chunks.
 #[derive(Debug)]
 pub struct ChunkReader {
     limits: ChunkLimits,
     chunk_bytes: usize,
     streams: HashMap<u32, ChunkStream>,
     buffered: usize,
-    /// The chunk being read: its stream and the bytes still to come.
+    /// The current chunk's stream id and remaining bytes.
     open: Option<(u32, usize)>,
 }
 
@@ -92,16 +90,15 @@ impl ChunkReader {
         }
     }
 
-    /// Changes the bounds. What is buffered already stays.
+    /// Changes the limits. Buffered data is kept.
     pub fn set_limits(&mut self, limits: ChunkLimits) {
         self.limits = limits;
     }
 
-    /// The peer's Set Chunk Size. Sizes above the longest message are all alike, so there is no
-    /// upper bound but the protocol's.
+    /// Applies the peer's Set Chunk Size. Needs no extra limit: the message size bounds a chunk.
     ///
     /// # Errors
-    /// On 0 and on the reserved top bit.
+    /// If the size is 0 or has the reserved top bit set.
     pub fn set_chunk_size(&mut self, bytes: u32) -> Result<(), RtmpError> {
         match usize::try_from(bytes) {
             Ok(size) if size > 0 && bytes <= 0x7fff_ffff => {
@@ -112,17 +109,17 @@ impl ChunkReader {
         }
     }
 
-    /// The peer's Abort Message: forgets the incomplete message of chunk stream `id`.
+    /// Applies the peer's Abort Message: discards the incomplete message of chunk stream `id`.
     pub fn abort(&mut self, id: u32) {
         let partial = self.streams.get_mut(&id).and_then(|stream| stream.partial.take());
         self.buffered -= partial.map_or(0, |partial| partial.len());
     }
 
-    /// Takes bytes from `input` until a message is whole (there may be more after it) or until
-    /// more input is needed: what is then left in `input` is part of a header.
+    /// Consumes `input` up to the end of the next message. On `None`, at most a partial header
+    /// remains in `input`.
     ///
     /// # Errors
-    /// When the input breaks the protocol or a limit; the reader is then of no more use.
+    /// If the input violates the protocol or a limit. The reader is unusable afterwards.
     pub fn read(&mut self, input: &mut BytesMut) -> Result<Option<Message>, RtmpError> {
         loop {
             if self.open.is_none() {
@@ -156,7 +153,7 @@ impl ChunkReader {
         }
     }
 
-    /// Reads the header at the start of `input`; none while it is incomplete.
+    /// Parses the header at the start of `input`; `None` if it is incomplete.
     fn header(&self, input: &[u8]) -> Result<Option<Header>, RtmpError> {
         let Some((format, id, basic)) = basic_header(input) else { return Ok(None) };
         let rest = input.get(basic..).unwrap_or_default();
@@ -221,7 +218,7 @@ impl ChunkReader {
         Ok(Some(header))
     }
 
-    /// Opens the chunk that `header` announces.
+    /// Starts the chunk described by `header`.
     fn begin(&mut self, header: Header) -> Result<(), RtmpError> {
         let max = self.limits.message_bytes;
         if header.length > max && !header.continues {
@@ -270,9 +267,9 @@ enum Extension {
     Present(u32),
 }
 
-/// Reads the extended time stamp at the start of `rest`. Encoders disagree on whether a header of
-/// format 3 repeats it (RTMP 1.0 §5.3.1.3 says yes): there it counts as present when the bytes
-/// are `last`'s field or time stamp.
+/// Parses the extended timestamp at the start of `rest`. Encoders disagree on whether format 3
+/// headers repeat it (RTMP 1.0 §5.3.1.3 says yes), so there it counts as present only if the bytes
+/// equal `last`'s field or timestamp.
 fn extended_timestamp(rest: &[u8], last: Option<&ChunkStream>) -> Extension {
     let found = rest.first_chunk::<4>().map(|bytes| u32::from_be_bytes(*bytes));
     let Some(last) = last else { return found.map_or(Extension::Incomplete, Extension::Present) };
@@ -288,7 +285,7 @@ fn extended_timestamp(rest: &[u8], last: Option<&ChunkStream>) -> Extension {
     }
 }
 
-/// Cuts messages into chunks.
+/// Splits messages into chunks.
 #[derive(Debug)]
 pub struct ChunkWriter {
     chunk_bytes: usize,
@@ -301,13 +298,13 @@ impl Default for ChunkWriter {
 }
 
 impl ChunkWriter {
-    /// The size of the chunks from here on (announce it first).
+    /// Sets the size of later chunks. Announce it to the peer first.
     pub fn set_chunk_size(&mut self, bytes: u32) {
         self.chunk_bytes = usize::try_from(bytes).unwrap_or(usize::MAX).max(1);
     }
 
-    /// Appends a message on chunk stream `id` (2 to 63) to `out`. `payload` is at most
-    /// 16,777,215 bytes: longer ones are cut.
+    /// Appends a message on chunk stream `id` (2 to 63) to `out`. Payloads are truncated to
+    /// 16,777,215 bytes.
     pub fn write(&self, id: u8, message: &Message, out: &mut BytesMut) {
         let id = id & 0x3f;
         let length = u32::try_from(message.payload.len()).unwrap_or(EXTENDED).min(EXTENDED);

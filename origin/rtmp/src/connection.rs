@@ -1,6 +1,4 @@
-//! One RTMP connection's life: reads, drives the session, hands frames to the publisher, closes.
-//!
-//! Not here: the protocol (`session`), tags and time stamps (`tracks`).
+//! Drives one RTMP connection: socket I/O, timeouts, and passing frames to the publisher.
 
 use std::io;
 use std::net::SocketAddr;
@@ -27,29 +25,28 @@ use super::server::RtmpDeps;
 use super::session::{Event, PublishRequest, Refusal, Session};
 use super::tracks::{TagError, TrackEvent, TrackFrame, TrackKey, Tracks};
 
-/// Room for one read.
+/// Buffer space per read.
 const READ_BYTES: usize = 64 * 1024;
-/// How long and how much is read and thrown away after the last word, so that a client that is
-/// still sending gets to read it before the connection is reset.
+/// Limits of the lingering close: input is discarded after the final status, so that a client that
+/// is still sending can read it before the connection is reset.
 const LINGER: Duration = Duration::from_secs(1);
 const LINGER_BYTES: usize = 8 * 1024 * 1024;
-/// Tags within a minute that cannot be read before the session is ended: a stray one now and then
-/// is survived for days.
+/// Invalid tags per minute that end the session. Occasional ones never add up.
 const BAD_TAGS_MAX: u32 = 64;
 const BAD_TAGS_WINDOW_MICROS: i64 = 60_000_000;
 
-/// Why a connection is over.
+/// Why a connection ended.
 #[derive(Debug)]
 enum End {
     /// The client closed it.
     Closed,
-    /// Nothing came in time.
+    /// A timeout expired.
     Silent(&'static str),
-    /// The client broke the protocol.
+    /// The client violated the protocol.
     Protocol(RtmpError),
-    /// A status told the client why.
+    /// The client was refused with a status.
     Refused(String),
-    /// The publisher's session was ended by this server.
+    /// This server ended the session.
     Ended(Option<Refusal>, String),
     /// The socket failed.
     Socket(io::Error),
@@ -92,15 +89,14 @@ struct Live {
     tracks: Tracks,
     ids: Vec<(TrackKey, TrackId)>,
     bad_tags: u32,
-    /// When the first of them came.
+    /// Start of the `bad_tags` window.
     bad_since: WallTime,
 }
 
-/// A connection.
 pub(super) struct Connection {
     stream: TcpStream,
     peer: SocketAddr,
-    /// Ends when it publishes.
+    /// Marks the connection as evictable while it is not publishing.
     idle: Idle,
     options: Arc<RtmpOptions>,
     deps: RtmpDeps,
@@ -125,7 +121,7 @@ impl Connection {
         Self { stream, peer, idle, options, deps, shutdown, session, live: None, received }
     }
 
-    /// Runs the connection to its end.
+    /// Runs until the connection ends.
     pub(super) async fn run(mut self) {
         let end = match self.drive().await {
             Ok(never) => match never {},
@@ -143,7 +139,7 @@ impl Connection {
             }
             End::Refused(_) => {}
         }
-        // The name is free before the client hears of the end.
+        // Release the stream name before notifying the client.
         self.live = None;
         if !matches!(end, End::Closed | End::Socket(_)) {
             self.say_goodbye().await;
@@ -189,7 +185,7 @@ impl Connection {
             tokio::select! {
                 biased;
                 flushed = self.flush() => flushed?,
-                // One that does not read holds nothing up.
+                // A client that does not read must not delay shutdown.
                 () = shutdown.cancelled() => return Err(shutting_down()),
             }
         }
@@ -214,7 +210,7 @@ impl Connection {
         }
     }
 
-    /// Sends what is left to say and closes so that the client can read it.
+    /// Flushes the output and does a lingering close.
     async fn say_goodbye(&mut self) {
         let farewell = async {
             if self.flush().await.is_err() {
@@ -233,7 +229,6 @@ impl Connection {
                 }
             }
         };
-        // However it ends, there is nobody left to tell.
         if timeout(LINGER, farewell).await.is_err() {
             tracing::debug!(peer = %self.peer, "RTMP client kept sending after the end");
         }
@@ -273,9 +268,9 @@ impl Connection {
         self.deliver()
     }
 
-    /// Answers a request to publish.
+    /// Handles a publish request.
     async fn publish(&mut self, request: PublishRequest) -> Result<(), End> {
-        // The cluster may take its time; one that is refused goes.
+        // Not evictable while the cluster decides. A refused client is closed anyway.
         self.idle.ends();
         let PublishRequest { name, token } = request;
         match self.open(&name, token.as_deref()).await {
@@ -339,7 +334,7 @@ impl Connection {
         })
     }
 
-    /// Hands on what the last tag or metadata led to.
+    /// Passes pending track events to the publisher.
     fn deliver(&mut self) -> Result<(), End> {
         let Some(live) = self.live.as_deref_mut() else { return Ok(()) };
         let now = self.deps.clock.now();
@@ -349,7 +344,7 @@ impl Connection {
         Ok(())
     }
 
-    /// A tag that cannot be read is dropped; too many of them end the session.
+    /// Counts a dropped tag. Too many end the session.
     fn note_bad_tag(&mut self, parsed: Option<Result<(), TagError>>) -> Result<(), End> {
         let (Some(live), Some(Err(error))) = (self.live.as_deref_mut(), parsed) else {
             return Ok(());
@@ -358,7 +353,7 @@ impl Connection {
         if now.micros_since(live.bad_since) > BAD_TAGS_WINDOW_MICROS {
             (live.bad_tags, live.bad_since) = (0, now);
         }
-        // Frames that are ahead of their header may be many; they are only of no use yet.
+        // Frames before their sequence header are common and do not count against the limit.
         let counts = error != TagError::NoHeader;
         live.bad_tags += u32::from(counts);
         live.handle.counters().frames_dropped.fetch_add(1, Ordering::Relaxed);
@@ -453,7 +448,7 @@ impl Live {
         self.ids.iter().find(|(known, _)| *known == key).map(|(_, id)| *id)
     }
 
-    /// Adds one that is not the default track of its kind: further video is the same picture in another size.
+    /// Adds a non-default track. Additional video tracks are layers of the first.
     fn add_further(&mut self, key: TrackKey, codec: &Codec) -> Result<TrackId, PushError> {
         let picture = self.ids.iter().find(|(other, _)| other.kind == key.kind);
         match (picture, codec.resolution()) {

@@ -1,6 +1,4 @@
-//! Codec headers and access units of tags, brought into the bus's form.
-//!
-//! Not here: times, and what to do with codecs that are not carried (`tracks`).
+//! Converts the codec headers and access units in FLV tags to the bus format.
 
 use bytes::Bytes;
 use headwater_media::codec::aac::AacConfig;
@@ -18,13 +16,13 @@ use headwater_media::{ClockRate, Codec, MediaDuration, MediaTime};
 
 use super::flv::{AudioCodec, VideoCodec};
 
-/// An access unit in the bus's form.
+/// An access unit in the bus format.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Unit {
-    /// Empty where the tag held no picture.
+    /// Empty if the tag contained no frame.
     pub(super) payload: Bytes,
     pub(super) keyframe: bool,
-    /// The configuration, when it differs from the one before.
+    /// The configuration, if it changed.
     pub(super) config: Option<Codec>,
     pub(super) stamp: Option<FrameStamp>,
 }
@@ -38,31 +36,31 @@ impl Unit {
 
 pub(super) type Units = Vec<Result<Unit, CodecError>>;
 
-/// A video track's codec in progress.
+/// Parser state of a video track.
 #[derive(Debug)]
 pub(super) struct VideoDecoder {
     codec: VideoCodec,
     frames: VideoFrames,
-    /// Of codecs whose tags say what a frame is.
+    /// Timestamps for codecs with exactly one frame per tag.
     times: FrameTimes,
 }
 
 #[derive(Debug)]
 enum VideoFrames {
-    /// With the bytes of a length prefix.
+    /// With the NAL length size.
     H264(Box<Assembler<h264::ParameterSets>>, u8),
-    /// With the bytes of a length prefix.
+    /// With the NAL length size.
     H265(Box<Assembler<h265::ParameterSets>>, u8),
     Av1(av1::TemporalUnits),
     /// With the configuration of the last keyframe.
     Vp9(Option<Vp9Config>),
 }
 
-/// Bytes of each unit's length, where no record says so.
+/// NAL length size if there is no configuration record.
 const LENGTH_BYTES: u8 = 4;
 
 impl VideoDecoder {
-    /// Without a configuration.
+    /// Creates an unconfigured parser.
     fn of(codec: VideoCodec) -> Result<Self, CodecError> {
         let frames = match codec {
             VideoCodec::Avc => VideoFrames::H264(Box::default(), LENGTH_BYTES),
@@ -76,8 +74,7 @@ impl VideoDecoder {
         Ok(Self { codec, frames, times: FrameTimes::default() })
     }
 
-    /// Reads a decoder configuration record. No configuration comes of it where the codec's
-    /// frames tell it instead.
+    /// Parses a decoder configuration record. Returns no configuration if only the frames carry it.
     pub(super) fn new(
         codec: VideoCodec,
         record: &Bytes,
@@ -87,7 +84,7 @@ impl VideoDecoder {
         Ok((decoder, config))
     }
 
-    /// Takes a further record of the same codec.
+    /// Applies a new record for the same codec.
     pub(super) fn configure(&mut self, record: &Bytes) -> Result<Option<Codec>, CodecError> {
         match &mut self.frames {
             VideoFrames::H264(assembler, length_size) => {
@@ -105,20 +102,20 @@ impl VideoDecoder {
             VideoFrames::Av1(units) => {
                 let config = match Av1Config::from_av1c(record) {
                     Ok(config) => config,
-                    // Without a sequence header: keyframes bring it.
+                    // No sequence header: keyframes carry it.
                     Err(CodecError::Unsupported(_)) => return Ok(None),
                     Err(error) => return Err(error),
                 };
                 units.set_config(config.clone());
                 Ok(Some(Codec::Av1(config)))
             }
-            // `vpcC` lacks the size: keyframes tell all.
+            // `vpcC` lacks the resolution: configure from keyframes.
             VideoFrames::Vp9(_) => Ok(None),
         }
     }
 
-    /// For a stream that never sends a record: some cameras have the parameter sets in keyframes alone. None where
-    /// the frame does not have them.
+    /// For cameras that send parameter sets only in keyframes, never in a record. `None` if this
+    /// frame has none.
     pub(super) fn from_keyframe(codec: VideoCodec, data: &Bytes) -> Option<Self> {
         fn tells<S: InBandSets>(data: &Bytes) -> bool {
             let unit = AccessUnits::<S>::new().length_prefixed(data, LENGTH_BYTES);
@@ -132,12 +129,11 @@ impl VideoDecoder {
         if tells { Self::of(codec).ok() } else { None }
     }
 
-    /// The codec as tags name it.
     pub(super) fn codec(&self) -> VideoCodec {
         self.codec
     }
 
-    /// Takes a tag's data, which need not be one frame; gives the frames that are complete.
+    /// Handles a tag's data, which may be more or less than one frame. Returns completed frames.
     pub(super) fn take(&mut self, data: &Bytes, stamp: FrameStamp) -> Units {
         let unit = match &mut self.frames {
             VideoFrames::H264(assembler, length_size) => {
@@ -163,7 +159,7 @@ impl VideoDecoder {
         vec![unit.map(|unit| Unit { stamp, ..unit })]
     }
 
-    /// Whether decoding can start nowhere after the first keyframe.
+    /// Whether the stream uses intra refresh, so that only its first frame is a keyframe.
     pub(super) fn has_intra_refresh(&self) -> bool {
         match &self.frames {
             VideoFrames::H264(assembler, _) => assembler.has_intra_refresh(),
@@ -171,7 +167,7 @@ impl VideoDecoder {
         }
     }
 
-    /// No more follows: gives the frame that only a next one would have completed.
+    /// Flushes the last frame, which waits for the start of the next.
     pub(super) fn finish(&mut self) -> Units {
         match &mut self.frames {
             VideoFrames::H264(assembler, _) => {
@@ -196,16 +192,16 @@ fn drain<S: InBandSets>(assembler: &mut Assembler<S>, codec: fn(S::Config) -> Co
     units.collect()
 }
 
-/// An audio track's codec.
+/// Parser state of an audio track.
 #[derive(Debug)]
 pub(super) struct AudioDecoder {
     codec: AudioCodec,
-    /// Of AAC whose frames have ADTS headers.
+    /// The last configuration from an ADTS header.
     adts: Option<AacConfig>,
 }
 
 impl AudioDecoder {
-    /// Reads an AudioSpecificConfig or an Opus identification header.
+    /// Parses an AudioSpecificConfig or an Opus identification header.
     pub(super) fn new(codec: AudioCodec, header: &[u8]) -> Result<(Self, Codec), CodecError> {
         let config = match codec {
             AudioCodec::Aac => Codec::Aac(AacConfig::from_asc(header)?),
@@ -217,17 +213,16 @@ impl AudioDecoder {
         Ok((Self { codec, adts: None }, config))
     }
 
-    /// For AAC without an AudioSpecificConfig whose frames say all, in ADTS headers.
+    /// For AAC that has ADTS headers instead of an AudioSpecificConfig.
     pub(super) fn from_frame(codec: AudioCodec, data: &[u8]) -> Option<Self> {
         (codec == AudioCodec::Aac && has_adts(data)).then_some(Self { codec, adts: None })
     }
 
-    /// The codec as tags name it.
     pub(super) fn codec(&self) -> AudioCodec {
         self.codec
     }
 
-    /// Takes a tag's data at `time`; gives its packets.
+    /// Splits a tag's data at `time` into packets.
     pub(super) fn take(&mut self, data: &Bytes, time: MediaTime) -> Units {
         let unit = |payload, config, time| {
             let stamp = Some(FrameStamp { pts: time, dts: time });
@@ -258,7 +253,7 @@ impl AudioDecoder {
     }
 }
 
-/// Whether data is of whole ADTS frames. A raw block never begins as their headers do.
+/// Whether `data` starts with a complete ADTS frame. Raw AAC never starts with that sync word.
 fn has_adts(data: &[u8]) -> bool {
     AdtsHeader::parse(data).is_ok_and(|header| header.frame_bytes <= data.len())
 }

@@ -1,18 +1,15 @@
-//! Why an RTMP connection cannot go on. All of it is the client's fault.
-//!
-//! Not here: refusals that the client is told of by a status (`session::Refusal`), errors of the
-//! socket (`server`).
+//! Client errors that end an RTMP connection.
 
 use thiserror::Error;
 
-/// Bytes that no correct RTMP client sends, or more of them than the limits allow.
+/// A protocol violation or an exceeded limit.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum RtmpError {
     /// C0 names a version other than 3 (RTMP 1.0 §5.2.2).
     #[error("not plain RTMP: the handshake starts with {0:#04x} where version 3 is expected")]
     Version(u8),
-    /// A chunk that continues or abbreviates a header that never came.
+    /// An abbreviated header on a chunk stream without a previous header.
     #[error("chunk stream {0} starts without a full header")]
     NoHeader(u32),
     /// A new header while the chunk stream's message is incomplete.
@@ -24,7 +21,7 @@ pub enum RtmpError {
     /// A message longer than allowed.
     #[error("a message of {length} bytes is longer than the {max} allowed here")]
     MessageTooLong {
-        /// As its header says.
+        /// The length in its header.
         length: usize,
         /// The limit at this point of the session.
         max: usize,
@@ -35,18 +32,18 @@ pub enum RtmpError {
     /// Set Chunk Size with 0 or with the top bit set (RTMP 1.0 §5.4.1).
     #[error("a chunk size of {0} is not allowed")]
     ChunkSize(u32),
-    /// A message of a protocol type that is too short for it.
+    /// A message too short for its type.
     #[error("a message of type {0} is cut short")]
     ShortMessage(u8),
     /// A command or data message that is not AMF0.
     #[error("AMF0: {0}")]
     Amf(#[from] super::amf0::AmfError),
-    /// A command that needs another before it.
+    /// A command sent out of order.
     #[error("{command} before {needs}")]
     WrongOrder {
-        /// What came.
+        /// The command received.
         command: &'static str,
-        /// What must come first.
+        /// What must precede it.
         needs: &'static str,
     },
     /// More streams created on one connection than any encoder needs.

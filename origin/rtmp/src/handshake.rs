@@ -1,8 +1,7 @@
-//! The server's half of the RTMP handshake (RTMP 1.0 §5.2).
+//! The server side of the RTMP handshake (RTMP 1.0 §5.2).
 //!
-//! Clients that begin the digest handshake are answered in the plain way: S1's version field is
-//! 0, upon which they skip the digests' check.
-//! Not here: RTMPE (encrypted), which is refused by its version byte.
+//! Digest handshakes get a plain response: version 0 in S1 makes clients skip the digest check.
+//! RTMPE is refused by its version byte.
 
 use bytes::{Buf, BufMut, BytesMut};
 
@@ -35,10 +34,10 @@ impl Handshake {
         Self { stage: Stage::Greeting, seed }
     }
 
-    /// Takes what it can from `input` and appends the answers to `out`; true once it is over.
+    /// Consumes `input` and appends responses to `out`. Returns true when the handshake is done.
     ///
     /// # Errors
-    /// When the client does not speak RTMP version 3.
+    /// If the client does not use RTMP version 3.
     pub fn handle(&mut self, input: &mut BytesMut, out: &mut BytesMut) -> Result<bool, RtmpError> {
         if self.stage == Stage::Greeting {
             match input.first() {
@@ -55,7 +54,7 @@ impl Handshake {
             self.stage = Stage::Echo;
         }
         if self.stage == Stage::Echo {
-            // C2 should echo S1. Many clients get it wrong, and nothing hangs on it.
+            // C2 should echo S1, but many clients get it wrong and nothing depends on it.
             if input.len() < PACKET_BYTES {
                 return Ok(false);
             }

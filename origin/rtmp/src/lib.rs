@@ -1,9 +1,8 @@
 //! RTMP and Enhanced RTMP ingest: `rtmp://HOST/{app}/{key}` publishes the stream `{app}/{key}`.
 //!
-//! `session` is the protocol as a state machine over `handshake`, `chunk` and `amf0`; `flv` reads
-//! the tags that messages carry, `tracks` and `decoder` make frames of them; `server` and
-//! `connection` drive it all.
-//! Not here: playing (WHEP and HLS do that), RTMPS, frames' final times (`ingest`).
+//! [`session`] is the sans-I/O protocol, built on [`handshake`], [`chunk`] and [`amf0`]. [`flv`]
+//! parses tags and [`tracks`] turns them into frames. [`RtmpServer`] drives them. Playback and
+//! RTMPS are not supported.
 
 pub mod amf0;
 pub mod chunk;

@@ -1,7 +1,4 @@
-//! A recorded good session, damaged at random with a seed: nothing may panic, overrun a limit or
-//! loop.
-//!
-//! Not here: damage made by hand, with the error expected of it (beside each parser).
+//! Seeded random corruption of recorded sessions: nothing may panic, exceed a limit or hang.
 
 use bytes::BytesMut;
 
@@ -12,7 +9,7 @@ use super::tracks::{TrackEvent, Tracks};
 
 const LIMITS: SessionLimits =
     SessionLimits { message_bytes: 64 * 1024, buffered_bytes: 96 * 1024, chunk_streams: 16 };
-/// The handshake, which has no structure worth damaging.
+/// The handshake has no structure worth corrupting.
 const HANDSHAKE_BYTES: usize = 1 + 2 * 1_536;
 
 struct Random(u64);
@@ -25,7 +22,7 @@ impl Random {
     }
 }
 
-/// What a run came to.
+/// The result of one run.
 #[derive(Default)]
 struct Outcome {
     frames: usize,

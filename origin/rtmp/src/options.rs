@@ -1,6 +1,4 @@
-//! What can be set about the RTMP listener.
-//!
-//! Not here: where the values come from (`config`).
+//! Settings and dependencies of the RTMP listener.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -12,21 +10,21 @@ use super::session::SessionLimits;
 pub struct RtmpOptions {
     /// Address and TCP port. Default `0.0.0.0:1935`.
     pub listen: SocketAddr,
-    /// From the connection's start to an accepted publish. Shorter frees slots from idle
+    /// Maximum time from connecting to an accepted publish. Shorter frees the slots of idle
     /// connections sooner; longer suits slow links. Default 10 s.
     pub handshake_timeout: Duration,
-    /// A publisher that sends nothing for so long is taken for gone, and one that does not read
-    /// what it is sent as well. Shorter frees a dead publisher's name sooner. Default 10 s.
+    /// Read and write timeout of a publisher. Shorter frees a dead publisher's stream name sooner.
+    /// Default 10 s.
     pub idle_timeout: Duration,
-    /// Most connections at once; further ones are closed at once and counted. Default 1,000.
+    /// Maximum connections; further ones are closed immediately and counted. Default 1,000.
     pub connections: usize,
-    /// Longest message, and so the largest frame, in bytes; the protocol's own bound is
-    /// 16,777,215. Default 16 MiB.
+    /// Maximum message size, and thus frame size, in bytes. The protocol's limit is 16,777,215.
+    /// Default 16 MiB.
     pub message_bytes: usize,
-    /// Most bytes that a connection's incomplete messages hold together: `message_bytes` and some
-    /// audio beside it. Default 20 MiB.
+    /// Maximum bytes of incomplete messages per connection: `message_bytes` plus room for
+    /// interleaved audio. Default 20 MiB.
     pub buffered_bytes: usize,
-    /// Most chunk streams on a connection; encoders use about five. Default 64.
+    /// Maximum chunk streams per connection. Encoders use about five. Default 64.
     pub chunk_streams: usize,
 }
 

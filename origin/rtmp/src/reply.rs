@@ -1,13 +1,11 @@
-//! What the server says: control messages, command replies and statuses, as bytes.
-//!
-//! Not here: when to say it (`session`).
+//! Encodes the server's control messages, command replies and statuses.
 
 use bytes::{Bytes, BytesMut};
 
 use super::amf0::{self, Value};
 use super::chunk::{ChunkWriter, Message};
 
-/// Protocol control and commands of the connection.
+/// Chunk stream ids for protocol control and for commands.
 const CHUNK_STREAM_CONTROL: u8 = 2;
 const CHUNK_STREAM_COMMAND: u8 = 3;
 
@@ -38,17 +36,16 @@ pub(super) mod user_control {
 
 /// Our chunk size: the longest reply fits one chunk.
 const CHUNK_BYTES: u32 = 4_096;
-/// After how many bytes the client shall acknowledge, and its bandwidth: what encoders are used
-/// to be told.
+/// Acknowledgement window and peer bandwidth: the value that encoders expect.
 const WINDOW_BYTES: u32 = 2_500_000;
 /// "Dynamic": treat as hard if the last limit was hard (RTMP 1.0 §5.4.5).
 const LIMIT_DYNAMIC: u8 = 2;
 
-/// Enhanced RTMP v2: what the server takes. Several tracks (2), `ModEx` (4) and its nanosecond offsets (8).
+/// Enhanced RTMP v2 capabilities: multitrack (2), `ModEx` (4), nanosecond offsets (8).
 const CAPS_EX: f64 = 14.0;
 /// Enhanced RTMP v2: the server can forward the codec.
 const CAN_FORWARD: f64 = 4.0;
-/// The codecs by their FourCC.
+/// Supported codecs.
 const VIDEO_FOUR_CCS: [&str; 4] = ["avc1", "hvc1", "av01", "vp09"];
 const AUDIO_FOUR_CCS: [&str; 2] = ["Opus", "mp4a"];
 
@@ -65,7 +62,7 @@ impl Replies {
         self.out.split().freeze()
     }
 
-    /// The raw buffer, for the handshake's answers.
+    /// The raw buffer, for handshake responses.
     pub fn raw(&mut self) -> &mut BytesMut {
         &mut self.out
     }
@@ -117,7 +114,7 @@ impl Replies {
         self.command(stream, &values);
     }
 
-    /// The answer to a good `connect`: limits, chunk size, `_result`, `onBWDone`.
+    /// The response to a valid `connect`: limits, chunk size, `_result`, `onBWDone`.
     pub fn connected(&mut self, transaction: f64) {
         self.control(kind::WINDOW_ACK_SIZE, &WINDOW_BYTES.to_be_bytes());
         let [a, b, c, d] = WINDOW_BYTES.to_be_bytes();
@@ -155,7 +152,7 @@ fn four_cc_map(names: &[&str]) -> Value {
     )
 }
 
-/// The object that statuses and errors carry.
+/// The info object of a status or error.
 fn info(level: &str, code: &str, description: &str) -> Value {
     Value::object([
         ("level", Value::text(level)),

@@ -1,6 +1,4 @@
-//! The RTMP listener: accepts connections up to the limit and runs each in a task of its own.
-//!
-//! Not here: the protocol (`session`), one connection's life (`connection`).
+//! The RTMP listener: accepts connections up to the limit and runs each in its own task.
 
 use std::io;
 use std::net::SocketAddr;
@@ -20,16 +18,16 @@ use tokio_util::sync::CancellationToken;
 use super::connection::Connection;
 use super::options::RtmpOptions;
 
-/// Wait after a failed `accept`: the usual cause, too many open files, does not pass at once.
+/// Pause after a failed `accept`: the usual cause, too many open files, persists for a while.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
-/// So long nobody else gets the place of one who has not published yet.
+/// Grace period before a connection that is not publishing may be evicted.
 const UNPUBLISHED: Duration = Duration::from_secs(2);
 
-/// The node's parts that the listener works with.
+/// The node services that the listener uses.
 #[derive(Clone)]
 pub struct RtmpDeps {
-    /// Who may publish.
+    /// Access control.
     pub access: Arc<Access>,
     /// The node's sessions.
     pub sessions: Sessions,
@@ -50,22 +48,22 @@ impl RtmpServer {
     /// Binds the listener.
     ///
     /// # Errors
-    /// When the address cannot be bound.
+    /// If the address cannot be bound.
     pub async fn bind(options: RtmpOptions, deps: RtmpDeps) -> io::Result<Self> {
         let listener = listen::tcp(options.listen)?;
         Ok(Self { listener, options: Arc::new(options), deps })
     }
 
-    /// Where it listens.
+    /// The bound address.
     ///
     /// # Errors
-    /// When the system does not tell.
+    /// If the system call fails.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
     }
 
-    /// Takes publishers until `shutdown`, then ends their sessions with a status and returns when
-    /// all are closed.
+    /// Accepts publishers until `shutdown`, then ends their sessions with a status and waits for
+    /// them to close.
     pub async fn run(self, shutdown: CancellationToken) {
         let mut places = Places::new("rtmp", self.options.connections, UNPUBLISHED);
         let mut tasks = JoinSet::new();
@@ -131,7 +129,7 @@ impl RtmpServer {
     }
 }
 
-/// Which connection is over. A panic is a defect of ours; it ends its own connection alone.
+/// The id of a finished task. A panic is logged and ends only its own connection.
 fn ended(over: Result<(Id, ()), JoinError>) -> Id {
     match over {
         Ok((id, ())) => id,

@@ -1,9 +1,8 @@
-//! One publisher's RTMP connection as a state machine: bytes in; events and bytes to send out.
+//! Sans-I/O state machine of one publisher's RTMP connection.
 //!
-//! The caller's contract: give what the socket brings to [`Session::handle`] until it returns
-//! `None`, send [`Session::take_output`] after every call, and answer [`Event::Publish`] by
+//! Pass received bytes to [`Session::handle`] until it returns `None`, and send
+//! [`Session::take_output`] after every call. Respond to [`Event::Publish`] with
 //! [`Session::accept`] or [`Session::refuse`] before the next call.
-//! Not here: FLV tags (`flv`), sockets and time-outs (`server`), who may publish.
 
 use bytes::{Bytes, BytesMut};
 use headwater_media::StreamName;
@@ -15,35 +14,35 @@ use super::handshake::Handshake;
 use super::reply::{Replies, kind, user_control};
 use super::target;
 
-/// Most `createStream` commands on a connection: an encoder needs one.
+/// Maximum `createStream` commands per connection. Encoders need one.
 const STREAMS_MAX: u32 = 16;
-/// Most commands on a connection without media between them: an encoder sends about ten.
+/// Maximum commands without media in between. Encoders send about ten.
 const COMMANDS_MAX: u32 = 256;
-/// Longest command or metadata, and longest message before a publish is accepted: encoders send
+/// Maximum size of commands, metadata, and any message before a publish is accepted. Encoders send
 /// less than 2 KiB.
 const COMMAND_BYTES_MAX: usize = 64 * 1024;
-/// Most bytes of incomplete messages before a publish is accepted.
+/// Maximum bytes of incomplete messages before a publish is accepted.
 const COMMAND_BUFFERED_BYTES_MAX: usize = 256 * 1024;
-/// Acknowledge after this many bytes where the client does not say.
+/// Acknowledgement window unless the client sets one.
 const ACK_WINDOW_DEFAULT: u32 = 2_500_000;
-/// Smallest window that is honoured: an acknowledgement of 16 bytes each 2 KiB at most.
+/// Smallest window honoured: at most one 16-byte acknowledgement per 2 KiB.
 const ACK_WINDOW_MIN: u32 = 4_096;
-/// Bytes after which an acknowledgement goes out whatever the window: some encoders give up a server from which
-/// they hear nothing for half a minute, and a still picture takes long to fill a window.
+/// Maximum bytes between acknowledgements, whatever the window. Some encoders disconnect after 30 s
+/// of silence, and static video fills a window slowly.
 const ACK_BYTES_MAX: u32 = 128 << 10;
 
-/// Bounds of a session.
+/// Limits of a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SessionLimits {
-    /// Longest message, in bytes, once a publish is accepted.
+    /// Maximum message size in bytes once a publish is accepted.
     pub message_bytes: usize,
-    /// Most bytes of incomplete messages over all chunk streams.
+    /// Maximum bytes of incomplete messages across all chunk streams.
     pub buffered_bytes: usize,
-    /// Most chunk streams.
+    /// Maximum chunk streams.
     pub chunk_streams: usize,
 }
 
-/// A request to publish, to be answered.
+/// A pending publish request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PublishRequest {
     /// `{app}/{key}`.
@@ -55,11 +54,11 @@ pub struct PublishRequest {
 /// Why a publish is refused; each has a status code that encoders show.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Refusal {
-    /// The name is taken or is no stream name: `NetStream.Publish.BadName`.
+    /// The name is in use or invalid: `NetStream.Publish.BadName`.
     BadName,
     /// The client may not publish it: `NetStream.Publish.Denied`.
     Denied,
-    /// The server has no room: `NetStream.Publish.Failed`.
+    /// The server is at capacity: `NetStream.Publish.Failed`.
     Unavailable,
 }
 
@@ -73,10 +72,10 @@ impl Refusal {
     }
 }
 
-/// What the client did.
+/// An action of the client.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Event {
-    /// It asks to publish. Answer before the next call of [`Session::handle`].
+    /// A publish request. Respond before the next call of [`Session::handle`].
     Publish(PublishRequest),
     /// `onMetaData`: an object.
     Metadata(Value),
@@ -84,9 +83,9 @@ pub enum Event {
     Video(u32, Bytes),
     /// An audio tag's body and its time in milliseconds, wrapping at 2^32.
     Audio(u32, Bytes),
-    /// It has ended its stream, and may publish another.
+    /// The client ended its stream and may publish another.
     Unpublished,
-    /// It was refused with a status and the connection is to be closed; says why.
+    /// The client was refused with a status, for this reason. Close the connection.
     Close(String),
 }
 
@@ -94,9 +93,9 @@ pub enum Event {
 enum State {
     /// Before `connect`.
     New,
-    /// Nothing is published. Whether anything was: media may still trail in then.
+    /// Not publishing. After an earlier publish, trailing media is tolerated.
     Idle { published: bool },
-    /// A publish on this message stream waits for its answer.
+    /// A publish on this message stream awaits a decision.
     Pending(u32),
     /// Publishing on this message stream.
     Live(u32),
@@ -104,7 +103,7 @@ enum State {
     Closed,
 }
 
-/// The connection.
+/// The protocol state of one connection.
 #[derive(Debug)]
 pub struct Session {
     handshake: Option<Handshake>,
@@ -122,11 +121,11 @@ pub struct Session {
     ack_window: u32,
 }
 
-/// An aggregate message being taken apart.
+/// An aggregate message being split.
 #[derive(Debug)]
 struct Aggregate {
     rest: Bytes,
-    /// What to add to a tag's own time stamp.
+    /// Offset for the timestamps of its tags.
     offset: u32,
 }
 
@@ -156,14 +155,14 @@ impl Session {
         self.replies.take()
     }
 
-    /// Whether a publish is accepted and not over.
+    /// Whether a publish is in progress.
     #[must_use]
     pub fn is_live(&self) -> bool {
         matches!(self.state, State::Live(_))
     }
 
-    /// Tells how many bytes the socket brought, for acknowledgements (RTMP 1.0 §5.4.3). Call it
-    /// once a read, before [`Self::handle`].
+    /// Counts received bytes for acknowledgements (RTMP 1.0 §5.4.3). Call once per read, before
+    /// [`Self::handle`].
     pub fn received(&mut self, bytes: usize) {
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
         self.received = self.received.wrapping_add(bytes);
@@ -176,11 +175,11 @@ impl Session {
         }
     }
 
-    /// Takes bytes from `input` until there is an event; `None` means that more input is needed.
-    /// What is then left in `input` is at most a handshake packet or a chunk header.
+    /// Consumes `input` up to the next event. `None` means that more input is needed; at most a
+    /// partial handshake packet or chunk header then remains in `input`.
     ///
     /// # Errors
-    /// When the client breaks the protocol: close the connection.
+    /// If the client violates the protocol. Close the connection.
     pub fn handle(&mut self, input: &mut BytesMut) -> Result<Option<Event>, RtmpError> {
         if let Some(handshake) = &mut self.handshake {
             if !handshake.handle(input, self.replies.raw())? {
@@ -202,7 +201,7 @@ impl Session {
         }
     }
 
-    /// Lets the pending publish go ahead.
+    /// Accepts the pending publish.
     pub fn accept(&mut self) {
         let State::Pending(stream) = self.state else { return };
         self.state = State::Live(stream);
@@ -247,7 +246,7 @@ impl Session {
             kind::DATA_AMF0 | kind::DATA_AMF3 => return Ok(self.data(kind, &payload)),
             kind::COMMAND_AMF0 => return self.command(stream, &payload),
             kind::COMMAND_AMF3 => return self.command(stream, without_wrapper(&payload)),
-            // Shared objects and types yet unknown: nothing that ingest needs.
+            // Ingest needs neither shared objects nor unknown types.
             _ => {}
         }
         Ok(None)
@@ -273,10 +272,10 @@ impl Session {
             _ => return Err(RtmpError::WrongOrder { command: "media", needs: "publish" }),
         }
         match kind {
-            // An empty tag keeps the connection alive and says nothing.
+            // An empty tag is only a keep-alive.
             _ if body.is_empty() => Ok(None),
             kind::VIDEO | kind::AUDIO => {
-                // Some encoders say something each minute, for days.
+                // Some encoders send a command every minute, for days.
                 self.commands = 0;
                 let event = if kind == kind::VIDEO { Event::Video } else { Event::Audio };
                 Ok(Some(event(time, body)))
@@ -291,7 +290,7 @@ impl Session {
         }
     }
 
-    /// The next audio or video tag of the aggregate message in hand (RTMP 1.0 §7.1.6).
+    /// The next audio or video tag of the current aggregate message (RTMP 1.0 §7.1.6).
     fn next_of_aggregate(&mut self) -> Result<Option<Event>, RtmpError> {
         while let Some(aggregate) = &mut self.aggregate {
             if aggregate.rest.is_empty() {
@@ -314,7 +313,7 @@ impl Session {
         Ok(None)
     }
 
-    /// Metadata is a hint: what cannot be read or is too long is passed over.
+    /// Metadata is only a hint, so invalid or oversized messages are ignored.
     fn data(&mut self, kind: u8, payload: &[u8]) -> Option<Event> {
         if !self.is_live() || payload.len() > COMMAND_BYTES_MAX {
             return None;
@@ -358,7 +357,7 @@ impl Session {
                 self.replies.result(transaction, Value::Number(f64::from(self.streams)));
             }
             "_checkbw" => self.replies.result(transaction, Value::Null),
-            // Cameras with the library of SRS read nothing else here.
+            // Cameras that use the SRS client library accept only this reply.
             "releaseStream" => self.replies.result(transaction, Value::Undefined),
             "FCPublish" => {
                 self.replies.result(transaction, Value::Undefined);
@@ -373,7 +372,7 @@ impl Session {
             }
             "deleteStream" | "closeStream" => return Ok(self.unpublish()),
             "play" | "play2" => return Ok(Some(self.refuse_play(stream))),
-            // Answers to what we never ask, and statuses.
+            // Ignore statuses, and responses to requests that we never send.
             "_result" | "_error" | "onStatus" => {}
             _ if transaction != 0.0 => {
                 let why = "This server takes publishers and knows no such command.";
@@ -484,7 +483,7 @@ fn publishing(limits: &SessionLimits) -> ChunkLimits {
     }
 }
 
-/// The number that a control message carries.
+/// The 32-bit value of a control message.
 fn number(kind: u8, payload: &[u8]) -> Result<u32, RtmpError> {
     let bytes = payload.first_chunk::<4>().ok_or(RtmpError::ShortMessage(kind))?;
     Ok(u32::from_be_bytes(*bytes))

@@ -1,19 +1,16 @@
-//! What a client wants to publish: the stream's name and the token, out of `app`, `tcUrl` and the
-//! stream key.
-//!
-//! Not here: whether it may (`auth`), whether the name is free (`streams`).
+//! Extracts the stream name and the token from `app`, `tcUrl` and the stream key.
 
 use headwater_media::StreamName;
 use headwater_media::id::StreamNameError;
 
-/// Longest `app`, `tcUrl` or key that is looked at, in bytes: a token of 4 KiB fits twice.
+/// Maximum length of `app`, `tcUrl` and the key in bytes: twice a 4 KiB token.
 pub const TEXT_BYTES_MAX: usize = 8 * 1024;
 
-/// The stream that `publish` names: `{app}/{key}`, either of which may be missing or have further
-/// slashes. Some cameras send their whole URL as the key: its path is the name.
+/// The stream name `{app}/{key}`. Either part may be empty or contain slashes. Some cameras send
+/// their whole URL as the key; then its path is the name.
 ///
 /// # Errors
-/// When that is no stream name.
+/// If the result is not a valid stream name.
 pub fn stream_name(app: &str, key: &str) -> Result<StreamName, StreamNameError> {
     if let Some((_, address)) = key.split_once("://") {
         return StreamName::parse(path(address.split_once('/').map_or("", |(_, path)| path)));
@@ -26,10 +23,10 @@ pub fn stream_name(app: &str, key: &str) -> Result<StreamName, StreamNameError> 
     }
 }
 
-/// Whether an `app` can be the beginning of a stream name.
+/// Checks that `app` is a valid prefix of a stream name.
 ///
 /// # Errors
-/// When it cannot.
+/// If it is not.
 pub fn check_app(app: &str) -> Result<(), StreamNameError> {
     match path(app) {
         "" => Ok(()),
@@ -50,7 +47,7 @@ fn path(text: &str) -> &str {
 fn token_of(text: &str) -> Option<String> {
     let (_, query) = text.split_once('?')?;
     let value = query.split(['&', '?']).find_map(|pair| pair.strip_prefix("token="))?;
-    // ffmpeg cuts the URL at a slash, wherever it stands; no token has one unescaped.
+    // ffmpeg splits the URL at any slash, even in the query. Tokens contain no unescaped slash.
     let value = value.trim_end_matches('/');
     (!value.is_empty()).then(|| percent_decoded(value))
 }

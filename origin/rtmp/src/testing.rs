@@ -1,6 +1,4 @@
-//! A client for tests: makes the bytes that encoders send and reads the server's answers.
-//!
-//! Not here: sockets. Tests put these bytes into a session or onto a socket themselves.
+//! A sans-I/O test client: encodes what encoders send and parses the server's responses.
 
 use bytes::{Buf, Bytes, BytesMut};
 
@@ -11,18 +9,18 @@ use super::session::{Event, Session, SessionLimits};
 
 const HANDSHAKE_ANSWER_BYTES: usize = 1 + 2 * 1_536;
 
-/// The order in which an encoder goes about publishing.
+/// The order of an encoder's commands before `publish`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Order {
     /// `releaseStream`, `FCPublish`, `createStream` (OBS, ffmpeg, FMLE).
     ReleaseFirst,
     /// `createStream` first, then the others (GStreamer, XSplit-like).
     CreateFirst,
-    /// `createStream` alone.
+    /// Only `createStream`.
     CreateOnly,
 }
 
-/// Writes what a client sends.
+/// Encodes client messages.
 #[derive(Default)]
 pub(crate) struct ClientBytes {
     writer: ChunkWriter,
@@ -31,7 +29,7 @@ pub(crate) struct ClientBytes {
 }
 
 impl ClientBytes {
-    /// A client that has begun with C0, C1 and C2 at once.
+    /// Starts with C0, C1 and C2 already written.
     pub(crate) fn new() -> Self {
         let mut client = Self::default();
         client.out.extend_from_slice(&[3]);
@@ -103,7 +101,7 @@ impl ClientBytes {
     }
 }
 
-/// Reads what the server answers.
+/// Parses the server's responses.
 pub(crate) struct Answers {
     reader: ChunkReader,
     input: BytesMut,
@@ -116,7 +114,7 @@ impl Answers {
         Self { reader: ChunkReader::new(limits), input: BytesMut::new(), handshake: true }
     }
 
-    /// The messages that are whole with these bytes.
+    /// Returns the messages that `bytes` completes.
     pub(crate) fn read(&mut self, bytes: &[u8]) -> Vec<Message> {
         self.input.extend_from_slice(bytes);
         if self.handshake {
@@ -137,7 +135,7 @@ impl Answers {
         messages
     }
 
-    /// The status and error codes among the answers in `bytes`, and names of other commands.
+    /// The status or error code of each command in `bytes`, or its name if it has none.
     pub(crate) fn codes(&mut self, bytes: &[u8]) -> Vec<String> {
         let commands = self.read(bytes).into_iter().filter(|m| m.kind == kind::COMMAND_AMF0);
         commands
@@ -151,18 +149,17 @@ impl Answers {
     }
 }
 
-/// Everything that ffmpeg 5.1 sent to publish 2 s of H.264 (96x64, 15 frames a second, 2 B-frames
-/// in a row) and AAC (44.1 kHz) as `live/cam?token=abc`, up to its end.
+/// A complete session of ffmpeg 5.1 publishing `live/cam?token=abc`: 2 s of H.264 (96x64, 15 fps, 2
+/// consecutive B-frames) and AAC (44.1 kHz).
 pub(crate) const RECORDED: &[u8] = include_bytes!("fixtures/ffmpeg-h264-aac.rtmp");
 
-/// The same of ffmpeg 9 and Enhanced RTMP: 1.5 s of H.265 (96x64, 10 frames a second, 2 B-frames)
-/// and Opus.
+/// The same from ffmpeg 9 with Enhanced RTMP: 1.5 s of H.265 (96x64, 10 fps, 2 B-frames) and Opus.
 pub(crate) const RECORDED_H265: &[u8] = include_bytes!("fixtures/ffmpeg-hevc-opus.rtmp");
 
 /// The same with 1 s of AV1 and Opus.
 pub(crate) const RECORDED_AV1: &[u8] = include_bytes!("fixtures/ffmpeg-av1-opus.rtmp");
 
-/// What a session makes of a recording.
+/// The session events of a recording.
 pub(crate) fn recorded_events(recording: &[u8]) -> Vec<Event> {
     let limits =
         SessionLimits { message_bytes: 100_000, buffered_bytes: 100_000, chunk_streams: 16 };

@@ -1,6 +1,4 @@
-//! From tags to frames: one timeline for both tracks, codec headers, and what is left out.
-//!
-//! Not here: the tags' layout (`flv`), access units (`decoder`), final times (`ingest`).
+//! Demuxes a publisher's FLV tags into codec configurations and frames on one timeline.
 
 use std::collections::VecDeque;
 
@@ -14,68 +12,68 @@ use super::amf0::Value;
 use super::decoder::{AudioDecoder, Unit, Units, VideoDecoder};
 use super::flv::{AudioCodec, AudioTag, FlvError, VideoCodec, VideoTag, audio_tags, video_tags};
 
-/// Most tracks of a publisher.
+/// Maximum tracks per publisher.
 const TRACKS_MAX: usize = 32;
-/// Frames without their codec's header until the publisher is warned: a few may be ahead of it.
+/// Frames without a sequence header that trigger a warning. A few may precede the header.
 const HEADLESS_FRAMES: u32 = 50;
-/// Under which [`TrackEvent::IntraRefresh`] is remembered.
+/// Key of [`TrackEvent::IntraRefresh`] in `warned`.
 const INTRA_REFRESH: &str = "rtmp_intra_refresh";
 
-/// Why a tag was dropped. The publisher's fault.
+/// Why a publisher's tag was dropped.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum TagError {
     /// It is not an FLV tag.
     #[error("FLV: {0}")]
     Flv(#[from] FlvError),
-    /// Its codec header or access unit cannot be used.
+    /// Its codec header or access unit is invalid.
     #[error("{0}")]
     Codec(#[from] CodecError),
-    /// A frame before its codec's header.
+    /// A frame arrived before its sequence header.
     #[error("a frame came before its codec's header")]
     NoHeader,
 }
 
-/// A track of a publisher: several of a kind have numbers, and 0 is the default one.
+/// Identifies one of a publisher's tracks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TrackKey {
     /// Video or audio.
     pub kind: MediaKind,
-    /// Its number.
+    /// The Enhanced RTMP track id; 0 is the default track.
     pub id: u8,
 }
 
-/// What follows from the tags so far.
+/// Output of [`Tracks`].
 #[derive(Debug, Clone, PartialEq)]
 pub enum TrackEvent {
-    /// The default track of a kind will come; said once.
+    /// The default track of this kind is expected. Emitted once per kind.
     Announce(MediaKind),
-    /// The headers of a track, at first and whenever they change.
+    /// A track's codec configuration: the first one and every change.
     Configure(TrackKey, Codec),
-    /// What the publisher says of a track beside its headers; after those.
+    /// A track's language or video range. Emitted after its configuration.
     Label(TrackKey, Labels),
     /// A frame.
     Frame(TrackFrame),
-    /// Something the operator should know; said once a key.
+    /// A warning for the operator. Emitted once per key.
     Warn(&'static str, String),
-    /// The same, of what is left out of the stream.
+    /// Like `Warn`, for media omitted from the stream.
     LeaveOut(&'static str, String),
-    /// Decoding can start nowhere after the first keyframe; said once.
+    /// The stream uses intra refresh, so only its first frame is a keyframe. Emitted once.
     IntraRefresh,
 }
 
 /// A frame on the publisher's timeline, in microseconds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TrackFrame {
-    /// Of which track.
+    /// Its track.
     pub track: TrackKey,
-    /// When it is shown.
+    /// Presentation time.
     pub pts: MediaTime,
-    /// When it is decoded.
+    /// Decode time.
     pub dts: MediaTime,
     /// Whether decoding can start here.
     pub keyframe: bool,
-    /// In the bus's form.
+    /// The frame in the bus format.
     pub payload: Bytes,
 }
 
@@ -83,12 +81,12 @@ pub struct TrackFrame {
 struct Track {
     key: TrackKey,
     decoder: Option<Decoder>,
-    /// Its last header was one that this server does not carry.
+    /// Whether its last header was unsupported.
     is_left_out: bool,
     config: Option<Codec>,
     labels: Labels,
     is_announced: bool,
-    /// Frames that came before their codec's header.
+    /// Frames received without a sequence header.
     headless: u32,
 }
 
@@ -98,10 +96,10 @@ enum Decoder {
     Audio(AudioDecoder),
 }
 
-/// One publisher's tracks.
+/// Demuxes the tags of one publisher.
 #[derive(Debug, Default)]
 pub struct Tracks {
-    /// The last tag's time in milliseconds, beyond the 32 bits that tags have for it.
+    /// The last tag's unwrapped time in milliseconds.
     last_millis: Option<i64>,
     tracks: Vec<Track>,
     warned: Vec<&'static str>,
@@ -109,12 +107,12 @@ pub struct Tracks {
 }
 
 impl Tracks {
-    /// What follows, in order; drain it after each tag.
+    /// The next event. Drain after each tag.
     pub fn poll(&mut self) -> Option<TrackEvent> {
         self.events.pop_front()
     }
 
-    /// Takes `onMetaData`: default tracks of codecs that are carried are announced.
+    /// Handles `onMetaData`: announces the default tracks if their codecs are supported.
     pub fn metadata(&mut self, metadata: &Value) {
         let video = metadata
             .get("videocodecid")
@@ -154,7 +152,7 @@ impl Tracks {
         }
     }
 
-    /// No more follows: frames that waited for their end are complete.
+    /// Flushes buffered frames at the end of the stream.
     pub fn finish(&mut self) {
         for at in 0..self.tracks.len() {
             let Some(Track { key, decoder: Some(Decoder::Video(decoder)), .. }) =
@@ -163,20 +161,20 @@ impl Tracks {
                 continue;
             };
             let (key, units) = (*key, decoder.finish());
-            // What is damaged at the end is of no use, and nobody is left to be told.
+            // The stream is over, so errors no longer matter.
             self.units(key, units).ok();
         }
     }
 
-    /// A tag's time, beyond its 32 bits: that which is nearest to the last of all tracks.
+    /// Unwraps a 32-bit timestamp to the value nearest to the last tag of any track.
     fn millis(&mut self, time: u32) -> i64 {
         *self.last_millis.insert(widen(time.into(), 32, self.last_millis))
     }
 
-    /// Takes a video message's body.
+    /// Handles the body of a video message.
     ///
     /// # Errors
-    /// When a tag is dropped for what it says.
+    /// If a tag is invalid and was dropped.
     pub fn video(&mut self, time: u32, body: Bytes) -> Result<(), TagError> {
         let millis = self.millis(time);
         let mut result = Ok(());
@@ -241,10 +239,10 @@ impl Tracks {
         }
     }
 
-    /// Takes an audio message's body.
+    /// Handles the body of an audio message.
     ///
     /// # Errors
-    /// When a tag is dropped for what it says.
+    /// If a tag is invalid and was dropped.
     pub fn audio(&mut self, time: u32, body: Bytes) -> Result<(), TagError> {
         let millis = self.millis(time);
         let mut result = Ok(());
@@ -284,8 +282,8 @@ impl Tracks {
         }
     }
 
-    /// The decoder for a frame: the track's if it is the one, else one that the frame begins. None where the track
-    /// is left out.
+    /// The parser for a frame: the track's own if its codec matches, else one created from the
+    /// frame. `None` if the track is omitted.
     fn decoder(
         &mut self,
         key: TrackKey,
@@ -304,7 +302,7 @@ impl Tracks {
         Ok(track.and_then(|track| track.decoder.as_mut()))
     }
 
-    /// The track; none where there are too many.
+    /// Finds or adds a track; `None` at the limit.
     fn track(&mut self, key: TrackKey) -> Option<&mut Track> {
         let known = self.tracks.iter().position(|track| track.key == key);
         if known.is_none() && self.tracks.len() >= TRACKS_MAX {
@@ -329,7 +327,7 @@ impl Tracks {
         }
     }
 
-    /// Further tracks need no word before their headers: nothing waits for them.
+    /// Only default tracks are announced: nothing waits for the others.
     fn announce(&mut self, key: TrackKey) {
         let Some(track) = self.track(key) else { return };
         if !std::mem::replace(&mut track.is_announced, true) && key.id == 0 {
@@ -337,7 +335,7 @@ impl Tracks {
         }
     }
 
-    /// Frames without a header for long: it will not come.
+    /// Counts a frame without a header, and warns once the header is overdue.
     fn note_headless(&mut self, key: TrackKey) {
         let Some(track) = self.tracks.iter_mut().find(|track| track.key == key) else { return };
         track.headless = track.headless.saturating_add(1);
@@ -386,7 +384,7 @@ impl Tracks {
         }
     }
 
-    /// Takes what a header led to. One that is correct but not carried leaves its track out, with a warning.
+    /// Applies a parsed header. A valid but unsupported one omits the track with a warning.
     fn header(
         &mut self,
         key: TrackKey,
@@ -469,7 +467,7 @@ fn is_carried_audio(codec: AudioCodec) -> bool {
     !matches!(codec, AudioCodec::Legacy(_) | AudioCodec::FourCc(_))
 }
 
-/// A codec that metadata names by a number or by the letters of a FourCC.
+/// Parses a codec id from metadata: a number or a FourCC string.
 fn named<T>(
     id: &Value,
     from_number: impl Fn(u32) -> T,
@@ -482,7 +480,7 @@ fn named<T>(
     }
 }
 
-/// A double that is a whole number of 32 bits.
+/// Converts a double that is exactly a `u32`.
 fn whole(number: f64) -> Option<u32> {
     let fits = number.fract() == 0.0 && (0.0..=f64::from(u32::MAX)).contains(&number);
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "checked above")]

@@ -1,6 +1,4 @@
-//! What SRT callers ask for, and whether they get it.
-//!
-//! Not here: their sessions (`server`), how a stream id is written (`streamid`).
+//! Resolves an SRT caller's stream id to a stream to publish or play.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -17,10 +15,11 @@ use super::protocol::ConnId;
 use super::server::Command;
 use super::streamid::{Mode, StreamId, StreamIdError};
 
-/// Who names no stream does not replace a publisher that has sent something of late, whatever the policy.
+/// A caller without a stream id never replaces a publisher that was active this recently, whatever
+/// the takeover policy.
 const NAMELESS_AFTER: Duration = Duration::from_secs(2);
 
-/// A caller whose handshake waits for its answer.
+/// A caller whose handshake is not answered yet.
 pub(super) struct Waiting {
     pub(super) peer: SocketAddr,
     pub(super) key_length: u8,
@@ -28,15 +27,16 @@ pub(super) struct Waiting {
     pub(super) handle: Arc<SessionHandle>,
 }
 
-/// What a caller gets.
+/// What a caller is granted.
 pub(super) enum Wanted {
     Publish(Box<Publisher>),
     Play(Broadcast),
-    /// The default stream, once it sends something: a player without a stream id calls just the same.
+    /// The default stream, once the caller sends data: until then it may be a player without a
+    /// stream id.
     Default,
 }
 
-/// Why a caller is not let in: an HTTP status and what to do about it.
+/// Why a caller is refused: an HTTP status, and a text with cause and remedy.
 pub(super) struct Refusal {
     pub(super) status: u16,
     pub(super) detail: String,
@@ -48,7 +48,7 @@ impl Refusal {
     }
 }
 
-/// Reads what a caller asks for, and whether it named no stream: then it may publish the default one.
+/// Parses a stream id. The flag is true if there was none and the default stream is used.
 pub(super) fn wish(
     stream_id: &[u8],
     options: &SrtOptions,
@@ -70,7 +70,7 @@ pub(super) fn wish(
     }
 }
 
-/// Has the stream given to a caller that did not name it and has sent something.
+/// Claims the default stream for a caller without a stream id that has started sending.
 pub(super) fn claim(
     id: ConnId,
     streams: &Streams,
@@ -81,12 +81,12 @@ pub(super) fn claim(
     tokio::spawn(async move {
         let asked = StreamId::publishing(handle.info().stream.clone());
         let wanted = find(&streams, &asked, &handle).await;
-        // A driver that is gone needs no answer.
+        // Fails only if the driver has stopped.
         let _ = commands.send(Command::Claimed(id, wanted)).await;
     });
 }
 
-/// Finds what a caller asks for.
+/// Starts publishing the requested stream, or looks it up for playback.
 pub(super) async fn find(
     streams: &Streams,
     asked: &StreamId,

@@ -1,8 +1,7 @@
-//! SRT: a listener for encoders that publish MPEG-TS and for players that read it.
+//! SRT listener for encoders that publish MPEG-TS and players that read it.
 //!
-//! One UDP port, one task. [`SrtServer`] moves datagrams between the socket and the `protocol`, asks
-//! `auth`, opens sessions, and hands payloads to `ingest::ts`; readers are fed by a task each
-//! (`play`).
+//! [`SrtServer`] drives the sans-I/O `protocol` on one UDP port in one task, and feeds received
+//! payloads to [`ts`]. Each reader has its own task (`play`).
 
 mod callers;
 mod merge;
@@ -26,58 +25,57 @@ pub use streamid::{Mode, STREAM_ID_BYTES_MAX, StreamId, StreamIdError};
 
 const TS_PACKET_BYTES: usize = headwater_media::ts::PACKET_BYTES;
 
-/// Lengths a passphrase may have, in bytes (SRT's own rule).
+/// Passphrase lengths that SRT allows, in bytes.
 pub const PASSPHRASE_BYTES: RangeInclusive<usize> = 10..=79;
 
-/// Packets sent to a reader under one key, as libsrt has it: some hours of video.
+/// Packets sent to a reader before the key is rotated (libsrt's default): a few hours of video.
 const KEY_PACKETS: u64 = 1 << 24;
 
-/// How the SRT listener behaves: `[srt]`.
+/// Settings of the SRT listener: `[srt]`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SrtOptions {
-    /// Where to listen, UDP. Default `0.0.0.0:8890`.
+    /// UDP address to listen on. Default `0.0.0.0:8890`.
     pub listen: SocketAddr,
-    /// How long a packet may take from the sender to us, retransmissions included; the larger of
-    /// this and the peer's wish holds. Higher survives more loss on longer paths (three to four
-    /// round trips are good) and delays the stream by as much. Default 120 ms.
+    /// Time allowed for a packet to arrive, retransmissions included; the peer may negotiate more.
+    /// A higher value recovers more loss and adds as much delay. Use three to four round trips.
+    /// Default 120 ms.
     pub latency: Duration,
-    /// When set, every caller must encrypt with it (AES, the caller chooses the key length by
-    /// `pbkeylen`). 10 to 79 bytes. Default none: callers that encrypt are refused.
+    /// If set, every caller must encrypt with it (AES; the caller's `pbkeylen` sets the key
+    /// length). 10 to 79 bytes. Default none: callers that encrypt are refused.
     pub passphrase: Option<String>,
-    /// What a caller without a stream id publishes. Default none: it is refused.
+    /// Stream published by callers without a stream id. Default none: they are refused.
     pub default_stream: Option<StreamName>,
-    /// Open connections, publishers and readers together; further callers are refused as
-    /// "backlog". Each may hold `buffer_packets` packets. Default 1024.
+    /// Maximum connections, publishers and readers together; further callers are refused with
+    /// "backlog". Each may buffer `buffer_packets` packets. Default 1024.
     pub connections_max: usize,
-    /// Handshakes carried through or refused a second: bounds what a flood of half-open callers, or
-    /// of wrong passphrases (about 1 ms of CPU each), costs. Further callers get no answer, and ask
-    /// again. Of the requests for a cookie, which come first, 50 times as many are answered. Default 400.
+    /// Maximum handshakes per second, accepted or refused. Bounds the cost of half-open floods and
+    /// wrong passphrases (about 1 ms of CPU each). Excess callers get no response and retry. The
+    /// limit for induction (cookie) requests is 50 times higher. Default 400.
     pub handshakes_per_second: u32,
-    /// Receive buffer of a connection in packets of up to 1456 bytes; must hold `latency` at the
-    /// publisher's bit rate (8192 packets hold 0.8 s at 100 Mb/s). Default 8192.
+    /// Receive buffer per connection, in packets of up to 1456 bytes. Must cover `latency` at the
+    /// publisher's bitrate (8192 packets are 0.8 s at 100 Mb/s). Default 8192.
     pub buffer_packets: usize,
-    /// Send buffer of a reader in packets; a reader that fills it skips to the newest group.
+    /// Send buffer per reader, in packets. A reader that fills it skips to the newest group.
     /// Default 8192.
     pub send_packets: usize,
-    /// A peer that is silent for this long is gone (it sends keep-alives each second). Default
-    /// 5 s.
+    /// Idle timeout. Peers send a keep-alive every second. Default 5 s.
     pub peer_idle: Duration,
-    /// The socket's receive buffer in bytes, as far as the system's `net.core.rmem_max` allows;
-    /// too small loses packets in bursts. Default 8 MiB.
+    /// Socket receive buffer in bytes, capped by `net.core.rmem_max`. Too small a buffer loses
+    /// packets in bursts. Default 8 MiB.
     pub receive_buffer: usize,
-    /// The socket's send buffer in bytes (`net.core.wmem_max`). Default 4 MiB.
+    /// Socket send buffer in bytes, capped by `net.core.wmem_max`. Default 4 MiB.
     pub send_buffer: usize,
-    /// Bytes of a message to a reader: a whole number of 188-byte TS packets, at most 7 as in an
-    /// Ethernet frame. Default 1128, which passes through tunnels, too.
+    /// Payload size for readers: 1 to 7 TS packets of 188 bytes (7 fill an Ethernet frame). Default
+    /// 1128, which also fits through tunnels.
     pub payload_size: usize,
 }
 
-/// Whether messages to readers may have that many bytes: 1 to 7 whole TS packets.
+/// Whether `bytes` is 1 to 7 whole TS packets.
 fn payload_size_allowed(bytes: usize) -> bool {
     (1..=7).any(|packets| packets * TS_PACKET_BYTES == bytes)
 }
 
-/// Whether a passphrase has an allowed length, and is one for programs in C, too.
+/// Whether a passphrase has a valid length and is a valid C string.
 fn passphrase_allowed(passphrase: &str) -> bool {
     PASSPHRASE_BYTES.contains(&passphrase.len()) && !passphrase.contains('\0')
 }
@@ -85,7 +83,7 @@ fn passphrase_allowed(passphrase: &str) -> bool {
 const _: () = assert!(7 * TS_PACKET_BYTES <= protocol::PAYLOAD_BYTES_MAX, "messages fit a packet");
 
 impl SrtOptions {
-    /// What of it the protocol keeps to.
+    /// The options that the protocol core needs.
     fn protocol(&self) -> protocol::Options {
         protocol::Options {
             latency: self.latency,

@@ -1,8 +1,5 @@
-//! Puts the frames of several tracks into one order, by decoding time.
-//!
-//! A frame goes out once no other track can have an earlier one: when every other track has a
-//! later frame waiting, has ended, or has kept the frame waiting for [`HOLD`].
-//! Not here: reading the bus (`play`), the multiplexer (`media::ts`).
+//! Interleaves the frames of several tracks by DTS. A frame is released when every other track has
+//! a later frame queued or has ended, or after [`HOLD`].
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,23 +7,23 @@ use std::time::{Duration, Instant};
 
 use headwater_media::{Frame, Group};
 
-/// How long a frame waits for other tracks' earlier frames. Encoders interleave to within a few
-/// tens of milliseconds; a track that lags more is sent late rather than delay the others.
+/// Maximum time a frame waits for earlier frames of other tracks. Encoders interleave within a few
+/// tens of milliseconds; a track that lags more is sent late so that it does not delay the others.
 const HOLD: Duration = Duration::from_millis(60);
-/// Frames of a track that wait at most; beyond that the first goes out whatever the others do.
+/// Queue limit per track. At the limit, frames are released without waiting.
 const WAITING_MAX: usize = 256;
 
-/// A frame with the group it is of.
+/// A queued frame and its group.
 #[derive(Clone, Debug)]
 pub(super) struct Waiting {
     pub(super) frame: Frame,
     pub(super) group: Arc<Group>,
-    /// It is the first of its group.
+    /// Whether it starts its group.
     pub(super) first: bool,
 }
 
 impl Waiting {
-    /// Order of decoding, across breaks of the timeline.
+    /// Decode order, valid across discontinuities.
     fn key(&self) -> (u64, i64) {
         (self.group.header().discontinuity.0, self.frame.dts.micros())
     }
@@ -38,44 +35,43 @@ struct Lane {
     ended: bool,
 }
 
-/// See the module.
+/// One queue per track.
 pub(super) struct Merge {
     lanes: Vec<Lane>,
 }
 
 impl Merge {
-    /// For that many tracks.
     pub(super) fn new(tracks: usize) -> Self {
         Self { lanes: (0..tracks).map(|_| Lane::default()).collect() }
     }
 
-    /// One more track.
+    /// Adds a track.
     pub(super) fn add(&mut self) {
         self.lanes.push(Lane::default());
     }
 
-    /// Another track takes the place of one that has ended.
+    /// Reuses the index of an ended track for a new one.
     pub(super) fn begin_anew(&mut self, track: usize) {
         if let Some(lane) = self.lanes.get_mut(track) {
             lane.ended = false;
         }
     }
 
-    /// Takes a track's next frame.
+    /// Queues a track's next frame.
     pub(super) fn push(&mut self, now: Instant, track: usize, frame: Waiting) {
         if let Some(lane) = self.lanes.get_mut(track) {
             lane.waiting.push_back((now, frame));
         }
     }
 
-    /// No more frames come from a track.
+    /// Marks a track as ended.
     pub(super) fn end(&mut self, track: usize) {
         if let Some(lane) = self.lanes.get_mut(track) {
             lane.ended = true;
         }
     }
 
-    /// The next frame in order, with its track.
+    /// The next frame in decode order, with its track index.
     pub(super) fn pop(&mut self, now: Instant) -> Option<(usize, Waiting)> {
         let ready = |lane: &Lane| !lane.waiting.is_empty() || lane.ended;
         let complete = self.lanes.iter().all(ready);
@@ -95,7 +91,7 @@ impl Merge {
         Some((first, frame))
     }
 
-    /// When [`Self::pop`] gives a frame even if none comes.
+    /// When [`Self::pop`] releases a frame even without further input.
     pub(super) fn due(&self) -> Option<Instant> {
         let fronts = self.lanes.iter().filter_map(|lane| lane.waiting.front());
         let first = fronts.min_by_key(|(_, frame)| frame.key())?;

@@ -1,19 +1,17 @@
-//! What the SRT port counts, as `headwater_srt_*`.
-//!
-//! Not here: sessions and streams in general (their registries count them).
+//! The `headwater_srt_*` metrics.
 
 use metrics::{Counter, counter, gauge, histogram};
 
 use super::protocol::{ConnStats, PortStats};
 
-/// Turns a connection's running counts into increments.
+/// Converts a connection's totals into counter increments.
 #[derive(Default)]
 pub(super) struct SessionMeter {
     last: ConnStats,
 }
 
 impl SessionMeter {
-    /// Counts what was added since the last call.
+    /// Records the change since the last call.
     pub(super) fn count(&mut self, stats: ConnStats) {
         let last = std::mem::replace(&mut self.last, stats);
         let packets = |direction: &'static str, more: u64| {
@@ -42,20 +40,20 @@ impl SessionMeter {
         }
     }
 
-    /// The counts as of the last call.
+    /// The totals as of the last call.
     pub(super) fn total(&self) -> ConnStats {
         self.last
     }
 }
 
-/// The same for the port.
+/// Converts the port's totals into counter increments.
 #[derive(Default)]
 pub(super) struct PortMeter {
     last: PortStats,
 }
 
 impl PortMeter {
-    /// Counts what was added since the last call.
+    /// Records the change since the last call.
     pub(super) fn count(&mut self, stats: PortStats, connections: usize) {
         let last = std::mem::replace(&mut self.last, stats);
         let discarded = |reason: &'static str, more: u64| {
@@ -69,14 +67,14 @@ impl PortMeter {
     }
 }
 
-/// Counts a refused caller; gives the reason's name.
+/// Counts a refused caller and returns the reason label.
 pub(super) fn refused(code: u32) -> &'static str {
     let reason = reject_name(code);
     counter!("headwater_srt_rejects_total", "reason" => reason).increment(1);
     reason
 }
 
-/// What to change at a caller that was refused with this code, where that is not plain from its name.
+/// The remedy for a reject code whose label does not make it obvious.
 pub(super) fn remedy(code: u32) -> Option<&'static str> {
     match code {
         10 => Some("give the caller the passphrase of [srt] passphrase"),
@@ -89,7 +87,7 @@ pub(super) fn remedy(code: u32) -> Option<&'static str> {
     }
 }
 
-/// The name of a reject code as libsrt numbers them.
+/// The metric label of a libsrt reject code.
 fn reject_name(code: u32) -> &'static str {
     match code {
         4 => "malformed-handshake-or-key-length",
@@ -114,22 +112,22 @@ fn reject_name(code: u32) -> &'static str {
     }
 }
 
-/// Counters of the bytes of media that came and went.
+/// Counters of media bytes received and sent.
 pub(super) fn bytes() -> (Counter, Counter) {
     (counter!("headwater_srt_received_bytes_total"), counter!("headwater_srt_sent_bytes_total"))
 }
 
-/// Counts a failed call on the socket.
+/// Counts a failed socket call.
 pub(super) fn socket_error(call: &'static str) {
     counter!("headwater_srt_socket_errors_total", "call" => call).increment(1);
 }
 
-/// Counts a message that a reader's send buffer did not take.
+/// Counts a message rejected by a reader's send buffer.
 pub(super) fn unsent() {
     counter!("headwater_srt_messages_unsent_total").increment(1);
 }
 
-/// Counts a reader that was made to skip to a newer group.
+/// Counts a reader skipping to a newer group.
 pub(super) fn skipped() {
     counter!("headwater_srt_reader_skips_total").increment(1);
 }

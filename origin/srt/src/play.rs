@@ -1,8 +1,7 @@
-//! A reader: the newest group onwards of a broadcast's video and audio, as MPEG-TS messages.
+//! Playback: muxes a broadcast's video and audio to MPEG-TS, starting at the newest group.
 //!
-//! Paced by arrival. A reader whose connection cannot keep up is made to skip to the next group
-//! that it can start with, and this is counted; it never holds anybody else.
-//! `merge` puts the tracks into one order.
+//! Frames are sent as they arrive. A slow reader skips to the next independent group and never
+//! delays other readers.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::sync::Arc;
@@ -25,36 +24,34 @@ use super::metrics as meters;
 use super::protocol::ConnId;
 use super::server::Command;
 
-/// How long tracks that are announced are waited for at the start.
+/// Maximum wait at startup for announced tracks to become ready.
 const TRACKS_WAIT: Duration = Duration::from_secs(1);
-/// Bytes that are multiplexed at most before they are handed on.
+/// Muxed bytes that trigger a flush.
 const FLUSH_BYTES: usize = 64 << 10;
-/// For so long the end of a stream is waited for at least, until the reader acknowledges it.
+/// Minimum timeout for the reader to acknowledge the end of the stream.
 const LAST_WORDS: Duration = Duration::from_secs(1);
-/// And so long after its time a program has taken out what is due, on a busy machine too.
+/// Time for a player to read packets after they are due, even on a busy machine.
 const TAKES_WITHIN: Duration = Duration::from_millis(250);
-/// How often to look for a track that came later.
+/// Interval between checks for added tracks.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Where a reader's messages go.
+/// A reader's handle to its connection.
 pub(super) struct Outlet {
-    /// The connection.
     pub(super) id: ConnId,
-    /// The driver.
+    /// Channel to the driver.
     pub(super) commands: mpsc::Sender<Command>,
-    /// Packets that wait in the connection; the driver keeps it.
+    /// Packets queued in the connection; updated by the driver.
     pub(super) backlog: Arc<AtomicUsize>,
-    /// At this many the reader skips.
+    /// Backlog at which the reader skips.
     pub(super) backlog_max: usize,
-    /// Bytes of a message, whole TS packets.
+    /// Message size in bytes: whole TS packets.
     pub(super) payload_size: usize,
-    /// How long the reader keeps what it got before it gives that out.
+    /// The reader's receive latency.
     pub(super) latency: Duration,
-    /// The session's counts.
     pub(super) counters: Arc<SessionCounters>,
 }
 
-/// Reads `broadcast` until it ends; then asks the driver to close the connection.
+/// Plays `broadcast` until it ends, then asks the driver to close the connection.
 pub(super) async fn run(broadcast: Broadcast, outlet: Outlet) {
     let why = match read(&broadcast, &outlet).await {
         Ok(()) => {
@@ -63,16 +60,16 @@ pub(super) async fn run(broadcast: Broadcast, outlet: Outlet) {
         }
         Err(error) => error.to_string(),
     };
-    // The driver is gone when it cannot be told, and the connection with it.
+    // Fails only if the driver, and with it the connection, is gone.
     let _ = outlet.commands.send(Command::Close(outlet.id, why)).await;
 }
 
-/// Waits until the reader has given out the stream's end: programs on libsrt lose with the
-/// connection what is not due yet.
+/// Waits until the reader has delivered the end of the stream: on close, libsrt discards packets
+/// that are not due yet.
 async fn last_words(outlet: &Outlet) {
     let until = tokio::time::Instant::now() + LAST_WORDS.max(outlet.latency * 2);
     loop {
-        // The driver counts what was handed to it only once it has taken that.
+        // Sleep first: the driver updates the backlog only after processing our commands.
         tokio::time::sleep(LAST_WORDS / 50).await;
         if outlet.backlog.load(Ordering::Relaxed) == 0 || tokio::time::Instant::now() >= until {
             break;
@@ -81,20 +78,20 @@ async fn last_words(outlet: &Outlet) {
     tokio::time::sleep(outlet.latency + TAKES_WITHIN).await;
 }
 
-/// One track that is read.
+/// A track being read.
 struct Lane {
     track: Track,
     cursor: Cursor,
     config: Arc<TrackConfig>,
-    /// The group the cursor is in.
+    /// The cursor's current group.
     group: Option<Arc<Group>>,
-    /// The next frame is the first of its group.
+    /// Whether the next frame starts its group.
     first: bool,
     ended: bool,
 }
 
-/// The first video that goes on and the first audio track that MPEG-TS can carry; of a picture's layers the
-/// largest that goes on.
+/// Picks the first active video track and the first audio track that MPEG-TS can carry. Of
+/// simulcast layers, picks the largest active one.
 fn choose(broadcast: &Broadcast) -> Vec<(Track, Arc<TrackConfig>)> {
     let tracks = broadcast.tracks();
     let chosen = |kind: MediaKind| {
@@ -115,7 +112,7 @@ fn choose(broadcast: &Broadcast) -> Vec<(Track, Arc<TrackConfig>)> {
     [MediaKind::Video, MediaKind::Audio].into_iter().filter_map(chosen).collect()
 }
 
-/// Waits until there is something to read. False when the broadcast ends without.
+/// Waits for a playable track. Returns false if there will be none.
 async fn wait_for_tracks(broadcast: &Broadcast, watch: &mut BroadcastWatch) -> bool {
     let deadline = tokio::time::Instant::now() + TRACKS_WAIT;
     for kind in [MediaKind::Video, MediaKind::Audio] {
@@ -154,7 +151,7 @@ async fn read(broadcast: &Broadcast, outlet: &Outlet) -> Result<(), MuxError> {
     let mut look = tokio::time::interval(LOOK_INTERVAL);
     loop {
         let now = Instant::now();
-        // Before the last look at the tracks: all of them have ended by then.
+        // Read the state before the tracks, so that their last frames are not missed.
         let has_ended = broadcast.state() == BroadcastState::Ended;
         reader.pull(now);
         reader.give(now)?;
@@ -176,11 +173,11 @@ struct Reader<'a> {
     lanes: Vec<Lane>,
     merge: Merge,
     muxer: Muxer,
-    /// Multiplexed, not yet sent.
+    /// Muxed bytes not yet sent.
     out: BytesMut,
-    /// Frames are dropped until one that begins a group in the first track.
+    /// Frames are dropped until the lead track starts an independent group.
     skipping: bool,
-    /// A larger encoding of the picture that goes on again: it is read from the next group on.
+    /// A larger layer that has resumed; the reader switches to it at the next group.
     larger: Option<Track>,
     climb: Climb,
 }
@@ -200,8 +197,8 @@ impl<'a> Reader<'a> {
     }
 
     fn add(&mut self, track: Track, config: Arc<TrackConfig>) {
-        // All tracks begin at the same boundary: groups of a broadcast share their numbers. Not at that of a
-        // camera that was switched off long ago.
+        // Start all tracks at the same group, as a broadcast's tracks share group numbers. Ignore
+        // tracks that stalled long ago, such as a camera that was turned off.
         let beside = |lane: &&Lane| !lane.ended && is_beside(&lane.track, &track);
         let lead = self.lanes.iter().find(beside).map(|lane| &lane.track);
         let lead = lead.and_then(|track| {
@@ -213,7 +210,7 @@ impl<'a> Reader<'a> {
         let cursor = track.read(start);
         let kind = track.kind();
         let lane = Lane { track, cursor, config, group: None, first: false, ended: false };
-        // One that came back after its track had ended goes on in the old one's place.
+        // A track that returns after ending reuses the old index.
         let place = self.lanes.iter().position(|lane| lane.ended && lane.track.kind() == kind);
         match place.and_then(|at| Some((at, self.lanes.get_mut(at)?))) {
             Some((at, ended)) => {
@@ -227,8 +224,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Begins to read tracks that came after the start, and leaves one that has stopped for another
-    /// that goes on: browsers let their largest layer go when their line gets thin, and bring it back.
+    /// Adds new tracks and switches from a stalled track to an active one. Browsers pause their
+    /// largest layer when bandwidth drops and resume it later.
     fn take_in(&mut self, broadcast: &Broadcast, now: Instant) -> Result<(), MuxError> {
         let (mut came, tracks) = (false, broadcast.tracks());
         for (track, config) in choose(broadcast) {
@@ -254,7 +251,7 @@ impl<'a> Reader<'a> {
                 continue;
             };
             if track.kind() == MediaKind::Video {
-                // Another camera takes over where this one stops alone.
+                // Switch to another camera only when this one stops.
                 let is_layer = track.name().source_name() == read.track.name().source_name();
                 let grows = goes_on && is_layer && pixels(&track) > pixels(&read.track);
                 if !grows {
@@ -279,7 +276,7 @@ impl<'a> Reader<'a> {
         self.lanes.iter().all(|lane| lane.ended)
     }
 
-    /// Waits until a track has something new.
+    /// Waits until any track has new data.
     async fn changed(&mut self) {
         let open = self.lanes.iter_mut().filter(|lane| !lane.ended);
         let changes: Vec<_> = open.map(|lane| Box::pin(lane.cursor.changed())).collect();
@@ -289,8 +286,8 @@ impl<'a> Reader<'a> {
         select_all(changes).await;
     }
 
-    /// The track at whose groups a reader can begin, and which keeps the program's time: the video, or the
-    /// first that goes on.
+    /// The track that carries the PCR and whose groups are entry points: active video, or else the
+    /// first active track.
     fn leader(&self) -> usize {
         let is_open = |lane: &Lane| !lane.ended;
         let goes_on = |lane: &Lane| {
@@ -303,7 +300,7 @@ impl<'a> Reader<'a> {
         video.or_else(any).or_else(|| self.lanes.iter().position(is_open)).unwrap_or(0)
     }
 
-    /// Takes what the tracks have.
+    /// Queues all available frames and updates the PCR track.
     fn pull(&mut self, now: Instant) {
         self.take(now);
         self.muxer.set_pcr_track(self.leader());
@@ -318,7 +315,7 @@ impl<'a> Reader<'a> {
                 match item {
                     Item::Group { group, skipped } => {
                         let at = group.seq();
-                        // Groups of a broadcast share their numbers, and this one may begin later there.
+                        // Group numbers are shared, but the larger layer may lack a keyframe here.
                         let begins = |larger: &mut Track| {
                             larger.group(at).is_none_or(|group| group.header().independent)
                         };
@@ -354,7 +351,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Sends the frames whose turn it is.
+    /// Muxes and sends the frames that are due.
     fn give(&mut self, now: Instant) -> Result<(), MuxError> {
         while let Some((index, waiting)) = self.merge.pop(now) {
             if self.skip(index, &waiting) {
@@ -370,7 +367,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Whether a frame is left out because the connection cannot keep up.
+    /// Whether to drop a frame because the connection is congested.
     fn skip(&mut self, index: usize, waiting: &Waiting) -> bool {
         let backlog = self.outlet.backlog.load(Ordering::Relaxed);
         if backlog >= self.outlet.backlog_max && !self.skipping {
@@ -399,7 +396,7 @@ impl<'a> Reader<'a> {
             Ok(()) => {
                 counters.frames_out.fetch_add(1, Ordering::Relaxed);
             }
-            // A single frame that cannot be carried is that frame's loss.
+            // Drop only the frame that cannot be muxed.
             Err(MuxError::NalUnits | MuxError::FrameSize(_)) => {
                 counters.frames_dropped.fetch_add(1, Ordering::Relaxed);
             }
@@ -408,7 +405,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Hands whole messages to the driver, and the rest too when nothing follows at once.
+    /// Sends full messages to the driver; with `all`, the remainder too.
     fn flush(&mut self, all: bool) {
         let size = self.outlet.payload_size;
         let mut messages: Vec<Bytes> = Vec::new();
@@ -422,7 +419,7 @@ impl<'a> Reader<'a> {
             return;
         }
         let added = messages.len();
-        // Counted here too, so that a burst is seen before the driver comes round.
+        // Update the backlog here too, so that a burst shows before the driver runs.
         self.outlet.backlog.fetch_add(added, Ordering::Relaxed);
         let command = Command::Send(self.outlet.id, messages);
         if self.outlet.commands.try_send(command).is_err() && !self.skipping {

@@ -1,6 +1,5 @@
-//! The SRT port's socket: datagrams in, many by one system call, and out, each from the address that the peer
-//! calls. On a machine with several the system would answer from another, and callers drop that.
-//! A driver: owns the socket.
+//! The SRT port's UDP socket. Receives in batches, and replies from the local address that the peer
+//! used: on a multihomed host the kernel may pick another, which callers drop.
 
 use std::collections::HashMap;
 use std::io::{self, IoSliceMut};
@@ -13,14 +12,13 @@ use tokio::net::UdpSocket;
 
 use super::SrtOptions;
 
-/// Datagrams, or runs of them, that one system call brings.
+/// Datagrams or GRO batches per system call.
 const BUFFERS: usize = 16;
-/// As much as the system puts together into one run.
+/// Maximum size of a GRO batch.
 const BUFFER_BYTES: usize = 64 << 10;
-/// Peers whose called address is remembered at least, if they have sent anything of late.
+/// Minimum number of recent peers whose local address is remembered.
 const CALLED_MAX: usize = 4_096;
 
-/// The socket.
 pub(super) struct Port {
     socket: UdpSocket,
     state: UdpSocketState,
@@ -31,7 +29,7 @@ pub(super) struct Port {
 }
 
 impl Port {
-    /// Takes a bound socket.
+    /// Wraps a bound socket.
     pub(super) fn new(socket: UdpSocket) -> io::Result<Self> {
         let state = UdpSocketState::new((&socket).into())?;
         let is_ipv6 = socket.local_addr()?.is_ipv6();
@@ -44,7 +42,7 @@ impl Port {
         self.socket.readable().await
     }
 
-    /// Takes what one system call brings; gives how many datagrams that were.
+    /// Receives one batch and returns the number of datagrams.
     pub(super) fn receive(&mut self, mut take: impl FnMut(SocketAddr, &[u8])) -> io::Result<usize> {
         let mut slices: Vec<_> = self.buffers.iter_mut().map(|it| IoSliceMut::new(it)).collect();
         let count = self.socket.try_io(Interest::READABLE, || {
@@ -64,7 +62,7 @@ impl Port {
         Ok(datagrams)
     }
 
-    /// Sends a datagram from where the peer calls.
+    /// Sends a datagram from the local address that the peer used.
     pub(super) fn send(&self, peer: SocketAddr, contents: &[u8]) -> io::Result<()> {
         // A dual-stack socket takes IPv4 addresses in their mapped form.
         let mapped = |ip| match ip {
@@ -79,7 +77,7 @@ impl Port {
     }
 }
 
-/// Which of the machine's addresses each peer calls. Whoever has sent nothing for long is forgotten.
+/// The local address that each peer sends to. Two generations, so that idle peers expire.
 #[derive(Default)]
 struct Called {
     new: HashMap<SocketAddr, IpAddr>,
@@ -99,7 +97,7 @@ impl Called {
     }
 }
 
-/// Binds the socket, with buffers as large as wished, if the system grants them.
+/// Binds the socket and requests the configured buffer sizes.
 pub(super) fn open(options: &SrtOptions) -> io::Result<UdpSocket> {
     let socket =
         Socket::new(Domain::for_address(options.listen), Type::DGRAM, Some(Protocol::UDP))?;

@@ -1,7 +1,5 @@
-//! The SRT port's driver: one task.
-//!
-//! Moves datagrams between the socket and the protocol's [`Listener`], keeps its timers, and turns
-//! its events into sessions.
+//! The SRT driver: one task that moves datagrams between the socket and the [`Listener`], runs its
+//! timers, and turns its events into sessions.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::collections::HashMap;
@@ -33,29 +31,29 @@ use super::streamid::Mode;
 use super::{PASSPHRASE_BYTES, SrtOptions};
 use crate::ts::TsIngest;
 
-/// Datagrams taken in one turn, so that timers and readers get theirs under a flood.
+/// Datagrams per loop iteration, so that a flood cannot starve timers and readers.
 const DATAGRAMS_A_TURN: usize = 256;
-/// Commands taken in one turn.
+/// Commands per loop iteration.
 const COMMANDS_A_TURN: usize = 256;
-/// Commands that may wait: readers that find no room skip ahead.
+/// Capacity of the command queue. Readers skip ahead when it is full.
 const COMMANDS_MAX: usize = 4_096;
-/// Timers are kept to this grain: the protocol's shortest interval is 10 ms.
+/// Timer granularity; the protocol's shortest interval is 10 ms.
 const TIMER_GRAIN: Duration = Duration::from_millis(1);
-/// How long to sleep when nothing is due.
+/// Sleep time when no timer is set.
 const IDLE: Duration = Duration::from_secs(3_600);
-/// How often counts go to the metrics.
+/// Interval between metric updates.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What the listener works with.
+/// The node services that the listener uses.
 #[derive(Clone)]
 pub struct SrtDeps {
     /// The node's clock.
     pub clock: Clock,
-    /// Who may publish and play.
+    /// Access control.
     pub access: Access,
-    /// The registry of sessions.
+    /// The session registry.
     pub sessions: Sessions,
-    /// The directory of streams.
+    /// The stream registry.
     pub streams: Streams,
 }
 
@@ -73,7 +71,7 @@ impl SrtServer {
     /// Binds the port. Call within a tokio runtime.
     ///
     /// # Errors
-    /// The address cannot be bound, or an option is out of its range.
+    /// If the address cannot be bound or an option is out of range.
     pub fn bind(options: SrtOptions, deps: SrtDeps) -> io::Result<Self> {
         let invalid = |text: String| io::Error::new(io::ErrorKind::InvalidInput, text);
         if !super::payload_size_allowed(options.payload_size) {
@@ -104,16 +102,16 @@ impl SrtServer {
         Self { new_recoder, ..self }
     }
 
-    /// The address it is bound to.
+    /// The bound address.
     #[must_use]
     pub fn local_addr(&self) -> SocketAddr {
         self.local
     }
 
-    /// Serves until `shutdown`, then says goodbye to every peer.
+    /// Serves until `shutdown`, then closes every connection.
     ///
     /// # Errors
-    /// The socket fails for good.
+    /// If the socket fails permanently.
     pub async fn run(self, shutdown: CancellationToken) -> io::Result<()> {
         let Self { mut port, listener, options, deps, new_recoder, .. } = self;
         let (commands, mut inbox) = mpsc::channel(COMMANDS_MAX);
@@ -155,29 +153,29 @@ impl SrtServer {
             driver.turn(&port);
         }
         driver.close_all("the node is shutting down");
-        // LogLimit too: nobody is here to send them later.
+        // Flush delayed refusals too: nothing sends them later.
         driver.transmit(&port, Instant::now() + REFUSAL_DELAY);
         Ok(())
     }
 }
 
-/// What tasks ask of the driver.
+/// A message from another task to the driver.
 pub(super) enum Command {
     /// Send messages to a reader.
     Send(ConnId, Vec<Bytes>),
     /// End a session.
     Close(ConnId, String),
-    /// A caller's wish was looked into.
+    /// The stream lookup for a pending caller has finished.
     Decided(ConnId, Box<Waiting>, Result<Wanted, Refusal>),
-    /// So was that of one who named no stream, and has sent something.
+    /// The claim of the default stream has finished.
     Claimed(ConnId, Result<Wanted, Refusal>),
 }
 
-/// A publisher that sends nothing for this long is ended, though its connection lives.
+/// A publisher that sends no media for this long is closed, despite keep-alives.
 const IDLE_MAX: Duration = Duration::from_secs(30 * 60);
-/// The same for one who named no stream: it may be a player, which sends nothing ever.
+/// The same without a stream id: the caller may be a player, which never sends media.
 const NAMELESS_IDLE_MAX: Duration = Duration::from_secs(5);
-/// So many of its packets are kept until it has the stream: 1.4 MB.
+/// Packets buffered while the default stream is being claimed: 1.4 MB.
 const HELD_MAX: usize = 1_024;
 
 enum Activity {
@@ -190,10 +188,10 @@ enum Activity {
         _task: AbortOnDrop,
         told: bool,
     },
-    /// It named no stream, and gets the default one with the first packets that it sends.
+    /// A caller without a stream id. Its first packet claims the default stream.
     Nameless {
         since: Instant,
-        /// It has sent something, and is about to get it.
+        /// Whether the claim has started.
         claims: bool,
         held: Vec<Bytes>,
     },
@@ -221,7 +219,7 @@ impl Session {
     }
 }
 
-/// A backlog at which any reader skips.
+/// A backlog value that makes any reader skip.
 const BEHIND: usize = usize::MAX / 2;
 
 struct Driver {
@@ -231,10 +229,10 @@ struct Driver {
     new_recoder: NewRecoder,
     commands: mpsc::Sender<Command>,
     sessions: HashMap<ConnId, Session>,
-    /// Callers that wait for their handshake's answer.
+    /// Callers whose handshake is not answered yet.
     waiting: HashMap<ConnId, SocketAddr>,
     meter: PortMeter,
-    /// Bytes of media, both ways.
+    /// Media bytes.
     received: Counter,
     sent: Counter,
 }
@@ -251,7 +249,7 @@ impl Driver {
                 Ok(count) => datagrams += count,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
                 Err(_) => {
-                    // A peer's port that is closed now and the like: no session's fault.
+                    // ICMP port unreachable and similar errors concern no particular session.
                     meters::socket_error("receive");
                     break;
                 }
@@ -259,7 +257,7 @@ impl Driver {
         }
     }
 
-    /// Does what is due, handles what happened, sends what is to be sent.
+    /// Runs timers, handles events and sends output.
     fn turn(&mut self, port: &Port) {
         let now = Instant::now();
         self.listener.handle_timeout(now);
@@ -275,10 +273,10 @@ impl Driver {
         }
     }
 
-    /// Sends what may go at that time.
+    /// Sends the datagrams that are due at `now`.
     fn transmit(&mut self, port: &Port, now: Instant) {
         while let Some((peer, datagram)) = self.listener.poll_transmit(now) {
-            // A datagram that the socket does not take is lost like one on the way.
+            // A failed send is treated as packet loss.
             if port.send(peer, &datagram).is_err() {
                 meters::socket_error("send");
             }
@@ -297,8 +295,8 @@ impl Driver {
                 if let Some(mut session) = self.sessions.remove(&id) {
                     session.meter.count(stats);
                     if let Activity::Publish { ingest, .. } = &mut session.activity {
-                        // The last picture: only a next one would have ended it. The session is
-                        // over whatever comes of it.
+                        // Flush the last frame, which waits for the start of the next. Errors no
+                        // longer matter.
                         let _ = ingest.finish(self.deps.clock.at(now));
                     }
                     let why = match reason {
@@ -354,12 +352,12 @@ impl Driver {
             self.decided(id, caller, Ok(Wanted::Default));
             return Ok(());
         }
-        // The cluster is asked meanwhile; the caller waits for its handshake's answer.
+        // The lookup may query the cluster; the handshake stays pending meanwhile.
         let (streams, commands) = (self.deps.streams.clone(), self.commands.clone());
         self.waiting.insert(id, peer);
         tokio::spawn(async move {
             let wanted = callers::find(&streams, &asked, &caller.handle).await;
-            // A driver that is gone needs no answer.
+            // Fails only if the driver has stopped.
             let _ = commands.send(Command::Decided(id, Box::new(caller), wanted)).await;
         });
         Ok(())
@@ -370,7 +368,7 @@ impl Driver {
         self.sessions.values().filter(reads).count()
     }
 
-    /// What a caller asked for was found, or not: it is let in, or refused.
+    /// Accepts or refuses a caller after its stream lookup.
     fn decided(&mut self, id: ConnId, caller: Waiting, wanted: Result<Wanted, Refusal>) {
         let Waiting { peer, key_length, user, handle } = caller;
         self.waiting.remove(&id);
@@ -402,13 +400,13 @@ impl Driver {
         tracing::info!(%stream, %session, %peer, role, key_length, user, "SRT session opened");
     }
 
-    /// Ends the session when it is kicked, or `over`.
+    /// Ends the session when it is kicked or `over` is cancelled.
     fn watch(&self, id: ConnId, handle: &SessionHandle, over: CancellationToken) -> AbortOnDrop {
         let watch = tokio::spawn(close_when(self.commands.clone(), id, handle.kicked(), over));
         AbortOnDrop(watch.abort_handle())
     }
 
-    /// Who named no stream has the default one, or not.
+    /// Starts publishing the default stream, or closes the caller if the claim failed.
     fn claimed(&mut self, id: ConnId, wanted: Result<Wanted, Refusal>) {
         let Some(handle) = self.sessions.get(&id).map(|it| Arc::clone(&it.handle)) else { return };
         let publisher = match wanted {
@@ -481,7 +479,7 @@ impl Driver {
         }
     }
 
-    /// Hands over what a publisher has sent.
+    /// Feeds a publisher's payload to its demuxer.
     fn take(&mut self, now: Instant, id: ConnId, payload: &[u8]) {
         let Some(session) = self.sessions.get_mut(&id) else { return };
         let Activity::Publish { ingest, .. } = &mut session.activity else { return };
@@ -509,8 +507,8 @@ impl Driver {
                             counters.bytes_out.fetch_add(size, Ordering::Relaxed);
                             self.sent.increment(size);
                         }
-                        // The reader's task sees the backlog and skips; a message lost here is
-                        // one that the network would not have carried in time.
+                        // The reader's task sees the backlog and skips. The link could not have
+                        // carried this message in time.
                         Err(SendRefused::Full | SendRefused::TooLarge) => meters::unsent(),
                         Err(SendRefused::Gone) => {
                             return self.close(id, "the connection can carry no more packets");
@@ -557,7 +555,8 @@ impl Driver {
     fn report(&mut self) {
         for (id, session) in &mut self.sessions {
             let stats = self.listener.stats(*id);
-            // What it has sent may be held back for seconds: its stream would not wait for so long.
+            // The latency may delay delivery by seconds: claim on arrival, before a waiting stream
+            // times out.
             if let Activity::Nameless { claims: claims @ false, .. } = &mut session.activity
                 && stats.is_some_and(|stats| stats.packets_received > 0)
             {
@@ -583,7 +582,7 @@ impl Driver {
     }
 }
 
-/// What a publisher's session does, and what says that it is over.
+/// A publisher's activity, and the token that signals its end.
 fn publishing(publisher: Publisher, new_recoder: NewRecoder) -> (Activity, CancellationToken) {
     let over = publisher.ended();
     let (ingest, heard) =
@@ -601,7 +600,7 @@ fn ended(session: &Session, why: &str) {
         packets_out = stats.packets_sent, resent = stats.packets_resent, "SRT session ended");
 }
 
-/// Asks the driver to end a session when an operator or the stream directory wants it.
+/// Closes a session when an operator or the stream registry ends it.
 async fn close_when(
     commands: mpsc::Sender<Command>,
     id: ConnId,
@@ -612,6 +611,6 @@ async fn close_when(
         () = kicked.cancelled() => {}
         () = over.cancelled() => {}
     }
-    // The driver is gone when it cannot be told, and the session with it.
+    // Fails only if the driver, and with it the session, is gone.
     let _ = commands.send(Command::Close(id, "an operator ended the session".to_owned())).await;
 }

@@ -1,20 +1,19 @@
-//! What a caller asks for: the stream id of an SRT handshake.
+//! Parses the stream id of an SRT handshake, in one of two forms:
 //!
-//! Two forms. The access-control form of the SRT documents, `#!::m=publish,r=auction/lot-7,token=…`,
-//! has keys in any order; a missing `m` means `request`, as there. The short form is
-//! `publish:auction/lot-7[:token]` or `read:auction/lot-7[:token]`. An id that begins with `%23`
-//! was escaped for a URL and sent so (ffmpeg 5 does not undo it): it is unescaped here.
-//! Not here: whether the caller may (`auth`), and what is done for it (`session`).
+//! - SRT access control syntax, `#!::m=publish,r=auction/lot-7,token=…`. Keys may be in any order,
+//!   and `m` defaults to `request`.
+//! - The short form, `publish:auction/lot-7[:token]` or `read:auction/lot-7[:token]`.
+//!
+//! An id that starts with `%23` is percent-decoded, which ffmpeg 5 fails to do.
 
 use headwater_media::StreamName;
 use headwater_media::id::StreamNameError;
 use thiserror::Error;
 
-/// Most bytes of a stream id: what the handshake extension carries (draft-sharabayko-srt-01
-/// §3.2.1.3).
+/// Maximum length of a stream id (draft-sharabayko-srt-01 §3.2.1.3).
 pub const STREAM_ID_BYTES_MAX: usize = 512;
 
-/// Which way the media goes.
+/// The direction of media.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Mode {
     /// The caller sends.
@@ -23,16 +22,16 @@ pub enum Mode {
     Request,
 }
 
-/// A stream id that was understood.
+/// A parsed stream id.
 #[derive(Clone, PartialEq, Eq)]
 pub struct StreamId {
-    /// Which way the media goes.
+    /// The direction of media.
     pub mode: Mode,
-    /// The stream that is meant.
+    /// The requested stream.
     pub stream: StreamName,
     /// The access token.
     pub token: Option<String>,
-    /// What the caller says it is called (key `u`); for logs only.
+    /// The user name (key `u`); for logs only.
     pub user: Option<String>,
 }
 
@@ -47,7 +46,7 @@ impl std::fmt::Debug for StreamId {
     }
 }
 
-/// Why a stream id cannot be used. The caller's fault; the text says what to send instead.
+/// An invalid stream id. The message says what to send instead.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum StreamIdError {
@@ -66,22 +65,22 @@ pub enum StreamIdError {
     /// Neither of the two forms.
     #[error("unknown form of stream id {0:?}: use publish:NAME, read:NAME or #!::m=publish,r=NAME")]
     Form(String),
-    /// `#!:{`, which nobody was seen to send.
+    /// The nested form `#!:{`, which no known client sends.
     #[error("the nested form #!:{{…}} is not offered: use #!::key=value,key=value")]
     Nested,
     /// A pair without `=`, or without a key.
     #[error("{0:?} is not a key=value pair")]
     Pair(String),
-    /// A known key came twice.
+    /// A known key is repeated.
     #[error("the key {0:?} came twice")]
     Twice(&'static str),
     /// No `r`.
     #[error("the stream is missing: add r=NAME")]
     NoResource,
-    /// The name breaks the rules.
+    /// The stream name is invalid.
     #[error(transparent)]
     Name(#[from] StreamNameError),
-    /// `m` is something else, `bidirectional` for one.
+    /// `m` is unsupported, for example `bidirectional`.
     #[error("mode {0:?} is not offered: use m=publish or m=request")]
     Mode(String),
     /// `t` is not `stream`.
@@ -93,11 +92,11 @@ pub enum StreamIdError {
 }
 
 impl StreamIdError {
-    /// The HTTP status that says the same; the reject code is 1000 above it.
+    /// The matching HTTP status. The reject code is 1000 plus this.
     #[must_use]
     pub fn status(&self) -> u16 {
         match self {
-            // SRT's own list of codes: 1405 is "mode not supported", 1415 "type not supported".
+            // SRT defines 1405 as "mode not supported" and 1415 as "type not supported".
             Self::Mode(_) => 405,
             Self::Type(_) => 415,
             _ => 400,
@@ -106,15 +105,15 @@ impl StreamIdError {
 }
 
 impl StreamId {
-    /// As `publish:NAME` says it.
+    /// The equivalent of `publish:NAME`.
     pub(super) fn publishing(stream: StreamName) -> Self {
         Self { mode: Mode::Publish, stream, token: None, user: None }
     }
 
-    /// Reads a stream id as it came in the handshake.
+    /// Parses the raw stream id from a handshake.
     ///
     /// # Errors
-    /// Whatever keeps it from naming one stream and one direction.
+    /// If it does not name exactly one stream and one direction.
     pub fn parse(bytes: &[u8]) -> Result<Self, StreamIdError> {
         if bytes.len() > STREAM_ID_BYTES_MAX {
             return Err(StreamIdError::TooLong(bytes.len()));
@@ -142,8 +141,8 @@ impl StreamId {
     fn from_pairs(pairs: &str) -> Result<Self, StreamIdError> {
         let (mut mode, mut resource, mut token) = (None, None, None);
         let (mut kind, mut user) = (None, None);
-        // Blackmagic's encoders have one field for a key, which they send as the user, and say no more; the
-        // device's name may have commas.
+        // Blackmagic encoders send their stream key as `u` and no mode. Their device name may
+        // contain commas.
         let is_blackmagic = pairs.split(',').any(|pair| pair.starts_with("bmd_uuid="));
         for pair in pairs.split(',').filter(|pair| !pair.is_empty()) {
             let unusable = || StreamIdError::Pair(pair.chars().take(40).collect());
@@ -159,7 +158,7 @@ impl StreamId {
                 "t" => ("t", &mut kind),
                 "u" => ("u", &mut user),
                 "token" => ("token", &mut token),
-                // `s`, `h` and keys of other services: allowed, and of no use here.
+                // Ignore `s`, `h` and other services' keys.
                 _ => continue,
             };
             if place.replace(value).is_some() {
@@ -189,7 +188,7 @@ impl StreamId {
     }
 
     fn from_short(text: &str) -> Result<Self, StreamIdError> {
-        // The beginning only: there may be a token behind.
+        // Quote only the start: a token may follow.
         let unknown = || StreamIdError::Form(text.chars().take(12).collect());
         let mut parts = text.splitn(4, ':');
         let mode = match parts.next() {
@@ -206,7 +205,7 @@ impl StreamId {
     }
 }
 
-/// Undoes the escapes of a URL.
+/// Percent-decodes `text`.
 fn unescape(text: &str) -> Result<String, StreamIdError> {
     let mut bytes = text.bytes();
     let mut plain = Vec::with_capacity(text.len());

@@ -1,8 +1,7 @@
-//! MPEG-TS into a [`Publisher`]: the tracks of the program map, access units with their times.
+//! MPEG-TS ingest: feeds the program's elementary streams to a [`Publisher`].
 //!
-//! After a loss the frames that are whole go on (a decoder conceals what they refer to, and the
-//! next keyframe mends it); what is damaged is dropped and counted. Not here: transport
-//! (`srt`), packets and tables (`media::ts`), mending of time stamps (`publisher`).
+//! After packet loss, damaged frames are dropped and counted. Intact frames pass on: decoders
+//! conceal missing references until the next keyframe.
 
 mod audio;
 mod parser;
@@ -19,17 +18,17 @@ use metrics::counter;
 
 use self::parser::{Parser, Unit};
 
-/// Elementary streams of one publisher that are followed at once; further ones are left out.
+/// Maximum elementary streams per publisher; further ones are ignored.
 const STREAMS_MAX: usize = 16;
-/// Bytes of frames under way at most, of all streams.
+/// Maximum bytes of incomplete frames across all streams.
 const BUFFERED_BYTES_MAX: usize = 32 << 20;
 
-/// What a [`TsIngest`] did so far.
+/// Totals of a [`TsIngest`].
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub struct TsCounts {
-    /// Frames that the publisher took.
+    /// Frames accepted by the publisher.
     pub frames: u64,
-    /// Frames, or damaged pieces of them, that were dropped.
+    /// Frames or damaged fragments dropped.
     pub dropped: u64,
 }
 
@@ -40,10 +39,10 @@ pub struct TsIngest {
     new_recoder: NewRecoder,
     streams: Vec<Stream>,
     counts: TsCounts,
-    /// Bytes that came and have not counted towards the publisher's bitrate yet.
+    /// Bytes received but not yet counted against the publisher's bitrate limit.
     unpaid_bytes: usize,
     warned: HashSet<&'static str>,
-    /// What is not carried.
+    /// Descriptions of unsupported streams.
     left_out: Vec<String>,
 }
 
@@ -52,9 +51,9 @@ struct Stream {
     codec: StreamFormat,
     track: TrackId,
     parser: Parser,
-    /// The program map no longer lists it; a stream of its kind may take its track over.
+    /// The PMT no longer lists it; a stream of the same kind may reuse its track.
     ended: bool,
-    /// It took over a track of another codec, and its own headers have not come yet.
+    /// It reuses a track of another codec, and its own headers have not arrived yet.
     awaits_codec: bool,
 }
 
@@ -80,28 +79,28 @@ impl TsIngest {
         Self { new_recoder, ..self }
     }
 
-    /// The publisher that is fed.
+    /// The publisher being fed.
     #[must_use]
     pub fn publisher(&self) -> &Publisher {
         &self.publisher
     }
 
-    /// What was done so far.
+    /// The totals so far.
     #[must_use]
     pub fn counts(&self) -> TsCounts {
         self.counts
     }
 
-    /// Takes bytes of the transport stream, cut anywhere, that came at `now`.
+    /// Handles bytes received at `now`. They need not be aligned to TS packets.
     ///
     /// # Errors
-    /// Only those that must end the session.
+    /// Only errors that must end the session.
     pub fn push(&mut self, bytes: &[u8], now: WallTime) -> Result<(), PushError> {
         self.demuxer.push(bytes);
         self.drain(now)
     }
 
-    /// The stream has ended: takes what waited for its end.
+    /// Flushes buffered frames at the end of the stream.
     ///
     /// # Errors
     /// As [`Self::push`].
@@ -130,7 +129,7 @@ impl TsIngest {
                 Event::Pes(pes) => {
                     self.unpaid_bytes += pes.data.len();
                     self.pes(&pes, now)?;
-                    // Reading what makes no frame costs as much.
+                    // Bytes that yield no frame count against the bitrate limit too.
                     let idle = self.unpaid_bytes.saturating_sub(self.buffered());
                     self.unpaid_bytes -= idle;
                     self.publisher.charge(idle, now)?;
@@ -155,7 +154,7 @@ impl TsIngest {
         if let Some(stream) = replaced.and_then(|at| self.streams.get_mut(at)) {
             stream.pid = pid;
             stream.ended = false;
-            // Players go on with the track in its new codec, once that is known.
+            // Players continue on this track once the new codec is known.
             stream.awaits_codec |= stream.codec != codec;
             stream.codec = codec;
             stream.parser = Parser::new(codec, self.new_recoder);
@@ -190,7 +189,8 @@ impl TsIngest {
         }
     }
 
-    /// The warning names all that are left out: the one that somebody misses need not be the first.
+    /// Warns of an unsupported stream. Lists all of them, as any may be the one that the user
+    /// misses.
     fn leave_out(&mut self, pid: u16, name: &str) {
         let one = format!("{name} (PID {pid})");
         if self.left_out.len() >= STREAMS_MAX || self.left_out.contains(&one) {
@@ -244,7 +244,7 @@ impl TsIngest {
         units.into_iter().try_for_each(|unit| self.unit(at, unit, now))
     }
 
-    /// Bytes of frames under way.
+    /// Bytes of incomplete frames.
     fn buffered(&self) -> usize {
         self.streams.iter().map(|stream| stream.parser.buffered()).sum()
     }

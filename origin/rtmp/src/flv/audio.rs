@@ -1,21 +1,19 @@
 //! Audio tags: legacy AAC, and Enhanced RTMP's FourCC codecs.
-//!
-//! Not here: what an AudioSpecificConfig or an Opus header says.
 
 use bytes::Bytes;
 
 use super::{FlvError, TrackTags, modifiers, tracks, u8};
 
-/// A codec of an audio tag.
+/// The codec of an audio tag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AudioCodec {
     /// AAC.
     Aac,
     /// Opus.
     Opus,
-    /// One that is not carried, by its legacy number.
+    /// An unsupported codec, by legacy id.
     Legacy(u8),
-    /// One that is not carried, by its FourCC.
+    /// An unsupported codec, by FourCC.
     FourCc([u8; 4]),
 }
 
@@ -34,7 +32,7 @@ impl AudioCodec {
         }
     }
 
-    /// The codec that `audiocodecid` of `onMetaData` names: a legacy number, or a FourCC as one.
+    /// The codec for `audiocodecid` in `onMetaData`: a legacy id or a numeric FourCC.
     #[must_use]
     pub fn from_number(number: u32) -> Self {
         match u8::try_from(number) {
@@ -66,16 +64,16 @@ impl AudioCodec {
     }
 }
 
-/// What an audio tag says.
+/// A parsed audio tag.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AudioTag {
     /// The codec's header: an AudioSpecificConfig, or an Opus identification header.
     Header(AudioCodec, Bytes),
     /// A packet.
     Frame {
-        /// In this codec.
+        /// Its codec.
         codec: AudioCodec,
-        /// To add to the time stamp, in nanoseconds.
+        /// Timestamp offset in nanoseconds.
         nanos: u32,
         /// The packet.
         data: Bytes,
@@ -84,7 +82,7 @@ pub enum AudioTag {
     End,
 }
 
-/// Legacy sound format: an Enhanced RTMP header.
+/// The `SoundFormat` value that marks an Enhanced RTMP header.
 const EX_HEADER: u8 = 9;
 
 const SEQUENCE_START: u8 = 0;
@@ -93,10 +91,10 @@ const SEQUENCE_END: u8 = 2;
 const MULTICHANNEL_CONFIG: u8 = 4;
 const MULTITRACK: u8 = 5;
 
-/// Reads an audio message's body.
+/// Parses the body of an audio message.
 ///
 /// # Errors
-/// When it is cut short or has a type that the specifications do not know.
+/// If it is truncated or has an unknown packet type.
 pub fn audio_tags(mut body: Bytes) -> Result<TrackTags<AudioTag>, FlvError> {
     let first = u8(&mut body)?;
     let format = first >> 4;

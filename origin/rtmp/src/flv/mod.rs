@@ -1,6 +1,4 @@
-//! FLV tags as RTMP carries them: legacy ones and Enhanced RTMP's (v1 and v2).
-//!
-//! Not here: what a codec's header says (`headwater_media::codec`), final times (`tracks`).
+//! FLV tags as carried by RTMP: legacy and Enhanced RTMP (v1 and v2).
 
 pub mod audio;
 pub mod video;
@@ -14,17 +12,17 @@ pub use video::{VideoCodec, VideoTag, video_tags};
 #[doc(hidden)]
 pub use crate::deprecated::{Parsed, parse_audio, parse_video};
 
-/// Why bytes are not an FLV tag. The publisher's fault.
+/// An invalid FLV tag from the publisher.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum FlvError {
     /// The tag ends inside its header.
     #[error("a tag is cut short")]
     Truncated,
-    /// A packet type that the specification does not know.
+    /// An unknown packet type.
     #[error("packet type {0} is not known")]
     PacketType(u8),
-    /// A multitrack packet inside another, or of an unknown kind.
+    /// A nested multitrack packet or an unknown multitrack type.
     #[error("multitrack type {0} is not known")]
     Multitrack(u8),
     /// More tracks in one packet than [`TRACKS_MAX`].
@@ -35,13 +33,13 @@ pub enum FlvError {
     TooManyModifiers,
 }
 
-/// Most `ModEx` modifiers on a packet: the specification knows one kind.
+/// Maximum `ModEx` modifiers per packet. The specification defines only one kind.
 pub const MODIFIERS_MAX: usize = 8;
 
-/// Most tracks in one packet.
+/// Maximum tracks per packet.
 pub const TRACKS_MAX: usize = 16;
 
-/// What a packet says, by track. Track 0 is the default one.
+/// A packet's tags with their track ids. Track 0 is the default.
 pub type TrackTags<T> = Vec<(u8, T)>;
 
 /// The header of a tag in an aggregate message or a file.
@@ -49,18 +47,17 @@ pub type TrackTags<T> = Vec<(u8, T)>;
 pub struct TagHeader {
     /// 8 audio, 9 video, 18 script data.
     pub kind: u8,
-    /// Bytes of the body.
+    /// Body size in bytes.
     pub length: usize,
     /// Milliseconds, wrapping at 2^32.
     pub timestamp: u32,
 }
 
-/// Bytes of a tag's header.
 const TAG_HEADER_BYTES: usize = 11;
-/// Bytes of the length that follows a tag.
+/// Size of the `PreviousTagSize` field after a tag.
 const BACK_POINTER_BYTES: usize = 4;
 
-/// Reads a tag's header, which stays in `bytes`.
+/// Parses a tag header without consuming it.
 #[must_use]
 pub fn tag_header(bytes: &[u8]) -> Option<TagHeader> {
     let [kind, a, b, c, low @ ..] = *bytes.first_chunk::<TAG_HEADER_BYTES>()?;
@@ -72,8 +69,8 @@ pub fn tag_header(bytes: &[u8]) -> Option<TagHeader> {
     })
 }
 
-/// Takes a tag and the length after it (which may be missing at the end) off `bytes`; none when
-/// it is cut short.
+/// Splits off one tag and its `PreviousTagSize`, which the last tag may lack. `None` if the tag is
+/// truncated.
 #[must_use]
 pub fn split_tag(bytes: &mut Bytes) -> Option<(TagHeader, Bytes)> {
     let header = tag_header(bytes)?;
@@ -112,18 +109,18 @@ fn array<const N: usize>(bytes: &mut Bytes) -> Result<[u8; N], FlvError> {
 struct Modifiers {
     /// The packet type after them.
     packet_type: u8,
-    /// To add to the time stamp, in nanoseconds below 1,000,000.
+    /// Timestamp offset in nanoseconds, below 1,000,000.
     nanos: u32,
 }
 
 /// Packet type of a modifier.
 const MOD_EX: u8 = 7;
-/// Modifier: a time stamp's offset in nanoseconds.
+/// Modifier type of the nanosecond timestamp offset.
 const MOD_EX_NANOS: u8 = 0;
-/// Most that a nanosecond offset may say: it refines a millisecond.
+/// The offset refines a millisecond timestamp.
 const NANOS_MAX: u32 = 999_999;
 
-/// Reads the modifiers of a packet that starts as `packet_type`.
+/// Parses the modifiers of a packet whose first type is `packet_type`.
 fn modifiers(packet_type: u8, body: &mut Bytes) -> Result<Modifiers, FlvError> {
     let mut found = Modifiers { packet_type, nanos: 0 };
     let mut count = 0;
@@ -157,7 +154,8 @@ const ONE_TRACK: u8 = 0;
 const MANY_TRACKS: u8 = 1;
 const MANY_TRACKS_MANY_CODECS: u8 = 2;
 
-/// The tracks of an enhanced packet, and its type; `multitrack` is the type that stands for several.
+/// Returns an enhanced packet's inner type and tracks. `multitrack` is the multitrack packet type,
+/// which differs between audio and video.
 fn tracks(
     packet_type: u8,
     multitrack: u8,

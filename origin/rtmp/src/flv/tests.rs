@@ -100,7 +100,7 @@ fn a_nanosecond_offset_refines_the_time_stamp() {
         panic!("no frame")
     };
     assert_eq!(nanos, 500_000);
-    // A modifier of an unknown kind with a long body is passed over.
+    // An unknown modifier with a long body is skipped.
     let mut long = vec![0x97, 255, 1, 0];
     long.extend([0; 257]);
     long.push(0x13);

@@ -1,13 +1,11 @@
 //! Video tags: legacy AVC and HEVC, and Enhanced RTMP's FourCC codecs.
-//!
-//! Not here: NAL units and OBUs, which stay as they came.
 
 use bytes::Bytes;
 
 use super::{FlvError, TrackTags, i24, modifiers, tracks, u8};
 use crate::amf0;
 
-/// A codec of a video tag.
+/// The codec of a video tag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum VideoCodec {
     /// H.264.
@@ -18,9 +16,9 @@ pub enum VideoCodec {
     Av1,
     /// VP9.
     Vp9,
-    /// One that is not carried, by its legacy number.
+    /// An unsupported codec, by legacy id.
     Legacy(u8),
-    /// One that is not carried, by its FourCC.
+    /// An unsupported codec, by FourCC.
     FourCc([u8; 4]),
 }
 
@@ -28,7 +26,7 @@ impl VideoCodec {
     pub(super) fn from_legacy(id: u8) -> Self {
         match id {
             7 => Self::Avc,
-            // Not in the specification, but what encoders send before Enhanced RTMP.
+            // Non-standard, but used by encoders that predate Enhanced RTMP.
             12 => Self::Hevc,
             other => Self::Legacy(other),
         }
@@ -46,7 +44,7 @@ impl VideoCodec {
         }
     }
 
-    /// The codec that `videocodecid` of `onMetaData` names: a legacy number, or a FourCC as one.
+    /// The codec for `videocodecid` in `onMetaData`: a legacy id or a numeric FourCC.
     #[must_use]
     pub fn from_number(number: u32) -> Self {
         match u8::try_from(number) {
@@ -75,29 +73,29 @@ impl VideoCodec {
     }
 }
 
-/// What a video tag says.
+/// The parsed content of a video tag for one track.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum VideoTag {
     /// The decoder configuration record (`avcC`, `hvcC`, `av1C`, `vpcC`).
     Header(VideoCodec, Bytes),
     /// An access unit.
     Frame {
-        /// In this codec.
+        /// Its codec.
         codec: VideoCodec,
-        /// By the tag's frame type.
+        /// From the tag's frame type.
         keyframe: bool,
         /// `pts - dts` in milliseconds.
         composition: i32,
-        /// To add to the time stamp, in nanoseconds.
+        /// Timestamp offset in nanoseconds.
         nanos: u32,
         /// The access unit.
         data: Bytes,
     },
     /// The end of the sequence.
     End,
-    /// A start of AV1 in MPEG-2 TS form, which is not carried.
+    /// An AV1 sequence start in MPEG-2 TS format, which is unsupported.
     TsHeader(VideoCodec),
-    /// The transfer characteristics of what follows (ITU-T H.273); none: what the codec's headers say.
+    /// Transfer characteristics of later frames (ITU-T H.273). `None` defers to the codec headers.
     Transfer(Option<u32>),
 }
 
@@ -112,10 +110,10 @@ const METADATA: u8 = 4;
 const TS_SEQUENCE_START: u8 = 5;
 const MULTITRACK: u8 = 6;
 
-/// Reads a video message's body.
+/// Parses the body of a video message.
 ///
 /// # Errors
-/// When it is cut short or has a type that the specifications do not know.
+/// If it is truncated or has an unknown packet type.
 pub fn video_tags(mut body: Bytes) -> Result<TrackTags<VideoTag>, FlvError> {
     let first = u8(&mut body)?;
     let frame_type = (first >> 4) & 0x07;
@@ -182,13 +180,14 @@ fn enhanced(
     Ok(tags)
 }
 
-/// What `colorInfo` says in a metadata packet, if it is there: pairs of names and values.
+/// The transfer characteristics in a metadata packet's name-value pairs. The outer `None` means
+/// that there is no `colorInfo`.
 fn transfer(body: &[u8]) -> Option<Option<u32>> {
     let values = amf0::decode_all(body).ok()?;
     let (pairs, _) = values.as_chunks::<2>();
     let [_, info] = pairs.iter().find(|[name, _]| name.as_str() == Some("colorInfo"))?;
     let config = info.get("colorConfig");
     let number = config.and_then(|config| config.get("transferCharacteristics")?.as_number());
-    // Numbers beyond a byte are not defined.
+    // Values above 255 are undefined.
     Some((0..=255).find(|transfer| number == Some(f64::from(*transfer))))
 }

@@ -10,7 +10,7 @@ use super::*;
 use crate::reply::kind;
 use crate::testing::{Answers, ClientBytes, Order, RECORDED};
 
-/// Longer than anything takes on a busy machine.
+/// Generous enough for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 struct Rig {
@@ -59,7 +59,7 @@ impl Rig {
         Client { stream, answers: Answers::new(), codes: Vec::new() }
     }
 
-    /// A client that publishes `live/{key}` and knows it.
+    /// Connects a client and waits until it publishes `live/{key}`.
     async fn publish(&self, key: &str) -> Client {
         let bytes = ClientBytes::publishing("live", key, Order::ReleaseFirst).take();
         let mut client = self.connect(&bytes).await;
@@ -73,7 +73,7 @@ impl Rig {
 }
 
 impl Client {
-    /// Reads once; false at the end of the connection.
+    /// Reads once. Returns false when the connection is closed.
     async fn read(&mut self) -> bool {
         let mut bytes = vec![0; 4_096];
         match timeout(PATIENCE, self.stream.read(&mut bytes)).await.expect("an answer in time") {
@@ -200,7 +200,7 @@ async fn silent_slow_and_half_open_clients_are_closed_in_time() {
     let slow = tokio::spawn({
         let mut slow = rig.connect(&[3]).await;
         async move {
-            // A byte now and then does not extend the time for the handshake.
+            // Trickling bytes does not extend the handshake timeout.
             while slow.stream.write_all(&[0]).await.is_ok() {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }

@@ -6,7 +6,7 @@ use crate::testing::{Answers, ClientBytes, Order};
 const LIMITS: SessionLimits =
     SessionLimits { message_bytes: 1_000_000, buffered_bytes: 1_500_000, chunk_streams: 16 };
 
-/// A session with its client's view of it.
+/// A session and the client's view of it.
 struct Bench {
     session: Session,
     input: BytesMut,
@@ -27,7 +27,7 @@ impl Bench {
         bench
     }
 
-    /// Gives bytes to the session, accepts what it asks, and returns its events.
+    /// Feeds bytes to the session, accepts any publish, and returns the events.
     fn send(&mut self, bytes: &[u8]) -> Result<Vec<Event>, RtmpError> {
         self.session.received(bytes.len());
         self.input.extend_from_slice(bytes);

@@ -7,7 +7,7 @@ use crate::testing::{RECORDED, RECORDED_AV1, RECORDED_H265, recorded_events};
 
 const VIDEO: TrackKey = TrackKey { kind: MediaKind::Video, id: 0 };
 
-/// What followed; the last frame is taken for complete.
+/// Flushes and returns all events.
 fn drain(tracks: &mut Tracks) -> Vec<TrackEvent> {
     tracks.finish();
     std::iter::from_fn(|| tracks.poll()).collect()
@@ -38,8 +38,7 @@ fn audio_tags() -> Vec<(u32, Bytes)> {
     tags.collect()
 }
 
-/// The recording's video tag `body` as Enhanced RTMP writes it: packet type and FourCC instead of
-/// the codec's number and the legacy packet type.
+/// Rewrites a legacy video tag as an Enhanced RTMP tag.
 fn enhanced(body: &Bytes, packet_type: u8, extra: &[u8]) -> Bytes {
     let mut tag = vec![0x80 | body[0] & 0x70 | packet_type];
     tag.extend_from_slice(extra);
@@ -89,7 +88,7 @@ fn b_frames_keep_their_composition_times() {
     assert!(frames.is_sorted_by_key(|frame| frame.dts.micros()));
 }
 
-/// What a recording's tags lead to.
+/// Demuxes a recording.
 fn tracks_of(recording: &[u8]) -> Vec<TrackEvent> {
     let mut tracks = Tracks::default();
     for event in recorded_events(recording) {
@@ -118,7 +117,7 @@ fn count(frames: &[&TrackFrame], kind: MediaKind) -> usize {
 #[test]
 fn av1_and_opus_come_in_by_enhanced_rtmp() {
     let events = tracks_of(RECORDED_AV1);
-    // The av1C and the stream's own sequence header differ in their colours.
+    // The av1C and the in-band sequence header differ in their colour fields.
     let codecs = codecs(&events);
     let [Codec::Av1(first), Codec::Opus(opus), Codec::Av1(second)] = &codecs[..] else {
         panic!("{codecs:?}")
@@ -151,7 +150,7 @@ fn h265_with_b_frames_comes_in_by_enhanced_rtmp_and_by_the_legacy_number() {
     let mut tracks = Tracks::default();
     for event in recorded_events(RECORDED_H265) {
         let Event::Video(time, body) = event else { continue };
-        // Frame type, then packet type 0 or 1 with a composition time, as before the FourCC.
+        // Legacy layout: frame type, then packet type 0 or 1 with a composition time.
         let (packet_type, rest) = match body[0] & 0x0f {
             0 => (0, [&[0; 3], &body[5..]].concat()),
             1 => (1, body[5..].to_vec()),
@@ -167,7 +166,7 @@ fn h265_with_b_frames_comes_in_by_enhanced_rtmp_and_by_the_legacy_number() {
 
 #[test]
 fn vp9_is_configured_by_its_keyframes() {
-    // A keyframe's header (profile 0, 96x64), then a frame that is none.
+    // A keyframe header (profile 0, 96x64), then an inter frame.
     let key = b"\x91vp09\x82\x49\x83\x42\x00\x05\xf0\x03\xf0\x00";
     let other = b"\xa3vp09\x86\x00\x00";
     let mut tracks = Tracks::default();
@@ -346,7 +345,7 @@ fn a_stream_without_a_record_begins_with_the_parameter_sets_of_its_keyframe() {
     assert_eq!(shown(&[keyframe.into()]), shown(&[tags[0].1.clone(), tags[1].1.clone()]));
 }
 
-/// A tag's `body` with these units behind its first five bytes, each with its length.
+/// The five header bytes of `body`, followed by length-prefixed `units`.
 fn of_units<'a>(body: &Bytes, units: impl IntoIterator<Item = &'a [u8]>) -> Bytes {
     let mut tag = body[..5].to_vec();
     for unit in units {
@@ -364,7 +363,7 @@ fn units_that_hide_behind_the_length_of_the_first_are_found() {
         for (at, (time, body)) in tags.iter().enumerate() {
             let units = length_prefixed_units(&body[5..], 4);
             let body = match units {
-                // Android's encoders write them so, with start codes between them.
+                // Android encoders write one length, then units separated by start codes.
                 Ok(units) if joined && at > 0 => {
                     of_units(body, [units.join(&[0, 0, 0, 1][..]).as_slice()])
                 }
@@ -405,7 +404,7 @@ fn slices_in_tags_of_their_own_are_one_frame() {
 #[test]
 fn several_tracks_are_told_apart() {
     let (video, audio) = (video_tags(), audio_tags());
-    // One track each, number 2, behind the default ones.
+    // Adds track 2 of each kind after the default tracks.
     let further = |body: &Bytes, kind: u8, four_cc: &[u8], skip: usize| {
         let head = [0x90 | kind, body[1]];
         Bytes::from([&head, four_cc, &[2], &body[skip..]].concat())
@@ -453,7 +452,7 @@ fn aac_without_its_header_is_read_by_that_of_adts() {
     let frames = frames(&events);
     assert_eq!(frames.len(), tags.len() - 1);
     assert!(frames.iter().zip(&tags[1..]).all(|(frame, (_, body))| frame.payload == body[2..]));
-    // Without either a warning says why nothing is heard.
+    // With neither header, a warning explains the missing audio.
     let mut tracks = Tracks::default();
     for _ in 0..HEADLESS_FRAMES {
         assert_eq!(tracks.audio(0, tags[1].1.clone()), Err(TagError::NoHeader));

@@ -43,14 +43,14 @@ fn broadcast() -> Broadcast {
     broadcast
 }
 
-/// A group for tests that need one.
+/// An empty group.
 pub(crate) fn group() -> Arc<Group> {
     let mut writer = writer(&broadcast());
     writer.begin_group(header(0)).unwrap();
     Arc::clone(writer.current().unwrap())
 }
 
-/// Tables among what was sent.
+/// Counts the PATs sent.
 fn tables(inbox: &mut mpsc::Receiver<Command>) -> usize {
     let mut tables = 0;
     while let Ok(Command::Send(_, messages)) = inbox.try_recv() {
@@ -106,7 +106,7 @@ async fn a_reader_gets_the_newest_group_onwards_then_the_end() {
         assert_eq!(message[0], 0x47);
         bytes += message.len();
     }
-    // Tables, then three packets for each frame of 400 bytes.
+    // PAT and PMT, then three packets per 400-byte frame.
     assert_eq!(bytes, 188 * (2 + 3 + 3));
     append(&mut writer, 3);
     let Some(Command::Send(_, messages)) = inbox.recv().await else { panic!() };
@@ -201,12 +201,12 @@ fn a_reader_that_cannot_keep_up_skips_to_a_later_group() {
         assert_eq!(step(&mut reader, 0, number), number as u64 + 1);
     }
     assert_eq!(step(&mut reader, 100, 5), 5);
-    // Room again, but in the middle of a group.
+    // The backlog is gone, but this is mid-group.
     assert_eq!(step(&mut reader, 0, 6), 5);
     for number in 7..10 {
         assert_eq!(step(&mut reader, 90, number), 5);
     }
-    // A group begins, with too little room; the next one has it.
+    // The backlog is still too large at this group; it has cleared by the next.
     for number in 10..20 {
         assert_eq!(step(&mut reader, 90, number), 5);
     }
@@ -214,7 +214,7 @@ fn a_reader_that_cannot_keep_up_skips_to_a_later_group() {
     assert_eq!(outlet.counters.frames_dropped.load(Ordering::Relaxed), 15);
 }
 
-/// A layer of a picture of `height` lines, a frame every 100 ms in groups of ten.
+/// A video layer with a frame every 100 ms, in groups of ten.
 struct Layer {
     writer: TrackWriter,
     config: Arc<TrackConfig>,
@@ -256,8 +256,8 @@ impl Layer {
     }
 }
 
-/// What is read while a large picture is away for a while and the one of this name goes on: from which
-/// frame on which, and how many pictures in all.
+/// Plays while the 720p track pauses and the track `name` continues. Returns each track switch with
+/// its frame number, and the total of frames sent.
 fn read_beside(name: &str) -> (Vec<(i64, String)>, u64) {
     let broadcast = broadcast();
     let mut large = Layer::new(&broadcast, "video", 720);
@@ -318,7 +318,7 @@ fn sound_goes_on_by_itself_while_the_camera_is_off() {
     let mut reader = Reader::new(choose(&broadcast), &outlet).unwrap();
     let mut read = |reader: &mut Reader<'_>| {
         reader.pull(Instant::now());
-        // Whatever waits for a picture has waited enough.
+        // Late enough that no audio still waits for video.
         reader.give(Instant::now() + Duration::from_secs(10)).unwrap();
         tables(&mut inbox)
     };

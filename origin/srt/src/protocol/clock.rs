@@ -1,25 +1,24 @@
-//! Follows the peer's clock, so that its time stamps tell for as long as the connection lasts when
-//! a packet is due (draft-sharabayko-srt-01 §4.5, §4.7).
+//! Drift correction for the peer's clock, so that its timestamps keep giving the right delivery
+//! time (draft-sharabayko-srt-01 §4.5, §4.7).
 
 use std::time::Duration;
 
 use super::micros;
 
-/// The earliest packet in this time tells where the peer's clock is: long enough for one that no
-/// queue delayed, short enough that 500 ppm are 5 ms.
+/// The offset is the minimum delay over this window: long enough to contain a packet without
+/// queueing delay, short enough that 500 ppm of drift is only 5 ms.
 const WINDOW: Duration = Duration::from_secs(10);
-/// The correction moves by at most this part of the time that passed: twice what NTP slews a clock
-/// by (500 ppm).
+/// The correction moves by at most 1/`SLEW` of the elapsed time: twice NTP's slew rate of 500 ppm.
 const SLEW: i64 = 1_000;
 
-/// The clock of one peer. All times are microseconds since its handshake arrived.
+/// A peer's clock. Times are microseconds since its handshake arrived.
 pub(super) struct PeerClock {
-    /// The handshake's time stamp.
+    /// The handshake's timestamp.
     first: u32,
-    /// What its time stamps are late by.
+    /// Offset from the peer's clock to ours.
     correction: i64,
     window_start: i64,
-    /// The smallest delay of a packet in this window.
+    /// Minimum packet delay in this window.
     least: Option<i64>,
 }
 
@@ -28,20 +27,20 @@ impl PeerClock {
         Self { first, correction: 0, window_start: 0, least: None }
     }
 
-    /// When a packet that arrives at `now` was sent, by the peer's clock. Time stamps wrap after 71
-    /// minutes: the nearest time is meant.
+    /// Send time, on the peer's clock, of a packet arriving at `now`. Timestamps wrap after 71
+    /// minutes, so the value nearest to `now` is used.
     pub(super) fn sent(&self, now: i64, timestamp: u32) -> i64 {
         let sent = timestamp.wrapping_sub(self.first);
         now + i64::from(sent.wrapping_sub(now as u32) as i32)
     }
 
-    /// The same by our clock.
+    /// Converts a send time to our clock.
     pub(super) fn local(&self, sent: i64) -> i64 {
         sent + self.correction
     }
 
-    /// Takes the delay of a packet that was sent once. A clock that is wrong by more than `latency`
-    /// was set: it is followed at once, as no lost packet could be recovered before.
+    /// Samples the delay of a first transmission. An error above `latency` is a clock step and is
+    /// applied at once, as no loss can be recovered until then.
     pub(super) fn follow(&mut self, now: i64, sent: i64, latency: i64) {
         let delay = now - sent;
         let least = self.least.map_or(delay, |least| least.min(delay));
@@ -64,7 +63,8 @@ mod tests {
     const SECOND: i64 = 1_000_000;
     const LATENCY: i64 = 120_000;
 
-    /// Packets a second for an hour, delayed by `delay`, from a clock that is off by `error`.
+    /// Runs one packet per second for an hour from a clock that is off by `error`. Returns the
+    /// worst remaining error.
     fn run(clock: &mut PeerClock, error: impl Fn(i64) -> i64) -> i64 {
         let mut worst = 0;
         for now in (0..3_600 * SECOND).step_by(SECOND as usize) {

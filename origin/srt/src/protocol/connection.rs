@@ -1,4 +1,4 @@
-//! One connection: a receiving and a sending side that share the peer's packets, keys and clock.
+//! One connection: a receiver and a sender that share keys and a clock.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -19,37 +19,36 @@ use super::receive::{Arrival, Message, Receiver, Sealed};
 use super::send::{SendLimits, Sender};
 use super::{CloseReason, ConnStats, Options, SendRefused, micros};
 
-/// A peer that is sent nothing else hears from us this often.
+/// Send a keep-alive after this many microseconds without other traffic.
 const KEEP_ALIVE_INTERVAL: i64 = 1_000_000;
-/// Youngest age at which a packet is dropped unacknowledged: beyond the latency, so that the last
-/// request for it still finds it.
+/// Minimum age at which an unacknowledged packet is dropped: above the latency, so that the last
+/// NAK can still be served.
 const SEND_AGE_MIN: Duration = Duration::from_secs(1);
-/// … and the oldest, as readers with a latency of many seconds cost memory.
+/// Maximum of that age: bounds the memory for readers with a very high latency.
 const SEND_AGE_MAX: Duration = Duration::from_secs(20);
-/// States in the answer to key material that is of no use, as libsrt numbers them.
+/// libsrt's error states in a key material response.
 const NO_SECRET: u32 = 3;
 const BAD_SECRET: u32 = 4;
 
-/// What a peer's handshake says of it.
+/// Parameters from the peer's handshake.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Peer {
     pub(super) socket: u32,
-    /// Number of the first data packet, either way.
+    /// Initial sequence number, for both directions.
     pub(super) initial: u32,
-    /// Time stamp of the handshake.
+    /// The handshake's timestamp.
     pub(super) timestamp: u32,
-    /// Largest IP packet that it takes.
     pub(super) mtu: u32,
-    /// Packets that it can receive unacknowledged.
+    /// Flow window in packets.
     pub(super) window: u32,
-    /// How long it keeps what it receives.
+    /// The peer's receive latency.
     pub(super) receive_delay: Duration,
-    /// How long it wants what it sends to be kept.
+    /// The receive latency that the peer proposes for us.
     pub(super) send_delay: Duration,
 }
 
-/// See the module. After each call that takes `now`, drain [`Self::poll_data`] and
-/// [`Self::poll_transmit`], look at [`Self::end`], and come back at [`Self::poll_timeout`].
+/// After each call that takes `now`, drain [`Self::poll_data`] and [`Self::poll_transmit`], check
+/// [`Self::end`], and call again at [`Self::poll_timeout`].
 pub(super) struct Connection {
     /// When the peer's handshake arrived.
     since: Instant,
@@ -60,7 +59,6 @@ pub(super) struct Connection {
     random: Random,
     receiver: Receiver,
     sender: Sender,
-    /// When something last came from the peer, and was sent to it.
     heard: i64,
     spoke: i64,
     replies: VecDeque<Control<'static>>,
@@ -100,7 +98,7 @@ impl Connection {
         }
     }
 
-    /// The connection opens now: its peer may have waited for that.
+    /// Restarts the idle timer: the peer may have waited for the connection to be accepted.
     pub(super) fn open(&mut self, now: Instant) {
         self.heard = self.elapsed(now);
     }
@@ -109,7 +107,7 @@ impl Connection {
         micros(now.saturating_duration_since(self.since))
     }
 
-    /// Takes a packet of the peer's, and the datagram that it came in.
+    /// Handles a packet parsed from `datagram`.
     pub(super) fn handle(&mut self, now: Instant, packet: &Packet<'_>, datagram: &[u8]) {
         let now = self.elapsed(now);
         self.heard = now;
@@ -133,7 +131,7 @@ impl Connection {
             }
             None if data.key == 0 => true,
             _ => {
-                // Its key may follow: libsrt sends that to version 4 listeners only when it has an ACK.
+                // The key may follow: libsrt sends it to version 4 listeners only after an ACK.
                 message.sealed = Some(Sealed { key: data.key, number, header });
                 data.key != 0
             }
@@ -141,7 +139,7 @@ impl Connection {
         if is_readable {
             self.receiver.push(now, arrival, message);
         } else {
-            // It counts as lost, and is sent again.
+            // Treated as lost, so it is retransmitted.
             self.undecryptable += 1;
         }
     }
@@ -185,7 +183,7 @@ impl Connection {
         self.end.get_or_insert(reason);
     }
 
-    /// Version 4 callers tell their latency after the handshake.
+    /// Version 4 callers send their latency after the handshake.
     fn on_legacy_request(&mut self, body: &[u8]) {
         let delay = word(body, 2).unwrap_or(0) & 0xffff;
         let wished = micros(Duration::from_millis(delay.into()));
@@ -195,8 +193,8 @@ impl Connection {
         self.replies.push_back(Control::extended(HS_RESPONSE, answer));
     }
 
-    /// Takes the keys of a caller that has not proved to know the passphrase. None: they were ignored,
-    /// and will come again.
+    /// Checks the key material of an unauthenticated caller. `None` if it was ignored; the caller
+    /// repeats it.
     pub(super) fn prove(&mut self, now: Instant, message: &[u8]) -> Option<Result<(), KeyError>> {
         self.on_key_material(self.elapsed(now), message)
     }
@@ -216,7 +214,7 @@ impl Connection {
     }
 
     fn refuse_keys(&mut self, state: u32) {
-        // The one number that libsrt sends as its machine has it.
+        // libsrt sends this one field in host byte order.
         let state = state.to_le_bytes().to_vec();
         self.replies.push_back(Control::extended(KM_RESPONSE, state));
     }
@@ -235,7 +233,7 @@ impl Connection {
         }
     }
 
-    /// Received packets that wait for delivery.
+    /// Received packets awaiting delivery.
     pub(super) fn received(&self) -> usize {
         self.receiver.backlog()
     }
@@ -263,13 +261,13 @@ impl Connection {
         Some(control.encode(now as u32, self.peer.socket))
     }
 
-    /// What tells the peer that the connection is closed.
+    /// The shutdown packet.
     pub(super) fn shutdown(&self, now: Instant) -> Vec<u8> {
         let now = self.elapsed(now);
         Control::new(SHUTDOWN, 0, vec![]).encode(now as u32, self.peer.socket)
     }
 
-    /// How the connection ended, if it has.
+    /// Why the connection ended, if it has.
     pub(super) fn end(&mut self, now: Instant) -> Option<CloseReason> {
         if self.elapsed(now) - self.heard >= self.idle {
             self.finish(CloseReason::Timeout);
@@ -291,7 +289,7 @@ impl Connection {
         self.sender.push(now, payload, self.crypto.as_mut())
     }
 
-    /// Packets that wait or are not acknowledged; none if the link is too slow for them.
+    /// Packets queued or unacknowledged; `None` if the link is too slow.
     pub(super) fn backlog(&self, now: Instant) -> Option<usize> {
         let is_behind = self.sender.is_behind(self.elapsed(now));
         (!is_behind).then(|| self.sender.backlog())
@@ -301,22 +299,22 @@ impl Connection {
         &self.peer
     }
 
-    /// The time on our clock that the peer knows.
+    /// The current timestamp for outgoing packets.
     pub(super) fn timestamp(&self, now: Instant) -> u32 {
         self.elapsed(now) as u32
     }
 
-    /// How long the peer keeps what it receives.
+    /// The peer's receive latency.
     pub(super) fn peer_latency(&self) -> Duration {
         self.latency
     }
 
-    /// How long received packets are kept.
+    /// Our receive latency.
     pub(super) fn latency(&self) -> Duration {
         Duration::from_micros(u64::try_from(self.receiver.latency()).unwrap_or(0))
     }
 
-    /// The key material that the peer's handshake brought.
+    /// The key material last accepted from the peer.
     pub(super) fn key_material(&self) -> Option<&[u8]> {
         self.crypto.as_ref().map(Crypto::accepted)
     }

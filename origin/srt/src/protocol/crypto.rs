@@ -1,6 +1,5 @@
-//! The encryption of one connection's payloads (draft-sharabayko-srt-01 §6): AES-CTR, or AES-GCM as
-//! libsrt has it since 1.5.4. Each direction has an even and an odd key, so that a new one can take
-//! over while packets under the old one are still under way.
+//! Payload encryption (draft-sharabayko-srt-01 §6): AES-CTR, or AES-GCM as in libsrt 1.5.4. Each
+//! direction has an even and an odd key, so that keys can rotate with packets in flight.
 
 use aes::{Aes128, Aes192, Aes256};
 use aws_lc_rs::aead;
@@ -17,13 +16,13 @@ use super::random::Random;
 
 /// Bytes that AES-GCM adds to a payload.
 pub(super) const TAG_BYTES: usize = 16;
-/// The next key is announced so many packets before it takes over.
+/// The next key is announced this many packets before its use.
 const ANNOUNCED_PACKETS: u64 = 4_096;
-/// An announcement is repeated until the peer confirms it.
+/// Microseconds between repeats of an unconfirmed announcement.
 const ANNOUNCE_INTERVAL: i64 = 250_000;
-/// Packet numbers on the wire wrap after so many, and the key stream with them.
+/// Sequence numbers wrap after this many packets, which would repeat the key stream.
 const PACKETS_MAX: u64 = (1 << 31) - 1;
-/// Deriving a key takes a millisecond of CPU: a peer may cause that so often.
+/// Minimum microseconds between key derivations, which cost 1 ms of CPU each.
 const DERIVE_INTERVAL: i64 = 100_000;
 
 enum Cipher {
@@ -40,7 +39,7 @@ struct Key {
 }
 
 impl Key {
-    /// None for a length that AES does not have.
+    /// `None` if the length is not valid for AES.
     fn new(bytes: &[u8], salt: [u8; 16], is_gcm: bool) -> Option<Self> {
         let cipher = if is_gcm {
             let algorithm = match bytes.len() {
@@ -78,7 +77,7 @@ impl Key {
         aead::Nonce::assume_unique_for_key(nonce)
     }
 
-    /// Encrypts or decrypts by AES-CTR.
+    /// Encrypts or decrypts with AES-CTR.
     fn apply(&self, number: u32, payload: &mut [u8]) {
         let counter = self.counter(number);
         match &self.cipher {
@@ -118,33 +117,33 @@ where
     StreamCipherCoreWrapper::from_core(core).apply_keystream(payload);
 }
 
-/// A key that takes over when the peer has confirmed it.
+/// The next sending key; usable once the peer confirms it.
 struct NextKey {
     key: Key,
     material: Vec<u8>,
-    /// When it was announced last.
+    /// When it was last announced.
     announced: Option<i64>,
     is_confirmed: bool,
 }
 
-/// See the module.
+/// The keys of one connection.
 pub(super) struct Crypto {
     secret: Secret,
-    /// For what is received: the even and the odd key.
+    /// The even and odd receiving keys.
     opening: [Option<Key>; 2],
-    /// For what is sent; the peer's first one until it is replaced.
+    /// The sending key: the peer's first key until the first rotation.
     sealing: Option<Key>,
-    /// Which one that is: 1 even, 2 odd.
+    /// 1 for even, 2 for odd.
     sealing_slot: u8,
     sealed: u64,
     next: Option<NextKey>,
-    /// Packets that are sent under one key.
+    /// Packets sent per key.
     key_packets: u64,
-    /// Of the peer's first key, and so of ours.
+    /// Length, cipher and salt of the peer's first key; ours use the same.
     length: u8,
     is_gcm: bool,
     salt: [u8; 16],
-    /// The last message that was accepted: peers repeat it until it is answered.
+    /// The last accepted message: peers repeat it until they get a response.
     accepted: Vec<u8>,
     /// When key material was last unwrapped.
     derived: Option<i64>,
@@ -168,12 +167,12 @@ impl Crypto {
         }
     }
 
-    /// The key material that was accepted last.
+    /// The key material last accepted.
     pub(super) fn accepted(&self) -> &[u8] {
         &self.accepted
     }
 
-    /// Length of the peer's key in bytes; 0 until one came.
+    /// Length of the peer's key in bytes; 0 until one arrives.
     pub(super) fn key_length(&self) -> u8 {
         self.length
     }
@@ -187,7 +186,7 @@ impl Crypto {
         if self.is_gcm { TAG_BYTES } else { 0 }
     }
 
-    /// Takes the peer's key material. None: it came too soon after the last, and is ignored.
+    /// Installs the peer's key material. `None` if it was ignored by the rate limit.
     pub(super) fn take(&mut self, now: i64, message: &[u8]) -> Option<Result<(), KeyError>> {
         if !self.accepted.is_empty() && self.accepted == message {
             return Some(Ok(()));
@@ -218,7 +217,7 @@ impl Crypto {
         }
     }
 
-    /// Whether this key has arrived.
+    /// Whether the key in `slot` has arrived.
     pub(super) fn has(&self, slot: u8) -> bool {
         self.opening_key(slot).is_some()
     }
@@ -227,7 +226,7 @@ impl Crypto {
         usize::from(slot).checked_sub(1).and_then(|at| self.opening.get(at)?.as_ref())
     }
 
-    /// Decrypts a received payload; false if it is not the peer's, or its key is unknown.
+    /// Decrypts a payload. Returns false if authentication fails or the key is unknown.
     pub(super) fn open(
         &self,
         slot: u8,
@@ -238,7 +237,7 @@ impl Crypto {
         self.opening_key(slot).is_some_and(|key| key.open(number, header, payload))
     }
 
-    /// The key that the next payload is sent under; none when all are used up.
+    /// The key slot for the next payload; `None` if the key is exhausted.
     pub(super) fn sealing_slot(&mut self) -> Option<u8> {
         if self.sealed >= self.key_packets
             && let Some(next) = self.next.take_if(|next| next.is_confirmed)
@@ -249,11 +248,11 @@ impl Crypto {
         (self.sealed < PACKETS_MAX && self.sealing.is_some()).then_some(self.sealing_slot)
     }
 
-    /// Encrypts a payload, whose header names the key of [`Self::sealing_slot`].
+    /// Encrypts a payload whose header names the key from [`Self::sealing_slot`].
     pub(super) fn seal(&mut self, number: u32, header: [u8; HEADER_BYTES], payload: &mut Vec<u8>) {
         self.sealed += 1;
         if let Some(key) = &self.sealing {
-            // It fails for payloads of gigabytes alone.
+            // Fails only for payloads of gigabytes.
             key.seal(number, header, payload);
         }
     }
@@ -281,7 +280,7 @@ impl Crypto {
         Some(next.material.clone())
     }
 
-    /// The peer has confirmed this key material.
+    /// Records the peer's confirmation of `material`.
     pub(super) fn confirmed(&mut self, material: &[u8]) {
         if let Some(next) = &mut self.next {
             next.is_confirmed |= next.material == material;
@@ -321,7 +320,7 @@ mod tests {
             assert!(other.open(slot, 5, HEADER, &mut payload));
             assert_eq!(payload, b"seven packets");
             assert!(!other.open(3 - slot, 5, HEADER, &mut again.clone()), "no such key");
-            // Only AES-GCM notices a changed packet.
+            // Only AES-GCM detects tampering.
             assert_eq!(other.open(slot, 6, HEADER, &mut again), !is_gcm);
             assert_ne!(again, b"seven packets");
         }

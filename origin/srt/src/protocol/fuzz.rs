@@ -1,4 +1,4 @@
-//! For fuzzing: a caller that connects properly, and then sends anything.
+//! Fuzz target: a caller that completes the handshake, then sends arbitrary datagrams.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant};
@@ -22,7 +22,7 @@ const OPTIONS: Options = Options {
 };
 const PEER: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 5_000);
 
-/// Connects, and gives the connection.
+/// Completes a handshake.
 fn connect(listener: &mut Listener, now: Instant) -> Option<ConnId> {
     let mut handshake = Handshake {
         version: VERSION_LEGACY,
@@ -48,8 +48,8 @@ fn connect(listener: &mut Listener, now: Instant) -> Option<ConnId> {
     listener.accept(now, id).then_some(id)
 }
 
-/// Takes datagrams, each behind two bytes: whether it is for the connection and the milliseconds before
-/// it, and its length.
+/// Feeds datagrams to a listener. Each has a two-byte prefix: the delay in milliseconds (7 bits)
+/// with a flag that addresses it to the connection, then its length.
 pub fn fuzz_target(mut bytes: &[u8]) {
     #[allow(clippy::disallowed_methods, reason = "some time is needed to begin with")]
     let mut now = Instant::now();
@@ -72,7 +72,7 @@ pub fn fuzz_target(mut bytes: &[u8]) {
             }
         }
         if let Some(id) = id {
-            // It may be closed by now, or full.
+            // The connection may be closed or full.
             let _ = listener.send(now, id, bytes::Bytes::from_static(&[0x47; 188]));
         }
         let answers = std::iter::from_fn(|| listener.poll_transmit(now)).count();

@@ -5,22 +5,22 @@ use std::net::{IpAddr, SocketAddr};
 use super::packet::word;
 use super::reject;
 
-/// Kinds of handshakes. Those from [`FAILURE`] to the last ones are rejections.
+/// Handshake types. Values from [`FAILURE`] up, except the highest few, are rejections.
 pub(super) const INDUCTION: u32 = 1;
 pub(super) const CONCLUSION: u32 = u32::MAX;
 pub(super) const FAILURE: u32 = 1_000;
-/// The one rejection that version 4 callers know.
+/// The only rejection that version 4 callers know.
 pub(super) const FAILURE_LEGACY: u32 = 1_002;
 
-/// Version 5 has everything in extensions of the handshake, version 4 in messages that follow it.
+/// Version 5 negotiates in handshake extensions, version 4 in messages after the handshake.
 pub(super) const VERSION: u32 = 5;
 pub(super) const VERSION_LEGACY: u32 = 4;
-/// The extension field of an induction's answer: version 5 is meant.
+/// Extension field of an induction response that offers version 5.
 pub(super) const MAGIC: u16 = 0x4a17;
-/// The extension field in version 4: the type of the socket, datagrams.
+/// Extension field in version 4: the socket type.
 pub(super) const DATAGRAM: u16 = 2;
 
-/// Extensions, and subtypes of the messages that version 4 has instead.
+/// Extension types; in version 4, message subtypes.
 pub(super) const HS_REQUEST: u16 = 1;
 pub(super) const HS_RESPONSE: u16 = 2;
 pub(super) const KM_REQUEST: u16 = 3;
@@ -30,19 +30,18 @@ const CONGESTION: u16 = 6;
 const FILTER: u16 = 7;
 const GROUP: u16 = 8;
 
-/// The extension field of a conclusion: which kinds of extensions follow.
+/// Flags in a conclusion's extension field: which extensions follow.
 pub(super) const HAS_REQUEST: u16 = 1;
 pub(super) const HAS_KEY: u16 = 2;
 #[cfg(test)]
 pub(super) const HAS_CONFIG: u16 = 4;
 
-/// The versions of libsrt that we behave like; up to 1.2 callers use version 4 of the handshake.
+/// The libsrt versions that we report. Up to 1.2, libsrt uses the version 4 handshake.
 pub(super) const LIBRARY: u32 = 0x01_05_04;
 pub(super) const LIBRARY_LEGACY: u32 = 0x01_02_00;
-/// The first version whose AES-GCM is of use: those before repeat nonces.
+/// The first libsrt with safe AES-GCM: earlier versions reuse nonces.
 pub(super) const GCM_LIBRARY: u32 = 0x01_05_04;
-/// Timed delivery both ways, encryption, too late packets are dropped, periodic NAKs, retransmitted
-/// packets are marked.
+/// TSBPD in both directions, encryption, too-late packet drop, periodic NAKs, retransmission flag.
 pub(super) const FLAGS: u32 = 0x3f;
 const FLAG_STREAM_MODE: u32 = 0x40;
 
@@ -53,19 +52,19 @@ const STREAM_ID_BYTES_MAX: usize = 512;
 pub(super) struct Handshake {
     pub(super) version: u32,
     pub(super) extension: u16,
-    /// Number of the first data packet, either way.
+    /// Initial sequence number, for both directions.
     pub(super) initial: u32,
     pub(super) mtu: u32,
-    /// Packets that may be under way.
+    /// Flow window: maximum packets in flight.
     pub(super) window: u32,
     pub(super) kind: u32,
-    /// The sender's socket.
+    /// The sender's socket id.
     pub(super) socket: u32,
     pub(super) cookie: u32,
 }
 
 impl Handshake {
-    /// The handshake and its extensions.
+    /// Returns the handshake and its unparsed extensions.
     pub(super) fn parse(body: &[u8]) -> Option<(Self, &[u8])> {
         let (fixed, extensions) = body.split_at_checked(FIXED_BYTES)?;
         let field = |at| word(fixed, at).unwrap_or(0);
@@ -82,7 +81,7 @@ impl Handshake {
         Some((handshake, extensions))
     }
 
-    /// The handshake for a peer at this address, without extensions.
+    /// Encodes the handshake for `peer`, without extensions.
     pub(super) fn encode(&self, peer: SocketAddr) -> Vec<u8> {
         let mut body = Vec::with_capacity(FIXED_BYTES);
         let extension = u32::from(self.extension);
@@ -101,12 +100,12 @@ impl Handshake {
     }
 }
 
-/// libsrt writes addresses and texts as little-endian words.
+/// libsrt writes addresses and strings as little-endian words.
 fn swapped(bytes: &[u8]) -> Vec<u8> {
     bytes.chunks(4).flat_map(|word| word.iter().rev().copied()).collect()
 }
 
-/// Adds an extension; its content is padded to whole words.
+/// Appends an extension, padded to whole words.
 pub(super) fn extend(body: &mut Vec<u8>, kind: u16, content: &[u8]) {
     let words = content.len().div_ceil(4);
     body.extend(kind.to_be_bytes());
@@ -115,27 +114,27 @@ pub(super) fn extend(body: &mut Vec<u8>, kind: u16, content: &[u8]) {
     body.resize(body.len() + words * 4 - content.len(), 0);
 }
 
-/// The content of a request or a response: what the library can do, and the delays in milliseconds
-/// that it wants for what it receives, and proposes for what it sends.
+/// The body of an HSREQ or HSRSP: library version, flags, and the receiver and sender latencies in
+/// milliseconds.
 pub(super) fn capabilities(library: u32, flags: u32, receives: u16, sends: u16) -> Vec<u8> {
     let delays = u32::from(receives) << 16 | u32::from(sends);
     [library, flags, delays].map(u32::to_be_bytes).concat()
 }
 
-/// What a caller's extensions say.
+/// A caller's parsed handshake extensions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Wishes {
     pub(super) library: u32,
-    /// Milliseconds that the caller keeps what it receives.
+    /// The caller's receive latency in milliseconds.
     pub(super) receive_delay: u16,
-    /// Milliseconds for which we should keep what it sends.
+    /// The receive latency that it proposes for us, in milliseconds.
     pub(super) send_delay: u16,
     pub(super) key_material: Option<Vec<u8>>,
     pub(super) stream_id: Vec<u8>,
 }
 
 impl Wishes {
-    /// Reads the extensions of a version 5 conclusion, or tells why it is rejected.
+    /// Parses the extensions of a version 5 conclusion. The error is a reject code.
     pub(super) fn parse(mut extensions: &[u8]) -> Result<Self, u32> {
         let (mut wishes, mut is_srt) = (Self::default(), false);
         while let Some(head) = word(extensions, 0) {
@@ -173,7 +172,7 @@ impl Wishes {
     }
 }
 
-/// A text without its padding.
+/// Decodes a string and strips its padding.
 fn text(content: &[u8]) -> Vec<u8> {
     let mut text = swapped(content);
     text.truncate(text.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1));

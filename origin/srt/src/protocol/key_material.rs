@@ -7,9 +7,9 @@ use aes_kw::{KeyInit, KwAes128, KwAes192, KwAes256};
 
 use super::reject;
 
-/// Before the wrapped keys: a header and the salt.
+/// Header and salt, before the wrapped keys.
 const FIXED_BYTES: usize = 32;
-/// What wrapping adds to the keys.
+/// Overhead of AES key wrap.
 const WRAP_BYTES: usize = 8;
 /// PBKDF2 rounds that SRT prescribes.
 const DERIVATION_ROUNDS: u32 = 2_048;
@@ -21,7 +21,7 @@ const AES_GCM: [u8; 2] = [4, 1];
 /// Why key material cannot be used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum KeyError {
-    /// Not key material, or cut short.
+    /// Not key material, or truncated.
     Malformed,
     /// An unknown cipher or key length.
     Unsupported,
@@ -30,7 +30,7 @@ pub(super) enum KeyError {
 }
 
 impl KeyError {
-    /// The reject code of a caller that sent it.
+    /// The matching reject code.
     pub(super) fn code(self) -> u32 {
         match self {
             Self::Malformed => reject::ROGUE,
@@ -45,7 +45,7 @@ impl KeyError {
 pub(super) struct KeyMaterial {
     pub(super) is_gcm: bool,
     pub(super) salt: [u8; 16],
-    /// The even and the odd key, at least one of them.
+    /// The even and odd keys; at least one is present.
     pub(super) keys: [Option<Vec<u8>>; 2],
 }
 
@@ -53,7 +53,7 @@ pub(super) struct KeyMaterial {
 #[derive(Clone)]
 pub(super) struct Secret {
     passphrase: Arc<[u8]>,
-    /// The last salt and the key derived from it: that takes a millisecond of CPU.
+    /// The last salt and its derived key, cached because derivation costs 1 ms of CPU.
     derived: Option<([u8; 16], Vec<u8>)>,
 }
 
@@ -78,7 +78,7 @@ impl Secret {
         key
     }
 
-    /// Reads a key material message, which proves that its sender knows the passphrase.
+    /// Unwraps a key material message. Success proves that the sender knows the passphrase.
     pub(super) fn open(&mut self, message: &[u8]) -> Result<KeyMaterial, KeyError> {
         let header: &[u8; 16] = message.first_chunk().ok_or(KeyError::Malformed)?;
         let (flags, cipher) = (header[3], [header[8], header[9]]);
@@ -130,7 +130,7 @@ impl Secret {
         let plain: Vec<u8> = keys.into_iter().flatten().copied().collect();
         let mut wrapped = vec![0; plain.len() + WRAP_BYTES];
         let key = self.wrapping_key(material.salt, length);
-        // Lengths fit: the buffer is made for these keys, and the derived key has their length.
+        // Cannot fail: the buffer and the derived key are sized for these keys.
         let _ = match length {
             16 => KwAes128::new_from_slice(key).map(|it| it.wrap_key(&plain, &mut wrapped).is_ok()),
             24 => KwAes192::new_from_slice(key).map(|it| it.wrap_key(&plain, &mut wrapped).is_ok()),

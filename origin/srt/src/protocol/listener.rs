@@ -1,9 +1,8 @@
-//! A listening port: handshakes, and the connections that come of them.
+//! The listener: handshakes and the table of connections.
 //!
-//! Version 5 callers say everything in their conclusion, which is answered once it is known whether
-//! they may connect. Version 4 callers (libsrt before 1.3) say nothing there but their socket; their
-//! latency and keys follow in messages. With a passphrase they are answered first, and announced when
-//! they have proved to know it.
+//! A version 5 conclusion carries all parameters and is answered once the caller is accepted or
+//! rejected. Version 4 callers (libsrt before 1.3) send latency and keys after the handshake, so
+//! with a passphrase they are answered first and announced once authenticated.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -24,42 +23,41 @@ use super::packet::{Control, EXTENDED, HANDSHAKE, Packet, parse};
 use super::random::Random;
 use super::{CloseReason, ConnId, ConnStats, Event, Options, PortStats, SendRefused, reject};
 
-/// How long a refusal is held back. Programs on libsrt that call without blocking begin to wait for
-/// the outcome only after the call; they never see a refusal that is there before (srt-live-transmit
-/// does so). It also slows those that guess passphrases. [`Options::handshakes_per_second`] bounds
-/// what is held.
+/// Delay before a refusal is sent. Non-blocking libsrt callers such as srt-live-transmit miss a
+/// refusal that arrives before they start to wait. It also slows passphrase guessing.
+/// [`Options::handshakes_per_second`] bounds the queue.
 pub(crate) const REFUSAL_DELAY: Duration = Duration::from_millis(100);
-/// How long a caller may wait for its answer. Callers give up after 3 s unless told otherwise; one that
-/// is forgotten earlier would call again as another.
+/// Maximum time a caller stays pending. Above libsrt's default connect timeout of 3 s, or a retry
+/// would look like a new caller.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-/// Requests for a cookie that are answered for each handshake: anybody may ask under any address, and
-/// must not keep out those who mean it.
+/// Inductions allowed per allowed handshake. Their source address can be spoofed, so a flood must
+/// not easily lock out real callers.
 const INDUCTIONS_PER_HANDSHAKE: u32 = 50;
-/// Callers from one network may take this part of all handshakes.
+/// One network may use 1/`NETWORK_SHARE` of the handshake rate.
 const NETWORK_SHARE: u32 = 2;
-/// Packets that are kept of a caller which is not let in yet.
+/// Packets buffered for a caller that is not accepted yet.
 const EARLY_PACKETS_MAX: usize = 256;
-/// A SYN cookie holds for this time, and for the next such span.
+/// A SYN cookie is valid in the period that issued it and in the next.
 const COOKIE_LIFETIME: Duration = Duration::from_secs(60);
-/// Socket ids below this one are not taken for those of a group.
+/// Higher socket ids denote socket groups.
 const SOCKET_MAX: u32 = 1 << 30;
 const MTU_MAX: u32 = 1_500;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Stage {
-    /// A version 4 caller that has not proved to know the passphrase.
+    /// A version 4 caller that has not yet proved that it knows the passphrase.
     Unproven,
-    /// Announced; it waits for [`Listener::accept`] or [`Listener::reject`].
+    /// Waiting for [`Listener::accept`] or [`Listener::reject`].
     Announced,
     Open,
 }
 
 struct Conn {
     address: SocketAddr,
-    /// The version of its handshake.
+    /// Handshake version.
     version: u32,
     stage: Stage,
-    /// Until when a caller that is not connected is kept.
+    /// When the caller expires unless it is accepted.
     deadline: Instant,
     connection: Connection,
     /// Its entry in `timers`.
@@ -67,7 +65,7 @@ struct Conn {
 }
 
 impl Conn {
-    /// Whether it gets its answer before it is let in, as it sends its keys only then.
+    /// Whether it is answered before it is accepted, because it sends its keys only afterwards.
     fn is_answered_first(&self, is_secured: bool) -> bool {
         self.version == VERSION_LEGACY && is_secured
     }
@@ -81,7 +79,7 @@ pub(crate) struct Listener {
     random: Random,
     cookies: Cookies,
     conns: HashMap<ConnId, Conn>,
-    /// By address and socket of the peer.
+    /// Keyed by the peer's address and socket id.
     by_caller: HashMap<(SocketAddr, u32), ConnId>,
     timers: BTreeSet<(Instant, ConnId)>,
     events: VecDeque<Event>,
@@ -91,7 +89,7 @@ pub(crate) struct Listener {
     stats: PortStats,
 }
 
-/// A refusal that is held back.
+/// A refusal waiting for [`REFUSAL_DELAY`].
 struct Refusal {
     due: Instant,
     address: SocketAddr,
@@ -100,7 +98,7 @@ struct Refusal {
 }
 
 impl Listener {
-    /// A port with these options. `seed` must be random, and secret.
+    /// `seed` must be random and secret.
     pub(crate) fn new(options: Options, now: Instant, seed: [u8; 32]) -> Self {
         let mut random = Random::new(seed);
         Self {
@@ -119,7 +117,7 @@ impl Listener {
         }
     }
 
-    /// Takes a datagram.
+    /// Handles a received datagram.
     pub(crate) fn handle_datagram(&mut self, now: Instant, from: SocketAddr, datagram: &[u8]) {
         let Some((destination, packet)) = parse(datagram) else {
             self.stats.malformed += 1;
@@ -149,7 +147,7 @@ impl Listener {
             (_, Packet::Data(_)) if conn.connection.received() < EARLY_PACKETS_MAX => {
                 conn.connection.handle(now, &packet, datagram);
             }
-            // It will be sent again.
+            // Dropped; the peer retransmits it.
             _ => {}
         }
         self.settle(now, id);
@@ -166,7 +164,7 @@ impl Listener {
                 if !self.cookies.is_valid(now, from, handshake.cookie) {
                     self.stats.bad_cookie += 1;
                 } else if let Some(id) = self.by_caller.get(&(from, handshake.socket)).copied() {
-                    // It has not got the answer, if there is one yet.
+                    // A retry: repeat the response, if there is one yet.
                     self.answer(now, id);
                 } else if !self.is_refused(from, handshake.socket) {
                     self.on_conclusion(now, from, control.timestamp, &handshake, extensions);
@@ -183,13 +181,13 @@ impl Listener {
         }
         let socket = handshake.socket;
         let cookie = self.cookies.bake(now, from, 0);
-        // Version 4 callers ignore the version, and conclude by their own.
+        // Version 4 callers ignore this version and conclude with their own.
         let answer = Handshake { version: VERSION, extension: MAGIC, cookie, ..handshake };
         let answer = Control::new(HANDSHAKE, 0, answer.encode(from)).encode(0, socket);
         self.transmits.push_back((from, answer));
     }
 
-    /// Until a refused caller has its refusal, it calls again, and is no other one.
+    /// Whether a refusal is queued for this caller, so that its retries are not new callers.
     fn is_refused(&self, from: SocketAddr, socket: u32) -> bool {
         self.refusals.iter().any(|refusal| refusal.address == from && refusal.socket == socket)
     }
@@ -218,7 +216,7 @@ impl Listener {
         }
     }
 
-    /// Makes a connection for a caller, or tells why it is rejected.
+    /// Creates a caller's connection. The error is a reject code.
     fn admit(
         &mut self,
         now: Instant,
@@ -291,7 +289,7 @@ impl Listener {
         self.events.push_back(Event::Connect { id, peer, stream_id, key_length });
     }
 
-    /// Sends the answer to a caller's conclusion, if there is one yet.
+    /// Sends the conclusion response, unless the decision is still pending.
     fn answer(&mut self, now: Instant, id: ConnId) {
         let Some(conn) = self.conns.get(&id) else { return };
         if conn.stage != Stage::Open && !conn.is_answered_first(self.secret.is_some()) {
@@ -321,7 +319,7 @@ impl Listener {
                 extend(&mut body, KM_RESPONSE, material);
             }
         }
-        // The caller reads our later time stamps by this one.
+        // The caller uses this timestamp as the base for later ones.
         let timestamp = connection.timestamp(now);
         let datagram = Control::new(HANDSHAKE, 0, body).encode(timestamp, peer.socket);
         self.transmits.push_back((conn.address, datagram));
@@ -356,7 +354,7 @@ impl Listener {
         self.events.push_back(Event::Refused { peer: address, code });
     }
 
-    /// Refuses a caller that has a connection here.
+    /// Refuses a caller that already has a connection entry.
     fn turn_away(&mut self, now: Instant, id: ConnId, code: u32) {
         let Some(mut conn) = self.forget(id) else { return };
         let socket = conn.connection.peer().socket;
@@ -380,7 +378,7 @@ impl Listener {
         Some(conn)
     }
 
-    /// Takes what a connection has for us, and notes when it has more.
+    /// Collects a connection's output and reschedules its timer.
     fn settle(&mut self, now: Instant, id: ConnId) {
         let is_secured = self.secret.is_some();
         let Some(conn) = self.conns.get_mut(&id) else { return };
@@ -424,7 +422,7 @@ impl Listener {
         }
     }
 
-    /// Does what is due.
+    /// Runs expired timers.
     pub(crate) fn handle_timeout(&mut self, now: Instant) {
         let due = self.timers.range(..=(now, ConnId(u32::MAX)));
         let due: Vec<_> = due.map(|(_, id)| *id).collect();
@@ -433,14 +431,14 @@ impl Listener {
         }
     }
 
-    /// When something is due next.
+    /// When the next timer expires.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         let timer = self.timers.first().map(|(at, _)| *at);
         let refusal = self.refusals.front().map(|refusal| refusal.due);
         timer.into_iter().chain(refusal).min()
     }
 
-    /// The next thing that happened.
+    /// The next event.
     pub(crate) fn poll_event(&mut self) -> Option<Event> {
         self.events.pop_front()
     }
@@ -453,7 +451,7 @@ impl Listener {
         self.transmits.pop_front()
     }
 
-    /// Lets a caller in; false when it is gone.
+    /// Accepts a caller. Returns false if it is gone.
     pub(crate) fn accept(&mut self, now: Instant, id: ConnId) -> bool {
         let Some(conn) = self.conns.get_mut(&id) else { return false };
         if conn.stage != Stage::Announced {
@@ -493,40 +491,38 @@ impl Listener {
         }
     }
 
-    /// Packets queued for the peer or not yet acknowledged; none if its link is too slow for them.
+    /// Packets queued or unacknowledged; `None` if the link is too slow.
     pub(crate) fn backlog(&self, now: Instant, id: ConnId) -> Option<usize> {
         self.conns.get(&id).map_or(Some(0), |conn| conn.connection.backlog(now))
     }
 
-    /// How long the peer keeps what it receives.
+    /// The peer's receive latency.
     pub(crate) fn peer_latency(&self, id: ConnId) -> Duration {
         let known = self.conns.get(&id).map(|conn| conn.connection.peer_latency());
         known.unwrap_or(self.options.latency)
     }
 
-    /// How long we keep what the peer sends.
+    /// Our receive latency.
     pub(crate) fn latency(&self, id: ConnId) -> Duration {
         let known = self.conns.get(&id).map(|conn| conn.connection.latency());
         known.unwrap_or(self.options.latency)
     }
 
-    /// A connection's counts.
     pub(crate) fn stats(&self, id: ConnId) -> Option<ConnStats> {
         self.conns.get(&id).map(|conn| conn.connection.stats())
     }
 
-    /// The port's counts.
     pub(crate) fn port_stats(&self) -> PortStats {
         self.stats
     }
 
-    /// Callers and open connections.
+    /// Number of pending and open connections.
     pub(crate) fn connections(&self) -> usize {
         self.conns.len()
     }
 }
 
-/// SYN cookies: they prove that a caller is where it says, before anything is kept for it.
+/// SYN cookies: they verify a caller's address before any state is kept for it.
 struct Cookies {
     key: [u8; 20],
     began: Instant,
@@ -549,12 +545,12 @@ impl Cookies {
     }
 }
 
-/// What was answered in this second.
+/// Handshake rate limits over a one-second window.
 struct Allowance {
     since: Instant,
     inductions: u32,
     handshakes: u32,
-    /// Handshakes by network; a cookie proved that each caller is there.
+    /// Handshakes per network. Cookies have verified these addresses.
     networks: HashMap<IpAddr, u32>,
 }
 
@@ -576,7 +572,7 @@ impl Allowance {
         is_free
     }
 
-    /// Callers that get no answer ask again for some seconds.
+    /// Callers over the limit get no response and retry for a few seconds.
     fn take_handshake(&mut self, now: Instant, from: SocketAddr, handshakes_max: u32) -> bool {
         self.begin_anew(now);
         let share = (handshakes_max / NETWORK_SHARE).max(1);
@@ -588,7 +584,7 @@ impl Allowance {
     }
 }
 
-/// Whose addresses may all be one caller's: an IPv4 address, or the first half of an IPv6 one.
+/// The address range that one client may control: an IPv4 address or an IPv6 /64.
 fn network(address: SocketAddr) -> IpAddr {
     match address.ip().to_canonical() {
         IpAddr::V6(address) => {

@@ -1,9 +1,7 @@
-//! The SRT protocol without sockets, clocks or tasks (draft-sharabayko-srt-01): live mode, as a
-//! listener whose connections send and receive.
+//! Sans-I/O SRT listener in live mode (draft-sharabayko-srt-01).
 //!
-//! Datagrams and the time go into a [`Listener`]; datagrams, events and the next wake-up come out.
-//! Nothing here knows the rest of the node: what stream ids mean and who may connect is for the
-//! caller of [`Listener::accept`] and [`Listener::reject`] to decide.
+//! A [`Listener`] takes datagrams and the time, and yields datagrams, events and the next timeout.
+//! Its user interprets stream ids and calls [`Listener::accept`] or [`Listener::reject`].
 
 mod clock;
 mod connection;
@@ -26,91 +24,83 @@ pub use fuzz::fuzz_target;
 pub(crate) use listener::{Listener, REFUSAL_DELAY};
 pub(crate) use packet::PAYLOAD_BYTES_MAX;
 
-/// Reject codes of the protocol, as libsrt numbers them. Codes from [`HTTP`] on are an HTTP status.
+/// libsrt's reject codes. Codes from [`HTTP`] up encode an HTTP status.
 pub(crate) mod reject {
     /// A malformed handshake.
     pub(crate) const ROGUE: u32 = 4;
-    /// No room for another connection.
+    /// The connection limit is reached.
     pub(crate) const BACKLOG: u32 = 5;
-    /// An unknown version of the handshake.
+    /// Unknown handshake version.
     pub(crate) const VERSION: u32 = 8;
-    /// Another passphrase.
+    /// Wrong passphrase.
     pub(crate) const BAD_SECRET: u32 = 10;
-    /// One side has a passphrase, the other has none.
+    /// Only one side has a passphrase.
     pub(crate) const UNSECURE: u32 = 11;
-    /// Stream mode, as for files.
+    /// Stream mode (file transfer).
     pub(crate) const MESSAGE_API: u32 = 12;
     /// Congestion control other than live.
     pub(crate) const CONGESTION: u32 = 13;
     /// A packet filter.
     pub(crate) const FILTER: u32 = 14;
-    /// A group of links.
+    /// A socket group (bonding).
     pub(crate) const GROUP: u32 = 15;
-    /// A cipher that is not supported.
+    /// Unsupported cipher.
     pub(crate) const CIPHER: u32 = 17;
     /// Added to an HTTP status.
     pub(crate) const HTTP: u32 = 1_000;
 }
 
-/// How a [`Listener`] behaves.
+/// Settings of a [`Listener`].
 #[derive(Clone, Debug)]
 pub(crate) struct Options {
-    /// Time from sending a packet to its delivery, unless the peer asks for more.
+    /// Time from sending a packet to its delivery, unless the peer negotiates more.
     pub(crate) latency: Duration,
-    /// What callers must encrypt with. None: those that encrypt are refused.
+    /// The required passphrase. If `None`, callers that encrypt are refused.
     pub(crate) passphrase: Option<String>,
     /// Maximum number of connections.
     pub(crate) connections_max: usize,
-    /// Handshakes answered in a second.
+    /// Maximum handshake rate.
     pub(crate) handshakes_per_second: u32,
-    /// Packets that a connection's receive buffer holds.
+    /// Receive buffer per connection, in packets.
     pub(crate) receive_packets: usize,
-    /// Packets that a connection's send buffer holds.
+    /// Send buffer per connection, in packets.
     pub(crate) send_packets: usize,
-    /// Maximum silence of a peer.
+    /// Idle timeout.
     pub(crate) peer_idle: Duration,
-    /// Packets sent under one key before the next key takes over.
+    /// Packets sent before the key is rotated.
     pub(crate) key_packets: u64,
 }
 
-/// A connection's number; unique while it is open.
+/// A connection's socket id; unique while it is open.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, PartialOrd, Ord)]
 pub(crate) struct ConnId(pub(crate) u32);
 
-/// What happened.
+/// Output of a [`Listener`].
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Event {
-    /// A caller passed the handshake, its passphrase included: answer with [`Listener::accept`] or
+    /// A caller passed the handshake and the passphrase check. Respond with [`Listener::accept`] or
     /// [`Listener::reject`].
     Connect {
-        /// The connection.
         id: ConnId,
-        /// The caller's address.
         peer: SocketAddr,
-        /// The stream id as it came, untrusted. Empty from callers with a version 4 handshake.
+        /// The raw, untrusted stream id. Empty with a version 4 handshake.
         stream_id: Vec<u8>,
         /// AES key length in bytes; 0 without encryption.
         key_length: u8,
     },
     /// The next payload, in order.
     Data {
-        /// The connection.
         id: ConnId,
-        /// One message.
         payload: Vec<u8>,
     },
     /// The peer or a timeout ended the connection.
     Closed {
-        /// The connection.
         id: ConnId,
-        /// How.
         reason: CloseReason,
-        /// Its final counts.
         stats: ConnStats,
     },
     /// A caller was refused, by us or by the protocol.
     Refused {
-        /// The caller's address.
         peer: SocketAddr,
         /// See [`reject`].
         code: u32,
@@ -122,9 +112,9 @@ pub(crate) enum Event {
 pub(crate) enum CloseReason {
     /// The peer closed it.
     Shutdown,
-    /// The peer fell silent.
+    /// The idle timeout expired.
     Timeout,
-    /// The peer encrypts, and there is no passphrase here.
+    /// The peer encrypts, but no passphrase is configured.
     Unsecure,
 }
 
@@ -137,14 +127,14 @@ pub(crate) enum SendRefused {
     Full,
     /// Larger than a packet's payload.
     TooLarge,
-    /// The peer no longer acknowledges anything.
+    /// The peer has stopped acknowledging.
     Unheard,
 }
 
-/// Counts of one connection since it opened.
+/// A connection's totals since it opened.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub(crate) struct ConnStats {
-    /// Data packets received, every copy.
+    /// Data packets received, duplicates included.
     pub(crate) packets_received: u64,
     /// Data packets found missing.
     pub(crate) packets_lost: u64,
@@ -152,32 +142,31 @@ pub(crate) struct ConnStats {
     pub(crate) packets_recovered: u64,
     /// Missing packets that did not arrive in time.
     pub(crate) packets_dropped: u64,
-    /// Data packets that did not fit the connection's encryption.
+    /// Data packets that could not be decrypted.
     pub(crate) packets_undecryptable: u64,
-    /// Data packets sent, every copy.
+    /// Data packets sent, retransmissions included.
     pub(crate) packets_sent: u64,
     /// Retransmitted packets sent.
     pub(crate) packets_resent: u64,
     /// Packets dropped unacknowledged because they were too late for the peer.
     pub(crate) packets_expired: u64,
-    /// The round trip time; zero until it is measured.
+    /// Round-trip time; zero until measured.
     pub(crate) rtt: Duration,
 }
 
-/// Counts of discarded datagrams since the start.
+/// Totals of discarded datagrams.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub(crate) struct PortStats {
     /// Not SRT, or too large.
     pub(crate) malformed: u64,
-    /// For no connection, or from another address than its peer's.
+    /// For an unknown connection, or from the wrong address.
     pub(crate) stray: u64,
     /// With a wrong or stale SYN cookie.
     pub(crate) bad_cookie: u64,
-    /// Over the limit of handshakes.
+    /// Over the handshake rate limit.
     pub(crate) rate_limited: u64,
 }
 
-/// Microseconds in a span of time.
 fn micros(span: Duration) -> i64 {
     i64::try_from(span.as_micros()).unwrap_or(i64::MAX)
 }

@@ -2,11 +2,10 @@
 
 use std::borrow::Cow;
 
-/// Bytes before the payload of every packet.
 pub(super) const HEADER_BYTES: usize = 16;
-/// Largest payload: what an Ethernet frame leaves beside the headers of IPv4, UDP and SRT.
+/// Largest payload: the Ethernet MTU minus the IPv4, UDP and SRT headers.
 pub(crate) const PAYLOAD_BYTES_MAX: usize = 1_500 - 20 - 8 - HEADER_BYTES;
-/// Largest datagram that is taken.
+/// Larger datagrams are discarded.
 const DATAGRAM_BYTES_MAX: usize = 1_500;
 
 pub(super) const HANDSHAKE: u16 = 0;
@@ -16,7 +15,7 @@ pub(super) const NAK: u16 = 3;
 pub(super) const SHUTDOWN: u16 = 5;
 pub(super) const ACK_ACK: u16 = 6;
 pub(super) const DROP_REQUEST: u16 = 7;
-/// SRT's own messages, told apart by their subtype.
+/// SRT extension messages, distinguished by subtype.
 pub(super) const EXTENDED: u16 = 0x7fff;
 
 const CONTROL: u32 = 1 << 31;
@@ -26,15 +25,15 @@ const SOLO: u32 = 0b11 << 30;
 const KEY_SHIFT: u32 = 27;
 const RESENT: u32 = 1 << 26;
 const MESSAGE_MASK: u32 = RESENT - 1;
-/// In a NAK: a range begins, whose end is the next word.
+/// In a NAK: this word starts a range and the next word ends it.
 const RANGE: u32 = 1 << 31;
 
-/// The wire's 31 bits of a packet's number. Numbers do not wrap here.
+/// Truncates an unwrapped sequence number to the 31 bits on the wire.
 pub(super) fn wire_number(number: i64) -> u32 {
     number as u32 & NUMBER_MASK
 }
 
-/// The number nearest to `near` that has these 31 bits.
+/// Unwraps a 31-bit sequence number to the value nearest to `near`.
 pub(super) fn widen_number(wire: u32, near: i64) -> i64 {
     let difference = wire.wrapping_sub(near as u32) << 1;
     near + i64::from(difference as i32 >> 1)
@@ -56,7 +55,7 @@ pub(super) enum Packet<'a> {
 pub(super) struct Data<'a> {
     pub(super) number: u32,
     pub(super) message: u32,
-    /// Which key encrypts the payload: 0 none, 1 the even one, 2 the odd one.
+    /// The payload's key: 0 none, 1 even, 2 odd.
     pub(super) key: u8,
     pub(super) resent: bool,
     pub(super) timestamp: u32,
@@ -74,7 +73,7 @@ pub(super) struct Control<'a> {
     pub(super) body: Cow<'a, [u8]>,
 }
 
-/// The destination's socket id and the packet; none if it is not one.
+/// Returns the destination socket id and the packet; `None` if malformed.
 pub(super) fn parse(datagram: &[u8]) -> Option<(u32, Packet<'_>)> {
     if datagram.len() > DATAGRAM_BYTES_MAX {
         return None;
@@ -104,7 +103,7 @@ pub(super) fn parse(datagram: &[u8]) -> Option<(u32, Packet<'_>)> {
 }
 
 impl Data<'_> {
-    /// The header to this socket.
+    /// Encodes the header.
     pub(super) fn header(&self, destination: u32) -> [u8; HEADER_BYTES] {
         let resent = if self.resent { RESENT } else { 0 };
         let info = SOLO | u32::from(self.key) << KEY_SHIFT | resent | self.message & MESSAGE_MASK;
@@ -127,7 +126,7 @@ fn header(words: [u32; 4]) -> [u8; HEADER_BYTES] {
     bytes
 }
 
-/// What identifies a received data packet to its cipher: the header as it was first sent.
+/// The associated data for AES-GCM: the header without the retransmission flag.
 pub(super) fn authenticated(datagram: &[u8]) -> [u8; HEADER_BYTES] {
     let mut header = datagram.first_chunk().copied().unwrap_or_default();
     header[4] &= !(RESENT.to_be_bytes()[0]);
@@ -159,20 +158,20 @@ impl<'a> Control<'a> {
 /// The body of an ACK (§3.2.4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Ack {
-    /// The number after the last packet that is acknowledged.
+    /// Sequence number after the last acknowledged packet.
     pub(super) next: u32,
-    /// Missing in a light ACK.
+    /// Absent in a light ACK.
     pub(super) state: Option<AckState>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct AckState {
-    /// Round trip time and its variation in microseconds.
+    /// Round-trip time and its variance in microseconds.
     pub(super) rtt: u32,
     pub(super) rtt_variation: u32,
-    /// Packets that the receive buffer has room for.
+    /// Free receive buffer in packets.
     pub(super) room: u32,
-    /// Packets a second: received, and what the link can carry. Then bytes a second received.
+    /// Receive rate and link capacity in packets per second, then receive rate in bytes per second.
     pub(super) rates: [u32; 3],
 }
 
@@ -199,7 +198,7 @@ impl Ack {
     }
 }
 
-/// The ranges of a NAK (§3.2.5, appendix A), first and last packet.
+/// The inclusive ranges in a NAK (§3.2.5, appendix A).
 pub(super) fn nak_ranges(body: &[u8]) -> impl Iterator<Item = (u32, u32)> {
     let mut at = 0;
     std::iter::from_fn(move || {
@@ -214,7 +213,7 @@ pub(super) fn nak_ranges(body: &[u8]) -> impl Iterator<Item = (u32, u32)> {
     })
 }
 
-/// Bodies of NAKs for these ranges, as many as they need.
+/// Encodes ranges into as many NAK bodies as needed.
 pub(super) fn naks(ranges: &[(i64, i64)]) -> impl Iterator<Item = Vec<u8>> {
     const RANGES_MAX: usize = PAYLOAD_BYTES_MAX / 8;
     ranges.chunks(RANGES_MAX).map(|ranges| {

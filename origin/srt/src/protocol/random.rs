@@ -1,4 +1,4 @@
-//! Random bytes from a seed: the key stream of AES.
+//! Seeded random bytes from an AES-CTR key stream.
 
 use aes::Aes256;
 use ctr::cipher::{KeyIvInit, StreamCipher};

@@ -1,5 +1,5 @@
-//! The receiving side of one connection: keeps packets until they are due, asks for missing ones
-//! again, acknowledges (draft-sharabayko-srt-01 §4.5 to §4.8).
+//! The receiver: buffers packets until they are due, and sends ACKs and NAKs
+//! (draft-sharabayko-srt-01 §4.5 to §4.8).
 //!
 //! Times are microseconds since the peer's handshake arrived.
 
@@ -10,23 +10,23 @@ use super::packet::{
     ACK, Ack, AckState, Control, HEADER_BYTES, NAK, naks, widen_number, wire_number,
 };
 
-/// Between full ACKs.
+/// Interval between full ACKs.
 const ACK_INTERVAL: i64 = 10_000;
-/// A light ACK follows so many packets when no full one is due.
+/// Packets that trigger a light ACK between full ones.
 const LIGHT_ACK_PACKETS: u32 = 64;
-/// A missing packet is asked for again after the round trip, but not sooner than this.
+/// A NAK is repeated after one round trip, but no sooner than this.
 const NAK_INTERVAL_MIN: i64 = 20_000;
-/// ACKs whose answers are waited for.
+/// Maximum ACKs awaiting an ACKACK.
 const ACKS_MAX: usize = 64;
-/// Packets that may be missing for each one that comes, beyond the first buffer full.
+/// Gap budget earned per received packet; see `Receiver::allow_gap`.
 const GAP_PER_PACKET: i64 = 4;
-/// The round trip time and its variation before they are measured, as SRT prescribes.
+/// Initial round-trip time and variance, as SRT specifies.
 const RTT_START: (i64, i64) = (100_000, 50_000);
 
-/// What came with a packet.
+/// Header fields of a received packet.
 #[derive(Clone, Copy)]
 pub(super) struct Arrival {
-    /// The wire's 31 bits.
+    /// 31-bit sequence number.
     pub(super) number: u32,
     pub(super) timestamp: u32,
     pub(super) resent: bool,
@@ -39,7 +39,7 @@ pub(super) struct Message {
     pub(super) sealed: Option<Sealed>,
 }
 
-/// What decrypts a payload whose key has not arrived.
+/// What is needed to decrypt a payload once its key arrives.
 #[derive(Clone, Copy)]
 pub(super) struct Sealed {
     pub(super) key: u8,
@@ -47,12 +47,12 @@ pub(super) struct Sealed {
     pub(super) header: [u8; HEADER_BYTES],
 }
 
-/// Counts of a [`Receiver`].
+/// Totals of a [`Receiver`].
 #[derive(Clone, Copy, Default, Debug, PartialEq, Eq)]
 pub(super) struct ReceiveCounts {
-    /// Data packets, every copy.
+    /// Data packets, duplicates included.
     pub(super) received: u64,
-    /// Of those, retransmitted ones.
+    /// Retransmissions among them.
     pub(super) recovered: u64,
     /// Packets found missing.
     pub(super) lost: u64,
@@ -61,43 +61,43 @@ pub(super) struct ReceiveCounts {
 }
 
 struct Held {
-    /// By the peer's clock.
+    /// Send time on the peer's clock.
     sent: i64,
     message: Message,
 }
 
-/// An ACK that the peer has not answered.
+/// An ACK awaiting its ACKACK.
 struct SentAck {
     number: u32,
     at: i64,
     next: i64,
 }
 
-/// See the module.
+/// The receiving half of a connection.
 pub(super) struct Receiver {
     capacity: usize,
-    /// Packets that may be missing before the next one.
+    /// Remaining gap budget in packets.
     gap_allowance: i64,
     latency: i64,
     clock: PeerClock,
-    /// Number of the first slot, the next packet to deliver.
+    /// Sequence number of the first slot: the next packet to deliver.
     first: i64,
-    /// What was received; none for a packet that is missing or given up.
+    /// `None` for a packet that is missing or abandoned.
     slots: VecDeque<Option<Held>>,
-    /// Packets to ask for, and when they last were.
+    /// Missing packets, and when each was last NAKed.
     missing: BTreeMap<i64, i64>,
-    /// To ask for at once: first and last packet of each gap.
+    /// Inclusive ranges to NAK immediately.
     gaps: Vec<(i64, i64)>,
-    /// When the first missing packet is to be asked for again.
+    /// When the next NAK repeat is due.
     nak_at: Option<i64>,
-    /// Delivered before their time, because the buffer was full or the peer left.
+    /// Messages ready for delivery; early if the buffer overflowed or the peer left.
     early: VecDeque<Message>,
     acks: VecDeque<SentAck>,
     ack_number: u32,
-    /// The last full ACK: when it was sent, and the packet after those it acknowledged.
+    /// Time and sequence number of the last full ACK.
     acked_at: i64,
     acked: i64,
-    /// The same for the newest ACK that the peer has answered.
+    /// Sequence number of the newest ACK confirmed by an ACKACK.
     confirmed: i64,
     since_ack: u32,
     rtt: i64,
@@ -108,9 +108,9 @@ pub(super) struct Receiver {
 }
 
 impl Receiver {
-    /// For a peer whose first packet is `initial`, and whose handshake was stamped `timestamp`.
+    /// `initial` and `timestamp` are those of the peer's handshake.
     pub(super) fn new(capacity: usize, latency: i64, initial: u32, timestamp: u32) -> Self {
-        // Far from zero, so that no number becomes negative.
+        // Offset so that unwrapped numbers stay positive.
         let first = i64::from(initial) + (1 << 31);
         Self {
             capacity: capacity.max(1),
@@ -149,17 +149,17 @@ impl Receiver {
         self.latency = latency;
     }
 
-    /// The round trip time in microseconds; none until it is measured.
+    /// Round-trip time in microseconds; `None` until measured.
     pub(super) fn rtt(&self) -> Option<i64> {
         self.is_rtt_measured.then_some(self.rtt)
     }
 
-    /// The number after the newest packet.
+    /// Sequence number after the newest packet.
     fn end(&self) -> i64 {
         self.first + self.slots.len() as i64
     }
 
-    /// Counts a packet, and says whether its payload is of use.
+    /// Counts a packet and returns whether it is still needed.
     pub(super) fn wants(&mut self, arrival: Arrival) -> bool {
         self.counts.received += 1;
         self.counts.recovered += u64::from(arrival.resent);
@@ -168,7 +168,7 @@ impl Receiver {
         index.is_ok_and(|index| self.slots.get(index).is_none_or(Option::is_none))
     }
 
-    /// Takes a packet that [`Self::wants`] approved.
+    /// Stores a packet that passed [`Self::wants`].
     pub(super) fn push(&mut self, now: i64, arrival: Arrival, message: Message) {
         let sent = self.clock.sent(now, arrival.timestamp);
         if !arrival.resent {
@@ -201,8 +201,8 @@ impl Receiver {
         }
     }
 
-    /// Each missing packet costs work, so a peer may leave out only so many for those that it sends. What is beyond
-    /// that is not waited for.
+    /// Each missing packet costs work, so gaps draw on a budget that received packets refill, up to
+    /// one buffer. A gap over budget is dropped, not NAKed.
     fn allow_gap(&mut self, number: i64) {
         let missing = (number - self.end()).max(0);
         self.gap_allowance = (self.gap_allowance + GAP_PER_PACKET).min(self.capacity as i64);
@@ -215,7 +215,7 @@ impl Receiver {
         self.first = number;
     }
 
-    /// Delivers early rather than refuse a packet: the peer sends more than the buffer holds.
+    /// On overflow, delivers old packets early instead of refusing the new one.
     fn make_room(&mut self, number: i64) {
         while number - self.first >= self.capacity as i64 {
             if self.slots.is_empty() {
@@ -227,7 +227,7 @@ impl Receiver {
         }
     }
 
-    /// Ends the wait for the first packet.
+    /// Releases the first slot, or drops it if it is missing.
     fn deliver_first(&mut self) {
         match self.slots.pop_front() {
             Some(Some(held)) => self.early.push_back(held.message),
@@ -240,26 +240,26 @@ impl Receiver {
         self.first += 1;
     }
 
-    /// Makes everything due: nothing more will come.
+    /// Releases all buffered packets.
     pub(super) fn flush(&mut self) {
         while !self.slots.is_empty() {
             self.deliver_first();
         }
     }
 
-    /// The next packet that is there: how many before it are missing, and when it is due.
+    /// Index and due time of the first packet that is present.
     fn next_due(&self) -> Option<(usize, i64)> {
         let mut slots = self.slots.iter().enumerate();
         let (index, held) = slots.find_map(|(index, slot)| Some((index, slot.as_ref()?)))?;
         Some((index, self.clock.local(held.sent) + self.latency))
     }
 
-    /// Packets that wait for delivery, missing ones included.
+    /// Packets awaiting delivery, missing ones included.
     pub(super) fn backlog(&self) -> usize {
         self.slots.len()
     }
 
-    /// The next message that is due. Missing packets before it are too late by then.
+    /// The next message that is due. Missing packets before it are dropped.
     pub(super) fn poll(&mut self, now: i64) -> Option<Message> {
         if self.early.is_empty() {
             let (missing, due) = self.next_due()?;
@@ -273,7 +273,7 @@ impl Receiver {
         self.early.pop_front()
     }
 
-    /// The peer will not send these packets again.
+    /// Handles a drop request: the peer will not retransmit these packets.
     pub(super) fn give_up(&mut self, first: u32, last: u32) {
         let first = widen_number(first, self.end());
         let last = widen_number(last, first);
@@ -284,7 +284,7 @@ impl Receiver {
         for number in known {
             self.missing.remove(&number);
         }
-        // It may name packets that were sent after the newest one that came.
+        // The range may extend past the newest packet received.
         if first <= self.end() {
             for _ in self.end()..=last {
                 self.counts.lost += 1;
@@ -293,7 +293,7 @@ impl Receiver {
         }
     }
 
-    /// The peer has answered an ACK.
+    /// Handles an ACKACK and samples the round-trip time.
     pub(super) fn on_ack_ack(&mut self, now: i64, number: u32) {
         let Some(index) = self.acks.iter().position(|ack| ack.number == number) else { return };
         let Some(ack) = self.acks.drain(..=index).next_back() else { return };
@@ -311,7 +311,7 @@ impl Receiver {
         (self.rtt + self.rtt_variation).max(NAK_INTERVAL_MIN)
     }
 
-    /// The packet after those that need no acknowledgement any more.
+    /// The sequence number to acknowledge: the first one still needed.
     fn acknowledged(&self) -> i64 {
         self.missing.first_key_value().map_or(self.end(), |(number, _)| *number)
     }
@@ -322,13 +322,13 @@ impl Receiver {
         if next > self.acked {
             Some(self.acked_at + ACK_INTERVAL)
         } else {
-            // It was lost, or its answer.
+            // Repeat the ACK if it or its ACKACK was lost.
             let patience = (self.rtt + 4 * self.rtt_variation).max(ACK_INTERVAL);
             (next > self.confirmed).then_some(self.acked_at + patience)
         }
     }
 
-    /// Adds the ACKs and NAKs that are due.
+    /// Appends the ACKs and NAKs that are due.
     pub(super) fn reply(&mut self, now: i64, out: &mut VecDeque<Control<'static>>) {
         let gaps = std::mem::take(&mut self.gaps);
         out.extend(naks(&gaps).map(|body| Control::new(NAK, 0, body)));
@@ -345,7 +345,7 @@ impl Receiver {
         }
     }
 
-    /// Ranges of missing packets whose retransmission should have come by now.
+    /// Ranges of missing packets whose retransmission is overdue.
     fn ask_again(&mut self, now: i64) -> Vec<(i64, i64)> {
         let interval = self.nak_interval();
         let (mut ranges, mut next) = (Vec::<(i64, i64)>::new(), None::<i64>);
@@ -376,7 +376,8 @@ impl Receiver {
         let state = AckState {
             rtt: field(self.rtt),
             rtt_variation: field(self.rtt_variation),
-            // There always is: see `make_room`. The peer would wait for it, and not hear of it.
+            // `make_room` always frees space. Reporting less could stall the peer, as no ACK
+            // announces freed space.
             room: u32::try_from(self.capacity).unwrap_or(u32::MAX),
             rates,
         };
@@ -384,7 +385,7 @@ impl Receiver {
         Control::new(ACK, self.ack_number, ack.encode())
     }
 
-    /// When something is due next.
+    /// When the next timer expires.
     pub(super) fn next_timer(&self) -> Option<i64> {
         if !self.early.is_empty() || !self.gaps.is_empty() {
             return Some(0);
@@ -394,7 +395,7 @@ impl Receiver {
     }
 }
 
-/// What the peer is told of the rate that it sends at: encoders show it, and some adapt to it.
+/// Receive rates reported in ACKs: encoders display them, and some adapt to them.
 #[derive(Default)]
 struct Rate {
     packets: u32,
@@ -403,7 +404,7 @@ struct Rate {
     second_packets: u32,
     second_bytes: u64,
     rates: [u32; 3],
-    /// Packets a second in the busiest time between two ACKs: the link can carry as much at least.
+    /// Peak packets per second between two ACKs: a lower bound of the link capacity.
     peak: u32,
 }
 
@@ -413,7 +414,7 @@ impl Rate {
         self.bytes += bytes as u64;
     }
 
-    /// Packets a second received, what the link can carry, bytes a second received.
+    /// The rates in the order of [`AckState::rates`].
     fn rates(&mut self, since_ack: i64, now: i64) -> [u32; 3] {
         let a_second = |count: u64, span: i64| {
             let span = u64::try_from(span).unwrap_or(0).max(1);
@@ -524,7 +525,7 @@ mod tests {
         }
         let expected: Vec<u8> = (0..20).filter(|number| *number != 7).collect();
         assert_eq!(delivered(&mut receiver, 0), expected);
-        // After an outage that was longer than the buffer.
+        // An outage longer than the buffer.
         assert!(arrive(&mut receiver, 0, 1_000, false));
         assert_eq!(delivered(&mut receiver, 0), (20..30).collect::<Vec<u8>>());
         assert_eq!((receiver.slots.len(), receiver.missing.len()), (1, 0));

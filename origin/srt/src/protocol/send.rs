@@ -1,6 +1,5 @@
-//! The sending side of one connection: numbers messages, keeps them until they are acknowledged,
-//! sends again what the peer misses, and drops what is too late for it (draft-sharabayko-srt-01
-//! §4.6, §4.8).
+//! The sender: buffers packets until they are acknowledged, retransmits on NAK, and drops packets
+//! that are too late (draft-sharabayko-srt-01 §4.6, §4.8).
 //!
 //! Times are microseconds since the connection began.
 
@@ -14,83 +13,82 @@ use super::packet::{
     Ack, Control, DROP_REQUEST, Data, PAYLOAD_BYTES_MAX, nak_ranges, widen_number, wire_number,
 };
 
-/// Packets that may leave in one millisecond: about 340 Mb/s, so that a keyframe spreads over a few
-/// milliseconds and does not overrun a switch's queue.
+/// Pacing limit per millisecond, about 340 Mb/s: spreads a keyframe over a few milliseconds so that
+/// it does not overflow a switch's queue.
 const PACE_PACKETS: u32 = 32;
 const PACE_INTERVAL: i64 = 1_000;
-/// When acknowledgements stay away for this long beyond two round trips, the newest packet is sent
-/// again: the peer notices a lost tail only when something follows it.
+/// Tail loss probe: after two round trips plus this margin without an ACK, the newest packet is
+/// resent. The peer detects a loss only when a later packet arrives.
 const PROBE_MARGIN: i64 = 20_000;
-/// No link counts as too slow whose answers take less than this: by satellite they take 600 ms.
+/// ACK delays below this never count as congestion: satellite links take 600 ms.
 const BEHIND_MIN: i64 = 750_000;
-/// Acknowledgements are up to 10 ms apart, and machines are busy.
+/// Allows for the 10 ms ACK interval and scheduling delay.
 const BEHIND_MARGIN: i64 = 50_000;
-/// The round trip time before the peer tells it.
+/// Round-trip time until the peer reports one.
 const RTT_START: i64 = 100_000;
 const RTT_MAX: i64 = 10_000_000;
-/// Ranges of packets that the peer is told not to wait for, at once.
+/// Maximum queued drop requests.
 const DROP_REQUESTS_MAX: usize = 64;
-/// Message numbers have 26 bits, and none is 0.
+/// Message numbers have 26 bits and skip 0.
 const MESSAGE_MAX: u32 = (1 << 26) - 1;
 
 /// Limits of a [`Sender`].
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SendLimits {
-    /// Packets that are kept, sent or not.
+    /// Buffer size in packets, sent or not.
     pub(super) packets: usize,
     /// Age at which a packet is dropped.
     pub(super) age: i64,
-    /// Time after which a peer that acknowledges nothing is taken for gone.
+    /// Time without an ACK after which the peer is considered gone.
     pub(super) unheard: i64,
 }
 
-/// Counts of a [`Sender`].
+/// Totals of a [`Sender`].
 #[derive(Clone, Copy, Default, Debug, PartialEq, Eq)]
 pub(super) struct SendCounts {
-    /// Data packets, every copy.
+    /// Data packets, retransmissions included.
     pub(super) sent: u64,
-    /// Of those, retransmissions.
     pub(super) resent: u64,
     /// Packets dropped unacknowledged.
     pub(super) expired: u64,
 }
 
 struct Slot {
-    /// Encrypted already.
+    /// Already encrypted.
     payload: Bytes,
     key: u8,
     message: u32,
     born: i64,
     is_sent: bool,
-    /// When it was last sent again.
+    /// When it was last retransmitted.
     resent: Option<i64>,
-    /// It waits in `resend`.
+    /// Whether it is in `resend`.
     is_wanted: bool,
 }
 
-/// See the module.
+/// The sending half of a connection.
 pub(super) struct Sender {
     limits: SendLimits,
-    /// The peer's socket.
+    /// The peer's socket id.
     destination: u32,
-    /// Number of the first slot.
+    /// Sequence number of the first slot.
     first: i64,
     slots: VecDeque<Slot>,
     /// Index of the first slot that was never sent.
     unsent: usize,
     next_message: u32,
-    /// Packets that the peer can take beyond the acknowledged ones.
+    /// Flow window: maximum unacknowledged packets.
     window: usize,
     resend: VecDeque<i64>,
     drop_requests: VecDeque<(i64, i64)>,
     rtt: i64,
-    /// When slots were last freed, or the probe was sent.
+    /// When slots were last freed or a probe was sent.
     progress: i64,
-    /// When the peer last acknowledged something new, however late, or had nothing to acknowledge.
+    /// When the peer last acknowledged new data, however late, or had none outstanding.
     heard: i64,
-    /// How long it had been unheard when the last slots expired.
+    /// Time without an ACK, carried over from when expiry emptied the buffer.
     unheard_before: i64,
-    /// The packet after the newest one that was acknowledged.
+    /// Sequence number after the newest acknowledged packet.
     acknowledged: i64,
     probes: u32,
     pace_start: i64,
@@ -100,7 +98,7 @@ pub(super) struct Sender {
 
 impl Sender {
     pub(super) fn new(limits: SendLimits, destination: u32, initial: u32, window: u32) -> Self {
-        // Far from zero, so that no number becomes negative.
+        // Offset so that unwrapped numbers stay positive.
         let first = i64::from(initial) + (1 << 31);
         Self {
             limits,
@@ -128,25 +126,24 @@ impl Sender {
         self.counts
     }
 
-    /// Packets that wait, or are not acknowledged.
+    /// Packets queued or unacknowledged.
     pub(super) fn backlog(&self) -> usize {
         self.slots.len()
     }
 
-    /// The round trip time as the peer measures it.
+    /// Round-trip time as reported by the peer.
     pub(super) fn rtt(&self) -> i64 {
         self.rtt
     }
 
-    /// Whether acknowledgements lag by more than a packet that is lost for good explains: the link
-    /// carries less than is sent.
+    /// Whether the link is congested: ACKs lag by more than an unrecovered loss explains.
     pub(super) fn is_behind(&self, now: i64) -> bool {
-        // The peer gives a packet up after its latency, half of `age`, and says so a round trip later.
+        // The peer skips a packet after its latency (half of `age`) and ACKs a round trip later.
         let most = self.limits.age / 2 + self.rtt * 3 / 2 + BEHIND_MARGIN;
         self.slots.front().is_some_and(|oldest| now - oldest.born >= most.max(BEHIND_MIN))
     }
 
-    /// Takes one message.
+    /// Queues one message.
     pub(super) fn push(
         &mut self,
         now: i64,
@@ -195,14 +192,14 @@ impl Sender {
             self.rtt = i64::from(state.rtt).clamp(1, RTT_MAX);
         }
         let next = widen_number(ack.next, self.first);
-        // What was not sent cannot be acknowledged.
+        // Ignore ACKs for unsent packets.
         if next > self.first + self.unsent as i64 {
             return;
         }
         if next > self.acknowledged {
             (self.acknowledged, self.heard, self.unheard_before) = (next, now, 0);
         }
-        // What is gone was acknowledged before, or has expired.
+        // Packets before `first` were already acknowledged or have expired.
         let Ok(done) = usize::try_from(next - self.first) else { return };
         if let Some(state) = ack.state {
             self.window = state.room.max(1) as usize;
@@ -223,7 +220,7 @@ impl Sender {
     }
 
     pub(super) fn on_nak(&mut self, now: i64, body: &[u8]) {
-        // Each packet is missing once at most, whatever the peer writes.
+        // Bound the work by the buffer size, whatever ranges the peer lists.
         let mut left = self.slots.len();
         for (first, last) in nak_ranges(body) {
             let first = widen_number(first, self.first);
@@ -241,12 +238,12 @@ impl Sender {
         }
     }
 
-    /// Queues a packet to be sent again, unless it is queued, or must still be on its way.
+    /// Queues a retransmission, unless one is already queued or in flight.
     fn want(&mut self, now: i64, number: i64) {
         let rtt = self.rtt;
         let index = usize::try_from(number - self.first);
         let Some(slot) = index.ok().and_then(|index| self.slots.get_mut(index)) else { return };
-        // The first request is believed at once, a further one after the retransmission's round trip.
+        // Serve the first NAK at once, a repeat only after about a round trip.
         let is_underway = slot.resent.is_some_and(|at| now - at < rtt * 3 / 4);
         if !slot.is_wanted && !is_underway {
             slot.is_wanted = true;
@@ -323,7 +320,7 @@ impl Sender {
         self.unsent < self.slots.len().min(self.window)
     }
 
-    /// When [`Self::poll`] may have something that it does not have now.
+    /// When [`Self::poll`] may next have output.
     pub(super) fn next_timer(&self) -> Option<i64> {
         let waits = !self.resend.is_empty() || self.has_new();
         let pause = if self.paced >= PACE_PACKETS { PACE_INTERVAL } else { 0 };
@@ -383,7 +380,7 @@ mod tests {
         drain(&mut sender, 1);
         assert_eq!(push(&mut sender, 1_000_000), Ok(()));
         assert_eq!((sender.counts().expired, sender.backlog()), (10, 1));
-        // A request for what is gone is answered with a drop request, once.
+        // A NAK for expired packets gets one drop request.
         sender.poll(1_000_000).unwrap();
         nak(&mut sender, 1_000_001, &[(first, first + 4)]);
         let answer = sender.poll(1_000_001).unwrap();
@@ -423,7 +420,7 @@ mod tests {
         drain(&mut sender, 0);
         let (one, all) = ((first, first), (first, first + 7));
         nak(&mut sender, 900_000, &[one, one, one, one, all, all]);
-        // Repeated, a packet counts again: four times the first, then the first four.
+        // Repeats use up the budget: the first packet four times, then the first four.
         assert_eq!(sender.resend, (first..first + 4).collect::<Vec<_>>());
     }
 
@@ -435,7 +432,7 @@ mod tests {
             drain(&mut sender, now);
         }
         assert_eq!(push(&mut sender, 5_000_000), Err(SendRefused::Unheard));
-        // A late acknowledgement of packets that have expired: it is there all the same.
+        // A late ACK for expired packets still shows that the peer is alive.
         let late = sender.first - 1;
         ack(&mut sender, 5_000_000, late);
         assert_eq!(push(&mut sender, 5_000_000), Ok(()));
@@ -444,7 +441,7 @@ mod tests {
     #[test]
     fn a_peer_that_acknowledges_nothing_has_gone_though_it_is_sent_little() {
         let mut sender = sender(LIMITS);
-        // As to one that is made to skip: the beginning of each group.
+        // Like a reader that keeps skipping: only the start of each group is sent.
         let refused = (0..8_000_000).step_by(100_000).find(|now| {
             drain(&mut sender, *now);
             now % 2_000_000 < 800_000 && push(&mut sender, *now).is_err()

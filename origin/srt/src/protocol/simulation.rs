@@ -1,4 +1,4 @@
-//! A caller and a listener over a bad link, in virtual time.
+//! A caller and a listener on a lossy link, in virtual time.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -19,7 +19,7 @@ use super::random::Random;
 use super::{ConnId, Event, Listener, Options};
 
 pub(super) const SECRET: &str = "correct horse battery";
-/// Callers ask again after this time.
+/// Handshake retry interval.
 const RETRY: Duration = Duration::from_millis(250);
 
 pub(super) fn address() -> SocketAddr {
@@ -49,7 +49,7 @@ pub(super) struct Link {
     pub(super) loss_percent: u32,
     pub(super) duplicate_percent: u32,
     pub(super) delay: Duration,
-    /// Added at random, so that packets overtake one another.
+    /// Maximum random extra delay; reorders packets.
     pub(super) jitter: Duration,
     pub(super) lost: u64,
     random: Random,
@@ -91,7 +91,7 @@ impl Link {
     }
 }
 
-/// What a [`Caller`] calls with.
+/// Settings of a [`Caller`].
 #[derive(Clone)]
 pub(super) struct Call {
     pub(super) version: u32,
@@ -100,7 +100,7 @@ pub(super) struct Call {
     pub(super) passphrase: Option<&'static str>,
     pub(super) key_length: usize,
     pub(super) is_gcm: bool,
-    /// What it wants for what it sends, and for what it receives.
+    /// Requested latencies in milliseconds.
     pub(super) send_delay: u16,
     pub(super) receive_delay: u16,
     pub(super) key_packets: u64,
@@ -130,7 +130,7 @@ pub(super) enum State {
     Closed,
 }
 
-/// A caller by either version of the handshake.
+/// A caller with a version 4 or 5 handshake.
 pub(super) struct Caller {
     call: Call,
     since: Instant,
@@ -139,9 +139,9 @@ pub(super) struct Caller {
     pub(super) state: State,
     pub(super) connection: Option<Connection>,
     crypto: Option<(Crypto, Vec<u8>)>,
-    /// What a version 4 caller has to tell after the handshake: subtype and content.
+    /// Messages that a version 4 caller sends after the handshake: subtype and body.
     messages: VecDeque<(u16, Vec<u8>)>,
-    /// Its key material, which it tells when it has an ACK, as libsrt does.
+    /// Key material, sent after the first ACK as libsrt does.
     material: Option<Vec<u8>>,
     listener: u32,
     outbox: VecDeque<Vec<u8>>,
@@ -251,7 +251,7 @@ impl Caller {
                 self.ask(now);
             }
             if control.kind == EXTENDED {
-                // A response answers the request before it.
+                // A response's subtype is its request's plus one.
                 self.messages.retain(|(subtype, _)| subtype + 1 != control.subtype);
                 if control.subtype == KM_RESPONSE && control.body.len() == 4 {
                     self.messages.clear();
@@ -294,7 +294,7 @@ impl Caller {
                 let peer = Peer {
                     socket: answer.socket,
                     initial: INITIAL,
-                    // As if it had come when the caller's clock began.
+                    // Rebased to the start of the caller's clock.
                     timestamp: control.timestamp.wrapping_sub(self.stamp(now)),
                     mtu: answer.mtu,
                     window: answer.window,
@@ -330,16 +330,16 @@ pub(super) struct World {
     pub(super) caller: Caller,
     pub(super) began: Instant,
     pub(super) now: Instant,
-    /// How much faster than the listener's the caller's clock runs, in millionths.
+    /// How much faster the caller's clock runs than the listener's.
     pub(super) skew_ppm: f64,
     pub(super) there: Link,
     pub(super) back: Link,
     pub(super) events: Vec<Event>,
-    /// With which status the caller is refused, and when it is told.
+    /// The status to refuse the caller with, if any, and the delay of the decision.
     pub(super) answer: Option<u16>,
     pub(super) answer_after: Duration,
     waiting: Option<(Instant, ConnId)>,
-    /// All that the caller has sent, if it is kept.
+    /// If set, records the caller's datagrams.
     pub(super) log: Option<Vec<Vec<u8>>>,
 }
 
@@ -422,7 +422,7 @@ impl World {
         id.unwrap_or_else(|| panic!("{:?}", self.events))
     }
 
-    /// What the listener received.
+    /// The payloads that the listener delivered.
     pub(super) fn payloads(&self) -> Vec<&[u8]> {
         let mut payloads = Vec::new();
         for event in &self.events {

@@ -1,6 +1,5 @@
-//! Audio of MPEG-TS that is carried as it is: frames out of PES, with their times.
-//!
-//! Not here: forms that must be unwrapped or converted (`synced`).
+//! Splits AAC (ADTS) and Opus PES packets into timestamped frames. Formats that need conversion are
+//! in `converted_audio`.
 
 use bytes::{Bytes, BytesMut};
 use headwater_media::codec::CodecError;
@@ -10,31 +9,31 @@ use headwater_media::codec::opus::{OpusConfig, packet_duration_samples};
 use headwater_media::ts::{OpusUnits, Pes};
 use headwater_media::{ClockRate, Codec, MediaDuration, MediaTime};
 
-/// Samples at 48 kHz that an Opus decoder drops at the start: MPEG-TS does not say, and this is
-/// what encoders use (RFC 7845 §4.2 recommends at least 3840 only for seeking).
+/// Opus pre-skip in 48 kHz samples. MPEG-TS does not signal it; encoders use this value (the 3840
+/// of RFC 7845 §4.2 applies only to seeking).
 const OPUS_PRE_SKIP: u16 = 312;
 
-/// What a PES of audio held.
+/// The result of parsing one audio PES packet.
 #[derive(Default)]
 pub(super) struct AudioFound {
     pub(super) codec: Option<Codec>,
     pub(super) frames: Vec<(MediaTime, Bytes)>,
-    /// Frames before the first time stamp.
+    /// Frames before the first timestamp.
     pub(super) untimed: usize,
     pub(super) damage: Option<CodecError>,
 }
 
-/// ADTS frames across PES, whose cuts need not be the frames'.
+/// ADTS frames, which may span PES packets.
 #[derive(Default)]
 pub(super) struct AdtsStream {
     carry: BytesMut,
-    /// Where the next frame without a time stamp of its own stands.
+    /// Time of the next frame, unless it has its own PTS.
     next: Option<MediaTime>,
     config: Option<AacConfig>,
 }
 
 impl AdtsStream {
-    /// After a loss: what is carried has no end, and the next time stamp says where we are.
+    /// After a loss: discards the partial frame and waits for the next PTS.
     pub(super) fn reset(&mut self) {
         self.carry.clear();
         self.next = None;
@@ -42,7 +41,7 @@ impl AdtsStream {
 
     pub(super) fn push(&mut self, pes: &Pes) -> AudioFound {
         let mut found = AudioFound::default();
-        // A PES's time is that of the first frame that begins in it (ISO/IEC 13818-1 §2.4.3.7).
+        // The PTS applies to the first frame that starts in the PES (ISO/IEC 13818-1 §2.4.3.7).
         let mut own = pes.pts.map(|ticks| MediaTime::new(ticks, ClockRate::VIDEO));
         let begins = self.carry.len();
         self.carry.extend_from_slice(&pes.data);
@@ -69,7 +68,7 @@ impl AdtsStream {
             let what = "bytes between ADTS frames";
             found.damage.get_or_insert(CodecError::Invalid { what, value });
         }
-        // A frame that goes on in the next PES.
+        // Keep a frame that continues in the next PES.
         self.carry.extend_from_slice(frames.remainder());
         found
     }
@@ -172,7 +171,7 @@ mod tests {
         let mut stream = AdtsStream::default();
         let first = stream.push(&pes(Some(9_000), &bytes[..150]));
         assert_eq!(found(&first), [(9_000, 0)]);
-        // The time of a PES is that of the first frame that begins in it.
+        // The PTS applies to the first frame that starts in the PES.
         let second = stream.push(&pes(Some(50_000), &bytes[150..]));
         assert_eq!(found(&second), [(10_920, 1), (50_000, 2)]);
         assert!(second.damage.is_none() && stream.carry.is_empty());

@@ -1,6 +1,4 @@
-//! One elementary stream: its frames out of its PES, in the bus's form.
-//!
-//! Not here: which elementary streams there are (`super`).
+//! Parses one elementary stream's PES packets into frames in the bus format.
 
 use std::iter::repeat_n;
 
@@ -15,24 +13,24 @@ use headwater_media::{ClockRate, Codec, MediaTime};
 use super::audio::{AdtsStream, AudioFound, opus};
 use super::synced::{LatmAudio, RecodedAudio};
 
-/// Reads an elementary stream.
+/// The parser for one codec.
 pub(super) enum Parser {
     H264(Box<Assembler<h264::ParameterSets>>),
     H265(Box<Assembler<h265::ParameterSets>>),
     Aac(AdtsStream),
-    /// Channels; configured or not.
+    /// Channel count, and whether the configuration was emitted.
     Opus(u8, bool),
     Latm(LatmAudio),
     Recoded(Box<RecodedAudio>),
 }
 
-/// A frame, or a codec's headers alone.
+/// A frame, or only a codec configuration.
 pub(super) struct Unit {
     pub(super) payload: Bytes,
     pub(super) keyframe: bool,
-    /// The headers, where they are new.
+    /// The configuration, if it changed.
     pub(super) codec: Option<Codec>,
-    /// None before the first time stamp.
+    /// `None` before the first timestamp.
     pub(super) stamp: Option<FrameStamp>,
 }
 
@@ -52,7 +50,7 @@ impl Parser {
         }
     }
 
-    /// Takes a PES; gives the frames that are complete with it.
+    /// Handles a PES packet and returns the frames that it completes.
     pub(super) fn push(&mut self, pes: &Pes) -> Units {
         let at = |ticks| MediaTime::new(ticks, ClockRate::VIDEO);
         let stamp = pes.pts.map(|pts| FrameStamp { pts: at(pts), dts: at(pes.dts.unwrap_or(pts)) });
@@ -72,7 +70,7 @@ impl Parser {
         }
     }
 
-    /// The stream has ended: gives the frames that only a next one would have completed.
+    /// Flushes the last frame at the end of the stream.
     pub(super) fn finish(&mut self) -> Units {
         match self {
             Self::H264(assembler) => {
@@ -87,7 +85,7 @@ impl Parser {
         }
     }
 
-    /// Something was lost before what comes next.
+    /// Discards partial state after a loss.
     pub(super) fn reset(&mut self) {
         match self {
             Self::H264(assembler) => assembler.reset(),
@@ -99,7 +97,7 @@ impl Parser {
         }
     }
 
-    /// Whether decoding can start nowhere after the first keyframe.
+    /// Whether the stream uses intra refresh, so that only its first frame is a keyframe.
     pub(super) fn has_intra_refresh(&self) -> bool {
         match self {
             Self::H264(assembler) => assembler.has_intra_refresh(),
@@ -107,7 +105,7 @@ impl Parser {
         }
     }
 
-    /// Bytes of the frame under way.
+    /// Bytes of the incomplete frame.
     pub(super) fn buffered(&self) -> usize {
         match self {
             Self::H264(assembler) => assembler.buffered(),

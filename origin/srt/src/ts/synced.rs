@@ -1,7 +1,5 @@
-//! Audio of MPEG-TS in forms that no output carries: AAC in LATM, which is unwrapped; MPEG audio and AC-3, which
-//! are made into AAC.
-//!
-//! Not here: decoding and encoding (`transcode::audio`).
+//! Audio formats that no output carries: LATM is unwrapped to raw AAC; MPEG audio and AC-3 are
+//! transcoded to AAC.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -15,18 +13,18 @@ use headwater_media::{ClockRate, Codec, MediaDuration, MediaTime};
 
 use super::audio::AudioFound;
 
-/// A frame of either kind is shorter.
+/// Upper bound of the frame size in these formats.
 const FRAME_BYTES_MAX: usize = 16 << 10;
 
-/// Frames that begin with a sync word, across PES, whose cuts need not be the frames'.
+/// Splits frames at sync words. Frames may span PES packets.
 #[derive(Default)]
 struct SyncedFrames {
     carry: BytesMut,
 }
 
 impl SyncedFrames {
-    /// Takes a PES; gives each whole frame, with the PES's time if it is the first that begins there. `size` gives
-    /// the bytes of the frame that begins with some data, if one does.
+    /// Calls `each` for every complete frame; the first one that starts in `pes` gets its PTS.
+    /// `size` returns the length of the frame at the start of a slice, if there is one.
     fn push(
         &mut self,
         pes: &Pes,
@@ -37,7 +35,7 @@ impl SyncedFrames {
         let mut time = pes.pts.map(|ticks| MediaTime::new(ticks, ClockRate::VIDEO));
         self.carry.extend_from_slice(&pes.data);
         let mut skipped = 0;
-        // A header is within eight bytes, and the next one confirms it.
+        // A header fits in eight bytes. When resyncing, the next header must confirm it.
         while self.carry.len() >= 8 {
             let bytes = size(&self.carry).filter(|bytes| (4..=FRAME_BYTES_MAX).contains(bytes));
             let next = bytes.and_then(|bytes| self.carry.get(bytes..));
@@ -71,7 +69,7 @@ pub(super) struct LatmAudio {
     frames: SyncedFrames,
     stream: LatmStream,
     config: Option<AacConfig>,
-    /// Where the next block without a time stamp of its own stands.
+    /// Time of the next block, unless it has its own PTS.
     next: Option<MediaTime>,
 }
 
@@ -112,14 +110,14 @@ impl LatmAudio {
     }
 }
 
-/// MPEG audio or AC-3, made into AAC.
+/// MPEG audio or AC-3, transcoded to AAC.
 pub(super) struct RecodedAudio {
     codec: StreamFormat,
     frames: SyncedFrames,
-    /// With the header of what it takes.
+    /// The transcoder and the source format that it was created for.
     recoder: Option<(SourceHeader, Box<dyn Recoder>)>,
     new_recoder: NewRecoder,
-    /// Where the next frame without a time stamp of its own stands.
+    /// Time of the next frame, unless it has its own PTS.
     next: Option<MediaTime>,
 }
 
@@ -154,7 +152,7 @@ impl RecodedAudio {
     fn take(&mut self, frame: &[u8], found: &mut AudioFound) -> Result<(), CodecError> {
         let header = SourceHeader::parse(self.codec, frame)?;
         if matches!(header, SourceHeader::Ac3(header) if header.dependent) {
-            // Further channels: there are no more than two here.
+            // Dependent substreams only add channels, and the output is at most stereo.
             return Ok(());
         }
         let (samples, rate) = header.length();
@@ -173,7 +171,7 @@ impl RecodedAudio {
         }
         let Some((_, recoder)) = &mut self.recoder else { return Ok(()) };
         const BROKEN: CodecError = CodecError::Truncated("a frame of MPEG audio or AC-3");
-        // The decoders are others' code, and this task serves all callers.
+        // A panic in a third-party decoder must not stop the task that serves all callers.
         let made = catch_unwind(AssertUnwindSafe(|| recoder.push(frame, time)));
         let Ok(made) = made else {
             self.recoder = None;
@@ -212,7 +210,7 @@ mod tests {
         let bytes = silence(100);
         let (mut frames, mut codecs) = (Vec::new(), 0);
         for (number, piece) in bytes.chunks(1_000).enumerate() {
-            // The first frame that begins in the piece.
+            // The first frame that starts in this piece.
             let first = (number * 1_000).div_ceil(576) as i64;
             let found = audio.push(&pes(Some(90_000 + first * 2_160), piece));
             assert!(found.damage.is_none() && found.untimed == 0, "{:?}", found.damage);
@@ -222,7 +220,7 @@ mod tests {
         assert_eq!(codecs, 1);
         assert!((105..=112).contains(&frames.len()), "{}", frames.len());
         assert!(frames.windows(2).all(|pair| pair[1] - pair[0] == 1_024));
-        // 1 s, less what the encoder is late by.
+        // 1 s minus the encoder delay.
         assert!((46_900..=49_024).contains(&frames[0]), "{}", frames[0]);
     }
 

@@ -1,6 +1,4 @@
-//! Transport streams made by our multiplexer, whole and damaged, into a publisher.
-//!
-//! Not here: tables and packets of every kind (`media::ts`), real encoders (`tests/`).
+//! Ingests intact and damaged transport streams from our own muxer.
 
 use std::time::Duration;
 
@@ -84,7 +82,7 @@ impl World {
         Frame { pts: time, dts: time, duration, keyframe, capture: WallTime(0), payload }
     }
 
-    /// The packets of `seconds` of video at 30 frames a second with sound, a keyframe each second.
+    /// TS packets for `seconds` of 30 fps video and audio, with a keyframe every second.
     fn packets(&mut self, seconds: i64) -> Vec<Vec<u8>> {
         let mut out = BytesMut::new();
         let rate = self.configs[1].rate;
@@ -188,7 +186,7 @@ async fn several_frames_in_a_pes_reach_the_bus_at_their_full_rate() {
 
 #[tokio::test]
 async fn interlaced_video_with_b_frames_is_warned_of_both() {
-    /// By x264, 320x180 in two fields, with two B-frames.
+    /// SPS from x264: 320x180, interlaced, two B-frames.
     const INTERLACED: &[u8] = &[
         0x67, 0x64, 0x00, 0x15, 0xac, 0xd9, 0x41, 0x43, 0x3f, 0x26, 0x02, 0x20, 0x00, 0x00, 0x03,
         0x00, 0x20, 0x00, 0x00, 0x06, 0x43, 0xe2, 0x85, 0x32, 0xc0,
@@ -205,7 +203,7 @@ async fn interlaced_video_with_b_frames_is_warned_of_both() {
 async fn a_lost_packet_costs_the_frame_it_was_of_and_no_other() {
     let mut world = World::new().await;
     let mut packets = world.packets(3);
-    // The middle packet of a video frame of four, in the second group.
+    // Lose a middle packet of a four-packet video frame in the second group.
     let of_video =
         |packet: &Vec<u8>| u16::from(packet[1] & 0x1f) << 8 | u16::from(packet[2]) == VIDEO_PID;
     let starts: Vec<_> = (0..packets.len())
@@ -242,7 +240,7 @@ async fn what_makes_no_frame_counts_towards_the_bit_rate() {
     let packets = world.packets(1);
     let headers = packets.iter().take_while(|packet| packet[1] & 0x1f != 1).cloned();
     headers.for_each(|packet| world.ingest.push(&packet, world.now).unwrap());
-    // Parameter sets alone, over and over: a PES of 24 in each packet.
+    // Only parameter sets: each packet is one PES full of them.
     let mut packet =
         vec![0x47, 0x41, 0, 0x10, 0, 0, 1, 0xe0, 0, 178, 0x80, 0x80, 5, 0x21, 0, 1, 0, 1];
     while packet.len() + PPS.len() + 3 <= PACKET_BYTES {

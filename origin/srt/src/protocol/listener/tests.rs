@@ -12,7 +12,7 @@ fn secured(key_length: usize, is_gcm: bool) -> Call {
     Call { passphrase: Some(SECRET), key_length, is_gcm, ..Call::default() }
 }
 
-/// Messages that tell their numbers.
+/// A payload that contains its number.
 fn message(number: u32) -> Vec<u8> {
     number.to_be_bytes().repeat(329)
 }
@@ -77,7 +77,7 @@ fn a_bad_path_costs_no_message_either_way_while_keys_change() {
         world.run(2_000);
         let expected: Vec<_> = (0..3_000).map(message).collect();
         assert!(world.payloads() == expected, "seed {seed}: {:?}", world.listener.stats(id));
-        // 120 ms are enough for one retransmission; a few messages need more of them.
+        // 120 ms allow one retransmission; a few messages need more.
         let received = &world.caller.received;
         assert!(received.len() > 2_950 && received.is_sorted(), "{} messages", received.len());
         let stats = world.listener.stats(id).unwrap();
@@ -169,7 +169,7 @@ fn version_4_callers_must_know_the_secret_too() {
         for millis in 0..within {
             world.run(1);
             if world.caller.state == State::Connected && millis < 1_000 {
-                // Media without a key claims nothing.
+                // Media without a key must not announce the caller.
                 world.caller.send(world.now, message(1));
             }
         }
@@ -177,7 +177,7 @@ fn version_4_callers_must_know_the_secret_too() {
         assert_eq!(world.events, [Event::Refused { peer: address(), code }]);
         assert_eq!(world.listener.connections(), 0);
     }
-    // They say only after the handshake that they encrypt.
+    // Version 4 callers reveal only after the handshake that they encrypt.
     let mut world = World::new(options(None), Call { passphrase: Some(SECRET), ..legacy() });
     world.run(100);
     world.caller.send(world.now, message(1));
@@ -201,7 +201,7 @@ fn a_refusal_comes_late_enough_for_callers_that_do_not_block() {
         while world.caller.state == State::Calling {
             world.run(1);
         }
-        // A step of the link comes on top.
+        // The link adds one step.
         assert_eq!(world.now - decided, REFUSAL_DELAY + Duration::from_millis(1));
     }
 }
@@ -209,7 +209,7 @@ fn a_refusal_comes_late_enough_for_callers_that_do_not_block() {
 #[test]
 fn a_caller_that_asks_again_before_its_refusal_comes_is_no_other_one() {
     let mut world = World::new(options(None), Call::default());
-    // It asks every 250 ms.
+    // The caller retries every 250 ms.
     (world.answer, world.answer_after) = (Some(409), Duration::from_millis(200));
     world.run(1_000);
     assert!(matches!(world.events[..], [Event::Connect { .. }, Event::Refused { .. }]));
@@ -332,7 +332,7 @@ fn a_flood_of_half_open_callers_is_bounded_and_leaves_nothing_behind() {
     assert!(listener.conns.is_empty() && listener.poll_timeout().is_none());
 }
 
-/// Feeds datagrams with the listener's answers left aside, and checks that nothing piles up.
+/// Feeds a datagram, accepts any caller and discards the output.
 fn feed(listener: &mut Listener, now: Instant, datagram: &[u8]) {
     listener.handle_datagram(now, address(), datagram);
     listener.handle_timeout(now);
@@ -350,7 +350,7 @@ fn garbage_makes_no_connection() {
     let mut listener = Listener::new(options(None), now, [1; 32]);
     for round in 0..20_000_usize {
         let mut datagram: Vec<u8> = (0..round % 1_600).map(|_| random.bytes::<1>()[0]).collect();
-        // Half of it looks like control packets of each type.
+        // Half of them look like control packets, of every type.
         if round % 2 == 0
             && let [first, second, ..] = &mut datagram[..]
         {
@@ -381,7 +381,7 @@ fn damaged_packets_of_a_real_session_do_no_harm() {
         for round in 0..40_000_usize {
             let mut datagram = log[random.word() as usize % log.len()].clone();
             for _ in 0..1 + random.word() % 4 {
-                // Fields that mean something are near the beginning.
+                // Bias towards the header fields.
                 let reach = if round % 2 == 0 { 64 } else { datagram.len() };
                 let at = random.word() as usize % datagram.len().min(reach);
                 datagram[at] = random.bytes::<1>()[0];
