@@ -8,19 +8,16 @@ use headwater_live::ingest::Publisher;
 use headwater_live::sessions::SessionHandle;
 use headwater_live::streams::Streams;
 use headwater_media::Broadcast;
-use tokio::sync::mpsc;
 
-use super::SrtOptions;
-use super::protocol::ConnId;
-use super::server::Command;
+use super::options::SrtOptions;
 use super::streamid::{Mode, StreamId, StreamIdError};
 
 /// A caller without a stream id never replaces a publisher that was active this recently, whatever
 /// the takeover policy.
-const NAMELESS_AFTER: Duration = Duration::from_secs(2);
+const DEFAULT_STREAM_TAKEOVER_AFTER: Duration = Duration::from_secs(2);
 
 /// A caller whose handshake is not answered yet.
-pub(super) struct Waiting {
+pub(super) struct PendingCaller {
     pub(super) peer: SocketAddr,
     pub(super) key_length: u8,
     pub(super) user: Option<String>,
@@ -28,7 +25,7 @@ pub(super) struct Waiting {
 }
 
 /// What a caller is granted.
-pub(super) enum Wanted {
+pub(super) enum Grant {
     Publish(Box<Publisher>),
     Play(Broadcast),
     /// The default stream, once the caller sends data: until then it may be a player without a
@@ -49,7 +46,7 @@ impl Refusal {
 }
 
 /// Parses a stream id. The flag is true if there was none and the default stream is used.
-pub(super) fn wish(
+pub(super) fn parse_request(
     stream_id: &[u8],
     options: &SrtOptions,
     streams: &Streams,
@@ -57,52 +54,37 @@ pub(super) fn wish(
     match (StreamId::parse(stream_id), &options.default_stream) {
         (Err(StreamIdError::Missing), Some(stream)) => {
             let is_live = match streams.silence(stream) {
-                Some(silence) => silence < NAMELESS_AFTER,
+                Some(silence) => silence < DEFAULT_STREAM_TAKEOVER_AFTER,
                 None => streams.is_published_elsewhere(stream),
             };
             if is_live {
-                let detail = format!("{stream} is live; players name it: read:{stream}");
+                let detail =
+                    format!("{stream} is already live: to play it, set streamid=read:{stream}");
                 return Err(Refusal::new(409, detail));
             }
             Ok((StreamId::publishing(stream.clone()), true))
         }
-        (asked, _) => Ok((asked.map_err(|error| Refusal::new(error.status(), error))?, false)),
+        (request, _) => Ok((request.map_err(|error| Refusal::new(error.status(), error))?, false)),
     }
 }
 
-/// Claims the default stream for a caller without a stream id that has started sending.
-pub(super) fn claim(
-    id: ConnId,
-    streams: &Streams,
-    handle: &Arc<SessionHandle>,
-    commands: &mpsc::Sender<Command>,
-) {
-    let (streams, handle, commands) = (streams.clone(), Arc::clone(handle), commands.clone());
-    tokio::spawn(async move {
-        let asked = StreamId::publishing(handle.info().stream.clone());
-        let wanted = find(&streams, &asked, &handle).await;
-        // Fails only if the driver has stopped.
-        let _ = commands.send(Command::Claimed(id, wanted)).await;
-    });
-}
-
 /// Starts publishing the requested stream, or looks it up for playback.
-pub(super) async fn find(
+pub(super) async fn resolve(
     streams: &Streams,
-    asked: &StreamId,
+    request: &StreamId,
     handle: &SessionHandle,
-) -> Result<Wanted, Refusal> {
-    match asked.mode {
-        Mode::Publish => match streams.publish(&asked.stream, handle).await {
-            Ok(publisher) => Ok(Wanted::Publish(Box::new(publisher))),
+) -> Result<Grant, Refusal> {
+    match request.mode {
+        Mode::Publish => match streams.publish(&request.stream, handle).await {
+            Ok(publisher) => Ok(Grant::Publish(Box::new(publisher))),
             Err(error) if error.is_busy() => Err(Refusal::new(409, error)),
             Err(error) if error.is_of_relay() => Err(Refusal::new(403, error)),
             Err(error) => Err(Refusal::new(503, error)),
         },
-        Mode::Request => streams.find(&asked.stream).map(Wanted::Play).ok_or_else(|| {
-            let name = &asked.stream;
+        Mode::Request => streams.find(&request.stream).map(Grant::Play).ok_or_else(|| {
+            let name = &request.stream;
             let why = format!(
-                "stream {name} is not live; an encoder says m=publish in its stream id, or publish:{name}"
+                "stream {name} is not live: to publish, add m=publish to the stream id or use publish:{name}"
             );
             Refusal::new(404, why)
         }),

@@ -14,21 +14,21 @@ impl SessionMeter {
     /// Records the change since the last call.
     pub(super) fn count(&mut self, stats: ConnStats) {
         let last = std::mem::replace(&mut self.last, stats);
-        let packets = |direction: &'static str, more: u64| {
-            counter!("headwater_srt_packets_total", "direction" => direction).increment(more);
+        let packets = |direction: &'static str, count: u64| {
+            counter!("headwater_srt_packets_total", "direction" => direction).increment(count);
         };
-        let again = |direction: &'static str, more: u64| {
+        let retransmitted = |direction: &'static str, count: u64| {
             counter!("headwater_srt_packets_retransmitted_total", "direction" => direction)
-                .increment(more);
+                .increment(count);
         };
-        let dropped = |direction: &'static str, more: u64| {
+        let dropped = |direction: &'static str, count: u64| {
             counter!("headwater_srt_packets_dropped_total", "direction" => direction)
-                .increment(more);
+                .increment(count);
         };
         packets("in", stats.packets_received.saturating_sub(last.packets_received));
         packets("out", stats.packets_sent.saturating_sub(last.packets_sent));
-        again("in", stats.packets_recovered.saturating_sub(last.packets_recovered));
-        again("out", stats.packets_resent.saturating_sub(last.packets_resent));
+        retransmitted("in", stats.packets_recovered.saturating_sub(last.packets_recovered));
+        retransmitted("out", stats.packets_resent.saturating_sub(last.packets_resent));
         dropped("in", stats.packets_dropped.saturating_sub(last.packets_dropped));
         dropped("out", stats.packets_expired.saturating_sub(last.packets_expired));
         counter!("headwater_srt_packets_lost_total")
@@ -56,8 +56,9 @@ impl PortMeter {
     /// Records the change since the last call.
     pub(super) fn count(&mut self, stats: PortStats, connections: usize) {
         let last = std::mem::replace(&mut self.last, stats);
-        let discarded = |reason: &'static str, more: u64| {
-            counter!("headwater_srt_datagrams_discarded_total", "reason" => reason).increment(more);
+        let discarded = |reason: &'static str, count: u64| {
+            counter!("headwater_srt_datagrams_discarded_total", "reason" => reason)
+                .increment(count);
         };
         discarded("malformed", stats.malformed.saturating_sub(last.malformed));
         discarded("stray", stats.stray.saturating_sub(last.stray));
@@ -77,10 +78,10 @@ pub(super) fn refused(code: u32) -> &'static str {
 /// The remedy for a reject code whose label does not make it obvious.
 pub(super) fn remedy(code: u32) -> Option<&'static str> {
     match code {
-        10 => Some("give the caller the passphrase of [srt] passphrase"),
-        11 => Some("give both the caller and [srt] a passphrase, or neither"),
+        10 => Some("set the caller's passphrase to that of [srt] passphrase"),
+        11 => Some("set a passphrase on both the caller and [srt], or on neither"),
         12 | 13 => Some("use the live transmission type (transtype=live)"),
-        14 => Some("switch its packet filter (FEC) off: lost packets are sent again"),
+        14 => Some("turn off the caller's packet filter (FEC): lost packets are retransmitted"),
         15 => Some("publish over one link: bonding is not supported"),
         17 => Some("use AES-CTR (cryptomode=1), or update the caller to libsrt 1.5.4 or later"),
         _ => None,

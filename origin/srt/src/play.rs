@@ -4,6 +4,8 @@
 //! delays other readers.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
+mod interleave;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -19,24 +21,24 @@ use headwater_media::{
 };
 use tokio::sync::mpsc;
 
-use super::merge::{Merge, Waiting};
+use self::interleave::{Interleaver, QueuedFrame};
+use super::command::Command;
 use super::metrics as meters;
 use super::protocol::ConnId;
-use super::server::Command;
 
 /// Maximum wait at startup for announced tracks to become ready.
 const TRACKS_WAIT: Duration = Duration::from_secs(1);
 /// Muxed bytes that trigger a flush.
 const FLUSH_BYTES: usize = 64 << 10;
 /// Minimum timeout for the reader to acknowledge the end of the stream.
-const LAST_WORDS: Duration = Duration::from_secs(1);
+const LINGER_MIN: Duration = Duration::from_secs(1);
 /// Time for a player to read packets after they are due, even on a busy machine.
-const TAKES_WITHIN: Duration = Duration::from_millis(250);
+const DELIVERY_MARGIN: Duration = Duration::from_millis(250);
 /// Interval between checks for added tracks.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const TRACK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A reader's handle to its connection.
-pub(super) struct Outlet {
+pub(super) struct Output {
     pub(super) id: ConnId,
     /// Channel to the driver.
     pub(super) commands: mpsc::Sender<Command>,
@@ -52,34 +54,34 @@ pub(super) struct Outlet {
 }
 
 /// Plays `broadcast` until it ends, then asks the driver to close the connection.
-pub(super) async fn run(broadcast: Broadcast, outlet: Outlet) {
-    let why = match read(&broadcast, &outlet).await {
+pub(super) async fn run(broadcast: Broadcast, output: Output) {
+    let why = match read(&broadcast, &output).await {
         Ok(()) => {
-            last_words(&outlet).await;
+            linger(&output).await;
             "the stream ended".to_owned()
         }
         Err(error) => error.to_string(),
     };
     // Fails only if the driver, and with it the connection, is gone.
-    let _ = outlet.commands.send(Command::Close(outlet.id, why)).await;
+    let _ = output.commands.send(Command::Close(output.id, why)).await;
 }
 
 /// Waits until the reader has delivered the end of the stream: on close, libsrt discards packets
 /// that are not due yet.
-async fn last_words(outlet: &Outlet) {
-    let until = tokio::time::Instant::now() + LAST_WORDS.max(outlet.latency * 2);
+async fn linger(output: &Output) {
+    let until = tokio::time::Instant::now() + LINGER_MIN.max(output.latency * 2);
     loop {
         // Sleep first: the driver updates the backlog only after processing our commands.
-        tokio::time::sleep(LAST_WORDS / 50).await;
-        if outlet.backlog.load(Ordering::Relaxed) == 0 || tokio::time::Instant::now() >= until {
+        tokio::time::sleep(LINGER_MIN / 50).await;
+        if output.backlog.load(Ordering::Relaxed) == 0 || tokio::time::Instant::now() >= until {
             break;
         }
     }
-    tokio::time::sleep(outlet.latency + TAKES_WITHIN).await;
+    tokio::time::sleep(output.latency + DELIVERY_MARGIN).await;
 }
 
 /// A track being read.
-struct Lane {
+struct Input {
     track: Track,
     cursor: Cursor,
     config: Arc<TrackConfig>,
@@ -101,9 +103,10 @@ fn choose(broadcast: &Broadcast) -> Vec<(Track, Arc<TrackConfig>)> {
             Muxer::new([&*config]).is_ok().then(|| (track.clone(), config))
         });
         let carried: Vec<_> = carried.collect();
-        let is_shown = |track: &Track| track.kind() == MediaKind::Video && keeps_up(track, &tracks);
-        let going_on = carried.iter().find(|(track, _)| is_shown(track));
-        let (first, _) = going_on.or(carried.first())?;
+        let is_active_video =
+            |track: &Track| track.kind() == MediaKind::Video && keeps_up(track, &tracks);
+        let active = carried.iter().find(|(track, _)| is_active_video(track));
+        let (first, _) = active.or(carried.first())?;
         let layers = carried.iter().rev().filter(|(track, _)| {
             track.name().source_name() == first.name().source_name() && keeps_up(track, &tracks)
         });
@@ -130,48 +133,48 @@ async fn wait_for_tracks(broadcast: &Broadcast, watch: &mut BroadcastWatch) -> b
         let tracks = broadcast.tracks();
         if !tracks.is_empty() && tracks.iter().all(|track| track.config().is_some()) {
             tracing::warn!(stream = %broadcast.name(),
-                "an SRT reader is let go: MPEG-TS carries H.264, H.265, AAC and Opus, and the \
+                "closing an SRT reader: MPEG-TS carries H.264, H.265, AAC and Opus, and the \
                  stream has none of them");
             return false;
         }
         tokio::select! {
             open = watch.changed() => if !open { return false },
-            () = tokio::time::sleep(LOOK_INTERVAL) => {}
+            () = tokio::time::sleep(TRACK_CHECK_INTERVAL) => {}
         }
     }
     true
 }
 
-async fn read(broadcast: &Broadcast, outlet: &Outlet) -> Result<(), MuxError> {
+async fn read(broadcast: &Broadcast, output: &Output) -> Result<(), MuxError> {
     let mut watch = broadcast.watch();
     if !wait_for_tracks(broadcast, &mut watch).await {
         return Ok(());
     }
-    let mut reader = Reader::new(choose(broadcast), outlet)?;
-    let mut look = tokio::time::interval(LOOK_INTERVAL);
+    let mut reader = Reader::new(choose(broadcast), output)?;
+    let mut track_check = tokio::time::interval(TRACK_CHECK_INTERVAL);
     loop {
         let now = Instant::now();
         // Read the state before the tracks, so that their last frames are not missed.
         let has_ended = broadcast.state() == BroadcastState::Ended;
         reader.pull(now);
-        reader.give(now)?;
-        if reader.is_over() || has_ended {
+        reader.send_due(now)?;
+        if reader.has_ended() || has_ended {
             return Ok(());
         }
-        let due = reader.merge.due().unwrap_or(now + LOOK_INTERVAL);
+        let due = reader.interleaver.due().unwrap_or(now + TRACK_CHECK_INTERVAL);
         tokio::select! {
             () = reader.changed() => {}
             () = tokio::time::sleep_until(due.into()) => {}
-            _ = look.tick() => reader.take_in(broadcast, Instant::now())?,
-            _ = watch.changed() => reader.take_in(broadcast, Instant::now())?,
+            _ = track_check.tick() => reader.update_tracks(broadcast, Instant::now())?,
+            _ = watch.changed() => reader.update_tracks(broadcast, Instant::now())?,
         }
     }
 }
 
 struct Reader<'a> {
-    outlet: &'a Outlet,
-    lanes: Vec<Lane>,
-    merge: Merge,
+    output: &'a Output,
+    inputs: Vec<Input>,
+    interleaver: Interleaver,
     muxer: Muxer,
     /// Muxed bytes not yet sent.
     out: BytesMut,
@@ -183,13 +186,13 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    fn new(chosen: Vec<(Track, Arc<TrackConfig>)>, outlet: &'a Outlet) -> Result<Self, MuxError> {
+    fn new(chosen: Vec<(Track, Arc<TrackConfig>)>, output: &'a Output) -> Result<Self, MuxError> {
         let muxer = Muxer::new(chosen.iter().map(|(_, config)| &**config))?;
-        let merge = Merge::new(0);
+        let interleaver = Interleaver::new(0);
         let out = BytesMut::new();
-        let (lanes, skipping, larger) = (Vec::new(), false, None);
+        let (inputs, skipping, larger) = (Vec::new(), false, None);
         let climb = Climb::default();
-        let mut reader = Self { outlet, lanes, merge, muxer, out, skipping, larger, climb };
+        let mut reader = Self { output, inputs, interleaver, muxer, out, skipping, larger, climb };
         for (track, config) in chosen {
             reader.add(track, config);
         }
@@ -199,8 +202,8 @@ impl<'a> Reader<'a> {
     fn add(&mut self, track: Track, config: Arc<TrackConfig>) {
         // Start all tracks at the same group, as a broadcast's tracks share group numbers. Ignore
         // tracks that stalled long ago, such as a camera that was turned off.
-        let beside = |lane: &&Lane| !lane.ended && is_beside(&lane.track, &track);
-        let lead = self.lanes.iter().find(beside).map(|lane| &lane.track);
+        let beside = |input: &&Input| !input.ended && is_beside(&input.track, &track);
+        let lead = self.inputs.iter().find(beside).map(|input| &input.track);
         let lead = lead.and_then(|track| {
             let window = track.window();
             let independent = window.iter().rev().find(|group| group.header().independent);
@@ -209,77 +212,77 @@ impl<'a> Reader<'a> {
         let start = lead.map_or(Start::Newest, |seq| Start::At(seq, 0));
         let cursor = track.read(start);
         let kind = track.kind();
-        let lane = Lane { track, cursor, config, group: None, first: false, ended: false };
+        let input = Input { track, cursor, config, group: None, first: false, ended: false };
         // A track that returns after ending reuses the old index.
-        let place = self.lanes.iter().position(|lane| lane.ended && lane.track.kind() == kind);
-        match place.and_then(|at| Some((at, self.lanes.get_mut(at)?))) {
+        let index = self.inputs.iter().position(|input| input.ended && input.track.kind() == kind);
+        match index.and_then(|at| Some((at, self.inputs.get_mut(at)?))) {
             Some((at, ended)) => {
-                *ended = lane;
-                self.merge.begin_anew(at);
+                *ended = input;
+                self.interleaver.restart(at);
             }
             None => {
-                self.lanes.push(lane);
-                self.merge.add();
+                self.inputs.push(input);
+                self.interleaver.add();
             }
         }
     }
 
     /// Adds new tracks and switches from a stalled track to an active one. Browsers pause their
     /// largest layer when bandwidth drops and resume it later.
-    fn take_in(&mut self, broadcast: &Broadcast, now: Instant) -> Result<(), MuxError> {
-        let (mut came, tracks) = (false, broadcast.tracks());
+    fn update_tracks(&mut self, broadcast: &Broadcast, now: Instant) -> Result<(), MuxError> {
+        let (mut added, tracks) = (false, broadcast.tracks());
         for (track, config) in choose(broadcast) {
             if track.is_finished() {
                 continue;
             }
-            let has_stopped = |lane: &&mut Lane| {
-                lane.track.kind() == track.kind()
-                    && !lane.track.is(&track)
-                    && !keeps_up(&lane.track, &tracks)
+            let has_stopped = |input: &&mut Input| {
+                input.track.kind() == track.kind()
+                    && !input.track.is(&track)
+                    && !keeps_up(&input.track, &tracks)
             };
-            let goes_on = keeps_up(&track, &tracks);
-            if goes_on {
-                for lane in self.lanes.iter_mut().filter(has_stopped) {
-                    self.climb.goes(&lane.track, &track, true, now);
-                    lane.ended = true;
+            let is_active = keeps_up(&track, &tracks);
+            if is_active {
+                for input in self.inputs.iter_mut().filter(has_stopped) {
+                    self.climb.goes(&input.track, &track, true, now);
+                    input.ended = true;
                 }
             }
-            let has = |lane: &&Lane| !lane.ended && lane.track.kind() == track.kind();
-            let Some(read) = self.lanes.iter().find(has) else {
+            let has = |input: &&Input| !input.ended && input.track.kind() == track.kind();
+            let Some(read) = self.inputs.iter().find(has) else {
                 self.add(track, config);
-                came = true;
+                added = true;
                 continue;
             };
             if track.kind() == MediaKind::Video {
                 // Switch to another camera only when this one stops.
                 let is_layer = track.name().source_name() == read.track.name().source_name();
-                let grows = goes_on && is_layer && pixels(&track) > pixels(&read.track);
+                let grows = is_active && is_layer && pixels(&track) > pixels(&read.track);
                 if !grows {
                     self.climb.rests();
                 }
                 let is_awaited = self.larger.is_some();
-                let goes =
+                let switches =
                     grows && (is_awaited || self.climb.goes(&read.track, &track, false, now));
-                self.larger = goes.then_some(track);
+                self.larger = switches.then_some(track);
             }
         }
-        if came { self.new_program() } else { Ok(()) }
+        if added { self.update_program() } else { Ok(()) }
     }
 
-    fn new_program(&mut self) -> Result<(), MuxError> {
-        self.muxer.change(self.lanes.iter().map(|lane| &*lane.config))?;
+    fn update_program(&mut self) -> Result<(), MuxError> {
+        self.muxer.change(self.inputs.iter().map(|input| &*input.config))?;
         self.muxer.set_pcr_track(self.leader());
         Ok(())
     }
 
-    fn is_over(&self) -> bool {
-        self.lanes.iter().all(|lane| lane.ended)
+    fn has_ended(&self) -> bool {
+        self.inputs.iter().all(|input| input.ended)
     }
 
     /// Waits until any track has new data.
     async fn changed(&mut self) {
-        let open = self.lanes.iter_mut().filter(|lane| !lane.ended);
-        let changes: Vec<_> = open.map(|lane| Box::pin(lane.cursor.changed())).collect();
+        let open = self.inputs.iter_mut().filter(|input| !input.ended);
+        let changes: Vec<_> = open.map(|input| Box::pin(input.cursor.changed())).collect();
         if changes.is_empty() {
             return std::future::pending().await;
         }
@@ -289,29 +292,29 @@ impl<'a> Reader<'a> {
     /// The track that carries the PCR and whose groups are entry points: active video, or else the
     /// first active track.
     fn leader(&self) -> usize {
-        let is_open = |lane: &Lane| !lane.ended;
-        let goes_on = |lane: &Lane| {
-            let mut others = self.lanes.iter().filter(|other| is_open(other));
-            is_open(lane) && others.all(|other| is_beside(&lane.track, &other.track))
+        let is_open = |input: &Input| !input.ended;
+        let is_active = |input: &Input| {
+            let mut others = self.inputs.iter().filter(|other| is_open(other));
+            is_open(input) && others.all(|other| is_beside(&input.track, &other.track))
         };
-        let is_video = |lane: &Lane| lane.track.kind() == MediaKind::Video && goes_on(lane);
-        let video = self.lanes.iter().position(is_video);
-        let any = || self.lanes.iter().position(goes_on);
-        video.or_else(any).or_else(|| self.lanes.iter().position(is_open)).unwrap_or(0)
+        let is_video = |input: &Input| input.track.kind() == MediaKind::Video && is_active(input);
+        let video = self.inputs.iter().position(is_video);
+        let any = || self.inputs.iter().position(is_active);
+        video.or_else(any).or_else(|| self.inputs.iter().position(is_open)).unwrap_or(0)
     }
 
     /// Queues all available frames and updates the PCR track.
     fn pull(&mut self, now: Instant) {
-        self.take(now);
+        self.queue_frames(now);
         self.muxer.set_pcr_track(self.leader());
     }
 
-    fn take(&mut self, now: Instant) {
-        for (index, lane) in self.lanes.iter_mut().enumerate() {
-            if lane.ended {
+    fn queue_frames(&mut self, now: Instant) {
+        for (index, input) in self.inputs.iter_mut().enumerate() {
+            if input.ended {
                 continue;
             }
-            while let Some(item) = lane.cursor.try_next() {
+            while let Some(item) = input.cursor.try_next() {
                 match item {
                     Item::Group { group, skipped } => {
                         let at = group.seq();
@@ -319,31 +322,31 @@ impl<'a> Reader<'a> {
                         let begins = |larger: &mut Track| {
                             larger.group(at).is_none_or(|group| group.header().independent)
                         };
-                        if lane.track.kind() == MediaKind::Video
+                        if input.track.kind() == MediaKind::Video
                             && let Some(larger) = self.larger.take_if(begins)
                         {
-                            lane.cursor = larger.read(Start::At(at, 0));
-                            lane.track = larger;
+                            input.cursor = larger.read(Start::At(at, 0));
+                            input.track = larger;
                             continue;
                         }
                         if skipped > 0 {
                             meters::skipped();
                         }
-                        lane.group = Some(group);
-                        lane.first = true;
+                        input.group = Some(group);
+                        input.first = true;
                     }
-                    Item::Frame(place) => {
-                        if let (Some(frame), Some(group)) = (place.frame(), &lane.group) {
-                            let first = std::mem::take(&mut lane.first);
+                    Item::Frame(entry) => {
+                        if let (Some(frame), Some(group)) = (entry.frame(), &input.group) {
+                            let first = std::mem::take(&mut input.first);
                             let group = Arc::clone(group);
                             let frame = frame.clone();
-                            self.merge.push(now, index, Waiting { frame, group, first });
+                            self.interleaver.push(now, index, QueuedFrame { frame, group, first });
                         }
                     }
                     Item::GroupEnd(_) => {}
                     Item::End => {
-                        lane.ended = true;
-                        self.merge.end(index);
+                        input.ended = true;
+                        self.interleaver.end(index);
                         break;
                     }
                 }
@@ -352,13 +355,13 @@ impl<'a> Reader<'a> {
     }
 
     /// Muxes and sends the frames that are due.
-    fn give(&mut self, now: Instant) -> Result<(), MuxError> {
-        while let Some((index, waiting)) = self.merge.pop(now) {
-            if self.skip(index, &waiting) {
-                self.outlet.counters.frames_dropped.fetch_add(1, Ordering::Relaxed);
+    fn send_due(&mut self, now: Instant) -> Result<(), MuxError> {
+        while let Some((index, queued)) = self.interleaver.pop(now) {
+            if self.skip(index, &queued) {
+                self.output.counters.frames_dropped.fetch_add(1, Ordering::Relaxed);
                 continue;
             }
-            self.mux(index, &waiting)?;
+            self.mux(index, &queued)?;
             if self.out.len() >= FLUSH_BYTES {
                 self.flush(false);
             }
@@ -368,30 +371,30 @@ impl<'a> Reader<'a> {
     }
 
     /// Whether to drop a frame because the connection is congested.
-    fn skip(&mut self, index: usize, waiting: &Waiting) -> bool {
-        let backlog = self.outlet.backlog.load(Ordering::Relaxed);
-        if backlog >= self.outlet.backlog_max && !self.skipping {
+    fn skip(&mut self, index: usize, queued: &QueuedFrame) -> bool {
+        let backlog = self.output.backlog.load(Ordering::Relaxed);
+        if backlog >= self.output.backlog_max && !self.skipping {
             self.skipping = true;
             meters::skipped();
         }
-        let entry = index == self.leader() && waiting.first && waiting.group.header().independent;
-        if self.skipping && entry && backlog < self.outlet.backlog_max / 2 {
+        let entry = index == self.leader() && queued.first && queued.group.header().independent;
+        if self.skipping && entry && backlog < self.output.backlog_max / 2 {
             self.skipping = false;
         }
         self.skipping
     }
 
-    fn mux(&mut self, index: usize, waiting: &Waiting) -> Result<(), MuxError> {
-        let config = &waiting.group.header().config;
-        let mut result = self.muxer.push(index, &waiting.frame, config, &mut self.out);
+    fn mux(&mut self, index: usize, queued: &QueuedFrame) -> Result<(), MuxError> {
+        let config = &queued.group.header().config;
+        let mut result = self.muxer.push(index, &queued.frame, config, &mut self.out);
         if matches!(result, Err(MuxError::CodecChanged(_)))
-            && let Some(lane) = self.lanes.get_mut(index)
+            && let Some(input) = self.inputs.get_mut(index)
         {
-            lane.config = Arc::clone(config);
-            self.new_program()?;
-            result = self.muxer.push(index, &waiting.frame, config, &mut self.out);
+            input.config = Arc::clone(config);
+            self.update_program()?;
+            result = self.muxer.push(index, &queued.frame, config, &mut self.out);
         }
-        let counters = &self.outlet.counters;
+        let counters = &self.output.counters;
         match result {
             Ok(()) => {
                 counters.frames_out.fetch_add(1, Ordering::Relaxed);
@@ -407,7 +410,7 @@ impl<'a> Reader<'a> {
 
     /// Sends full messages to the driver; with `all`, the remainder too.
     fn flush(&mut self, all: bool) {
-        let size = self.outlet.payload_size;
+        let size = self.output.payload_size;
         let mut messages: Vec<Bytes> = Vec::new();
         while self.out.len() >= size {
             messages.push(self.out.split_to(size).freeze());
@@ -420,9 +423,9 @@ impl<'a> Reader<'a> {
         }
         let added = messages.len();
         // Update the backlog here too, so that a burst shows before the driver runs.
-        self.outlet.backlog.fetch_add(added, Ordering::Relaxed);
-        let command = Command::Send(self.outlet.id, messages);
-        if self.outlet.commands.try_send(command).is_err() && !self.skipping {
+        self.output.backlog.fetch_add(added, Ordering::Relaxed);
+        let command = Command::Send(self.output.id, messages);
+        if self.output.commands.try_send(command).is_err() && !self.skipping {
             self.skipping = true;
             meters::skipped();
         }
@@ -430,4 +433,4 @@ impl<'a> Reader<'a> {
 }
 
 #[cfg(test)]
-pub(super) mod tests;
+mod tests;

@@ -10,21 +10,21 @@ use socket2::{Domain, Protocol, Socket, Type};
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
 
-use super::SrtOptions;
+use super::options::SrtOptions;
 
 /// Datagrams or GRO batches per system call.
 const BUFFERS: usize = 16;
 /// Maximum size of a GRO batch.
 const BUFFER_BYTES: usize = 64 << 10;
 /// Minimum number of recent peers whose local address is remembered.
-const CALLED_MAX: usize = 4_096;
+const PEERS_PER_GENERATION: usize = 4_096;
 
 pub(super) struct Port {
     socket: UdpSocket,
     state: UdpSocketState,
     buffers: Vec<Vec<u8>>,
     metas: Vec<RecvMeta>,
-    called: Called,
+    local_addresses: LocalAddresses,
     is_ipv6: bool,
 }
 
@@ -35,7 +35,14 @@ impl Port {
         let is_ipv6 = socket.local_addr()?.is_ipv6();
         let buffers = (0..BUFFERS).map(|_| vec![0; BUFFER_BYTES]).collect();
         let metas = vec![RecvMeta::default(); BUFFERS];
-        Ok(Self { socket, state, buffers, metas, called: Called::default(), is_ipv6 })
+        Ok(Self {
+            socket,
+            state,
+            buffers,
+            metas,
+            local_addresses: LocalAddresses::default(),
+            is_ipv6,
+        })
     }
 
     pub(super) async fn readable(&self) -> io::Result<()> {
@@ -50,8 +57,8 @@ impl Port {
         })?;
         let mut datagrams = 0;
         for (buffer, meta) in self.buffers.iter_mut().zip(&self.metas).take(count) {
-            if let Some(own) = meta.dst_ip {
-                self.called.note(meta.addr, own);
+            if let Some(local) = meta.dst_ip {
+                self.local_addresses.insert(meta.addr, local);
             }
             let run = buffer.get(..meta.len).unwrap_or_default();
             for datagram in run.chunks(meta.stride.max(1)) {
@@ -69,7 +76,7 @@ impl Port {
             IpAddr::V4(ip) if self.is_ipv6 => ip.to_ipv6_mapped().into(),
             other => other,
         };
-        let src_ip = self.called.by(peer).map(mapped);
+        let src_ip = self.local_addresses.get(peer).map(mapped);
         let transmit =
             Transmit { destination: peer, ecn: None, contents, segment_size: None, src_ip };
         self.socket
@@ -79,20 +86,20 @@ impl Port {
 
 /// The local address that each peer sends to. Two generations, so that idle peers expire.
 #[derive(Default)]
-struct Called {
+struct LocalAddresses {
     new: HashMap<SocketAddr, IpAddr>,
     old: HashMap<SocketAddr, IpAddr>,
 }
 
-impl Called {
-    fn note(&mut self, peer: SocketAddr, own: IpAddr) {
-        if self.new.len() >= CALLED_MAX && !self.new.contains_key(&peer) {
+impl LocalAddresses {
+    fn insert(&mut self, peer: SocketAddr, local: IpAddr) {
+        if self.new.len() >= PEERS_PER_GENERATION && !self.new.contains_key(&peer) {
             self.old = std::mem::take(&mut self.new);
         }
-        self.new.insert(peer, own);
+        self.new.insert(peer, local);
     }
 
-    fn by(&self, peer: SocketAddr) -> Option<IpAddr> {
+    fn get(&self, peer: SocketAddr) -> Option<IpAddr> {
         self.new.get(&peer).or_else(|| self.old.get(&peer)).copied()
     }
 }
@@ -113,7 +120,7 @@ pub(super) fn open(options: &SrtOptions) -> io::Result<UdpSocket> {
         tracing::warn!(
             granted,
             wanted = options.receive_buffer,
-            "the SRT socket's receive buffer is smaller than wished: raise net.core.rmem_max"
+            "the SRT socket's receive buffer is smaller than requested: raise net.core.rmem_max"
         );
     }
     socket.bind(&options.listen.into())?;
@@ -125,40 +132,40 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_peer_that_goes_on_sending_is_not_forgotten_for_many_others() {
-        let mut called = Called::default();
+    fn an_active_peer_is_not_evicted_by_many_others() {
+        let mut local_addresses = LocalAddresses::default();
         let peer = |n: usize| SocketAddr::from(([10, 0, (n >> 8) as u8, n as u8], 9));
-        let own = IpAddr::from([192, 0, 2, 1]);
-        for n in 1..3 * CALLED_MAX {
-            called.note(peer(n), own);
+        let local = IpAddr::from([192, 0, 2, 1]);
+        for n in 1..3 * PEERS_PER_GENERATION {
+            local_addresses.insert(peer(n), local);
             if n % 100 == 0 {
-                called.note(peer(0), own);
+                local_addresses.insert(peer(0), local);
             }
         }
-        assert_eq!(called.by(peer(0)), Some(own));
-        assert_eq!(called.by(peer(1)), None);
-        assert!(called.new.len() + called.old.len() <= 2 * CALLED_MAX);
+        assert_eq!(local_addresses.get(peer(0)), Some(local));
+        assert_eq!(local_addresses.get(peer(1)), None);
+        assert!(local_addresses.new.len() + local_addresses.old.len() <= 2 * PEERS_PER_GENERATION);
     }
 
     #[tokio::test]
-    async fn an_answer_comes_from_the_address_that_was_called() {
+    async fn replies_use_the_address_that_the_peer_sent_to() {
         let socket = UdpSocket::bind("0.0.0.0:0").await.unwrap();
         let port = socket.local_addr().unwrap().port();
         let mut server = Port::new(socket).unwrap();
-        for called in ["127.0.0.1", "127.0.0.77"] {
+        for ip in ["127.0.0.1", "127.0.0.77"] {
             let peer = UdpSocket::bind("127.0.0.1:0").await.unwrap();
-            let own = SocketAddr::new(called.parse().unwrap(), port);
-            peer.send_to(b"hello", own).await.unwrap();
-            let mut heard = None;
-            while heard.is_none() {
+            let local = SocketAddr::new(ip.parse().unwrap(), port);
+            peer.send_to(b"hello", local).await.unwrap();
+            let mut received = None;
+            while received.is_none() {
                 server.readable().await.unwrap();
-                let _ = server.receive(|from, datagram| heard = Some((from, datagram.to_vec())));
+                let _ = server.receive(|from, datagram| received = Some((from, datagram.to_vec())));
             }
-            let (from, datagram) = heard.unwrap();
+            let (from, datagram) = received.unwrap();
             assert_eq!((from, &datagram[..]), (peer.local_addr().unwrap(), &b"hello"[..]));
             server.send(from, b"you").unwrap();
             let mut answer = [0; 8];
-            assert_eq!(peer.recv_from(&mut answer).await.unwrap(), (3, own));
+            assert_eq!(peer.recv_from(&mut answer).await.unwrap(), (3, local));
         }
     }
 }

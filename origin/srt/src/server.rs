@@ -22,23 +22,24 @@ use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::callers::{self, Refusal, Waiting, Wanted};
+use super::callers::{self, Grant, PendingCaller, Refusal};
+use super::command::Command;
 use super::metrics::{self as meters, PortMeter, SessionMeter};
-use super::play::{self, Outlet};
+use super::options::{PASSPHRASE_BYTES, SrtOptions, passphrase_allowed, payload_size_allowed};
+use super::play::{self, Output};
 use super::port::Port;
 use super::protocol::{CloseReason, ConnId, Event, Listener, REFUSAL_DELAY, SendRefused};
-use super::streamid::Mode;
-use super::{PASSPHRASE_BYTES, SrtOptions};
+use super::streamid::{Mode, StreamId};
 use crate::ts::TsIngest;
 
 /// Datagrams per loop iteration, so that a flood cannot starve timers and readers.
-const DATAGRAMS_A_TURN: usize = 256;
+const DATAGRAMS_PER_TURN: usize = 256;
 /// Commands per loop iteration.
-const COMMANDS_A_TURN: usize = 256;
+const COMMANDS_PER_TURN: usize = 256;
 /// Capacity of the command queue. Readers skip ahead when it is full.
 const COMMANDS_MAX: usize = 4_096;
 /// Timer granularity; the protocol's shortest interval is 10 ms.
-const TIMER_GRAIN: Duration = Duration::from_millis(1);
+const TIMER_GRANULARITY: Duration = Duration::from_millis(1);
 /// Sleep time when no timer is set.
 const IDLE: Duration = Duration::from_secs(3_600);
 /// Interval between metric updates.
@@ -74,15 +75,15 @@ impl SrtServer {
     /// If the address cannot be bound or an option is out of range.
     pub fn bind(options: SrtOptions, deps: SrtDeps) -> io::Result<Self> {
         let invalid = |text: String| io::Error::new(io::ErrorKind::InvalidInput, text);
-        if !super::payload_size_allowed(options.payload_size) {
+        if !payload_size_allowed(options.payload_size) {
             return Err(invalid(format!(
                 "an SRT payload of {} bytes is not 1 to 7 TS packets of 188 bytes",
                 options.payload_size
             )));
         }
-        if options.passphrase.as_deref().is_some_and(|text| !super::passphrase_allowed(text)) {
+        if options.passphrase.as_deref().is_some_and(|text| !passphrase_allowed(text)) {
             return Err(invalid(format!(
-                "an SRT passphrase has {} to {} bytes and no zero byte",
+                "an SRT passphrase must have {} to {} bytes and no zero byte",
                 PASSPHRASE_BYTES.start(),
                 PASSPHRASE_BYTES.end()
             )));
@@ -115,7 +116,7 @@ impl SrtServer {
     pub async fn run(self, shutdown: CancellationToken) -> io::Result<()> {
         let Self { mut port, listener, options, deps, new_recoder, .. } = self;
         let (commands, mut inbox) = mpsc::channel(COMMANDS_MAX);
-        let (sessions, waiting) = (HashMap::new(), HashMap::new());
+        let (sessions, pending) = (HashMap::new(), HashMap::new());
         let meter = PortMeter::default();
         let (received, sent) = meters::bytes();
         let mut driver = Driver {
@@ -125,7 +126,7 @@ impl SrtServer {
             new_recoder,
             commands,
             sessions,
-            waiting,
+            pending,
             meter,
             received,
             sent,
@@ -135,7 +136,7 @@ impl SrtServer {
         loop {
             let now = Instant::now();
             let due = driver.listener.poll_timeout().unwrap_or(now + IDLE);
-            let wake = due.max(now + TIMER_GRAIN);
+            let wake = due.max(now + TIMER_GRANULARITY);
             tokio::select! {
                 () = shutdown.cancelled() => break,
                 ready = port.readable() => {
@@ -146,7 +147,7 @@ impl SrtServer {
                 _ = report.tick() => driver.report(),
                 () = tokio::time::sleep_until(wake.into()) => {}
             }
-            for _ in 0..COMMANDS_A_TURN {
+            for _ in 0..COMMANDS_PER_TURN {
                 let Ok(command) = inbox.try_recv() else { break };
                 driver.command(command);
             }
@@ -159,41 +160,29 @@ impl SrtServer {
     }
 }
 
-/// A message from another task to the driver.
-pub(super) enum Command {
-    /// Send messages to a reader.
-    Send(ConnId, Vec<Bytes>),
-    /// End a session.
-    Close(ConnId, String),
-    /// The stream lookup for a pending caller has finished.
-    Decided(ConnId, Box<Waiting>, Result<Wanted, Refusal>),
-    /// The claim of the default stream has finished.
-    Claimed(ConnId, Result<Wanted, Refusal>),
-}
-
 /// A publisher that sends no media for this long is closed, despite keep-alives.
 const IDLE_MAX: Duration = Duration::from_secs(30 * 60);
 /// The same without a stream id: the caller may be a player, which never sends media.
-const NAMELESS_IDLE_MAX: Duration = Duration::from_secs(5);
+const DEFAULT_STREAM_IDLE_MAX: Duration = Duration::from_secs(5);
 /// Packets buffered while the default stream is being claimed: 1.4 MB.
-const HELD_MAX: usize = 1_024;
+const CLAIM_BUFFER_PACKETS: usize = 1_024;
 
 enum Activity {
     Publish {
         ingest: Box<TsIngest>,
-        heard: Instant,
+        last_received: Instant,
     },
     Play {
         backlog: Arc<AtomicUsize>,
         _task: AbortOnDrop,
-        told: bool,
+        warned: bool,
     },
     /// A caller without a stream id. Its first packet claims the default stream.
-    Nameless {
+    AwaitingDefault {
         since: Instant,
         /// Whether the claim has started.
-        claims: bool,
-        held: Vec<Bytes>,
+        is_claiming: bool,
+        buffered: Vec<Bytes>,
     },
 }
 
@@ -220,7 +209,7 @@ impl Session {
 }
 
 /// A backlog value that makes any reader skip.
-const BEHIND: usize = usize::MAX / 2;
+const CONGESTED_BACKLOG: usize = usize::MAX / 2;
 
 struct Driver {
     listener: Listener,
@@ -230,7 +219,7 @@ struct Driver {
     commands: mpsc::Sender<Command>,
     sessions: HashMap<ConnId, Session>,
     /// Callers whose handshake is not answered yet.
-    waiting: HashMap<ConnId, SocketAddr>,
+    pending: HashMap<ConnId, SocketAddr>,
     meter: PortMeter,
     /// Media bytes.
     received: Counter,
@@ -241,7 +230,7 @@ impl Driver {
     fn receive(&mut self, port: &mut Port) {
         let now = Instant::now();
         let mut datagrams = 0;
-        while datagrams < DATAGRAMS_A_TURN {
+        while datagrams < DATAGRAMS_PER_TURN {
             let take = |peer, datagram: &[u8]| {
                 self.listener.handle_datagram(now, peer, datagram);
             };
@@ -267,7 +256,7 @@ impl Driver {
         self.transmit(port, now);
         for (id, session) in &self.sessions {
             if let Activity::Play { backlog, .. } = &session.activity {
-                let packets = self.listener.backlog(now, *id).unwrap_or(BEHIND);
+                let packets = self.listener.backlog(now, *id).unwrap_or(CONGESTED_BACKLOG);
                 backlog.store(packets, Ordering::Relaxed);
             }
         }
@@ -301,12 +290,12 @@ impl Driver {
                     }
                     let why = match reason {
                         CloseReason::Shutdown => "the peer left",
-                        CloseReason::Timeout => "the peer fell silent",
+                        CloseReason::Timeout => "the peer timed out",
                         CloseReason::Unsecure => {
                             "the peer encrypts: remove its passphrase, or set [srt] passphrase"
                         }
                     };
-                    ended(&session, why);
+                    log_end(&session, why);
                 }
             }
             Event::Refused { peer, code } => {
@@ -326,39 +315,45 @@ impl Driver {
         stream_id: &[u8],
         key_length: u8,
     ) -> Result<(), Refusal> {
-        let (asked, is_nameless) = callers::wish(stream_id, &self.options, &self.deps.streams)?;
-        let (action, role) = match asked.mode {
+        let (request, is_default) =
+            callers::parse_request(stream_id, &self.options, &self.deps.streams)?;
+        let (action, role) = match request.mode {
             Mode::Publish => (Action::Publish, Role::Publisher),
             Mode::Request => (Action::Play, Role::Viewer),
         };
-        let token = asked.token.as_deref();
+        let token = request.token.as_deref();
         self.deps
             .access
-            .check(Caller::direct(peer.ip(), token), action, Some(&asked.stream))
+            .check(Caller::direct(peer.ip(), token), action, Some(&request.stream))
             .map_err(|denied| Refusal::new(if token.is_none() { 401 } else { 403 }, denied))?;
         if role == Role::Viewer && self.deps.streams.is_draining() {
-            return Err(Refusal::new(503, "the node is about to stop; ask another one"));
+            return Err(Refusal::new(503, "the node is shutting down: connect to another node"));
         }
-        let most = self.options.connections_max;
-        if role == Role::Viewer && self.readers() >= most - most / 4 {
-            let detail = "too many SRT readers: the other connections are for publishers";
+        let limit = self.options.connections_max;
+        if role == Role::Viewer && self.readers() >= limit - limit / 4 {
+            let detail =
+                "too many SRT readers: the remaining connections are reserved for publishers";
             return Err(Refusal::new(503, detail));
         }
-        let info = SessionInfo { role, protocol: "srt", stream: asked.stream.clone(), peer };
+        let info = SessionInfo { role, protocol: "srt", stream: request.stream.clone(), peer };
         let handle = self.deps.sessions.open(info).map_err(|full| Refusal::new(503, full))?;
-        let caller =
-            Waiting { peer, key_length, user: asked.user.clone(), handle: Arc::new(handle) };
-        if is_nameless {
-            self.decided(id, caller, Ok(Wanted::Default));
+        let caller = PendingCaller {
+            peer,
+            key_length,
+            user: request.user.clone(),
+            handle: Arc::new(handle),
+        };
+        if is_default {
+            self.decided(id, caller, Ok(Grant::Default));
             return Ok(());
         }
         // The lookup may query the cluster; the handshake stays pending meanwhile.
         let (streams, commands) = (self.deps.streams.clone(), self.commands.clone());
-        self.waiting.insert(id, peer);
+        self.pending.insert(id, peer);
         tokio::spawn(async move {
-            let wanted = callers::find(&streams, &asked, &caller.handle).await;
+            let grant = callers::resolve(&streams, &request, &caller.handle).await;
             // Fails only if the driver has stopped.
-            let _ = commands.send(Command::Decided(id, Box::new(caller), wanted)).await;
+            let _ = commands.send(Command::Decided(id, Box::new(caller), grant)).await;
         });
         Ok(())
     }
@@ -369,48 +364,49 @@ impl Driver {
     }
 
     /// Accepts or refuses a caller after its stream lookup.
-    fn decided(&mut self, id: ConnId, caller: Waiting, wanted: Result<Wanted, Refusal>) {
-        let Waiting { peer, key_length, user, handle } = caller;
-        self.waiting.remove(&id);
-        let wanted = match wanted {
-            Ok(wanted) => wanted,
+    fn decided(&mut self, id: ConnId, caller: PendingCaller, grant: Result<Grant, Refusal>) {
+        let PendingCaller { peer, key_length, user, handle } = caller;
+        self.pending.remove(&id);
+        let grant = match grant {
+            Ok(grant) => grant,
             Err(refusal) => return self.refuse(id, peer, &refusal),
         };
         if !self.listener.accept(Instant::now(), id) {
             return;
         }
         let session = handle.id();
-        let (activity, over) = match wanted {
-            Wanted::Play(broadcast) => {
-                (self.play(id, broadcast, &handle), CancellationToken::new())
-            }
-            Wanted::Publish(publisher) => {
+        let (activity, ended) = match grant {
+            Grant::Play(broadcast) => (self.play(id, broadcast, &handle), CancellationToken::new()),
+            Grant::Publish(publisher) => {
                 publisher.comes_late(self.listener.latency(id));
                 publishing(*publisher, self.new_recoder)
             }
-            Wanted::Default => {
-                let (since, held) = (Instant::now(), Vec::new());
-                (Activity::Nameless { since, claims: false, held }, CancellationToken::new())
+            Grant::Default => {
+                let (since, buffered) = (Instant::now(), Vec::new());
+                (
+                    Activity::AwaitingDefault { since, is_claiming: false, buffered },
+                    CancellationToken::new(),
+                )
             }
         };
-        let _watch = self.watch(id, &handle, over);
+        let _watch = self.watch(id, &handle, ended);
         let meter = SessionMeter::default();
         let (stream, role) = (handle.info().stream.clone(), handle.info().role.as_str());
         self.sessions.insert(id, Session { handle, activity, meter, _watch });
         tracing::info!(%stream, %session, %peer, role, key_length, user, "SRT session opened");
     }
 
-    /// Ends the session when it is kicked or `over` is cancelled.
-    fn watch(&self, id: ConnId, handle: &SessionHandle, over: CancellationToken) -> AbortOnDrop {
-        let watch = tokio::spawn(close_when(self.commands.clone(), id, handle.kicked(), over));
+    /// Ends the session when it is kicked or `ended` is cancelled.
+    fn watch(&self, id: ConnId, handle: &SessionHandle, ended: CancellationToken) -> AbortOnDrop {
+        let watch = tokio::spawn(close_when(self.commands.clone(), id, handle.kicked(), ended));
         AbortOnDrop(watch.abort_handle())
     }
 
     /// Starts publishing the default stream, or closes the caller if the claim failed.
-    fn claimed(&mut self, id: ConnId, wanted: Result<Wanted, Refusal>) {
+    fn claimed(&mut self, id: ConnId, grant: Result<Grant, Refusal>) {
         let Some(handle) = self.sessions.get(&id).map(|it| Arc::clone(&it.handle)) else { return };
-        let publisher = match wanted {
-            Ok(Wanted::Publish(publisher)) => *publisher,
+        let publisher = match grant {
+            Ok(Grant::Publish(publisher)) => *publisher,
             Ok(_) => return,
             Err(refusal) => {
                 let code = 1_000 + refusal.status;
@@ -419,20 +415,21 @@ impl Driver {
             }
         };
         publisher.comes_late(self.listener.latency(id));
-        let (activity, over) = publishing(publisher, self.new_recoder);
-        let watch = self.watch(id, &handle, over);
+        let (activity, ended) = publishing(publisher, self.new_recoder);
+        let watch = self.watch(id, &handle, ended);
         let Some(session) = self.sessions.get_mut(&id) else { return };
         session._watch = watch;
-        if let Activity::Nameless { held, .. } = std::mem::replace(&mut session.activity, activity)
+        if let Activity::AwaitingDefault { buffered, .. } =
+            std::mem::replace(&mut session.activity, activity)
         {
             let now = Instant::now();
-            held.iter().for_each(|payload| self.take(now, id, payload));
+            buffered.iter().for_each(|payload| self.ingest(now, id, payload));
         }
     }
 
     fn play(&self, id: ConnId, broadcast: Broadcast, handle: &SessionHandle) -> Activity {
         let backlog = Arc::new(AtomicUsize::new(0));
-        let outlet = Outlet {
+        let output = Output {
             id,
             commands: self.commands.clone(),
             backlog: Arc::clone(&backlog),
@@ -441,8 +438,8 @@ impl Driver {
             latency: self.listener.peer_latency(id),
             counters: Arc::clone(handle.counters()),
         };
-        let task = tokio::spawn(play::run(broadcast, outlet)).abort_handle();
-        Activity::Play { backlog, _task: AbortOnDrop(task), told: false }
+        let task = tokio::spawn(play::run(broadcast, output)).abort_handle();
+        Activity::Play { backlog, _task: AbortOnDrop(task), warned: false }
     }
 
     fn refuse(&mut self, id: ConnId, peer: SocketAddr, refusal: &Refusal) {
@@ -457,30 +454,30 @@ impl Driver {
         counters.bytes_in.fetch_add(payload.len() as u64, Ordering::Relaxed);
         self.received.increment(payload.len() as u64);
         match &mut session.activity {
-            Activity::Publish { heard, .. } => {
-                *heard = now;
-                self.take(now, id, payload);
+            Activity::Publish { last_received, .. } => {
+                *last_received = now;
+                self.ingest(now, id, payload);
             }
-            Activity::Nameless { claims, held, .. } => {
-                if !std::mem::replace(claims, true) {
-                    callers::claim(id, &self.deps.streams, &session.handle, &self.commands);
+            Activity::AwaitingDefault { is_claiming, buffered, .. } => {
+                if !std::mem::replace(is_claiming, true) {
+                    claim(id, &self.deps.streams, &session.handle, &self.commands);
                 }
-                if held.len() < HELD_MAX {
-                    held.push(Bytes::copy_from_slice(payload));
+                if buffered.len() < CLAIM_BUFFER_PACKETS {
+                    buffered.push(Bytes::copy_from_slice(payload));
                 }
             }
-            Activity::Play { told: true, .. } => {}
-            Activity::Play { told, .. } => {
-                *told = true;
+            Activity::Play { warned: true, .. } => {}
+            Activity::Play { warned, .. } => {
+                *warned = true;
                 tracing::warn!(stream = %session.handle.info().stream, session = %session.handle.id(),
-                    "an SRT reader sends media, which is dropped: to publish, its streamid must say so \
+                    "dropping media from an SRT reader: to publish, set the mode in its streamid \
                      (publish:NAME, or #!::m=publish,r=NAME)");
             }
         }
     }
 
     /// Feeds a publisher's payload to its demuxer.
-    fn take(&mut self, now: Instant, id: ConnId, payload: &[u8]) {
+    fn ingest(&mut self, now: Instant, id: ConnId, payload: &[u8]) {
         let Some(session) = self.sessions.get_mut(&id) else { return };
         let Activity::Publish { ingest, .. } = &mut session.activity else { return };
         let counters = session.handle.counters();
@@ -511,20 +508,21 @@ impl Driver {
                         // carried this message in time.
                         Err(SendRefused::Full | SendRefused::TooLarge) => meters::unsent(),
                         Err(SendRefused::Gone) => {
-                            return self.close(id, "the connection can carry no more packets");
+                            return self
+                                .close(id, "the connection is closed or its key is exhausted");
                         }
-                        Err(SendRefused::Unheard) => {
-                            return self.close(id, "the reader acknowledges nothing");
+                        Err(SendRefused::AckTimeout) => {
+                            return self.close(id, "the reader stopped acknowledging packets");
                         }
                     }
                 }
             }
-            Command::Decided(id, caller, wanted) => self.decided(id, *caller, wanted),
-            Command::Claimed(id, wanted) => self.claimed(id, wanted),
+            Command::Decided(id, caller, grant) => self.decided(id, *caller, grant),
+            Command::Claimed(id, grant) => self.claimed(id, grant),
             Command::Close(id, why) => {
                 let reason = self.sessions.get(&id).and_then(|session| match &session.activity {
                     Activity::Publish { ingest, .. } => ingest.publisher().reason(),
-                    Activity::Play { .. } | Activity::Nameless { .. } => None,
+                    Activity::Play { .. } | Activity::AwaitingDefault { .. } => None,
                 });
                 let why = reason.map_or(why, |reason| reason.to_string());
                 self.close(id, &why);
@@ -537,7 +535,7 @@ impl Driver {
             if let Some(stats) = self.listener.stats(id) {
                 session.meter.count(stats);
             }
-            ended(&session, why);
+            log_end(&session, why);
         }
         self.listener.close(Instant::now(), id);
     }
@@ -547,7 +545,7 @@ impl Driver {
         for id in ids {
             self.close(id, why);
         }
-        for (id, peer) in std::mem::take(&mut self.waiting) {
+        for (id, peer) in std::mem::take(&mut self.pending) {
             self.refuse(id, peer, &Refusal::new(503, why));
         }
     }
@@ -557,40 +555,57 @@ impl Driver {
             let stats = self.listener.stats(*id);
             // The latency may delay delivery by seconds: claim on arrival, before a waiting stream
             // times out.
-            if let Activity::Nameless { claims: claims @ false, .. } = &mut session.activity
+            if let Activity::AwaitingDefault { is_claiming: is_claiming @ false, .. } =
+                &mut session.activity
                 && stats.is_some_and(|stats| stats.packets_received > 0)
             {
-                *claims = true;
-                callers::claim(*id, &self.deps.streams, &session.handle, &self.commands);
+                *is_claiming = true;
+                claim(*id, &self.deps.streams, &session.handle, &self.commands);
             }
             if let Some(stats) = stats {
                 session.meter.count(stats);
             }
         }
         let idle = |(_, session): &(&ConnId, &Session)| match &session.activity {
-            Activity::Publish { heard, .. } => heard.elapsed() >= IDLE_MAX,
-            Activity::Nameless { since, claims, .. } => {
-                since.elapsed() >= if *claims { IDLE_MAX } else { NAMELESS_IDLE_MAX }
+            Activity::Publish { last_received, .. } => last_received.elapsed() >= IDLE_MAX,
+            Activity::AwaitingDefault { since, is_claiming, .. } => {
+                since.elapsed() >= if *is_claiming { IDLE_MAX } else { DEFAULT_STREAM_IDLE_MAX }
             }
             Activity::Play { .. } => false,
         };
         let idle = self.sessions.iter().filter(idle).map(|(id, _)| *id);
         for id in idle.collect::<Vec<_>>() {
-            self.close(id, "it has sent nothing for too long");
+            self.close(id, "timed out waiting for media");
         }
         self.meter.count(self.listener.port_stats(), self.listener.connections());
     }
 }
 
-/// A publisher's activity, and the token that signals its end.
-fn publishing(publisher: Publisher, new_recoder: NewRecoder) -> (Activity, CancellationToken) {
-    let over = publisher.ended();
-    let (ingest, heard) =
-        (Box::new(TsIngest::new(publisher).with_recoder(new_recoder)), Instant::now());
-    (Activity::Publish { ingest, heard }, over)
+/// Claims the default stream for a caller without a stream id that has started sending.
+fn claim(
+    id: ConnId,
+    streams: &Streams,
+    handle: &Arc<SessionHandle>,
+    commands: &mpsc::Sender<Command>,
+) {
+    let (streams, handle, commands) = (streams.clone(), Arc::clone(handle), commands.clone());
+    tokio::spawn(async move {
+        let request = StreamId::publishing(handle.info().stream.clone());
+        let grant = callers::resolve(&streams, &request, &handle).await;
+        // Fails only if the driver has stopped.
+        let _ = commands.send(Command::Claimed(id, grant)).await;
+    });
 }
 
-fn ended(session: &Session, why: &str) {
+/// A publisher's activity, and the token that signals its end.
+fn publishing(publisher: Publisher, new_recoder: NewRecoder) -> (Activity, CancellationToken) {
+    let ended = publisher.ended();
+    let (ingest, last_received) =
+        (Box::new(TsIngest::new(publisher).with_recoder(new_recoder)), Instant::now());
+    (Activity::Publish { ingest, last_received }, ended)
+}
+
+fn log_end(session: &Session, why: &str) {
     let id: SessionId = session.handle.id();
     let info = session.handle.info();
     let stats = session.meter.total();
@@ -605,11 +620,11 @@ async fn close_when(
     commands: mpsc::Sender<Command>,
     id: ConnId,
     kicked: CancellationToken,
-    over: CancellationToken,
+    ended: CancellationToken,
 ) {
     tokio::select! {
         () = kicked.cancelled() => {}
-        () = over.cancelled() => {}
+        () = ended.cancelled() => {}
     }
     // Fails only if the driver, and with it the session, is gone.
     let _ = commands.send(Command::Close(id, "an operator ended the session".to_owned())).await;

@@ -57,7 +57,7 @@ pub enum StreamIdError {
     )]
     Missing,
     /// Longer than [`STREAM_ID_BYTES_MAX`].
-    #[error("the stream id has {0} bytes, {STREAM_ID_BYTES_MAX} are allowed")]
+    #[error("the stream id has {0} bytes; the limit is {STREAM_ID_BYTES_MAX}")]
     TooLong(usize),
     /// Not printable UTF-8.
     #[error("the stream id is not printable UTF-8 text")]
@@ -66,13 +66,13 @@ pub enum StreamIdError {
     #[error("unknown form of stream id {0:?}: use publish:NAME, read:NAME or #!::m=publish,r=NAME")]
     Form(String),
     /// The nested form `#!:{`, which no known client sends.
-    #[error("the nested form #!:{{…}} is not offered: use #!::key=value,key=value")]
+    #[error("the nested form #!:{{…}} is not supported: use #!::key=value,key=value")]
     Nested,
     /// A pair without `=`, or without a key.
     #[error("{0:?} is not a key=value pair")]
     Pair(String),
     /// A known key is repeated.
-    #[error("the key {0:?} came twice")]
+    #[error("the key {0:?} appears twice")]
     Twice(&'static str),
     /// No `r`.
     #[error("the stream is missing: add r=NAME")]
@@ -81,10 +81,10 @@ pub enum StreamIdError {
     #[error(transparent)]
     Name(#[from] StreamNameError),
     /// `m` is unsupported, for example `bidirectional`.
-    #[error("mode {0:?} is not offered: use m=publish or m=request")]
+    #[error("mode {0:?} is not supported: use m=publish or m=request")]
     Mode(String),
     /// `t` is not `stream`.
-    #[error("type {0:?} is not offered: only t=stream (or none)")]
+    #[error("type {0:?} is not supported: only t=stream (or none)")]
     Type(String),
     /// More than `publish:NAME:TOKEN`.
     #[error("too many parts: the short form is publish:NAME or publish:NAME:TOKEN")]
@@ -151,7 +151,7 @@ impl StreamId {
                 None if is_blackmagic => continue,
                 None => return Err(unusable()),
             };
-            let (name, place) = match key {
+            let (name, field) = match key {
                 "" => return Err(unusable()),
                 "m" => ("m", &mut mode),
                 "r" => ("r", &mut resource),
@@ -161,7 +161,7 @@ impl StreamId {
                 // Ignore `s`, `h` and other services' keys.
                 _ => continue,
             };
-            if place.replace(value).is_some() {
+            if field.replace(value).is_some() {
                 return Err(StreamIdError::Twice(name));
             }
         }
@@ -282,7 +282,7 @@ mod tests {
             (b"#!::r=a,r=b", 400, "twice"),
             (b"#!::r=a,token=1,token=2", 400, "twice"),
             (b"#!::r=a,m=bidirectional", 405, "bidirectional"),
-            (b"#!::r=a,m=", 405, "not offered"),
+            (b"#!::r=a,m=", 405, "not supported"),
             (b"#!::r=a,t=file", 415, "t=stream"),
             (b"#!:{r=a}", 400, "nested"),
             (b"\xff\xfe", 400, "UTF-8"),

@@ -4,8 +4,8 @@
 //! conceal missing references until the next keyframe.
 
 mod audio;
+mod converted_audio;
 mod parser;
-mod synced;
 
 use std::collections::HashSet;
 
@@ -40,10 +40,10 @@ pub struct TsIngest {
     streams: Vec<Stream>,
     counts: TsCounts,
     /// Bytes received but not yet counted against the publisher's bitrate limit.
-    unpaid_bytes: usize,
+    uncharged_bytes: usize,
     warned: HashSet<&'static str>,
     /// Descriptions of unsupported streams.
-    left_out: Vec<String>,
+    unsupported: Vec<String>,
 }
 
 struct Stream {
@@ -67,9 +67,9 @@ impl TsIngest {
             new_recoder: no_recoder,
             streams: Vec::new(),
             counts: TsCounts::default(),
-            unpaid_bytes: 0,
+            uncharged_bytes: 0,
             warned: HashSet::new(),
-            left_out: Vec::new(),
+            unsupported: Vec::new(),
         }
     }
 
@@ -127,17 +127,17 @@ impl TsIngest {
                     }
                 }
                 Event::Pes(pes) => {
-                    self.unpaid_bytes += pes.data.len();
+                    self.uncharged_bytes += pes.data.len();
                     self.pes(&pes, now)?;
                     // Bytes that yield no frame count against the bitrate limit too.
-                    let idle = self.unpaid_bytes.saturating_sub(self.buffered());
-                    self.unpaid_bytes -= idle;
+                    let idle = self.uncharged_bytes.saturating_sub(self.buffered());
+                    self.uncharged_bytes -= idle;
                     self.publisher.charge(idle, now)?;
                 }
                 Event::Lost { pid, reason } => self.lost(pid, reason),
                 Event::Unsupported { pid, name, .. } => self.leave_out(pid, name),
                 Event::Data { pid, name } => {
-                    tracing::info!(pid, "{name} in the MPEG-TS stream is not passed on");
+                    tracing::info!(pid, "{name} in the MPEG-TS stream is not forwarded");
                 }
                 _ => {}
             }
@@ -163,7 +163,7 @@ impl TsIngest {
         if self.streams.len() >= STREAMS_MAX {
             self.warn(
                 "ts-streams",
-                format!("more than {STREAMS_MAX} elementary streams: the rest was left out"),
+                format!("more than {STREAMS_MAX} elementary streams: the rest are ignored"),
             );
             return Ok(());
         }
@@ -177,7 +177,7 @@ impl TsIngest {
             }
             Err(error) if error.is_fatal() => Err(error),
             Err(error) => {
-                self.warn("ts-tracks", format!("PID {pid} was left out: {error}"));
+                self.warn("ts-tracks", format!("PID {pid} is ignored: {error}"));
                 Ok(())
             }
         }
@@ -193,14 +193,14 @@ impl TsIngest {
     /// misses.
     fn leave_out(&mut self, pid: u16, name: &str) {
         let one = format!("{name} (PID {pid})");
-        if self.left_out.len() >= STREAMS_MAX || self.left_out.contains(&one) {
+        if self.unsupported.len() >= STREAMS_MAX || self.unsupported.contains(&one) {
             return;
         }
-        self.left_out.push(one);
+        self.unsupported.push(one);
         let text = format!(
-            "of the MPEG-TS stream this is not carried and was left out: {}; encode video as H.264 or \
+            "unsupported MPEG-TS streams were left out: {}; encode video as H.264 or \
              H.265 and audio as AAC or Opus (ffmpeg: -c:v libx264 -c:a aac)",
-            self.left_out.join(", ")
+            self.unsupported.join(", ")
         );
         self.publisher.leave_out("ts-codec", text);
     }
@@ -210,7 +210,7 @@ impl TsIngest {
         if reason == LostReason::Scrambled {
             self.warn(
                 "ts-scrambled",
-                "the MPEG-TS stream is scrambled: send it in clear and encrypt with SRT's \
+                "the MPEG-TS stream is scrambled: send it unscrambled and encrypt with SRT's \
                  passphrase"
                     .to_owned(),
             );
@@ -218,8 +218,8 @@ impl TsIngest {
         if reason == LostReason::Continuity {
             self.warn(
                 "ts-loss",
-                "packets of the MPEG-TS stream are missing: raise SRT's latency where the network \
-                 loses them, or mend the encoder (GStreamer's mpegtsmux needs alignment=7)"
+                "packets of the MPEG-TS stream are missing: raise SRT's latency if the network \
+                 loses them, or fix the encoder (GStreamer's mpegtsmux needs alignment=7)"
                     .to_owned(),
             );
         }
@@ -231,8 +231,8 @@ impl TsIngest {
     }
 
     fn pes(&mut self, pes: &Pes, now: WallTime) -> Result<(), PushError> {
-        let is_its = |stream: &Stream| stream.pid == pes.pid && !stream.ended;
-        let Some(at) = self.streams.iter().position(is_its) else { return Ok(()) };
+        let is_match = |stream: &Stream| stream.pid == pes.pid && !stream.ended;
+        let Some(at) = self.streams.iter().position(is_match) else { return Ok(()) };
         let Some(stream) = self.streams.get_mut(at) else { return Ok(()) };
         let units = stream.parser.push(pes);
         if stream.parser.has_intra_refresh() && self.warned.insert("ts-intra-refresh") {
@@ -279,11 +279,16 @@ impl TsIngest {
             self.untimed();
             return Ok(());
         };
-        self.give(track, RawFrame { pts, dts, keyframe, capture: None, payload }, now)
+        self.push_frame(track, RawFrame { pts, dts, keyframe, capture: None, payload }, now)
     }
 
-    fn give(&mut self, track: TrackId, frame: RawFrame, now: WallTime) -> Result<(), PushError> {
-        self.unpaid_bytes = self.unpaid_bytes.saturating_sub(frame.payload.len());
+    fn push_frame(
+        &mut self,
+        track: TrackId,
+        frame: RawFrame,
+        now: WallTime,
+    ) -> Result<(), PushError> {
+        self.uncharged_bytes = self.uncharged_bytes.saturating_sub(frame.payload.len());
         match self.publisher.push(track, frame, now) {
             Ok(()) => self.counts.frames += 1,
             Err(error) if error.is_fatal() => return Err(error),
@@ -300,7 +305,7 @@ impl TsIngest {
 
     fn untimed(&mut self) {
         counter!("headwater_ts_lost_total", "reason" => "no-time").increment(1);
-        self.warn("ts-no-time", "frames without time stamps (PTS) were dropped".to_owned());
+        self.warn("ts-no-time", "frames without timestamps (PTS) were dropped".to_owned());
     }
 
     fn warn(&mut self, key: &'static str, text: String) {

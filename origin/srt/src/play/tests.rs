@@ -1,10 +1,10 @@
+use headwater_media::GroupHeader;
+use headwater_media::PartPlan;
 use headwater_media::bus::TrackWriter;
 use headwater_media::codec::h264::H264Config;
 use headwater_media::codec::opus::OpusConfig;
 use headwater_media::codec::{Codec, Resolution};
-use headwater_media::GroupHeader;
 use headwater_media::limits::BusLimits;
-use headwater_media::PartPlan;
 use headwater_media::{
     ClockRate, ConfigVersion, DiscontinuitySeq, Epoch, Frame, GroupSeq, MediaDuration, MediaTime,
     StreamName, TrackName, WallTime,
@@ -44,7 +44,7 @@ fn broadcast() -> Broadcast {
 }
 
 /// An empty group.
-pub(crate) fn group() -> Arc<Group> {
+pub(super) fn group() -> Arc<Group> {
     let mut writer = writer(&broadcast());
     writer.begin_group(header(0)).unwrap();
     Arc::clone(writer.current().unwrap())
@@ -73,8 +73,8 @@ fn append(writer: &mut TrackWriter, number: i64) {
     writer.append(frame).unwrap();
 }
 
-fn outlet(commands: mpsc::Sender<Command>) -> Outlet {
-    Outlet {
+fn output(commands: mpsc::Sender<Command>) -> Output {
+    Output {
         id: ConnId(1),
         commands,
         backlog: Arc::default(),
@@ -95,9 +95,9 @@ async fn a_reader_gets_the_newest_group_onwards_then_the_end() {
     append(&mut writer, 1);
     append(&mut writer, 2);
     let (commands, mut inbox) = mpsc::channel(100);
-    let outlet = outlet(commands);
-    let (counters, backlog) = (Arc::clone(&outlet.counters), Arc::clone(&outlet.backlog));
-    let task = tokio::spawn(run(broadcast.clone(), outlet));
+    let output = output(commands);
+    let (counters, backlog) = (Arc::clone(&output.counters), Arc::clone(&output.backlog));
+    let task = tokio::spawn(run(broadcast.clone(), output));
     let mut bytes = 0;
     let Some(Command::Send(id, messages)) = inbox.recv().await else { panic!() };
     assert_eq!(id, ConnId(1));
@@ -120,20 +120,20 @@ async fn a_reader_gets_the_newest_group_onwards_then_the_end() {
 }
 
 #[test]
-fn a_track_that_ended_and_came_back_is_read_on() {
+fn a_track_that_returns_after_ending_is_played() {
     let broadcast = broadcast();
     let mut first = writer(&broadcast);
     let (commands, _inbox) = mpsc::channel(100);
-    let outlet = outlet(commands);
+    let output = output(commands);
     first.begin_group(header(0)).unwrap();
     append(&mut first, 0);
-    let mut reader = Reader::new(choose(&broadcast), &outlet).unwrap();
+    let mut reader = Reader::new(choose(&broadcast), &output).unwrap();
     let read = |reader: &mut Reader<'_>| {
-        reader.take_in(&broadcast, Instant::now()).unwrap();
+        reader.update_tracks(&broadcast, Instant::now()).unwrap();
         let now = Instant::now();
         reader.pull(now);
-        reader.give(now).unwrap();
-        outlet.counters.frames_out.load(Ordering::Relaxed)
+        reader.send_due(now).unwrap();
+        output.counters.frames_out.load(Ordering::Relaxed)
     };
     assert_eq!(read(&mut reader), 1);
     first.finish();
@@ -143,37 +143,37 @@ fn a_track_that_ended_and_came_back_is_read_on() {
     second.begin_group(header(9)).unwrap();
     append(&mut second, 9);
     assert_eq!(read(&mut reader), 2);
-    assert_eq!(reader.lanes.len(), 1, "in the old one's place");
+    assert_eq!(reader.inputs.len(), 1, "the old index is reused");
 }
 
 #[test]
-fn sound_keeps_the_time_when_pictures_that_came_later_have_ended() {
+fn audio_carries_the_pcr_after_late_video_ends() {
     let broadcast = broadcast();
-    let mut sound = writer(&broadcast);
+    let mut audio = writer(&broadcast);
     let (commands, mut inbox) = mpsc::channel(1_000);
-    let outlet = outlet(commands);
-    sound.begin_group(header(0)).unwrap();
-    append(&mut sound, 0);
-    let mut reader = Reader::new(choose(&broadcast), &outlet).unwrap();
-    let mut pictures = broadcast.add_track(TrackName::video(), MediaKind::Video).unwrap();
-    pictures.begin_group(header(0)).unwrap();
-    append(&mut pictures, 0);
-    reader.take_in(&broadcast, Instant::now()).unwrap();
-    assert_eq!((reader.lanes.len(), reader.leader()), (2, 1));
-    pictures.finish();
+    let output = output(commands);
+    audio.begin_group(header(0)).unwrap();
+    append(&mut audio, 0);
+    let mut reader = Reader::new(choose(&broadcast), &output).unwrap();
+    let mut video = broadcast.add_track(TrackName::video(), MediaKind::Video).unwrap();
+    video.begin_group(header(0)).unwrap();
+    append(&mut video, 0);
+    reader.update_tracks(&broadcast, Instant::now()).unwrap();
+    assert_eq!((reader.inputs.len(), reader.leader()), (2, 1));
+    video.finish();
     let mut read = |reader: &mut Reader<'_>, numbers: std::ops::Range<i64>| {
         for number in numbers {
-            append(&mut sound, number);
+            append(&mut audio, number);
             let now = Instant::now();
             reader.pull(now);
-            reader.give(now).unwrap();
+            reader.send_due(now).unwrap();
         }
         tables(&mut inbox)
     };
     read(&mut reader, 1..10);
     let a_second = 10..60;
     assert!(read(&mut reader, a_second) > 1, "a player that joins now finds the program");
-    reader.new_program().unwrap();
+    reader.update_program().unwrap();
     read(&mut reader, 60..70);
     assert!(read(&mut reader, 70..120) > 1);
 }
@@ -183,19 +183,19 @@ fn a_reader_that_cannot_keep_up_skips_to_a_later_group() {
     let broadcast = broadcast();
     let mut writer = writer(&broadcast);
     let (commands, _inbox) = mpsc::channel(100);
-    let outlet = outlet(commands);
+    let output = output(commands);
     writer.begin_group(header(0)).unwrap();
-    let mut reader = Reader::new(choose(&broadcast), &outlet).unwrap();
+    let mut reader = Reader::new(choose(&broadcast), &output).unwrap();
     let mut step = |reader: &mut Reader<'_>, backlog: usize, number: i64| {
         if number % 10 == 0 && number > 0 {
             writer.begin_group(header(number as u64)).unwrap();
         }
         append(&mut writer, number);
-        outlet.backlog.store(backlog, Ordering::Relaxed);
+        output.backlog.store(backlog, Ordering::Relaxed);
         let now = Instant::now();
         reader.pull(now);
-        reader.give(now).unwrap();
-        outlet.counters.frames_out.load(Ordering::Relaxed)
+        reader.send_due(now).unwrap();
+        output.counters.frames_out.load(Ordering::Relaxed)
     };
     for number in 0..5 {
         assert_eq!(step(&mut reader, 0, number), number as u64 + 1);
@@ -211,7 +211,7 @@ fn a_reader_that_cannot_keep_up_skips_to_a_later_group() {
         assert_eq!(step(&mut reader, 90, number), 5);
     }
     assert_eq!(step(&mut reader, 10, 20), 6);
-    assert_eq!(outlet.counters.frames_dropped.load(Ordering::Relaxed), 15);
+    assert_eq!(output.counters.frames_dropped.load(Ordering::Relaxed), 15);
 }
 
 /// A video layer with a frame every 100 ms, in groups of ten.
@@ -258,15 +258,15 @@ impl Layer {
 
 /// Plays while the 720p track pauses and the track `name` continues. Returns each track switch with
 /// its frame number, and the total of frames sent.
-fn read_beside(name: &str) -> (Vec<(i64, String)>, u64) {
+fn play_with_pause(name: &str) -> (Vec<(i64, String)>, u64) {
     let broadcast = broadcast();
     let mut large = Layer::new(&broadcast, "video", 720);
     let mut small = Layer::new(&broadcast, name, 360);
     let (commands, _inbox) = mpsc::channel(1_000);
-    let outlet = outlet(commands);
+    let output = output(commands);
     large.append(0);
     small.append(0);
-    let mut reader = Reader::new(choose(&broadcast), &outlet).unwrap();
+    let mut reader = Reader::new(choose(&broadcast), &output).unwrap();
     let (mut read, start) = (Vec::new(), Instant::now());
     for number in 1..110 {
         small.append(number);
@@ -274,62 +274,64 @@ fn read_beside(name: &str) -> (Vec<(i64, String)>, u64) {
             large.append(number);
         }
         if number % 10 == 5 {
-            reader.take_in(&broadcast, start + Duration::from_millis(number as u64 * 100)).unwrap();
+            reader
+                .update_tracks(&broadcast, start + Duration::from_millis(number as u64 * 100))
+                .unwrap();
         }
         reader.pull(Instant::now());
-        reader.give(Instant::now()).unwrap();
-        outlet.backlog.store(0, Ordering::Relaxed);
-        let now = reader.lanes.iter().find(|lane| !lane.ended).unwrap().track.name().to_string();
+        reader.send_due(Instant::now()).unwrap();
+        output.backlog.store(0, Ordering::Relaxed);
+        let now = reader.inputs.iter().find(|input| !input.ended).unwrap().track.name().to_string();
         if read.last().is_none_or(|(_, last)| *last != now) {
             read.push((number, now));
         }
     }
-    (read, outlet.counters.frames_out.load(Ordering::Relaxed))
+    (read, output.counters.frames_out.load(Ordering::Relaxed))
 }
 
 #[test]
-fn the_largest_layer_is_read_again_when_it_is_back() {
+fn playback_returns_to_the_largest_layer_when_it_resumes() {
     let name = |name: &str| name.to_owned();
-    let (read, out) = read_beside("video-360p");
+    let (read, out) = play_with_pause("video-360p");
     assert_eq!(read, [(1, name("video")), (45, name("video-360p")), (80, name("video"))]);
-    assert_eq!(out, 90, "every picture once, but for two groups that the large one began to miss");
+    assert_eq!(out, 90, "every frame once, except the two groups before the switch");
 }
 
 #[test]
-fn another_camera_is_read_when_the_first_is_switched_off_and_kept_when_it_is_back() {
-    let (read, _) = read_beside("video-2");
+fn playback_switches_to_another_camera_and_stays_there() {
+    let (read, _) = play_with_pause("video-2");
     assert_eq!(read, [(1, "video".to_owned()), (45, "video-2".to_owned())]);
 }
 
 #[test]
-fn sound_goes_on_by_itself_while_the_camera_is_off() {
+fn audio_continues_while_the_camera_is_off() {
     let broadcast = broadcast();
-    let mut pictures = Layer::new(&broadcast, "video", 720);
-    let mut sound = writer(&broadcast);
+    let mut video = Layer::new(&broadcast, "video", 720);
+    let mut audio = writer(&broadcast);
     let (commands, mut inbox) = mpsc::channel(10_000);
-    let outlet = Outlet { backlog_max: 10_000, ..outlet(commands) };
-    (0..10).for_each(|number| pictures.append(number));
+    let output = Output { backlog_max: 10_000, ..output(commands) };
+    (0..10).for_each(|number| video.append(number));
     for number in 0..300 {
         if number % 100 == 0 {
-            sound.begin_group(header(number as u64 / 100)).unwrap();
+            audio.begin_group(header(number as u64 / 100)).unwrap();
         }
-        append(&mut sound, number);
+        append(&mut audio, number);
     }
-    let mut reader = Reader::new(choose(&broadcast), &outlet).unwrap();
+    let mut reader = Reader::new(choose(&broadcast), &output).unwrap();
     let mut read = |reader: &mut Reader<'_>| {
         reader.pull(Instant::now());
         // Late enough that no audio still waits for video.
-        reader.give(Instant::now() + Duration::from_secs(10)).unwrap();
+        reader.send_due(Instant::now() + Duration::from_secs(10)).unwrap();
         tables(&mut inbox)
     };
     read(&mut reader);
-    let out = outlet.counters.frames_out.load(Ordering::Relaxed);
-    assert_eq!(out, 10 + 100, "the last pictures, and the newest sound");
-    let told: usize = (300..350)
+    let out = output.counters.frames_out.load(Ordering::Relaxed);
+    assert_eq!(out, 10 + 100, "the last video group and the newest audio group");
+    let table_count: usize = (300..350)
         .map(|number| {
-            append(&mut sound, number);
+            append(&mut audio, number);
             read(&mut reader)
         })
         .sum();
-    assert!(told > 1, "a player that joins now finds the program");
+    assert!(table_count > 1, "a player that joins now finds the program");
 }

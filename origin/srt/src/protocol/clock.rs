@@ -19,12 +19,12 @@ pub(super) struct PeerClock {
     correction: i64,
     window_start: i64,
     /// Minimum packet delay in this window.
-    least: Option<i64>,
+    min_delay: Option<i64>,
 }
 
 impl PeerClock {
     pub(super) fn new(first: u32) -> Self {
-        Self { first, correction: 0, window_start: 0, least: None }
+        Self { first, correction: 0, window_start: 0, min_delay: None }
     }
 
     /// Send time, on the peer's clock, of a packet arriving at `now`. Timestamps wrap after 71
@@ -43,16 +43,16 @@ impl PeerClock {
     /// applied at once, as no loss can be recovered until then.
     pub(super) fn follow(&mut self, now: i64, sent: i64, latency: i64) {
         let delay = now - sent;
-        let least = self.least.map_or(delay, |least| least.min(delay));
+        let min_delay = self.min_delay.map_or(delay, |min_delay| min_delay.min(delay));
         let length = now - self.window_start;
         if length < micros(WINDOW) {
-            self.least = Some(least);
+            self.min_delay = Some(min_delay);
             return;
         }
-        let error = least - self.correction;
-        let most = length / SLEW;
-        self.correction += if error.abs() > latency { error } else { error.clamp(-most, most) };
-        (self.window_start, self.least) = (now, None);
+        let error = min_delay - self.correction;
+        let limit = length / SLEW;
+        self.correction += if error.abs() > latency { error } else { error.clamp(-limit, limit) };
+        (self.window_start, self.min_delay) = (now, None);
     }
 }
 
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn drift_is_followed_across_the_wrap_of_time_stamps() {
+    fn drift_is_corrected_across_timestamp_wraparound() {
         for first in [0, u32::MAX - 5] {
             for ppm in [-200, 200] {
                 let mut clock = PeerClock::new(first);
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_is_set_is_followed_within_two_windows() {
+    fn a_clock_step_is_corrected_within_two_windows() {
         for step in [-3 * SECOND, 3 * SECOND] {
             let mut clock = PeerClock::new(0);
             run(&mut clock, |now| if now > 30 * SECOND { step } else { 0 });
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_stamp_after_hours_of_silence_is_read_right() {
+    fn a_timestamp_after_hours_of_silence_is_unwrapped() {
         let clock = PeerClock::new(100);
         let now = 5 * 3_600 * SECOND;
         assert_eq!(clock.sent(now, (now - 20_000 + 100) as u32), now - 20_000);

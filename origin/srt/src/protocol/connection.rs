@@ -59,8 +59,8 @@ pub(super) struct Connection {
     random: Random,
     receiver: Receiver,
     sender: Sender,
-    heard: i64,
-    spoke: i64,
+    last_received: i64,
+    last_sent: i64,
     replies: VecDeque<Control<'static>>,
     undecryptable: u64,
     end: Option<CloseReason>,
@@ -78,9 +78,9 @@ impl Connection {
         let limits = SendLimits {
             packets: options.send_packets,
             age: micros((latency * 2).clamp(SEND_AGE_MIN, SEND_AGE_MAX)),
-            unheard: micros(options.peer_idle),
+            ack_timeout: micros(options.peer_idle),
         };
-        let keeps = micros(options.latency.max(peer.send_delay));
+        let receive_latency = micros(options.latency.max(peer.send_delay));
         Self {
             since: now,
             peer,
@@ -88,10 +88,15 @@ impl Connection {
             idle: micros(options.peer_idle),
             crypto,
             random: Random::new(seed),
-            receiver: Receiver::new(options.receive_packets, keeps, peer.initial, peer.timestamp),
+            receiver: Receiver::new(
+                options.receive_packets,
+                receive_latency,
+                peer.initial,
+                peer.timestamp,
+            ),
             sender: Sender::new(limits, peer.socket, peer.initial, peer.window),
-            heard: 0,
-            spoke: 0,
+            last_received: 0,
+            last_sent: 0,
             replies: VecDeque::new(),
             undecryptable: 0,
             end: None,
@@ -100,7 +105,7 @@ impl Connection {
 
     /// Restarts the idle timer: the peer may have waited for the connection to be accepted.
     pub(super) fn open(&mut self, now: Instant) {
-        self.heard = self.elapsed(now);
+        self.last_received = self.elapsed(now);
     }
 
     fn elapsed(&self, now: Instant) -> i64 {
@@ -110,7 +115,7 @@ impl Connection {
     /// Handles a packet parsed from `datagram`.
     pub(super) fn handle(&mut self, now: Instant, packet: &Packet<'_>, datagram: &[u8]) {
         let now = self.elapsed(now);
-        self.heard = now;
+        self.last_received = now;
         match packet {
             Packet::Data(data) => self.on_data(now, data, datagram),
             Packet::Control(control) => self.on_control(now, control),
@@ -158,7 +163,7 @@ impl Connection {
             DROP_REQUEST => {
                 if let (Some(first), Some(last)) = (word(&control.body, 0), word(&control.body, 1))
                 {
-                    self.receiver.give_up(first, last);
+                    self.receiver.on_drop_request(first, last);
                 }
             }
             SHUTDOWN => self.finish(CloseReason::Shutdown),
@@ -186,16 +191,20 @@ impl Connection {
     /// Version 4 callers send their latency after the handshake.
     fn on_legacy_request(&mut self, body: &[u8]) {
         let delay = word(body, 2).unwrap_or(0) & 0xffff;
-        let wished = micros(Duration::from_millis(delay.into()));
-        self.receiver.set_latency(self.receiver.latency().max(wished));
-        let keeps = u16::try_from(self.receiver.latency() / 1_000).unwrap_or(u16::MAX);
-        let answer = capabilities(LIBRARY_LEGACY, FLAGS & !1, 0, keeps);
+        let requested = micros(Duration::from_millis(delay.into()));
+        self.receiver.set_latency(self.receiver.latency().max(requested));
+        let receive_latency = u16::try_from(self.receiver.latency() / 1_000).unwrap_or(u16::MAX);
+        let answer = capabilities(LIBRARY_LEGACY, FLAGS & !1, 0, receive_latency);
         self.replies.push_back(Control::extended(HS_RESPONSE, answer));
     }
 
     /// Checks the key material of an unauthenticated caller. `None` if it was ignored; the caller
     /// repeats it.
-    pub(super) fn prove(&mut self, now: Instant, message: &[u8]) -> Option<Result<(), KeyError>> {
+    pub(super) fn authenticate(
+        &mut self,
+        now: Instant,
+        message: &[u8],
+    ) -> Option<Result<(), KeyError>> {
         self.on_key_material(self.elapsed(now), message)
     }
 
@@ -243,7 +252,7 @@ impl Connection {
         let now = self.elapsed(now);
         if self.replies.is_empty() {
             if let Some(datagram) = self.sender.poll(now) {
-                self.spoke = now;
+                self.last_sent = now;
                 return Some(datagram);
             }
             self.receiver.reply(now, &mut self.replies);
@@ -252,12 +261,12 @@ impl Connection {
             {
                 self.replies.push_back(Control::extended(KM_REQUEST, material));
             }
-            if self.replies.is_empty() && now - self.spoke >= KEEP_ALIVE_INTERVAL {
+            if self.replies.is_empty() && now - self.last_sent >= KEEP_ALIVE_INTERVAL {
                 self.replies.push_back(Control::new(KEEP_ALIVE, 0, vec![]));
             }
         }
         let control = self.replies.pop_front()?;
-        self.spoke = now;
+        self.last_sent = now;
         Some(control.encode(now as u32, self.peer.socket))
     }
 
@@ -269,15 +278,15 @@ impl Connection {
 
     /// Why the connection ended, if it has.
     pub(super) fn end(&mut self, now: Instant) -> Option<CloseReason> {
-        if self.elapsed(now) - self.heard >= self.idle {
+        if self.elapsed(now) - self.last_received >= self.idle {
             self.finish(CloseReason::Timeout);
         }
         self.end
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        let keep_alive = self.spoke + KEEP_ALIVE_INTERVAL;
-        let idle = self.heard + self.idle;
+        let keep_alive = self.last_sent + KEEP_ALIVE_INTERVAL;
+        let idle = self.last_received + self.idle;
         let timers = [self.receiver.next_timer(), self.sender.next_timer()];
         let next = timers.into_iter().flatten().fold(keep_alive.min(idle), i64::min);
         self.since.checked_add(Duration::from_micros(u64::try_from(next).unwrap_or(0)))
@@ -291,8 +300,8 @@ impl Connection {
 
     /// Packets queued or unacknowledged; `None` if the link is too slow.
     pub(super) fn backlog(&self, now: Instant) -> Option<usize> {
-        let is_behind = self.sender.is_behind(self.elapsed(now));
-        (!is_behind).then(|| self.sender.backlog())
+        let is_congested = self.sender.is_congested(self.elapsed(now));
+        (!is_congested).then(|| self.sender.backlog())
     }
 
     pub(super) fn peer(&self) -> &Peer {

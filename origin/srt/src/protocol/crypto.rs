@@ -103,9 +103,9 @@ impl Key {
             return true;
         };
         let header = aead::Aad::from(header);
-        let is_genuine = key.open_in_place(self.nonce(number), header, payload).is_ok();
+        let is_authentic = key.open_in_place(self.nonce(number), header, payload).is_ok();
         payload.truncate(payload.len().saturating_sub(TAG_BYTES));
-        is_genuine
+        is_authentic
     }
 }
 
@@ -203,9 +203,9 @@ impl Crypto {
 
     fn install(&mut self, material: &KeyMaterial) {
         let make = |bytes: &Vec<u8>| Key::new(bytes, material.salt, material.is_gcm);
-        for (place, bytes) in self.opening.iter_mut().zip(&material.keys) {
+        for (target, bytes) in self.opening.iter_mut().zip(&material.keys) {
             if let Some(bytes) = bytes {
-                *place = make(bytes);
+                *target = make(bytes);
             }
         }
         let first =
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn payloads_survive_under_every_cipher() {
+    fn payloads_round_trip_with_every_cipher() {
         for (length, is_gcm) in
             [(16, false), (24, false), (32, false), (16, true), (24, true), (32, true)]
         {
@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_cannot_make_keys_be_derived_without_end() {
+    fn key_derivation_is_rate_limited() {
         let (mut crypto, _) = pair(16, false);
         assert_eq!(crypto.take(DERIVE_INTERVAL, &[0; 72]), Some(Err(KeyError::Malformed)));
         assert_eq!(crypto.take(DERIVE_INTERVAL + 1, &[1; 72]), None);

@@ -51,18 +51,18 @@ fn connect(listener: &mut Listener, now: Instant) -> Option<ConnId> {
 /// Feeds datagrams to a listener. Each has a two-byte prefix: the delay in milliseconds (7 bits)
 /// with a flag that addresses it to the connection, then its length.
 pub fn fuzz_target(mut bytes: &[u8]) {
-    #[allow(clippy::disallowed_methods, reason = "some time is needed to begin with")]
+    #[allow(clippy::disallowed_methods, reason = "needs a start time")]
     let mut now = Instant::now();
     let mut listener = Listener::new(OPTIONS, now, [7; 32]);
     let id = connect(&mut listener, now);
-    assert!(id.is_some(), "a proper caller is let in");
-    while let Some(([how, length], rest)) = bytes.split_first_chunk::<2>() {
+    assert!(id.is_some(), "a valid caller is accepted");
+    while let Some(([prefix, length], rest)) = bytes.split_first_chunk::<2>() {
         let (datagram, rest) = rest.split_at(rest.len().min(usize::from(*length)));
         bytes = rest;
         let mut datagram = datagram.to_vec();
-        now += Duration::from_millis(u64::from(how >> 1));
-        if let (1, Some(id), Some(place)) = (how & 1, id, datagram.get_mut(12..HEADER_BYTES)) {
-            place.copy_from_slice(&id.0.to_be_bytes());
+        now += Duration::from_millis(u64::from(prefix >> 1));
+        if let (1, Some(id), Some(target)) = (prefix & 1, id, datagram.get_mut(12..HEADER_BYTES)) {
+            target.copy_from_slice(&id.0.to_be_bytes());
         }
         listener.handle_datagram(now, PEER, &datagram);
         listener.handle_timeout(now);

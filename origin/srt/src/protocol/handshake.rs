@@ -123,7 +123,7 @@ pub(super) fn capabilities(library: u32, flags: u32, receives: u16, sends: u16) 
 
 /// A caller's parsed handshake extensions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Wishes {
+pub(super) struct Extensions {
     pub(super) library: u32,
     /// The caller's receive latency in milliseconds.
     pub(super) receive_delay: u16,
@@ -133,21 +133,21 @@ pub(super) struct Wishes {
     pub(super) stream_id: Vec<u8>,
 }
 
-impl Wishes {
+impl Extensions {
     /// Parses the extensions of a version 5 conclusion. The error is a reject code.
     pub(super) fn parse(mut extensions: &[u8]) -> Result<Self, u32> {
-        let (mut wishes, mut is_srt) = (Self::default(), false);
+        let (mut requested, mut is_srt) = (Self::default(), false);
         while let Some(head) = word(extensions, 0) {
             let (kind, length) = ((head >> 16) as u16, (head & 0xffff) as usize * 4);
             let (content, rest) = extensions[4..].split_at_checked(length).ok_or(reject::ROGUE)?;
             extensions = rest;
             match kind {
                 HS_REQUEST => {
-                    wishes.read_capabilities(content)?;
+                    requested.read_capabilities(content)?;
                     is_srt = true;
                 }
-                KM_REQUEST => wishes.key_material = Some(content.to_vec()),
-                STREAM_ID if length <= STREAM_ID_BYTES_MAX => wishes.stream_id = text(content),
+                KM_REQUEST => requested.key_material = Some(content.to_vec()),
+                STREAM_ID if length <= STREAM_ID_BYTES_MAX => requested.stream_id = text(content),
                 STREAM_ID => return Err(reject::ROGUE),
                 CONGESTION if text(content) != b"live" => return Err(reject::CONGESTION),
                 FILTER => return Err(reject::FILTER),
@@ -155,7 +155,7 @@ impl Wishes {
                 _ => {}
             }
         }
-        if is_srt { Ok(wishes) } else { Err(reject::ROGUE) }
+        if is_srt { Ok(requested) } else { Err(reject::ROGUE) }
     }
 
     fn read_capabilities(&mut self, content: &[u8]) -> Result<(), u32> {
@@ -191,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_handshake_survives_the_wire() {
+    fn a_handshake_round_trips() {
         let handshake = Handshake {
             version: VERSION,
             extension: MAGIC,
@@ -207,26 +207,26 @@ mod tests {
         extend(&mut body, HS_REQUEST, &capabilities(LIBRARY, FLAGS, 250, 120));
         extend_text(&mut body, STREAM_ID, b"publish:cam");
         let (parsed, extensions) = Handshake::parse(&body).unwrap();
-        let wishes = Wishes {
+        let requested = Extensions {
             library: LIBRARY,
             receive_delay: 250,
             send_delay: 120,
             key_material: None,
             stream_id: b"publish:cam".to_vec(),
         };
-        assert_eq!((parsed, Wishes::parse(extensions)), (handshake, Ok(wishes)));
+        assert_eq!((parsed, Extensions::parse(extensions)), (handshake, Ok(requested)));
         for cut in 0..extensions.len() {
-            let _ = Wishes::parse(&extensions[..cut]);
+            let _ = Extensions::parse(&extensions[..cut]);
         }
     }
 
     #[test]
-    fn what_is_not_offered_has_a_code_of_its_own() {
+    fn each_unsupported_feature_has_its_own_reject_code() {
         let with = |kind, content: &[u8]| {
             let mut body = Vec::new();
             extend(&mut body, HS_REQUEST, &capabilities(LIBRARY, FLAGS, 0, 0));
             extend_text(&mut body, kind, content);
-            Wishes::parse(&body).map(|_| ())
+            Extensions::parse(&body).map(|_| ())
         };
         assert_eq!(with(CONGESTION, b"live"), Ok(()));
         assert_eq!(with(CONGESTION, b"file"), Err(reject::CONGESTION));
@@ -235,7 +235,7 @@ mod tests {
         assert_eq!(with(STREAM_ID, &[b'a'; 516]), Err(reject::ROGUE));
         let mut files = Vec::new();
         extend(&mut files, HS_REQUEST, &capabilities(LIBRARY, FLAGS | FLAG_STREAM_MODE, 0, 0));
-        assert_eq!(Wishes::parse(&files), Err(reject::MESSAGE_API));
-        assert_eq!(Wishes::parse(&[]), Err(reject::ROGUE));
+        assert_eq!(Extensions::parse(&files), Err(reject::MESSAGE_API));
+        assert_eq!(Extensions::parse(&[]), Err(reject::ROGUE));
     }
 }

@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_of_every_length_open_with_the_passphrase_alone() {
+    fn keys_of_every_length_unwrap_only_with_the_passphrase() {
         for (length, is_gcm, flags) in
             [(16, false, 1), (24, false, 2), (32, false, 3), (16, true, 3), (32, true, 1)]
         {

@@ -14,9 +14,9 @@ use sha1::{Digest, Sha1};
 use super::connection::{Connection, Peer};
 use super::crypto::Crypto;
 use super::handshake::{
-    CONCLUSION, DATAGRAM, FAILURE, FAILURE_LEGACY, FLAGS, GCM_LIBRARY, HAS_KEY, HAS_REQUEST,
-    HS_RESPONSE, Handshake, INDUCTION, KM_REQUEST, KM_RESPONSE, LIBRARY, MAGIC, VERSION,
-    VERSION_LEGACY, Wishes, capabilities, extend,
+    CONCLUSION, DATAGRAM, Extensions, FAILURE, FAILURE_LEGACY, FLAGS, GCM_LIBRARY, HAS_KEY,
+    HAS_REQUEST, HS_RESPONSE, Handshake, INDUCTION, KM_REQUEST, KM_RESPONSE, LIBRARY, MAGIC,
+    VERSION, VERSION_LEGACY, capabilities, extend,
 };
 use super::key_material::{KeyError, Secret};
 use super::packet::{Control, EXTENDED, HANDSHAKE, Packet, parse};
@@ -46,7 +46,7 @@ const MTU_MAX: u32 = 1_500;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Stage {
     /// A version 4 caller that has not yet proved that it knows the passphrase.
-    Unproven,
+    Unauthenticated,
     /// Waiting for [`Listener::accept`] or [`Listener::reject`].
     Announced,
     Open,
@@ -85,7 +85,7 @@ pub(crate) struct Listener {
     events: VecDeque<Event>,
     transmits: VecDeque<(SocketAddr, Vec<u8>)>,
     refusals: VecDeque<Refusal>,
-    allowance: Allowance,
+    rate_limiter: RateLimiter,
     stats: PortStats,
 }
 
@@ -112,7 +112,7 @@ impl Listener {
             events: VecDeque::new(),
             transmits: VecDeque::new(),
             refusals: VecDeque::new(),
-            allowance: Allowance::new(now),
+            rate_limiter: RateLimiter::new(now),
             stats: PortStats::default(),
         }
     }
@@ -136,11 +136,11 @@ impl Listener {
         match (conn.stage, &packet) {
             (Stage::Open, _) => conn.connection.handle(now, &packet, datagram),
             (
-                Stage::Unproven,
+                Stage::Unauthenticated,
                 Packet::Control(Control { kind: EXTENDED, subtype: KM_REQUEST, body, .. }),
-            ) => match conn.connection.prove(now, body) {
+            ) => match conn.connection.authenticate(now, body) {
                 Some(Ok(())) => self.announce(id, Vec::new()),
-                Some(Err(error)) => self.turn_away(now, id, error.code()),
+                Some(Err(error)) => self.refuse_connection(now, id, error.code()),
                 None => {}
             },
             (_, Packet::Control(_)) => conn.connection.handle(now, &packet, datagram),
@@ -150,7 +150,7 @@ impl Listener {
             // Dropped; the peer retransmits it.
             _ => {}
         }
-        self.settle(now, id);
+        self.service(now, id);
     }
 
     fn on_handshake(&mut self, now: Instant, from: SocketAddr, control: &Control<'_>) {
@@ -175,12 +175,12 @@ impl Listener {
     }
 
     fn on_induction(&mut self, now: Instant, from: SocketAddr, handshake: Handshake) {
-        if !self.allowance.take_induction(now, self.options.handshakes_per_second) {
+        if !self.rate_limiter.take_induction(now, self.options.handshakes_per_second) {
             self.stats.rate_limited += 1;
             return;
         }
         let socket = handshake.socket;
-        let cookie = self.cookies.bake(now, from, 0);
+        let cookie = self.cookies.issue(now, from, 0);
         // Version 4 callers ignore this version and conclude with their own.
         let answer = Handshake { version: VERSION, extension: MAGIC, cookie, ..handshake };
         let answer = Control::new(HANDSHAKE, 0, answer.encode(from)).encode(0, socket);
@@ -200,17 +200,18 @@ impl Listener {
         handshake: &Handshake,
         extensions: &[u8],
     ) {
-        if !self.allowance.take_handshake(now, from, self.options.handshakes_per_second) {
+        if !self.rate_limiter.take_handshake(now, from, self.options.handshakes_per_second) {
             self.stats.rate_limited += 1;
             return;
         }
-        let wishes = match handshake.version {
-            VERSION => Wishes::parse(extensions),
-            VERSION_LEGACY if handshake.extension == DATAGRAM => Ok(Wishes::default()),
+        let requested = match handshake.version {
+            VERSION => Extensions::parse(extensions),
+            VERSION_LEGACY if handshake.extension == DATAGRAM => Ok(Extensions::default()),
             VERSION_LEGACY => Err(reject::ROGUE),
             _ => Err(reject::VERSION),
         };
-        let result = wishes.and_then(|wishes| self.admit(now, from, timestamp, handshake, wishes));
+        let result =
+            requested.and_then(|requested| self.admit(now, from, timestamp, handshake, requested));
         if let Err(code) = result {
             self.refuse(now, from, handshake.socket, handshake.version, code);
         }
@@ -223,18 +224,18 @@ impl Listener {
         address: SocketAddr,
         timestamp: u32,
         handshake: &Handshake,
-        wishes: Wishes,
+        requested: Extensions,
     ) -> Result<(), u32> {
         if self.conns.len() >= self.options.connections_max {
             return Err(reject::BACKLOG);
         }
         let is_legacy = handshake.version == VERSION_LEGACY;
         let mut crypto = self.secret.clone().map(|it| Crypto::new(it, self.options.key_packets));
-        match (&mut crypto, &wishes.key_material) {
+        match (&mut crypto, &requested.key_material) {
             (Some(crypto), Some(material)) => {
                 let taken = crypto.take(0, material).unwrap_or(Ok(()));
                 taken.map_err(KeyError::code)?;
-                if crypto.is_gcm() && wishes.library < GCM_LIBRARY {
+                if crypto.is_gcm() && requested.library < GCM_LIBRARY {
                     return Err(reject::CIPHER);
                 }
             }
@@ -248,28 +249,28 @@ impl Listener {
             timestamp,
             mtu: handshake.mtu.min(MTU_MAX),
             window: handshake.window,
-            receive_delay: Duration::from_millis(wishes.receive_delay.into()),
-            send_delay: Duration::from_millis(wishes.send_delay.into()),
+            receive_delay: Duration::from_millis(requested.receive_delay.into()),
+            send_delay: Duration::from_millis(requested.send_delay.into()),
         };
-        let is_unproven = is_legacy && crypto.is_some();
+        let is_unauthenticated = is_legacy && crypto.is_some();
         let connection = Connection::new(now, peer, &self.options, crypto, self.random.bytes());
         let id = self.new_id();
         let conn = Conn {
             address,
             version: handshake.version,
-            stage: Stage::Unproven,
+            stage: Stage::Unauthenticated,
             deadline: now + ANSWER_TIMEOUT,
             connection,
             timer: None,
         };
         self.conns.insert(id, conn);
         self.by_caller.insert((address, handshake.socket), id);
-        if is_unproven {
+        if is_unauthenticated {
             self.answer(now, id);
         } else {
-            self.announce(id, wishes.stream_id);
+            self.announce(id, requested.stream_id);
         }
-        self.settle(now, id);
+        self.service(now, id);
         Ok(())
     }
 
@@ -338,10 +339,10 @@ impl Listener {
             cookie: 0,
         };
         let datagram = Control::new(HANDSHAKE, 0, answer.encode(address)).encode(0, socket);
-        self.hold_refusal(now, address, socket, datagram, code);
+        self.queue_refusal(now, address, socket, datagram, code);
     }
 
-    fn hold_refusal(
+    fn queue_refusal(
         &mut self,
         now: Instant,
         address: SocketAddr,
@@ -355,21 +356,21 @@ impl Listener {
     }
 
     /// Refuses a caller that already has a connection entry.
-    fn turn_away(&mut self, now: Instant, id: ConnId, code: u32) {
-        let Some(mut conn) = self.forget(id) else { return };
+    fn refuse_connection(&mut self, now: Instant, id: ConnId, code: u32) {
+        let Some(mut conn) = self.remove(id) else { return };
         let socket = conn.connection.peer().socket;
         if conn.is_answered_first(self.secret.is_some()) {
             while let Some(datagram) = conn.connection.poll_transmit(now) {
                 self.transmits.push_back((conn.address, datagram));
             }
             let shutdown = conn.connection.shutdown(now);
-            self.hold_refusal(now, conn.address, socket, shutdown, code);
+            self.queue_refusal(now, conn.address, socket, shutdown, code);
         } else {
             self.refuse(now, conn.address, socket, conn.version, code);
         }
     }
 
-    fn forget(&mut self, id: ConnId) -> Option<Conn> {
+    fn remove(&mut self, id: ConnId) -> Option<Conn> {
         let conn = self.conns.remove(&id)?;
         self.by_caller.remove(&(conn.address, conn.connection.peer().socket));
         if let Some(timer) = conn.timer {
@@ -379,15 +380,15 @@ impl Listener {
     }
 
     /// Collects a connection's output and reschedules its timer.
-    fn settle(&mut self, now: Instant, id: ConnId) {
+    fn service(&mut self, now: Instant, id: ConnId) {
         let is_secured = self.secret.is_some();
         let Some(conn) = self.conns.get_mut(&id) else { return };
         let is_open = conn.stage == Stage::Open;
         if !is_open && now >= conn.deadline {
-            if conn.stage == Stage::Unproven {
-                return self.turn_away(now, id, reject::UNSECURE);
+            if conn.stage == Stage::Unauthenticated {
+                return self.refuse_connection(now, id, reject::UNSECURE);
             }
-            self.forget(id);
+            self.remove(id);
             return;
         }
         let mut end = None;
@@ -413,7 +414,7 @@ impl Listener {
     }
 
     fn end(&mut self, now: Instant, id: ConnId, reason: CloseReason) {
-        let Some(conn) = self.forget(id) else { return };
+        let Some(conn) = self.remove(id) else { return };
         if reason != CloseReason::Shutdown {
             self.transmits.push_back((conn.address, conn.connection.shutdown(now)));
         }
@@ -427,7 +428,7 @@ impl Listener {
         let due = self.timers.range(..=(now, ConnId(u32::MAX)));
         let due: Vec<_> = due.map(|(_, id)| *id).collect();
         for id in due {
-            self.settle(now, id);
+            self.service(now, id);
         }
     }
 
@@ -462,13 +463,13 @@ impl Listener {
         if !conn.is_answered_first(self.secret.is_some()) {
             self.answer(now, id);
         }
-        self.settle(now, id);
+        self.service(now, id);
         true
     }
 
     /// Refuses a caller with an HTTP status.
     pub(crate) fn reject(&mut self, now: Instant, id: ConnId, status: u16) {
-        self.turn_away(now, id, reject::HTTP + u32::from(status));
+        self.refuse_connection(now, id, reject::HTTP + u32::from(status));
     }
 
     /// Queues one message for the peer.
@@ -480,13 +481,13 @@ impl Listener {
     ) -> Result<(), SendRefused> {
         let conn = self.conns.get_mut(&id).filter(|conn| conn.stage == Stage::Open);
         let result = conn.ok_or(SendRefused::Gone)?.connection.send(now, payload);
-        self.settle(now, id);
+        self.service(now, id);
         result
     }
 
     /// Closes a connection.
     pub(crate) fn close(&mut self, now: Instant, id: ConnId) {
-        if let Some(conn) = self.forget(id) {
+        if let Some(conn) = self.remove(id) {
             self.transmits.push_back((conn.address, conn.connection.shutdown(now)));
         }
     }
@@ -529,7 +530,7 @@ struct Cookies {
 }
 
 impl Cookies {
-    fn bake(&self, now: Instant, to: SocketAddr, age: u64) -> u32 {
+    fn issue(&self, now: Instant, to: SocketAddr, age: u64) -> u32 {
         let elapsed = now.saturating_duration_since(self.began).as_secs();
         let span = (elapsed / COOKIE_LIFETIME.as_secs()).wrapping_sub(age);
         let digest = Sha1::new()
@@ -541,12 +542,12 @@ impl Cookies {
     }
 
     fn is_valid(&self, now: Instant, from: SocketAddr, cookie: u32) -> bool {
-        (0..2).any(|age| self.bake(now, from, age) == cookie)
+        (0..2).any(|age| self.issue(now, from, age) == cookie)
     }
 }
 
 /// Handshake rate limits over a one-second window.
-struct Allowance {
+struct RateLimiter {
     since: Instant,
     inductions: u32,
     handshakes: u32,
@@ -554,33 +555,33 @@ struct Allowance {
     networks: HashMap<IpAddr, u32>,
 }
 
-impl Allowance {
+impl RateLimiter {
     fn new(since: Instant) -> Self {
         Self { since, inductions: 0, handshakes: 0, networks: HashMap::new() }
     }
 
-    fn begin_anew(&mut self, now: Instant) {
+    fn roll_window(&mut self, now: Instant) {
         if now >= self.since + Duration::from_secs(1) {
             *self = Self::new(now);
         }
     }
 
     fn take_induction(&mut self, now: Instant, handshakes_max: u32) -> bool {
-        self.begin_anew(now);
-        let is_free = self.inductions < handshakes_max.saturating_mul(INDUCTIONS_PER_HANDSHAKE);
-        self.inductions += u32::from(is_free);
-        is_free
+        self.roll_window(now);
+        let is_allowed = self.inductions < handshakes_max.saturating_mul(INDUCTIONS_PER_HANDSHAKE);
+        self.inductions += u32::from(is_allowed);
+        is_allowed
     }
 
     /// Callers over the limit get no response and retry for a few seconds.
     fn take_handshake(&mut self, now: Instant, from: SocketAddr, handshakes_max: u32) -> bool {
-        self.begin_anew(now);
+        self.roll_window(now);
         let share = (handshakes_max / NETWORK_SHARE).max(1);
         let network = self.networks.entry(network(from)).or_default();
-        let is_free = self.handshakes < handshakes_max && *network < share;
-        self.handshakes += u32::from(is_free);
-        *network += u32::from(is_free);
-        is_free
+        let is_allowed = self.handshakes < handshakes_max && *network < share;
+        self.handshakes += u32::from(is_allowed);
+        *network += u32::from(is_allowed);
+        is_allowed
     }
 }
 

@@ -89,16 +89,9 @@ pub(crate) enum Event {
         key_length: u8,
     },
     /// The next payload, in order.
-    Data {
-        id: ConnId,
-        payload: Vec<u8>,
-    },
+    Data { id: ConnId, payload: Vec<u8> },
     /// The peer or a timeout ended the connection.
-    Closed {
-        id: ConnId,
-        reason: CloseReason,
-        stats: ConnStats,
-    },
+    Closed { id: ConnId, reason: CloseReason, stats: ConnStats },
     /// A caller was refused, by us or by the protocol.
     Refused {
         peer: SocketAddr,
@@ -128,7 +121,7 @@ pub(crate) enum SendRefused {
     /// Larger than a packet's payload.
     TooLarge,
     /// The peer has stopped acknowledging.
-    Unheard,
+    AckTimeout,
 }
 
 /// A connection's totals since it opened.

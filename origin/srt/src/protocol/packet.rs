@@ -120,8 +120,8 @@ impl Data<'_> {
 
 fn header(words: [u32; 4]) -> [u8; HEADER_BYTES] {
     let mut bytes = [0; HEADER_BYTES];
-    for (place, word) in bytes.chunks_exact_mut(4).zip(words) {
-        place.copy_from_slice(&word.to_be_bytes());
+    for (target, word) in bytes.chunks_exact_mut(4).zip(words) {
+        target.copy_from_slice(&word.to_be_bytes());
     }
     bytes
 }
@@ -234,7 +234,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_data_packet_survives_the_wire() {
+    fn a_data_packet_round_trips() {
         let data = Data {
             number: 0x7fff_fffe,
             message: 0x03ff_ffff,
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_wrap_on_the_wire_alone() {
+    fn sequence_numbers_wrap_only_on_the_wire() {
         let near = (1 << 31) - 5;
         for number in [near - 1_000, near, near + 4, near + 5, near + 1_000] {
             assert_eq!(widen_number(wire_number(number), near), number);
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn naks_tell_ranges_and_bounds_hold() {
+    fn naks_round_trip_and_fit_a_packet() {
         let ranges = [(1, 1), ((1 << 31) - 1, 1 << 31), (7, 9)];
         let body = naks(&ranges).next().unwrap();
         let read: Vec<_> = nak_ranges(&body).collect();

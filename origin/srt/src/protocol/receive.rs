@@ -60,7 +60,7 @@ pub(super) struct ReceiveCounts {
     pub(super) dropped: u64,
 }
 
-struct Held {
+struct Buffered {
     /// Send time on the peer's clock.
     sent: i64,
     message: Message,
@@ -77,13 +77,13 @@ struct SentAck {
 pub(super) struct Receiver {
     capacity: usize,
     /// Remaining gap budget in packets.
-    gap_allowance: i64,
+    gap_budget: i64,
     latency: i64,
     clock: PeerClock,
     /// Sequence number of the first slot: the next packet to deliver.
     first: i64,
     /// `None` for a packet that is missing or abandoned.
-    slots: VecDeque<Option<Held>>,
+    slots: VecDeque<Option<Buffered>>,
     /// Missing packets, and when each was last NAKed.
     missing: BTreeMap<i64, i64>,
     /// Inclusive ranges to NAK immediately.
@@ -114,7 +114,7 @@ impl Receiver {
         let first = i64::from(initial) + (1 << 31);
         Self {
             capacity: capacity.max(1),
-            gap_allowance: i64::try_from(capacity).unwrap_or(i64::MAX),
+            gap_budget: i64::try_from(capacity).unwrap_or(i64::MAX),
             latency,
             clock: PeerClock::new(timestamp),
             first,
@@ -197,7 +197,7 @@ impl Receiver {
             self.slots.push_back(None);
         }
         if let Some(slot) = self.slots.get_mut(index) {
-            *slot = Some(Held { sent, message });
+            *slot = Some(Buffered { sent, message });
         }
     }
 
@@ -205,9 +205,9 @@ impl Receiver {
     /// one buffer. A gap over budget is dropped, not NAKed.
     fn allow_gap(&mut self, number: i64) {
         let missing = (number - self.end()).max(0);
-        self.gap_allowance = (self.gap_allowance + GAP_PER_PACKET).min(self.capacity as i64);
-        if missing <= self.gap_allowance {
-            self.gap_allowance -= missing;
+        self.gap_budget = (self.gap_budget + GAP_PER_PACKET).min(self.capacity as i64);
+        if missing <= self.gap_budget {
+            self.gap_budget -= missing;
             return;
         }
         self.flush();
@@ -230,7 +230,7 @@ impl Receiver {
     /// Releases the first slot, or drops it if it is missing.
     fn deliver_first(&mut self) {
         match self.slots.pop_front() {
-            Some(Some(held)) => self.early.push_back(held.message),
+            Some(Some(buffered)) => self.early.push_back(buffered.message),
             Some(None) => {
                 self.counts.dropped += 1;
                 self.missing.remove(&self.first);
@@ -250,8 +250,8 @@ impl Receiver {
     /// Index and due time of the first packet that is present.
     fn next_due(&self) -> Option<(usize, i64)> {
         let mut slots = self.slots.iter().enumerate();
-        let (index, held) = slots.find_map(|(index, slot)| Some((index, slot.as_ref()?)))?;
-        Some((index, self.clock.local(held.sent) + self.latency))
+        let (index, buffered) = slots.find_map(|(index, slot)| Some((index, slot.as_ref()?)))?;
+        Some((index, self.clock.local(buffered.sent) + self.latency))
     }
 
     /// Packets awaiting delivery, missing ones included.
@@ -274,7 +274,7 @@ impl Receiver {
     }
 
     /// Handles a drop request: the peer will not retransmit these packets.
-    pub(super) fn give_up(&mut self, first: u32, last: u32) {
+    pub(super) fn on_drop_request(&mut self, first: u32, last: u32) {
         let first = widen_number(first, self.end());
         let last = widen_number(last, first);
         if last < first || last - self.first >= self.capacity as i64 {
@@ -323,8 +323,8 @@ impl Receiver {
             Some(self.acked_at + ACK_INTERVAL)
         } else {
             // Repeat the ACK if it or its ACKACK was lost.
-            let patience = (self.rtt + 4 * self.rtt_variation).max(ACK_INTERVAL);
-            (next > self.confirmed).then_some(self.acked_at + patience)
+            let timeout = (self.rtt + 4 * self.rtt_variation).max(ACK_INTERVAL);
+            (next > self.confirmed).then_some(self.acked_at + timeout)
         }
     }
 
@@ -333,7 +333,7 @@ impl Receiver {
         let gaps = std::mem::take(&mut self.gaps);
         out.extend(naks(&gaps).map(|body| Control::new(NAK, 0, body)));
         if self.nak_at.is_some_and(|at| now >= at) {
-            let ranges = self.ask_again(now);
+            let ranges = self.overdue_ranges(now);
             out.extend(naks(&ranges).map(|body| Control::new(NAK, 0, body)));
         }
         if self.ack_due().is_some_and(|due| now >= due) {
@@ -346,20 +346,20 @@ impl Receiver {
     }
 
     /// Ranges of missing packets whose retransmission is overdue.
-    fn ask_again(&mut self, now: i64) -> Vec<(i64, i64)> {
+    fn overdue_ranges(&mut self, now: i64) -> Vec<(i64, i64)> {
         let interval = self.nak_interval();
         let (mut ranges, mut next) = (Vec::<(i64, i64)>::new(), None::<i64>);
-        for (number, asked) in &mut self.missing {
-            if now - *asked >= interval {
-                *asked = now;
+        for (number, requested_at) in &mut self.missing {
+            if now - *requested_at >= interval {
+                *requested_at = now;
                 match ranges.last_mut() {
                     Some((_, last)) if *last + 1 == *number => *last = *number,
                     _ => ranges.push((*number, *number)),
                 }
             }
-            next = Some(next.map_or(*asked, |next| next.min(*asked)));
+            next = Some(next.map_or(*requested_at, |next| next.min(*requested_at)));
         }
-        self.nak_at = next.map(|asked| asked + interval);
+        self.nak_at = next.map(|requested_at| requested_at + interval);
         ranges
     }
 
@@ -416,19 +416,19 @@ impl Rate {
 
     /// The rates in the order of [`AckState::rates`].
     fn rates(&mut self, since_ack: i64, now: i64) -> [u32; 3] {
-        let a_second = |count: u64, span: i64| {
+        let per_second = |count: u64, span: i64| {
             let span = u64::try_from(span).unwrap_or(0).max(1);
             u32::try_from(count * 1_000_000 / span).unwrap_or(u32::MAX)
         };
         if since_ack >= ACK_INTERVAL {
-            self.peak = self.peak.max(a_second(self.packets.into(), since_ack));
+            self.peak = self.peak.max(per_second(self.packets.into(), since_ack));
         }
         self.second_packets += std::mem::take(&mut self.packets);
         self.second_bytes += std::mem::take(&mut self.bytes);
         let span = now - self.second_start;
         if span >= 1_000_000 {
-            let packets = a_second(std::mem::take(&mut self.second_packets).into(), span);
-            let bytes = a_second(std::mem::take(&mut self.second_bytes), span);
+            let packets = per_second(std::mem::take(&mut self.second_packets).into(), span);
+            let bytes = per_second(std::mem::take(&mut self.second_bytes), span);
             self.rates = [packets, self.peak, bytes];
             self.peak -= self.peak / 8;
             self.second_start = now;
@@ -475,11 +475,11 @@ mod tests {
         for number in [1, 0, 3, 2, 5] {
             assert!(arrive(&mut receiver, 1_000 * i64::from(number), number, false));
         }
-        assert!(!arrive(&mut receiver, 5_000, 2, true), "it came before");
+        assert!(!arrive(&mut receiver, 5_000, 2, true), "a duplicate");
         assert_eq!(delivered(&mut receiver, LATENCY - 1), [0; 0]);
         assert_eq!(receiver.next_timer().map(|at| at <= LATENCY), Some(true));
         assert_eq!(delivered(&mut receiver, LATENCY + 3_000), [0, 1, 2, 3]);
-        assert_eq!(delivered(&mut receiver, LATENCY + 4_999), [0; 0], "4 may still come");
+        assert_eq!(delivered(&mut receiver, LATENCY + 4_999), [0; 0], "4 may still arrive");
         assert_eq!(delivered(&mut receiver, LATENCY + 5_000), [5]);
         assert!(!arrive(&mut receiver, LATENCY + 5_001, 4, true), "it is too late");
         let counts = ReceiveCounts { received: 7, recovered: 2, lost: 3, dropped: 1 };
@@ -487,7 +487,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_is_asked_for_at_once_and_again_after_a_round_trip() {
+    fn a_gap_gets_a_nak_at_once_and_again_after_a_round_trip() {
         let mut receiver = receiver(100);
         arrive(&mut receiver, 0, 0, false);
         arrive(&mut receiver, 20_000, 4, false);
@@ -499,7 +499,7 @@ mod tests {
         assert_eq!(kinds(&mut receiver, 170_000), [(NAK, 8)], "two single packets");
         assert_eq!(kinds(&mut receiver, 214_000), []);
         assert_eq!(kinds(&mut receiver, 215_000), [(NAK, 8)]);
-        receiver.give_up(INITIAL, INITIAL + 2);
+        receiver.on_drop_request(INITIAL, INITIAL + 2);
         assert_eq!(kinds(&mut receiver, 300_000), [(NAK, 4), (ACK, 28)]);
     }
 
@@ -517,7 +517,7 @@ mod tests {
     }
 
     #[test]
-    fn more_than_the_buffer_holds_is_delivered_early() {
+    fn overflow_is_delivered_early() {
         let mut receiver = receiver(10);
         for number in (0..30).filter(|number| *number != 7) {
             assert!(arrive(&mut receiver, 0, number, false));

@@ -21,9 +21,9 @@ const PACE_INTERVAL: i64 = 1_000;
 /// resent. The peer detects a loss only when a later packet arrives.
 const PROBE_MARGIN: i64 = 20_000;
 /// ACK delays below this never count as congestion: satellite links take 600 ms.
-const BEHIND_MIN: i64 = 750_000;
+const CONGESTION_DELAY_MIN: i64 = 750_000;
 /// Allows for the 10 ms ACK interval and scheduling delay.
-const BEHIND_MARGIN: i64 = 50_000;
+const CONGESTION_MARGIN: i64 = 50_000;
 /// Round-trip time until the peer reports one.
 const RTT_START: i64 = 100_000;
 const RTT_MAX: i64 = 10_000_000;
@@ -40,7 +40,7 @@ pub(super) struct SendLimits {
     /// Age at which a packet is dropped.
     pub(super) age: i64,
     /// Time without an ACK after which the peer is considered gone.
-    pub(super) unheard: i64,
+    pub(super) ack_timeout: i64,
 }
 
 /// Totals of a [`Sender`].
@@ -58,12 +58,12 @@ struct Slot {
     payload: Bytes,
     key: u8,
     message: u32,
-    born: i64,
+    created: i64,
     is_sent: bool,
     /// When it was last retransmitted.
     resent: Option<i64>,
     /// Whether it is in `resend`.
-    is_wanted: bool,
+    is_queued: bool,
 }
 
 /// The sending half of a connection.
@@ -85,9 +85,9 @@ pub(super) struct Sender {
     /// When slots were last freed or a probe was sent.
     progress: i64,
     /// When the peer last acknowledged new data, however late, or had none outstanding.
-    heard: i64,
+    last_ack: i64,
     /// Time without an ACK, carried over from when expiry emptied the buffer.
-    unheard_before: i64,
+    unacked_carry: i64,
     /// Sequence number after the newest acknowledged packet.
     acknowledged: i64,
     probes: u32,
@@ -112,8 +112,8 @@ impl Sender {
             drop_requests: VecDeque::new(),
             rtt: RTT_START,
             progress: 0,
-            heard: 0,
-            unheard_before: 0,
+            last_ack: 0,
+            unacked_carry: 0,
             acknowledged: first,
             probes: 0,
             pace_start: 0,
@@ -137,10 +137,12 @@ impl Sender {
     }
 
     /// Whether the link is congested: ACKs lag by more than an unrecovered loss explains.
-    pub(super) fn is_behind(&self, now: i64) -> bool {
+    pub(super) fn is_congested(&self, now: i64) -> bool {
         // The peer skips a packet after its latency (half of `age`) and ACKs a round trip later.
-        let most = self.limits.age / 2 + self.rtt * 3 / 2 + BEHIND_MARGIN;
-        self.slots.front().is_some_and(|oldest| now - oldest.born >= most.max(BEHIND_MIN))
+        let limit = self.limits.age / 2 + self.rtt * 3 / 2 + CONGESTION_MARGIN;
+        self.slots
+            .front()
+            .is_some_and(|oldest| now - oldest.created >= limit.max(CONGESTION_DELAY_MIN))
     }
 
     /// Queues one message.
@@ -155,8 +157,8 @@ impl Sender {
             return Err(SendRefused::TooLarge);
         }
         self.expire(now);
-        if !self.slots.is_empty() && now - self.heard >= self.limits.unheard {
-            return Err(SendRefused::Unheard);
+        if !self.slots.is_empty() && now - self.last_ack >= self.limits.ack_timeout {
+            return Err(SendRefused::AckTimeout);
         }
         if self.slots.len() >= self.limits.packets {
             return Err(SendRefused::Full);
@@ -166,10 +168,10 @@ impl Sender {
             payload,
             key: 0,
             message: self.next_message,
-            born: now,
+            created: now,
             is_sent: false,
             resent: None,
-            is_wanted: false,
+            is_queued: false,
         };
         if let Some(crypto) = crypto {
             slot.key = crypto.sealing_slot().ok_or(SendRefused::Gone)?;
@@ -179,7 +181,7 @@ impl Sender {
             slot.payload = payload.into();
         }
         if self.slots.is_empty() {
-            (self.progress, self.heard) = (now, now - self.unheard_before);
+            (self.progress, self.last_ack) = (now, now - self.unacked_carry);
             self.probes = 0;
         }
         self.next_message = self.next_message % MESSAGE_MAX + 1;
@@ -197,7 +199,7 @@ impl Sender {
             return;
         }
         if next > self.acknowledged {
-            (self.acknowledged, self.heard, self.unheard_before) = (next, now, 0);
+            (self.acknowledged, self.last_ack, self.unacked_carry) = (next, now, 0);
         }
         // Packets before `first` were already acknowledged or have expired.
         let Ok(done) = usize::try_from(next - self.first) else { return };
@@ -205,13 +207,13 @@ impl Sender {
             self.window = state.room.max(1) as usize;
         }
         if done > 0 {
-            self.forget(done);
+            self.remove(done);
             self.progress = now;
             self.probes = 0;
         }
     }
 
-    fn forget(&mut self, count: usize) {
+    fn remove(&mut self, count: usize) {
         self.slots.drain(..count.min(self.slots.len()));
         self.first += count as i64;
         self.unsent = self.unsent.saturating_sub(count);
@@ -232,21 +234,21 @@ impl Sender {
                 self.drop_requests.push_back((first, last.min(self.first - 1)));
             }
             for number in (first.max(self.first)..=last).take(left) {
-                self.want(now, number);
+                self.queue_resend(now, number);
                 left -= 1;
             }
         }
     }
 
     /// Queues a retransmission, unless one is already queued or in flight.
-    fn want(&mut self, now: i64, number: i64) {
+    fn queue_resend(&mut self, now: i64, number: i64) {
         let rtt = self.rtt;
         let index = usize::try_from(number - self.first);
         let Some(slot) = index.ok().and_then(|index| self.slots.get_mut(index)) else { return };
         // Serve the first NAK at once, a repeat only after about a round trip.
-        let is_underway = slot.resent.is_some_and(|at| now - at < rtt * 3 / 4);
-        if !slot.is_wanted && !is_underway {
-            slot.is_wanted = true;
+        let is_in_flight = slot.resent.is_some_and(|at| now - at < rtt * 3 / 4);
+        if !slot.is_queued && !is_in_flight {
+            slot.is_queued = true;
             self.resend.push_back(number);
         }
     }
@@ -254,13 +256,13 @@ impl Sender {
     /// Drops packets that are too late for the peer.
     fn expire(&mut self, now: i64) {
         let age = self.limits.age;
-        let late = self.slots.iter().take_while(|slot| now - slot.born >= age).count();
+        let late = self.slots.iter().take_while(|slot| now - slot.created >= age).count();
         if late > 0 {
             self.counts.expired += late as u64;
-            self.forget(late);
+            self.remove(late);
             self.progress = now;
             if self.slots.is_empty() {
-                self.unheard_before = now - self.heard;
+                self.unacked_carry = now - self.last_ack;
             }
         }
     }
@@ -269,7 +271,7 @@ impl Sender {
         if self.probe_at().is_some_and(|at| now >= at) {
             self.probes += 1;
             self.progress = now;
-            self.want(now, self.first + self.unsent as i64 - 1);
+            self.queue_resend(now, self.first + self.unsent as i64 - 1);
         }
     }
 
@@ -299,7 +301,7 @@ impl Sender {
         let slot = self.slots.get_mut(index)?;
         let is_again = std::mem::replace(&mut slot.is_sent, true);
         slot.resent = is_again.then_some(now);
-        slot.is_wanted = false;
+        slot.is_queued = false;
         self.counts.sent += 1;
         if is_again {
             self.counts.resent += 1;
@@ -325,7 +327,7 @@ impl Sender {
         let waits = !self.resend.is_empty() || self.has_new();
         let pause = if self.paced >= PACE_PACKETS { PACE_INTERVAL } else { 0 };
         let paced = waits.then_some(self.pace_start + pause);
-        let expiry = self.slots.front().map(|slot| slot.born + self.limits.age);
+        let expiry = self.slots.front().map(|slot| slot.created + self.limits.age);
         [paced, expiry, self.probe_at()].into_iter().flatten().min()
     }
 }
@@ -336,7 +338,7 @@ fn packet(number: u32, slot: &Slot, resent: bool) -> Data<'_> {
         message: slot.message,
         key: slot.key,
         resent,
-        timestamp: slot.born as u32,
+        timestamp: slot.created as u32,
         payload: &slot.payload,
     }
 }
@@ -346,7 +348,8 @@ mod tests {
     use super::super::packet::{AckState, Packet, naks, parse};
     use super::*;
 
-    const LIMITS: SendLimits = SendLimits { packets: 1_024, age: 1_000_000, unheard: 5_000_000 };
+    const LIMITS: SendLimits =
+        SendLimits { packets: 1_024, age: 1_000_000, ack_timeout: 5_000_000 };
     const INITIAL: u32 = (1 << 31) - 100;
 
     fn sender(limits: SendLimits) -> Sender {
@@ -370,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn without_acknowledgements_the_buffer_fills_then_old_messages_go() {
+    fn without_acks_the_buffer_fills_then_old_messages_expire() {
         let mut sender = sender(SendLimits { packets: 10, ..LIMITS });
         let first = sender.first;
         for _ in 0..10 {
@@ -391,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn absurd_acknowledgements_and_requests_change_nothing() {
+    fn invalid_acks_and_naks_are_ignored() {
         let mut sender = sender(LIMITS);
         let first = sender.first;
         for _ in 0..4 {
@@ -411,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_for_more_than_there_is_costs_no_more_than_what_there_is() {
+    fn nak_work_is_bounded_by_the_buffer() {
         let mut sender = sender(LIMITS);
         let first = sender.first;
         for _ in 0..8 {
@@ -425,13 +428,13 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_acknowledges_nothing_has_gone() {
+    fn a_peer_that_never_acks_times_out() {
         let mut sender = sender(LIMITS);
         for now in (0..5_000_000).step_by(100_000) {
             push(&mut sender, now).unwrap();
             drain(&mut sender, now);
         }
-        assert_eq!(push(&mut sender, 5_000_000), Err(SendRefused::Unheard));
+        assert_eq!(push(&mut sender, 5_000_000), Err(SendRefused::AckTimeout));
         // A late ACK for expired packets still shows that the peer is alive.
         let late = sender.first - 1;
         ack(&mut sender, 5_000_000, late);
@@ -439,7 +442,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_acknowledges_nothing_has_gone_though_it_is_sent_little() {
+    fn a_peer_that_never_acks_times_out_with_sparse_traffic() {
         let mut sender = sender(LIMITS);
         // Like a reader that keeps skipping: only the start of each group is sent.
         let refused = (0..8_000_000).step_by(100_000).find(|now| {
@@ -450,15 +453,15 @@ mod tests {
     }
 
     #[test]
-    fn a_packet_that_the_peer_gives_up_does_not_make_a_link_slow() {
+    fn an_unrecovered_loss_is_not_congestion() {
         let latency = 1_000_000;
         let mut sender = sender(SendLimits { age: 2 * latency, ..LIMITS });
-        let mut behind = (0..2 * latency).step_by(10_000).filter(|now| {
+        let mut congested = (0..2 * latency).step_by(10_000).filter(|now| {
             push(&mut sender, *now).unwrap();
             drain(&mut sender, *now);
-            sender.is_behind(*now)
+            sender.is_congested(*now)
         });
-        assert!(behind.next().unwrap() > latency + RTT_START);
+        assert!(congested.next().unwrap() > latency + RTT_START);
     }
 
     #[test]
@@ -472,7 +475,7 @@ mod tests {
     }
 
     #[test]
-    fn the_peers_window_is_kept() {
+    fn the_flow_window_is_respected() {
         let mut sender = sender(LIMITS);
         for _ in 0..20 {
             push(&mut sender, 0).unwrap();

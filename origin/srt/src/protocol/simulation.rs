@@ -26,7 +26,7 @@ pub(super) fn address() -> SocketAddr {
     "192.0.2.1:5000".parse().unwrap()
 }
 
-#[allow(clippy::disallowed_methods, reason = "tests begin somewhere")]
+#[allow(clippy::disallowed_methods, reason = "tests need a start time")]
 pub(super) fn start() -> Instant {
     Instant::now()
 }
@@ -54,7 +54,7 @@ pub(super) struct Link {
     pub(super) lost: u64,
     random: Random,
     sent: u64,
-    underway: BTreeMap<(Instant, u64), Vec<u8>>,
+    in_flight: BTreeMap<(Instant, u64), Vec<u8>>,
 }
 
 impl Link {
@@ -67,7 +67,7 @@ impl Link {
             lost: 0,
             random: Random::new([seed; 32]),
             sent: 0,
-            underway: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
         }
     }
 
@@ -81,13 +81,13 @@ impl Link {
             let jitter = f64::from(self.random.word()) / f64::from(u32::MAX);
             let at = now + self.delay + self.jitter.mul_f64(jitter);
             self.sent += 1;
-            self.underway.insert((at, self.sent), datagram.to_vec());
+            self.in_flight.insert((at, self.sent), datagram.to_vec());
         }
     }
 
     fn receive(&mut self, now: Instant) -> Option<Vec<u8>> {
-        let ((at, _), _) = self.underway.first_key_value()?;
-        if *at > now { None } else { self.underway.pop_first().map(|(_, datagram)| datagram) }
+        let ((at, _), _) = self.in_flight.first_key_value()?;
+        if *at > now { None } else { self.in_flight.pop_first().map(|(_, datagram)| datagram) }
     }
 }
 
@@ -182,7 +182,7 @@ impl Caller {
         (now - self.since).as_micros() as u32
     }
 
-    fn ask(&mut self, now: Instant) {
+    fn send_request(&mut self, now: Instant) {
         self.retry = now + RETRY;
         if self.state == State::Connected {
             for (subtype, content) in &self.messages {
@@ -224,12 +224,12 @@ impl Caller {
     pub(super) fn handle_timeout(&mut self, now: Instant) {
         let waits = self.state == State::Calling || !self.messages.is_empty();
         if waits && now >= self.retry {
-            self.ask(now);
+            self.send_request(now);
         }
-        self.settle(now);
+        self.service(now);
     }
 
-    fn settle(&mut self, now: Instant) {
+    fn service(&mut self, now: Instant) {
         let Some(connection) = &mut self.connection else { return };
         if self.state == State::Connected && connection.end(now).is_some() {
             self.state = State::Closed;
@@ -248,7 +248,7 @@ impl Caller {
                 && let Some(material) = self.material.take()
             {
                 self.messages.push_back((KM_REQUEST, material));
-                self.ask(now);
+                self.send_request(now);
             }
             if control.kind == EXTENDED {
                 // A response's subtype is its request's plus one.
@@ -261,7 +261,7 @@ impl Caller {
         if let Some(connection) = &mut self.connection {
             connection.handle(now, &packet, datagram);
         }
-        self.settle(now);
+        self.service(now);
     }
 
     fn on_answer(&mut self, now: Instant, control: &Control<'_>) {
@@ -273,7 +273,7 @@ impl Caller {
             INDUCTION => {
                 assert_eq!((answer.version, answer.extension), (VERSION, MAGIC));
                 self.cookie = Some(answer.cookie);
-                self.ask(now);
+                self.send_request(now);
             }
             CONCLUSION => {
                 assert_eq!((answer.version, answer.initial), (self.call.version, INITIAL));
@@ -285,7 +285,7 @@ impl Caller {
                     let content = capabilities(LIBRARY_LEGACY, FLAGS, 0, delay);
                     self.messages.push_back((HS_REQUEST, content));
                     self.material = crypto.as_ref().map(|(_, material)| material.clone());
-                    self.ask(now);
+                    self.send_request(now);
                 } else {
                     assert_eq!(extensions[..4], [0, HS_RESPONSE as u8, 0, 3]);
                     let material = crypto.as_ref().map(|(_, material)| material.clone());
@@ -332,8 +332,8 @@ pub(super) struct World {
     pub(super) now: Instant,
     /// How much faster the caller's clock runs than the listener's.
     pub(super) skew_ppm: f64,
-    pub(super) there: Link,
-    pub(super) back: Link,
+    pub(super) uplink: Link,
+    pub(super) downlink: Link,
     pub(super) events: Vec<Event>,
     /// The status to refuse the caller with, if any, and the delay of the decision.
     pub(super) answer: Option<u16>,
@@ -352,8 +352,8 @@ impl World {
             began: now,
             now,
             skew_ppm: 0.0,
-            there: Link::new(2),
-            back: Link::new(3),
+            uplink: Link::new(2),
+            downlink: Link::new(3),
             events: Vec::new(),
             answer: None,
             answer_after: Duration::ZERO,
@@ -376,17 +376,17 @@ impl World {
     pub(super) fn step(&mut self, span: Duration) {
         self.now += span;
         let (now, caller_now) = (self.now, self.caller_now());
-        while let Some(datagram) = self.back.receive(now) {
+        while let Some(datagram) = self.downlink.receive(now) {
             self.caller.handle_datagram(caller_now, &datagram);
         }
         self.caller.handle_timeout(caller_now);
         while let Some(datagram) = self.caller.outbox.pop_front() {
-            self.there.send(now, &datagram);
+            self.uplink.send(now, &datagram);
             if let Some(log) = &mut self.log {
                 log.push(datagram);
             }
         }
-        while let Some(datagram) = self.there.receive(now) {
+        while let Some(datagram) = self.uplink.receive(now) {
             self.listener.handle_datagram(now, address(), &datagram);
         }
         self.listener.handle_timeout(now);
@@ -400,7 +400,7 @@ impl World {
         }
         while let Some((to, datagram)) = self.listener.poll_transmit(now) {
             assert_eq!(to, address());
-            self.back.send(now, &datagram);
+            self.downlink.send(now, &datagram);
         }
     }
 

@@ -15,12 +15,12 @@ const OPUS_PRE_SKIP: u16 = 312;
 
 /// The result of parsing one audio PES packet.
 #[derive(Default)]
-pub(super) struct AudioFound {
+pub(super) struct ParsedAudio {
     pub(super) codec: Option<Codec>,
     pub(super) frames: Vec<(MediaTime, Bytes)>,
     /// Frames before the first timestamp.
     pub(super) untimed: usize,
-    pub(super) damage: Option<CodecError>,
+    pub(super) error: Option<CodecError>,
 }
 
 /// ADTS frames, which may span PES packets.
@@ -39,8 +39,8 @@ impl AdtsStream {
         self.next = None;
     }
 
-    pub(super) fn push(&mut self, pes: &Pes) -> AudioFound {
-        let mut found = AudioFound::default();
+    pub(super) fn push(&mut self, pes: &Pes) -> ParsedAudio {
+        let mut parsed = ParsedAudio::default();
         // The PTS applies to the first frame that starts in the PES (ISO/IEC 13818-1 §2.4.3.7).
         let mut own = pes.pts.map(|ticks| MediaTime::new(ticks, ClockRate::VIDEO));
         let begins = self.carry.len();
@@ -51,7 +51,7 @@ impl AdtsStream {
             let frame = match frame {
                 Ok(frame) => frame,
                 Err(error) => {
-                    found.damage.get_or_insert(error);
+                    parsed.error.get_or_insert(error);
                     continue;
                 }
             };
@@ -61,23 +61,23 @@ impl AdtsStream {
             {
                 self.next = Some(time);
             }
-            self.take(&frame, data.slice_ref(frame.data), &mut found);
+            self.take(&frame, data.slice_ref(frame.data), &mut parsed);
         }
         if frames.skipped() > 0 {
             let value = frames.skipped() as u64;
             let what = "bytes between ADTS frames";
-            found.damage.get_or_insert(CodecError::Invalid { what, value });
+            parsed.error.get_or_insert(CodecError::Invalid { what, value });
         }
         // Keep a frame that continues in the next PES.
         self.carry.extend_from_slice(frames.remainder());
-        found
+        parsed
     }
 
-    fn take(&mut self, frame: &AdtsFrame<'_>, payload: Bytes, found: &mut AudioFound) {
+    fn take(&mut self, frame: &AdtsFrame<'_>, payload: Bytes, parsed: &mut ParsedAudio) {
         let (config, payload) = match AacConfig::from_adts(frame, self.config.as_ref()) {
             Ok((config, data)) => (config, payload.slice_ref(data)),
             Err(error) => {
-                found.damage.get_or_insert(error);
+                parsed.error.get_or_insert(error);
                 return;
             }
         };
@@ -85,23 +85,23 @@ impl AdtsStream {
         let rate = ClockRate::new(config.sample_rate);
         if self.config.as_ref() != Some(&config) {
             self.config = Some(config.clone());
-            found.codec = Some(Codec::Aac(config));
+            parsed.codec = Some(Codec::Aac(config));
         }
         match (self.next, rate) {
             (Some(time), Some(rate)) => {
-                found.frames.push((time, payload));
+                parsed.frames.push((time, payload));
                 self.next = Some(time.plus(MediaDuration::new(samples, rate)));
             }
-            _ => found.untimed += 1,
+            _ => parsed.untimed += 1,
         }
     }
 }
 
-pub(super) fn opus(pes: &Pes, channels: u8, configured: &mut bool) -> AudioFound {
-    let mut found = AudioFound::default();
+pub(super) fn opus(pes: &Pes, channels: u8, configured: &mut bool) -> ParsedAudio {
+    let mut parsed = ParsedAudio::default();
     if !std::mem::replace(configured, true) {
         let config = OpusConfig { channels, pre_skip: OPUS_PRE_SKIP, input_sample_rate: 48_000 };
-        found.codec = Some(Codec::Opus(config));
+        parsed.codec = Some(Codec::Opus(config));
     }
     let mut next = pes.pts.map(|ticks| MediaTime::new(ticks, ClockRate::VIDEO));
     for unit in OpusUnits::new(pes.data.clone()) {
@@ -112,20 +112,20 @@ pub(super) fn opus(pes: &Pes, channels: u8, configured: &mut bool) -> AudioFound
                     Ok(samples) => {
                         let length = MediaDuration::new(i64::from(samples), ClockRate::OPUS);
                         next = Some(time.plus(length));
-                        found.frames.push((time, packet));
+                        parsed.frames.push((time, packet));
                     }
                     Err(error) => {
-                        found.damage.get_or_insert(error);
+                        parsed.error.get_or_insert(error);
                     }
                 }
             }
-            (Ok(_), None) => found.untimed += 1,
+            (Ok(_), None) => parsed.untimed += 1,
             (Err(_), _) => {
-                found.damage.get_or_insert(CodecError::Truncated("an Opus access unit"));
+                parsed.error.get_or_insert(CodecError::Truncated("an Opus access unit"));
             }
         }
     }
-    found
+    parsed
 }
 
 #[cfg(test)]
@@ -151,34 +151,34 @@ mod tests {
         Pes { pid: 1, pts, dts: pts, data: Bytes::copy_from_slice(data), random_access: true }
     }
 
-    fn found(found: &AudioFound) -> Vec<(i64, u8)> {
-        found.frames.iter().map(|(time, payload)| (time.ticks(), payload[0])).collect()
+    fn parsed(parsed: &ParsedAudio) -> Vec<(i64, u8)> {
+        parsed.frames.iter().map(|(time, payload)| (time.ticks(), payload[0])).collect()
     }
 
     #[test]
     fn several_frames_in_a_pes_get_times_of_their_own() {
         let mut stream = AdtsStream::default();
         let first = stream.push(&pes(Some(9_000), &adts(3)));
-        assert_eq!(found(&first), [(9_000, 0), (10_920, 1), (12_840, 2)]);
+        assert_eq!(parsed(&first), [(9_000, 0), (10_920, 1), (12_840, 2)]);
         assert_eq!(first.codec, Some(Codec::Aac(aac())));
         let second = stream.push(&pes(Some(14_760), &adts(1)));
-        assert_eq!((found(&second), second.codec), (vec![(14_760, 0)], None));
+        assert_eq!((parsed(&second), second.codec), (vec![(14_760, 0)], None));
     }
 
     #[test]
-    fn a_frame_cut_by_the_end_of_a_pes_keeps_its_place() {
+    fn a_frame_spanning_two_pes_packets_keeps_its_time() {
         let bytes = adts(3);
         let mut stream = AdtsStream::default();
         let first = stream.push(&pes(Some(9_000), &bytes[..150]));
-        assert_eq!(found(&first), [(9_000, 0)]);
+        assert_eq!(parsed(&first), [(9_000, 0)]);
         // The PTS applies to the first frame that starts in the PES.
         let second = stream.push(&pes(Some(50_000), &bytes[150..]));
-        assert_eq!(found(&second), [(10_920, 1), (50_000, 2)]);
-        assert!(second.damage.is_none() && stream.carry.is_empty());
+        assert_eq!(parsed(&second), [(10_920, 1), (50_000, 2)]);
+        assert!(second.error.is_none() && stream.carry.is_empty());
     }
 
     #[test]
-    fn after_a_loss_frames_wait_for_a_time_stamp_and_garbage_is_passed_over() {
+    fn after_a_loss_frames_wait_for_a_pts_and_garbage_is_skipped() {
         let mut stream = AdtsStream::default();
         assert_eq!(stream.push(&pes(None, &adts(2))).untimed, 2);
         stream.push(&pes(Some(0), &adts(2)));
@@ -186,7 +186,7 @@ mod tests {
         let mut bytes = vec![0x55; 40];
         bytes.extend_from_slice(&adts(2));
         let after = stream.push(&pes(Some(90_000), &bytes));
-        assert_eq!(found(&after), [(90_000, 0), (91_920, 1)]);
-        assert!(after.damage.is_some());
+        assert_eq!(parsed(&after), [(90_000, 0), (91_920, 1)]);
+        assert!(after.error.is_some());
     }
 }

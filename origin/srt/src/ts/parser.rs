@@ -10,8 +10,8 @@ use headwater_media::codec::{
 use headwater_media::ts::{Pes, StreamFormat};
 use headwater_media::{ClockRate, Codec, MediaTime};
 
-use super::audio::{AdtsStream, AudioFound, opus};
-use super::synced::{LatmAudio, RecodedAudio};
+use super::audio::{AdtsStream, ParsedAudio, opus};
+use super::converted_audio::{LatmAudio, TranscodedAudio};
 
 /// The parser for one codec.
 pub(super) enum Parser {
@@ -21,7 +21,7 @@ pub(super) enum Parser {
     /// Channel count, and whether the configuration was emitted.
     Opus(u8, bool),
     Latm(LatmAudio),
-    Recoded(Box<RecodedAudio>),
+    Transcoded(Box<TranscodedAudio>),
 }
 
 /// A frame, or only a codec configuration.
@@ -45,7 +45,7 @@ impl Parser {
             StreamFormat::Opus { channels } => Self::Opus(channels, false),
             StreamFormat::AacLatm => Self::Latm(LatmAudio::default()),
             StreamFormat::MpegAudio | StreamFormat::Ac3 => {
-                Self::Recoded(Box::new(RecodedAudio::new(codec, new_recoder)))
+                Self::Transcoded(Box::new(TranscodedAudio::new(codec, new_recoder)))
             }
         }
     }
@@ -66,7 +66,7 @@ impl Parser {
             Self::Aac(adts) => adts.push(pes).units(),
             Self::Opus(channels, configured) => opus(pes, *channels, configured).units(),
             Self::Latm(latm) => latm.push(pes).units(),
-            Self::Recoded(audio) => audio.push(pes).units(),
+            Self::Transcoded(audio) => audio.push(pes).units(),
         }
     }
 
@@ -93,7 +93,7 @@ impl Parser {
             Self::Aac(adts) => adts.reset(),
             Self::Opus(..) => {}
             Self::Latm(latm) => latm.reset(),
-            Self::Recoded(audio) => audio.reset(),
+            Self::Transcoded(audio) => audio.reset(),
         }
     }
 
@@ -116,26 +116,26 @@ impl Parser {
 }
 
 fn drain<S: InBandSets>(assembler: &mut Assembler<S>, codec: fn(S::Config) -> Codec) -> Units {
-    let found = std::iter::from_fn(|| assembler.poll());
-    let units = found.map(|found| {
-        let TimedUnit { unit, stamp } = found?;
+    let parsed = std::iter::from_fn(|| assembler.poll());
+    let units = parsed.map(|parsed| {
+        let TimedUnit { unit, stamp } = parsed?;
         let codec = unit.config_changed.map(codec);
         Ok(Unit { payload: unit.payload, keyframe: unit.keyframe, codec, stamp })
     });
     units.collect()
 }
 
-impl AudioFound {
+impl ParsedAudio {
     fn units(self) -> Units {
         let unit = |payload, codec, stamp| Ok(Unit { payload, keyframe: true, codec, stamp });
         let headers = self.codec.map(|codec| unit(Bytes::new(), Some(codec), None));
-        let damage = self.damage.map(Err);
+        let error = self.error.map(Err);
         let untimed =
             repeat_n((), self.untimed).map(|()| unit(Bytes::from_static(&[0]), None, None));
         let frames = self
             .frames
             .into_iter()
             .map(|(time, payload)| unit(payload, None, Some(FrameStamp { pts: time, dts: time })));
-        headers.into_iter().chain(damage).chain(untimed).chain(frames).collect()
+        headers.into_iter().chain(error).chain(untimed).chain(frames).collect()
     }
 }

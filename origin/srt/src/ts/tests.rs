@@ -7,10 +7,10 @@ use headwater_live::clock::Clock;
 use headwater_live::ownership::Standalone;
 use headwater_live::sessions::{Role, SessionHandle, SessionInfo, Sessions};
 use headwater_live::streams::{Streams, StreamsOptions};
+use headwater_media::PartPlan;
 use headwater_media::codec::aac::AacConfig;
 use headwater_media::codec::h264::H264Config;
 use headwater_media::codec::opus::OpusConfig;
-use headwater_media::PartPlan;
 use headwater_media::ts::{Muxer, PACKET_BYTES};
 use headwater_media::upstream::NoUpstream;
 use headwater_media::{
@@ -86,7 +86,7 @@ impl World {
     fn packets(&mut self, seconds: i64) -> Vec<Vec<u8>> {
         let mut out = BytesMut::new();
         let rate = self.configs[1].rate;
-        let mut sound = 0;
+        let mut audio = 0;
         for number in 0..seconds * 30 {
             let keyframe = number % 30 == 0;
             let mut unit =
@@ -97,11 +97,11 @@ impl World {
             let time = MediaTime::new(number * 3_000, ClockRate::VIDEO);
             let frame = Self::frame(time, keyframe, payload);
             self.muxer.push(0, &frame, &self.configs[0], &mut out).unwrap();
-            while sound * 1_024 < number * 1_600 {
-                let time = MediaTime::new(sound * 1_024, rate);
+            while audio * 1_024 < number * 1_600 {
+                let time = MediaTime::new(audio * 1_024, rate);
                 let frame = Self::frame(time, true, vec![0x21; 200]);
                 self.muxer.push(1, &frame, &self.configs[1], &mut out).unwrap();
-                sound += 1;
+                audio += 1;
             }
         }
         out.chunks(PACKET_BYTES).map(<[u8]>::to_vec).collect()
@@ -121,7 +121,7 @@ impl World {
         let next = || cursor.try_next().filter(|item| !matches!(item, Item::End));
         std::iter::from_fn(next)
             .filter_map(|item| match item {
-                Item::Frame(place) => place.frame().cloned(),
+                Item::Frame(entry) => entry.frame().cloned(),
                 _ => None,
             })
             .collect()
@@ -143,19 +143,19 @@ async fn every_stream_that_is_left_out_is_named_once() {
 }
 
 #[tokio::test]
-async fn video_and_sound_reach_the_bus_with_their_configuration_and_times() {
+async fn video_and_audio_reach_the_bus_with_their_configuration_and_times() {
     let mut world = World::new().await;
     let packets = world.packets(3);
     world.push(&packets);
-    let (pictures, sound) = (world.frames("video"), world.frames("audio"));
-    assert!(pictures.len() >= 88 && pictures.len() <= 90, "{} pictures", pictures.len());
-    assert!(sound.len() >= 130, "{} sounds", sound.len());
-    for (frames, step) in [(&pictures, 3_000), (&sound, 1_024)] {
+    let (video, audio) = (world.frames("video"), world.frames("audio"));
+    assert!(video.len() >= 88 && video.len() <= 90, "{} video frames", video.len());
+    assert!(audio.len() >= 130, "{} audio frames", audio.len());
+    for (frames, step) in [(&video, 3_000), (&audio, 1_024)] {
         for pair in frames.windows(2) {
             assert_eq!(pair[1].dts.since(pair[0].dts).ticks(), step);
         }
     }
-    assert_eq!(pictures.iter().filter(|frame| frame.keyframe).count(), 3);
+    assert_eq!(video.iter().filter(|frame| frame.keyframe).count(), 3);
     let config = world.broadcast().track(&TrackName::video()).unwrap().config().unwrap();
     assert_eq!(config.codec, Codec::H264(h264()));
     assert_eq!(world.ingest.counts().dropped, 0);
@@ -185,7 +185,7 @@ async fn several_frames_in_a_pes_reach_the_bus_at_their_full_rate() {
 }
 
 #[tokio::test]
-async fn interlaced_video_with_b_frames_is_warned_of_both() {
+async fn interlaced_video_with_b_frames_gets_both_warnings() {
     /// SPS from x264: 320x180, interlaced, two B-frames.
     const INTERLACED: &[u8] = &[
         0x67, 0x64, 0x00, 0x15, 0xac, 0xd9, 0x41, 0x43, 0x3f, 0x26, 0x02, 0x20, 0x00, 0x00, 0x03,
@@ -200,7 +200,7 @@ async fn interlaced_video_with_b_frames_is_warned_of_both() {
 }
 
 #[tokio::test]
-async fn a_lost_packet_costs_the_frame_it_was_of_and_no_other() {
+async fn a_lost_packet_drops_only_its_own_frame() {
     let mut world = World::new().await;
     let mut packets = world.packets(3);
     // Lose a middle packet of a four-packet video frame in the second group.
@@ -218,7 +218,7 @@ async fn a_lost_packet_costs_the_frame_it_was_of_and_no_other() {
 }
 
 #[tokio::test]
-async fn a_track_whose_codec_changes_midway_goes_on_in_the_new_one() {
+async fn a_track_continues_after_a_codec_change() {
     let mut world = World::new().await;
     let packets = world.packets(3);
     world.push(&packets);
@@ -231,11 +231,11 @@ async fn a_track_whose_codec_changes_midway_goes_on_in_the_new_one() {
     let track = world.broadcast().track(&TrackName::audio()).unwrap();
     assert!(matches!(track.config().unwrap().codec, Codec::Opus(_)), "{:?}", track.config());
     assert!(world.frames("audio").len() > before + 50);
-    assert_eq!(world.broadcast().tracks().len(), 2, "no track more");
+    assert_eq!(world.broadcast().tracks().len(), 2, "no extra track");
 }
 
 #[tokio::test]
-async fn what_makes_no_frame_counts_towards_the_bit_rate() {
+async fn bytes_without_frames_count_towards_the_bitrate() {
     let mut world = World::new().await;
     let packets = world.packets(1);
     let headers = packets.iter().take_while(|packet| packet[1] & 0x1f != 1).cloned();

@@ -53,12 +53,12 @@ fn callers_of_both_versions_publish_under_every_cipher() {
 }
 
 #[test]
-fn a_bad_path_costs_no_message_either_way_while_keys_change() {
+fn a_lossy_link_delivers_in_both_directions_during_key_rotation() {
     for (seed, is_gcm) in [(1, false), (2, true), (3, false)] {
         let call = Call { key_packets: 500, send_delay: 600, ..secured(32, is_gcm) };
         let options = Options { key_packets: 300, ..options(Some(SECRET)) };
         let mut world = World::new(options, call);
-        for (link, seed) in [(&mut world.there, seed), (&mut world.back, seed + 100)] {
+        for (link, seed) in [(&mut world.uplink, seed), (&mut world.downlink, seed + 100)] {
             *link = super::super::simulation::Link::new(seed);
             (link.loss_percent, link.duplicate_percent) = (5, 2);
             (link.delay, link.jitter) = (Duration::from_millis(15), Duration::from_millis(10));
@@ -89,12 +89,12 @@ fn a_bad_path_costs_no_message_either_way_while_keys_change() {
 }
 
 #[test]
-fn a_sender_whose_clock_is_off_has_its_losses_recovered() {
+fn losses_are_recovered_despite_clock_drift() {
     const STEP: Duration = Duration::from_millis(10);
     for skew_ppm in [-300.0, 300.0] {
         let mut world = World::new(options(None), Call::default());
         world.run(100);
-        (world.skew_ppm, world.there.loss_percent) = (skew_ppm, 3);
+        (world.skew_ppm, world.uplink.loss_percent) = (skew_ppm, 3);
         let (id, mut next, mut longest) = (world.id(), 0, Duration::ZERO);
         for number in 0..30_000_u32 {
             world.caller.send(world.caller_now(), number.to_be_bytes().to_vec());
@@ -113,7 +113,7 @@ fn a_sender_whose_clock_is_off_has_its_losses_recovered() {
 }
 
 #[test]
-fn what_comes_is_kept_as_long_as_its_sender_wishes() {
+fn the_latency_requested_by_the_caller_applies() {
     for call in [Call::default(), legacy()] {
         let call = Call { send_delay: 3_000, receive_delay: 700, ..call };
         let is_legacy = call.version == VERSION_LEGACY;
@@ -127,7 +127,7 @@ fn what_comes_is_kept_as_long_as_its_sender_wishes() {
 }
 
 #[test]
-fn the_time_that_an_answer_took_is_not_added_to_the_latency() {
+fn a_slow_accept_does_not_add_latency() {
     let mut world = World::new(options(None), Call::default());
     world.answer_after = Duration::from_millis(1_500);
     world.run(1_600);
@@ -189,7 +189,7 @@ fn version_4_callers_must_know_the_secret_too() {
 }
 
 #[test]
-fn a_refusal_comes_late_enough_for_callers_that_do_not_block() {
+fn refusals_are_delayed_for_non_blocking_callers() {
     for call in [Call::default(), legacy()] {
         let mut world = World::new(options(None), call);
         world.answer = Some(404);
@@ -207,7 +207,7 @@ fn a_refusal_comes_late_enough_for_callers_that_do_not_block() {
 }
 
 #[test]
-fn a_caller_that_asks_again_before_its_refusal_comes_is_no_other_one() {
+fn a_retry_during_the_refusal_delay_is_not_a_new_caller() {
     let mut world = World::new(options(None), Call::default());
     // The caller retries every 250 ms.
     (world.answer, world.answer_after) = (Some(409), Duration::from_millis(200));
@@ -228,7 +228,7 @@ fn our_refusals_carry_the_http_status_if_the_caller_can_read_it() {
 }
 
 #[test]
-fn goodbyes_reach_the_other_side_both_ways() {
+fn shutdown_works_in_both_directions() {
     let mut world = World::new(options(None), Call::default());
     world.run(100);
     world.listener.close(world.now, world.id());
@@ -242,7 +242,7 @@ fn goodbyes_reach_the_other_side_both_ways() {
     world.run(5);
     world.caller.stop(world.now);
     world.run(5);
-    assert_eq!(world.payloads(), [message(1)], "nothing is lost that came");
+    assert_eq!(world.payloads(), [message(1)], "buffered data is delivered");
     let Some(Event::Closed { reason, stats, .. }) = world.events.last() else { panic!() };
     assert_eq!((*reason, stats.packets_received), (CloseReason::Shutdown, 1));
 }
@@ -252,7 +252,7 @@ fn a_silent_peer_is_dropped_and_an_idle_one_is_kept() {
     let mut world = World::new(options(None), Call::default());
     world.run(20_000);
     assert_eq!((world.caller.state, world.events.len()), (State::Connected, 1));
-    (world.there.loss_percent, world.back.loss_percent) = (100, 100);
+    (world.uplink.loss_percent, world.downlink.loss_percent) = (100, 100);
     world.run(6_000);
     let Some(Event::Closed { reason, .. }) = world.events.last() else { panic!() };
     assert_eq!(*reason, CloseReason::Timeout);
@@ -260,7 +260,7 @@ fn a_silent_peer_is_dropped_and_an_idle_one_is_kept() {
 }
 
 #[test]
-fn a_publisher_of_more_than_the_buffer_takes_within_the_latency_goes_on() {
+fn a_publisher_that_overflows_the_receive_buffer_loses_nothing() {
     let latency = Duration::from_secs(1);
     let options = Options { latency, receive_packets: 64, ..options(None) };
     let mut world = World::new(options, Call::default());
@@ -274,7 +274,7 @@ fn a_publisher_of_more_than_the_buffer_takes_within_the_latency_goes_on() {
 }
 
 #[test]
-fn callers_over_the_limit_of_connections_are_told_so() {
+fn callers_over_the_connection_limit_are_refused() {
     let options = Options { connections_max: 0, ..options(None) };
     let mut world = World::new(options, Call::default());
     world.run(200);
@@ -308,8 +308,8 @@ fn callers_from_one_network_leave_handshakes_for_others() {
         now += Duration::from_millis(1);
         refused as u32
     };
-    let its = options(None).handshakes_per_second / NETWORK_SHARE;
-    assert_eq!(refused("[2001:db8::1]:5000", 1_000), its);
+    let share = options(None).handshakes_per_second / NETWORK_SHARE;
+    assert_eq!(refused("[2001:db8::1]:5000", 1_000), share);
     assert_eq!(refused("[2001:db8::2]:5000", 10), 0, "the same network");
     assert_eq!(refused("192.0.2.1:5000", 10), 10);
 }
@@ -325,8 +325,8 @@ fn a_flood_of_half_open_callers_is_bounded_and_leaves_nothing_behind() {
         listener.handle_datagram(now, from, &handshake(CONCLUSION, number + 1, number));
     }
     let answers = std::iter::from_fn(|| listener.poll_transmit(now)).count() as u64;
-    let most = INDUCTIONS_PER_HANDSHAKE * options(None).handshakes_per_second;
-    assert_eq!(answers, u64::from(most));
+    let limit = INDUCTIONS_PER_HANDSHAKE * options(None).handshakes_per_second;
+    assert_eq!(answers, u64::from(limit));
     let stats = listener.port_stats();
     assert_eq!((stats.rate_limited, stats.bad_cookie), (100_000 - answers, 100_000));
     assert!(listener.conns.is_empty() && listener.poll_timeout().is_none());

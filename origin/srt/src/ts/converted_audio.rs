@@ -11,7 +11,7 @@ use headwater_media::codec::aac::latm::{self, LatmStream};
 use headwater_media::ts::{Pes, StreamFormat};
 use headwater_media::{ClockRate, Codec, MediaDuration, MediaTime};
 
-use super::audio::AudioFound;
+use super::audio::ParsedAudio;
 
 /// Upper bound of the frame size in these formats.
 const FRAME_BYTES_MAX: usize = 16 << 10;
@@ -39,11 +39,11 @@ impl SyncedFrames {
         while self.carry.len() >= 8 {
             let bytes = size(&self.carry).filter(|bytes| (4..=FRAME_BYTES_MAX).contains(bytes));
             let next = bytes.and_then(|bytes| self.carry.get(bytes..));
-            let is_sound =
+            let is_valid =
                 skipped == 0 || next.is_some_and(|next| next.len() < 8 || size(next).is_some());
             match bytes {
                 Some(bytes) if self.carry.len() < bytes => break,
-                Some(bytes) if is_sound => {
+                Some(bytes) if is_valid => {
                     if skipped > 0 {
                         let what = "bytes between audio frames";
                         each(Err(CodecError::Invalid { what, value: skipped }));
@@ -78,8 +78,8 @@ impl LatmAudio {
         (self.frames, self.next) = (SyncedFrames::default(), None);
     }
 
-    pub(super) fn push(&mut self, pes: &Pes) -> AudioFound {
-        let mut found = AudioFound::default();
+    pub(super) fn push(&mut self, pes: &Pes) -> ParsedAudio {
+        let mut parsed = ParsedAudio::default();
         let Self { frames, stream, config, next } = self;
         frames.push(pes, latm::frame_bytes, |frame| {
             let blocks = frame.and_then(|(frame, time)| {
@@ -87,31 +87,31 @@ impl LatmAudio {
                 stream.take(&frame)
             });
             let blocks = blocks.unwrap_or_else(|error| {
-                found.damage.get_or_insert(error);
+                parsed.error.get_or_insert(error);
                 Vec::new()
             });
-            let Some(said) = stream.config() else { return };
-            if config.as_ref() != Some(said) {
-                *config = Some(said.clone());
-                found.codec = Some(Codec::Aac(said.clone()));
+            let Some(current) = stream.config() else { return };
+            if config.as_ref() != Some(current) {
+                *config = Some(current.clone());
+                parsed.codec = Some(Codec::Aac(current.clone()));
             }
             for block in blocks {
-                match (*next, ClockRate::new(said.sample_rate)) {
+                match (*next, ClockRate::new(current.sample_rate)) {
                     (Some(time), Some(rate)) => {
-                        found.frames.push((time, block));
-                        let length = MediaDuration::new(said.frame_samples.into(), rate);
+                        parsed.frames.push((time, block));
+                        let length = MediaDuration::new(current.frame_samples.into(), rate);
                         *next = Some(time.plus(length));
                     }
-                    _ => found.untimed += 1,
+                    _ => parsed.untimed += 1,
                 }
             }
         });
-        found
+        parsed
     }
 }
 
 /// MPEG audio or AC-3, transcoded to AAC.
-pub(super) struct RecodedAudio {
+pub(super) struct TranscodedAudio {
     codec: StreamFormat,
     frames: SyncedFrames,
     /// The transcoder and the source format that it was created for.
@@ -121,7 +121,7 @@ pub(super) struct RecodedAudio {
     next: Option<MediaTime>,
 }
 
-impl RecodedAudio {
+impl TranscodedAudio {
     pub(super) fn new(codec: StreamFormat, new_recoder: NewRecoder) -> Self {
         Self { codec, frames: SyncedFrames::default(), recoder: None, new_recoder, next: None }
     }
@@ -130,8 +130,8 @@ impl RecodedAudio {
         (self.frames, self.next) = (SyncedFrames::default(), None);
     }
 
-    pub(super) fn push(&mut self, pes: &Pes) -> AudioFound {
-        let mut found = AudioFound::default();
+    pub(super) fn push(&mut self, pes: &Pes) -> ParsedAudio {
+        let mut parsed = ParsedAudio::default();
         let mut frames = std::mem::take(&mut self.frames);
         let codec = self.codec;
         let size =
@@ -139,17 +139,17 @@ impl RecodedAudio {
         frames.push(pes, size, |frame| {
             let taken = frame.and_then(|(frame, time)| {
                 self.next = time.or(self.next);
-                self.take(&frame, &mut found)
+                self.take(&frame, &mut parsed)
             });
             if let Err(error) = taken {
-                found.damage.get_or_insert(error);
+                parsed.error.get_or_insert(error);
             }
         });
         self.frames = frames;
-        found
+        parsed
     }
 
-    fn take(&mut self, frame: &[u8], found: &mut AudioFound) -> Result<(), CodecError> {
+    fn take(&mut self, frame: &[u8], parsed: &mut ParsedAudio) -> Result<(), CodecError> {
         let header = SourceHeader::parse(self.codec, frame)?;
         if matches!(header, SourceHeader::Ac3(header) if header.dependent) {
             // Dependent substreams only add channels, and the output is at most stereo.
@@ -157,7 +157,7 @@ impl RecodedAudio {
         }
         let (samples, rate) = header.length();
         let Some((time, rate)) = self.next.zip(ClockRate::new(rate)) else {
-            found.untimed += 1;
+            parsed.untimed += 1;
             return Ok(());
         };
         self.next = Some(time.plus(MediaDuration::new(samples.into(), rate)));
@@ -166,23 +166,23 @@ impl RecodedAudio {
                 tracing::debug!(%error, "no decoder");
                 CodecError::Unsupported("this form of MPEG audio or AC-3")
             })?;
-            found.codec = recoder.codec();
+            parsed.codec = recoder.codec();
             self.recoder = Some((header, recoder));
         }
         let Some((_, recoder)) = &mut self.recoder else { return Ok(()) };
         const BROKEN: CodecError = CodecError::Truncated("a frame of MPEG audio or AC-3");
         // A panic in a third-party decoder must not stop the task that serves all callers.
-        let made = catch_unwind(AssertUnwindSafe(|| recoder.push(frame, time)));
-        let Ok(made) = made else {
+        let output = catch_unwind(AssertUnwindSafe(|| recoder.push(frame, time)));
+        let Ok(output) = output else {
             self.recoder = None;
-            tracing::warn!("an audio decoder has failed, and begins anew");
+            tracing::warn!("an audio decoder panicked and is restarted");
             return Err(BROKEN);
         };
-        let made = made.map_err(|error| {
+        let output = output.map_err(|error| {
             tracing::debug!(%error, "an audio frame cannot be decoded");
             BROKEN
         })?;
-        found.frames.extend(made);
+        parsed.frames.extend(output);
         Ok(())
     }
 }
@@ -204,18 +204,18 @@ mod tests {
     }
 
     #[test]
-    fn mp2_becomes_aac_that_follows_its_times() {
+    fn mp2_is_transcoded_to_aac_with_matching_timestamps() {
         let mut audio =
-            RecodedAudio::new(StreamFormat::MpegAudio, headwater_transcode::audio::aac_recoder);
+            TranscodedAudio::new(StreamFormat::MpegAudio, headwater_transcode::audio::aac_recoder);
         let bytes = silence(100);
         let (mut frames, mut codecs) = (Vec::new(), 0);
         for (number, piece) in bytes.chunks(1_000).enumerate() {
             // The first frame that starts in this piece.
             let first = (number * 1_000).div_ceil(576) as i64;
-            let found = audio.push(&pes(Some(90_000 + first * 2_160), piece));
-            assert!(found.damage.is_none() && found.untimed == 0, "{:?}", found.damage);
-            codecs += usize::from(matches!(found.codec, Some(Codec::Aac(_))));
-            frames.extend(found.frames.into_iter().map(|(time, _)| time.ticks()));
+            let parsed = audio.push(&pes(Some(90_000 + first * 2_160), piece));
+            assert!(parsed.error.is_none() && parsed.untimed == 0, "{:?}", parsed.error);
+            codecs += usize::from(matches!(parsed.codec, Some(Codec::Aac(_))));
+            frames.extend(parsed.frames.into_iter().map(|(time, _)| time.ticks()));
         }
         assert_eq!(codecs, 1);
         assert!((105..=112).contains(&frames.len()), "{}", frames.len());
@@ -225,13 +225,13 @@ mod tests {
     }
 
     #[test]
-    fn garbage_between_frames_is_passed_over() {
+    fn garbage_between_frames_is_skipped() {
         let mut audio =
-            RecodedAudio::new(StreamFormat::MpegAudio, headwater_transcode::audio::aac_recoder);
+            TranscodedAudio::new(StreamFormat::MpegAudio, headwater_transcode::audio::aac_recoder);
         let bytes = [&silence(3)[..], &[0x55; 700], &silence(3)].concat();
-        let found = audio.push(&pes(Some(0), &bytes));
-        assert!(matches!(found.damage, Some(CodecError::Invalid { value: 700, .. })));
-        assert!(!found.frames.is_empty());
+        let parsed = audio.push(&pes(Some(0), &bytes));
+        assert!(matches!(parsed.error, Some(CodecError::Invalid { value: 700, .. })));
+        assert!(!parsed.frames.is_empty());
         for at in 0..bytes.len() {
             audio.push(&pes(None, &bytes[at..]));
             assert!(audio.frames.carry.len() <= FRAME_BYTES_MAX);
