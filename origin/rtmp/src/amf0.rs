@@ -29,7 +29,7 @@ const TYPED_OBJECT: u8 = 0x10;
 #[non_exhaustive]
 pub enum AmfError {
     /// The input ends inside a value.
-    #[error("a value is cut short")]
+    #[error("truncated value")]
     Truncated,
     /// A reserved, AMF3 or unknown type.
     #[error("values of type {0:#04x} are not supported")]
@@ -322,7 +322,7 @@ mod tests {
             ("end marker alone", vec![OBJECT_END], AmfError::Type(OBJECT_END)),
             ("switch to AMF3", vec![0x11, 1], AmfError::Type(0x11)),
             ("movie clip", vec![0x04], AmfError::Type(0x04)),
-            ("array of four thousand million", absurd_count, AmfError::TooMany),
+            ("array of four billion", absurd_count, AmfError::TooMany),
             ("short array of many", vec![STRICT_ARRAY, 0, 0, 1, 0, NULL], AmfError::Truncated),
             ("many small values", [NULL].repeat(VALUES_MAX + 1), AmfError::TooMany),
             ("nested arrays", deep_array, AmfError::TooDeep),
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn text_that_is_not_utf8_is_mended() {
+    fn invalid_utf8_is_replaced() {
         let values = decode_all(&[STRING, 0, 2, 0xff, b'a']).unwrap();
         assert_eq!(values, [Value::text("\u{fffd}a")]);
     }

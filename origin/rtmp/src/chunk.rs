@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_read_back_whatever_the_reads_sizes() {
+    fn messages_round_trip_with_any_read_size() {
         let messages = [
             message(8, 0, 0),
             message(9, 40, 1),
@@ -399,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delta_carries_the_time_stamp_over_its_wrap() {
+    fn timestamp_deltas_wrap_around() {
         let mut bytes = vec![0x04, 0xff, 0xff, 0xff, 0, 0, 1, 9, 1, 0, 0, 0];
         bytes.extend([0xff, 0xff, 0xff, 0xf0, 1]);
         bytes.extend([0x84, 0, 0, 0x20, 2]);
@@ -408,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn continuations_may_leave_the_extended_time_stamp_out() {
+    fn continuations_may_omit_the_extended_timestamp() {
         let body = [7u8; 200];
         for repeated in [true, false] {
             let mut bytes = vec![0x04, 0xff, 0xff, 0xff, 0, 0, 200, 9, 1, 0, 0, 0];

@@ -20,10 +20,9 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::error::RtmpError;
-use super::options::RtmpOptions;
-use super::server::RtmpDeps;
+use super::options::{RtmpDeps, RtmpOptions};
 use super::session::{Event, PublishRequest, Refusal, Session};
-use super::tracks::{TagError, TrackEvent, TrackFrame, TrackKey, Tracks};
+use super::tracks::{DemuxEvent, DemuxedFrame, Demuxer, TagError, TrackKey};
 
 /// Buffer space per read.
 const READ_BYTES: usize = 64 * 1024;
@@ -41,7 +40,7 @@ enum End {
     /// The client closed it.
     Closed,
     /// A timeout expired.
-    Silent(&'static str),
+    Timeout(&'static str),
     /// The client violated the protocol.
     Protocol(RtmpError),
     /// The client was refused with a status.
@@ -69,7 +68,7 @@ impl End {
     fn label(&self) -> &'static str {
         match self {
             Self::Closed => "closed",
-            Self::Silent(_) => "timeout",
+            Self::Timeout(_) => "timeout",
             Self::Protocol(error) => error.label(),
             Self::Refused(_) => "refused",
             Self::Ended(..) => "ended",
@@ -86,7 +85,7 @@ struct Live {
     publisher: Publisher,
     handle: SessionHandle,
     ended: CancellationToken,
-    tracks: Tracks,
+    tracks: Demuxer,
     ids: Vec<(TrackKey, TrackId)>,
     bad_tags: u32,
     /// Start of the `bad_tags` window.
@@ -133,7 +132,7 @@ impl Connection {
         match &end {
             End::Closed | End::Socket(_) => {}
             End::Ended(refusal, why) => self.session.end(*refusal, why),
-            End::Silent(why) => self.session.end(Some(Refusal::Unavailable), why),
+            End::Timeout(why) => self.session.end(Some(Refusal::Unavailable), why),
             End::Protocol(error) => {
                 self.session.end(Some(Refusal::Unavailable), &error.to_string());
             }
@@ -142,7 +141,7 @@ impl Connection {
         // Release the stream name before notifying the client.
         self.live = None;
         if !matches!(end, End::Closed | End::Socket(_)) {
-            self.say_goodbye().await;
+            self.linger_close().await;
         }
     }
 
@@ -168,9 +167,9 @@ impl Connection {
                 Ok(Ok(count)) => count,
                 Ok(Err(error)) => return Err(error.into()),
                 Err(_) if self.live.is_some() => {
-                    return Err(End::Silent("The publisher sent nothing for too long."));
+                    return Err(End::Timeout("The publisher sent nothing for too long."));
                 }
-                Err(_) => return Err(End::Silent("No stream was published in time.")),
+                Err(_) => return Err(End::Timeout("No stream was published in time.")),
             };
             self.count_received(count);
             self.session.received(count);
@@ -206,30 +205,30 @@ impl Connection {
         }
         match timeout(self.options.idle_timeout, self.stream.write_all(&output)).await {
             Ok(written) => Ok(written?),
-            Err(_) => Err(End::Silent("The client does not read.")),
+            Err(_) => Err(End::Timeout("The client does not read.")),
         }
     }
 
     /// Flushes the output and does a lingering close.
-    async fn say_goodbye(&mut self) {
-        let farewell = async {
+    async fn linger_close(&mut self) {
+        let close = async {
             if self.flush().await.is_err() {
                 return;
             }
             if self.stream.shutdown().await.is_err() {
                 return;
             }
-            let mut scrap = BytesMut::with_capacity(READ_BYTES);
+            let mut discarded = BytesMut::with_capacity(READ_BYTES);
             let mut left = LINGER_BYTES;
-            while let Ok(count @ 1..) = self.stream.read_buf(&mut scrap).await {
-                scrap.clear();
+            while let Ok(count @ 1..) = self.stream.read_buf(&mut discarded).await {
+                discarded.clear();
                 left = left.saturating_sub(count);
                 if left == 0 {
                     return;
                 }
             }
         };
-        if timeout(LINGER, farewell).await.is_err() {
+        if timeout(LINGER, close).await.is_err() {
             tracing::debug!(peer = %self.peer, "RTMP client kept sending after the end");
         }
     }
@@ -258,11 +257,11 @@ impl Connection {
             }
             Event::Video(time, body) => {
                 let parsed = self.live.as_mut().map(|live| live.tracks.video(time, body));
-                self.note_bad_tag(parsed)?;
+                self.count_bad_tag(parsed)?;
             }
             Event::Audio(time, body) => {
                 let parsed = self.live.as_mut().map(|live| live.tracks.audio(time, body));
-                self.note_bad_tag(parsed)?;
+                self.count_bad_tag(parsed)?;
             }
         }
         self.deliver()
@@ -327,7 +326,7 @@ impl Connection {
             publisher,
             handle,
             ended,
-            tracks: Tracks::default(),
+            tracks: Demuxer::default(),
             ids: Vec::new(),
             bad_tags: 0,
             bad_since: deps.clock.now(),
@@ -339,13 +338,13 @@ impl Connection {
         let Some(live) = self.live.as_deref_mut() else { return Ok(()) };
         let now = self.deps.clock.now();
         while let Some(event) = live.tracks.poll() {
-            live.take(event, now)?;
+            live.apply(event, now)?;
         }
         Ok(())
     }
 
     /// Counts a dropped tag. Too many end the session.
-    fn note_bad_tag(&mut self, parsed: Option<Result<(), TagError>>) -> Result<(), End> {
+    fn count_bad_tag(&mut self, parsed: Option<Result<(), TagError>>) -> Result<(), End> {
         let (Some(live), Some(Err(error))) = (self.live.as_deref_mut(), parsed) else {
             return Ok(());
         };
@@ -382,7 +381,7 @@ impl Connection {
         let peer = self.peer;
         let why = match end {
             End::Closed => String::from("the client closed the connection"),
-            End::Silent(why) => (*why).to_owned(),
+            End::Timeout(why) => (*why).to_owned(),
             End::Protocol(error) => error.to_string(),
             End::Refused(why) | End::Ended(_, why) => why.clone(),
             End::Socket(error) => error.to_string(),
@@ -401,45 +400,45 @@ impl Connection {
 }
 
 impl Live {
-    fn take(&mut self, event: TrackEvent, now: WallTime) -> Result<(), End> {
+    fn apply(&mut self, event: DemuxEvent, now: WallTime) -> Result<(), End> {
         match event {
-            TrackEvent::Announce(kind) => {
+            DemuxEvent::Announce(kind) => {
                 let added = self.publisher.add_track(kind);
                 self.added(TrackKey { kind, id: 0 }, added)?;
             }
-            TrackEvent::Configure(key, codec) => {
+            DemuxEvent::Configure(key, codec) => {
                 if self.track(key).is_none() {
-                    let added = self.add_further(key, &codec);
+                    let added = self.add_extra_track(key, &codec);
                     self.added(key, added)?;
                 }
                 let Some(track) = self.track(key) else { return Ok(()) };
                 if let Err(error) = self.publisher.configure(track, codec) {
-                    return self.not_taken(error);
+                    return self.on_push_error(error);
                 }
             }
-            TrackEvent::Label(key, labels) => {
+            DemuxEvent::Label(key, labels) => {
                 if let Some(track) = self.track(key) {
                     self.publisher.label(track, labels);
                 }
             }
-            TrackEvent::Frame(frame) => {
+            DemuxEvent::Frame(frame) => {
                 let Some(track) = self.track(frame.track) else { return Ok(()) };
                 self.handle.counters().frames_in.fetch_add(1, Ordering::Relaxed);
-                let TrackFrame { pts, dts, keyframe, payload, .. } = frame;
+                let DemuxedFrame { pts, dts, keyframe, payload, .. } = frame;
                 let raw = RawFrame { pts, dts, keyframe, capture: None, payload };
                 if let Err(error) = self.publisher.push(track, raw, now) {
-                    return self.not_taken(error);
+                    return self.on_push_error(error);
                 }
             }
-            TrackEvent::Warn(key, text) => {
+            DemuxEvent::Warn(key, text) => {
                 metrics::counter!("headwater_rtmp_warnings_total", "warning" => key).increment(1);
                 self.publisher.warn(key, text);
             }
-            TrackEvent::LeaveOut(key, text) => {
+            DemuxEvent::Omit(key, text) => {
                 metrics::counter!("headwater_rtmp_warnings_total", "warning" => key).increment(1);
                 self.publisher.leave_out(key, text);
             }
-            TrackEvent::IntraRefresh => self.publisher.warn_of_intra_refresh(),
+            DemuxEvent::IntraRefresh => self.publisher.warn_of_intra_refresh(),
         }
         Ok(())
     }
@@ -449,10 +448,10 @@ impl Live {
     }
 
     /// Adds a non-default track. Additional video tracks are layers of the first.
-    fn add_further(&mut self, key: TrackKey, codec: &Codec) -> Result<TrackId, PushError> {
-        let picture = self.ids.iter().find(|(other, _)| other.kind == key.kind);
-        match (picture, codec.resolution()) {
-            (Some((_, picture)), Some(size)) => self.publisher.add_layer(*picture, size),
+    fn add_extra_track(&mut self, key: TrackKey, codec: &Codec) -> Result<TrackId, PushError> {
+        let base = self.ids.iter().find(|(other, _)| other.kind == key.kind);
+        match (base, codec.resolution()) {
+            (Some((_, base)), Some(size)) => self.publisher.add_layer(*base, size),
             _ => self.publisher.add_track(key.kind),
         }
     }
@@ -463,11 +462,11 @@ impl Live {
                 self.ids.push((key, id));
                 Ok(())
             }
-            Err(error) => self.not_taken(error),
+            Err(error) => self.on_push_error(error),
         }
     }
 
-    fn not_taken(&mut self, error: PushError) -> Result<(), End> {
+    fn on_push_error(&mut self, error: PushError) -> Result<(), End> {
         match error {
             PushError::Ended(reason) => Err(end_of(reason)),
             error if error.is_fatal() => {

@@ -19,7 +19,7 @@ pub enum RtmpError {
     #[error("more than {0} chunk streams on one connection")]
     TooManyChunkStreams(usize),
     /// A message longer than allowed.
-    #[error("a message of {length} bytes is longer than the {max} allowed here")]
+    #[error("a message of {length} bytes exceeds the limit of {max}")]
     MessageTooLong {
         /// The length in its header.
         length: usize,
@@ -27,13 +27,13 @@ pub enum RtmpError {
         max: usize,
     },
     /// The incomplete messages of all chunk streams together are too large.
-    #[error("incomplete messages hold more than {0} bytes")]
+    #[error("incomplete messages exceed {0} bytes")]
     TooMuchBuffered(usize),
     /// Set Chunk Size with 0 or with the top bit set (RTMP 1.0 §5.4.1).
     #[error("a chunk size of {0} is not allowed")]
     ChunkSize(u32),
     /// A message too short for its type.
-    #[error("a message of type {0} is cut short")]
+    #[error("truncated message of type {0}")]
     ShortMessage(u8),
     /// A command or data message that is not AMF0.
     #[error("AMF0: {0}")]

@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_gets_its_c1_back_and_is_through_after_c2() {
+    fn c1_is_echoed_and_c2_completes_the_handshake() {
         let (mut handshake, mut out) = (Handshake::new(1), BytesMut::new());
         let mut input = greeting();
         let c1 = input[1..].to_vec();
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_handshake_may_come_byte_by_byte() {
+    fn a_handshake_may_arrive_byte_by_byte() {
         let (mut handshake, mut out) = (Handshake::new(1), BytesMut::new());
         let mut all = greeting();
         all.extend_from_slice(&[0; PACKET_BYTES]);
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn other_protocols_are_turned_away_at_their_first_byte() {
+    fn other_protocols_are_refused_at_their_first_byte() {
         for first in [b'G', 0x16, 6, 0] {
             let (mut handshake, mut out) = (Handshake::new(1), BytesMut::new());
             let mut input = BytesMut::from(&[first][..]);

@@ -7,7 +7,6 @@
 pub mod amf0;
 pub mod chunk;
 mod connection;
-mod decoder;
 mod deprecated;
 pub mod error;
 pub mod flv;
@@ -15,6 +14,7 @@ pub mod handshake;
 #[cfg(test)]
 mod mutation_tests;
 mod options;
+mod parser;
 pub mod reply;
 mod server;
 pub mod session;
@@ -23,5 +23,5 @@ pub mod target;
 pub(crate) mod testing;
 pub mod tracks;
 
-pub use options::RtmpOptions;
-pub use server::{RtmpDeps, RtmpServer};
+pub use options::{RtmpDeps, RtmpOptions};
+pub use server::RtmpServer;

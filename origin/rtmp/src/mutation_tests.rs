@@ -5,7 +5,7 @@ use bytes::BytesMut;
 use super::error::RtmpError;
 use super::session::{Event, Session, SessionLimits};
 use super::testing::{RECORDED, RECORDED_AV1, RECORDED_H265};
-use super::tracks::{TrackEvent, Tracks};
+use super::tracks::{DemuxEvent, Demuxer};
 
 const LIMITS: SessionLimits =
     SessionLimits { message_bytes: 64 * 1024, buffered_bytes: 96 * 1024, chunk_streams: 16 };
@@ -31,7 +31,7 @@ struct Outcome {
 }
 
 fn run(bytes: &[u8], random: &mut Random) -> Outcome {
-    let (mut session, mut tracks) = (Session::new(LIMITS, 1), Tracks::default());
+    let (mut session, mut tracks) = (Session::new(LIMITS, 1), Demuxer::default());
     let (mut input, mut rest, mut outcome) = (BytesMut::new(), bytes, Outcome::default());
     while !rest.is_empty() {
         let (piece, later) = rest.split_at(rest.len().min(1 + random.below(5_000)));
@@ -66,11 +66,11 @@ fn run(bytes: &[u8], random: &mut Random) -> Outcome {
             };
             outcome.dropped_tags += usize::from(parsed.is_err());
             while let Some(event) = tracks.poll() {
-                outcome.frames += usize::from(matches!(event, TrackEvent::Frame(_)));
+                outcome.frames += usize::from(matches!(event, DemuxEvent::Frame(_)));
             }
         }
-        assert!(input.len() <= HANDSHAKE_BYTES, "input is left lying: {}", input.len());
-        assert!(session.take_output().len() < 64 * 1024, "answers grow without bound");
+        assert!(input.len() <= HANDSHAKE_BYTES, "unconsumed input: {}", input.len());
+        assert!(session.take_output().len() < 64 * 1024, "responses grow without bound");
     }
     outcome
 }
@@ -100,7 +100,7 @@ fn damaged(recording: &[u8], random: &mut Random) -> Vec<u8> {
 }
 
 #[test]
-fn the_recordings_themselves_are_read_whole() {
+fn intact_recordings_parse_completely() {
     for (recording, frames) in
         [(RECORDED, 30 + 88), (RECORDED_H265, 15 + 76), (RECORDED_AV1, 10 + 51)]
     {
@@ -111,7 +111,7 @@ fn the_recordings_themselves_are_read_whole() {
 }
 
 #[test]
-fn damage_to_a_recorded_session_ends_in_errors_never_worse() {
+fn corrupted_sessions_cause_only_errors() {
     let (mut errors, mut survived, mut frames) = (0, 0, 0);
     for seed in 0..3_000 {
         let mut random = Random(seed);
@@ -125,7 +125,7 @@ fn damage_to_a_recorded_session_ends_in_errors_never_worse() {
 }
 
 #[test]
-fn noise_after_the_handshake_ends_in_errors_never_worse() {
+fn noise_after_the_handshake_causes_only_errors() {
     for seed in 0..2_000 {
         let mut random = Random(seed);
         let mut bytes = RECORDED[..HANDSHAKE_BYTES].to_vec();

@@ -1,9 +1,28 @@
 //! Settings and dependencies of the RTMP listener.
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
+use headwater_access::Access;
+use headwater_live::clock::Clock;
+use headwater_live::sessions::Sessions;
+use headwater_live::streams::Streams;
+
 use super::session::SessionLimits;
+
+/// The node services that the listener uses.
+#[derive(Clone)]
+pub struct RtmpDeps {
+    /// Access control.
+    pub access: Arc<Access>,
+    /// The node's sessions.
+    pub sessions: Sessions,
+    /// The node's streams.
+    pub streams: Streams,
+    /// The node's clock.
+    pub clock: Clock,
+}
 
 /// Settings of the RTMP listener.
 #[derive(Debug, Clone, PartialEq, Eq)]

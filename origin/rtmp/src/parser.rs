@@ -38,7 +38,7 @@ pub(super) type Units = Vec<Result<Unit, CodecError>>;
 
 /// Parser state of a video track.
 #[derive(Debug)]
-pub(super) struct VideoDecoder {
+pub(super) struct VideoParser {
     codec: VideoCodec,
     frames: VideoFrames,
     /// Timestamps for codecs with exactly one frame per tag.
@@ -59,7 +59,7 @@ enum VideoFrames {
 /// NAL length size if there is no configuration record.
 const LENGTH_BYTES: u8 = 4;
 
-impl VideoDecoder {
+impl VideoParser {
     /// Creates an unconfigured parser.
     fn of(codec: VideoCodec) -> Result<Self, CodecError> {
         let frames = match codec {
@@ -79,9 +79,9 @@ impl VideoDecoder {
         codec: VideoCodec,
         record: &Bytes,
     ) -> Result<(Self, Option<Codec>), CodecError> {
-        let mut decoder = Self::of(codec)?;
-        let config = decoder.configure(record)?;
-        Ok((decoder, config))
+        let mut parser = Self::of(codec)?;
+        let config = parser.configure(record)?;
+        Ok((parser, config))
     }
 
     /// Applies a new record for the same codec.
@@ -117,16 +117,16 @@ impl VideoDecoder {
     /// For cameras that send parameter sets only in keyframes, never in a record. `None` if this
     /// frame has none.
     pub(super) fn from_keyframe(codec: VideoCodec, data: &Bytes) -> Option<Self> {
-        fn tells<S: InBandSets>(data: &Bytes) -> bool {
+        fn has_parameter_sets<S: InBandSets>(data: &Bytes) -> bool {
             let unit = AccessUnits::<S>::new().length_prefixed(data, LENGTH_BYTES);
             unit.is_ok_and(|unit| unit.config_changed.is_some())
         }
-        let tells = match codec {
-            VideoCodec::Avc => tells::<h264::ParameterSets>(data),
-            VideoCodec::Hevc => tells::<h265::ParameterSets>(data),
+        let has_parameter_sets = match codec {
+            VideoCodec::Avc => has_parameter_sets::<h264::ParameterSets>(data),
+            VideoCodec::Hevc => has_parameter_sets::<h265::ParameterSets>(data),
             _ => false,
         };
-        if tells { Self::of(codec).ok() } else { None }
+        if has_parameter_sets { Self::of(codec).ok() } else { None }
     }
 
     pub(super) fn codec(&self) -> VideoCodec {
@@ -194,13 +194,13 @@ fn drain<S: InBandSets>(assembler: &mut Assembler<S>, codec: fn(S::Config) -> Co
 
 /// Parser state of an audio track.
 #[derive(Debug)]
-pub(super) struct AudioDecoder {
+pub(super) struct AudioParser {
     codec: AudioCodec,
     /// The last configuration from an ADTS header.
     adts: Option<AacConfig>,
 }
 
-impl AudioDecoder {
+impl AudioParser {
     /// Parses an AudioSpecificConfig or an Opus identification header.
     pub(super) fn new(codec: AudioCodec, header: &[u8]) -> Result<(Self, Codec), CodecError> {
         let config = match codec {
@@ -244,10 +244,10 @@ impl AudioDecoder {
             if let Some(rate) = ClockRate::new(config.sample_rate) {
                 next = next.plus(MediaDuration::new(config.frame_samples.into(), rate));
             }
-            let is_news = self.adts.as_ref() != Some(&config);
-            let news = is_news.then(|| Codec::Aac(config.clone()));
+            let is_changed = self.adts.as_ref() != Some(&config);
+            let changed = is_changed.then(|| Codec::Aac(config.clone()));
             self.adts = Some(config);
-            Ok(unit(payload, news, time))
+            Ok(unit(payload, changed, time))
         });
         frames.collect()
     }

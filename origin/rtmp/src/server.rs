@@ -5,37 +5,20 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use headwater_access::Access;
-use headwater_live::clock::Clock;
 use headwater_live::listen;
-use headwater_live::sessions::Sessions;
 use headwater_live::slots::{Idle, Open, Places};
-use headwater_live::streams::Streams;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio_util::sync::CancellationToken;
 
 use super::connection::Connection;
-use super::options::RtmpOptions;
+use super::options::{RtmpDeps, RtmpOptions};
 
 /// Pause after a failed `accept`: the usual cause, too many open files, persists for a while.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
 /// Grace period before a connection that is not publishing may be evicted.
-const UNPUBLISHED: Duration = Duration::from_secs(2);
-
-/// The node services that the listener uses.
-#[derive(Clone)]
-pub struct RtmpDeps {
-    /// Access control.
-    pub access: Arc<Access>,
-    /// The node's sessions.
-    pub sessions: Sessions,
-    /// The node's streams.
-    pub streams: Streams,
-    /// The node's clock.
-    pub clock: Clock,
-}
+const EVICTION_GRACE: Duration = Duration::from_secs(2);
 
 /// A bound listener.
 pub struct RtmpServer {
@@ -65,21 +48,21 @@ impl RtmpServer {
     /// Accepts publishers until `shutdown`, then ends their sessions with a status and waits for
     /// them to close.
     pub async fn run(self, shutdown: CancellationToken) {
-        let mut places = Places::new("rtmp", self.options.connections, UNPUBLISHED);
+        let mut slots = Places::new("rtmp", self.options.connections, EVICTION_GRACE);
         let mut tasks = JoinSet::new();
         loop {
             let accepted = tokio::select! {
                 biased;
                 () = shutdown.cancelled() => break,
                 accepted = self.listener.accept() => accepted,
-                Some(over) = tasks.join_next_with_id() => {
-                    places.leave(ended(over));
+                Some(result) = tasks.join_next_with_id() => {
+                    slots.leave(ended(result));
                     continue;
                 }
             };
             match accepted {
                 Ok((stream, peer)) => {
-                    self.start(stream, listen::unmapped(peer), &mut places, &mut tasks, &shutdown);
+                    self.start(stream, listen::unmapped(peer), &mut slots, &mut tasks, &shutdown);
                 }
                 Err(error) => {
                     tracing::warn!(%error, "an RTMP connection could not be accepted");
@@ -89,8 +72,8 @@ impl RtmpServer {
             }
         }
         drop(self.listener);
-        while let Some(over) = tasks.join_next_with_id().await {
-            ended(over);
+        while let Some(result) = tasks.join_next_with_id().await {
+            ended(result);
         }
     }
 
@@ -98,11 +81,11 @@ impl RtmpServer {
         &self,
         stream: TcpStream,
         peer: SocketAddr,
-        places: &mut Places,
+        slots: &mut Places,
         tasks: &mut JoinSet<()>,
         shutdown: &CancellationToken,
     ) {
-        if !places.has_room(0) {
+        if !slots.has_room(0) {
             metrics::counter!("headwater_rtmp_connections_refused_total", "reason" => "limit")
                 .increment(1);
             tracing::debug!(%peer, limit = self.options.connections, "RTMP connection refused");
@@ -125,13 +108,13 @@ impl RtmpServer {
             let _open = Open::new(metrics::gauge!("headwater_rtmp_connections"));
             connection.run().await;
         });
-        places.take(peer, idle, task);
+        slots.take(peer, idle, task);
     }
 }
 
 /// The id of a finished task. A panic is logged and ends only its own connection.
-fn ended(over: Result<(Id, ()), JoinError>) -> Id {
-    match over {
+fn ended(result: Result<(Id, ()), JoinError>) -> Id {
+    match result {
         Ok((id, ())) => id,
         Err(error) => {
             if error.is_panic() {

@@ -322,7 +322,7 @@ impl Session {
         let values = match amf0::decode_all(payload) {
             Ok(values) => values,
             Err(error) => {
-                tracing::debug!(%error, "metadata that is not AMF0 was passed over");
+                tracing::debug!(%error, "ignoring metadata that is not AMF0");
                 return None;
             }
         };
@@ -375,7 +375,7 @@ impl Session {
             // Ignore statuses, and responses to requests that we never send.
             "_result" | "_error" | "onStatus" => {}
             _ if transaction != 0.0 => {
-                let why = "This server takes publishers and knows no such command.";
+                let why = "Unknown command: this server only accepts publishers.";
                 self.replies.error(transaction, "NetConnection.Call.Failed", why);
             }
             _ => {}
@@ -396,7 +396,7 @@ impl Session {
         let tc_url = text("tcUrl").unwrap_or_default();
         let refused = if app.len() > target::TEXT_BYTES_MAX || tc_url.len() > target::TEXT_BYTES_MAX
         {
-            Some(format!("app and tcUrl have at most {} bytes", target::TEXT_BYTES_MAX))
+            Some(format!("app and tcUrl are limited to {} bytes", target::TEXT_BYTES_MAX))
         } else {
             target::check_app(app).err().map(|error| error.to_string())
         };
@@ -414,7 +414,7 @@ impl Session {
 
     fn publish(&mut self, stream: u32, key: Option<&Value>) -> Result<Option<Event>, RtmpError> {
         if self.is_live() {
-            let why = "This connection publishes already: open another for a second stream.";
+            let why = "This connection is already publishing: open another for a second stream.";
             self.replies.status(stream, "error", Refusal::BadName.code(), why);
             return Ok(None);
         }
@@ -424,7 +424,7 @@ impl Session {
         self.state = State::Pending(stream);
         let key = key.and_then(Value::as_str).unwrap_or_default();
         let name = if key.len() > target::TEXT_BYTES_MAX {
-            Err(format!("a stream key has at most {} bytes", target::TEXT_BYTES_MAX))
+            Err(format!("a stream key is limited to {} bytes", target::TEXT_BYTES_MAX))
         } else {
             target::stream_name(&self.app, key).map_err(|error| error.to_string())
         };
@@ -451,7 +451,7 @@ impl Session {
 
     fn refuse_play(&mut self, stream: u32) -> Event {
         self.state = State::Closed;
-        let why = "This server does not play by RTMP: use WHEP (WebRTC) or HLS.";
+        let why = "RTMP playback is not supported: use WHEP (WebRTC) or HLS.";
         self.replies.status(stream, "error", "NetStream.Play.Failed", why);
         Event::Close(why.to_owned())
     }

@@ -7,7 +7,7 @@ use super::chunk::{ChunkLimits, ChunkReader, ChunkWriter, Message};
 use super::reply::kind;
 use super::session::{Event, Session, SessionLimits};
 
-const HANDSHAKE_ANSWER_BYTES: usize = 1 + 2 * 1_536;
+const HANDSHAKE_RESPONSE_BYTES: usize = 1 + 2 * 1_536;
 
 /// The order of an encoder's commands before `publish`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -102,13 +102,13 @@ impl ClientBytes {
 }
 
 /// Parses the server's responses.
-pub(crate) struct Answers {
+pub(crate) struct Responses {
     reader: ChunkReader,
     input: BytesMut,
     handshake: bool,
 }
 
-impl Answers {
+impl Responses {
     pub(crate) fn new() -> Self {
         let limits = ChunkLimits { streams: 8, message_bytes: 100_000, buffered_bytes: 100_000 };
         Self { reader: ChunkReader::new(limits), input: BytesMut::new(), handshake: true }
@@ -118,10 +118,10 @@ impl Answers {
     pub(crate) fn read(&mut self, bytes: &[u8]) -> Vec<Message> {
         self.input.extend_from_slice(bytes);
         if self.handshake {
-            if self.input.len() < HANDSHAKE_ANSWER_BYTES {
+            if self.input.len() < HANDSHAKE_RESPONSE_BYTES {
                 return Vec::new();
             }
-            self.input.advance(HANDSHAKE_ANSWER_BYTES);
+            self.input.advance(HANDSHAKE_RESPONSE_BYTES);
             self.handshake = false;
         }
         let mut messages = Vec::new();

@@ -9,14 +9,17 @@ use headwater_media::{ClockRate, Codec, Labels, Language, MediaKind, MediaTime};
 use thiserror::Error;
 
 use super::amf0::Value;
-use super::decoder::{AudioDecoder, Unit, Units, VideoDecoder};
-use super::flv::{AudioCodec, AudioTag, FlvError, VideoCodec, VideoTag, audio_tags, video_tags};
+use super::flv::{AudioCodec, AudioTag, FlvError, VideoCodec, VideoPacket, audio_tags, video_tags};
+use super::parser::{AudioParser, Unit, Units, VideoParser};
+#[allow(deprecated, reason = "re-exports old names")]
+#[doc(hidden)]
+pub use crate::deprecated::{TrackEvent, TrackFrame, Tracks};
 
 /// Maximum tracks per publisher.
 const TRACKS_MAX: usize = 32;
 /// Frames without a sequence header that trigger a warning. A few may precede the header.
-const HEADLESS_FRAMES: u32 = 50;
-/// Key of [`TrackEvent::IntraRefresh`] in `warned`.
+const MISSING_HEADER_FRAMES: u32 = 50;
+/// Key of [`DemuxEvent::IntraRefresh`] in `warned`.
 const INTRA_REFRESH: &str = "rtmp_intra_refresh";
 
 /// Why a publisher's tag was dropped.
@@ -30,7 +33,7 @@ pub enum TagError {
     #[error("{0}")]
     Codec(#[from] CodecError),
     /// A frame arrived before its sequence header.
-    #[error("a frame came before its codec's header")]
+    #[error("a frame arrived before its sequence header")]
     NoHeader,
 }
 
@@ -43,9 +46,9 @@ pub struct TrackKey {
     pub id: u8,
 }
 
-/// Output of [`Tracks`].
+/// Output of [`Demuxer`].
 #[derive(Debug, Clone, PartialEq)]
-pub enum TrackEvent {
+pub enum DemuxEvent {
     /// The default track of this kind is expected. Emitted once per kind.
     Announce(MediaKind),
     /// A track's codec configuration: the first one and every change.
@@ -53,18 +56,18 @@ pub enum TrackEvent {
     /// A track's language or video range. Emitted after its configuration.
     Label(TrackKey, Labels),
     /// A frame.
-    Frame(TrackFrame),
+    Frame(DemuxedFrame),
     /// A warning for the operator. Emitted once per key.
     Warn(&'static str, String),
     /// Like `Warn`, for media omitted from the stream.
-    LeaveOut(&'static str, String),
+    Omit(&'static str, String),
     /// The stream uses intra refresh, so only its first frame is a keyframe. Emitted once.
     IntraRefresh,
 }
 
 /// A frame on the publisher's timeline, in microseconds.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TrackFrame {
+pub struct DemuxedFrame {
     /// Its track.
     pub track: TrackKey,
     /// Presentation time.
@@ -80,35 +83,35 @@ pub struct TrackFrame {
 #[derive(Debug)]
 struct Track {
     key: TrackKey,
-    decoder: Option<Decoder>,
+    parser: Option<Parser>,
     /// Whether its last header was unsupported.
-    is_left_out: bool,
+    is_omitted: bool,
     config: Option<Codec>,
     labels: Labels,
     is_announced: bool,
     /// Frames received without a sequence header.
-    headless: u32,
+    frames_without_header: u32,
 }
 
 #[derive(Debug)]
-enum Decoder {
-    Video(VideoDecoder),
-    Audio(AudioDecoder),
+enum Parser {
+    Video(VideoParser),
+    Audio(AudioParser),
 }
 
 /// Demuxes the tags of one publisher.
 #[derive(Debug, Default)]
-pub struct Tracks {
+pub struct Demuxer {
     /// The last tag's unwrapped time in milliseconds.
     last_millis: Option<i64>,
     tracks: Vec<Track>,
     warned: Vec<&'static str>,
-    events: VecDeque<TrackEvent>,
+    events: VecDeque<DemuxEvent>,
 }
 
-impl Tracks {
+impl Demuxer {
     /// The next event. Drain after each tag.
-    pub fn poll(&mut self) -> Option<TrackEvent> {
+    pub fn poll(&mut self) -> Option<DemuxEvent> {
         self.events.pop_front()
     }
 
@@ -116,14 +119,14 @@ impl Tracks {
     pub fn metadata(&mut self, metadata: &Value) {
         let video = metadata
             .get("videocodecid")
-            .and_then(|id| named(id, VideoCodec::from_number, VideoCodec::from_four_cc));
-        if video.is_some_and(is_carried_video) {
+            .and_then(|id| codec_id(id, VideoCodec::from_number, VideoCodec::from_four_cc));
+        if video.is_some_and(is_supported_video) {
             self.announce(TrackKey { kind: MediaKind::Video, id: 0 });
         }
         let audio = metadata
             .get("audiocodecid")
-            .and_then(|id| named(id, AudioCodec::from_number, AudioCodec::from_four_cc));
-        if audio.is_some_and(is_carried_audio) {
+            .and_then(|id| codec_id(id, AudioCodec::from_number, AudioCodec::from_four_cc));
+        if audio.is_some_and(is_supported_audio) {
             self.announce(TrackKey { kind: MediaKind::Audio, id: 0 });
         }
         self.language(0, metadata);
@@ -148,19 +151,19 @@ impl Tracks {
         change(&mut track.labels);
         if track.config.is_some() {
             let labels = track.labels.clone();
-            self.events.push_back(TrackEvent::Label(key, labels));
+            self.events.push_back(DemuxEvent::Label(key, labels));
         }
     }
 
     /// Flushes buffered frames at the end of the stream.
     pub fn finish(&mut self) {
         for at in 0..self.tracks.len() {
-            let Some(Track { key, decoder: Some(Decoder::Video(decoder)), .. }) =
+            let Some(Track { key, parser: Some(Parser::Video(parser)), .. }) =
                 self.tracks.get_mut(at)
             else {
                 continue;
             };
-            let (key, units) = (*key, decoder.finish());
+            let (key, units) = (*key, parser.finish());
             // The stream is over, so errors no longer matter.
             self.units(key, units).ok();
         }
@@ -185,57 +188,58 @@ impl Tracks {
         result
     }
 
-    fn video_tag(&mut self, key: TrackKey, millis: i64, tag: VideoTag) -> Result<(), TagError> {
+    fn video_tag(&mut self, key: TrackKey, millis: i64, tag: VideoPacket) -> Result<(), TagError> {
         match tag {
-            VideoTag::Header(codec, record) => {
-                if !self.carries_video(codec) {
+            VideoPacket::Header(codec, record) => {
+                if !self.check_video_codec(codec) {
                     return Ok(());
                 }
                 let known = self.tracks.iter_mut().find(|track| track.key == key);
-                let read = match known.and_then(|track| track.decoder.as_mut()) {
-                    Some(Decoder::Video(decoder)) if decoder.codec() == codec => {
-                        let units = decoder.finish();
-                        let config = decoder.configure(&record);
+                let read = match known.and_then(|track| track.parser.as_mut()) {
+                    Some(Parser::Video(parser)) if parser.codec() == codec => {
+                        let units = parser.finish();
+                        let config = parser.configure(&record);
                         self.units(key, units)?;
                         config.map(|config| (None, config))
                     }
-                    _ => VideoDecoder::new(codec, &record)
-                        .map(|(decoder, config)| (Some(Decoder::Video(decoder)), config)),
+                    _ => VideoParser::new(codec, &record)
+                        .map(|(parser, config)| (Some(Parser::Video(parser)), config)),
                 };
                 self.header(key, read)
             }
-            VideoTag::Frame { codec, composition, nanos, data, .. } => {
-                if !self.carries_video(codec) {
+            VideoPacket::Frame { codec, composition, nanos, data, .. } => {
+                if !self.check_video_codec(codec) {
                     return Ok(());
                 }
                 let dts = micros(millis, nanos);
                 let pts = dts.saturating_add(i64::from(composition).saturating_mul(1_000));
                 let time = |micros| MediaTime::new(micros, ClockRate::MICROS);
                 let stamp = FrameStamp { pts: time(pts), dts: time(dts) };
-                let begun = || VideoDecoder::from_keyframe(codec, &data).map(Decoder::Video);
-                let is_its = |decoder: &Decoder| matches!(decoder, Decoder::Video(decoder) if decoder.codec() == codec);
-                let Some(Decoder::Video(decoder)) = self.decoder(key, is_its, begun)? else {
+                let from_frame = || VideoParser::from_keyframe(codec, &data).map(Parser::Video);
+                let matches_codec = |parser: &Parser| matches!(parser, Parser::Video(parser) if parser.codec() == codec);
+                let Some(Parser::Video(parser)) = self.parser(key, matches_codec, from_frame)?
+                else {
                     return Ok(());
                 };
-                let units = decoder.take(&data, stamp);
-                if decoder.has_intra_refresh() && !self.warned.contains(&INTRA_REFRESH) {
+                let units = parser.take(&data, stamp);
+                if parser.has_intra_refresh() && !self.warned.contains(&INTRA_REFRESH) {
                     self.warned.push(INTRA_REFRESH);
-                    self.events.push_back(TrackEvent::IntraRefresh);
+                    self.events.push_back(DemuxEvent::IntraRefresh);
                 }
                 self.units(key, units)
             }
-            VideoTag::TsHeader(_) => {
-                let text = "the video's header is in MPEG-2 TS form, which is not carried over \
+            VideoPacket::TsHeader(_) => {
+                let text = "the video's header is in MPEG-2 TS format, which is not supported over \
                             RTMP: send an av1C sequence start";
                 self.warn("rtmp_video_ts_header", text.to_owned());
                 Ok(())
             }
-            VideoTag::Transfer(transfer) => {
+            VideoPacket::Transfer(transfer) => {
                 let range = transfer.map_or(VideoRange::Sdr, VideoRange::of);
                 self.label(key, |labels| labels.range = range);
                 Ok(())
             }
-            VideoTag::End => Ok(()),
+            VideoPacket::End => Ok(()),
         }
     }
 
@@ -256,26 +260,27 @@ impl Tracks {
     fn audio_tag(&mut self, key: TrackKey, millis: i64, tag: AudioTag) -> Result<(), TagError> {
         match tag {
             AudioTag::Header(codec, header) => {
-                if !self.carries_audio(codec) {
+                if !self.check_audio_codec(codec) {
                     return Ok(());
                 }
-                let read = AudioDecoder::new(codec, &header);
+                let read = AudioParser::new(codec, &header);
                 self.header(
                     key,
-                    read.map(|(decoder, config)| (Some(Decoder::Audio(decoder)), Some(config))),
+                    read.map(|(parser, config)| (Some(Parser::Audio(parser)), Some(config))),
                 )
             }
             AudioTag::Frame { codec, nanos, data } => {
-                if !self.carries_audio(codec) {
+                if !self.check_audio_codec(codec) {
                     return Ok(());
                 }
                 let time = MediaTime::new(micros(millis, nanos), ClockRate::MICROS);
-                let begun = || AudioDecoder::from_frame(codec, &data).map(Decoder::Audio);
-                let is_its = |decoder: &Decoder| matches!(decoder, Decoder::Audio(decoder) if decoder.codec() == codec);
-                let Some(Decoder::Audio(decoder)) = self.decoder(key, is_its, begun)? else {
+                let from_frame = || AudioParser::from_frame(codec, &data).map(Parser::Audio);
+                let matches_codec = |parser: &Parser| matches!(parser, Parser::Audio(parser) if parser.codec() == codec);
+                let Some(Parser::Audio(parser)) = self.parser(key, matches_codec, from_frame)?
+                else {
                     return Ok(());
                 };
-                let units = decoder.take(&data, time);
+                let units = parser.take(&data, time);
                 self.units(key, units)
             }
             AudioTag::End => Ok(()),
@@ -284,41 +289,41 @@ impl Tracks {
 
     /// The parser for a frame: the track's own if its codec matches, else one created from the
     /// frame. `None` if the track is omitted.
-    fn decoder(
+    fn parser(
         &mut self,
         key: TrackKey,
-        is_its: impl Fn(&Decoder) -> bool,
-        begun: impl FnOnce() -> Option<Decoder>,
-    ) -> Result<Option<&mut Decoder>, TagError> {
+        matches_codec: impl Fn(&Parser) -> bool,
+        from_frame: impl FnOnce() -> Option<Parser>,
+    ) -> Result<Option<&mut Parser>, TagError> {
         let Some(track) = self.track(key) else { return Ok(None) };
-        if !track.is_left_out && !track.decoder.as_ref().is_some_and(is_its) {
-            let Some(decoder) = begun() else {
-                self.note_headless(key);
+        if !track.is_omitted && !track.parser.as_ref().is_some_and(matches_codec) {
+            let Some(parser) = from_frame() else {
+                self.count_missing_header(key);
                 return Err(TagError::NoHeader);
             };
-            track.decoder = Some(decoder);
+            track.parser = Some(parser);
         }
-        let track = self.track(key).filter(|track| !track.is_left_out);
-        Ok(track.and_then(|track| track.decoder.as_mut()))
+        let track = self.track(key).filter(|track| !track.is_omitted);
+        Ok(track.and_then(|track| track.parser.as_mut()))
     }
 
     /// Finds or adds a track; `None` at the limit.
     fn track(&mut self, key: TrackKey) -> Option<&mut Track> {
         let known = self.tracks.iter().position(|track| track.key == key);
         if known.is_none() && self.tracks.len() >= TRACKS_MAX {
-            let text = format!("more than {TRACKS_MAX} tracks: the others are left out");
+            let text = format!("more than {TRACKS_MAX} tracks: the rest are ignored");
             self.warn("rtmp_tracks", text);
             return None;
         }
         if known.is_none() {
             self.tracks.push(Track {
                 key,
-                decoder: None,
-                is_left_out: false,
+                parser: None,
+                is_omitted: false,
                 config: None,
                 labels: Labels::default(),
                 is_announced: false,
-                headless: 0,
+                frames_without_header: 0,
             });
         }
         match known {
@@ -331,15 +336,15 @@ impl Tracks {
     fn announce(&mut self, key: TrackKey) {
         let Some(track) = self.track(key) else { return };
         if !std::mem::replace(&mut track.is_announced, true) && key.id == 0 {
-            self.events.push_back(TrackEvent::Announce(key.kind));
+            self.events.push_back(DemuxEvent::Announce(key.kind));
         }
     }
 
     /// Counts a frame without a header, and warns once the header is overdue.
-    fn note_headless(&mut self, key: TrackKey) {
+    fn count_missing_header(&mut self, key: TrackKey) {
         let Some(track) = self.tracks.iter_mut().find(|track| track.key == key) else { return };
-        track.headless = track.headless.saturating_add(1);
-        if track.headless < HEADLESS_FRAMES {
+        track.frames_without_header = track.frames_without_header.saturating_add(1);
+        if track.frames_without_header < MISSING_HEADER_FRAMES {
             return;
         }
         let (warning, name, header) = match key.kind {
@@ -347,7 +352,7 @@ impl Tracks {
             MediaKind::Audio => ("rtmp_no_audio_header", "audio", "AudioSpecificConfig"),
         };
         let text = format!(
-            "the {name} is left out, for its codec's header has not come ({header}): restart the encoder's \
+            "the {name} is left out because its {header} is missing: restart the encoder's \
              stream, or publish by SRT"
         );
         self.warn(warning, text);
@@ -360,8 +365,8 @@ impl Tracks {
                 Ok(Unit { payload, keyframe, config, stamp }) => {
                     config.into_iter().for_each(|config| self.configure(key, config));
                     if let Some(FrameStamp { pts, dts }) = stamp.filter(|_| !payload.is_empty()) {
-                        let frame = TrackFrame { track: key, pts, dts, keyframe, payload };
-                        self.events.push_back(TrackEvent::Frame(frame));
+                        let frame = DemuxedFrame { track: key, pts, dts, keyframe, payload };
+                        self.events.push_back(DemuxEvent::Frame(frame));
                     }
                 }
                 Err(error) => result = Err(error.into()),
@@ -378,9 +383,9 @@ impl Tracks {
         };
         let is_first = track.config.replace(config.clone()).is_none();
         let labels = track.labels.clone();
-        self.events.push_back(TrackEvent::Configure(key, config));
+        self.events.push_back(DemuxEvent::Configure(key, config));
         if is_first && labels != Labels::default() {
-            self.events.push_back(TrackEvent::Label(key, labels));
+            self.events.push_back(DemuxEvent::Label(key, labels));
         }
     }
 
@@ -388,100 +393,100 @@ impl Tracks {
     fn header(
         &mut self,
         key: TrackKey,
-        read: Result<(Option<Decoder>, Option<Codec>), CodecError>,
+        read: Result<(Option<Parser>, Option<Codec>), CodecError>,
     ) -> Result<(), TagError> {
         match read {
-            Ok((decoder, config)) => {
+            Ok((parser, config)) => {
                 if let Some(track) = self.track(key) {
-                    track.is_left_out = false;
-                    track.decoder = decoder.or(track.decoder.take());
+                    track.is_omitted = false;
+                    track.parser = parser.or(track.parser.take());
                 }
                 config.into_iter().for_each(|config| self.configure(key, config));
                 Ok(())
             }
             Err(CodecError::Unsupported(what)) => {
                 if let Some(track) = self.track(key) {
-                    track.is_left_out = true;
+                    track.is_omitted = true;
                 }
                 let (warning, name, remedy) = match key.kind {
                     MediaKind::Video => ("rtmp_video_header", "video", "8-bit 4:2:0 H.264"),
                     MediaKind::Audio => ("rtmp_audio_header", "audio", "stereo AAC-LC or Opus"),
                 };
                 let text = format!(
-                    "the {name} is left out, for {what} is not supported: set the encoder to \
+                    "the {name} is left out because {what} is not supported: set the encoder to \
                      {remedy}"
                 );
-                self.leave_out(warning, text);
+                self.omit(warning, text);
                 Ok(())
             }
             Err(error) => Err(error.into()),
         }
     }
 
-    fn carries_video(&mut self, codec: VideoCodec) -> bool {
-        let carried = is_carried_video(codec);
-        if !carried {
+    fn check_video_codec(&mut self, codec: VideoCodec) -> bool {
+        let supported = is_supported_video(codec);
+        if !supported {
             let text = format!(
-                "the video is {}, which is not carried, and is left out: set the encoder to \
+                "the video is left out because {} is not supported: set the encoder to \
                  H.264, H.265, AV1 or VP9 (ffmpeg: -c:v libx264)",
                 codec.name()
             );
-            self.leave_out("rtmp_video_codec", text);
+            self.omit("rtmp_video_codec", text);
         }
-        carried
+        supported
     }
 
-    fn carries_audio(&mut self, codec: AudioCodec) -> bool {
-        let carried = is_carried_audio(codec);
-        if !carried {
+    fn check_audio_codec(&mut self, codec: AudioCodec) -> bool {
+        let supported = is_supported_audio(codec);
+        if !supported {
             let text = format!(
-                "the audio is {}, which is not carried, and is left out: set the encoder to AAC \
+                "the audio is left out because {} is not supported: set the encoder to AAC \
                  or Opus (ffmpeg: -c:a aac)",
                 codec.name()
             );
-            self.leave_out("rtmp_audio_codec", text);
+            self.omit("rtmp_audio_codec", text);
         }
-        carried
+        supported
     }
 
-    fn leave_out(&mut self, key: &'static str, text: String) {
+    fn omit(&mut self, key: &'static str, text: String) {
         if !self.warned.contains(&key) {
             self.warned.push(key);
-            self.events.push_back(TrackEvent::LeaveOut(key, text));
+            self.events.push_back(DemuxEvent::Omit(key, text));
         }
     }
 
     fn warn(&mut self, key: &'static str, text: String) {
         if !self.warned.contains(&key) {
             self.warned.push(key);
-            self.events.push_back(TrackEvent::Warn(key, text));
+            self.events.push_back(DemuxEvent::Warn(key, text));
         }
     }
 }
 
-fn is_carried_video(codec: VideoCodec) -> bool {
+fn is_supported_video(codec: VideoCodec) -> bool {
     !matches!(codec, VideoCodec::Legacy(_) | VideoCodec::FourCc(_))
 }
 
-fn is_carried_audio(codec: AudioCodec) -> bool {
+fn is_supported_audio(codec: AudioCodec) -> bool {
     !matches!(codec, AudioCodec::Legacy(_) | AudioCodec::FourCc(_))
 }
 
 /// Parses a codec id from metadata: a number or a FourCC string.
-fn named<T>(
+fn codec_id<T>(
     id: &Value,
     from_number: impl Fn(u32) -> T,
     from_four_cc: impl Fn([u8; 4]) -> T,
 ) -> Option<T> {
     match id {
-        Value::Number(number) => whole(*number).map(from_number),
+        Value::Number(number) => exact_u32(*number).map(from_number),
         Value::String(text) => text.as_bytes().try_into().ok().map(from_four_cc),
         _ => None,
     }
 }
 
 /// Converts a double that is exactly a `u32`.
-fn whole(number: f64) -> Option<u32> {
+fn exact_u32(number: f64) -> Option<u32> {
     let fits = number.fract() == 0.0 && (0.0..=f64::from(u32::MAX)).contains(&number);
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "checked above")]
     fits.then_some(number as u32)

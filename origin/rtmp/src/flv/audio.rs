@@ -3,6 +3,9 @@
 use bytes::Bytes;
 
 use super::{FlvError, TrackTags, modifiers, tracks, u8};
+#[allow(deprecated, reason = "re-exports old names")]
+#[doc(hidden)]
+pub use crate::deprecated::parse_audio;
 
 /// The codec of an audio tag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

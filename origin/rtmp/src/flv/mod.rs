@@ -6,24 +6,24 @@ pub mod video;
 pub use audio::{AudioCodec, AudioTag, audio_tags};
 use bytes::{Buf, Bytes};
 use thiserror::Error;
-pub use video::{VideoCodec, VideoTag, video_tags};
+pub use video::{VideoCodec, VideoPacket, video_tags};
 
-#[allow(deprecated, reason = "programs may still use them")]
+#[allow(deprecated, reason = "re-exports old names")]
 #[doc(hidden)]
-pub use crate::deprecated::{Parsed, parse_audio, parse_video};
+pub use crate::deprecated::{Parsed, VideoTag, parse_audio, parse_video};
 
 /// An invalid FLV tag from the publisher.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum FlvError {
     /// The tag ends inside its header.
-    #[error("a tag is cut short")]
+    #[error("truncated tag")]
     Truncated,
     /// An unknown packet type.
-    #[error("packet type {0} is not known")]
+    #[error("unknown packet type {0}")]
     PacketType(u8),
     /// A nested multitrack packet or an unknown multitrack type.
-    #[error("multitrack type {0} is not known")]
+    #[error("unknown multitrack type {0}")]
     Multitrack(u8),
     /// More tracks in one packet than [`TRACKS_MAX`].
     #[error("more than {TRACKS_MAX} tracks in one packet")]

@@ -1,6 +1,6 @@
 use super::*;
 
-fn video(body: &[u8]) -> Result<TrackTags<VideoTag>, FlvError> {
+fn video(body: &[u8]) -> Result<TrackTags<VideoPacket>, FlvError> {
     video_tags(Bytes::copy_from_slice(body))
 }
 
@@ -8,11 +8,11 @@ fn audio(body: &[u8]) -> Result<TrackTags<AudioTag>, FlvError> {
     audio_tags(Bytes::copy_from_slice(body))
 }
 
-fn frame(codec: VideoCodec, keyframe: bool, composition: i32, nanos: u32) -> VideoTag {
-    VideoTag::Frame { codec, keyframe, composition, nanos, data: Bytes::from_static(b"data") }
+fn frame(codec: VideoCodec, keyframe: bool, composition: i32, nanos: u32) -> VideoPacket {
+    VideoPacket::Frame { codec, keyframe, composition, nanos, data: Bytes::from_static(b"data") }
 }
 
-fn video_of(parts: &[&[u8]]) -> VideoTag {
+fn video_of(parts: &[&[u8]]) -> VideoPacket {
     let [(0, tag)] = &video(&parts.concat()).unwrap()[..] else { panic!("one tag of track 0") };
     tag.clone()
 }
@@ -26,18 +26,18 @@ fn legacy_video_tags_are_read() {
     let record = Bytes::from_static(b"avcC");
     assert_eq!(
         video_of(&[&[0x17, 0, 0, 0, 0], b"avcC"]),
-        VideoTag::Header(VideoCodec::Avc, record.clone())
+        VideoPacket::Header(VideoCodec::Avc, record.clone())
     );
     assert_eq!(
         video_of(&[&[0x1c, 0, 0, 0, 0], b"avcC"]),
-        VideoTag::Header(VideoCodec::Hevc, record)
+        VideoPacket::Header(VideoCodec::Hevc, record)
     );
     assert_eq!(video_of(&[&[0x17, 1, 0, 0, 80], b"data"]), frame(VideoCodec::Avc, true, 80, 0));
     assert_eq!(
         video_of(&[&[0x27, 1, 0xff, 0xff, 0xd8], b"data"]),
         frame(VideoCodec::Avc, false, -40, 0)
     );
-    assert_eq!(video_of(&[&[0x27, 2, 0, 0, 0]]), VideoTag::End);
+    assert_eq!(video_of(&[&[0x27, 2, 0, 0, 0]]), VideoPacket::End);
     assert_eq!(video_of(&[&[0x12], b"data"]), frame(VideoCodec::Legacy(2), true, 0, 0));
     for ignored in [&[0x57, 0][..], &[0x17, 1, 0, 0, 0]] {
         assert_eq!(video(ignored), Ok(Vec::new()), "{ignored:?}");
@@ -54,16 +54,19 @@ fn enhanced_video_tags_are_read() {
         (b"vp09", VideoCodec::Vp9),
         (b"vvc1", VideoCodec::FourCc(*b"vvc1")),
     ] {
-        let header = VideoTag::Header(codec, config.clone());
+        let header = VideoPacket::Header(codec, config.clone());
         assert_eq!(video_of(&[&[0x90], four_cc, b"conf"]), header);
         assert_eq!(video_of(&[&[0xa3], four_cc, b"data"]), frame(codec, false, 0, 0));
-        assert_eq!(video_of(&[&[0x92], four_cc]), VideoTag::End);
+        assert_eq!(video_of(&[&[0x92], four_cc]), VideoPacket::End);
         assert_eq!(video(&[&[0x94][..], four_cc, b"amf"].concat()), Ok(Vec::new()));
     }
     let composed = video_of(&[&[0x91], b"hvc1", &[0, 0, 33], b"data"]);
     assert_eq!(composed, frame(VideoCodec::Hevc, true, 33, 0));
     assert_eq!(video_of(&[&[0x91], b"av01", b"data"]), frame(VideoCodec::Av1, true, 0, 0));
-    assert_eq!(video_of(&[&[0x95], b"av01", b"descriptor"]), VideoTag::TsHeader(VideoCodec::Av1));
+    assert_eq!(
+        video_of(&[&[0x95], b"av01", b"descriptor"]),
+        VideoPacket::TsHeader(VideoCodec::Av1)
+    );
     assert_eq!(video(&[0xd0, 0]), Ok(Vec::new()), "a seek command");
 }
 
@@ -93,7 +96,7 @@ fn enhanced_audio_tags_are_read() {
 }
 
 #[test]
-fn a_nanosecond_offset_refines_the_time_stamp() {
+fn a_nanosecond_offset_refines_the_timestamp() {
     let offset = [0x97, 2, 0x07, 0xa1, 0x20, 0x01];
     assert_eq!(video_of(&[&offset, b"av01", b"data"]), frame(VideoCodec::Av1, true, 0, 500_000));
     let AudioTag::Frame { nanos, .. } = audio_of(&[&offset, b"Opus", b"data"]) else {
@@ -110,7 +113,7 @@ fn a_nanosecond_offset_refines_the_time_stamp() {
 }
 
 #[test]
-fn tracks_of_one_packet_are_told_apart() {
+fn multitrack_packets_are_split() {
     let one = video(b"\x96\x01hvc1\x00\x00\x00\x05data").unwrap();
     assert_eq!(one, [(0, frame(VideoCodec::Hevc, true, 5, 0))]);
     let other = video(b"\x96\x03hvc1\x01data").unwrap();
@@ -135,8 +138,8 @@ fn the_colour_of_a_metadata_packet_is_read() {
     };
     let transfer = Value::object([("transferCharacteristics", Value::Number(16.0))]);
     let hdr = Value::object([("colorConfig", transfer)]);
-    assert_eq!(packet(hdr), [(0, VideoTag::Transfer(Some(16)))]);
-    assert_eq!(packet(Value::Undefined), [(0, VideoTag::Transfer(None))]);
+    assert_eq!(packet(hdr), [(0, VideoPacket::Transfer(Some(16)))]);
+    assert_eq!(packet(Value::Undefined), [(0, VideoPacket::Transfer(None))]);
     assert_eq!(video(b"\x94hvc1\x02\0\x01x\x05"), Ok(Vec::new()));
 }
 

@@ -4,6 +4,9 @@ use bytes::Bytes;
 
 use super::{FlvError, TrackTags, i24, modifiers, tracks, u8};
 use crate::amf0;
+#[allow(deprecated, reason = "re-exports old names")]
+#[doc(hidden)]
+pub use crate::deprecated::{VideoTag, parse_video};
 
 /// The codec of a video tag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,7 +78,7 @@ impl VideoCodec {
 
 /// The parsed content of a video tag for one track.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum VideoTag {
+pub enum VideoPacket {
     /// The decoder configuration record (`avcC`, `hvcC`, `av1C`, `vpcC`).
     Header(VideoCodec, Bytes),
     /// An access unit.
@@ -114,7 +117,7 @@ const MULTITRACK: u8 = 6;
 ///
 /// # Errors
 /// If it is truncated or has an unknown packet type.
-pub fn video_tags(mut body: Bytes) -> Result<TrackTags<VideoTag>, FlvError> {
+pub fn video_tags(mut body: Bytes) -> Result<TrackTags<VideoPacket>, FlvError> {
     let first = u8(&mut body)?;
     let frame_type = (first >> 4) & 0x07;
     if first & 0x80 != 0 {
@@ -130,23 +133,29 @@ pub fn video_tags(mut body: Bytes) -> Result<TrackTags<VideoTag>, FlvError> {
     let packet_type = u8(&mut body)?;
     let composition = i24(&mut body)?;
     match packet_type {
-        0 => Ok(vec![(0, VideoTag::Header(codec, body))]),
+        0 => Ok(vec![(0, VideoPacket::Header(codec, body))]),
         1 if body.is_empty() => Ok(Vec::new()),
         1 => Ok(vec![(0, frame(codec, frame_type, composition, 0, body))]),
-        2 => Ok(vec![(0, VideoTag::End)]),
+        2 => Ok(vec![(0, VideoPacket::End)]),
         other => Err(FlvError::PacketType(other)),
     }
 }
 
-fn frame(codec: VideoCodec, frame_type: u8, composition: i32, nanos: u32, data: Bytes) -> VideoTag {
-    VideoTag::Frame { codec, keyframe: frame_type == KEYFRAME, composition, nanos, data }
+fn frame(
+    codec: VideoCodec,
+    frame_type: u8,
+    composition: i32,
+    nanos: u32,
+    data: Bytes,
+) -> VideoPacket {
+    VideoPacket::Frame { codec, keyframe: frame_type == KEYFRAME, composition, nanos, data }
 }
 
 fn enhanced(
     frame_type: u8,
     packet_type: u8,
     mut body: Bytes,
-) -> Result<TrackTags<VideoTag>, FlvError> {
+) -> Result<TrackTags<VideoPacket>, FlvError> {
     let modified = modifiers(packet_type, &mut body)?;
     if frame_type == COMMAND_FRAME && modified.packet_type != METADATA {
         return Ok(Vec::new());
@@ -158,7 +167,7 @@ fn enhanced(
         let has_composition =
             matches!(codec, VideoCodec::Avc | VideoCodec::Hevc) || track.four_cc == *b"vvc1";
         let tag = match packet_type {
-            SEQUENCE_START => VideoTag::Header(codec, track.body),
+            SEQUENCE_START => VideoPacket::Header(codec, track.body),
             CODED_FRAMES | CODED_FRAMES_X => {
                 let has_composition = has_composition && packet_type == CODED_FRAMES;
                 let composition = if has_composition { i24(&mut track.body)? } else { 0 };
@@ -167,10 +176,10 @@ fn enhanced(
                 }
                 frame(codec, frame_type, composition, modified.nanos, track.body)
             }
-            SEQUENCE_END => VideoTag::End,
-            TS_SEQUENCE_START => VideoTag::TsHeader(codec),
+            SEQUENCE_END => VideoPacket::End,
+            TS_SEQUENCE_START => VideoPacket::TsHeader(codec),
             METADATA => match transfer(&track.body) {
-                Some(transfer) => VideoTag::Transfer(transfer),
+                Some(transfer) => VideoPacket::Transfer(transfer),
                 None => continue,
             },
             other => return Err(FlvError::PacketType(other)),

@@ -1,5 +1,8 @@
+use headwater_access::Access;
+use headwater_live::clock::Clock;
 use headwater_live::ownership::Standalone;
-use headwater_live::streams::{Policy, StreamsOptions};
+use headwater_live::sessions::Sessions;
+use headwater_live::streams::{Policy, Streams, StreamsOptions};
 use headwater_media::upstream::NoUpstream;
 use headwater_media::{BroadcastState, StreamName, TrackName};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -8,10 +11,10 @@ use tokio::time::timeout;
 
 use super::*;
 use crate::reply::kind;
-use crate::testing::{Answers, ClientBytes, Order, RECORDED};
+use crate::testing::{ClientBytes, Order, RECORDED, Responses};
 
 /// Generous enough for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 struct Rig {
     address: SocketAddr,
@@ -48,7 +51,7 @@ async fn default_rig() -> Rig {
 
 struct Client {
     stream: TcpStream,
-    answers: Answers,
+    responses: Responses,
     codes: Vec<String>,
 }
 
@@ -56,7 +59,7 @@ impl Rig {
     async fn connect(&self, bytes: &[u8]) -> Client {
         let mut stream = TcpStream::connect(self.address).await.unwrap();
         stream.write_all(bytes).await.unwrap();
-        Client { stream, answers: Answers::new(), codes: Vec::new() }
+        Client { stream, responses: Responses::new(), codes: Vec::new() }
     }
 
     /// Connects a client and waits until it publishes `live/{key}`.
@@ -76,9 +79,9 @@ impl Client {
     /// Reads once. Returns false when the connection is closed.
     async fn read(&mut self) -> bool {
         let mut bytes = vec![0; 4_096];
-        match timeout(PATIENCE, self.stream.read(&mut bytes)).await.expect("an answer in time") {
+        match timeout(TIMEOUT, self.stream.read(&mut bytes)).await.expect("an answer in time") {
             Ok(count @ 1..) => {
-                self.codes.extend(self.answers.codes(&bytes[..count]));
+                self.codes.extend(self.responses.codes(&bytes[..count]));
                 true
             }
             Ok(0) | Err(_) => false,
@@ -92,7 +95,7 @@ impl Client {
     }
 
     /// The last code before the server closed the connection.
-    async fn last_words(mut self) -> String {
+    async fn final_code(mut self) -> String {
         while self.read().await {}
         self.codes.pop().unwrap_or_default()
     }
@@ -117,12 +120,12 @@ async fn a_recorded_publisher_reaches_the_bus_and_its_end_is_clean() {
 }
 
 #[tokio::test]
-async fn a_second_publisher_of_a_name_is_refused_and_the_first_goes_on() {
+async fn a_second_publisher_of_a_name_is_refused_and_the_first_continues() {
     let rig = default_rig().await;
     let mut first = rig.publish("cam").await;
     let bytes = ClientBytes::publishing("live", "cam", Order::CreateFirst).take();
     let second = rig.connect(&bytes).await;
-    assert_eq!(second.last_words().await, "NetStream.Publish.BadName");
+    assert_eq!(second.final_code().await, "NetStream.Publish.BadName");
     let mut other = ClientBytes::default();
     other.command(1, "closeStream", &[]);
     first.stream.write_all(&other.take()).await.unwrap();
@@ -130,7 +133,7 @@ async fn a_second_publisher_of_a_name_is_refused_and_the_first_goes_on() {
 }
 
 #[tokio::test]
-async fn codecs_that_are_not_carried_are_named_to_viewers_with_the_setting() {
+async fn unsupported_codecs_are_reported_to_viewers_with_a_remedy() {
     let rig = default_rig().await;
     let mut client = rig.publish("old").await;
     let mut tags = ClientBytes::default();
@@ -148,20 +151,20 @@ async fn codecs_that_are_not_carried_are_named_to_viewers_with_the_setting() {
 }
 
 #[tokio::test]
-async fn with_replace_the_first_publisher_hears_that_it_was_taken_over() {
+async fn a_replaced_publisher_gets_a_status() {
     let rig = rig(RtmpOptions::default(), Policy::Replace).await;
     let first = rig.publish("cam").await;
     let _second = rig.publish("cam").await;
-    assert_eq!(first.last_words().await, "NetStream.Publish.BadName");
+    assert_eq!(first.final_code().await, "NetStream.Publish.BadName");
     assert_eq!(rig.sessions(), 1);
 }
 
 #[tokio::test]
-async fn a_kicked_publisher_hears_it_and_its_name_is_free() {
+async fn a_kicked_publisher_gets_a_status_and_frees_its_name() {
     let rig = default_rig().await;
     let client = rig.publish("cam").await;
     assert!(rig.deps.sessions.kick(rig.deps.sessions.list()[0].id));
-    assert_eq!(client.last_words().await, "NetStream.Publish.Denied");
+    assert_eq!(client.final_code().await, "NetStream.Publish.Denied");
     assert_eq!(rig.sessions(), 0);
     rig.publish("cam").await;
 }
@@ -172,20 +175,20 @@ async fn shutdown_ends_publishers_with_a_status_and_returns() {
     let client = rig.publish("cam").await;
     let _idle = rig.connect(&[3]).await;
     rig.shutdown.cancel();
-    assert_eq!(client.last_words().await, "NetStream.Unpublish.Success");
-    timeout(PATIENCE, rig.running).await.expect("run returns").unwrap();
-    assert!(TcpStream::connect(rig.address).await.is_err(), "nobody listens any more");
+    assert_eq!(client.final_code().await, "NetStream.Unpublish.Success");
+    timeout(TIMEOUT, rig.running).await.expect("run returns").unwrap();
+    assert!(TcpStream::connect(rig.address).await.is_err(), "the port is closed");
 }
 
 #[tokio::test]
-async fn a_full_node_says_so() {
+async fn a_full_node_refuses_with_a_status() {
     let rig = default_rig().await;
     let mut publishers = Vec::new();
     for n in 0..10 {
         publishers.push(rig.publish(&format!("cam{n}")).await);
     }
     let bytes = ClientBytes::publishing("live", "more", Order::CreateOnly).take();
-    assert_eq!(rig.connect(&bytes).await.last_words().await, "NetStream.Publish.Failed");
+    assert_eq!(rig.connect(&bytes).await.final_code().await, "NetStream.Publish.Failed");
 }
 
 #[tokio::test]
@@ -206,10 +209,10 @@ async fn silent_slow_and_half_open_clients_are_closed_in_time() {
             }
         }
     });
-    assert_eq!(silent.last_words().await, "");
-    assert_eq!(half.last_words().await, "");
-    assert_eq!(idle.last_words().await, "NetStream.Publish.Failed");
-    timeout(PATIENCE, slow).await.expect("closed").unwrap();
+    assert_eq!(silent.final_code().await, "");
+    assert_eq!(half.final_code().await, "");
+    assert_eq!(idle.final_code().await, "NetStream.Publish.Failed");
+    timeout(TIMEOUT, slow).await.expect("closed").unwrap();
     assert_eq!(rig.sessions(), 0);
 }
 
@@ -219,7 +222,7 @@ async fn connections_beyond_the_limit_are_closed_and_the_rest_untouched() {
     let rig = rig(options, Policy::Reject).await;
     let first = rig.publish("a").await;
     let mut second = rig.publish("b").await;
-    assert_eq!(rig.connect(&[]).await.last_words().await, "");
+    assert_eq!(rig.connect(&[]).await.final_code().await, "");
     drop(first);
     let bytes = ClientBytes::publishing("live", "c", Order::CreateOnly).take();
     let third = async {
@@ -230,7 +233,7 @@ async fn connections_beyond_the_limit_are_closed_and_the_rest_untouched() {
             }
         }
     };
-    timeout(PATIENCE, third).await.expect("a slot is free again");
+    timeout(TIMEOUT, third).await.expect("a slot is free again");
     let mut bytes = ClientBytes::default();
     bytes.command(1, "closeStream", &[]);
     second.stream.write_all(&bytes.take()).await.unwrap();
@@ -238,8 +241,8 @@ async fn connections_beyond_the_limit_are_closed_and_the_rest_untouched() {
 }
 
 #[tokio::test]
-async fn an_encoder_gets_in_where_silent_connections_have_taken_all_places() {
-    let (connections, handshake_timeout) = (8, PATIENCE * 2);
+async fn an_encoder_evicts_an_idle_connection_when_all_slots_are_taken() {
+    let (connections, handshake_timeout) = (8, TIMEOUT * 2);
     let options = RtmpOptions { connections, handshake_timeout, ..RtmpOptions::default() };
     let rig = rig(options, Policy::Reject).await;
     let mut silent = Vec::new();
@@ -256,13 +259,13 @@ async fn an_encoder_gets_in_where_silent_connections_have_taken_all_places() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    let mut encoder = timeout(PATIENCE, encoder).await.expect("one of them makes way");
+    let mut encoder = timeout(TIMEOUT, encoder).await.expect("one of them is evicted");
     encoder.until("NetStream.Publish.Start").await;
     assert_eq!(rig.sessions(), 1);
 }
 
 #[tokio::test]
-async fn hostile_clients_end_alone_and_hear_why_where_they_can() {
+async fn hostile_clients_are_closed_without_affecting_others() {
     let options = RtmpOptions { message_bytes: 100_000, ..RtmpOptions::default() };
     let rig = rig(options, Policy::Reject).await;
     let mut bystander = rig.publish("bystander").await;
@@ -271,16 +274,16 @@ async fn hostile_clients_end_alone_and_hear_why_where_they_can() {
     let mut bytes = ClientBytes::default();
     bytes.message(kind::VIDEO, 1, 0, &vec![0x17; 1_000_000]);
     client.stream.write_all(&bytes.take()).await.unwrap();
-    assert_eq!(client.last_words().await, "NetStream.Publish.Failed");
+    assert_eq!(client.final_code().await, "NetStream.Publish.Failed");
 
     let mut client = rig.publish("bad-tags").await;
     let mut bytes = ClientBytes::default();
     (0..100).for_each(|_| bytes.message(kind::VIDEO, 1, 0, &[0x17, 9, 0, 0, 0]));
     client.stream.write_all(&bytes.take()).await.unwrap();
-    assert_eq!(client.last_words().await, "NetStream.Publish.Failed");
+    assert_eq!(client.final_code().await, "NetStream.Publish.Failed");
 
     let http = rig.connect(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n").await;
-    assert_eq!(http.last_words().await, "");
+    assert_eq!(http.final_code().await, "");
 
     let mut bytes = ClientBytes::default();
     bytes.command(1, "closeStream", &[]);
@@ -289,7 +292,7 @@ async fn hostile_clients_end_alone_and_hear_why_where_they_can() {
 }
 
 #[tokio::test]
-async fn frames_ahead_of_their_header_are_dropped_and_the_session_goes_on() {
+async fn frames_before_their_header_are_dropped_and_the_session_continues() {
     let rig = default_rig().await;
     let mut client = rig.publish("early").await;
     let mut bytes = ClientBytes::default();

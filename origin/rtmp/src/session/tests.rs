@@ -1,7 +1,7 @@
 use bytes::BytesMut;
 
 use super::*;
-use crate::testing::{Answers, ClientBytes, Order};
+use crate::testing::{ClientBytes, Order, Responses};
 
 const LIMITS: SessionLimits =
     SessionLimits { message_bytes: 1_000_000, buffered_bytes: 1_500_000, chunk_streams: 16 };
@@ -10,12 +10,16 @@ const LIMITS: SessionLimits =
 struct Bench {
     session: Session,
     input: BytesMut,
-    answers: Answers,
+    responses: Responses,
 }
 
 impl Bench {
     fn new() -> Self {
-        Self { session: Session::new(LIMITS, 1), input: BytesMut::new(), answers: Answers::new() }
+        Self {
+            session: Session::new(LIMITS, 1),
+            input: BytesMut::new(),
+            responses: Responses::new(),
+        }
     }
 
     /// A session that publishes `live/cam`.
@@ -43,7 +47,7 @@ impl Bench {
 
     fn codes(&mut self) -> Vec<String> {
         let output = self.session.take_output();
-        self.answers.codes(&output)
+        self.responses.codes(&output)
     }
 }
 
@@ -77,7 +81,7 @@ fn the_connect_answer_lists_the_enhanced_codecs() {
     client.connect("live");
     bench.send(&client.take()).unwrap();
     let output = bench.session.take_output();
-    let messages = bench.answers.read(&output);
+    let messages = bench.responses.read(&output);
     let kinds: Vec<_> = messages.iter().map(|message| message.kind).collect();
     assert_eq!(kinds[..3], [kind::WINDOW_ACK_SIZE, kind::SET_PEER_BANDWIDTH, kind::SET_CHUNK_SIZE]);
     let command = messages.iter().find(|message| message.kind == kind::COMMAND_AMF0).unwrap();
@@ -103,7 +107,7 @@ fn tokens_and_slashes_in_app_and_key_are_understood() {
 }
 
 #[test]
-fn media_comes_out_with_its_time_and_the_publish_ends_as_asked() {
+fn media_events_carry_timestamps_until_unpublish() {
     let mut bench = Bench::live();
     let mut client = ClientBytes::default();
     client.chunk_size(4_096);
@@ -140,7 +144,7 @@ fn a_connection_may_publish_again_after_it_has_ended_a_stream() {
 }
 
 #[test]
-fn an_aggregate_message_is_taken_apart() {
+fn an_aggregate_message_is_split() {
     let tag = |kind: u8, time: u8, body: &[u8]| {
         let mut tag = vec![kind, 0, 0, body.len() as u8, 0, 0, time, 0, 0, 0, 0];
         tag.extend_from_slice(body);
@@ -168,7 +172,11 @@ fn refusals_reach_the_client_as_statuses() {
     assert!(matches!(bench.session.handle(&mut bench.input), Ok(Some(Event::Publish(_)))));
     bench.session.refuse(Refusal::BadName, "taken");
     assert_eq!(bench.codes().last().unwrap(), "NetStream.Publish.BadName");
-    assert_eq!(bench.session.handle(&mut BytesMut::zeroed(100)), Ok(None), "deaf once closed");
+    assert_eq!(
+        bench.session.handle(&mut BytesMut::zeroed(100)),
+        Ok(None),
+        "input is ignored once closed"
+    );
 
     for (app, key, code) in [
         ("live", "not a name", "NetStream.Publish.BadName"),
@@ -184,7 +192,7 @@ fn refusals_reach_the_client_as_statuses() {
 }
 
 #[test]
-fn players_are_told_where_to_go() {
+fn play_is_refused_with_a_hint() {
     let mut bench = Bench::new();
     let mut client = ClientBytes::new();
     client.connect("live");
@@ -217,11 +225,11 @@ fn pings_are_answered_and_bytes_acknowledged() {
     client.message(kind::VIDEO, 1, 0, &[0; 3_000]);
     bench.send(&client.take()).unwrap();
     let output = bench.session.take_output();
-    let answers = bench.answers.read(&output);
-    assert_eq!(answers[0].kind, kind::USER_CONTROL);
-    assert_eq!(answers[0].payload, [0u8, 7, 1, 2, 3, 4].as_slice());
-    assert_eq!(answers[1].kind, kind::ACKNOWLEDGEMENT);
-    let count = u32::from_be_bytes(*answers[1].payload.first_chunk().unwrap());
+    let responses = bench.responses.read(&output);
+    assert_eq!(responses[0].kind, kind::USER_CONTROL);
+    assert_eq!(responses[0].payload, [0u8, 7, 1, 2, 3, 4].as_slice());
+    assert_eq!(responses[1].kind, kind::ACKNOWLEDGEMENT);
+    let count = u32::from_be_bytes(*responses[1].payload.first_chunk().unwrap());
     assert!((6_000..8_000).contains(&count), "all bytes since the start: {count}");
 }
 
@@ -251,7 +259,7 @@ fn unknown_commands_are_answered_with_an_error_and_do_no_harm() {
 }
 
 #[test]
-fn metadata_that_is_not_amf_is_passed_over() {
+fn metadata_that_is_not_amf_is_ignored() {
     let mut client = ClientBytes::default();
     client.message(kind::DATA_AMF0, 1, 0, &[2, 0xff, 0xff]);
     client.message(kind::DATA_AMF3, 1, 0, &[0x11; 40]);

@@ -8,14 +8,14 @@ use crate::testing::{RECORDED, RECORDED_AV1, RECORDED_H265, recorded_events};
 const VIDEO: TrackKey = TrackKey { kind: MediaKind::Video, id: 0 };
 
 /// Flushes and returns all events.
-fn drain(tracks: &mut Tracks) -> Vec<TrackEvent> {
+fn drain(tracks: &mut Demuxer) -> Vec<DemuxEvent> {
     tracks.finish();
     std::iter::from_fn(|| tracks.poll()).collect()
 }
 
-fn frames(events: &[TrackEvent]) -> Vec<&TrackFrame> {
+fn frames(events: &[DemuxEvent]) -> Vec<&DemuxedFrame> {
     let frames = events.iter().filter_map(|event| match event {
-        TrackEvent::Frame(frame) => Some(frame),
+        DemuxEvent::Frame(frame) => Some(frame),
         _ => None,
     });
     frames.collect()
@@ -48,7 +48,7 @@ fn enhanced(body: &Bytes, packet_type: u8, extra: &[u8]) -> Bytes {
 }
 
 #[test]
-fn metadata_announces_the_codecs_that_are_carried() {
+fn metadata_announces_supported_codecs() {
     let number = |four_cc: &[u8; 4]| Value::Number(f64::from(u32::from_be_bytes(*four_cc)));
     for (video, audio, expected) in [
         (Value::Number(7.0), Value::Number(10.0), 2),
@@ -59,7 +59,7 @@ fn metadata_announces_the_codecs_that_are_carried() {
         (Value::Number(-1.0), Value::Number(f64::NAN), 0),
         (Value::text("h264"), Value::text("a long name"), 0),
     ] {
-        let mut tracks = Tracks::default();
+        let mut tracks = Demuxer::default();
         let metadata = Value::object([("videocodecid", video.clone()), ("audiocodecid", audio)]);
         tracks.metadata(&metadata);
         tracks.metadata(&metadata);
@@ -69,28 +69,28 @@ fn metadata_announces_the_codecs_that_are_carried() {
 
 #[test]
 fn b_frames_keep_their_composition_times() {
-    let mut tracks = Tracks::default();
+    let mut tracks = Demuxer::default();
     for (time, body) in video_tags() {
         tracks.video(time, body).unwrap();
     }
     let events = drain(&mut tracks);
-    assert_eq!(events[0], TrackEvent::Announce(MediaKind::Video));
-    assert!(matches!(events[1], TrackEvent::Configure(VIDEO, Codec::H264(_))));
+    assert_eq!(events[0], DemuxEvent::Announce(MediaKind::Video));
+    assert!(matches!(events[1], DemuxEvent::Configure(VIDEO, Codec::H264(_))));
     let frames = frames(&events);
     assert_eq!(frames.len(), 30);
     assert!(frames[0].keyframe && !frames[1].keyframe);
     let mut shown: Vec<_> = frames.iter().map(|frame| frame.pts.micros() / 1_000).collect();
-    assert!(!shown.is_sorted(), "B-frames come after the picture that follows them");
+    assert!(!shown.is_sorted(), "B-frames are reordered");
     shown.sort_unstable();
     for pair in shown.windows(2) {
-        assert!((66..=67).contains(&(pair[1] - pair[0])), "15 pictures a second: {pair:?}");
+        assert!((66..=67).contains(&(pair[1] - pair[0])), "15 fps: {pair:?}");
     }
     assert!(frames.is_sorted_by_key(|frame| frame.dts.micros()));
 }
 
 /// Demuxes a recording.
-fn tracks_of(recording: &[u8]) -> Vec<TrackEvent> {
-    let mut tracks = Tracks::default();
+fn tracks_of(recording: &[u8]) -> Vec<DemuxEvent> {
+    let mut tracks = Demuxer::default();
     for event in recorded_events(recording) {
         match event {
             Event::Metadata(metadata) => tracks.metadata(&metadata),
@@ -102,20 +102,20 @@ fn tracks_of(recording: &[u8]) -> Vec<TrackEvent> {
     drain(&mut tracks)
 }
 
-fn codecs(events: &[TrackEvent]) -> Vec<&Codec> {
+fn codecs(events: &[DemuxEvent]) -> Vec<&Codec> {
     let codecs = events.iter().filter_map(|event| match event {
-        TrackEvent::Configure(_, codec) => Some(codec),
+        DemuxEvent::Configure(_, codec) => Some(codec),
         _ => None,
     });
     codecs.collect()
 }
 
-fn count(frames: &[&TrackFrame], kind: MediaKind) -> usize {
+fn count(frames: &[&DemuxedFrame], kind: MediaKind) -> usize {
     frames.iter().filter(|frame| frame.track.kind == kind).count()
 }
 
 #[test]
-fn av1_and_opus_come_in_by_enhanced_rtmp() {
+fn av1_and_opus_work_over_enhanced_rtmp() {
     let events = tracks_of(RECORDED_AV1);
     // The av1C and the in-band sequence header differ in their colour fields.
     let codecs = codecs(&events);
@@ -131,7 +131,7 @@ fn av1_and_opus_come_in_by_enhanced_rtmp() {
 }
 
 #[test]
-fn h265_with_b_frames_comes_in_by_enhanced_rtmp_and_by_the_legacy_number() {
+fn h265_with_b_frames_works_over_enhanced_rtmp_and_the_legacy_id() {
     let events = tracks_of(RECORDED_H265);
     let codecs = codecs(&events);
     let [Codec::H265(config), Codec::Opus(_)] = &codecs[..] else { panic!("{codecs:?}") };
@@ -147,7 +147,7 @@ fn h265_with_b_frames_comes_in_by_enhanced_rtmp_and_by_the_legacy_number() {
     shown.sort_unstable();
     assert!(shown.windows(2).all(|pair| pair[1] - pair[0] == 100_000), "{shown:?}");
 
-    let mut tracks = Tracks::default();
+    let mut tracks = Demuxer::default();
     for event in recorded_events(RECORDED_H265) {
         let Event::Video(time, body) = event else { continue };
         // Legacy layout: frame type, then packet type 0 or 1 with a composition time.
@@ -169,7 +169,7 @@ fn vp9_is_configured_by_its_keyframes() {
     // A keyframe header (profile 0, 96x64), then an inter frame.
     let key = b"\x91vp09\x82\x49\x83\x42\x00\x05\xf0\x03\xf0\x00";
     let other = b"\xa3vp09\x86\x00\x00";
-    let mut tracks = Tracks::default();
+    let mut tracks = Demuxer::default();
     assert_eq!(tracks.video(0, Bytes::from_static(other)), Err(TagError::NoHeader));
     tracks.video(0, Bytes::from_static(b"\x90vp09\x01\0\0\0\0\x0a\x80\x02\x02\x02\0\0")).unwrap();
     for (time, body) in [(0, &key[..]), (33, &other[..]), (66, &key[..])] {
@@ -184,8 +184,8 @@ fn vp9_is_configured_by_its_keyframes() {
 }
 
 #[test]
-fn negative_composition_times_put_the_picture_before_its_decoding() {
-    let mut tracks = Tracks::default();
+fn negative_composition_times_put_pts_before_dts() {
+    let mut tracks = Demuxer::default();
     let tags = video_tags();
     tracks.video(0, tags[0].1.clone()).unwrap();
     let mut body = tags[1].1.to_vec();
@@ -198,7 +198,7 @@ fn negative_composition_times_put_the_picture_before_its_decoding() {
 
 #[test]
 fn enhanced_tags_lead_to_the_same_frames_as_legacy_ones() {
-    let (mut legacy, mut modern) = (Tracks::default(), Tracks::default());
+    let (mut legacy, mut modern) = (Demuxer::default(), Demuxer::default());
     for (time, body) in video_tags() {
         match body[1] {
             0 => modern.video(time, enhanced(&body, 0, &[])).unwrap(),
@@ -212,7 +212,7 @@ fn enhanced_tags_lead_to_the_same_frames_as_legacy_ones() {
 
 #[test]
 fn nanoseconds_refine_a_frames_time() {
-    let mut tracks = Tracks::default();
+    let mut tracks = Demuxer::default();
     let tags = video_tags();
     tracks.video(0, tags[0].1.clone()).unwrap();
     // ModEx of 3 bytes, 500,000 ns, then the packet type of a frame without composition time.
@@ -222,21 +222,21 @@ fn nanoseconds_refine_a_frames_time() {
 }
 
 #[test]
-fn a_header_that_says_nothing_new_changes_nothing() {
-    let mut tracks = Tracks::default();
+fn a_repeated_header_is_ignored() {
+    let mut tracks = Demuxer::default();
     let header = &video_tags()[0].1;
-    let sound = &audio_tags()[0].1;
+    let audio_header = &audio_tags()[0].1;
     for _ in 0..3 {
         tracks.video(0, header.clone()).unwrap();
-        tracks.audio(0, sound.clone()).unwrap();
+        tracks.audio(0, audio_header.clone()).unwrap();
     }
     let events = drain(&mut tracks);
     assert_eq!(events.len(), 4, "two announcements, two configurations: {events:?}");
 }
 
 #[test]
-fn a_codec_that_is_not_carried_is_left_out_and_the_rest_goes_on() {
-    let mut tracks = Tracks::default();
+fn an_unsupported_codec_is_omitted_and_the_rest_continues() {
+    let mut tracks = Demuxer::default();
     for body in [&[0x2fu8, 1, 2][..], &[0x2f, 3, 4], &[0xb2, 1]] {
         tracks.audio(0, Bytes::copy_from_slice(body)).unwrap();
     }
@@ -244,43 +244,43 @@ fn a_codec_that_is_not_carried_is_left_out_and_the_rest_goes_on() {
         tracks.video(time, body).unwrap();
     }
     let events = drain(&mut tracks);
-    let TrackEvent::LeaveOut(key, text) = &events[0] else { panic!("{events:?}") };
+    let DemuxEvent::Omit(key, text) = &events[0] else { panic!("{events:?}") };
     assert_eq!(*key, "rtmp_audio_codec");
     assert!(text.contains("MP3") && text.contains("AAC or Opus"), "{text}");
-    assert_eq!(events.iter().filter(|event| matches!(event, TrackEvent::LeaveOut(..))).count(), 1);
+    assert_eq!(events.iter().filter(|event| matches!(event, DemuxEvent::Omit(..))).count(), 1);
     assert_eq!(frames(&events).len(), 30);
 
-    let mut tracks = Tracks::default();
+    let mut tracks = Demuxer::default();
     tracks.video(0, Bytes::from_static(&[0x12, 1])).unwrap();
     tracks.video(0, Bytes::from_static(b"\x90vvc1conf")).unwrap();
     let events = drain(&mut tracks);
-    assert!(matches!(&events[..], [TrackEvent::LeaveOut("rtmp_video_codec", text)]
+    assert!(matches!(&events[..], [DemuxEvent::Omit("rtmp_video_codec", text)]
         if text.contains("Sorenson")));
 }
 
 #[test]
 fn a_header_of_an_unsupported_kind_leaves_its_track_out() {
-    let mut tracks = Tracks::default();
+    let mut tracks = Demuxer::default();
     // AAC Main at 44.1 kHz.
     tracks.audio(0, Bytes::from_static(&[0xaf, 0, 0x0a, 0x10])).unwrap();
     tracks.audio(0, audio_tags()[1].1.clone()).unwrap();
     let events = drain(&mut tracks);
-    assert!(matches!(&events[..], [TrackEvent::LeaveOut("rtmp_audio_header", text)]
+    assert!(matches!(&events[..], [DemuxEvent::Omit("rtmp_audio_header", text)]
         if text.contains("AAC-LC")));
     tracks.audio(0, audio_tags()[0].1.clone()).unwrap();
     tracks.audio(0, audio_tags()[1].1.clone()).unwrap();
-    assert_eq!(frames(&drain(&mut tracks)).len(), 1, "a good header brings it back");
+    assert_eq!(frames(&drain(&mut tracks)).len(), 1, "a supported header restores the track");
 }
 
 #[test]
 fn ts_headers_are_warned_about() {
-    let mut tracks = Tracks::default();
+    let mut tracks = Demuxer::default();
     tracks.video(0, Bytes::from_static(b"\x95av01descriptor")).unwrap();
     let events = drain(&mut tracks);
     let keys: Vec<_> = events
         .iter()
         .filter_map(|event| match event {
-            TrackEvent::Warn(key, _) => Some(*key),
+            DemuxEvent::Warn(key, _) => Some(*key),
             _ => None,
         })
         .collect();
@@ -289,7 +289,7 @@ fn ts_headers_are_warned_about() {
 
 #[test]
 fn frames_without_their_codecs_header_are_refused() {
-    let mut tracks = Tracks::default();
+    let mut tracks = Demuxer::default();
     let frame = &video_tags()[1].1;
     assert_eq!(tracks.video(0, frame.clone()), Err(TagError::NoHeader));
     assert_eq!(tracks.audio(0, audio_tags()[1].1.clone()), Err(TagError::NoHeader));
@@ -301,7 +301,7 @@ fn frames_without_their_codecs_header_are_refused() {
 
 #[test]
 fn headers_and_access_units_that_cannot_be_used_are_refused() {
-    let mut tracks = Tracks::default();
+    let mut tracks = Demuxer::default();
     for body in [
         &b"\x17\0\0\0\0"[..],
         b"\x17\0\0\0\0\x01\x64",
@@ -333,13 +333,13 @@ fn a_stream_without_a_record_begins_with_the_parameter_sets_of_its_keyframe() {
     }
     keyframe.extend(data);
     let shown = |beginning: &[Bytes]| {
-        let mut tracks = Tracks::default();
+        let mut tracks = Demuxer::default();
         let rest = tags[2..].iter().map(|(time, body)| (*time, body));
         for (time, body) in beginning.iter().map(|body| (0, body)).chain(rest) {
             tracks.video(time, body.clone()).unwrap();
         }
         let events = drain(&mut tracks);
-        assert!(events.iter().any(|event| matches!(event, TrackEvent::Configure(..))));
+        assert!(events.iter().any(|event| matches!(event, DemuxEvent::Configure(..))));
         frames(&events).iter().map(|frame| (frame.pts, frame.keyframe)).collect::<Vec<_>>()
     };
     assert_eq!(shown(&[keyframe.into()]), shown(&[tags[0].1.clone(), tags[1].1.clone()]));
@@ -356,10 +356,10 @@ fn of_units<'a>(body: &Bytes, units: impl IntoIterator<Item = &'a [u8]>) -> Byte
 }
 
 #[test]
-fn units_that_hide_behind_the_length_of_the_first_are_found() {
+fn start_codes_inside_a_length_prefixed_unit_are_split() {
     let tags = video_tags();
     let played = |joined: bool| {
-        let mut tracks = Tracks::default();
+        let mut tracks = Demuxer::default();
         for (at, (time, body)) in tags.iter().enumerate() {
             let units = length_prefixed_units(&body[5..], 4);
             let body = match units {
@@ -381,7 +381,7 @@ fn units_that_hide_behind_the_length_of_the_first_are_found() {
 #[test]
 fn slices_in_tags_of_their_own_are_one_frame() {
     let times = |in_pieces: bool| {
-        let mut tracks = Tracks::default();
+        let mut tracks = Demuxer::default();
         for (time, body) in video_tags() {
             // A slice that begins with the second macroblock.
             let piece = of_units(&body, [&[0x41, 0x58, 0x80, 0x80][..]]);
@@ -402,14 +402,14 @@ fn slices_in_tags_of_their_own_are_one_frame() {
 }
 
 #[test]
-fn several_tracks_are_told_apart() {
+fn multiple_tracks_are_demuxed() {
     let (video, audio) = (video_tags(), audio_tags());
     // Adds track 2 of each kind after the default tracks.
     let further = |body: &Bytes, kind: u8, four_cc: &[u8], skip: usize| {
         let head = [0x90 | kind, body[1]];
         Bytes::from([&head, four_cc, &[2], &body[skip..]].concat())
     };
-    let mut tracks = Tracks::default();
+    let mut tracks = Demuxer::default();
     let info = Value::object([("language", Value::text("fra"))]);
     let map = Value::object([("2", info)]);
     tracks.metadata(&Value::object([("audioTrackIdInfoMap", map)]));
@@ -425,24 +425,24 @@ fn several_tracks_are_told_apart() {
     for kind in [MediaKind::Video, MediaKind::Audio] {
         for id in [0, 2] {
             let key = TrackKey { kind, id };
-            let its = |frame: &&&TrackFrame| frame.track == key;
+            let its = |frame: &&&DemuxedFrame| frame.track == key;
             assert_eq!(frames(&events).iter().filter(its).count(), 2, "{key:?}");
         }
     }
     let labels = events.iter().filter_map(|event| match event {
-        TrackEvent::Label(key, labels) => Some((key.id, labels.language.as_ref()?.as_str())),
+        DemuxEvent::Label(key, labels) => Some((key.id, labels.language.as_ref()?.as_str())),
         _ => None,
     });
     assert_eq!(labels.collect::<Vec<_>>(), [(2, "fr")]);
 }
 
 #[test]
-fn aac_without_its_header_is_read_by_that_of_adts() {
+fn aac_without_a_sequence_header_is_configured_from_adts() {
     use headwater_media::codec::aac::AacConfig;
     use headwater_media::codec::aac::adts::write_adts_header;
     let config = AacConfig::lc(44_100, 2).unwrap();
     let tags = audio_tags();
-    let mut tracks = Tracks::default();
+    let mut tracks = Demuxer::default();
     for (time, body) in &tags[1..] {
         let header = write_adts_header(&config, body.len() - 2).unwrap();
         tracks.audio(*time, [&body[..2], &header, &body[2..]].concat().into()).unwrap();
@@ -453,9 +453,9 @@ fn aac_without_its_header_is_read_by_that_of_adts() {
     assert_eq!(frames.len(), tags.len() - 1);
     assert!(frames.iter().zip(&tags[1..]).all(|(frame, (_, body))| frame.payload == body[2..]));
     // With neither header, a warning explains the missing audio.
-    let mut tracks = Tracks::default();
-    for _ in 0..HEADLESS_FRAMES {
+    let mut tracks = Demuxer::default();
+    for _ in 0..MISSING_HEADER_FRAMES {
         assert_eq!(tracks.audio(0, tags[1].1.clone()), Err(TagError::NoHeader));
     }
-    assert!(matches!(drain(&mut tracks)[..], [TrackEvent::Warn("rtmp_no_audio_header", _)]));
+    assert!(matches!(drain(&mut tracks)[..], [DemuxEvent::Warn("rtmp_no_audio_header", _)]));
 }
