@@ -1,6 +1,4 @@
-//! One RTMP connection's life: reads, drives the session, hands frames to the publisher, closes.
-//!
-//! Not here: the protocol (`session`), tags and time stamps (`tracks`).
+//! Drives one RTMP connection: socket I/O, timeouts, and passing frames to the publisher.
 
 use std::io;
 use std::net::SocketAddr;
@@ -22,34 +20,32 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::error::RtmpError;
-use super::options::RtmpOptions;
-use super::server::RtmpDeps;
+use super::options::{RtmpDeps, RtmpOptions};
 use super::session::{Event, PublishRequest, Refusal, Session};
-use super::tracks::{TagError, TrackEvent, TrackFrame, TrackKey, Tracks};
+use super::tracks::{DemuxEvent, DemuxedFrame, Demuxer, TagError, TrackKey};
 
-/// Room for one read.
+/// Buffer space per read.
 const READ_BYTES: usize = 64 * 1024;
-/// How long and how much is read and thrown away after the last word, so that a client that is
-/// still sending gets to read it before the connection is reset.
+/// Limits of the lingering close: input is discarded after the final status, so that a client that
+/// is still sending can read it before the connection is reset.
 const LINGER: Duration = Duration::from_secs(1);
 const LINGER_BYTES: usize = 8 * 1024 * 1024;
-/// Tags within a minute that cannot be read before the session is ended: a stray one now and then
-/// is survived for days.
+/// Invalid tags per minute that end the session. Occasional ones never add up.
 const BAD_TAGS_MAX: u32 = 64;
 const BAD_TAGS_WINDOW_MICROS: i64 = 60_000_000;
 
-/// Why a connection is over.
+/// Why a connection ended.
 #[derive(Debug)]
 enum End {
     /// The client closed it.
     Closed,
-    /// Nothing came in time.
-    Silent(&'static str),
-    /// The client broke the protocol.
+    /// A timeout expired.
+    Timeout(&'static str),
+    /// The client violated the protocol.
     Protocol(RtmpError),
-    /// A status told the client why.
+    /// The client was refused with a status.
     Refused(String),
-    /// The publisher's session was ended by this server.
+    /// This server ended the session.
     Ended(Option<Refusal>, String),
     /// The socket failed.
     Socket(io::Error),
@@ -72,7 +68,7 @@ impl End {
     fn label(&self) -> &'static str {
         match self {
             Self::Closed => "closed",
-            Self::Silent(_) => "timeout",
+            Self::Timeout(_) => "timeout",
             Self::Protocol(error) => error.label(),
             Self::Refused(_) => "refused",
             Self::Ended(..) => "ended",
@@ -89,18 +85,17 @@ struct Live {
     publisher: Publisher,
     handle: SessionHandle,
     ended: CancellationToken,
-    tracks: Tracks,
+    tracks: Demuxer,
     ids: Vec<(TrackKey, TrackId)>,
     bad_tags: u32,
-    /// When the first of them came.
+    /// Start of the `bad_tags` window.
     bad_since: WallTime,
 }
 
-/// A connection.
 pub(super) struct Connection {
     stream: TcpStream,
     peer: SocketAddr,
-    /// Ends when it publishes.
+    /// Marks the connection as evictable while it is not publishing.
     idle: Idle,
     options: Arc<RtmpOptions>,
     deps: RtmpDeps,
@@ -125,7 +120,7 @@ impl Connection {
         Self { stream, peer, idle, options, deps, shutdown, session, live: None, received }
     }
 
-    /// Runs the connection to its end.
+    /// Runs until the connection ends.
     pub(super) async fn run(mut self) {
         let end = match self.drive().await {
             Ok(never) => match never {},
@@ -137,16 +132,16 @@ impl Connection {
         match &end {
             End::Closed | End::Socket(_) => {}
             End::Ended(refusal, why) => self.session.end(*refusal, why),
-            End::Silent(why) => self.session.end(Some(Refusal::Unavailable), why),
+            End::Timeout(why) => self.session.end(Some(Refusal::Unavailable), why),
             End::Protocol(error) => {
                 self.session.end(Some(Refusal::Unavailable), &error.to_string());
             }
             End::Refused(_) => {}
         }
-        // The name is free before the client hears of the end.
+        // Release the stream name before notifying the client.
         self.live = None;
         if !matches!(end, End::Closed | End::Socket(_)) {
-            self.say_goodbye().await;
+            self.linger_close().await;
         }
     }
 
@@ -172,9 +167,9 @@ impl Connection {
                 Ok(Ok(count)) => count,
                 Ok(Err(error)) => return Err(error.into()),
                 Err(_) if self.live.is_some() => {
-                    return Err(End::Silent("The publisher sent nothing for too long."));
+                    return Err(End::Timeout("The publisher sent nothing for too long."));
                 }
-                Err(_) => return Err(End::Silent("No stream was published in time.")),
+                Err(_) => return Err(End::Timeout("No stream was published in time.")),
             };
             self.count_received(count);
             self.session.received(count);
@@ -189,7 +184,7 @@ impl Connection {
             tokio::select! {
                 biased;
                 flushed = self.flush() => flushed?,
-                // One that does not read holds nothing up.
+                // A client that does not read must not delay shutdown.
                 () = shutdown.cancelled() => return Err(shutting_down()),
             }
         }
@@ -210,31 +205,30 @@ impl Connection {
         }
         match timeout(self.options.idle_timeout, self.stream.write_all(&output)).await {
             Ok(written) => Ok(written?),
-            Err(_) => Err(End::Silent("The client does not read.")),
+            Err(_) => Err(End::Timeout("The client does not read.")),
         }
     }
 
-    /// Sends what is left to say and closes so that the client can read it.
-    async fn say_goodbye(&mut self) {
-        let farewell = async {
+    /// Flushes the output and does a lingering close.
+    async fn linger_close(&mut self) {
+        let close = async {
             if self.flush().await.is_err() {
                 return;
             }
             if self.stream.shutdown().await.is_err() {
                 return;
             }
-            let mut scrap = BytesMut::with_capacity(READ_BYTES);
+            let mut discarded = BytesMut::with_capacity(READ_BYTES);
             let mut left = LINGER_BYTES;
-            while let Ok(count @ 1..) = self.stream.read_buf(&mut scrap).await {
-                scrap.clear();
+            while let Ok(count @ 1..) = self.stream.read_buf(&mut discarded).await {
+                discarded.clear();
                 left = left.saturating_sub(count);
                 if left == 0 {
                     return;
                 }
             }
         };
-        // However it ends, there is nobody left to tell.
-        if timeout(LINGER, farewell).await.is_err() {
+        if timeout(LINGER, close).await.is_err() {
             tracing::debug!(peer = %self.peer, "RTMP client kept sending after the end");
         }
     }
@@ -263,19 +257,19 @@ impl Connection {
             }
             Event::Video(time, body) => {
                 let parsed = self.live.as_mut().map(|live| live.tracks.video(time, body));
-                self.note_bad_tag(parsed)?;
+                self.count_bad_tag(parsed)?;
             }
             Event::Audio(time, body) => {
                 let parsed = self.live.as_mut().map(|live| live.tracks.audio(time, body));
-                self.note_bad_tag(parsed)?;
+                self.count_bad_tag(parsed)?;
             }
         }
         self.deliver()
     }
 
-    /// Answers a request to publish.
+    /// Handles a publish request.
     async fn publish(&mut self, request: PublishRequest) -> Result<(), End> {
-        // The cluster may take its time; one that is refused goes.
+        // Not evictable while the cluster decides. A refused client is closed anyway.
         self.idle.ends();
         let PublishRequest { name, token } = request;
         match self.open(&name, token.as_deref()).await {
@@ -332,25 +326,25 @@ impl Connection {
             publisher,
             handle,
             ended,
-            tracks: Tracks::default(),
+            tracks: Demuxer::default(),
             ids: Vec::new(),
             bad_tags: 0,
             bad_since: deps.clock.now(),
         })
     }
 
-    /// Hands on what the last tag or metadata led to.
+    /// Passes pending track events to the publisher.
     fn deliver(&mut self) -> Result<(), End> {
         let Some(live) = self.live.as_deref_mut() else { return Ok(()) };
         let now = self.deps.clock.now();
         while let Some(event) = live.tracks.poll() {
-            live.take(event, now)?;
+            live.apply(event, now)?;
         }
         Ok(())
     }
 
-    /// A tag that cannot be read is dropped; too many of them end the session.
-    fn note_bad_tag(&mut self, parsed: Option<Result<(), TagError>>) -> Result<(), End> {
+    /// Counts a dropped tag. Too many end the session.
+    fn count_bad_tag(&mut self, parsed: Option<Result<(), TagError>>) -> Result<(), End> {
         let (Some(live), Some(Err(error))) = (self.live.as_deref_mut(), parsed) else {
             return Ok(());
         };
@@ -358,7 +352,7 @@ impl Connection {
         if now.micros_since(live.bad_since) > BAD_TAGS_WINDOW_MICROS {
             (live.bad_tags, live.bad_since) = (0, now);
         }
-        // Frames that are ahead of their header may be many; they are only of no use yet.
+        // Frames before their sequence header are common and do not count against the limit.
         let counts = error != TagError::NoHeader;
         live.bad_tags += u32::from(counts);
         live.handle.counters().frames_dropped.fetch_add(1, Ordering::Relaxed);
@@ -387,7 +381,7 @@ impl Connection {
         let peer = self.peer;
         let why = match end {
             End::Closed => String::from("the client closed the connection"),
-            End::Silent(why) => (*why).to_owned(),
+            End::Timeout(why) => (*why).to_owned(),
             End::Protocol(error) => error.to_string(),
             End::Refused(why) | End::Ended(_, why) => why.clone(),
             End::Socket(error) => error.to_string(),
@@ -406,45 +400,45 @@ impl Connection {
 }
 
 impl Live {
-    fn take(&mut self, event: TrackEvent, now: WallTime) -> Result<(), End> {
+    fn apply(&mut self, event: DemuxEvent, now: WallTime) -> Result<(), End> {
         match event {
-            TrackEvent::Announce(kind) => {
+            DemuxEvent::Announce(kind) => {
                 let added = self.publisher.add_track(kind);
                 self.added(TrackKey { kind, id: 0 }, added)?;
             }
-            TrackEvent::Configure(key, codec) => {
+            DemuxEvent::Configure(key, codec) => {
                 if self.track(key).is_none() {
-                    let added = self.add_further(key, &codec);
+                    let added = self.add_extra_track(key, &codec);
                     self.added(key, added)?;
                 }
                 let Some(track) = self.track(key) else { return Ok(()) };
                 if let Err(error) = self.publisher.configure(track, codec) {
-                    return self.not_taken(error);
+                    return self.on_push_error(error);
                 }
             }
-            TrackEvent::Label(key, labels) => {
+            DemuxEvent::Label(key, labels) => {
                 if let Some(track) = self.track(key) {
                     self.publisher.label(track, labels);
                 }
             }
-            TrackEvent::Frame(frame) => {
+            DemuxEvent::Frame(frame) => {
                 let Some(track) = self.track(frame.track) else { return Ok(()) };
                 self.handle.counters().frames_in.fetch_add(1, Ordering::Relaxed);
-                let TrackFrame { pts, dts, keyframe, payload, .. } = frame;
+                let DemuxedFrame { pts, dts, keyframe, payload, .. } = frame;
                 let raw = RawFrame { pts, dts, keyframe, capture: None, payload };
                 if let Err(error) = self.publisher.push(track, raw, now) {
-                    return self.not_taken(error);
+                    return self.on_push_error(error);
                 }
             }
-            TrackEvent::Warn(key, text) => {
+            DemuxEvent::Warn(key, text) => {
                 metrics::counter!("headwater_rtmp_warnings_total", "warning" => key).increment(1);
                 self.publisher.warn(key, text);
             }
-            TrackEvent::LeaveOut(key, text) => {
+            DemuxEvent::Omit(key, text) => {
                 metrics::counter!("headwater_rtmp_warnings_total", "warning" => key).increment(1);
                 self.publisher.leave_out(key, text);
             }
-            TrackEvent::IntraRefresh => self.publisher.warn_of_intra_refresh(),
+            DemuxEvent::IntraRefresh => self.publisher.warn_of_intra_refresh(),
         }
         Ok(())
     }
@@ -453,11 +447,11 @@ impl Live {
         self.ids.iter().find(|(known, _)| *known == key).map(|(_, id)| *id)
     }
 
-    /// Adds one that is not the default track of its kind: further video is the same picture in another size.
-    fn add_further(&mut self, key: TrackKey, codec: &Codec) -> Result<TrackId, PushError> {
-        let picture = self.ids.iter().find(|(other, _)| other.kind == key.kind);
-        match (picture, codec.resolution()) {
-            (Some((_, picture)), Some(size)) => self.publisher.add_layer(*picture, size),
+    /// Adds a non-default track. Additional video tracks are layers of the first.
+    fn add_extra_track(&mut self, key: TrackKey, codec: &Codec) -> Result<TrackId, PushError> {
+        let base = self.ids.iter().find(|(other, _)| other.kind == key.kind);
+        match (base, codec.resolution()) {
+            (Some((_, base)), Some(size)) => self.publisher.add_layer(*base, size),
             _ => self.publisher.add_track(key.kind),
         }
     }
@@ -468,11 +462,11 @@ impl Live {
                 self.ids.push((key, id));
                 Ok(())
             }
-            Err(error) => self.not_taken(error),
+            Err(error) => self.on_push_error(error),
         }
     }
 
-    fn not_taken(&mut self, error: PushError) -> Result<(), End> {
+    fn on_push_error(&mut self, error: PushError) -> Result<(), End> {
         match error {
             PushError::Ended(reason) => Err(end_of(reason)),
             error if error.is_fatal() => {

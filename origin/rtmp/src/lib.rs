@@ -1,14 +1,12 @@
 //! RTMP and Enhanced RTMP ingest: `rtmp://HOST/{app}/{key}` publishes the stream `{app}/{key}`.
 //!
-//! `session` is the protocol as a state machine over `handshake`, `chunk` and `amf0`; `flv` reads
-//! the tags that messages carry, `tracks` and `decoder` make frames of them; `server` and
-//! `connection` drive it all.
-//! Not here: playing (WHEP and HLS do that), RTMPS, frames' final times (`ingest`).
+//! [`session`] is the sans-I/O protocol, built on [`handshake`], [`chunk`] and [`amf0`]. [`flv`]
+//! parses tags and [`tracks`] turns them into frames. [`RtmpServer`] drives them. Playback and
+//! RTMPS are not supported.
 
 pub mod amf0;
 pub mod chunk;
 mod connection;
-mod decoder;
 mod deprecated;
 pub mod error;
 pub mod flv;
@@ -16,6 +14,7 @@ pub mod handshake;
 #[cfg(test)]
 mod mutation_tests;
 mod options;
+mod parser;
 pub mod reply;
 mod server;
 pub mod session;
@@ -24,5 +23,5 @@ pub mod target;
 pub(crate) mod testing;
 pub mod tracks;
 
-pub use options::RtmpOptions;
-pub use server::{RtmpDeps, RtmpServer};
+pub use options::{RtmpDeps, RtmpOptions};
+pub use server::RtmpServer;

@@ -1,43 +1,24 @@
-//! The RTMP listener: accepts connections up to the limit and runs each in a task of its own.
-//!
-//! Not here: the protocol (`session`), one connection's life (`connection`).
+//! The RTMP listener: accepts connections up to the limit and runs each in its own task.
 
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use headwater_access::Access;
-use headwater_live::clock::Clock;
 use headwater_live::listen;
-use headwater_live::sessions::Sessions;
 use headwater_live::slots::{Idle, Open, Places};
-use headwater_live::streams::Streams;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio_util::sync::CancellationToken;
 
 use super::connection::Connection;
-use super::options::RtmpOptions;
+use super::options::{RtmpDeps, RtmpOptions};
 
-/// Wait after a failed `accept`: the usual cause, too many open files, does not pass at once.
+/// Pause after a failed `accept`: the usual cause, too many open files, persists for a while.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
-/// So long nobody else gets the place of one who has not published yet.
-const UNPUBLISHED: Duration = Duration::from_secs(2);
-
-/// The node's parts that the listener works with.
-#[derive(Clone)]
-pub struct RtmpDeps {
-    /// Who may publish.
-    pub access: Arc<Access>,
-    /// The node's sessions.
-    pub sessions: Sessions,
-    /// The node's streams.
-    pub streams: Streams,
-    /// The node's clock.
-    pub clock: Clock,
-}
+/// Grace period before a connection that is not publishing may be evicted.
+const EVICTION_GRACE: Duration = Duration::from_secs(2);
 
 /// A bound listener.
 pub struct RtmpServer {
@@ -50,38 +31,38 @@ impl RtmpServer {
     /// Binds the listener.
     ///
     /// # Errors
-    /// When the address cannot be bound.
+    /// If the address cannot be bound.
     pub async fn bind(options: RtmpOptions, deps: RtmpDeps) -> io::Result<Self> {
         let listener = listen::tcp(options.listen)?;
         Ok(Self { listener, options: Arc::new(options), deps })
     }
 
-    /// Where it listens.
+    /// The bound address.
     ///
     /// # Errors
-    /// When the system does not tell.
+    /// If the system call fails.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
     }
 
-    /// Takes publishers until `shutdown`, then ends their sessions with a status and returns when
-    /// all are closed.
+    /// Accepts publishers until `shutdown`, then ends their sessions with a status and waits for
+    /// them to close.
     pub async fn run(self, shutdown: CancellationToken) {
-        let mut places = Places::new("rtmp", self.options.connections, UNPUBLISHED);
+        let mut slots = Places::new("rtmp", self.options.connections, EVICTION_GRACE);
         let mut tasks = JoinSet::new();
         loop {
             let accepted = tokio::select! {
                 biased;
                 () = shutdown.cancelled() => break,
                 accepted = self.listener.accept() => accepted,
-                Some(over) = tasks.join_next_with_id() => {
-                    places.leave(ended(over));
+                Some(result) = tasks.join_next_with_id() => {
+                    slots.leave(ended(result));
                     continue;
                 }
             };
             match accepted {
                 Ok((stream, peer)) => {
-                    self.start(stream, listen::unmapped(peer), &mut places, &mut tasks, &shutdown);
+                    self.start(stream, listen::unmapped(peer), &mut slots, &mut tasks, &shutdown);
                 }
                 Err(error) => {
                     tracing::warn!(%error, "an RTMP connection could not be accepted");
@@ -91,8 +72,8 @@ impl RtmpServer {
             }
         }
         drop(self.listener);
-        while let Some(over) = tasks.join_next_with_id().await {
-            ended(over);
+        while let Some(result) = tasks.join_next_with_id().await {
+            ended(result);
         }
     }
 
@@ -100,11 +81,11 @@ impl RtmpServer {
         &self,
         stream: TcpStream,
         peer: SocketAddr,
-        places: &mut Places,
+        slots: &mut Places,
         tasks: &mut JoinSet<()>,
         shutdown: &CancellationToken,
     ) {
-        if !places.has_room(0) {
+        if !slots.has_room(0) {
             metrics::counter!("headwater_rtmp_connections_refused_total", "reason" => "limit")
                 .increment(1);
             tracing::debug!(%peer, limit = self.options.connections, "RTMP connection refused");
@@ -127,13 +108,13 @@ impl RtmpServer {
             let _open = Open::new(metrics::gauge!("headwater_rtmp_connections"));
             connection.run().await;
         });
-        places.take(peer, idle, task);
+        slots.take(peer, idle, task);
     }
 }
 
-/// Which connection is over. A panic is a defect of ours; it ends its own connection alone.
-fn ended(over: Result<(Id, ()), JoinError>) -> Id {
-    match over {
+/// The id of a finished task. A panic is logged and ends only its own connection.
+fn ended(result: Result<(Id, ()), JoinError>) -> Id {
+    match result {
         Ok((id, ())) => id,
         Err(error) => {
             if error.is_panic() {

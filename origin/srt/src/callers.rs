@@ -1,6 +1,4 @@
-//! What SRT callers ask for, and whether they get it.
-//!
-//! Not here: their sessions (`server`), how a stream id is written (`streamid`).
+//! Resolves an SRT caller's stream id to a stream to publish or play.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,33 +8,32 @@ use headwater_live::ingest::Publisher;
 use headwater_live::sessions::SessionHandle;
 use headwater_live::streams::Streams;
 use headwater_media::Broadcast;
-use tokio::sync::mpsc;
 
-use super::SrtOptions;
-use super::protocol::ConnId;
-use super::server::Command;
+use super::options::SrtOptions;
 use super::streamid::{Mode, StreamId, StreamIdError};
 
-/// Who names no stream does not replace a publisher that has sent something of late, whatever the policy.
-const NAMELESS_AFTER: Duration = Duration::from_secs(2);
+/// A caller without a stream id never replaces a publisher that was active this recently, whatever
+/// the takeover policy.
+const DEFAULT_STREAM_TAKEOVER_AFTER: Duration = Duration::from_secs(2);
 
-/// A caller whose handshake waits for its answer.
-pub(super) struct Waiting {
+/// A caller whose handshake is not answered yet.
+pub(super) struct PendingCaller {
     pub(super) peer: SocketAddr,
     pub(super) key_length: u8,
     pub(super) user: Option<String>,
     pub(super) handle: Arc<SessionHandle>,
 }
 
-/// What a caller gets.
-pub(super) enum Wanted {
+/// What a caller is granted.
+pub(super) enum Grant {
     Publish(Box<Publisher>),
     Play(Broadcast),
-    /// The default stream, once it sends something: a player without a stream id calls just the same.
+    /// The default stream, once the caller sends data: until then it may be a player without a
+    /// stream id.
     Default,
 }
 
-/// Why a caller is not let in: an HTTP status and what to do about it.
+/// Why a caller is refused: an HTTP status, and a text with cause and remedy.
 pub(super) struct Refusal {
     pub(super) status: u16,
     pub(super) detail: String,
@@ -48,8 +45,8 @@ impl Refusal {
     }
 }
 
-/// Reads what a caller asks for, and whether it named no stream: then it may publish the default one.
-pub(super) fn wish(
+/// Parses a stream id. The flag is true if there was none and the default stream is used.
+pub(super) fn parse_request(
     stream_id: &[u8],
     options: &SrtOptions,
     streams: &Streams,
@@ -57,52 +54,37 @@ pub(super) fn wish(
     match (StreamId::parse(stream_id), &options.default_stream) {
         (Err(StreamIdError::Missing), Some(stream)) => {
             let is_live = match streams.silence(stream) {
-                Some(silence) => silence < NAMELESS_AFTER,
+                Some(silence) => silence < DEFAULT_STREAM_TAKEOVER_AFTER,
                 None => streams.is_published_elsewhere(stream),
             };
             if is_live {
-                let detail = format!("{stream} is live; players name it: read:{stream}");
+                let detail =
+                    format!("{stream} is already live: to play it, set streamid=read:{stream}");
                 return Err(Refusal::new(409, detail));
             }
             Ok((StreamId::publishing(stream.clone()), true))
         }
-        (asked, _) => Ok((asked.map_err(|error| Refusal::new(error.status(), error))?, false)),
+        (request, _) => Ok((request.map_err(|error| Refusal::new(error.status(), error))?, false)),
     }
 }
 
-/// Has the stream given to a caller that did not name it and has sent something.
-pub(super) fn claim(
-    id: ConnId,
+/// Starts publishing the requested stream, or looks it up for playback.
+pub(super) async fn resolve(
     streams: &Streams,
-    handle: &Arc<SessionHandle>,
-    commands: &mpsc::Sender<Command>,
-) {
-    let (streams, handle, commands) = (streams.clone(), Arc::clone(handle), commands.clone());
-    tokio::spawn(async move {
-        let asked = StreamId::publishing(handle.info().stream.clone());
-        let wanted = find(&streams, &asked, &handle).await;
-        // A driver that is gone needs no answer.
-        let _ = commands.send(Command::Claimed(id, wanted)).await;
-    });
-}
-
-/// Finds what a caller asks for.
-pub(super) async fn find(
-    streams: &Streams,
-    asked: &StreamId,
+    request: &StreamId,
     handle: &SessionHandle,
-) -> Result<Wanted, Refusal> {
-    match asked.mode {
-        Mode::Publish => match streams.publish(&asked.stream, handle).await {
-            Ok(publisher) => Ok(Wanted::Publish(Box::new(publisher))),
+) -> Result<Grant, Refusal> {
+    match request.mode {
+        Mode::Publish => match streams.publish(&request.stream, handle).await {
+            Ok(publisher) => Ok(Grant::Publish(Box::new(publisher))),
             Err(error) if error.is_busy() => Err(Refusal::new(409, error)),
             Err(error) if error.is_of_relay() => Err(Refusal::new(403, error)),
             Err(error) => Err(Refusal::new(503, error)),
         },
-        Mode::Request => streams.find(&asked.stream).map(Wanted::Play).ok_or_else(|| {
-            let name = &asked.stream;
+        Mode::Request => streams.find(&request.stream).map(Grant::Play).ok_or_else(|| {
+            let name = &request.stream;
             let why = format!(
-                "stream {name} is not live; an encoder says m=publish in its stream id, or publish:{name}"
+                "stream {name} is not live: to publish, add m=publish to the stream id or use publish:{name}"
             );
             Refusal::new(404, why)
         }),

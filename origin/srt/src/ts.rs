@@ -1,12 +1,11 @@
-//! MPEG-TS into a [`Publisher`]: the tracks of the program map, access units with their times.
+//! MPEG-TS ingest: feeds the program's elementary streams to a [`Publisher`].
 //!
-//! After a loss the frames that are whole go on (a decoder conceals what they refer to, and the
-//! next keyframe mends it); what is damaged is dropped and counted. Not here: transport
-//! (`srt`), packets and tables (`media::ts`), mending of time stamps (`publisher`).
+//! After packet loss, damaged frames are dropped and counted. Intact frames pass on: decoders
+//! conceal missing references until the next keyframe.
 
 mod audio;
+mod converted_audio;
 mod parser;
-mod synced;
 
 use std::collections::HashSet;
 
@@ -19,17 +18,17 @@ use metrics::counter;
 
 use self::parser::{Parser, Unit};
 
-/// Elementary streams of one publisher that are followed at once; further ones are left out.
+/// Maximum elementary streams per publisher; further ones are ignored.
 const STREAMS_MAX: usize = 16;
-/// Bytes of frames under way at most, of all streams.
+/// Maximum bytes of incomplete frames across all streams.
 const BUFFERED_BYTES_MAX: usize = 32 << 20;
 
-/// What a [`TsIngest`] did so far.
+/// Totals of a [`TsIngest`].
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub struct TsCounts {
-    /// Frames that the publisher took.
+    /// Frames accepted by the publisher.
     pub frames: u64,
-    /// Frames, or damaged pieces of them, that were dropped.
+    /// Frames or damaged fragments dropped.
     pub dropped: u64,
 }
 
@@ -40,11 +39,11 @@ pub struct TsIngest {
     new_recoder: NewRecoder,
     streams: Vec<Stream>,
     counts: TsCounts,
-    /// Bytes that came and have not counted towards the publisher's bitrate yet.
-    unpaid_bytes: usize,
+    /// Bytes received but not yet counted against the publisher's bitrate limit.
+    uncharged_bytes: usize,
     warned: HashSet<&'static str>,
-    /// What is not carried.
-    left_out: Vec<String>,
+    /// Descriptions of unsupported streams.
+    unsupported: Vec<String>,
 }
 
 struct Stream {
@@ -52,9 +51,9 @@ struct Stream {
     codec: StreamFormat,
     track: TrackId,
     parser: Parser,
-    /// The program map no longer lists it; a stream of its kind may take its track over.
+    /// The PMT no longer lists it; a stream of the same kind may reuse its track.
     ended: bool,
-    /// It took over a track of another codec, and its own headers have not come yet.
+    /// It reuses a track of another codec, and its own headers have not arrived yet.
     awaits_codec: bool,
 }
 
@@ -68,9 +67,9 @@ impl TsIngest {
             new_recoder: no_recoder,
             streams: Vec::new(),
             counts: TsCounts::default(),
-            unpaid_bytes: 0,
+            uncharged_bytes: 0,
             warned: HashSet::new(),
-            left_out: Vec::new(),
+            unsupported: Vec::new(),
         }
     }
 
@@ -80,28 +79,28 @@ impl TsIngest {
         Self { new_recoder, ..self }
     }
 
-    /// The publisher that is fed.
+    /// The publisher being fed.
     #[must_use]
     pub fn publisher(&self) -> &Publisher {
         &self.publisher
     }
 
-    /// What was done so far.
+    /// The totals so far.
     #[must_use]
     pub fn counts(&self) -> TsCounts {
         self.counts
     }
 
-    /// Takes bytes of the transport stream, cut anywhere, that came at `now`.
+    /// Handles bytes received at `now`. They need not be aligned to TS packets.
     ///
     /// # Errors
-    /// Only those that must end the session.
+    /// Only errors that must end the session.
     pub fn push(&mut self, bytes: &[u8], now: WallTime) -> Result<(), PushError> {
         self.demuxer.push(bytes);
         self.drain(now)
     }
 
-    /// The stream has ended: takes what waited for its end.
+    /// Flushes buffered frames at the end of the stream.
     ///
     /// # Errors
     /// As [`Self::push`].
@@ -128,17 +127,17 @@ impl TsIngest {
                     }
                 }
                 Event::Pes(pes) => {
-                    self.unpaid_bytes += pes.data.len();
+                    self.uncharged_bytes += pes.data.len();
                     self.pes(&pes, now)?;
-                    // Reading what makes no frame costs as much.
-                    let idle = self.unpaid_bytes.saturating_sub(self.buffered());
-                    self.unpaid_bytes -= idle;
+                    // Bytes that yield no frame count against the bitrate limit too.
+                    let idle = self.uncharged_bytes.saturating_sub(self.buffered());
+                    self.uncharged_bytes -= idle;
                     self.publisher.charge(idle, now)?;
                 }
                 Event::Lost { pid, reason } => self.lost(pid, reason),
                 Event::Unsupported { pid, name, .. } => self.leave_out(pid, name),
                 Event::Data { pid, name } => {
-                    tracing::info!(pid, "{name} in the MPEG-TS stream is not passed on");
+                    tracing::info!(pid, "{name} in the MPEG-TS stream is not forwarded");
                 }
                 _ => {}
             }
@@ -155,7 +154,7 @@ impl TsIngest {
         if let Some(stream) = replaced.and_then(|at| self.streams.get_mut(at)) {
             stream.pid = pid;
             stream.ended = false;
-            // Players go on with the track in its new codec, once that is known.
+            // Players continue on this track once the new codec is known.
             stream.awaits_codec |= stream.codec != codec;
             stream.codec = codec;
             stream.parser = Parser::new(codec, self.new_recoder);
@@ -164,7 +163,7 @@ impl TsIngest {
         if self.streams.len() >= STREAMS_MAX {
             self.warn(
                 "ts-streams",
-                format!("more than {STREAMS_MAX} elementary streams: the rest was left out"),
+                format!("more than {STREAMS_MAX} elementary streams: the rest are ignored"),
             );
             return Ok(());
         }
@@ -178,7 +177,7 @@ impl TsIngest {
             }
             Err(error) if error.is_fatal() => Err(error),
             Err(error) => {
-                self.warn("ts-tracks", format!("PID {pid} was left out: {error}"));
+                self.warn("ts-tracks", format!("PID {pid} is ignored: {error}"));
                 Ok(())
             }
         }
@@ -190,17 +189,18 @@ impl TsIngest {
         }
     }
 
-    /// The warning names all that are left out: the one that somebody misses need not be the first.
+    /// Warns of an unsupported stream. Lists all of them, as any may be the one that the user
+    /// misses.
     fn leave_out(&mut self, pid: u16, name: &str) {
         let one = format!("{name} (PID {pid})");
-        if self.left_out.len() >= STREAMS_MAX || self.left_out.contains(&one) {
+        if self.unsupported.len() >= STREAMS_MAX || self.unsupported.contains(&one) {
             return;
         }
-        self.left_out.push(one);
+        self.unsupported.push(one);
         let text = format!(
-            "of the MPEG-TS stream this is not carried and was left out: {}; encode video as H.264 or \
+            "unsupported MPEG-TS streams were left out: {}; encode video as H.264 or \
              H.265 and audio as AAC or Opus (ffmpeg: -c:v libx264 -c:a aac)",
-            self.left_out.join(", ")
+            self.unsupported.join(", ")
         );
         self.publisher.leave_out("ts-codec", text);
     }
@@ -210,7 +210,7 @@ impl TsIngest {
         if reason == LostReason::Scrambled {
             self.warn(
                 "ts-scrambled",
-                "the MPEG-TS stream is scrambled: send it in clear and encrypt with SRT's \
+                "the MPEG-TS stream is scrambled: send it unscrambled and encrypt with SRT's \
                  passphrase"
                     .to_owned(),
             );
@@ -218,8 +218,8 @@ impl TsIngest {
         if reason == LostReason::Continuity {
             self.warn(
                 "ts-loss",
-                "packets of the MPEG-TS stream are missing: raise SRT's latency where the network \
-                 loses them, or mend the encoder (GStreamer's mpegtsmux needs alignment=7)"
+                "packets of the MPEG-TS stream are missing: raise SRT's latency if the network \
+                 loses them, or fix the encoder (GStreamer's mpegtsmux needs alignment=7)"
                     .to_owned(),
             );
         }
@@ -231,8 +231,8 @@ impl TsIngest {
     }
 
     fn pes(&mut self, pes: &Pes, now: WallTime) -> Result<(), PushError> {
-        let is_its = |stream: &Stream| stream.pid == pes.pid && !stream.ended;
-        let Some(at) = self.streams.iter().position(is_its) else { return Ok(()) };
+        let is_match = |stream: &Stream| stream.pid == pes.pid && !stream.ended;
+        let Some(at) = self.streams.iter().position(is_match) else { return Ok(()) };
         let Some(stream) = self.streams.get_mut(at) else { return Ok(()) };
         let units = stream.parser.push(pes);
         if stream.parser.has_intra_refresh() && self.warned.insert("ts-intra-refresh") {
@@ -244,7 +244,7 @@ impl TsIngest {
         units.into_iter().try_for_each(|unit| self.unit(at, unit, now))
     }
 
-    /// Bytes of frames under way.
+    /// Bytes of incomplete frames.
     fn buffered(&self) -> usize {
         self.streams.iter().map(|stream| stream.parser.buffered()).sum()
     }
@@ -279,11 +279,16 @@ impl TsIngest {
             self.untimed();
             return Ok(());
         };
-        self.give(track, RawFrame { pts, dts, keyframe, capture: None, payload }, now)
+        self.push_frame(track, RawFrame { pts, dts, keyframe, capture: None, payload }, now)
     }
 
-    fn give(&mut self, track: TrackId, frame: RawFrame, now: WallTime) -> Result<(), PushError> {
-        self.unpaid_bytes = self.unpaid_bytes.saturating_sub(frame.payload.len());
+    fn push_frame(
+        &mut self,
+        track: TrackId,
+        frame: RawFrame,
+        now: WallTime,
+    ) -> Result<(), PushError> {
+        self.uncharged_bytes = self.uncharged_bytes.saturating_sub(frame.payload.len());
         match self.publisher.push(track, frame, now) {
             Ok(()) => self.counts.frames += 1,
             Err(error) if error.is_fatal() => return Err(error),
@@ -300,7 +305,7 @@ impl TsIngest {
 
     fn untimed(&mut self) {
         counter!("headwater_ts_lost_total", "reason" => "no-time").increment(1);
-        self.warn("ts-no-time", "frames without time stamps (PTS) were dropped".to_owned());
+        self.warn("ts-no-time", "frames without timestamps (PTS) were dropped".to_owned());
     }
 
     fn warn(&mut self, key: &'static str, text: String) {

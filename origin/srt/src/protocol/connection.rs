@@ -1,4 +1,4 @@
-//! One connection: a receiving and a sending side that share the peer's packets, keys and clock.
+//! One connection: a receiver and a sender that share keys and a clock.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -19,37 +19,36 @@ use super::receive::{Arrival, Message, Receiver, Sealed};
 use super::send::{SendLimits, Sender};
 use super::{CloseReason, ConnStats, Options, SendRefused, micros};
 
-/// A peer that is sent nothing else hears from us this often.
+/// Send a keep-alive after this many microseconds without other traffic.
 const KEEP_ALIVE_INTERVAL: i64 = 1_000_000;
-/// Youngest age at which a packet is dropped unacknowledged: beyond the latency, so that the last
-/// request for it still finds it.
+/// Minimum age at which an unacknowledged packet is dropped: above the latency, so that the last
+/// NAK can still be served.
 const SEND_AGE_MIN: Duration = Duration::from_secs(1);
-/// … and the oldest, as readers with a latency of many seconds cost memory.
+/// Maximum of that age: bounds the memory for readers with a very high latency.
 const SEND_AGE_MAX: Duration = Duration::from_secs(20);
-/// States in the answer to key material that is of no use, as libsrt numbers them.
+/// libsrt's error states in a key material response.
 const NO_SECRET: u32 = 3;
 const BAD_SECRET: u32 = 4;
 
-/// What a peer's handshake says of it.
+/// Parameters from the peer's handshake.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Peer {
     pub(super) socket: u32,
-    /// Number of the first data packet, either way.
+    /// Initial sequence number, for both directions.
     pub(super) initial: u32,
-    /// Time stamp of the handshake.
+    /// The handshake's timestamp.
     pub(super) timestamp: u32,
-    /// Largest IP packet that it takes.
     pub(super) mtu: u32,
-    /// Packets that it can receive unacknowledged.
+    /// Flow window in packets.
     pub(super) window: u32,
-    /// How long it keeps what it receives.
+    /// The peer's receive latency.
     pub(super) receive_delay: Duration,
-    /// How long it wants what it sends to be kept.
+    /// The receive latency that the peer proposes for us.
     pub(super) send_delay: Duration,
 }
 
-/// See the module. After each call that takes `now`, drain [`Self::poll_data`] and
-/// [`Self::poll_transmit`], look at [`Self::end`], and come back at [`Self::poll_timeout`].
+/// After each call that takes `now`, drain [`Self::poll_data`] and [`Self::poll_transmit`], check
+/// [`Self::end`], and call again at [`Self::poll_timeout`].
 pub(super) struct Connection {
     /// When the peer's handshake arrived.
     since: Instant,
@@ -60,9 +59,8 @@ pub(super) struct Connection {
     random: Random,
     receiver: Receiver,
     sender: Sender,
-    /// When something last came from the peer, and was sent to it.
-    heard: i64,
-    spoke: i64,
+    last_received: i64,
+    last_sent: i64,
     replies: VecDeque<Control<'static>>,
     undecryptable: u64,
     end: Option<CloseReason>,
@@ -80,9 +78,9 @@ impl Connection {
         let limits = SendLimits {
             packets: options.send_packets,
             age: micros((latency * 2).clamp(SEND_AGE_MIN, SEND_AGE_MAX)),
-            unheard: micros(options.peer_idle),
+            ack_timeout: micros(options.peer_idle),
         };
-        let keeps = micros(options.latency.max(peer.send_delay));
+        let receive_latency = micros(options.latency.max(peer.send_delay));
         Self {
             since: now,
             peer,
@@ -90,29 +88,34 @@ impl Connection {
             idle: micros(options.peer_idle),
             crypto,
             random: Random::new(seed),
-            receiver: Receiver::new(options.receive_packets, keeps, peer.initial, peer.timestamp),
+            receiver: Receiver::new(
+                options.receive_packets,
+                receive_latency,
+                peer.initial,
+                peer.timestamp,
+            ),
             sender: Sender::new(limits, peer.socket, peer.initial, peer.window),
-            heard: 0,
-            spoke: 0,
+            last_received: 0,
+            last_sent: 0,
             replies: VecDeque::new(),
             undecryptable: 0,
             end: None,
         }
     }
 
-    /// The connection opens now: its peer may have waited for that.
+    /// Restarts the idle timer: the peer may have waited for the connection to be accepted.
     pub(super) fn open(&mut self, now: Instant) {
-        self.heard = self.elapsed(now);
+        self.last_received = self.elapsed(now);
     }
 
     fn elapsed(&self, now: Instant) -> i64 {
         micros(now.saturating_duration_since(self.since))
     }
 
-    /// Takes a packet of the peer's, and the datagram that it came in.
+    /// Handles a packet parsed from `datagram`.
     pub(super) fn handle(&mut self, now: Instant, packet: &Packet<'_>, datagram: &[u8]) {
         let now = self.elapsed(now);
-        self.heard = now;
+        self.last_received = now;
         match packet {
             Packet::Data(data) => self.on_data(now, data, datagram),
             Packet::Control(control) => self.on_control(now, control),
@@ -133,7 +136,7 @@ impl Connection {
             }
             None if data.key == 0 => true,
             _ => {
-                // Its key may follow: libsrt sends that to version 4 listeners only when it has an ACK.
+                // The key may follow: libsrt sends it to version 4 listeners only after an ACK.
                 message.sealed = Some(Sealed { key: data.key, number, header });
                 data.key != 0
             }
@@ -141,7 +144,7 @@ impl Connection {
         if is_readable {
             self.receiver.push(now, arrival, message);
         } else {
-            // It counts as lost, and is sent again.
+            // Treated as lost, so it is retransmitted.
             self.undecryptable += 1;
         }
     }
@@ -160,7 +163,7 @@ impl Connection {
             DROP_REQUEST => {
                 if let (Some(first), Some(last)) = (word(&control.body, 0), word(&control.body, 1))
                 {
-                    self.receiver.give_up(first, last);
+                    self.receiver.on_drop_request(first, last);
                 }
             }
             SHUTDOWN => self.finish(CloseReason::Shutdown),
@@ -185,19 +188,23 @@ impl Connection {
         self.end.get_or_insert(reason);
     }
 
-    /// Version 4 callers tell their latency after the handshake.
+    /// Version 4 callers send their latency after the handshake.
     fn on_legacy_request(&mut self, body: &[u8]) {
         let delay = word(body, 2).unwrap_or(0) & 0xffff;
-        let wished = micros(Duration::from_millis(delay.into()));
-        self.receiver.set_latency(self.receiver.latency().max(wished));
-        let keeps = u16::try_from(self.receiver.latency() / 1_000).unwrap_or(u16::MAX);
-        let answer = capabilities(LIBRARY_LEGACY, FLAGS & !1, 0, keeps);
+        let requested = micros(Duration::from_millis(delay.into()));
+        self.receiver.set_latency(self.receiver.latency().max(requested));
+        let receive_latency = u16::try_from(self.receiver.latency() / 1_000).unwrap_or(u16::MAX);
+        let answer = capabilities(LIBRARY_LEGACY, FLAGS & !1, 0, receive_latency);
         self.replies.push_back(Control::extended(HS_RESPONSE, answer));
     }
 
-    /// Takes the keys of a caller that has not proved to know the passphrase. None: they were ignored,
-    /// and will come again.
-    pub(super) fn prove(&mut self, now: Instant, message: &[u8]) -> Option<Result<(), KeyError>> {
+    /// Checks the key material of an unauthenticated caller. `None` if it was ignored; the caller
+    /// repeats it.
+    pub(super) fn authenticate(
+        &mut self,
+        now: Instant,
+        message: &[u8],
+    ) -> Option<Result<(), KeyError>> {
         self.on_key_material(self.elapsed(now), message)
     }
 
@@ -216,7 +223,7 @@ impl Connection {
     }
 
     fn refuse_keys(&mut self, state: u32) {
-        // The one number that libsrt sends as its machine has it.
+        // libsrt sends this one field in host byte order.
         let state = state.to_le_bytes().to_vec();
         self.replies.push_back(Control::extended(KM_RESPONSE, state));
     }
@@ -235,7 +242,7 @@ impl Connection {
         }
     }
 
-    /// Received packets that wait for delivery.
+    /// Received packets awaiting delivery.
     pub(super) fn received(&self) -> usize {
         self.receiver.backlog()
     }
@@ -245,7 +252,7 @@ impl Connection {
         let now = self.elapsed(now);
         if self.replies.is_empty() {
             if let Some(datagram) = self.sender.poll(now) {
-                self.spoke = now;
+                self.last_sent = now;
                 return Some(datagram);
             }
             self.receiver.reply(now, &mut self.replies);
@@ -254,32 +261,32 @@ impl Connection {
             {
                 self.replies.push_back(Control::extended(KM_REQUEST, material));
             }
-            if self.replies.is_empty() && now - self.spoke >= KEEP_ALIVE_INTERVAL {
+            if self.replies.is_empty() && now - self.last_sent >= KEEP_ALIVE_INTERVAL {
                 self.replies.push_back(Control::new(KEEP_ALIVE, 0, vec![]));
             }
         }
         let control = self.replies.pop_front()?;
-        self.spoke = now;
+        self.last_sent = now;
         Some(control.encode(now as u32, self.peer.socket))
     }
 
-    /// What tells the peer that the connection is closed.
+    /// The shutdown packet.
     pub(super) fn shutdown(&self, now: Instant) -> Vec<u8> {
         let now = self.elapsed(now);
         Control::new(SHUTDOWN, 0, vec![]).encode(now as u32, self.peer.socket)
     }
 
-    /// How the connection ended, if it has.
+    /// Why the connection ended, if it has.
     pub(super) fn end(&mut self, now: Instant) -> Option<CloseReason> {
-        if self.elapsed(now) - self.heard >= self.idle {
+        if self.elapsed(now) - self.last_received >= self.idle {
             self.finish(CloseReason::Timeout);
         }
         self.end
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        let keep_alive = self.spoke + KEEP_ALIVE_INTERVAL;
-        let idle = self.heard + self.idle;
+        let keep_alive = self.last_sent + KEEP_ALIVE_INTERVAL;
+        let idle = self.last_received + self.idle;
         let timers = [self.receiver.next_timer(), self.sender.next_timer()];
         let next = timers.into_iter().flatten().fold(keep_alive.min(idle), i64::min);
         self.since.checked_add(Duration::from_micros(u64::try_from(next).unwrap_or(0)))
@@ -291,32 +298,32 @@ impl Connection {
         self.sender.push(now, payload, self.crypto.as_mut())
     }
 
-    /// Packets that wait or are not acknowledged; none if the link is too slow for them.
+    /// Packets queued or unacknowledged; `None` if the link is too slow.
     pub(super) fn backlog(&self, now: Instant) -> Option<usize> {
-        let is_behind = self.sender.is_behind(self.elapsed(now));
-        (!is_behind).then(|| self.sender.backlog())
+        let is_congested = self.sender.is_congested(self.elapsed(now));
+        (!is_congested).then(|| self.sender.backlog())
     }
 
     pub(super) fn peer(&self) -> &Peer {
         &self.peer
     }
 
-    /// The time on our clock that the peer knows.
+    /// The current timestamp for outgoing packets.
     pub(super) fn timestamp(&self, now: Instant) -> u32 {
         self.elapsed(now) as u32
     }
 
-    /// How long the peer keeps what it receives.
+    /// The peer's receive latency.
     pub(super) fn peer_latency(&self) -> Duration {
         self.latency
     }
 
-    /// How long received packets are kept.
+    /// Our receive latency.
     pub(super) fn latency(&self) -> Duration {
         Duration::from_micros(u64::try_from(self.receiver.latency()).unwrap_or(0))
     }
 
-    /// The key material that the peer's handshake brought.
+    /// The key material last accepted from the peer.
     pub(super) fn key_material(&self) -> Option<&[u8]> {
         self.crypto.as_ref().map(Crypto::accepted)
     }

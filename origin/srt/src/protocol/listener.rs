@@ -1,9 +1,8 @@
-//! A listening port: handshakes, and the connections that come of them.
+//! The listener: handshakes and the table of connections.
 //!
-//! Version 5 callers say everything in their conclusion, which is answered once it is known whether
-//! they may connect. Version 4 callers (libsrt before 1.3) say nothing there but their socket; their
-//! latency and keys follow in messages. With a passphrase they are answered first, and announced when
-//! they have proved to know it.
+//! A version 5 conclusion carries all parameters and is answered once the caller is accepted or
+//! rejected. Version 4 callers (libsrt before 1.3) send latency and keys after the handshake, so
+//! with a passphrase they are answered first and announced once authenticated.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -15,51 +14,50 @@ use sha1::{Digest, Sha1};
 use super::connection::{Connection, Peer};
 use super::crypto::Crypto;
 use super::handshake::{
-    CONCLUSION, DATAGRAM, FAILURE, FAILURE_LEGACY, FLAGS, GCM_LIBRARY, HAS_KEY, HAS_REQUEST,
-    HS_RESPONSE, Handshake, INDUCTION, KM_REQUEST, KM_RESPONSE, LIBRARY, MAGIC, VERSION,
-    VERSION_LEGACY, Wishes, capabilities, extend,
+    CONCLUSION, DATAGRAM, Extensions, FAILURE, FAILURE_LEGACY, FLAGS, GCM_LIBRARY, HAS_KEY,
+    HAS_REQUEST, HS_RESPONSE, Handshake, INDUCTION, KM_REQUEST, KM_RESPONSE, LIBRARY, MAGIC,
+    VERSION, VERSION_LEGACY, capabilities, extend,
 };
 use super::key_material::{KeyError, Secret};
 use super::packet::{Control, EXTENDED, HANDSHAKE, Packet, parse};
 use super::random::Random;
 use super::{CloseReason, ConnId, ConnStats, Event, Options, PortStats, SendRefused, reject};
 
-/// How long a refusal is held back. Programs on libsrt that call without blocking begin to wait for
-/// the outcome only after the call; they never see a refusal that is there before (srt-live-transmit
-/// does so). It also slows those that guess passphrases. [`Options::handshakes_per_second`] bounds
-/// what is held.
+/// Delay before a refusal is sent. Non-blocking libsrt callers such as srt-live-transmit miss a
+/// refusal that arrives before they start to wait. It also slows passphrase guessing.
+/// [`Options::handshakes_per_second`] bounds the queue.
 pub(crate) const REFUSAL_DELAY: Duration = Duration::from_millis(100);
-/// How long a caller may wait for its answer. Callers give up after 3 s unless told otherwise; one that
-/// is forgotten earlier would call again as another.
+/// Maximum time a caller stays pending. Above libsrt's default connect timeout of 3 s, or a retry
+/// would look like a new caller.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-/// Requests for a cookie that are answered for each handshake: anybody may ask under any address, and
-/// must not keep out those who mean it.
+/// Inductions allowed per allowed handshake. Their source address can be spoofed, so a flood must
+/// not easily lock out real callers.
 const INDUCTIONS_PER_HANDSHAKE: u32 = 50;
-/// Callers from one network may take this part of all handshakes.
+/// One network may use 1/`NETWORK_SHARE` of the handshake rate.
 const NETWORK_SHARE: u32 = 2;
-/// Packets that are kept of a caller which is not let in yet.
+/// Packets buffered for a caller that is not accepted yet.
 const EARLY_PACKETS_MAX: usize = 256;
-/// A SYN cookie holds for this time, and for the next such span.
+/// A SYN cookie is valid in the period that issued it and in the next.
 const COOKIE_LIFETIME: Duration = Duration::from_secs(60);
-/// Socket ids below this one are not taken for those of a group.
+/// Higher socket ids denote socket groups.
 const SOCKET_MAX: u32 = 1 << 30;
 const MTU_MAX: u32 = 1_500;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Stage {
-    /// A version 4 caller that has not proved to know the passphrase.
-    Unproven,
-    /// Announced; it waits for [`Listener::accept`] or [`Listener::reject`].
+    /// A version 4 caller that has not yet proved that it knows the passphrase.
+    Unauthenticated,
+    /// Waiting for [`Listener::accept`] or [`Listener::reject`].
     Announced,
     Open,
 }
 
 struct Conn {
     address: SocketAddr,
-    /// The version of its handshake.
+    /// Handshake version.
     version: u32,
     stage: Stage,
-    /// Until when a caller that is not connected is kept.
+    /// When the caller expires unless it is accepted.
     deadline: Instant,
     connection: Connection,
     /// Its entry in `timers`.
@@ -67,7 +65,7 @@ struct Conn {
 }
 
 impl Conn {
-    /// Whether it gets its answer before it is let in, as it sends its keys only then.
+    /// Whether it is answered before it is accepted, because it sends its keys only afterwards.
     fn is_answered_first(&self, is_secured: bool) -> bool {
         self.version == VERSION_LEGACY && is_secured
     }
@@ -81,17 +79,17 @@ pub(crate) struct Listener {
     random: Random,
     cookies: Cookies,
     conns: HashMap<ConnId, Conn>,
-    /// By address and socket of the peer.
+    /// Keyed by the peer's address and socket id.
     by_caller: HashMap<(SocketAddr, u32), ConnId>,
     timers: BTreeSet<(Instant, ConnId)>,
     events: VecDeque<Event>,
     transmits: VecDeque<(SocketAddr, Vec<u8>)>,
     refusals: VecDeque<Refusal>,
-    allowance: Allowance,
+    rate_limiter: RateLimiter,
     stats: PortStats,
 }
 
-/// A refusal that is held back.
+/// A refusal waiting for [`REFUSAL_DELAY`].
 struct Refusal {
     due: Instant,
     address: SocketAddr,
@@ -100,7 +98,7 @@ struct Refusal {
 }
 
 impl Listener {
-    /// A port with these options. `seed` must be random, and secret.
+    /// `seed` must be random and secret.
     pub(crate) fn new(options: Options, now: Instant, seed: [u8; 32]) -> Self {
         let mut random = Random::new(seed);
         Self {
@@ -114,12 +112,12 @@ impl Listener {
             events: VecDeque::new(),
             transmits: VecDeque::new(),
             refusals: VecDeque::new(),
-            allowance: Allowance::new(now),
+            rate_limiter: RateLimiter::new(now),
             stats: PortStats::default(),
         }
     }
 
-    /// Takes a datagram.
+    /// Handles a received datagram.
     pub(crate) fn handle_datagram(&mut self, now: Instant, from: SocketAddr, datagram: &[u8]) {
         let Some((destination, packet)) = parse(datagram) else {
             self.stats.malformed += 1;
@@ -138,21 +136,21 @@ impl Listener {
         match (conn.stage, &packet) {
             (Stage::Open, _) => conn.connection.handle(now, &packet, datagram),
             (
-                Stage::Unproven,
+                Stage::Unauthenticated,
                 Packet::Control(Control { kind: EXTENDED, subtype: KM_REQUEST, body, .. }),
-            ) => match conn.connection.prove(now, body) {
+            ) => match conn.connection.authenticate(now, body) {
                 Some(Ok(())) => self.announce(id, Vec::new()),
-                Some(Err(error)) => self.turn_away(now, id, error.code()),
+                Some(Err(error)) => self.refuse_connection(now, id, error.code()),
                 None => {}
             },
             (_, Packet::Control(_)) => conn.connection.handle(now, &packet, datagram),
             (_, Packet::Data(_)) if conn.connection.received() < EARLY_PACKETS_MAX => {
                 conn.connection.handle(now, &packet, datagram);
             }
-            // It will be sent again.
+            // Dropped; the peer retransmits it.
             _ => {}
         }
-        self.settle(now, id);
+        self.service(now, id);
     }
 
     fn on_handshake(&mut self, now: Instant, from: SocketAddr, control: &Control<'_>) {
@@ -166,7 +164,7 @@ impl Listener {
                 if !self.cookies.is_valid(now, from, handshake.cookie) {
                     self.stats.bad_cookie += 1;
                 } else if let Some(id) = self.by_caller.get(&(from, handshake.socket)).copied() {
-                    // It has not got the answer, if there is one yet.
+                    // A retry: repeat the response, if there is one yet.
                     self.answer(now, id);
                 } else if !self.is_refused(from, handshake.socket) {
                     self.on_conclusion(now, from, control.timestamp, &handshake, extensions);
@@ -177,19 +175,19 @@ impl Listener {
     }
 
     fn on_induction(&mut self, now: Instant, from: SocketAddr, handshake: Handshake) {
-        if !self.allowance.take_induction(now, self.options.handshakes_per_second) {
+        if !self.rate_limiter.take_induction(now, self.options.handshakes_per_second) {
             self.stats.rate_limited += 1;
             return;
         }
         let socket = handshake.socket;
-        let cookie = self.cookies.bake(now, from, 0);
-        // Version 4 callers ignore the version, and conclude by their own.
+        let cookie = self.cookies.issue(now, from, 0);
+        // Version 4 callers ignore this version and conclude with their own.
         let answer = Handshake { version: VERSION, extension: MAGIC, cookie, ..handshake };
         let answer = Control::new(HANDSHAKE, 0, answer.encode(from)).encode(0, socket);
         self.transmits.push_back((from, answer));
     }
 
-    /// Until a refused caller has its refusal, it calls again, and is no other one.
+    /// Whether a refusal is queued for this caller, so that its retries are not new callers.
     fn is_refused(&self, from: SocketAddr, socket: u32) -> bool {
         self.refusals.iter().any(|refusal| refusal.address == from && refusal.socket == socket)
     }
@@ -202,41 +200,42 @@ impl Listener {
         handshake: &Handshake,
         extensions: &[u8],
     ) {
-        if !self.allowance.take_handshake(now, from, self.options.handshakes_per_second) {
+        if !self.rate_limiter.take_handshake(now, from, self.options.handshakes_per_second) {
             self.stats.rate_limited += 1;
             return;
         }
-        let wishes = match handshake.version {
-            VERSION => Wishes::parse(extensions),
-            VERSION_LEGACY if handshake.extension == DATAGRAM => Ok(Wishes::default()),
+        let requested = match handshake.version {
+            VERSION => Extensions::parse(extensions),
+            VERSION_LEGACY if handshake.extension == DATAGRAM => Ok(Extensions::default()),
             VERSION_LEGACY => Err(reject::ROGUE),
             _ => Err(reject::VERSION),
         };
-        let result = wishes.and_then(|wishes| self.admit(now, from, timestamp, handshake, wishes));
+        let result =
+            requested.and_then(|requested| self.admit(now, from, timestamp, handshake, requested));
         if let Err(code) = result {
             self.refuse(now, from, handshake.socket, handshake.version, code);
         }
     }
 
-    /// Makes a connection for a caller, or tells why it is rejected.
+    /// Creates a caller's connection. The error is a reject code.
     fn admit(
         &mut self,
         now: Instant,
         address: SocketAddr,
         timestamp: u32,
         handshake: &Handshake,
-        wishes: Wishes,
+        requested: Extensions,
     ) -> Result<(), u32> {
         if self.conns.len() >= self.options.connections_max {
             return Err(reject::BACKLOG);
         }
         let is_legacy = handshake.version == VERSION_LEGACY;
         let mut crypto = self.secret.clone().map(|it| Crypto::new(it, self.options.key_packets));
-        match (&mut crypto, &wishes.key_material) {
+        match (&mut crypto, &requested.key_material) {
             (Some(crypto), Some(material)) => {
                 let taken = crypto.take(0, material).unwrap_or(Ok(()));
                 taken.map_err(KeyError::code)?;
-                if crypto.is_gcm() && wishes.library < GCM_LIBRARY {
+                if crypto.is_gcm() && requested.library < GCM_LIBRARY {
                     return Err(reject::CIPHER);
                 }
             }
@@ -250,28 +249,28 @@ impl Listener {
             timestamp,
             mtu: handshake.mtu.min(MTU_MAX),
             window: handshake.window,
-            receive_delay: Duration::from_millis(wishes.receive_delay.into()),
-            send_delay: Duration::from_millis(wishes.send_delay.into()),
+            receive_delay: Duration::from_millis(requested.receive_delay.into()),
+            send_delay: Duration::from_millis(requested.send_delay.into()),
         };
-        let is_unproven = is_legacy && crypto.is_some();
+        let is_unauthenticated = is_legacy && crypto.is_some();
         let connection = Connection::new(now, peer, &self.options, crypto, self.random.bytes());
         let id = self.new_id();
         let conn = Conn {
             address,
             version: handshake.version,
-            stage: Stage::Unproven,
+            stage: Stage::Unauthenticated,
             deadline: now + ANSWER_TIMEOUT,
             connection,
             timer: None,
         };
         self.conns.insert(id, conn);
         self.by_caller.insert((address, handshake.socket), id);
-        if is_unproven {
+        if is_unauthenticated {
             self.answer(now, id);
         } else {
-            self.announce(id, wishes.stream_id);
+            self.announce(id, requested.stream_id);
         }
-        self.settle(now, id);
+        self.service(now, id);
         Ok(())
     }
 
@@ -291,7 +290,7 @@ impl Listener {
         self.events.push_back(Event::Connect { id, peer, stream_id, key_length });
     }
 
-    /// Sends the answer to a caller's conclusion, if there is one yet.
+    /// Sends the conclusion response, unless the decision is still pending.
     fn answer(&mut self, now: Instant, id: ConnId) {
         let Some(conn) = self.conns.get(&id) else { return };
         if conn.stage != Stage::Open && !conn.is_answered_first(self.secret.is_some()) {
@@ -321,7 +320,7 @@ impl Listener {
                 extend(&mut body, KM_RESPONSE, material);
             }
         }
-        // The caller reads our later time stamps by this one.
+        // The caller uses this timestamp as the base for later ones.
         let timestamp = connection.timestamp(now);
         let datagram = Control::new(HANDSHAKE, 0, body).encode(timestamp, peer.socket);
         self.transmits.push_back((conn.address, datagram));
@@ -340,10 +339,10 @@ impl Listener {
             cookie: 0,
         };
         let datagram = Control::new(HANDSHAKE, 0, answer.encode(address)).encode(0, socket);
-        self.hold_refusal(now, address, socket, datagram, code);
+        self.queue_refusal(now, address, socket, datagram, code);
     }
 
-    fn hold_refusal(
+    fn queue_refusal(
         &mut self,
         now: Instant,
         address: SocketAddr,
@@ -356,22 +355,22 @@ impl Listener {
         self.events.push_back(Event::Refused { peer: address, code });
     }
 
-    /// Refuses a caller that has a connection here.
-    fn turn_away(&mut self, now: Instant, id: ConnId, code: u32) {
-        let Some(mut conn) = self.forget(id) else { return };
+    /// Refuses a caller that already has a connection entry.
+    fn refuse_connection(&mut self, now: Instant, id: ConnId, code: u32) {
+        let Some(mut conn) = self.remove(id) else { return };
         let socket = conn.connection.peer().socket;
         if conn.is_answered_first(self.secret.is_some()) {
             while let Some(datagram) = conn.connection.poll_transmit(now) {
                 self.transmits.push_back((conn.address, datagram));
             }
             let shutdown = conn.connection.shutdown(now);
-            self.hold_refusal(now, conn.address, socket, shutdown, code);
+            self.queue_refusal(now, conn.address, socket, shutdown, code);
         } else {
             self.refuse(now, conn.address, socket, conn.version, code);
         }
     }
 
-    fn forget(&mut self, id: ConnId) -> Option<Conn> {
+    fn remove(&mut self, id: ConnId) -> Option<Conn> {
         let conn = self.conns.remove(&id)?;
         self.by_caller.remove(&(conn.address, conn.connection.peer().socket));
         if let Some(timer) = conn.timer {
@@ -380,16 +379,16 @@ impl Listener {
         Some(conn)
     }
 
-    /// Takes what a connection has for us, and notes when it has more.
-    fn settle(&mut self, now: Instant, id: ConnId) {
+    /// Collects a connection's output and reschedules its timer.
+    fn service(&mut self, now: Instant, id: ConnId) {
         let is_secured = self.secret.is_some();
         let Some(conn) = self.conns.get_mut(&id) else { return };
         let is_open = conn.stage == Stage::Open;
         if !is_open && now >= conn.deadline {
-            if conn.stage == Stage::Unproven {
-                return self.turn_away(now, id, reject::UNSECURE);
+            if conn.stage == Stage::Unauthenticated {
+                return self.refuse_connection(now, id, reject::UNSECURE);
             }
-            self.forget(id);
+            self.remove(id);
             return;
         }
         let mut end = None;
@@ -415,7 +414,7 @@ impl Listener {
     }
 
     fn end(&mut self, now: Instant, id: ConnId, reason: CloseReason) {
-        let Some(conn) = self.forget(id) else { return };
+        let Some(conn) = self.remove(id) else { return };
         if reason != CloseReason::Shutdown {
             self.transmits.push_back((conn.address, conn.connection.shutdown(now)));
         }
@@ -424,23 +423,23 @@ impl Listener {
         }
     }
 
-    /// Does what is due.
+    /// Runs expired timers.
     pub(crate) fn handle_timeout(&mut self, now: Instant) {
         let due = self.timers.range(..=(now, ConnId(u32::MAX)));
         let due: Vec<_> = due.map(|(_, id)| *id).collect();
         for id in due {
-            self.settle(now, id);
+            self.service(now, id);
         }
     }
 
-    /// When something is due next.
+    /// When the next timer expires.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         let timer = self.timers.first().map(|(at, _)| *at);
         let refusal = self.refusals.front().map(|refusal| refusal.due);
         timer.into_iter().chain(refusal).min()
     }
 
-    /// The next thing that happened.
+    /// The next event.
     pub(crate) fn poll_event(&mut self) -> Option<Event> {
         self.events.pop_front()
     }
@@ -453,7 +452,7 @@ impl Listener {
         self.transmits.pop_front()
     }
 
-    /// Lets a caller in; false when it is gone.
+    /// Accepts a caller. Returns false if it is gone.
     pub(crate) fn accept(&mut self, now: Instant, id: ConnId) -> bool {
         let Some(conn) = self.conns.get_mut(&id) else { return false };
         if conn.stage != Stage::Announced {
@@ -464,13 +463,13 @@ impl Listener {
         if !conn.is_answered_first(self.secret.is_some()) {
             self.answer(now, id);
         }
-        self.settle(now, id);
+        self.service(now, id);
         true
     }
 
     /// Refuses a caller with an HTTP status.
     pub(crate) fn reject(&mut self, now: Instant, id: ConnId, status: u16) {
-        self.turn_away(now, id, reject::HTTP + u32::from(status));
+        self.refuse_connection(now, id, reject::HTTP + u32::from(status));
     }
 
     /// Queues one message for the peer.
@@ -482,58 +481,56 @@ impl Listener {
     ) -> Result<(), SendRefused> {
         let conn = self.conns.get_mut(&id).filter(|conn| conn.stage == Stage::Open);
         let result = conn.ok_or(SendRefused::Gone)?.connection.send(now, payload);
-        self.settle(now, id);
+        self.service(now, id);
         result
     }
 
     /// Closes a connection.
     pub(crate) fn close(&mut self, now: Instant, id: ConnId) {
-        if let Some(conn) = self.forget(id) {
+        if let Some(conn) = self.remove(id) {
             self.transmits.push_back((conn.address, conn.connection.shutdown(now)));
         }
     }
 
-    /// Packets queued for the peer or not yet acknowledged; none if its link is too slow for them.
+    /// Packets queued or unacknowledged; `None` if the link is too slow.
     pub(crate) fn backlog(&self, now: Instant, id: ConnId) -> Option<usize> {
         self.conns.get(&id).map_or(Some(0), |conn| conn.connection.backlog(now))
     }
 
-    /// How long the peer keeps what it receives.
+    /// The peer's receive latency.
     pub(crate) fn peer_latency(&self, id: ConnId) -> Duration {
         let known = self.conns.get(&id).map(|conn| conn.connection.peer_latency());
         known.unwrap_or(self.options.latency)
     }
 
-    /// How long we keep what the peer sends.
+    /// Our receive latency.
     pub(crate) fn latency(&self, id: ConnId) -> Duration {
         let known = self.conns.get(&id).map(|conn| conn.connection.latency());
         known.unwrap_or(self.options.latency)
     }
 
-    /// A connection's counts.
     pub(crate) fn stats(&self, id: ConnId) -> Option<ConnStats> {
         self.conns.get(&id).map(|conn| conn.connection.stats())
     }
 
-    /// The port's counts.
     pub(crate) fn port_stats(&self) -> PortStats {
         self.stats
     }
 
-    /// Callers and open connections.
+    /// Number of pending and open connections.
     pub(crate) fn connections(&self) -> usize {
         self.conns.len()
     }
 }
 
-/// SYN cookies: they prove that a caller is where it says, before anything is kept for it.
+/// SYN cookies: they verify a caller's address before any state is kept for it.
 struct Cookies {
     key: [u8; 20],
     began: Instant,
 }
 
 impl Cookies {
-    fn bake(&self, now: Instant, to: SocketAddr, age: u64) -> u32 {
+    fn issue(&self, now: Instant, to: SocketAddr, age: u64) -> u32 {
         let elapsed = now.saturating_duration_since(self.began).as_secs();
         let span = (elapsed / COOKIE_LIFETIME.as_secs()).wrapping_sub(age);
         let digest = Sha1::new()
@@ -545,50 +542,50 @@ impl Cookies {
     }
 
     fn is_valid(&self, now: Instant, from: SocketAddr, cookie: u32) -> bool {
-        (0..2).any(|age| self.bake(now, from, age) == cookie)
+        (0..2).any(|age| self.issue(now, from, age) == cookie)
     }
 }
 
-/// What was answered in this second.
-struct Allowance {
+/// Handshake rate limits over a one-second window.
+struct RateLimiter {
     since: Instant,
     inductions: u32,
     handshakes: u32,
-    /// Handshakes by network; a cookie proved that each caller is there.
+    /// Handshakes per network. Cookies have verified these addresses.
     networks: HashMap<IpAddr, u32>,
 }
 
-impl Allowance {
+impl RateLimiter {
     fn new(since: Instant) -> Self {
         Self { since, inductions: 0, handshakes: 0, networks: HashMap::new() }
     }
 
-    fn begin_anew(&mut self, now: Instant) {
+    fn roll_window(&mut self, now: Instant) {
         if now >= self.since + Duration::from_secs(1) {
             *self = Self::new(now);
         }
     }
 
     fn take_induction(&mut self, now: Instant, handshakes_max: u32) -> bool {
-        self.begin_anew(now);
-        let is_free = self.inductions < handshakes_max.saturating_mul(INDUCTIONS_PER_HANDSHAKE);
-        self.inductions += u32::from(is_free);
-        is_free
+        self.roll_window(now);
+        let is_allowed = self.inductions < handshakes_max.saturating_mul(INDUCTIONS_PER_HANDSHAKE);
+        self.inductions += u32::from(is_allowed);
+        is_allowed
     }
 
-    /// Callers that get no answer ask again for some seconds.
+    /// Callers over the limit get no response and retry for a few seconds.
     fn take_handshake(&mut self, now: Instant, from: SocketAddr, handshakes_max: u32) -> bool {
-        self.begin_anew(now);
+        self.roll_window(now);
         let share = (handshakes_max / NETWORK_SHARE).max(1);
         let network = self.networks.entry(network(from)).or_default();
-        let is_free = self.handshakes < handshakes_max && *network < share;
-        self.handshakes += u32::from(is_free);
-        *network += u32::from(is_free);
-        is_free
+        let is_allowed = self.handshakes < handshakes_max && *network < share;
+        self.handshakes += u32::from(is_allowed);
+        *network += u32::from(is_allowed);
+        is_allowed
     }
 }
 
-/// Whose addresses may all be one caller's: an IPv4 address, or the first half of an IPv6 one.
+/// The address range that one client may control: an IPv4 address or an IPv6 /64.
 fn network(address: SocketAddr) -> IpAddr {
     match address.ip().to_canonical() {
         IpAddr::V6(address) => {

@@ -1,6 +1,5 @@
-//! The sending side of one connection: numbers messages, keeps them until they are acknowledged,
-//! sends again what the peer misses, and drops what is too late for it (draft-sharabayko-srt-01
-//! §4.6, §4.8).
+//! The sender: buffers packets until they are acknowledged, retransmits on NAK, and drops packets
+//! that are too late (draft-sharabayko-srt-01 §4.6, §4.8).
 //!
 //! Times are microseconds since the connection began.
 
@@ -14,83 +13,82 @@ use super::packet::{
     Ack, Control, DROP_REQUEST, Data, PAYLOAD_BYTES_MAX, nak_ranges, widen_number, wire_number,
 };
 
-/// Packets that may leave in one millisecond: about 340 Mb/s, so that a keyframe spreads over a few
-/// milliseconds and does not overrun a switch's queue.
+/// Pacing limit per millisecond, about 340 Mb/s: spreads a keyframe over a few milliseconds so that
+/// it does not overflow a switch's queue.
 const PACE_PACKETS: u32 = 32;
 const PACE_INTERVAL: i64 = 1_000;
-/// When acknowledgements stay away for this long beyond two round trips, the newest packet is sent
-/// again: the peer notices a lost tail only when something follows it.
+/// Tail loss probe: after two round trips plus this margin without an ACK, the newest packet is
+/// resent. The peer detects a loss only when a later packet arrives.
 const PROBE_MARGIN: i64 = 20_000;
-/// No link counts as too slow whose answers take less than this: by satellite they take 600 ms.
-const BEHIND_MIN: i64 = 750_000;
-/// Acknowledgements are up to 10 ms apart, and machines are busy.
-const BEHIND_MARGIN: i64 = 50_000;
-/// The round trip time before the peer tells it.
+/// ACK delays below this never count as congestion: satellite links take 600 ms.
+const CONGESTION_DELAY_MIN: i64 = 750_000;
+/// Allows for the 10 ms ACK interval and scheduling delay.
+const CONGESTION_MARGIN: i64 = 50_000;
+/// Round-trip time until the peer reports one.
 const RTT_START: i64 = 100_000;
 const RTT_MAX: i64 = 10_000_000;
-/// Ranges of packets that the peer is told not to wait for, at once.
+/// Maximum queued drop requests.
 const DROP_REQUESTS_MAX: usize = 64;
-/// Message numbers have 26 bits, and none is 0.
+/// Message numbers have 26 bits and skip 0.
 const MESSAGE_MAX: u32 = (1 << 26) - 1;
 
 /// Limits of a [`Sender`].
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SendLimits {
-    /// Packets that are kept, sent or not.
+    /// Buffer size in packets, sent or not.
     pub(super) packets: usize,
     /// Age at which a packet is dropped.
     pub(super) age: i64,
-    /// Time after which a peer that acknowledges nothing is taken for gone.
-    pub(super) unheard: i64,
+    /// Time without an ACK after which the peer is considered gone.
+    pub(super) ack_timeout: i64,
 }
 
-/// Counts of a [`Sender`].
+/// Totals of a [`Sender`].
 #[derive(Clone, Copy, Default, Debug, PartialEq, Eq)]
 pub(super) struct SendCounts {
-    /// Data packets, every copy.
+    /// Data packets, retransmissions included.
     pub(super) sent: u64,
-    /// Of those, retransmissions.
     pub(super) resent: u64,
     /// Packets dropped unacknowledged.
     pub(super) expired: u64,
 }
 
 struct Slot {
-    /// Encrypted already.
+    /// Already encrypted.
     payload: Bytes,
     key: u8,
     message: u32,
-    born: i64,
+    created: i64,
     is_sent: bool,
-    /// When it was last sent again.
+    /// When it was last retransmitted.
     resent: Option<i64>,
-    /// It waits in `resend`.
-    is_wanted: bool,
+    /// Whether it is in `resend`.
+    is_queued: bool,
 }
 
-/// See the module.
+/// The sending half of a connection.
 pub(super) struct Sender {
     limits: SendLimits,
-    /// The peer's socket.
+    /// The peer's socket id.
     destination: u32,
-    /// Number of the first slot.
+    /// Sequence number of the first slot.
     first: i64,
     slots: VecDeque<Slot>,
     /// Index of the first slot that was never sent.
     unsent: usize,
     next_message: u32,
-    /// Packets that the peer can take beyond the acknowledged ones.
+    /// Flow window: maximum unacknowledged packets.
     window: usize,
     resend: VecDeque<i64>,
     drop_requests: VecDeque<(i64, i64)>,
     rtt: i64,
-    /// When slots were last freed, or the probe was sent.
+    /// When slots were last freed or a probe was sent.
     progress: i64,
-    /// When the peer last acknowledged something new, however late, or had nothing to acknowledge.
-    heard: i64,
-    /// How long it had been unheard when the last slots expired.
-    unheard_before: i64,
-    /// The packet after the newest one that was acknowledged.
+    /// When the peer last acknowledged new data, however late, or had none outstanding.
+    last_ack: i64,
+    /// Time without an ACK, carried over from when expiry emptied the buffer.
+    unacked_carry: i64,
+    /// Sequence number after the newest acknowledged packet.
     acknowledged: i64,
     probes: u32,
     pace_start: i64,
@@ -100,7 +98,7 @@ pub(super) struct Sender {
 
 impl Sender {
     pub(super) fn new(limits: SendLimits, destination: u32, initial: u32, window: u32) -> Self {
-        // Far from zero, so that no number becomes negative.
+        // Offset so that unwrapped numbers stay positive.
         let first = i64::from(initial) + (1 << 31);
         Self {
             limits,
@@ -114,8 +112,8 @@ impl Sender {
             drop_requests: VecDeque::new(),
             rtt: RTT_START,
             progress: 0,
-            heard: 0,
-            unheard_before: 0,
+            last_ack: 0,
+            unacked_carry: 0,
             acknowledged: first,
             probes: 0,
             pace_start: 0,
@@ -128,25 +126,26 @@ impl Sender {
         self.counts
     }
 
-    /// Packets that wait, or are not acknowledged.
+    /// Packets queued or unacknowledged.
     pub(super) fn backlog(&self) -> usize {
         self.slots.len()
     }
 
-    /// The round trip time as the peer measures it.
+    /// Round-trip time as reported by the peer.
     pub(super) fn rtt(&self) -> i64 {
         self.rtt
     }
 
-    /// Whether acknowledgements lag by more than a packet that is lost for good explains: the link
-    /// carries less than is sent.
-    pub(super) fn is_behind(&self, now: i64) -> bool {
-        // The peer gives a packet up after its latency, half of `age`, and says so a round trip later.
-        let most = self.limits.age / 2 + self.rtt * 3 / 2 + BEHIND_MARGIN;
-        self.slots.front().is_some_and(|oldest| now - oldest.born >= most.max(BEHIND_MIN))
+    /// Whether the link is congested: ACKs lag by more than an unrecovered loss explains.
+    pub(super) fn is_congested(&self, now: i64) -> bool {
+        // The peer skips a packet after its latency (half of `age`) and ACKs a round trip later.
+        let limit = self.limits.age / 2 + self.rtt * 3 / 2 + CONGESTION_MARGIN;
+        self.slots
+            .front()
+            .is_some_and(|oldest| now - oldest.created >= limit.max(CONGESTION_DELAY_MIN))
     }
 
-    /// Takes one message.
+    /// Queues one message.
     pub(super) fn push(
         &mut self,
         now: i64,
@@ -158,8 +157,8 @@ impl Sender {
             return Err(SendRefused::TooLarge);
         }
         self.expire(now);
-        if !self.slots.is_empty() && now - self.heard >= self.limits.unheard {
-            return Err(SendRefused::Unheard);
+        if !self.slots.is_empty() && now - self.last_ack >= self.limits.ack_timeout {
+            return Err(SendRefused::AckTimeout);
         }
         if self.slots.len() >= self.limits.packets {
             return Err(SendRefused::Full);
@@ -169,10 +168,10 @@ impl Sender {
             payload,
             key: 0,
             message: self.next_message,
-            born: now,
+            created: now,
             is_sent: false,
             resent: None,
-            is_wanted: false,
+            is_queued: false,
         };
         if let Some(crypto) = crypto {
             slot.key = crypto.sealing_slot().ok_or(SendRefused::Gone)?;
@@ -182,7 +181,7 @@ impl Sender {
             slot.payload = payload.into();
         }
         if self.slots.is_empty() {
-            (self.progress, self.heard) = (now, now - self.unheard_before);
+            (self.progress, self.last_ack) = (now, now - self.unacked_carry);
             self.probes = 0;
         }
         self.next_message = self.next_message % MESSAGE_MAX + 1;
@@ -195,26 +194,26 @@ impl Sender {
             self.rtt = i64::from(state.rtt).clamp(1, RTT_MAX);
         }
         let next = widen_number(ack.next, self.first);
-        // What was not sent cannot be acknowledged.
+        // Ignore ACKs for unsent packets.
         if next > self.first + self.unsent as i64 {
             return;
         }
         if next > self.acknowledged {
-            (self.acknowledged, self.heard, self.unheard_before) = (next, now, 0);
+            (self.acknowledged, self.last_ack, self.unacked_carry) = (next, now, 0);
         }
-        // What is gone was acknowledged before, or has expired.
+        // Packets before `first` were already acknowledged or have expired.
         let Ok(done) = usize::try_from(next - self.first) else { return };
         if let Some(state) = ack.state {
             self.window = state.room.max(1) as usize;
         }
         if done > 0 {
-            self.forget(done);
+            self.remove(done);
             self.progress = now;
             self.probes = 0;
         }
     }
 
-    fn forget(&mut self, count: usize) {
+    fn remove(&mut self, count: usize) {
         self.slots.drain(..count.min(self.slots.len()));
         self.first += count as i64;
         self.unsent = self.unsent.saturating_sub(count);
@@ -223,7 +222,7 @@ impl Sender {
     }
 
     pub(super) fn on_nak(&mut self, now: i64, body: &[u8]) {
-        // Each packet is missing once at most, whatever the peer writes.
+        // Bound the work by the buffer size, whatever ranges the peer lists.
         let mut left = self.slots.len();
         for (first, last) in nak_ranges(body) {
             let first = widen_number(first, self.first);
@@ -235,21 +234,21 @@ impl Sender {
                 self.drop_requests.push_back((first, last.min(self.first - 1)));
             }
             for number in (first.max(self.first)..=last).take(left) {
-                self.want(now, number);
+                self.queue_resend(now, number);
                 left -= 1;
             }
         }
     }
 
-    /// Queues a packet to be sent again, unless it is queued, or must still be on its way.
-    fn want(&mut self, now: i64, number: i64) {
+    /// Queues a retransmission, unless one is already queued or in flight.
+    fn queue_resend(&mut self, now: i64, number: i64) {
         let rtt = self.rtt;
         let index = usize::try_from(number - self.first);
         let Some(slot) = index.ok().and_then(|index| self.slots.get_mut(index)) else { return };
-        // The first request is believed at once, a further one after the retransmission's round trip.
-        let is_underway = slot.resent.is_some_and(|at| now - at < rtt * 3 / 4);
-        if !slot.is_wanted && !is_underway {
-            slot.is_wanted = true;
+        // Serve the first NAK at once, a repeat only after about a round trip.
+        let is_in_flight = slot.resent.is_some_and(|at| now - at < rtt * 3 / 4);
+        if !slot.is_queued && !is_in_flight {
+            slot.is_queued = true;
             self.resend.push_back(number);
         }
     }
@@ -257,13 +256,13 @@ impl Sender {
     /// Drops packets that are too late for the peer.
     fn expire(&mut self, now: i64) {
         let age = self.limits.age;
-        let late = self.slots.iter().take_while(|slot| now - slot.born >= age).count();
+        let late = self.slots.iter().take_while(|slot| now - slot.created >= age).count();
         if late > 0 {
             self.counts.expired += late as u64;
-            self.forget(late);
+            self.remove(late);
             self.progress = now;
             if self.slots.is_empty() {
-                self.unheard_before = now - self.heard;
+                self.unacked_carry = now - self.last_ack;
             }
         }
     }
@@ -272,7 +271,7 @@ impl Sender {
         if self.probe_at().is_some_and(|at| now >= at) {
             self.probes += 1;
             self.progress = now;
-            self.want(now, self.first + self.unsent as i64 - 1);
+            self.queue_resend(now, self.first + self.unsent as i64 - 1);
         }
     }
 
@@ -302,7 +301,7 @@ impl Sender {
         let slot = self.slots.get_mut(index)?;
         let is_again = std::mem::replace(&mut slot.is_sent, true);
         slot.resent = is_again.then_some(now);
-        slot.is_wanted = false;
+        slot.is_queued = false;
         self.counts.sent += 1;
         if is_again {
             self.counts.resent += 1;
@@ -323,12 +322,12 @@ impl Sender {
         self.unsent < self.slots.len().min(self.window)
     }
 
-    /// When [`Self::poll`] may have something that it does not have now.
+    /// When [`Self::poll`] may next have output.
     pub(super) fn next_timer(&self) -> Option<i64> {
         let waits = !self.resend.is_empty() || self.has_new();
         let pause = if self.paced >= PACE_PACKETS { PACE_INTERVAL } else { 0 };
         let paced = waits.then_some(self.pace_start + pause);
-        let expiry = self.slots.front().map(|slot| slot.born + self.limits.age);
+        let expiry = self.slots.front().map(|slot| slot.created + self.limits.age);
         [paced, expiry, self.probe_at()].into_iter().flatten().min()
     }
 }
@@ -339,7 +338,7 @@ fn packet(number: u32, slot: &Slot, resent: bool) -> Data<'_> {
         message: slot.message,
         key: slot.key,
         resent,
-        timestamp: slot.born as u32,
+        timestamp: slot.created as u32,
         payload: &slot.payload,
     }
 }
@@ -349,7 +348,8 @@ mod tests {
     use super::super::packet::{AckState, Packet, naks, parse};
     use super::*;
 
-    const LIMITS: SendLimits = SendLimits { packets: 1_024, age: 1_000_000, unheard: 5_000_000 };
+    const LIMITS: SendLimits =
+        SendLimits { packets: 1_024, age: 1_000_000, ack_timeout: 5_000_000 };
     const INITIAL: u32 = (1 << 31) - 100;
 
     fn sender(limits: SendLimits) -> Sender {
@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn without_acknowledgements_the_buffer_fills_then_old_messages_go() {
+    fn without_acks_the_buffer_fills_then_old_messages_expire() {
         let mut sender = sender(SendLimits { packets: 10, ..LIMITS });
         let first = sender.first;
         for _ in 0..10 {
@@ -383,7 +383,7 @@ mod tests {
         drain(&mut sender, 1);
         assert_eq!(push(&mut sender, 1_000_000), Ok(()));
         assert_eq!((sender.counts().expired, sender.backlog()), (10, 1));
-        // A request for what is gone is answered with a drop request, once.
+        // A NAK for expired packets gets one drop request.
         sender.poll(1_000_000).unwrap();
         nak(&mut sender, 1_000_001, &[(first, first + 4)]);
         let answer = sender.poll(1_000_001).unwrap();
@@ -394,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn absurd_acknowledgements_and_requests_change_nothing() {
+    fn invalid_acks_and_naks_are_ignored() {
         let mut sender = sender(LIMITS);
         let first = sender.first;
         for _ in 0..4 {
@@ -414,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_for_more_than_there_is_costs_no_more_than_what_there_is() {
+    fn nak_work_is_bounded_by_the_buffer() {
         let mut sender = sender(LIMITS);
         let first = sender.first;
         for _ in 0..8 {
@@ -423,28 +423,28 @@ mod tests {
         drain(&mut sender, 0);
         let (one, all) = ((first, first), (first, first + 7));
         nak(&mut sender, 900_000, &[one, one, one, one, all, all]);
-        // Repeated, a packet counts again: four times the first, then the first four.
+        // Repeats use up the budget: the first packet four times, then the first four.
         assert_eq!(sender.resend, (first..first + 4).collect::<Vec<_>>());
     }
 
     #[test]
-    fn a_peer_that_acknowledges_nothing_has_gone() {
+    fn a_peer_that_never_acks_times_out() {
         let mut sender = sender(LIMITS);
         for now in (0..5_000_000).step_by(100_000) {
             push(&mut sender, now).unwrap();
             drain(&mut sender, now);
         }
-        assert_eq!(push(&mut sender, 5_000_000), Err(SendRefused::Unheard));
-        // A late acknowledgement of packets that have expired: it is there all the same.
+        assert_eq!(push(&mut sender, 5_000_000), Err(SendRefused::AckTimeout));
+        // A late ACK for expired packets still shows that the peer is alive.
         let late = sender.first - 1;
         ack(&mut sender, 5_000_000, late);
         assert_eq!(push(&mut sender, 5_000_000), Ok(()));
     }
 
     #[test]
-    fn a_peer_that_acknowledges_nothing_has_gone_though_it_is_sent_little() {
+    fn a_peer_that_never_acks_times_out_with_sparse_traffic() {
         let mut sender = sender(LIMITS);
-        // As to one that is made to skip: the beginning of each group.
+        // Like a reader that keeps skipping: only the start of each group is sent.
         let refused = (0..8_000_000).step_by(100_000).find(|now| {
             drain(&mut sender, *now);
             now % 2_000_000 < 800_000 && push(&mut sender, *now).is_err()
@@ -453,15 +453,15 @@ mod tests {
     }
 
     #[test]
-    fn a_packet_that_the_peer_gives_up_does_not_make_a_link_slow() {
+    fn an_unrecovered_loss_is_not_congestion() {
         let latency = 1_000_000;
         let mut sender = sender(SendLimits { age: 2 * latency, ..LIMITS });
-        let mut behind = (0..2 * latency).step_by(10_000).filter(|now| {
+        let mut congested = (0..2 * latency).step_by(10_000).filter(|now| {
             push(&mut sender, *now).unwrap();
             drain(&mut sender, *now);
-            sender.is_behind(*now)
+            sender.is_congested(*now)
         });
-        assert!(behind.next().unwrap() > latency + RTT_START);
+        assert!(congested.next().unwrap() > latency + RTT_START);
     }
 
     #[test]
@@ -475,7 +475,7 @@ mod tests {
     }
 
     #[test]
-    fn the_peers_window_is_kept() {
+    fn the_flow_window_is_respected() {
         let mut sender = sender(LIMITS);
         for _ in 0..20 {
             push(&mut sender, 0).unwrap();

@@ -1,4 +1,4 @@
-//! A caller and a listener over a bad link, in virtual time.
+//! A caller and a listener on a lossy link, in virtual time.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -19,14 +19,14 @@ use super::random::Random;
 use super::{ConnId, Event, Listener, Options};
 
 pub(super) const SECRET: &str = "correct horse battery";
-/// Callers ask again after this time.
+/// Handshake retry interval.
 const RETRY: Duration = Duration::from_millis(250);
 
 pub(super) fn address() -> SocketAddr {
     "192.0.2.1:5000".parse().unwrap()
 }
 
-#[allow(clippy::disallowed_methods, reason = "tests begin somewhere")]
+#[allow(clippy::disallowed_methods, reason = "tests need a start time")]
 pub(super) fn start() -> Instant {
     Instant::now()
 }
@@ -49,12 +49,12 @@ pub(super) struct Link {
     pub(super) loss_percent: u32,
     pub(super) duplicate_percent: u32,
     pub(super) delay: Duration,
-    /// Added at random, so that packets overtake one another.
+    /// Maximum random extra delay; reorders packets.
     pub(super) jitter: Duration,
     pub(super) lost: u64,
     random: Random,
     sent: u64,
-    underway: BTreeMap<(Instant, u64), Vec<u8>>,
+    in_flight: BTreeMap<(Instant, u64), Vec<u8>>,
 }
 
 impl Link {
@@ -67,7 +67,7 @@ impl Link {
             lost: 0,
             random: Random::new([seed; 32]),
             sent: 0,
-            underway: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
         }
     }
 
@@ -81,17 +81,17 @@ impl Link {
             let jitter = f64::from(self.random.word()) / f64::from(u32::MAX);
             let at = now + self.delay + self.jitter.mul_f64(jitter);
             self.sent += 1;
-            self.underway.insert((at, self.sent), datagram.to_vec());
+            self.in_flight.insert((at, self.sent), datagram.to_vec());
         }
     }
 
     fn receive(&mut self, now: Instant) -> Option<Vec<u8>> {
-        let ((at, _), _) = self.underway.first_key_value()?;
-        if *at > now { None } else { self.underway.pop_first().map(|(_, datagram)| datagram) }
+        let ((at, _), _) = self.in_flight.first_key_value()?;
+        if *at > now { None } else { self.in_flight.pop_first().map(|(_, datagram)| datagram) }
     }
 }
 
-/// What a [`Caller`] calls with.
+/// Settings of a [`Caller`].
 #[derive(Clone)]
 pub(super) struct Call {
     pub(super) version: u32,
@@ -100,7 +100,7 @@ pub(super) struct Call {
     pub(super) passphrase: Option<&'static str>,
     pub(super) key_length: usize,
     pub(super) is_gcm: bool,
-    /// What it wants for what it sends, and for what it receives.
+    /// Requested latencies in milliseconds.
     pub(super) send_delay: u16,
     pub(super) receive_delay: u16,
     pub(super) key_packets: u64,
@@ -130,7 +130,7 @@ pub(super) enum State {
     Closed,
 }
 
-/// A caller by either version of the handshake.
+/// A caller with a version 4 or 5 handshake.
 pub(super) struct Caller {
     call: Call,
     since: Instant,
@@ -139,9 +139,9 @@ pub(super) struct Caller {
     pub(super) state: State,
     pub(super) connection: Option<Connection>,
     crypto: Option<(Crypto, Vec<u8>)>,
-    /// What a version 4 caller has to tell after the handshake: subtype and content.
+    /// Messages that a version 4 caller sends after the handshake: subtype and body.
     messages: VecDeque<(u16, Vec<u8>)>,
-    /// Its key material, which it tells when it has an ACK, as libsrt does.
+    /// Key material, sent after the first ACK as libsrt does.
     material: Option<Vec<u8>>,
     listener: u32,
     outbox: VecDeque<Vec<u8>>,
@@ -182,7 +182,7 @@ impl Caller {
         (now - self.since).as_micros() as u32
     }
 
-    fn ask(&mut self, now: Instant) {
+    fn send_request(&mut self, now: Instant) {
         self.retry = now + RETRY;
         if self.state == State::Connected {
             for (subtype, content) in &self.messages {
@@ -224,12 +224,12 @@ impl Caller {
     pub(super) fn handle_timeout(&mut self, now: Instant) {
         let waits = self.state == State::Calling || !self.messages.is_empty();
         if waits && now >= self.retry {
-            self.ask(now);
+            self.send_request(now);
         }
-        self.settle(now);
+        self.service(now);
     }
 
-    fn settle(&mut self, now: Instant) {
+    fn service(&mut self, now: Instant) {
         let Some(connection) = &mut self.connection else { return };
         if self.state == State::Connected && connection.end(now).is_some() {
             self.state = State::Closed;
@@ -248,10 +248,10 @@ impl Caller {
                 && let Some(material) = self.material.take()
             {
                 self.messages.push_back((KM_REQUEST, material));
-                self.ask(now);
+                self.send_request(now);
             }
             if control.kind == EXTENDED {
-                // A response answers the request before it.
+                // A response's subtype is its request's plus one.
                 self.messages.retain(|(subtype, _)| subtype + 1 != control.subtype);
                 if control.subtype == KM_RESPONSE && control.body.len() == 4 {
                     self.messages.clear();
@@ -261,7 +261,7 @@ impl Caller {
         if let Some(connection) = &mut self.connection {
             connection.handle(now, &packet, datagram);
         }
-        self.settle(now);
+        self.service(now);
     }
 
     fn on_answer(&mut self, now: Instant, control: &Control<'_>) {
@@ -273,7 +273,7 @@ impl Caller {
             INDUCTION => {
                 assert_eq!((answer.version, answer.extension), (VERSION, MAGIC));
                 self.cookie = Some(answer.cookie);
-                self.ask(now);
+                self.send_request(now);
             }
             CONCLUSION => {
                 assert_eq!((answer.version, answer.initial), (self.call.version, INITIAL));
@@ -285,7 +285,7 @@ impl Caller {
                     let content = capabilities(LIBRARY_LEGACY, FLAGS, 0, delay);
                     self.messages.push_back((HS_REQUEST, content));
                     self.material = crypto.as_ref().map(|(_, material)| material.clone());
-                    self.ask(now);
+                    self.send_request(now);
                 } else {
                     assert_eq!(extensions[..4], [0, HS_RESPONSE as u8, 0, 3]);
                     let material = crypto.as_ref().map(|(_, material)| material.clone());
@@ -294,7 +294,7 @@ impl Caller {
                 let peer = Peer {
                     socket: answer.socket,
                     initial: INITIAL,
-                    // As if it had come when the caller's clock began.
+                    // Rebased to the start of the caller's clock.
                     timestamp: control.timestamp.wrapping_sub(self.stamp(now)),
                     mtu: answer.mtu,
                     window: answer.window,
@@ -330,16 +330,16 @@ pub(super) struct World {
     pub(super) caller: Caller,
     pub(super) began: Instant,
     pub(super) now: Instant,
-    /// How much faster than the listener's the caller's clock runs, in millionths.
+    /// How much faster the caller's clock runs than the listener's.
     pub(super) skew_ppm: f64,
-    pub(super) there: Link,
-    pub(super) back: Link,
+    pub(super) uplink: Link,
+    pub(super) downlink: Link,
     pub(super) events: Vec<Event>,
-    /// With which status the caller is refused, and when it is told.
+    /// The status to refuse the caller with, if any, and the delay of the decision.
     pub(super) answer: Option<u16>,
     pub(super) answer_after: Duration,
     waiting: Option<(Instant, ConnId)>,
-    /// All that the caller has sent, if it is kept.
+    /// If set, records the caller's datagrams.
     pub(super) log: Option<Vec<Vec<u8>>>,
 }
 
@@ -352,8 +352,8 @@ impl World {
             began: now,
             now,
             skew_ppm: 0.0,
-            there: Link::new(2),
-            back: Link::new(3),
+            uplink: Link::new(2),
+            downlink: Link::new(3),
             events: Vec::new(),
             answer: None,
             answer_after: Duration::ZERO,
@@ -376,17 +376,17 @@ impl World {
     pub(super) fn step(&mut self, span: Duration) {
         self.now += span;
         let (now, caller_now) = (self.now, self.caller_now());
-        while let Some(datagram) = self.back.receive(now) {
+        while let Some(datagram) = self.downlink.receive(now) {
             self.caller.handle_datagram(caller_now, &datagram);
         }
         self.caller.handle_timeout(caller_now);
         while let Some(datagram) = self.caller.outbox.pop_front() {
-            self.there.send(now, &datagram);
+            self.uplink.send(now, &datagram);
             if let Some(log) = &mut self.log {
                 log.push(datagram);
             }
         }
-        while let Some(datagram) = self.there.receive(now) {
+        while let Some(datagram) = self.uplink.receive(now) {
             self.listener.handle_datagram(now, address(), &datagram);
         }
         self.listener.handle_timeout(now);
@@ -400,7 +400,7 @@ impl World {
         }
         while let Some((to, datagram)) = self.listener.poll_transmit(now) {
             assert_eq!(to, address());
-            self.back.send(now, &datagram);
+            self.downlink.send(now, &datagram);
         }
     }
 
@@ -422,7 +422,7 @@ impl World {
         id.unwrap_or_else(|| panic!("{:?}", self.events))
     }
 
-    /// What the listener received.
+    /// The payloads that the listener delivered.
     pub(super) fn payloads(&self) -> Vec<&[u8]> {
         let mut payloads = Vec::new();
         for event in &self.events {

@@ -1,6 +1,4 @@
-//! One elementary stream: its frames out of its PES, in the bus's form.
-//!
-//! Not here: which elementary streams there are (`super`).
+//! Parses one elementary stream's PES packets into frames in the bus format.
 
 use std::iter::repeat_n;
 
@@ -12,27 +10,27 @@ use headwater_media::codec::{
 use headwater_media::ts::{Pes, StreamFormat};
 use headwater_media::{ClockRate, Codec, MediaTime};
 
-use super::audio::{AdtsStream, AudioFound, opus};
-use super::synced::{LatmAudio, RecodedAudio};
+use super::audio::{AdtsStream, ParsedAudio, opus};
+use super::converted_audio::{LatmAudio, TranscodedAudio};
 
-/// Reads an elementary stream.
+/// The parser for one codec.
 pub(super) enum Parser {
     H264(Box<Assembler<h264::ParameterSets>>),
     H265(Box<Assembler<h265::ParameterSets>>),
     Aac(AdtsStream),
-    /// Channels; configured or not.
+    /// Channel count, and whether the configuration was emitted.
     Opus(u8, bool),
     Latm(LatmAudio),
-    Recoded(Box<RecodedAudio>),
+    Transcoded(Box<TranscodedAudio>),
 }
 
-/// A frame, or a codec's headers alone.
+/// A frame, or only a codec configuration.
 pub(super) struct Unit {
     pub(super) payload: Bytes,
     pub(super) keyframe: bool,
-    /// The headers, where they are new.
+    /// The configuration, if it changed.
     pub(super) codec: Option<Codec>,
-    /// None before the first time stamp.
+    /// `None` before the first timestamp.
     pub(super) stamp: Option<FrameStamp>,
 }
 
@@ -47,12 +45,12 @@ impl Parser {
             StreamFormat::Opus { channels } => Self::Opus(channels, false),
             StreamFormat::AacLatm => Self::Latm(LatmAudio::default()),
             StreamFormat::MpegAudio | StreamFormat::Ac3 => {
-                Self::Recoded(Box::new(RecodedAudio::new(codec, new_recoder)))
+                Self::Transcoded(Box::new(TranscodedAudio::new(codec, new_recoder)))
             }
         }
     }
 
-    /// Takes a PES; gives the frames that are complete with it.
+    /// Handles a PES packet and returns the frames that it completes.
     pub(super) fn push(&mut self, pes: &Pes) -> Units {
         let at = |ticks| MediaTime::new(ticks, ClockRate::VIDEO);
         let stamp = pes.pts.map(|pts| FrameStamp { pts: at(pts), dts: at(pes.dts.unwrap_or(pts)) });
@@ -68,11 +66,11 @@ impl Parser {
             Self::Aac(adts) => adts.push(pes).units(),
             Self::Opus(channels, configured) => opus(pes, *channels, configured).units(),
             Self::Latm(latm) => latm.push(pes).units(),
-            Self::Recoded(audio) => audio.push(pes).units(),
+            Self::Transcoded(audio) => audio.push(pes).units(),
         }
     }
 
-    /// The stream has ended: gives the frames that only a next one would have completed.
+    /// Flushes the last frame at the end of the stream.
     pub(super) fn finish(&mut self) -> Units {
         match self {
             Self::H264(assembler) => {
@@ -87,7 +85,7 @@ impl Parser {
         }
     }
 
-    /// Something was lost before what comes next.
+    /// Discards partial state after a loss.
     pub(super) fn reset(&mut self) {
         match self {
             Self::H264(assembler) => assembler.reset(),
@@ -95,11 +93,11 @@ impl Parser {
             Self::Aac(adts) => adts.reset(),
             Self::Opus(..) => {}
             Self::Latm(latm) => latm.reset(),
-            Self::Recoded(audio) => audio.reset(),
+            Self::Transcoded(audio) => audio.reset(),
         }
     }
 
-    /// Whether decoding can start nowhere after the first keyframe.
+    /// Whether the stream uses intra refresh, so that only its first frame is a keyframe.
     pub(super) fn has_intra_refresh(&self) -> bool {
         match self {
             Self::H264(assembler) => assembler.has_intra_refresh(),
@@ -107,7 +105,7 @@ impl Parser {
         }
     }
 
-    /// Bytes of the frame under way.
+    /// Bytes of the incomplete frame.
     pub(super) fn buffered(&self) -> usize {
         match self {
             Self::H264(assembler) => assembler.buffered(),
@@ -118,26 +116,26 @@ impl Parser {
 }
 
 fn drain<S: InBandSets>(assembler: &mut Assembler<S>, codec: fn(S::Config) -> Codec) -> Units {
-    let found = std::iter::from_fn(|| assembler.poll());
-    let units = found.map(|found| {
-        let TimedUnit { unit, stamp } = found?;
+    let parsed = std::iter::from_fn(|| assembler.poll());
+    let units = parsed.map(|parsed| {
+        let TimedUnit { unit, stamp } = parsed?;
         let codec = unit.config_changed.map(codec);
         Ok(Unit { payload: unit.payload, keyframe: unit.keyframe, codec, stamp })
     });
     units.collect()
 }
 
-impl AudioFound {
+impl ParsedAudio {
     fn units(self) -> Units {
         let unit = |payload, codec, stamp| Ok(Unit { payload, keyframe: true, codec, stamp });
         let headers = self.codec.map(|codec| unit(Bytes::new(), Some(codec), None));
-        let damage = self.damage.map(Err);
+        let error = self.error.map(Err);
         let untimed =
             repeat_n((), self.untimed).map(|()| unit(Bytes::from_static(&[0]), None, None));
         let frames = self
             .frames
             .into_iter()
             .map(|(time, payload)| unit(payload, None, Some(FrameStamp { pts: time, dts: time })));
-        headers.into_iter().chain(damage).chain(untimed).chain(frames).collect()
+        headers.into_iter().chain(error).chain(untimed).chain(frames).collect()
     }
 }
