@@ -1,7 +1,5 @@
-//! Collects the pages under `web/`, and hls.js where npm has fetched it, into one table that
-//! `src/assets.rs` includes; larger texts are stored compressed too.
-//! Not here: serving them (`assets`). Without Node the build goes on: the player then says what
-//! is missing.
+//! Embeds the files under `web/` in a table that `src/assets.rs` includes, with gzipped copies of
+//! the larger ones. hls.js is optional: if npm has not fetched it, the player says so.
 
 use std::collections::hash_map::DefaultHasher;
 use std::fmt::Write as _;
@@ -61,7 +59,7 @@ fn variable(name: &str) -> Result<String, Error> {
     std::env::var(name).map_err(|error| Error::other(format!("{name}: {error}")))
 }
 
-/// Adds the files that lie directly in one folder of `web/`.
+/// Adds the files of one folder of `web/`, without recursing.
 fn collect(web: &Path, folder: &str, into: &mut Vec<(String, PathBuf)>) -> Result<(), Error> {
     let path = web.join(folder);
     if !path.is_dir() {
@@ -79,7 +77,7 @@ fn collect(web: &Path, folder: &str, into: &mut Vec<(String, PathBuf)>) -> Resul
     Ok(())
 }
 
-/// Stores a compressed copy where that helps; returns the expression that includes it.
+/// Writes a compressed copy if the file is large enough; returns the expression that includes it.
 fn compressed(bytes: &[u8], out: &Path, index: usize) -> Result<String, Error> {
     if bytes.len() < COMPRESS_FROM_BYTES {
         return Ok("None".to_owned());

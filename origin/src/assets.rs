@@ -1,7 +1,4 @@
-//! The built-in pages: files embedded by the build, found by the path of a request, and the
-//! responses that carry them.
-//! Not here: which routes lead here, methods other than GET and HEAD, errors (the router); what
-//! the pages do (`origin/web`).
+//! Serves the built-in pages, which `build.rs` embeds from `origin/web`.
 
 use bytes::Bytes;
 use http::header::{
@@ -13,32 +10,32 @@ use http::{HeaderMap, Response, StatusCode};
 /// One embedded file.
 #[derive(Debug)]
 pub struct Asset {
-    /// Path below `/assets/`, or the name of a page's document.
+    /// Path below `/assets/`, or the file name of a page.
     pub path: &'static str,
     /// The `Content-Type` to serve it with.
     pub content_type: &'static str,
-    /// A strong entity tag, quotes included: it changes with the bytes.
+    /// A strong entity tag derived from the content, including its quotes.
     pub etag: &'static str,
     /// The file.
     pub bytes: &'static [u8],
-    /// The file compressed by gzip, where that is worth it.
+    /// The gzipped file, if it is large enough to benefit.
     pub gzip: Option<&'static [u8]>,
 }
 
 static ASSETS: &[Asset] = include!(concat!(env!("OUT_DIR"), "/assets.rs"));
 
-/// Pages load only what this node serves. hls.js starts its worker from a blob and plays one.
+/// Pages load only from this node. hls.js needs blobs for its worker and its media.
 const POLICY: &str = "default-src 'self'; media-src 'self' blob:; worker-src 'self' blob:; \
                       img-src 'self' data:; base-uri 'none'; frame-ancestors 'self'";
 
-/// The player may play from any other node, and the publisher's page send to it: its own may die.
+/// Pages that fail over to other nodes, and so must be allowed to connect to them.
 const MOVING: [&str; 2] = ["play.html", "publish.html"];
 const MOVING_POLICY: &str = "default-src 'self'; media-src 'self' blob: http: https:; \
                              connect-src 'self' http: https:; worker-src 'self' blob:; \
                              img-src 'self' data:; base-uri 'none'; frame-ancestors 'self'";
 
-/// The embedded file for the path of a request: `/`, `/publish/{stream}`, `/play/{stream}`
-/// (stream names are checked by the routes that use them), or `/assets/{file}`.
+/// The embedded file for a request path: `/`, `/publish/{stream}`, `/play/{stream}` or
+/// `/assets/{file}`. Stream names are not validated here.
 pub fn find(path: &str) -> Option<&'static Asset> {
     let name = match path {
         "/" => "index.html",
@@ -53,7 +50,7 @@ pub fn find(path: &str) -> Option<&'static Asset> {
     ASSETS.iter().find(|asset| asset.path == name)
 }
 
-/// The response to a GET for `asset`; for HEAD, take its parts and leave the body.
+/// The response to a GET for `asset`; for HEAD, drop the body.
 pub fn respond(asset: &'static Asset, request: &HeaderMap) -> Response<Bytes> {
     let accepts = |wanted: &str| {
         let values =
@@ -82,7 +79,7 @@ pub fn respond(asset: &'static Asset, request: &HeaderMap) -> Response<Bytes> {
     for (name, value) in [
         (CONTENT_TYPE, asset.content_type),
         (ETAG, asset.etag),
-        // Asked for again each time and answered with 304: pages never outlive an upgrade.
+        // Always revalidate, so that a cached page never outlives an upgrade.
         (CACHE_CONTROL, "no-cache"),
         (VARY, "accept-encoding"),
         (
@@ -152,7 +149,7 @@ mod tests {
                 for after in text.split(start).skip(1) {
                     let name = after.split(['"', '\'']).next().unwrap_or_default();
                     let found = find(&format!("/assets/{name}")).is_some();
-                    // hls.js is there only where npm fetched it.
+                    // hls.js is only embedded if npm has fetched it.
                     assert!(found || name.starts_with("vendor/"), "{} names {name}", asset.path);
                 }
             }

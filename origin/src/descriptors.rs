@@ -1,26 +1,24 @@
-//! The process's file descriptors: as many as the system grants, and how many of them connections may have.
-//!
-//! Not here: the limits that the operator sets on connections (`config`).
+//! Raises the limit on open files and divides it among the listeners.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::config::RawConfig;
 
-/// Descriptors of the node itself: listeners, workers' pollers, log, data folder. Without one for the cluster's log
-/// the node takes no publishers any more.
+/// File descriptors reserved for listeners, pollers, logging and the data folder. A node that
+/// cannot open its Raft log accepts no publishers.
 const OWN: u64 = 128;
-/// Of all that are granted, so many parts in a hundred are for WebRTC's connections by TCP and whatever else comes.
+/// Share of the limit reserved for WebRTC over TCP and miscellaneous use.
 const OTHERS_PERCENT: u64 = 10;
 
-/// How many TCP connections each of WebRTC's workers may have that have proved nothing yet, of `wished`: half of
-/// what is there for others.
+/// Maximum unidentified TCP connections per WebRTC worker: `configured`, capped so that all workers
+/// together use half of [`OTHERS_PERCENT`].
 pub(crate) fn half_open(wished: usize, workers: usize) -> usize {
     let Some(granted) = getrlimit(Resource::Nofile).current else { return wished };
     let all = usize::try_from(granted * OTHERS_PERCENT / 200).unwrap_or(usize::MAX);
     wished.min(all / workers.max(1)).max(2)
 }
 
-/// How many connections HTTP and RTMP may have: what is configured, or less where the system grants less.
+/// Maximum HTTP and RTMP connections: as configured, capped by the limit on open files.
 pub(crate) fn places(values: &RawConfig) -> (usize, usize) {
     let limits = &values.limits;
     let (http, rtmp) = (u64::from(limits.http_connections), u64::from(limits.rtmp_connections));
@@ -34,17 +32,17 @@ pub(crate) fn places(values: &RawConfig) -> (usize, usize) {
 
 fn share(http: u64, rtmp: u64, granted: u64) -> (u64, u64) {
     let left = (granted - granted * OTHERS_PERCENT / 100).saturating_sub(OWN).max(granted / 4);
-    // Encoders are few, and matter most.
+    // Encoders are few and matter most, so RTMP gets its share first.
     let rtmp = rtmp.min(left / 4).max(1);
     (http.min(left - left.min(rtmp)).max(1), rtmp)
 }
 
-/// Raises the soft limit to the hard one, and warns when the configured connections are more.
+/// Raises the soft limit to the hard limit, and warns if the configuration needs more.
 pub(crate) fn raise(values: &RawConfig) {
     let limit = getrlimit(Resource::Nofile);
     let limits = &values.limits;
     let wanted = OWN + u64::from(limits.http_connections) + u64::from(limits.rtmp_connections);
-    // None is no limit; but macOS takes that for the hard one alone.
+    // `None` means unlimited, which macOS accepts only for the hard limit.
     let hard = limit.maximum.unwrap_or_else(|| limit.current.unwrap_or(0).max(2 * wanted));
     let raised = Rlimit { current: Some(hard), maximum: limit.maximum };
     let granted = match setrlimit(Resource::Nofile, raised) {

@@ -1,6 +1,4 @@
-//! Entry points for fuzzing: what of this crate parses strangers' bytes behind private doors.
-//!
-//! Not here: parsers that are public anyway. Not part of the interface.
+//! Fuzzing entry points for private parsers of untrusted input. Not a stable API.
 
 use bytes::BytesMut;
 use headwater_hls::service::fuzz_target;
@@ -18,17 +16,17 @@ pub fn hls_request(text: &str) {
     fuzz_target(path, query);
 }
 
-/// What an HTTP client sends.
+/// The bytes that an HTTP client sends.
 pub fn http_head(bytes: &[u8]) {
     crate::http::fuzz_target(bytes);
 }
 
-/// What callers send to the SRT port: datagrams, each behind two bytes.
+/// Datagrams for the SRT port, each with a two-byte prefix.
 pub fn srt_port(bytes: &[u8]) {
     headwater_srt::fuzz_target(bytes);
 }
 
-/// What an RTMP client sends after its handshake, with the tags it publishes.
+/// The bytes that an RTMP client sends after its handshake, including media tags.
 pub fn rtmp_session(bytes: &[u8]) {
     let (mut session, mut tracks) = (Session::new(LIMITS, 1), Tracks::default());
     let mut input = BytesMut::zeroed(HANDSHAKE_BYTES);
@@ -55,7 +53,7 @@ pub fn rtmp_session(bytes: &[u8]) {
             }
             Event::Close(_) => return,
         };
-        // A tag that cannot be read is left out; the session goes on.
+        // An unreadable tag is skipped and the session continues.
         drop(parsed);
         while tracks.poll().is_some() {}
         assert!(session.take_output().len() < 64 << 10, "answers grow without bound");

@@ -1,6 +1,5 @@
-//! The Headwater node as a library: ingest, packager, HTTP, pages; the binary is ten lines.
-//!
-//! Not here: the live media model (`headwater-media`), WebRTC (`headwater-sfu`).
+//! The Headwater node as a library: configuration, command line, HTTP routes and the wiring of the
+//! protocol crates. To embed a node, start at [`node::Node`].
 
 pub mod assets;
 pub mod bridge;

@@ -1,6 +1,4 @@
-//! Log lines on standard error, as text or JSON.
-//!
-//! Not here: what is logged (each part says its own, with the fields `stream`, `session`, `peer`).
+//! Logging to standard error, as text or JSON.
 
 use tracing_appender::non_blocking::{NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::EnvFilter;
@@ -8,19 +6,19 @@ use tracing_subscriber::fmt::format::FmtSpan;
 
 use crate::config::{Input, Log, LogFilter, LogFormat, Value as _};
 
-/// Lines that wait for a reader of the log who is slow; further ones are lost. A log that nobody reads must not stop
+/// Lines buffered for a slow log reader. Further lines are dropped, so that logging never blocks
 /// the node.
 const LINES_MAX: usize = 10_000;
 
-/// Writes the log for as long as it is kept; when it goes, what waits is written first.
+/// Keeps the log writer running, and flushes it when dropped.
 pub struct Written {
     _worker: WorkerGuard,
 }
 
-/// Installs the subscriber for the process. `RUST_LOG` goes before the configured filter.
+/// Installs the global subscriber. `RUST_LOG` takes precedence over the configured filter.
 ///
 /// # Errors
-/// `RUST_LOG` is not a filter, or a subscriber is installed already.
+/// The filter is invalid, or a subscriber is already installed.
 pub fn install(log: &Log) -> anyhow::Result<Written> {
     let wished = std::env::var("RUST_LOG").ok().filter(|text| !text.is_empty());
     let is_filter = wished.as_deref().map(|text| LogFilter::read(Input::Text(text)).is_some());
@@ -36,7 +34,7 @@ pub fn install(log: &Log) -> anyhow::Result<Written> {
         .finish(std::io::stderr());
     let builder = tracing_subscriber::fmt()
         .with_writer(writer)
-        // A reader of the log that goes away must not take the node with it.
+        // A closed standard error must not crash the node.
         .log_internal_errors(false)
         .with_env_filter(filter)
         .with_span_events(FmtSpan::NONE);
@@ -58,13 +56,13 @@ pub fn install(log: &Log) -> anyhow::Result<Written> {
     Ok(Written { _worker: worker })
 }
 
-/// Whether a filter says what is logged of this program: one that was set for another silences it else.
+/// Whether a filter covers this program. One meant for another program would silence it.
 fn speaks_of_us(filter: &str) -> bool {
     filter.split(',').any(|part| !part.contains('=') || part.trim().starts_with("headwater"))
 }
 
-/// A filter, to which openraft's own lines belong only if it names them: the library tells of each
-/// heartbeat that a dead node misses, and the cluster says what matters of it.
+/// Builds the filter. openraft is off unless named: it logs every heartbeat that a dead node
+/// misses, and the cluster already logs what matters.
 fn filter(text: &str) -> anyhow::Result<EnvFilter> {
     let quiet = if text.contains("openraft") { "" } else { ",openraft=off" };
     Ok(EnvFilter::try_new(format!("{text}{quiet}"))?)

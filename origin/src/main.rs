@@ -1,6 +1,4 @@
-//! The binary `headwater`: see `headwater::cli`.
-//!
-//! Not here: anything but the entry.
+//! The `headwater` binary; see `headwater::cli`.
 
 fn main() -> std::process::ExitCode {
     headwater::cli::main()

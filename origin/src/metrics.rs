@@ -1,6 +1,4 @@
-//! The metrics of the process: one recorder, rendered as Prometheus text.
-//!
-//! Not here: what is counted (each part counts its own). A driver file: reads `/proc`.
+//! The process-wide metrics recorder, rendered as Prometheus text.
 
 mod help;
 
@@ -9,17 +7,17 @@ use std::sync::OnceLock;
 
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 
-/// Bounds of every histogram of seconds: from a part's delay within the node up to a hold-back.
+/// Buckets of all duration histograms, from a part's latency within the node up to a hold-back.
 const SECONDS_BUCKETS: [f64; 14] =
     [0.000_5, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0];
-/// Bounds of every histogram of bytes.
+/// Buckets of all size histograms.
 const BYTES_BUCKETS: [f64; 8] =
     [1_024.0, 4_096.0, 16_384.0, 65_536.0, 262_144.0, 1_048_576.0, 4_194_304.0, 16_777_216.0];
 
 static HANDLE: OnceLock<Option<PrometheusHandle>> = OnceLock::new();
 
-/// Installs the recorder for the process; the second and further calls change nothing. Metrics
-/// are counted from here on, so this comes before any part starts.
+/// Installs the global recorder; further calls do nothing. Call it before starting any component,
+/// because earlier metrics are lost.
 pub fn install() {
     HANDLE.get_or_init(|| {
         let builder = PrometheusBuilder::new()
@@ -43,25 +41,25 @@ pub fn install() {
     });
 }
 
-/// Lets the recorder fold its histograms; to be called every few seconds.
+/// Aggregates pending histogram samples. Call it every few seconds.
 pub fn upkeep() {
     if let Some(Some(handle)) = HANDLE.get() {
         handle.run_upkeep();
     }
 }
 
-/// Everything as Prometheus text.
+/// All metrics as Prometheus text.
 #[must_use]
 pub fn render() -> String {
     record_process();
     let Some(Some(handle)) = HANDLE.get() else { return String::new() };
-    // A gauge of what is gone is not a number, and would make none of every sum.
+    // NaN marks a stale gauge, and would turn any sum over it into NaN.
     let mut text = handle.render();
     if text.contains(" NaN\n") {
         text = text.split_inclusive('\n').filter(|line| !line.ends_with(" NaN\n")).collect();
     }
     if let Some(seconds) = processor_seconds() {
-        // By hand: the recorder's counters are whole numbers.
+        // Written by hand, because the recorder's counters are integers.
         let (name, help) = help::PROCESSOR_TIME;
         // Writing to a string cannot fail.
         let _ = write!(text, "# HELP {name} {help}\n# TYPE {name} counter\n{name} {seconds}\n\n");
@@ -69,7 +67,7 @@ pub fn render() -> String {
     text
 }
 
-/// Memory, descriptors and threads of this process, where `/proc` tells.
+/// Records memory, file descriptors and threads, if `/proc` is available.
 fn record_process() {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let field = |name: &str| {
@@ -87,12 +85,12 @@ fn record_process() {
     }
 }
 
-/// User and system time of all threads.
+/// User and system CPU time of all threads.
 pub(crate) fn processor_seconds() -> Option<f64> {
     /// `USER_HZ`, 100 on every Linux that Rust supports.
     const TICKS_A_SECOND: f64 = 100.0;
     let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
-    // The command's name, in brackets, may hold anything; fields are counted after it.
+    // The command name in parentheses may contain anything, so count fields after it.
     let (_, fields) = stat.rsplit_once(')')?;
     let mut fields = fields.split_ascii_whitespace().skip(11);
     let user: f64 = fields.next()?.parse().ok()?;

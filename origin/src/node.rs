@@ -1,6 +1,4 @@
-//! The node: binds every listener and runs them. A driver file.
-//!
-//! Not here: what the listeners do, how a node leaves (`drain`), command lines and signals (`cli`).
+//! The node: binds all listeners and runs them.
 
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
@@ -44,10 +42,10 @@ use crate::http::server::HttpServer;
 use crate::http::{Addresses, App, Health, HlsAudio, Quorum, Routes, WebRtcSessions};
 use crate::ownership::{Clustered, NewsQueue, StreamsHolder};
 
-/// How often streams whose publisher stays away are looked for, and metrics folded.
+/// Interval of stream expiry and metrics upkeep.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A step of the system's clock by so much is worth a word.
+/// A system clock step larger than this is logged.
 const CLOCK_SET_MICROS: i64 = 2_000_000;
 
 /// A node whose listeners are bound.
@@ -55,7 +53,7 @@ pub struct Node {
     app: Arc<App>,
     holder: StreamsHolder,
     bridge: Arc<Bridge>,
-    /// What the streams have to tell the cluster.
+    /// Stream updates waiting to be proposed to the cluster.
     news: NewsQueue,
     http: Option<HttpServer>,
     rtmp: Option<RtmpServer>,
@@ -64,10 +62,10 @@ pub struct Node {
 }
 
 impl Node {
-    /// Binds every listener that is on. Needs a tokio runtime.
+    /// Binds every enabled listener. Needs a tokio runtime.
     ///
     /// # Errors
-    /// An address cannot be had; the text names the key that gives it.
+    /// An address cannot be bound; the message names its configuration key.
     pub async fn bind(config: Config) -> anyhow::Result<Self> {
         crate::metrics::install();
         let values = config.values().clone();
@@ -142,18 +140,18 @@ impl Node {
             app.health.expect("srt");
         }
         addresses.cluster = app.cluster.local_address();
-        // Set once, here.
+        // Cannot fail: it is only set here.
         let _ = app.addresses.set(addresses.clone());
         Ok(Self { app, holder, bridge, news, http, rtmp, srt, addresses })
     }
 
-    /// Where it listens.
+    /// The bound addresses.
     #[must_use]
     pub fn addresses(&self) -> &Addresses {
         &self.addresses
     }
 
-    /// What the routes use, for publishers and viewers inside the process.
+    /// The node's shared state, for in-process publishers and viewers.
     #[must_use]
     pub fn app(&self) -> &Arc<App> {
         &self.app
@@ -173,7 +171,7 @@ impl Node {
         };
         let (drain, force) = (CancellationToken::new(), CancellationToken::new());
         let tasks = TaskTracker::new();
-        // Ends with this function.
+        // Aborted when this function returns.
         let mut background = JoinSet::new();
         let mut players = None;
         background.spawn(sweep(Arc::clone(&app)));
@@ -210,7 +208,8 @@ impl Node {
     }
 }
 
-/// A node that was removed from its cluster gets nothing any more: players of HLS are told to go elsewhere.
+/// Sends HLS players to other nodes once this node is removed from its cluster and receives no more
+/// media.
 async fn send_away(cluster: Cluster, hls: HlsService) {
     let mut fault = cluster.fault();
     if fault.wait_for(|fault| *fault == Some(Fault::Removed)).await.is_ok() {
@@ -218,7 +217,7 @@ async fn send_away(cluster: Cluster, hls: HlsService) {
     }
 }
 
-/// Runs a part; one that ends before the drain has failed.
+/// Runs a listener, and marks it as failed if it ends before the drain.
 fn watch(
     tasks: &TaskTracker,
     health: &Health,
@@ -267,7 +266,7 @@ async fn sweep(app: Arc<App>) {
     }
 }
 
-/// Listeners whose addresses could not be had: all are told at once.
+/// Collects bind errors, so that all are reported at once.
 #[derive(Default)]
 struct Unbound(Vec<anyhow::Error>);
 
@@ -301,7 +300,7 @@ fn bind_webrtc(app: &Arc<App>) -> anyhow::Result<Option<Sfu>> {
     }
     let bound = Sfu::start(options::sfu(&app.config));
     bound.map(Some).map_err(|error| match error {
-        // A worker's port, which may be another than the configured one.
+        // A worker's port may differ from the configured one.
         SfuError::Bind { address, source } => {
             anyhow::Error::new(source).context(cannot_listen("webrtc", address))
         }
@@ -355,7 +354,7 @@ fn cannot_listen(section: &str, address: SocketAddr) -> String {
     format!("cannot listen on {address} ([{section}] listen)")
 }
 
-/// Says where the node is, and loudly what is odd about it.
+/// Logs the configuration warnings and the bound addresses.
 fn announce(config: &Config, addresses: &Addresses) {
     for warning in config.warnings() {
         tracing::warn!("{warning}");

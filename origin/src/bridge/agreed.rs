@@ -1,10 +1,8 @@
-//! What all nodes plan their trees with beside the nodes themselves. Nodes that planned with other
-//! numbers would look for a stream where it does not come; so these stand in the cluster's
-//! directory, as the policy of all streams. Its first leader puts its own configuration's there;
-//! from then on configurations only say what somebody expected. Beside them stands how good the
-//! ways between regions are.
+//! Cluster-wide inputs of the tree planner: its options and the link grades between regions.
 //!
-//! Not here: planning (`headwater_relay::plan`), measuring (`ways`).
+//! All nodes must plan the same tree, so these are stored in the directory as the policy for all
+//! streams. The first leader seeds the options from its configuration; after that, local
+//! configuration has no effect on them.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -17,27 +15,27 @@ use headwater_relay::plan::Options;
 use headwater_relay::plan::links::{Grade, Links};
 use serde_json::{Map, Value};
 
-/// The policy's name: it holds for all streams.
+/// Glob of the policy for all streams.
 const ALL: &str = "**";
-/// Its part that is about trees.
+/// Policy key of the tree options.
 const TREE: &str = "tree";
-/// Its part about the ways between regions: by region and grade the nodes, each by how far its number is
-/// above the one before. So thousands of nodes fit into a policy.
+/// Policy key of the link grades: node ids by region and grade, delta-encoded so that thousands of
+/// nodes fit into a policy.
 const LINKS: &str = "ways";
-/// The same as nodes of earlier versions told it, at greater length.
+/// Key under which earlier versions stored the grades, without delta encoding.
 const LINKS_BEFORE: &str = "links";
 
-/// What a configuration says about trees.
+/// Tree options that are set explicitly, in a configuration or an API request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct TreeWish {
-    /// `[relay] gateways`, if it is given.
+    /// `[relay] gateways`, if set.
     pub gateways: Option<u32>,
-    /// `[relay] max_children`, if it is given.
+    /// `[relay] max_children`, if set.
     pub max_children: Option<u32>,
 }
 
 impl TreeWish {
-    /// These numbers, and those of `others` where there are none.
+    /// Returns `defaults` with the options that are set here replaced.
     #[must_use]
     pub fn over(self, others: Options) -> Options {
         Options {
@@ -46,7 +44,7 @@ impl TreeWish {
         }
     }
 
-    /// What an operator should know where the cluster has agreed on other numbers.
+    /// A warning for the operator if an option set here differs from the cluster's.
     #[must_use]
     pub fn objection(self, agreed: Options) -> Option<String> {
         let mut text = String::new();
@@ -56,7 +54,7 @@ impl TreeWish {
         ];
         for (key, here, there) in numbers {
             if let Some(here) = here.filter(|here| *here != there) {
-                // Writing into a string does not fail.
+                // Writing to a string cannot fail.
                 let _ = write!(
                     text,
                     "[relay] {key} = {here} has no effect: the cluster's is {there}; "
@@ -73,14 +71,14 @@ fn policy(view: &View) -> Map<String, Value> {
     policy.and_then(|bytes| serde_json::from_slice(bytes).ok()).unwrap_or_default()
 }
 
-/// What the cluster has agreed on; nothing in its first moments.
+/// The cluster's tree options; `None` until the first leader has set them.
 pub(crate) fn read(view: &View) -> Option<Options> {
     let policy = policy(view);
     let number = |key| u32::try_from(policy.get(TREE)?.get(key)?.as_u64()?).ok();
     Some(Options { gateways: number("gateways")?, max_children: number("max_children")? })
 }
 
-/// What the cluster knows of the ways between regions.
+/// The cluster's link grades between regions.
 pub(crate) fn links(view: &View) -> Links {
     let (policy, mut links) = (policy(view), Links::default());
     let by_region = policy.get(LINKS).and_then(Value::as_object).into_iter().flatten();
@@ -97,15 +95,15 @@ pub(crate) fn links(view: &View) -> Links {
     links
 }
 
-/// Agrees on these numbers, if nothing else was agreed on since the view.
+/// A command that sets the tree options, refused if the policy has changed since `view`.
 pub(crate) fn agree(view: &View, options: Options) -> Command {
     let Options { gateways, max_children } = options;
     let tree = serde_json::json!({ "gateways": gateways, "max_children": max_children });
     put(view, TREE, tree)
 }
 
-/// Tells all how good the ways between regions are, in the same way. Nodes that are gone are left
-/// out.
+/// A command that sets the link grades, refused if the policy has changed since `view`. Unknown
+/// nodes are omitted.
 pub(crate) fn tell_links(view: &View, links: &Links) -> Command {
     let mut by_region: BTreeMap<&str, BTreeMap<u8, Vec<u64>>> = BTreeMap::new();
     let mut last = BTreeMap::new();
@@ -157,7 +155,7 @@ mod tests {
         assert_eq!(read(&before), None);
         let first = Options { gateways: 1, max_children: 8 };
         assert_eq!(directory.apply(1, &agree(&before, first)), Answer::Done);
-        // Another leader had not seen it yet.
+        // Another leader proposes from a stale view.
         let late = directory.apply(2, &agree(&before, Options::default()));
         assert_eq!(late, Answer::Refused(Refusal::OtherVersion { current: 1 }));
         let view = View::from(directory.directory());

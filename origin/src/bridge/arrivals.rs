@@ -1,7 +1,4 @@
-//! How a stream comes to all nodes, as they say themselves, for people who look at its tree.
-//!
-//! Driver: awaits and reads the clock. Not here: the tree (`tree`), how the others are asked
-//! (`headwater-cluster`).
+//! Queries how the other nodes receive a stream, for the tree view. Cached and rate limited.
 #![allow(clippy::disallowed_methods, reason = "driver: answers are good for a second")]
 
 use std::collections::HashMap;
@@ -16,43 +13,43 @@ use tokio::sync::watch;
 
 use super::Bridge;
 
-/// Nodes that are asked at most; a picture of more says less.
+/// Maximum nodes queried; a larger tree is too big to read anyway.
 const NODES_MAX: usize = 100;
-/// Between two rounds of questions about a stream, whoever looks: many may, and most nodes have to be
-/// called for it.
+/// Minimum interval between two queries for one stream: many clients may poll, and a query needs a
+/// new connection to most nodes.
 const ASKED_EVERY: Duration = Duration::from_secs(1);
-/// Streams that are asked about within that time.
+/// Maximum streams queried within that interval.
 const ROUNDS_MAX: usize = 10;
 
-/// By node; who did not answer, or does not take the stream, is not in it.
+/// Omits nodes that did not answer or do not receive the stream.
 type Arrivals = Arc<HashMap<NodeId, Arrival>>;
 
-/// One round of questions.
+/// One query to all nodes, running or finished.
 struct Round {
     began: Instant,
     answers: watch::Receiver<Option<Arrivals>>,
 }
 
 impl Round {
-    /// Whether whoever asked went away before there were answers.
+    /// Whether the caller that ran the query was cancelled before it finished.
     fn is_given_up(&self) -> bool {
         self.answers.has_changed().is_err() && self.answers.borrow().is_none()
     }
 }
 
-/// The rounds of the last second.
+/// The queries of the last second.
 #[derive(Default)]
 pub(super) struct Asked {
     rounds: HashMap<StreamName, Round>,
 }
 
-/// What is to be done by one who wants to know.
+/// What a caller has to do.
 enum Turn {
-    /// Ask, and tell the others.
+    /// Run the query and share the result.
     Ask(watch::Sender<Option<Arrivals>>),
-    /// Hear from who asked already.
+    /// Wait for the result of an earlier query.
     Hear(watch::Receiver<Option<Arrivals>>),
-    /// Too much is being asked.
+    /// The rate limit is reached.
     Pass,
 }
 
@@ -72,8 +69,8 @@ impl Asked {
 }
 
 impl Bridge {
-    /// Asks `nodes`, the first hundred of them. Where somebody else has just done
-    /// so, gives what was answered; where many other streams were asked about, nothing.
+    /// Queries the first [`NODES_MAX`] of `nodes`, or reuses a recent result. Empty if the rate
+    /// limit is reached.
     pub(crate) async fn arrivals(&self, stream: &StreamName, nodes: Vec<NodeId>) -> Arrivals {
         loop {
             let turn = self.asked.lock().turn(stream, Instant::now());
@@ -88,7 +85,7 @@ impl Bridge {
                     return arrivals;
                 }
                 Turn::Hear(mut answers) => {
-                    // Whoever asked may have gone away: then it is somebody else's turn.
+                    // If the other caller was cancelled, try again.
                     if let Ok(heard) = answers.wait_for(Option::is_some).await {
                         return heard.clone().unwrap_or_default();
                     }

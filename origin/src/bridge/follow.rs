@@ -1,6 +1,4 @@
-//! Brings what this node publishes and takes into line with what the cluster says of owners.
-//!
-//! Driver: awaits. Not here: hops (`hops`).
+//! Handles changes of a stream's owner: fences the old epoch and completes the group in flight.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,40 +17,41 @@ use headwater_relay::intake::CutOutcome;
 
 use super::Bridge;
 
-/// How long the rest of a group is looked for that was in flight when its owner died.
+/// Maximum time to fetch the rest of a group that was in flight when its owner died.
 const FILL_WITHIN: Duration = Duration::from_secs(2);
-/// Between two looks for a hop by which it may come; and the first pause after an answer that brought
-/// nothing new, which doubles up to the longest.
+/// Poll interval while waiting for a hop. Also the initial backoff after a fetch that returned
+/// nothing new; it doubles up to the maximum.
 const FILL_RETRY: Duration = Duration::from_millis(10);
 const FILL_RETRY_MAX: Duration = Duration::from_millis(160);
 
-/// How long a publisher waits for the rest of the group before its own first one. A node that has
-/// more answers within milliseconds.
+/// Maximum time a new publisher waits for the rest of the previous group. A node that has it
+/// answers within milliseconds.
 const TAKE_OVER_WITHIN: Duration = Duration::from_millis(300);
-/// Time for the cluster's answer after a pause so short that its connections live: without a majority
-/// there is none, and the publishers' frames wait. After a longer one they are made anew first.
+/// Maximum time to wait for the cluster after a process pause shorter than [`SHORT_PAUSE`]: without
+/// a quorum no answer arrives, and publishers' frames are blocked meanwhile. After a longer pause
+/// the connections must be reopened first, so this limit does not apply.
 const ASK_WITHIN: Duration = Duration::from_millis(300);
 const SHORT_PAUSE: Duration = Duration::from_secs(2);
 
-/// Where the tracks of the epoch before end.
+/// Where the tracks of the previous epoch end.
 fn cuts_of(record: &StreamRecord) -> &[Cut] {
     record.starts.last().map(|start| start.cut.as_slice()).unwrap_or_default()
 }
 
-/// Where the tracks of `epoch` end, by what was agreed on with the claim after it.
+/// Where the tracks of `epoch` end, according to the next claim.
 fn cuts_after(record: &StreamRecord, epoch: Epoch) -> &[Cut] {
     let next = record.starts.iter().find(|start| start.epoch > epoch);
     next.map(|start| start.cut.as_slice()).unwrap_or_default()
 }
 
-/// Where tracks end by what was agreed on with every claim after `epoch`: of some, the newest group may be
-/// older than that of others.
+/// The cuts of all claims after `epoch`: one track's newest group may be from an older epoch than
+/// another's.
 fn all_cuts_after(record: &StreamRecord, epoch: Epoch) -> impl Iterator<Item = &Cut> {
     let later = record.starts.iter().filter(move |start| start.epoch > epoch);
     later.flat_map(|start| &start.cut)
 }
 
-/// The origins that are not dead: a claim asks these how far the stream has come.
+/// The origins that are not down. A claim asks these for the stream's progress.
 fn origins(view: &View) -> Vec<NodeId> {
     let alive = view.nodes().filter(|node| node.state() != NodeState::Down);
     let origins = alive.filter(|node| node.info.role == Role::Origin);
@@ -60,8 +59,8 @@ fn origins(view: &View) -> Vec<NodeId> {
 }
 
 impl Bridge {
-    /// Keeps the streams' pulse. After a pause, the cluster is asked first what became of them; if
-    /// it has no quorum to answer, they go on.
+    /// Drives the streams' heartbeat. After a process pause, first asks the cluster whether they
+    /// changed owner; without a quorum they continue.
     pub(super) async fn beat(self: Arc<Self>) {
         let mut ticks = tokio::time::interval(self.streams.pulse().interval());
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -93,12 +92,12 @@ impl Bridge {
         }
     }
 
-    /// Follows the cluster's view until it is gone.
+    /// Applies each new view until the cluster shuts down.
     pub(super) async fn follow(self: Arc<Self>) {
         let (mut views, mut faults) = (self.cluster.view(), self.cluster.fault());
         loop {
             let view = views.borrow_and_update().clone();
-            // The others may not have let it see the entry that removed it.
+            // A removed node may never receive the log entry that removed it.
             let told = *faults.borrow_and_update() == Some(Fault::Removed);
             if told || view.is_removed(self.cluster.node()) {
                 self.streams.expel();
@@ -114,7 +113,7 @@ impl Bridge {
         }
     }
 
-    /// Plans trees by the view, if it is time to.
+    /// Replans the trees if the view requires it.
     pub(super) fn plan(&self, view: &View) {
         if self.tree.lock().follow(view, self.clock.now()) {
             self.pulls.reconsider(None);
@@ -139,7 +138,7 @@ impl Bridge {
                 self.pulls.fence(&name, record.epoch());
             }
         }
-        // Also what is taken for other nodes alone.
+        // Includes streams that are only pulled for other nodes.
         for (name, _) in self.pulls.list() {
             let Some(record) = view.stream(&name) else { continue };
             let Some(known) = self.pulls.settled(&name) else { continue };
@@ -147,12 +146,12 @@ impl Bridge {
                 self.go_over(&name, (record, known), view);
             }
         }
-        // Viewers may wait for a stream that is new.
+        // Viewers may be waiting for a new stream.
         self.streams.changed();
     }
 
-    /// The stream has a new owner: the group that was in flight ends where the claim says, and
-    /// what the old owner still sends is dropped.
+    /// Switches a pulled stream to its new owner: the group in flight ends at the claim's cut, and
+    /// further frames of the old owner are dropped.
     fn go_over(&self, name: &StreamName, (record, before): (&StreamRecord, Epoch), view: &View) {
         for cut in all_cuts_after(record, before) {
             if let CutOutcome::Missing(from) = self.cut(name, cut) {
@@ -167,8 +166,8 @@ impl Bridge {
         self.pulls.fence(name, record.epoch());
     }
 
-    /// Who may have the rest of a group. An origin asks all origins. A relay asks who it takes the
-    /// stream from and the new owner: there are too many relays to ask more.
+    /// The nodes that may have the rest of a group. An origin asks all origins. A relay asks only
+    /// its parent and the new owner, because relays are numerous.
     fn who_may_have(&self, name: &StreamName, record: &StreamRecord, view: &View) -> Vec<NodeId> {
         let me = self.cluster.node();
         let is_origin = view.node(me).is_none_or(|node| node.info.role == Role::Origin);
@@ -183,11 +182,11 @@ impl Bridge {
         self.pulls.cut(name, &cut.track, cut.group, cut.frames)
     }
 
-    /// This node has been granted a stream. If it took it from elsewhere until now, brings the group in
-    /// flight to its agreed end, from whoever has more of it, before the publisher goes on; if it has
-    /// nothing of it, asks the others how it went on until now.
+    /// Prepares a stream that was granted to this node, before its publisher starts. If the stream
+    /// was pulled here, completes the group in flight up to its cut. If this node has none of it,
+    /// fetches its timeline from the other origins.
     pub(crate) async fn take_over(&self, name: &StreamName, epoch: Epoch) -> Option<Heritage> {
-        // Somebody may have asked for it here just now, and nothing have come yet.
+        // A pull may have just started and have no media yet.
         let has_media = |track: &Track| track.newest().is_some();
         let taken = self.pulls.get(name);
         let follows = taken.is_some_and(|(taken, _)| taken.tracks().iter().any(has_media));
@@ -217,7 +216,7 @@ impl Bridge {
         None
     }
 
-    /// What another node has of the last group before the stream was granted to this one.
+    /// Fetches the timeline of the last group before the grant from another origin.
     async fn heritage(
         &self,
         name: &StreamName,
@@ -231,12 +230,13 @@ impl Bridge {
         let cut = cuts_of(record).iter().map(|cut| (cut.track.clone(), cut.group));
         let mut wanted: Vec<_> = cut.collect();
         if wanted.is_empty() {
-            // Its publisher had left: all that was published is whole, below the numbers left for an absence.
+            // The publisher had left, so all groups are complete. The last one precedes the numbers
+            // reserved for gaps.
             let before = GroupSeq(last.0.saturating_sub(ABSENCE_GROUPS_MAX));
             let tracks = [TrackName::video(), TrackName::audio()];
             wanted = tracks.into_iter().flat_map(|it| [(it.clone(), before), (it, last)]).collect();
         }
-        // The video's first frame tells best.
+        // The first video frame is the best time reference.
         wanted.sort_by_key(|(track, _)| *track != TrackName::video());
         let me = self.cluster.node();
         let others = origins(view).into_iter().filter(|node| *node != me);
@@ -268,7 +268,7 @@ impl Bridge {
         let asked =
             wanted.iter().map(|(track, group)| hop.peek(name.clone(), track.clone(), *group));
         let known = join_all(asked).await.into_iter().flatten();
-        // One that was cut before its first part says nothing of the pictures' times.
+        // A group that was cut before its first part has no video timestamps.
         let heritage = known
             .map(|known| Heritage::of(&known.header, known.frames.first()))
             .reduce(Heritage::and)
@@ -277,8 +277,8 @@ impl Bridge {
         Some(heritage)
     }
 
-    /// Fetches the rest of a group from whichever node gives it first. A node that has died may
-    /// leave its question open for long, so all are asked at once.
+    /// Fetches the rest of a group from the first node that delivers it. All are asked at once,
+    /// because a dead node may not fail for a long time.
     async fn fill_from_any(&self, name: &StreamName, cut: &Cut, nodes: &[NodeId]) {
         let me = self.cluster.node();
         let others = nodes.iter().filter(|node| **node != me);
@@ -288,7 +288,7 @@ impl Bridge {
         }
     }
 
-    /// Until the group is complete here, or cannot become so any more.
+    /// Fetches until the group is complete or can no longer be completed.
     async fn fill_from(&self, name: &StreamName, cut: &Cut, node: NodeId) {
         let (mut pause, mut asked_from) = (FILL_RETRY, None);
         while let CutOutcome::Missing(from) = self.cut(name, cut) {
@@ -301,12 +301,12 @@ impl Bridge {
                 continue;
             };
             asked_from = Some(from);
-            // Whatever it says, what is here now tells whether to ask on.
+            // The next cut shows whether frames are still missing.
             let _ = self.pulls.fill(&hop, name, &cut.track, cut.group).await;
         }
     }
 
-    /// Fetches the rest of a group: the new owner has it if it followed the stream, others may.
+    /// Fetches the rest of a group, giving up after [`FILL_TIMEOUT`].
     async fn fill(self: Arc<Self>, name: StreamName, cut: Cut, nodes: Vec<NodeId>) {
         let filling = self.fill_from_any(&name, &cut, &nodes);
         if tokio::time::timeout(FILL_WITHIN, filling).await.is_err() {

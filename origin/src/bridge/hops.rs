@@ -1,7 +1,4 @@
-//! The hops to other nodes: one to each that something may be taken from, opened when it is asked
-//! for, and those that others have opened to this one.
-//!
-//! Driver: awaits and reads the clock. Not here: what is taken by which (`bridge`).
+//! The table of hops: outbound to possible parents, opened on demand, and inbound from children.
 #![allow(clippy::disallowed_methods, reason = "driver: a hop that nobody asks for is closed")]
 
 use std::collections::{HashMap, HashSet};
@@ -17,31 +14,30 @@ use tokio::task::JoinSet;
 
 use super::Bridge;
 
-/// Gauges of a hop that this node opened.
+/// Gauges of an outbound hop.
 const ROUND_TRIP: &str = "headwater_relay_hop_round_trip_seconds";
 const CLOCK_OFFSET: &str = "headwater_relay_hop_clock_offset_seconds";
 
-/// Between two attempts to reach a node: the first pause, which doubles up to the longest.
+/// Initial backoff between connection attempts; it doubles up to the maximum.
 const RETRY: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(1);
-/// How long a node may take to answer a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// A hop is kept for so long after it was asked for last. Streams that are taken are looked after
-/// every ten seconds, their second parents included.
+/// A hop is closed this long after it was last requested. Each pulled stream requests its hops,
+/// including that to its backup parent, every ten seconds.
 const KEPT: Duration = Duration::from_secs(30);
 
-/// Hops to other nodes.
+/// The hops to and from other nodes. Never hold a guard across an await.
 #[derive(Default)]
 pub(super) struct Hops {
-    /// By the node at their other end.
+    /// By peer.
     outward: HashMap<NodeId, Outward>,
-    /// Those that others opened, in the order in which they came.
+    /// By sequence number.
     inward: HashMap<u64, Inward>,
     last_inward: u64,
 }
 
 struct Outward {
-    /// None while the connection is being made.
+    /// `None` while connecting.
     hop: Option<Hop>,
     asked: Instant,
 }
@@ -51,20 +47,20 @@ struct Inward {
     hop: Hop,
 }
 
-/// What is known of a hop to another node.
+/// State and statistics of a hop.
 #[derive(Clone, Debug)]
 pub struct HopReport {
-    /// The other node.
+    /// The peer.
     pub node: NodeId,
-    /// Whether this node opened it, to take from there; otherwise the other did.
+    /// Whether this node opened the hop, to receive streams; otherwise the peer did.
     pub outward: bool,
-    /// What the hop says of itself.
+    /// The hop's own status.
     pub status: HopStatus,
-    /// The round trip as QUIC estimates it.
+    /// QUIC's estimate of the round-trip time.
     pub path: Duration,
-    /// Packets sent and lost on the way there, since it was opened.
+    /// Packets sent, and how many of them were lost, since the hop opened.
     pub packets: (u64, u64),
-    /// Bytes sent and received, since it was opened.
+    /// Bytes sent and received since the hop opened.
     pub bytes: (u64, u64),
 }
 
@@ -83,7 +79,8 @@ impl HopReport {
 }
 
 impl Bridge {
-    /// The way to a node; where there is no hop, one is opened, and who waits is asked again.
+    /// The state of the hop to `node`. If there is none, starts connecting; pulls are reconsidered
+    /// once it is open.
     pub(super) fn way_to(&self, node: NodeId) -> Way {
         let now = Instant::now();
         let mut hops = self.hops.lock();
@@ -97,7 +94,7 @@ impl Bridge {
         Way::Opening
     }
 
-    /// The hop to a node, if it is there.
+    /// The hop to `node` if it is open; otherwise starts connecting.
     pub(super) fn hop_to(&self, node: NodeId) -> Option<Hop> {
         match self.way_to(node) {
             Way::Hop(hop) => Some(hop),
@@ -105,12 +102,12 @@ impl Bridge {
         }
     }
 
-    /// Hops that other nodes opened, to take from this one.
+    /// The inbound hops.
     pub(super) fn children(&self) -> Vec<Hop> {
         self.hops.lock().inward.values().map(|inward| inward.hop.clone()).collect()
     }
 
-    /// All hops.
+    /// All open hops.
     #[must_use]
     pub fn hops(&self) -> Vec<HopReport> {
         let hops = self.hops.lock();
@@ -125,7 +122,7 @@ impl Bridge {
         outward.chain(inward).collect()
     }
 
-    /// Opens a hop and drives it to its end, again and again, for as long as somebody asks for it.
+    /// Connects and drives a hop, reconnecting for as long as it is requested.
     async fn keep_hop(self: Arc<Self>, node: NodeId) {
         let mut pause = RETRY;
         while self.is_asked_for(node) {
@@ -135,7 +132,7 @@ impl Bridge {
                     pause = RETRY;
                     let source: Arc<dyn Source> = self.clone();
                     let (hop, driver) = Hop::new(connection, self.options.clone(), source);
-                    // Its silence is to be known before anything is taken by it.
+                    // Start monitoring now, so that a silent parent is known before it is chosen.
                     let _ = hop.watch();
                     self.set_hop(node, Some(hop));
                     tracing::info!(node = node.0, "hop opened");
@@ -160,7 +157,7 @@ impl Bridge {
     fn set_hop(&self, node: NodeId, hop: Option<Hop>) {
         let mut hops = self.hops.lock();
         if hop.is_none() {
-            // What was measured of one that is gone is told no more.
+            // NaN removes a gauge from `/metrics`.
             for name in [ROUND_TRIP, CLOCK_OFFSET] {
                 metrics::gauge!(name, "node" => node.0.to_string()).set(f64::NAN);
             }
@@ -188,7 +185,7 @@ impl Bridge {
         }
     }
 
-    /// Closes the hops by which nothing has been taken for a while, and tells of the others.
+    /// Closes idle outbound hops and updates the gauges of the others.
     pub(super) fn tidy_hops(&self) {
         let now = Instant::now();
         let taken = self.pulls.list();
@@ -197,7 +194,7 @@ impl Bridge {
         let mut unused = Vec::new();
         for (node, outward) in &mut self.hops.lock().outward {
             if parents.contains(&node.0) {
-                // It may be no stream's best way any more, and still the only one that works.
+                // This parent may no longer be preferred, but be the only one that works.
                 outward.asked = now;
             }
             let Some(hop) = &outward.hop else { continue };
@@ -220,7 +217,7 @@ impl Bridge {
         }
     }
 
-    /// Serves the nodes that come for streams.
+    /// Accepts and serves inbound hops.
     pub(super) async fn take_connections(self: Arc<Self>) {
         let Some(mut queue) = self.cluster.take_relay_connections() else { return };
         let mut hops = JoinSet::new();
@@ -246,7 +243,7 @@ impl Bridge {
             hops.inward.insert(id, Inward { node, hop });
             id
         };
-        // It may have been removed since it was let in.
+        // The node may have been removed since its handshake.
         let view = self.cluster.view().borrow().clone();
         self.part_up(&view);
         let _gone = Gone { bridge: &self, id };
@@ -255,7 +252,7 @@ impl Bridge {
     }
 }
 
-/// Forgets a hop that another node opened, however its driver ends.
+/// Removes an inbound hop from the table however its task ends.
 struct Gone<'a> {
     bridge: &'a Bridge,
     id: u64,

@@ -1,6 +1,4 @@
-//! How busy this node is, which it tells with every answer to a child's question for the time.
-//!
-//! Driver: reads the clock and `/proc`. Not here: telling it (`serve`).
+//! Measures this node's load, which is reported to children in each reply to a ping.
 #![allow(clippy::disallowed_methods, reason = "driver: what is used up in a time is a rate")]
 
 use std::num::NonZeroUsize;
@@ -8,7 +6,7 @@ use std::time::Instant;
 
 use headwater_relay::wire::Load;
 
-/// Compares what was used up with the last look.
+/// Turns CPU time and bytes sent into rates.
 pub(super) struct Meter {
     looked: Instant,
     cpu_seconds: f64,
@@ -27,13 +25,13 @@ impl Meter {
         }
     }
 
-    /// Since the last look, for a node with so many children. What `/proc` does not tell is 0.
+    /// The load since the previous sample. Values that `/proc` lacks are 0.
     pub(super) fn look(&mut self, children: usize) -> Load {
         let before = std::mem::replace(self, Self { cores: self.cores, ..Self::new() });
         let seconds = self.looked.saturating_duration_since(before.looked).as_secs_f64().max(0.001);
         let busy = (self.cpu_seconds - before.cpu_seconds) / seconds / self.cores;
         let sent = self.sent_bytes.saturating_sub(before.sent_bytes) as f64 / seconds;
-        // Both are well within bounds; the casts saturate.
+        // The casts saturate.
         Load {
             cpu_permille: (busy * 1_000.0) as u16,
             children: u32::try_from(children).unwrap_or(u32::MAX),
@@ -42,13 +40,13 @@ impl Meter {
     }
 }
 
-/// What this host has sent to others, by the interface that has sent most: a bridge or a bond sends the
-/// same bytes as what is under it.
+/// Bytes sent by this host's busiest interface. A sum would count bridged and bonded interfaces
+/// twice.
 fn sent_bytes() -> u64 {
     sent_of(&std::fs::read_to_string("/proc/self/net/dev").unwrap_or_default())
 }
 
-/// The ninth figure of an interface, loopback left out.
+/// The largest transmit byte count (ninth column), excluding loopback.
 fn sent_of(table: &str) -> u64 {
     let interfaces = table.lines().filter_map(|line| line.split_once(':'));
     let others = interfaces.filter(|(name, _)| name.trim() != "lo");

@@ -1,7 +1,5 @@
-//! Between the cluster, which knows who owns a stream, and the relay, which carries it from there.
-//!
-//! Driver: awaits. Not here: what is carried and how (`headwater-relay`), who owns what
-//! (`headwater-cluster`), what is published and watched on this node (`streams`).
+//! The cluster bridge: connects the cluster, which decides who owns a stream, to the relay, which
+//! carries it between nodes. The audio bridge is in `headwater_transcode::audio`.
 
 pub(crate) mod agreed;
 mod arrivals;
@@ -42,28 +40,28 @@ use self::tidy::Hot;
 use self::tree::Tree;
 pub(crate) use self::tree::nodes_of;
 
-/// Between two looks whether the children have left.
+/// Poll interval while waiting for children to leave.
 const LEFT_INTERVAL: Duration = Duration::from_millis(10);
 
-/// What the ties connect.
+/// The components and settings that the cluster bridge needs.
 pub struct BridgeParts {
     /// The node's clock.
     pub clock: Clock,
     /// The node's streams.
     pub streams: Streams,
-    /// What it takes from others.
+    /// The streams pulled from other nodes.
     pub pulls: Pulls,
-    /// What makes further audio tracks.
+    /// The audio bridges, which transcode audio tracks.
     pub bridges: AudioBridges,
     /// How long a stream waits for its publisher (`[ingest] reconnect_window`).
     pub reconnect_window: Duration,
-    /// What this node's configuration says of trees.
+    /// The tree options set in this node's configuration.
     pub tree: TreeWish,
-    /// Which streams are taken before anybody here watches them (`[relay] hot`).
+    /// Selects the streams that are pulled before they have a viewer here (`[relay] hot`).
     pub hot: Box<dyn Fn(&StreamName) -> bool + Send + Sync>,
 }
 
-/// A node's media ties with the others.
+/// The cluster bridge: pulls streams from other nodes and serves streams to them.
 pub struct Bridge {
     cluster: Cluster,
     clock: Clock,
@@ -76,25 +74,24 @@ pub struct Bridge {
     tree: Mutex<Tree>,
     wish: TreeWish,
     hot: Hot,
-    /// As of the last second.
+    /// Updated every second.
     load: Mutex<Load>,
-    /// What is here, for children that want to know.
+    /// The streams available here, for children that subscribe to the list.
     announced: watch::Sender<Arc<Vec<Announced>>>,
-    /// What others were asked for people who look at trees.
     asked: Mutex<Asked>,
-    /// The node takes no new children.
+    /// Set while draining: new subscriptions are refused.
     leaving: AtomicBool,
-    /// Itself, for the tasks that hops need.
+    /// For spawning tasks from `&self`.
     me: Weak<Self>,
 }
 
 impl Bridge {
-    /// The ties of a node. Nothing happens until [`Self::run`] is polled.
+    /// Creates the cluster bridge. Nothing happens until [`Self::run`] is polled.
     #[must_use]
     pub fn new(cluster: Cluster, parts: BridgeParts, options: HopOptions) -> Arc<Self> {
         let BridgeParts { clock, streams, pulls, bridges, reconnect_window, tree, hot } = parts;
         let me = cluster.node();
-        // Names are for people; the ways of streams are told in numbers.
+        // Routes identify nodes by id, not by name.
         let wall = WallClock::new(move || clock.now());
         let options = HopOptions { id: Some(me.0), wall, ..options };
         Arc::new_cyclic(|weak| Self {
@@ -117,7 +114,7 @@ impl Bridge {
         })
     }
 
-    /// Carries streams in and out until it is dropped.
+    /// Pulls and serves streams until the future is dropped.
     pub async fn run(self: Arc<Self>) {
         let mut tasks = JoinSet::new();
         let parents: Arc<dyn Parents> = self.clone();
@@ -126,11 +123,11 @@ impl Bridge {
         tasks.spawn(Self::follow(self.clone()));
         tasks.spawn(Self::beat(self.clone()));
         tasks.spawn(Self::tidy(self.clone()));
-        // They end with this future.
+        // Dropping this future aborts the tasks.
         while tasks.join_next().await.is_some() {}
     }
 
-    /// The numbers by which trees are planned, and what this node's configuration has against them.
+    /// The tree options in effect, and a warning if this node's configuration differs.
     #[must_use]
     pub fn tree_options(&self, view: &View) -> (TreeOptions, Option<String>) {
         match agreed::read(view) {
@@ -139,8 +136,7 @@ impl Bridge {
         }
     }
 
-    /// Tells all children that this node goes away: they look for another parent, and none comes
-    /// any more.
+    /// Tells all children to find another parent, and refuses new subscriptions.
     pub fn say_goodbye(&self) {
         self.leaving.store(true, Ordering::Relaxed);
         for hop in self.children() {
@@ -148,8 +144,8 @@ impl Bridge {
         }
     }
 
-    /// Waits until the children have gone elsewhere with what this node takes from others. What it
-    /// owns they can have nowhere else.
+    /// Waits up to `limit` for children to move to other parents. Returns at once if nothing is
+    /// pulled here: streams that this node owns have no other source.
     pub async fn children_left(&self, limit: Duration) {
         let left = async {
             while !self.pulls.list().is_empty() && self.subscriptions() > 0 {
@@ -161,18 +157,18 @@ impl Bridge {
         }
     }
 
-    /// What other nodes take from this one, of all streams.
+    /// The number of children's subscriptions, over all streams.
     fn subscriptions(&self) -> usize {
         self.children().iter().map(|hop| hop.status().borrow().subscriptions).sum()
     }
 
-    /// Whether the cluster counts a node as up, as far as this one knows.
+    /// Whether `node` is not down in this node's view.
     fn is_up(&self, node: NodeId) -> bool {
         let view = self.cluster.view().borrow().clone();
         view.node(node).is_some_and(|record| record.state() != NodeState::Down)
     }
 
-    /// The node that owns a stream, if that is another one.
+    /// The owner and epoch of a stream, if another node owns it.
     fn owner(&self, stream: &StreamName) -> Option<(NodeId, Epoch)> {
         let view = self.cluster.view();
         let view = view.borrow();
@@ -194,7 +190,7 @@ impl Parents for Bridge {
             prospects.parents(|parent| tree.may_stay(stream, owner, parent)).collect()
         };
         if starves && self.is_up(owner) {
-            // The way to the owner's region may be broken here alone.
+            // Only this node's link to the owner's region may be broken.
             for node in self.tree.lock().detours(stream, owner, self.clock.now()) {
                 if !offered.iter().any(|(known, _)| *known == node) {
                     offered.push((node, true));

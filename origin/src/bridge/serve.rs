@@ -1,7 +1,4 @@
-//! What this node has for its children: the streams that it owns, and those that it takes from
-//! elsewhere, begun when the first child asks.
-//!
-//! Driver: awaits. Not here: how it is sent (`headwater-relay`).
+//! Serves streams to children: those owned here, and those pulled from other nodes on demand.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,11 +19,10 @@ use tokio::task::AbortHandle;
 use super::Bridge;
 use super::load::Meter;
 
-/// How often it is looked whether a stream that a child takes has another owner, and sound that
-/// other nodes' viewers need made.
+/// Interval at which a subscription checks for a new owner and renews its audio bridges.
 const HOLD_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A child's hold on a stream: it ends what keeps the stream, and says what it is worth.
+/// A child's subscription: sets its priority, and stops its task when dropped.
 #[derive(Debug)]
 struct Held {
     task: AbortHandle,
@@ -39,8 +35,8 @@ impl Hold for Held {
     }
 }
 
-/// What a stream is worth here to a child: none's wishes go before everybody else's, and what it takes is not
-/// taken from it.
+/// A child's priority, clamped so that it can neither outrank all others nor have its stream
+/// evicted.
 fn worth(terms: Terms) -> u8 {
     terms.priority.clamp(UNWATCHED, WATCHED)
 }
@@ -51,7 +47,7 @@ impl Drop for Held {
     }
 }
 
-/// Keeps a stream for a child, whoever owns it.
+/// Keeps a stream available for a child across changes of owner.
 struct Holding {
     streams: Streams,
     pulls: Pulls,
@@ -59,21 +55,20 @@ struct Holding {
     broadcast: Broadcast,
     standing: watch::Sender<Standing>,
     pull: Option<Pull>,
-    /// What the stream is worth to the child.
     priority: watch::Receiver<u8>,
 }
 
 impl Holding {
-    /// While this node owns the stream, its sound is made in every codec that viewers may need: the
-    /// owner alone transcodes, so that all nodes serve the same bytes. While another node does, it
-    /// is taken from there.
+    /// While this node owns the stream, keeps its audio transcoded to every codec that viewers may
+    /// need: only the owner transcodes, so that all nodes serve the same bytes. Otherwise pulls the
+    /// stream.
     async fn run(mut self) {
         loop {
             let mut changes = None;
             let mut sound = Vec::new();
             if let Some(epoch) = self.owned() {
                 self.pull = None;
-                // Not for who takes it in case somebody comes.
+                // Not for a child that only prefetches the stream.
                 if *self.priority.borrow() >= WATCHED {
                     let made = AudioTarget::ALL.map(|to| self.bridges.listen(&self.broadcast, to));
                     sound.extend(made.into_iter().flatten());
@@ -99,7 +94,7 @@ impl Holding {
         broadcast.is(&self.broadcast).then_some(epoch)
     }
 
-    /// The pull by which the child's very broadcast is kept.
+    /// The pull that feeds the child's broadcast, not a later one of the same name.
     fn pull(&mut self) -> Option<&Pull> {
         if self.pull.as_ref().is_none_or(|pull| !pull.is_held()) {
             let name = self.broadcast.name();
@@ -119,7 +114,7 @@ impl Holding {
     }
 }
 
-/// Pending where there is nothing to change.
+/// Waits for a change; never completes without an open receiver.
 async fn changed(standing: &mut Option<watch::Receiver<Standing>>) {
     let changed = match standing {
         Some(standing) => standing.changed().await.is_ok(),
@@ -154,7 +149,7 @@ impl Bridge {
         Found { broadcast, standing, hold: Some(Arc::new(held)) }
     }
 
-    /// Brings what children are told of this node up to date.
+    /// Updates the load and the stream list that children see.
     pub(super) fn introduce(&self, meter: &mut Meter) {
         let takes = |hop: &Hop| hop.status().borrow().subscriptions > 0;
         let children = self.children().iter().filter(|hop| takes(hop)).count();
@@ -210,8 +205,8 @@ impl Source for Bridge {
         let epoch = match (owner, known) {
             (Some((_, epoch)), _) | (None, Some((_, epoch))) => epoch,
             (None, None) => {
-                // The child may have heard of its owner before this node does; and that this node is
-                // its owner before its publisher has begun here.
+                // The child may learn of a new owner before this node does, or learn that this node
+                // is the owner before the publisher has started here.
                 let view = self.cluster.view().borrow().clone();
                 let known = view.epoch_of(stream);
                 let owner = view.stream(stream).and_then(|record| record.owner());
@@ -226,7 +221,7 @@ impl Source for Bridge {
                 Refusal { epoch, ..Refusal::new(RefusalCode::Limit) }
             })?;
         if let Some((broadcast, epoch)) = self.streams.owned(stream) {
-            // A publisher has begun here meanwhile, and what was pulled is nobody's.
+            // A publisher has started here meanwhile, so the pull is not needed.
             return Ok(self.hold(
                 broadcast,
                 Standing { epoch, route: Route::owner() },
@@ -236,7 +231,7 @@ impl Source for Bridge {
         }
         let (broadcast, standing) = (pull.broadcast(), pull.standing().borrow().clone());
         if broadcast.state() == BroadcastState::Ended {
-            // What its owner publishes now has not come here yet.
+            // The owner's current broadcast has not arrived yet.
             return Err(Refusal { epoch, ..Refusal::new(RefusalCode::EpochTooOld) });
         }
         Ok(self.hold(broadcast, standing, Some(pull), worth(terms)))

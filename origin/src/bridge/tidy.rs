@@ -1,7 +1,5 @@
-//! Ends what nobody ends: streams whose owner died and whose publisher stays away, claims that were
-//! granted after their publisher had given up, broadcasts here whose stream is over elsewhere.
-//!
-//! Driver: awaits and reads the clock. Not here: what the cluster makes of it.
+//! Periodic work of the cluster bridge: ends orphaned streams and unused grants, prefetches hot
+//! streams, and reports load and link grades.
 #![allow(clippy::disallowed_methods, reason = "driver: waits a while before it ends something")]
 
 use std::collections::HashMap;
@@ -22,20 +20,21 @@ use super::ways::Ways;
 use super::{Bridge, agreed};
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How long a stream that was granted to this node may be without a publisher here: a claim's
-/// answer may still be on its way.
+/// Grace period for a stream that was granted to this node but has no publisher here: the reply to
+/// the claim may still be in flight.
 const UNCLAIMED_AFTER: Duration = Duration::from_secs(5);
-/// How long the last frames of a stream that has ended elsewhere are waited for.
+/// Grace period for the last frames of a stream that has ended on another node.
 const LAST_FRAMES: Duration = Duration::from_secs(2);
 
-/// What is wrong, and since when.
+/// Tracks since when a condition has held for each stream and epoch.
 #[derive(Default)]
 struct Seen {
     since: HashMap<(StreamName, Epoch), Instant>,
 }
 
 impl Seen {
-    /// Keeps those that are still wrong; gives those that have been for so long.
+    /// Forgets streams that are no longer in `affected`, and returns those that have been in it for
+    /// `grace`.
     fn look(
         &mut self,
         wrong: impl Iterator<Item = (StreamName, Epoch)>,
@@ -56,7 +55,7 @@ impl Seen {
 }
 
 impl Bridge {
-    /// Looks once a second until it is dropped.
+    /// Runs once a second until dropped.
     pub(super) async fn tidy(self: Arc<Self>) {
         let (mut unclaimed, mut deserted) = (Seen::default(), Seen::default());
         let (mut over, mut orphaned) = (Seen::default(), Seen::default());
@@ -79,11 +78,11 @@ impl Bridge {
                     tracing::warn!(stream = %name, "ended: it was granted to nobody who publishes it");
                 }
             }
-            // One node is enough, and the leader knows best who is dead.
+            // One node is enough, and the leader has the best view of which nodes are dead.
             if self.cluster.is_leader() {
                 self.begin_trees(&view).await;
                 for name in deserted.look(of_the_dead(&view), now, self.reconnect_window) {
-                    // Each takes its time, in which an owner may be back.
+                    // The owner may have returned while an earlier proposal was awaited.
                     let view = self.cluster.view().borrow().clone();
                     if view.stream(&name).is_some_and(|record| is_of_the_dead(&view, record))
                         && self.abandon(&view, &name).await
@@ -92,15 +91,15 @@ impl Bridge {
                     }
                 }
             }
-            // What was awaited took its time, in which a stream may have begun again.
+            // A stream may have restarted during the awaits above.
             let view = self.cluster.view().borrow().clone();
             let ended = |(_, record): &Followed| record.publisher == Publisher::None;
             let (left_behind, told): (Vec<_>, Vec<_>) = (self.followed(&view).into_iter())
                 .partition(|(_, record)| is_of_the_dead(&view, record));
             let over_now = told.iter().filter(|it| ended(it)).map(key);
             let due = over.look(over_now, now, LAST_FRAMES);
-            // A process that starts anew ends the streams of the one before; their publishers
-            // may come back all the same.
+            // A restarted node ends the streams of its previous process, but their publishers may
+            // still reconnect.
             let orphans = orphaned.look(left_behind.iter().map(key), now, self.reconnect_window);
             let given_up = left_behind.iter().filter(|it| ended(it) && orphans.contains(&it.0));
             for name in due.iter().chain(given_up.map(|(name, _)| name)) {
@@ -109,7 +108,7 @@ impl Bridge {
         }
     }
 
-    /// Streams that the cluster says are published at this node, and that are not.
+    /// Streams that the cluster has granted to this node but that are not published here.
     fn not_held<'a>(
         &'a self,
         view: &'a View,
@@ -125,7 +124,7 @@ impl Bridge {
             .map(|(name, record)| (name.clone(), record.epoch()))
     }
 
-    /// Streams that are taken from elsewhere, for viewers here or for other nodes.
+    /// The streams pulled for local viewers or for children, with their records.
     fn followed(&self, view: &View) -> Vec<Followed> {
         let known = |(name, _)| {
             let record = Arc::clone(view.stream(&name)?);
@@ -134,7 +133,7 @@ impl Bridge {
         self.pulls.list().into_iter().filter_map(known).collect()
     }
 
-    /// Where nothing is agreed on yet, proposes what this node's configuration says of trees.
+    /// Proposes this node's tree options if the cluster has none yet.
     async fn begin_trees(&self, view: &View) {
         if agreed::read(view).is_some() {
             return;
@@ -145,7 +144,7 @@ impl Bridge {
         }
     }
 
-    /// As an origin: tells the cluster how good the ways to other regions are, where that changes.
+    /// On an origin, reports changed link grades to the cluster.
     async fn measure(&self, ways: &mut Ways, view: &View, now: Duration) {
         let me = self.cluster.node();
         if view.node(me).is_none_or(|node| node.info.role != Role::Origin) {
@@ -164,8 +163,8 @@ impl Bridge {
         }
     }
 
-    /// Ends a stream for the whole cluster, if nothing has changed since the view. How far it came,
-    /// only its owner could say.
+    /// Ends a stream cluster-wide unless its epoch has changed since `view`. Its last group is
+    /// unknown, because only the owner could report it.
     async fn abandon(&self, view: &View, name: &StreamName) -> bool {
         let Some(record) = view.stream(name) else { return false };
         let command = Command::Abandon {
@@ -182,7 +181,7 @@ impl Bridge {
     }
 }
 
-/// Streams that are taken before anybody watches them here.
+/// Streams that are pulled before they have a viewer here.
 pub(super) struct Hot {
     is_hot: Box<dyn Fn(&StreamName) -> bool + Send + Sync>,
     held: Mutex<HashMap<StreamName, Pull>>,
@@ -193,7 +192,7 @@ impl Hot {
         Self { is_hot, held: Mutex::default() }
     }
 
-    /// Holds those that other nodes own now, and lets go those that nobody does.
+    /// Pulls the hot streams that other nodes own, and releases all others.
     fn follow(&self, pulls: &Pulls, view: &View, me: NodeId) {
         let mut held = self.held.lock();
         let mut before = std::mem::take(&mut *held);
@@ -216,7 +215,7 @@ fn key((name, record): &Followed) -> (StreamName, Epoch) {
     (name.clone(), record.epoch())
 }
 
-/// Whether who owned the stream last is dead, or a process that is no more.
+/// Whether the stream's last owner is down or has restarted.
 fn is_of_the_dead(view: &View, record: &StreamRecord) -> bool {
     !view.is_alive(record.claimant.node, record.claimant.incarnation)
 }

@@ -1,8 +1,5 @@
-//! The tree by which streams come to nodes, planned anew when the cluster's nodes change, or the
-//! numbers by which it plans.
-//!
-//! Not here: the planning (`headwater_relay::plan`), the choice among parents
-//! (`headwater_relay::choice`), those numbers (`agreed`), hops (`hops`).
+//! This node's position in each stream's tree, replanned when the nodes or the tree policy change.
+//! The planner is in `headwater_relay::plan`.
 
 use std::collections::HashMap;
 
@@ -17,13 +14,13 @@ use headwater_relay::plan::{Node, Options, Parents, Role, Topology};
 
 use super::agreed::{self, TreeWish};
 
-/// By then all nodes of a region that was cut off are known to be back.
+/// Time for the cluster to notice all nodes of a region that returns from a partition.
 const NEIGHBOURS_WITHIN_MICROS: i64 = 1_000_000;
 
-/// Plans that are remembered; the oldest do not matter more than others.
+/// Maximum cached plans; the cache is cleared when full.
 const PLANS_MAX: usize = 4_096;
 
-/// The nodes of a view, as the planner takes them.
+/// The nodes of a view, as input for the planner.
 pub(crate) fn nodes_of(view: &View) -> Vec<Node> {
     view.nodes().map(node).collect()
 }
@@ -43,24 +40,24 @@ fn node(record: &NodeRecord) -> Node {
     }
 }
 
-/// For so long the same detours are offered: each may take a second to show that it has nothing.
+/// How long the same detours are offered: each may take a second to fail.
 const DETOUR_MICROS: i64 = 5_000_000;
 
-/// What this node has planned.
+/// The current topology and the plans cached for it.
 pub(super) struct Tree {
     me: NodeId,
     wish: TreeWish,
     options: Options,
     links: Links,
-    /// The version of the cluster's configuration that `options` and `links` are of.
+    /// Version of the cluster configuration from which `options` and `links` were read.
     config: u64,
-    /// The state of the view that was looked at last.
+    /// Log index of the last view applied.
     index: u64,
     nodes: Vec<Node>,
-    /// When the cluster counted this node as down last.
+    /// When the cluster last considered this node down.
     down_at: Option<WallTime>,
     topology: Topology,
-    /// This node's parents by stream, and for which owner.
+    /// The owner and this node's parents, by stream.
     plans: HashMap<StreamName, (NodeId, Option<Parents>)>,
 }
 
@@ -82,8 +79,8 @@ impl Tree {
         }
     }
 
-    /// Brings the topology into line with the view, which may wait: to be asked again from time to
-    /// time. Whether it has changed.
+    /// Updates the topology from the view and returns whether it changed. The update may be
+    /// deferred, so call this periodically.
     pub(super) fn follow(&mut self, view: &View, now: WallTime) -> bool {
         if view.index() == self.index {
             return false;
@@ -102,10 +99,10 @@ impl Tree {
         true
     }
 
-    /// Whether the cluster has yet to notice that this node is back, which it was cut off from, or has
-    /// just done so. Its neighbours were cut off with it and are back as well, but are noted one by
-    /// one: by such nodes it would have no parents, or be its region's only gateway, and take
-    /// everything from the owners. It stays with the last tree.
+    /// Whether this node is partitioned from the cluster or has just returned, and should keep its
+    /// last tree. Its neighbours return with it but are marked up one by one. Planning in between
+    /// would leave it without parents, or make it the region's only gateway, pulling everything
+    /// from the owners.
     fn is_just_back(&mut self, nodes: &[Node], now: WallTime) -> bool {
         let me = self.me.0;
         let is_up = |nodes: &[Node]| nodes.iter().any(|node| node.id == me && node.usable);
@@ -114,11 +111,11 @@ impl Tree {
         }
         let is_past = |at: WallTime| now.micros_since(at) >= NEIGHBOURS_WITHIN_MICROS;
         self.down_at.take_if(|at| is_past(*at));
-        // One that has started anew has no tree to stay with.
+        // A restarted node has no tree to keep.
         self.down_at.is_some() && is_up(&self.nodes)
     }
 
-    /// Takes what the cluster has agreed on. Whether it is something new.
+    /// Reads the cluster's tree policy and returns whether it changed.
     fn agree(&mut self, view: &View) -> bool {
         let version = view.config().version;
         if version == self.config {
@@ -135,7 +132,7 @@ impl Tree {
         before.0 != self.options || before.1 != self.links
     }
 
-    /// From whom this node takes the stream.
+    /// This node's planned parents for the stream.
     pub(super) fn parents(&mut self, stream: &StreamName, owner: NodeId) -> Option<Parents> {
         if let Some((of, parents)) = self.plans.get(stream)
             && *of == owner
@@ -152,12 +149,12 @@ impl Tree {
 
     /// See [`Plan::detours`](headwater_relay::plan::Plan::detours).
     pub(super) fn detours(&self, stream: &StreamName, owner: NodeId, now: WallTime) -> Vec<u64> {
-        // In turn, as those that are asked may be cut off as well.
+        // Rotate, because the detours may be partitioned too.
         let turn = usize::try_from(now.0 / DETOUR_MICROS).unwrap_or_default();
         self.topology.plan(stream, owner.0).detours(self.me.0, turn)
     }
 
-    /// Whether this node may go on taking the stream from `parent`, whatever is planned.
+    /// Whether this node may keep `parent` regardless of the plan.
     pub(super) fn may_stay(&self, stream: &StreamName, owner: NodeId, parent: u64) -> bool {
         choice::may_stay(&self.topology.plan(stream, owner.0), self.me.0, parent)
     }

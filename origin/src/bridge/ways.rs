@@ -1,8 +1,5 @@
-//! Measures the ways by which streams leave this region: to each node of another one that takes
-//! from here, its round trip and what is lost on the way. What changes for good is told to the
-//! cluster, and all nodes plan with it.
-//!
-//! Not here: when a change is one for good (`headwater_relay::plan::links`), telling (`tidy`).
+//! Grades the links to children in other regions by round-trip time and loss, as input for the tree
+//! planner. The hysteresis is in `headwater_relay::plan::links`.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -13,22 +10,22 @@ use headwater_relay::plan::links::{Gauge, Grade, Links, Measured};
 
 use super::hops::HopReport;
 
-/// Losses are counted over so many packets at least: at 1 % some ten are lost of them.
+/// Minimum packets per loss sample: about ten are lost at 1 %.
 const PACKETS_MIN: u64 = 1_000;
 
-/// The way to one node.
+/// Measurements of the link to one node.
 #[derive(Default)]
 struct Way {
     gauge: Gauge,
-    /// Packets sent and lost when counting began.
+    /// Packets sent and lost at the start of the current sample.
     before: (u64, u64),
-    /// Of the last count, in thousandths; none before the first one.
+    /// Loss of the last complete sample, in thousandths.
     lost: Option<u32>,
 }
 
 impl Way {
-    /// Takes what a hop has counted since it was opened, and its round trip. Tells the grade if it
-    /// is another one than before; at first, than what is `known`.
+    /// Takes a hop's cumulative packet counts and round-trip time. Returns the grade if it differs
+    /// from the previous one, which is initially `known`.
     fn take(
         &mut self,
         packets: (u64, u64),
@@ -39,7 +36,7 @@ impl Way {
         let (sent, lost) =
             (packets.0.checked_sub(self.before.0), packets.1.checked_sub(self.before.1));
         let (Some(sent), Some(lost)) = (sent, lost) else {
-            // Another hop than before.
+            // The counts restarted: this is a new hop.
             self.before = packets;
             return None;
         };
@@ -55,17 +52,17 @@ impl Way {
     }
 }
 
-/// The ways to the nodes of other regions that take from this one.
+/// Measures the links to children in other regions.
 #[derive(Default)]
 pub(super) struct Ways {
     ways: HashMap<NodeId, Way>,
-    /// Grades that the cluster does not know yet, each with what it knew instead.
+    /// Grades not yet stored in the cluster, each with the stored grade that it replaces.
     untold: HashMap<NodeId, (Grade, Option<Grade>)>,
 }
 
 impl Ways {
-    /// Looks at the hops at the time `now`, counted from any fixed moment; gives the links as they
-    /// should be told, if there is something to tell.
+    /// Samples the hops at `now`, which counts from any fixed instant. Returns the links to
+    /// propose, if they differ from `known`.
     pub(super) fn look(
         &mut self,
         hops: &[HopReport],
@@ -77,8 +74,8 @@ impl Ways {
         let here = region(me)?;
         let is_away = |id| region(id).is_some_and(|there| there != here);
         self.ways.retain(|id, _| is_away(*id));
-        // What has changed since is this node's word, or another one's that stands: two who measure
-        // one way must not contradict each other for ever.
+        // Drop a pending grade once the stored one has changed, whichever node changed it: two
+        // nodes that measure the same link must not overwrite each other forever.
         let known_of = |id: NodeId| known.grade(id.0, here);
         self.untold.retain(|id, (_, before)| is_away(*id) && known_of(*id) == *before);
         for hop in hops.iter().filter(|hop| !hop.outward && is_away(hop.node)) {
@@ -108,7 +105,7 @@ mod tests {
         let (mut way, long) = (Way::default(), Duration::from_millis(80));
         let at = Duration::from_secs;
         assert_eq!(way.take((500, 0), long, None, at(1)), None);
-        // 1 % of the packets count as much as 50 ms.
+        // 1 % loss weighs as much as 50 ms.
         assert_eq!(way.take((1_000, 10), long, None, at(2)), Some(Grade::new(2)));
         assert_eq!(way.take((20, 0), long, None, at(3)), None);
         assert_eq!(way.before, (20, 0));
@@ -120,8 +117,7 @@ mod tests {
 
     const AWAY: NodeId = NodeId(3);
 
-    /// Nodes 1 and 2 in one region, from which node 3 in another one takes; and what the cluster
-    /// knows of that way.
+    /// Nodes 1 and 2 in one region, their child 3 in another, and the cluster's link grades.
     struct World {
         view: View,
         known: Links,
@@ -147,7 +143,7 @@ mod tests {
             Self { view: directory.directory().into(), known: Links::default(), seconds: 0 }
         }
 
-        /// What node `me` would tell now, with a round trip of so many milliseconds.
+        /// What node `me` would report now, given a round-trip time in milliseconds.
         fn look(&self, ways: &mut Ways, me: u64, round_trip: u64) -> Option<Links> {
             let hop = HopReport {
                 node: AWAY,
@@ -161,8 +157,7 @@ mod tests {
             ways.look(&[hop], (&self.view, NodeId(me)), &self.known, now)
         }
 
-        /// Lets nodes look each second, one after the other, and tell at once; gives how often any
-        /// did.
+        /// Lets each node sample and report once a second; returns the number of reports.
         fn run(&mut self, seconds: u64, nodes: &mut [(&mut Ways, u64)]) -> usize {
             let mut told = 0;
             for _ in 0..seconds {
@@ -185,7 +180,7 @@ mod tests {
     fn two_nodes_that_grade_a_way_differently_do_not_contradict_each_other_for_ever() {
         let (mut world, mut one, mut two) = (World::new(), Ways::default(), Ways::default());
         world.seconds = 1;
-        // Without a majority neither can tell it.
+        // Without a quorum neither report is stored.
         assert!(world.look(&mut one, 1, 50).is_some() && world.look(&mut two, 2, 200).is_some());
         let told = world.run(600, &mut [(&mut one, 50), (&mut two, 200)]);
         assert_eq!((told, world.grade()), (1, Some(1)), "the first that is heard stands");
@@ -197,7 +192,7 @@ mod tests {
         let told = world.run(60, &mut [(&mut one, 50), (&mut two, 200)]);
         assert_eq!((told, world.grade()), (2, Some(3)), "each has said it once");
         assert_eq!(world.run(600, &mut [(&mut one, 50), (&mut two, 200)]), 0);
-        // What changes is still told, by whoever sees it.
+        // A real change is still reported.
         let told = world.run(60, &mut [(&mut one, 10), (&mut two, 200)]);
         assert_eq!((told, world.grade()), (1, Some(0)));
     }
@@ -208,7 +203,7 @@ mod tests {
         world.seconds = 1;
         let first = world.look(&mut one, 1, 50);
         assert!(world.look(&mut two, 2, 200).is_some(), "it had not heard the first");
-        // The configuration's version had risen: the second was refused.
+        // The second report was refused, because the configuration version had changed.
         world.known = first.expect("it was measured");
         assert_eq!(world.run(600, &mut [(&mut one, 50), (&mut two, 200)]), 0);
         assert_eq!(world.grade(), Some(1));
@@ -230,9 +225,9 @@ mod tests {
         let mut world = World::new();
         world.run(1, &mut [(&mut Ways::default(), 70)]);
         assert_eq!(world.grade(), Some(1));
-        // Past the bound of 75 ms, but not by the margin.
+        // Above the threshold of 75 ms, but within the margin.
         assert_eq!(world.run(60, &mut [(&mut Ways::default(), 80)]), 0);
-        // The way has changed while nobody measured it.
+        // The link changed while it was not measured.
         assert_eq!(world.run(60, &mut [(&mut Ways::default(), 200)]), 1);
         assert_eq!(world.grade(), Some(3));
     }

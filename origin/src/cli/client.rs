@@ -1,6 +1,4 @@
-//! Finds a running node and asks its API.
-//!
-//! Not here: what is printed of the answer (`live`).
+//! Finds a running node and calls its API.
 
 use std::time::Duration;
 
@@ -17,18 +15,18 @@ use super::FindArgs;
 use crate::config::Config;
 use crate::node::{api_url, read_record};
 
-/// How long a command waits for its answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Reads `--api`.
+/// Parses `--api`.
 pub(super) fn api(text: &str) -> Result<String, &'static str> {
     let url = text.starts_with("http://").then(|| text.trim_end_matches('/').to_owned());
     url.ok_or("give a URL that begins with http://")
 }
 
-/// The API's URL: `--api`, else what the node has written down in the data folder that is named, else `[http]
-/// listen`; those two by `--data`, `-c` and the environment, as for the node itself. Nodes may share a file, and
-/// never a folder.
+/// The API's URL: `--api`, otherwise the record in an explicitly named data folder, otherwise
+/// `[http] listen`. The last two are resolved from `--data`, `-c` and the environment, as for the
+/// node. The folder takes precedence because nodes may share a configuration file, but never a
+/// folder.
 fn find(args: &FindArgs) -> anyhow::Result<String> {
     if let Some(url) = &args.api {
         return Ok(url.clone());
@@ -36,7 +34,7 @@ fn find(args: &FindArgs) -> anyhow::Result<String> {
     let config = Config::load_parts(args.config.as_deref())?;
     let http = &config.values().http;
     let is_named = args.data.is_some() || config.is_given("data");
-    // Where the system chose the port, only the node knows which.
+    // With port 0, only the node's record has the real port.
     let record = (is_named || http.listen.port() == 0)
         .then(|| read_record(args.data.as_ref().unwrap_or(&config.values().general.data)));
     match record {
@@ -53,15 +51,15 @@ fn find(args: &FindArgs) -> anyhow::Result<String> {
     Ok(api_url(http.listen))
 }
 
-/// One request without a body; the answer's JSON (null for an empty body).
+/// Sends a request without a body and returns the response's JSON (null if it is empty).
 ///
 /// # Errors
-/// The node is not reached or refuses; the text is its own.
+/// The node is unreachable, or refuses with its own message.
 pub(super) fn ask(args: &FindArgs, method: Method, path: &str) -> anyhow::Result<Value> {
     send(args, method, path, None)
 }
 
-/// One request, with a body of JSON where one is given.
+/// Sends a request with an optional JSON body.
 ///
 /// # Errors
 /// As [`ask`].

@@ -1,8 +1,5 @@
-//! `headwater cluster …`: a cluster's life cycle.
-//!
-//! `init` and `recover` work on the data folder of a stopped node; the others ask a running one.
-//!
-//! Not here: how the node is found (`client`), what the cluster does (`headwater-cluster`).
+//! `headwater cluster …`. `init` and `recover` work on the data folder of a stopped node; the other
+//! commands call a running node.
 #![allow(clippy::disallowed_methods, reason = "driver: a new cluster's certificates begin now")]
 
 use std::collections::HashMap;
@@ -32,18 +29,18 @@ pub(super) enum ClusterCommand {
         #[command(flatten)]
         folder: FolderArgs,
     },
-    /// Print a token with which one node can join the cluster of a running node
+    /// Print a token that lets one node join the cluster of a running node
     JoinToken {
         /// How long the token is valid, such as 30m or 1h
         #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = duration)]
         expires: Duration,
-        /// What may join with it: `relay` keeps origins out, who are given the key of the cluster's CA
+        /// Role that may join; `relay` excludes origins, which receive the cluster's CA key
         #[arg(long, value_name = "ROLE", default_value = "origin", value_parser = role)]
         role: NodeRole,
         #[command(flatten)]
         find: FindArgs,
     },
-    /// Show the cluster: its nodes, who leads, who owns streams
+    /// Show the cluster's nodes, its leader and the streams per node
     Status {
         /// Print JSON
         #[arg(long)]
@@ -51,7 +48,7 @@ pub(super) enum ClusterCommand {
         #[command(flatten)]
         find: FindArgs,
     },
-    /// Draw the tree in which a stream goes to all nodes, with the reason for each edge
+    /// Draw a stream's distribution tree, with the reason for each edge
     Explain {
         /// The stream
         #[arg(value_parser = StreamName::parse)]
@@ -62,39 +59,39 @@ pub(super) enum ClusterCommand {
         #[command(flatten)]
         find: FindArgs,
     },
-    /// Change how all nodes plan the trees by which streams come to them
+    /// Change the distribution tree options of the whole cluster
     Set {
-        /// Nodes of each region that take a stream from its owner's region
+        /// Nodes per region that pull a stream from its owner's region
         #[arg(long, value_name = "NUMBER", required_unless_present = "max_children")]
         gateways: Option<u32>,
-        /// Most nodes that take a stream from one node
+        /// Maximum nodes that pull a stream from one node
         #[arg(long, value_name = "NUMBER")]
         max_children: Option<u32>,
         #[command(flatten)]
         find: FindArgs,
     },
-    /// Let a node leave gently: it takes no new publishers and gives leadership away, until it is started anew
+    /// Drain a node: it accepts no new publishers and hands over leadership, until it restarts
     Drain {
-        /// The node's number or name; `id:NUMBER` where a number is another one's name
+        /// The node's id or name; use `id:NUMBER` if the id is also another node's name
         #[arg(value_parser = node)]
         node: String,
-        /// Take it back: it takes publishers again
+        /// End the drain: the node accepts publishers again
         #[arg(long)]
         end: bool,
         #[command(flatten)]
         find: FindArgs,
     },
-    /// Remove a node for good
+    /// Remove a node permanently
     Remove {
-        /// The node's number or name; `id:NUMBER` where a number is another one's name
+        /// The node's id or name; use `id:NUMBER` if the id is also another node's name
         #[arg(value_parser = node)]
         node: String,
         #[command(flatten)]
         find: FindArgs,
     },
-    /// Make a stopped node a cluster of its own, when most origins are lost for good
+    /// Turn a stopped node into a cluster of one, after most origins are permanently lost
     Recover {
-        /// Do it, whatever the others had decided without this node
+        /// Proceed, discarding what the other nodes committed without this one
         #[arg(long)]
         force: bool,
         #[command(flatten)]
@@ -102,7 +99,7 @@ pub(super) enum ClusterCommand {
     },
 }
 
-/// Whose data folder is meant.
+/// Selects a data folder.
 #[derive(Args, Debug, Default)]
 pub(super) struct FolderArgs {
     /// The node's configuration file
@@ -114,7 +111,7 @@ pub(super) struct FolderArgs {
 }
 
 impl FolderArgs {
-    /// The folder that is named counts, whatever the environment says: what is done to one cannot be undone.
+    /// `--data` takes precedence over the environment, because these commands cannot be undone.
     fn data(&self) -> anyhow::Result<PathBuf> {
         if let Some(data) = self.data.as_ref().filter(|data| !data.is_empty()) {
             return Ok(PathBuf::from(data));
@@ -129,7 +126,7 @@ fn duration(text: &str) -> Result<Duration, String> {
     read.ok_or_else(|| format!("expected {}", Duration::allowed()))
 }
 
-/// A node as the API reads it, which may stand in a path.
+/// Validates a node id or name, which makes it safe in a URL path.
 fn node(text: &str) -> Result<String, NameError> {
     NodeName::parse(text.strip_prefix("id:").unwrap_or(text)).map(|_| text.to_owned())
 }
@@ -179,9 +176,9 @@ fn init(folder: &FolderArgs) -> anyhow::Result<()> {
 }
 
 fn join_token(find: &FindArgs, expires: Duration, role: NodeRole) -> anyhow::Result<()> {
-    // Whole milliseconds: the API reads what configurations say.
+    // The API parses durations like the configuration does.
     let mut body = serde_json::json!({ "expires": format!("{}ms", expires.as_millis().max(1)) });
-    // What is usual is not said: nodes of before know nothing of it.
+    // Omit the default role: older nodes do not know the field.
     if role == NodeRole::Relay {
         body["role"] = "relay".into();
     }
@@ -230,7 +227,7 @@ fn explain(find: &FindArgs, stream: &StreamName, json: bool) -> anyhow::Result<(
     say(&tree::drawing(&answer))
 }
 
-/// What `recover` does, before it is done.
+/// The warning shown before a recovery.
 const RECOVER: &str = "\
 This makes the node of the data folder a cluster of its own, with what it knows. It is meant for one \
 case: most of the cluster's origins are lost for good.
@@ -300,7 +297,7 @@ fn description(answer: &Json) -> String {
     }
     out += &table.render();
     match answer.get("fault").and_then(Json::as_str) {
-        // It takes no part, and cannot say how the others are.
+        // A faulty node cannot tell whether the others have a quorum.
         Some(fault) => out += &format!("FAULT of this node: {fault}\n"),
         None if !is(answer, "quorum") => {
             out += &format!(

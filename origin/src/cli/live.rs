@@ -1,6 +1,4 @@
-//! `headwater streams` and `headwater kick`: what is live on a running node.
-//!
-//! Not here: how the node is found (`client`).
+//! `headwater streams` and `headwater kick`.
 
 use headwater_media::{SessionId, StreamName};
 use http::Method;
@@ -80,7 +78,7 @@ fn table(answer: &Value) -> String {
     out
 }
 
-/// One track in a few words: `video h264 1280x720 30 fps 2500 kb/s`.
+/// Summarises a track: `video h264 1280x720 30 fps 2500 kb/s`.
 fn track(track: &Value) -> String {
     let mut words = vec![text(track, "name").to_owned(), text(track, "codec").to_owned()];
     if let Some(size) = track.get("resolution").filter(|size| size.is_object()) {

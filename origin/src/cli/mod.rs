@@ -1,7 +1,5 @@
-//! The command line: what can be asked of the program, and its exit codes: 0 fine, 1 error, 2 bad
-//! usage. Results go to standard output, everything else to standard error.
-//!
-//! Not here: what a node does (`node`).
+//! The command line. Exit codes: 0 success, 1 error, 2 bad usage. Results go to standard output,
+//! everything else to standard error.
 
 mod client;
 mod cluster;
@@ -19,7 +17,7 @@ use headwater_media::{SessionId, StreamName};
 
 use crate::config::{Config, ConfigErrors, FlagValue, default_file};
 
-/// How the program ends when the command line is wrong, as clap has it end.
+/// The exit code for bad usage, the same as clap's.
 const BAD_USAGE: u8 = 2;
 
 /// Low-latency live streaming: WHIP, SRT and RTMP in, WHEP and LL-HLS out.
@@ -36,17 +34,17 @@ struct Cli {
 enum Command {
     /// Run a node (the default)
     Serve(ServeArgs),
-    /// Run a node with a built-in test picture, and print the address of its page
+    /// Run a node with a built-in test stream and print its player URL
     Demo(ServeArgs),
-    /// Check a configuration file: every error with its key and line
+    /// Check a configuration file and report every error with its key and line
     Check {
         /// The file
         file: PathBuf,
     },
-    /// Look at configurations
+    /// Show the configuration reference
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Begin, grow, watch and mend a cluster
+    /// Create, grow, inspect and repair a cluster
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
     /// List the streams of a running node, or show one with its sessions
@@ -78,7 +76,7 @@ enum ConfigCommand {
     Default,
 }
 
-/// How a node is run.
+/// Options for running a node.
 #[derive(Args, Debug, Default)]
 struct ServeArgs {
     /// Configuration file (TOML)
@@ -87,28 +85,28 @@ struct ServeArgs {
     /// Folder for the node's state
     #[arg(long, value_name = "DIR")]
     data: Option<String>,
-    /// IP address of all listeners whose own is not configured
+    /// IP address of all listeners that have none configured
     #[arg(long, value_name = "IP")]
     bind: Option<String>,
-    /// What people call the node
+    /// The node's display name
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// What the node does in its cluster: origin or relay
+    /// The node's role in its cluster: origin or relay
     #[arg(long, value_name = "ROLE")]
     role: Option<String>,
-    /// Where the node stands
+    /// The node's region
     #[arg(long, value_name = "NAME")]
     region: Option<String>,
-    /// Cluster address of any origin of the cluster to join; needed once
+    /// Cluster address of any origin in the cluster to join; only needed on the first start
     #[arg(long, value_name = "HOST:PORT")]
     join: Option<String>,
-    /// Token to join with, as `headwater cluster join-token` prints it (or HEADWATER_JOIN_TOKEN)
+    /// Join token from `headwater cluster join-token` (or HEADWATER_JOIN_TOKEN)
     #[arg(long, value_name = "TOKEN")]
     join_token: Option<String>,
-    /// File that has the token
+    /// File that contains the join token
     #[arg(long, value_name = "FILE", conflicts_with = "join_token")]
     join_token_file: Option<String>,
-    /// How log lines look: text or json
+    /// Log format: text or json
     #[arg(long, value_name = "FORMAT")]
     log_format: Option<String>,
 }
@@ -136,7 +134,7 @@ impl ServeArgs {
     }
 }
 
-/// How a running node is found.
+/// Options for finding a running node.
 #[derive(Args, Debug, Default)]
 struct FindArgs {
     /// URL of the node's API, such as http://127.0.0.1:8080
@@ -151,7 +149,7 @@ struct FindArgs {
 }
 
 impl FindArgs {
-    /// The same, to be written behind a command.
+    /// These options as flags, to append to a suggested command.
     fn words(&self) -> String {
         let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
         let given =
@@ -165,13 +163,13 @@ impl FindArgs {
 /// Runs the program.
 #[must_use]
 pub fn main() -> ExitCode {
-    // clap prints usage errors itself and ends with 2.
+    // clap prints usage errors itself and exits with 2.
     let cli = Cli::parse();
     match run(cli) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             match error.downcast_ref::<ConfigErrors>() {
-                // Each begins with its file and line, as editors and scripts know it.
+                // No prefix: editors and scripts expect `file:line:` at the start.
                 Some(errors) => {
                     complain(&errors.to_string());
                     if errors.are_of_flags() {
@@ -185,7 +183,7 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// An error and its causes. Some errors of libraries name their cause themselves: it is not said twice.
+/// Formats an error with its causes, skipping those that a message already includes.
 fn told(error: &anyhow::Error) -> String {
     let mut out = String::new();
     for cause in error.chain().map(ToString::to_string) {
@@ -197,7 +195,7 @@ fn told(error: &anyhow::Error) -> String {
     out
 }
 
-/// Writes a result to standard output. A reader that has seen enough is no error.
+/// Writes to standard output, ignoring a closed pipe.
 fn say(text: &str) -> anyhow::Result<()> {
     let mut out = std::io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
@@ -206,7 +204,7 @@ fn say(text: &str) -> anyhow::Result<()> {
     }
 }
 
-/// Writes a line to standard error, where there is one: nothing more can be done without.
+/// Writes a line to standard error, ignoring failure.
 fn complain(line: &str) {
     drop(writeln!(std::io::stderr(), "{line}"));
 }

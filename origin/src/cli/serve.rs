@@ -1,6 +1,4 @@
-//! `headwater serve`: a runtime, a node, and the signals that end it. A driver file.
-//!
-//! Not here: what the node does.
+//! `headwater serve`: runs a node and handles signals.
 
 use std::io::IsTerminal as _;
 use std::time::Duration;
@@ -14,10 +12,11 @@ use crate::demo::{self, DemoOptions};
 use crate::node::{Node, api_url};
 use crate::{descriptors, logging};
 
-/// Signals that come so soon after one another mean the same.
+/// Signals within this time of the first count as one.
 const SIGNALS_TOGETHER: Duration = Duration::from_millis(500);
 
-/// Runs a node, with the test stream where `demo` says so, until SIGTERM or SIGINT, then drains; a second signal ends at once.
+/// Runs a node, with the test stream if `demo` is set. SIGTERM or SIGINT drains it; a second signal
+/// exits immediately.
 pub(super) fn serve(config: Config, demo: bool) -> anyhow::Result<()> {
     let _log = logging::install(&config.values().log)?;
     descriptors::raise(config.values());
@@ -38,7 +37,7 @@ pub(super) fn serve(config: Config, demo: bool) -> anyhow::Result<()> {
             name = signals.next() => tracing::info!("{name}: once more ends at once"),
         }
         shutdown.cancel();
-        // One wish may come as two signals: `timeout` and others send one to the process and one to its group.
+        // `timeout` and similar tools signal both the process and its group.
         let again = async {
             let rest = async {
                 loop {
@@ -53,12 +52,12 @@ pub(super) fn serve(config: Config, demo: bool) -> anyhow::Result<()> {
             name = again => anyhow::bail!("{name} came again: ended without draining"),
         }
     });
-    // Whatever still runs has had its time.
+    // Do not wait for tasks that outlived the drain.
     runtime.shutdown_background();
     result
 }
 
-/// Publishes the test stream beside the node and says where it is shown.
+/// Publishes the test stream and prints its player URL.
 fn begin_demo(node: &Node, shutdown: CancellationToken) {
     let app = node.app();
     let options = demo_options(&app.config.values().demo);
@@ -96,7 +95,7 @@ struct Signals {
     terminate: tokio::signal::unix::Signal,
     interrupt: tokio::signal::unix::Signal,
     hangup: tokio::signal::unix::Signal,
-    /// Then a SIGHUP says that it is gone; of a service, that its configuration has changed.
+    /// With a terminal, SIGHUP means that it closed; without one, that a reload is requested.
     has_terminal: bool,
 }
 

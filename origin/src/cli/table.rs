@@ -1,24 +1,19 @@
-//! Rows of text as columns that line up.
-//!
-//! Not here: what is in them.
+//! Formats rows of text as aligned columns.
 
-/// A table under way.
 pub(super) struct Table {
     rows: Vec<Vec<String>>,
 }
 
 impl Table {
-    /// One with these headings.
     pub(super) fn new(headings: &[&str]) -> Self {
         Self { rows: vec![headings.iter().map(|heading| (*heading).to_owned()).collect()] }
     }
 
-    /// Adds a row.
     pub(super) fn row(&mut self, cells: impl IntoIterator<Item = String>) {
         self.rows.push(cells.into_iter().collect());
     }
 
-    /// The text: each column as wide as its widest cell, two spaces between, none at the end.
+    /// Pads each column to its widest cell, with two spaces between columns.
     pub(super) fn render(&self) -> String {
         let columns = self.rows.iter().map(Vec::len).max().unwrap_or(0);
         let cell_width = |row: &Vec<String>, column: usize| {

@@ -1,12 +1,10 @@
-//! A stream's tree as text: a line a node, under the node that it takes the stream from.
-//!
-//! Not here: asking for it (`cluster`), planning it (`headwater_relay::plan`).
+//! Draws a stream's distribution tree as text, one line per node.
 
 use std::collections::HashMap;
 
 use serde_json::Value as Json;
 
-/// Draws an answer of `/api/v1/cluster/tree/{stream}`.
+/// Draws a response of `/api/v1/cluster/tree/{stream}`.
 pub(super) fn drawing(answer: &Json) -> String {
     let nodes = answer.get("nodes").and_then(Json::as_array).map_or(&[][..], Vec::as_slice);
     let names: HashMap<u64, String> =
@@ -29,7 +27,7 @@ pub(super) fn drawing(answer: &Json) -> String {
         figure("gateways"),
         figure("max_children"),
     );
-    // What is left to draw: a node, what stands before it, and what before its children.
+    // The nodes left to draw, each with its own prefix and that of its children.
     let mut left: Vec<(&Json, String, String)> = nodes
         .iter()
         .filter(|node| number(node, "parent").is_none())
@@ -64,7 +62,7 @@ fn described(node: &Json, names: &HashMap<u64, String>) -> String {
         let name = names.get(&parent).cloned().unwrap_or_else(|| parent.to_string());
         words += &format!("; now from {name}");
     }
-    // Of an SRT or RTMP publisher its owner does not know when frames were captured.
+    // The capture time of SRT and RTMP frames is unknown to the owner.
     if let Some(delay) = coming.get("delay_ms").and_then(Json::as_f64).filter(|delay| *delay > 0.0)
     {
         words += &format!("; {delay:.0} ms behind the camera");

@@ -1,6 +1,4 @@
-//! Checks of values against each other, which no key can make alone.
-//!
-//! Not here: what one value may be (`value`, and the bounds in `schema`).
+//! Validation across keys. Single values are validated in `value` and `schema`.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -8,13 +6,13 @@ use super::read::{Origin, Reading};
 use super::schema::RawConfig;
 use super::value::Value as _;
 
-/// Puts the listeners that were not given an address of their own on that of `bind`.
+/// Applies `bind` to the listeners that have no address of their own.
 pub(super) fn bind(reading: &mut Reading) {
     let Some(ip) = reading.raw.general.bind else { return };
     let free = |key: &str| reading.origin(key) == Origin::Default;
     let (http, webrtc) = (free("http.listen"), free("webrtc.listen"));
     let (srt, rtmp) = (free("srt.listen"), free("rtmp.listen"));
-    // Nobody can be told to call "every interface", unless there is an address to tell.
+    // Other nodes cannot connect to a wildcard address unless `advertise` is set.
     let is_told = !ip.is_unspecified() || reading.raw.cluster.advertise.is_some();
     let cluster = free("cluster.listen") && is_told;
     let raw = &mut reading.raw;
@@ -31,7 +29,7 @@ pub(super) fn bind(reading: &mut Reading) {
     }
 }
 
-/// Adds an error for each pair of values that do not fit together.
+/// Adds an error for each pair of conflicting values.
 pub(super) fn check(reading: &mut Reading) {
     let raw = reading.raw.clone();
     if raw.media.max_group > raw.media.window {
@@ -77,7 +75,7 @@ pub(super) fn check(reading: &mut Reading) {
     joining(reading, &raw);
 }
 
-/// Times of the cluster that would make it elect, or bury, without need.
+/// Rejects timings that would cause needless elections or false failure detection.
 fn cluster_times(reading: &mut Reading, raw: &RawConfig) {
     let own = &raw.cluster;
     let (least, most) = (own.election_min.render(), own.election_max.render());
@@ -124,7 +122,7 @@ fn cluster_times(reading: &mut Reading, raw: &RawConfig) {
     }
 }
 
-/// An address at which no other node can reach this one.
+/// Checks that other nodes can reach the cluster address.
 fn cluster_reach(reading: &mut Reading, raw: &RawConfig) {
     let own = &raw.cluster;
     let ip = own.listen.ip();
@@ -160,7 +158,7 @@ fn cluster_reach(reading: &mut Reading, raw: &RawConfig) {
     }
 }
 
-/// What belongs to joining, and is there without the rest.
+/// Checks that the join settings are complete and consistent.
 fn joining(reading: &mut Reading, raw: &RawConfig) {
     let own = &raw.cluster;
     if own.join.is_some() && !own.enabled {
@@ -185,8 +183,8 @@ fn joining(reading: &mut Reading, raw: &RawConfig) {
     }
 }
 
-/// Adds an error to the first of two keys that was given: a default has no line, and is not what
-/// has to be mended.
+/// Reports a conflict on the first of two keys that was set explicitly: a default has no line to
+/// point to.
 fn blame(reading: &mut Reading, one: (&str, String), other: (&str, String)) {
     let given = |key: &str| reading.origin(key) != Origin::Default;
     let (key, message) = if given(one.0) || !given(other.0) { one } else { other };
@@ -194,7 +192,7 @@ fn blame(reading: &mut Reading, one: (&str, String), other: (&str, String)) {
     reading.error(origin, key, message);
 }
 
-/// Adds an error for each two listeners that want the same port.
+/// Adds an error for each pair of listeners on the same port.
 fn collisions(reading: &mut Reading, raw: &RawConfig, workers: u16) {
     let tcp = [
         ("http.listen", raw.http.enabled, raw.http.listen, 1),
@@ -224,7 +222,7 @@ fn collisions(reading: &mut Reading, raw: &RawConfig, workers: u16) {
     }
 }
 
-/// Whether two ranges of ports on their addresses collide; port 0 never does.
+/// Whether two port ranges collide; port 0 never does.
 fn overlap((a, a_ports): (SocketAddr, u16), (b, b_ports): (SocketAddr, u16)) -> bool {
     let same_ip = a.ip() == b.ip() || a.ip().is_unspecified() || b.ip().is_unspecified();
     let (a_first, b_first) = (u32::from(a.port()), u32::from(b.port()));
@@ -245,7 +243,7 @@ mod tests {
             ("[srt]\nlisten = \"127.0.0.1:8190\"\n[webrtc]\nworkers = 4", 2, "srt.listen"),
             ("[webrtc]\nlisten = \"0.0.0.0:65535\"\nworkers = 2", 3, "webrtc.workers"),
             ("[webrtc]\nenabled = true\n[http]\nenabled = false", 2, "webrtc.enabled"),
-            // Where one of the two is a default, the other is to blame: it has a line.
+            // If one of the two is a default, the error is on the other, which has a line.
             ("[media]\nwindow = \"5s\"", 2, "media.window"),
             ("[limits]\ntrack_bytes = \"1MiB\"", 2, "limits.track_bytes"),
             ("[http]\nenabled = false", 2, "http.enabled"),

@@ -1,6 +1,4 @@
-//! The kinds of values by which nodes are named, reached and let in.
-//!
-//! Not here: which keys there are (`schema`), what a node does with them (`headwater-cluster`).
+//! Value types of the `[cluster]` section: addresses, names and join tokens.
 
 use std::net::Ipv6Addr;
 
@@ -42,13 +40,13 @@ impl HostPort {
         good.then(|| Self { text: text.to_owned(), host_len: host.len() })
     }
 
-    /// The whole text.
+    /// The address as `host:port`.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.text
     }
 
-    /// The host; an IPv6 address is in its brackets.
+    /// The host; an IPv6 address keeps its brackets.
     #[must_use]
     pub fn host(&self) -> &str {
         self.text.get(..self.host_len).unwrap_or_default()
@@ -67,8 +65,7 @@ impl Value for HostPort {
     }
 }
 
-/// The beginning of every URL of a node: scheme, host, port if need be, perhaps a path; no slash at
-/// its end.
+/// The prefix of a node's URLs: scheme, host, optional port and path, no trailing slash.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BaseUrl(String);
 
@@ -104,7 +101,7 @@ impl Value for Vec<BaseUrl> {
     }
 }
 
-/// What names may be made of.
+/// Describes a valid name.
 const NAME: &str = "1 to 64 characters of A-Z a-z 0-9 . _ - such as";
 
 impl Value for NodeName {

@@ -1,6 +1,4 @@
-//! Patterns of stream names.
-//!
-//! Not here: what a pattern is used for.
+//! Glob patterns for stream names.
 
 use std::fmt;
 
@@ -8,16 +6,16 @@ use headwater_media::StreamName;
 
 use super::value::{Input, Value, quoted};
 
-/// Most bytes of a pattern: a stream's longest name, with room.
+/// Maximum pattern length, well above the longest stream name.
 const BYTES_MAX: usize = 1_024;
 
-/// A pattern of stream names: `*` stands for any characters but `/`, `**` for any at all. The whole
-/// name has to fit: `auction/*` is each lot, `auction/**` also what lies deeper.
+/// A glob for stream names: `*` matches any characters except `/`, `**` any at all. The whole name
+/// must match: `auction/*` matches `auction/lot-7`, `auction/**` also `auction/a/b`.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct StreamGlob(String);
 
 impl StreamGlob {
-    /// Checks a pattern.
+    /// Parses a pattern; `None` if it is invalid.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let allowed = |c: char| c.is_ascii_alphanumeric() || "._~-/*".contains(c);
@@ -26,24 +24,24 @@ impl StreamGlob {
         (fits && segments && !text.contains("***")).then(|| Self(text.to_owned()))
     }
 
-    /// Whether the name fits the pattern.
+    /// Whether `name` matches.
     #[must_use]
     pub fn matches(&self, name: &StreamName) -> bool {
         fits(self.0.as_bytes(), name.as_str().as_bytes())
     }
 }
 
-/// What a star stands for, and where the pattern goes on after it.
+/// A backtracking point: a wildcard and the pattern after it.
 #[derive(Clone, Copy)]
 struct Star<'a> {
     deep: bool,
     pattern: &'a [u8],
-    /// The name from the first byte on that the star does not yet stand for.
+    /// The part of the name that the wildcard has not consumed.
     name: &'a [u8],
 }
 
-/// Linear but for the stars: when the pattern fails, the latest star takes one byte more, and one
-/// that may not take it leaves that to the latest `**` before it.
+/// Matches with limited backtracking: on a mismatch the latest wildcard consumes one more byte; if
+/// it cannot, the latest `**` before it does.
 fn fits<'a>(mut pattern: &'a [u8], mut name: &'a [u8]) -> bool {
     let (mut shallow, mut deep): (Option<Star<'a>>, Option<Star<'a>>) = (None, None);
     loop {

@@ -1,12 +1,10 @@
-//! ICE servers that clients are told of.
-//!
-//! Not here: how they are told (`http::webrtc`); this node itself needs none.
+//! ICE servers advertised to WebRTC clients. The node itself uses none.
 
 use std::fmt;
 
 use super::value::{Input, Value, quoted};
 
-/// A STUN or TURN server: a URI, and for TURN a user name and a credential after it, separated by
+/// A STUN or TURN server: a URI, followed for TURN by a user name and a credential, separated by
 /// spaces: `turn:turn.example.org:3478?transport=udp alice secret`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct IceServer {

@@ -1,6 +1,6 @@
-//! Characters that look like others, or like nothing: they come with text from web pages and word processors.
+//! Detects confusable and invisible characters, as pasted from web pages and word processors.
 
-/// Names the first such character of a line, and what to write instead.
+/// Describes the first such character of a line and how to fix it.
 pub(super) fn first_of(line: &str) -> Option<String> {
     line.chars().find_map(|character| {
         let (name, instead) = match character {

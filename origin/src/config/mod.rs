@@ -1,7 +1,5 @@
-//! The node's configuration: a TOML file, flags and `HEADWATER_*` variables in, values that fit
-//! together out. Everything is read and checked before anything is bound.
-//!
-//! Not here: what the values do (each listener's options).
+//! The node's configuration, from a TOML file, flags and `HEADWATER_*` variables. Everything is
+//! validated before any listener is bound.
 
 mod check;
 mod cluster;
@@ -30,8 +28,7 @@ pub use value::{
     SecondPublisher, Value,
 };
 
-/// A configuration whose values were checked, each alone and all together. The only way to a
-/// node.
+/// A validated configuration, required to start a node.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Config {
     values: RawConfig,
@@ -40,10 +37,10 @@ pub struct Config {
 }
 
 impl Config {
-    /// Reads the text of a file (named `file` in messages), then `flags`, then `variables`.
+    /// Reads `file` (its name for messages, and its text), then `flags`, then `variables`.
     ///
     /// # Errors
-    /// Everything that is wrong, at once.
+    /// Returns all errors at once.
     pub fn read(
         file: Option<(&str, &str)>,
         flags: &[FlagValue],
@@ -81,10 +78,10 @@ impl Config {
         Err(ConfigErrors { file, errors })
     }
 
-    /// Checks values that were made in code. What differs from its default counts as given.
+    /// Validates values built in code. A value that differs from its default counts as given.
     ///
     /// # Errors
-    /// As [`Self::read`], for values that do not fit together.
+    /// Values conflict with each other.
     pub fn from_raw(raw: RawConfig) -> Result<Self, ConfigErrors> {
         let mut reading = Reading::default();
         let given = different(&raw, &RawConfig::default());
@@ -99,19 +96,19 @@ impl Config {
         }
     }
 
-    /// Reads `path` (where given) and the process's environment.
+    /// Reads the file at `path`, if any, then `flags` and the process's environment.
     ///
     /// # Errors
-    /// The file cannot be read, or what [`Self::read`] finds.
+    /// The file cannot be read, or as [`Self::read`].
     pub fn load(path: Option<&Path>, flags: &[FlagValue]) -> anyhow::Result<Self> {
         Self::load_as(path, flags, true)
     }
 
-    /// The same for who looks for a running node, which may have been given more: whether the values fit
-    /// together is not looked at.
+    /// Like [`Self::load`], without validation across keys. For commands that only locate a running
+    /// node, which may have been started with more settings.
     ///
     /// # Errors
-    /// As [`Self::load`], for each value alone.
+    /// The file cannot be read, or a single value is invalid.
     pub fn load_parts(path: Option<&Path>) -> anyhow::Result<Self> {
         Self::load_as(path, &[], false)
     }
@@ -145,26 +142,26 @@ impl Config {
         &self.values
     }
 
-    /// Whether a key (with its section, such as `cluster.listen`) was given, by whichever way.
+    /// Whether a key such as `cluster.listen` was set by file, flag or variable.
     #[must_use]
     pub fn is_given(&self, key: &str) -> bool {
         self.given.contains(key)
     }
 
-    /// What is odd but harmless, for the log.
+    /// Warnings to log at startup.
     #[must_use]
     pub fn warnings(&self) -> &[String] {
         &self.warnings
     }
 
-    /// Workers of the SFU: as configured, else one a core.
+    /// The number of SFU workers: as configured, otherwise one per core.
     #[must_use]
     pub fn webrtc_workers(&self) -> usize {
         workers(&self.values)
     }
 }
 
-/// A file's text; says in which line it is none.
+/// Decodes a file as UTF-8; the error names the line.
 fn text(bytes: Vec<u8>) -> Result<String, ConfigError> {
     String::from_utf8(bytes).map_err(|error| {
         let before = error.as_bytes().iter().take(error.utf8_error().valid_up_to());
@@ -182,7 +179,7 @@ fn workers(values: &RawConfig) -> usize {
     }
 }
 
-/// The keys (with their sections) whose values differ.
+/// The full names of the keys whose values differ.
 fn different(one: &RawConfig, other: &RawConfig) -> BTreeSet<String> {
     let keys = |config: &RawConfig| -> Vec<(String, String)> {
         let of = |section: &&dyn Section| {

@@ -1,10 +1,10 @@
-//! The origin of web pages (RFC 6454), as browsers send it.
+//! The origin of a web page (RFC 6454), in the form that browsers send.
 
 use http::uri::{Authority, Uri};
 
 use super::value::{Input, Value, quoted};
 
-/// A scheme, a host, and a port where it is not the scheme's own.
+/// Scheme, host and, unless it is the scheme's default, port.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PageOrigin(String);
 

@@ -1,7 +1,5 @@
-//! Reads a configuration: the file, then flags, then `HEADWATER_*` variables, each over the last.
-//! Collects every error instead of stopping at the first.
-//!
-//! Not here: which keys there are (`schema`), opening files and reading the environment (callers).
+//! Parses the file, then flags, then `HEADWATER_*` variables, each overriding the previous source.
+//! Collects all errors instead of stopping at the first.
 
 use std::collections::{BTreeSet, HashMap};
 use std::fmt;
@@ -12,7 +10,7 @@ use super::lookalike;
 use super::schema::{RawConfig, Section, SetError};
 use super::value::Input;
 
-/// Where a key's value was given.
+/// Where a key's value was set.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Origin {
     /// A line of the file, counted from 1.
@@ -21,22 +19,22 @@ pub enum Origin {
     Flag(&'static str),
     /// An environment variable.
     Variable(String),
-    /// Nowhere: the default.
+    /// Not set: the default applies.
     Default,
 }
 
-/// One thing wrong with a configuration.
+/// One configuration error.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConfigError {
-    /// Where.
+    /// Where the value was set.
     pub origin: Origin,
-    /// The key with its section, such as `http.listen`; empty where the TOML itself is broken.
+    /// The full key, such as `http.listen`; empty if a syntax error hides it.
     pub key: String,
     /// What is wrong and what is allowed.
     pub message: String,
 }
 
-/// Everything wrong with a configuration, in the order of the file.
+/// All errors of a configuration, in file order.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConfigErrors {
     /// Name of the file, for messages.
@@ -46,7 +44,7 @@ pub struct ConfigErrors {
 }
 
 impl ConfigErrors {
-    /// Whether the command line alone is wrong.
+    /// Whether all errors are in command-line flags.
     #[must_use]
     pub fn are_of_flags(&self) -> bool {
         self.errors.iter().all(|error| matches!(error.origin, Origin::Flag(_)))
@@ -89,37 +87,36 @@ pub struct FlagValue {
     pub value: String,
 }
 
-/// A configuration read but not yet checked across keys.
+/// A configuration being parsed, not yet validated across keys.
 #[derive(Debug, Default)]
 pub struct Reading {
     /// The values.
     pub raw: RawConfig,
-    /// What was wrong so far.
+    /// The errors so far.
     pub errors: Vec<ConfigError>,
-    /// What is odd but harmless.
+    /// The warnings so far.
     pub warnings: Vec<String>,
     origins: HashMap<String, Origin>,
 }
 
-/// The start of every variable's name that concerns us.
 const VARIABLE_PREFIX: &str = "HEADWATER_";
 
-/// The one key of a section that has a short variable too, `HEADWATER_JOIN_TOKEN`.
+/// The only key in a section that also has a short variable, `HEADWATER_JOIN_TOKEN`.
 const JOIN_TOKEN: &str = "join_token";
 
 impl Reading {
-    /// Where `key` (with its section) was given.
+    /// Where `key`, such as `http.listen`, was set.
     #[must_use]
     pub fn origin(&self, key: &str) -> Origin {
         self.origins.get(key).cloned().unwrap_or(Origin::Default)
     }
 
-    /// The keys (with their sections) that were given and are allowed.
+    /// The full names of the keys that were set to a valid value.
     pub(super) fn given(&self) -> BTreeSet<String> {
         self.origins.keys().cloned().collect()
     }
 
-    /// Reads the text of a file.
+    /// Applies the text of a file.
     pub fn file(&mut self, text: &str) {
         let (table, errors) = DeTable::parse_recoverable(text);
         for error in errors {
@@ -144,7 +141,7 @@ impl Reading {
                 value => self.set(Origin::Line(line), "", name, Input::Toml(value)),
             }
         }
-        // What a line that is no TOML was taken for says nothing more.
+        // On a line with a syntax error, drop the follow-on errors.
         let mut place = 0;
         self.errors.retain(|error| {
             place += 1;
@@ -157,7 +154,7 @@ impl Reading {
         }
     }
 
-    /// Takes the values of flags.
+    /// Applies flags.
     pub fn flags(&mut self, flags: &[FlagValue]) {
         for flag in flags {
             let origin = Origin::Flag(flag.flag);
@@ -165,7 +162,7 @@ impl Reading {
         }
     }
 
-    /// Takes environment variables; those that do not begin with `HEADWATER_` are passed over.
+    /// Applies the environment variables that start with `HEADWATER_`.
     pub fn variables(&mut self, variables: impl IntoIterator<Item = (String, String)>) {
         let mut ours: Vec<_> = variables.into_iter().collect();
         ours.sort();
@@ -237,16 +234,16 @@ impl Reading {
     }
 }
 
-/// "unknown key, did you mean …; allowed are …".
+/// The message for an unknown key or section, with a suggestion.
 fn unknown(what: &str, name: &str, known: &[&str]) -> String {
     let near = known.iter().find(|candidate| edit_distance_is_small(candidate, name));
     let hint = near.map(|near| format!(", did you mean {near}?")).unwrap_or_default();
     format!("unknown {what}{hint} (allowed: {})", known.join(", "))
 }
 
-/// Whether two names differ by a slip: at most two insertions, deletions or replacements.
+/// Whether two names differ by a typo: at most two insertions, deletions or replacements.
 fn edit_distance_is_small(a: &str, b: &str) -> bool {
-    /// Longer names are not compared: no key is as long.
+    /// Longer than any key.
     const COMPARED_BYTES_MAX: usize = 64;
     if b.len() > COMPARED_BYTES_MAX {
         return false;
@@ -261,7 +258,7 @@ fn edit_distance_is_small(a: &str, b: &str) -> bool {
         }
         row = next;
     }
-    // Of a short name two edits leave nothing.
+    // With two edits, short names would match almost anything.
     let most = if a.len().min(b.len()) > 5 { 2 } else { 1 };
     row.last().is_some_and(|distance| *distance <= most)
 }
@@ -272,7 +269,7 @@ fn line_of(text: &str, offset: usize) -> usize {
     before.iter().filter(|byte| **byte == b'\n').count() + 1
 }
 
-/// The key, or the section, that a line of broken TOML is about, as far as its text tells.
+/// Guesses the key or section on a line with a syntax error.
 fn key_at(text: &str, line: usize) -> String {
     let header = |line: &str| {
         let inner = line.trim().strip_prefix('[')?.trim_start_matches('[');
@@ -286,7 +283,6 @@ fn key_at(text: &str, line: usize) -> String {
     let key = broken.split(['=', '#']).next().unwrap_or_default().trim();
     let path: Vec<_> = section.iter().map(String::as_str).chain([key]).collect();
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.' | '"');
-    // What does not look like a key is none.
     if path.iter().all(|part| !part.is_empty() && part.chars().all(plain)) {
         path.join(".")
     } else {

@@ -1,7 +1,5 @@
-//! The configuration's sections and keys. These structs are the manual: each key's doc comment
-//! gives its unit and effect, and `headwater config default` prints it.
-//!
-//! Not here: reading files and variables (`read`), checks across keys (`check`).
+//! The configuration's sections and keys. Their doc comments are the reference that `headwater
+//! config default` prints.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
@@ -21,13 +19,13 @@ use super::value::{
 };
 use crate::demo::DemoOptions;
 
-/// A key as documentation shows it.
+/// A key with its documentation and value.
 pub struct KeyDoc {
     /// Its name within the section.
     pub name: &'static str,
     /// Its doc comment, line by line.
     pub doc: &'static [&'static str],
-    /// Its value now, as TOML.
+    /// Its current value, as TOML.
     pub value: String,
 }
 
@@ -36,13 +34,14 @@ pub struct KeyDoc {
 pub enum SetError {
     /// The section has no such key.
     UnknownKey,
-    /// The value is not allowed; the text says what is, and repeats the value unless it is secret.
+    /// The value is invalid. The message says what is allowed and quotes the value unless it is
+    /// secret.
     NotAllowed(String),
 }
 
-/// A section of keys, reachable by name.
+/// A section whose keys are accessible by name.
 pub trait Section {
-    /// The section's name; empty for the keys that stand before any section.
+    /// The section's name; empty for top-level keys.
     fn name(&self) -> &'static str;
     /// The section's doc comment, line by line.
     fn doc(&self) -> &'static [&'static str];
@@ -64,7 +63,7 @@ fn refusal<T: Value>(input: Input<'_>, allowed: &str) -> SetError {
     SetError::NotAllowed(format!("{shown} is not allowed, expected {allowed}"))
 }
 
-/// Checks a value that has bounds.
+/// Checks that a value is within its bounds.
 fn within<T: Value + PartialOrd>(
     value: T,
     (low, high): (T, T),
@@ -132,7 +131,7 @@ macro_rules! section {
     };
 }
 
-/// By IPv6 and IPv4.
+/// The dual-stack wildcard address.
 const fn every_interface(port: u16) -> SocketAddr {
     SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), port)
 }
@@ -151,17 +150,17 @@ fn default_region() -> Region {
 }
 
 section! {
-    /// The node itself.
+    /// General settings.
     General [""] {
-        /// Folder for the node's state. It records where the running node's API is, so that
-        /// commands given the same folder find it.
+        /// Folder for the node's state. It also records the running node's API address, so that
+        /// commands given the same folder find the node.
         data: PathBuf = PathBuf::from("./headwater-data");
-        /// IP address of every listener whose own `listen` is not given; ports stay as they are.
-        /// Lets several nodes run on one machine (127.0.0.1, 127.0.0.2 ...). Empty: each
-        /// listener's default.
+        /// IP address of every listener whose own `listen` is not set; ports are unchanged. Lets
+        /// several nodes run on one machine (127.0.0.1, 127.0.0.2 ...). Empty: each listener's
+        /// default.
         bind: Option<IpAddr> = None;
-        /// How long the node takes at most to end after SIGTERM or SIGINT. Longer lets more
-        /// requests finish. A second signal ends it at once.
+        /// Maximum time to shut down after SIGTERM or SIGINT. Longer lets more requests finish. A
+        /// second signal exits immediately.
         drain_timeout: Duration = secs(10), in (ms(0), secs(3_600));
     }
 }
@@ -169,10 +168,10 @@ section! {
 section! {
     /// HTTP/1.1 and HTTP/2 (h2c): WHIP, WHEP, HLS, the API, the pages and metrics.
     Http ["http"] {
-        /// Whether the listener is on.
+        /// Whether the listener is enabled.
         enabled: bool = true;
-        /// TCP address and port. "[::]" is every interface by IPv6 and IPv4 (by IPv4 alone where the system has
-        /// no IPv6), "0.0.0.0" every interface by IPv4.
+        /// TCP address and port. "[::]" is all interfaces over IPv6 and IPv4 (IPv4 only if the
+        /// system has no IPv6); "0.0.0.0" is all interfaces over IPv4.
         listen: SocketAddr = every_interface(8080);
     }
 }
@@ -182,44 +181,44 @@ section! {
     WebRtc ["webrtc"] {
         /// Whether WHIP and WHEP are served.
         enabled: bool = true;
-        /// UDP and TCP address and port of the first worker; the further ones take the ports
-        /// that follow.
+        /// UDP and TCP address and port of the first worker; further workers use the following
+        /// ports.
         listen: SocketAddr = every_interface(8189);
-        /// Addresses at which clients reach this node, where they differ from the interfaces' own
+        /// Addresses at which clients reach this node, if they differ from those of its interfaces
         /// (NAT, containers). Empty: the interfaces' addresses.
         public_addresses: Vec<IpAddr> = Vec::new();
-        /// STUN and TURN servers that clients are told of: "stun:HOST:PORT" or
-        /// "turn:HOST:PORT USER CREDENTIAL". This node needs none.
+        /// STUN and TURN servers advertised to clients: "stun:HOST:PORT" or "turn:HOST:PORT USER
+        /// CREDENTIAL". The node itself needs none.
         ice_servers: Vec<IceServer> = Vec::new();
-        /// Threads, each with a port of its own. More serve more viewers, up to the number of
-        /// cores. 0: one a core.
+        /// Worker threads, each with its own port. More serve more viewers, up to the number of
+        /// cores. 0: one per core.
         workers: u32 = 0, in (0, 256);
     }
 }
 
 section! {
-    /// SRT with MPEG-TS, in and out.
+    /// SRT with MPEG-TS, for publishing and playing.
     Srt ["srt"] {
-        /// Whether the listener is on.
+        /// Whether the listener is enabled.
         enabled: bool = true;
         /// UDP address and port.
         listen: SocketAddr = every_interface(8890);
-        /// How long a packet may take, retransmissions included; the caller's own value counts
-        /// where it is higher. Longer survives more loss and delays the stream as much.
+        /// Time allowed for a packet to arrive, including retransmissions; the caller's value
+        /// applies if it is higher. Longer survives more loss and adds as much latency.
         latency: Duration = ms(120), in (ms(20), secs(8));
-        /// Secret of 10 to 79 characters that every caller must encrypt with. Empty: encryption
-        /// is not asked for.
+        /// Passphrase of 10 to 79 characters with which every caller must encrypt. Empty:
+        /// encryption is not required.
         passphrase: Passphrase = Passphrase::default();
-        /// The stream that callers publish who send no stream id, as encoders do that have no field for one.
-        /// Left out, they are refused.
+        /// Stream published by callers that send no stream id, such as encoders without a field for
+        /// it. Empty: they are refused.
         default_stream: Option<StreamName> = None;
     }
 }
 
 section! {
-    /// RTMP and enhanced RTMP, in.
+    /// RTMP and enhanced RTMP, for publishing.
     Rtmp ["rtmp"] {
-        /// Whether the listener is on.
+        /// Whether the listener is enabled.
         enabled: bool = true;
         /// TCP address and port.
         listen: SocketAddr = every_interface(1935);
@@ -227,94 +226,94 @@ section! {
 }
 
 section! {
-    /// The node among others: who it is, and the port over which nodes talk to each other (QUIC
-    /// with mutual TLS, by certificates of the cluster's own). A node by itself needs none of it.
+    /// The node's identity and the port for traffic between nodes (QUIC with mutual TLS, using the
+    /// cluster's own certificates). A standalone node needs none of this.
     Cluster ["cluster"] {
-        /// Whether the port is open. Without it the node stays by itself.
+        /// Whether the cluster port is open. Without it the node is standalone.
         enabled: bool = true;
-        /// UDP address and port. Set it to an address that the other nodes reach. Where it is not
-        /// set, the default port is taken, and no other node is known, the node starts without.
+        /// UDP address and port; set it to an address that the other nodes can reach. If it is not
+        /// set, the default port is in use and no other node is known, the node starts without it.
         listen: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 4443);
-        /// "HOST:PORT" at which the other nodes reach this one, where it is not `listen` (NAT,
-        /// containers, every interface). Empty: `listen`.
+        /// "HOST:PORT" at which the other nodes reach this one, if it differs from `listen` (NAT,
+        /// containers, a wildcard address). Empty: `listen`.
         advertise: Option<HostPort> = None;
         /// Base URLs at which viewers reach this node, such as "https://eu-1.example.org". Empty:
-        /// `http.listen`, or its port at this node's cluster address where it is every interface.
+        /// `http.listen`, with the cluster address as host if that is a wildcard address.
         http: Vec<BaseUrl> = Vec::new();
-        /// What people call the node. Empty: the machine's host name.
+        /// The node's display name. Empty: the host name.
         name: Option<NodeName> = None;
-        /// Where the node stands. Nodes of a region share a near network: a stream comes into a
-        /// region by few of its nodes, and goes on to the others within.
+        /// The node's region: a group of nodes with low latency between them. A stream enters a
+        /// region through a few gateways, which pass it on to the other nodes.
         region: Region = default_region();
-        /// What the node's line carries. Of a region's nodes, those with more take more streams into
-        /// it and pass them on to the others. Only the nodes' relation to each other counts.
+        /// Bandwidth of the node's network link. Nodes with more capacity act as their region's
+        /// gateway for more streams. Only the ratio between nodes matters.
         capacity: BitRate = BitRate::mbps(1_000), in (BitRate::mbps(1), BitRate::mbps(1_000_000));
-        /// What the node does: "origin" votes and takes publishers; "relay" carries streams to
-        /// viewers near it, and joins a cluster of origins. Counts while the data folder is empty;
-        /// afterwards the folder knows.
+        /// "origin" votes and accepts publishers; "relay" joins a cluster of origins and serves
+        /// nearby viewers. Applies only while the data folder is empty; then it is stored there.
         role: NodeRole = NodeRole::Origin;
-        /// "HOST:PORT" of the cluster port of any origin of the cluster to join. Counts while the
-        /// data folder is empty; afterwards the folder knows. Empty: a new cluster begins.
+        /// "HOST:PORT" of the cluster port of any origin in the cluster to join. Applies only while
+        /// the data folder is empty; then membership is stored there. Empty: start a new cluster.
         join: Option<HostPort> = None;
-        /// The token to join with, as `headwater cluster join-token` prints it on a node of that
-        /// cluster. Also HEADWATER_JOIN_TOKEN.
+        /// Join token, printed by `headwater cluster join-token` on a node of that cluster. Also
+        /// HEADWATER_JOIN_TOKEN.
         join_token: Option<JoinToken> = None;
-        /// A file that has the token, so that it stands in no command line. Read only when the
+        /// File that contains the join token, to keep it off the command line. Read only when the
         /// node joins.
         join_token_file: Option<PathBuf> = None;
-        /// How often the leader says that it is there. Shorter finds a dead leader sooner, with
-        /// shorter `election_min` and `election_max`, and sends more.
+        /// Interval of the leader's heartbeats. Shorter, together with shorter `election_min` and
+        /// `election_max`, detects a dead leader sooner and causes more traffic.
         heartbeat: Duration = ms(50), in (ms(10), secs(5));
-        /// A node that has heard no leader for a time drawn between this and `election_max` stands
-        /// for election. Four heartbeats, so that lost packets bring no needless elections; nodes
-        /// far apart need it well above their round trip.
+        /// A node starts an election after hearing no leader for a random time between this and
+        /// `election_max`. The default is four heartbeats, so that packet loss causes no needless
+        /// elections; distant nodes need it well above their round-trip time.
         election_min: Duration = ms(200), in (ms(20), secs(30));
-        /// The longest such time, and how long a leader may count on being the only one: within
-        /// twice this a dead leader is replaced. Wider apart from `election_min` makes ties rarer.
+        /// Maximum election timeout, and the leader's lease: a dead leader is replaced within twice
+        /// this time. A larger gap to `election_min` makes split votes rarer.
         election_max: Duration = ms(400), in (ms(40), secs(60));
-        /// How long a claim or another change may wait for a majority; then it is refused as
-        /// without quorum. Longer than an election, so that publishers do not notice one.
+        /// Maximum time a claim or other change waits for a quorum before it is refused. Keep it
+        /// longer than an election, so that publishers do not notice one.
         propose_within: Duration = secs(2), in (ms(100), secs(60));
-        /// How often a silent connection between nodes says that it lives.
+        /// Keep-alive interval of idle connections between nodes.
         keep_alive: Duration = ms(100), in (ms(10), secs(10));
-        /// A node that is silent for so long is suspected; once a second node suspects it too, its
-        /// streams may be taken over. Three keep-alives: one may be lost and one late. Shorter
-        /// takes over sooner, and takes a busy machine for a dead one.
+        /// A node is suspected after this much silence; once a second node suspects it too, its
+        /// streams may be taken over. The default is three keep-alives: one may be lost and one
+        /// late. Shorter fails over sooner, but may mistake a busy machine for a dead one.
         suspect_after: Duration = ms(300), in (ms(50), secs(60));
     }
 }
 
 section! {
-    /// Streams that this node fetches from others because its viewers ask for them.
+    /// Streams that this node pulls from other nodes for its viewers.
     Relay ["relay"] {
-        /// How long a stream is still fetched once nobody has watched it for ten seconds; players by HLS are
-        /// noticed to be gone some seconds later, and each relay on the way adds its own. Longer starts the
-        /// next viewer at once and costs the stream's bit rate between the nodes meanwhile.
+        /// How long a stream is still pulled after ten seconds without viewers. HLS viewers take a
+        /// few more seconds to time out, and each relay on the route adds its own linger. Longer
+        /// lets the next viewer start at once and costs the stream's bitrate between nodes
+        /// meanwhile.
         linger: Duration = secs(30), in (ms(0), secs(3_600));
-        /// Nodes of each region that take a stream from its owner's region; the region's others
-        /// take it from them. Two, so that one may fail; more spread the load of a region and cost
-        /// the bit rate between regions once more each. A new cluster begins with its first node's;
-        /// then `headwater cluster set` changes it for all.
+        /// Nodes per region that pull a stream from its owner's region and pass it on to the rest.
+        /// With two, one may fail; each further one spreads the load and costs the stream's bitrate
+        /// between regions. A new cluster uses its first node's value; after that, change it with
+        /// `headwater cluster set`.
         gateways: u32 = 2, in (1, 16);
-        /// Most nodes that take one stream from one node. Further ones hang one level deeper. More
-        /// makes trees flatter, and costs the parent the stream's bit rate for each. Agreed on like
-        /// `gateways`.
+        /// Maximum nodes that pull one stream from one node; further nodes go one level deeper.
+        /// More makes trees flatter and costs the parent the stream's bitrate per child.
+        /// Cluster-wide, like `gateways`.
         max_children: u32 = 32, in (3, 1_000);
-        /// Patterns of streams that are fetched as soon as they are live, before anybody watches
-        /// them here, such as "auction/*" (`*` stays between slashes, `**` goes across them). Their
-        /// first viewers start at once; they cost their bit rate all the time.
+        /// Patterns of streams to pull as soon as they are live, before they have a viewer here,
+        /// such as "auction/*" (`*` does not match `/`, `**` does). Their first viewer starts at
+        /// once, but they cost their bitrate all the time.
         hot: Vec<StreamGlob> = Vec::new();
     }
 }
 
 section! {
-    /// What the node keeps of each track.
+    /// How much of each track is buffered.
     Media ["media"] {
-        /// Media kept behind the newest group. Longer lets players reach further back and costs
+        /// Media kept behind the newest group. Longer lets players seek further back and costs
         /// memory in proportion.
         window: Duration = secs(30), in (secs(2), secs(3_600));
-        /// Longest group of a publisher whose keyframes are far apart: it is cut here and goes on
-        /// as a continuation, which players cannot start at.
+        /// Maximum group duration. If keyframes are further apart, the group is split and the rest
+        /// becomes a continuation, at which players cannot start.
         max_group: Duration = secs(10), in (secs(1), secs(60));
     }
 }
@@ -324,11 +323,11 @@ section! {
     Ingest ["ingest"] {
         /// A second publisher on a live stream: "reject" refuses it, "replace" lets it take over.
         policy: SecondPublisher = SecondPublisher::Reject;
-        /// How long a stream waits for its publisher to come back before it ends. Longer keeps
-        /// viewers connected through longer breaks.
+        /// How long a stream waits for its publisher to reconnect before it ends. Longer keeps
+        /// viewers connected through longer outages.
         reconnect_window: Duration = secs(10), in (ms(0), secs(600));
-        /// How often a browser is asked for a keyframe. Shorter makes segments shorter and
-        /// switching quicker, and costs bit rate.
+        /// How often a browser is asked for a keyframe. Shorter gives shorter segments and faster
+        /// switching, and costs bitrate.
         keyframe_interval: Duration = secs(2), in (ms(500), secs(10));
     }
 }
@@ -336,19 +335,19 @@ section! {
 section! {
     /// Low-latency HLS.
     Hls ["hls"] {
-        /// Longest part. Shorter lowers the delay and makes more requests.
+        /// Maximum part duration. Shorter lowers latency and causes more requests.
         part_target: Duration = ms(200), in (ms(50), secs(2));
-        /// Audio renditions: "aac", "opus" or "both"; what the publisher does not send is made
-        /// while someone listens. Players that cannot switch codecs do not play "both".
+        /// Audio renditions: "aac", "opus" or "both". A codec that the publisher does not send is
+        /// transcoded on demand. Players that cannot switch codecs do not play "both".
         audio: HlsAudio = HlsAudio::Aac;
         /// Segments in a playlist. More lets players start further back.
         segments: u32 = 10, in (3, 512);
-        /// How long the playlists and media of a stream that has ended stay, so that its viewers
-        /// see the end. Longer keeps memory in use.
+        /// How long the playlists and media of an ended stream stay available, so that its viewers
+        /// see the end. Longer holds memory longer.
         ended_linger: Duration = secs(60), in (ms(0), secs(3_600));
-        /// The one origin, such as "https://www.example.org", whose pages may play from this node with cookies
-        /// (`withCredentials`, `crossorigin="use-credentials"`). Empty: pages of all origins may play, without
-        /// cookies.
+        /// The only origin, such as "https://www.example.org", whose pages may play from this node
+        /// with cookies (`withCredentials`, `crossorigin="use-credentials"`). Empty: pages of any
+        /// origin may play, without cookies.
         allow_origin: Option<PageOrigin> = None;
     }
 }
@@ -356,108 +355,107 @@ section! {
 section! {
     /// Who may publish, play and administer.
     Auth ["auth"] {
-        /// true: everyone, from everywhere. false: only from this machine, by loopback or the one
-        /// address that the node listens at.
+        /// true: any client from any address. false: only this machine, over loopback or the
+        /// specific address that the node listens on.
         open: bool = false;
     }
 }
 
 section! {
-    /// Log lines on standard error.
+    /// Logging to standard error.
     Log ["log"] {
         /// "text" for people, "json" for machines.
         format: LogFormat = LogFormat::Text;
-        /// What is logged, in the syntax of RUST_LOG; that variable, where set, goes before.
+        /// Log filter in the syntax of RUST_LOG; that variable takes precedence if set.
         filter: LogFilter = LogFilter("info".into());
     }
 }
 
 section! {
-    /// The bounds of everything. Whoever meets one is refused with a clear answer; what is served
-    /// already goes on.
+    /// Resource limits. A client that hits one is refused with a clear error; existing sessions
+    /// continue.
     Limits ["limits"] {
-        /// Publishers and viewers together; a sixteenth is kept for publishers.
+        /// Publishers and viewers together; a sixteenth is reserved for publishers.
         sessions: u32 = 20_000, in (1, 10_000_000);
-        /// Streams that are live or wait for their publisher.
+        /// Streams that are live or waiting for their publisher.
         streams: u32 = 1_000, in (1, 1_000_000);
-        /// Tracks of a stream.
+        /// Tracks per stream.
         tracks: u32 = 16, in (1, 256);
-        /// Payload bytes that a track keeps; the oldest groups go first.
+        /// Payload bytes buffered per track; the oldest groups are dropped first.
         track_bytes: ByteSize = ByteSize::mib(64), in (ByteSize::mib(1), ByteSize::mib(1 << 14));
-        /// Bytes of one frame; a publisher that sends a larger one is cut off.
+        /// Size of one frame; a publisher that sends a larger one is disconnected.
         frame_bytes: ByteSize = ByteSize::mib(16), in (ByteSize(64 << 10), ByteSize::mib(256));
-        /// Frames of a group; a longer one is cut as at `media.max_group`.
+        /// Frames per group; a longer group is split as at `media.max_group`.
         group_frames: u32 = 8_192, in (256, 1 << 20);
-        /// What a publisher may send on average over a few seconds; beyond, it is cut off.
+        /// A publisher's bitrate, averaged over a few seconds; above it the publisher is
+        /// disconnected.
         publisher_bitrate: BitRate = BitRate::mbps(100), in (BitRate(100_000), BitRate::mbps(10_000));
-        /// Open HTTP connections; the node's own machine may have a few more. When all are taken, one that
-        /// is idle makes way.
+        /// Open HTTP connections; local clients may open a few more. At the limit an idle
+        /// connection is evicted.
         http_connections: u32 = 20_000, in (1, 10_000_000);
-        /// How long a client may take to send its first request's header, from its connection on.
+        /// Maximum time from connecting until the first request's header is complete.
         http_header_timeout: Duration = secs(10), in (ms(100), secs(300));
-        /// How long a client may take nothing of an answer; then its connection is closed. So it is where the
-        /// whole answer takes longer than this and a second for each 64 KiB.
+        /// Maximum time a client may stall while reading a response before it is disconnected. The
+        /// whole response must also finish within this time plus one second per 64 KiB.
         http_write_timeout: Duration = secs(30), in (secs(1), secs(3_600));
-        /// How long a connection may stay open without a further request. Shorter gives its place
-        /// back sooner; longer spares players a new connection. Keep it above the idle time of a
-        /// proxy in front, which is 60 s for most.
+        /// Maximum idle time between requests. Shorter frees the connection's slot sooner; longer
+        /// saves players a reconnect. Keep it above the idle timeout of a proxy in front, usually
+        /// 60 s.
         http_idle_timeout: Duration = secs(75), in (ms(100), secs(3_600));
-        /// How long a client may take to send a request's body (SDP).
+        /// Maximum time to receive a request body (SDP).
         http_body_timeout: Duration = secs(10), in (ms(100), secs(300));
-        /// Bytes of large answers of the API, and of `/metrics`, that are being sent; the node's own machine
-        /// needs no room.
+        /// Total size of large API and `/metrics` responses being sent; local clients are exempt.
         api_answers: ByteSize = ByteSize::mib(64), in (ByteSize::mib(1), ByteSize::mib(1 << 14));
-        /// Conversions of a stream's audio (AAC to Opus or the other way) at a time; each takes
-        /// about a hundredth of a core.
+        /// Concurrent audio transcodes (AAC to Opus or Opus to AAC); each uses about 1 % of a core.
         audio_bridges: u32 = 256, in (0, 100_000);
-        /// Bytes of media that an HLS rendition keeps; the oldest segments go first.
+        /// Media bytes kept per HLS rendition; the oldest segments are dropped first.
         hls_track_bytes: ByteSize = ByteSize::mib(128), in (ByteSize::mib(1), ByteSize::mib(1 << 14));
-        /// HLS requests that wait for a part or a playlist not yet born.
+        /// HLS requests waiting for a part or playlist that does not exist yet.
         hls_waiting: u32 = 100_000, in (1, 10_000_000);
-        /// Players by WHEP that wait for their stream to begin (`?wait=`).
+        /// WHEP players waiting for their stream to start (`?wait=`).
         whep_waiting: u32 = 10_000, in (1, 10_000_000);
         /// WebRTC sessions that have not connected yet.
         webrtc_half_open: u32 = 1_000, in (1, 1_000_000);
-        /// TCP connections to a WebRTC worker that have not shown yet to which session they belong.
+        /// TCP connections per WebRTC worker that have not identified their session yet.
         webrtc_tcp_half_open: u32 = 128, in (1, 100_000);
-        /// How long a WebRTC session may take to connect. The node's own pages begin anew after 15 s.
+        /// Maximum time for a WebRTC session to connect. The built-in pages retry after 15 s.
         webrtc_connect_timeout: Duration = secs(15), in (secs(1), secs(300));
-        /// SRT connections. Readers have three quarters of them at most.
+        /// SRT connections; readers may use at most three quarters of them.
         srt_connections: u32 = 1_000, in (1, 100_000);
-        /// SRT handshakes that are answered in a second.
+        /// SRT handshakes answered per second.
         srt_handshakes: u32 = 400, in (1, 100_000);
-        /// RTMP connections. When all are taken, one that does not publish makes way.
+        /// RTMP connections. At the limit a connection that is not publishing is evicted.
         rtmp_connections: u32 = 1_000, in (1, 100_000);
         /// Connections with other nodes; each pair of nodes has up to four.
         cluster_connections: u32 = 4_096, in (16, 100_000);
-        /// Connections on the cluster port that have not shown yet who they are; and as many joining nodes.
+        /// Unauthenticated connections on the cluster port. The same limit applies to joining
+        /// nodes.
         cluster_strangers: u32 = 64, in (1, 10_000);
-        /// Claims and other changes that wait for the cluster's answer.
+        /// Claims and other changes waiting for the cluster's answer.
         cluster_proposals: u32 = 4_096, in (16, 1_000_000);
     }
 }
 
 section! {
-    /// The test picture of `headwater demo`.
+    /// The test stream of `headwater demo`.
     Demo ["demo"] {
         /// The stream's name.
         stream: StreamName = DemoOptions::default().stream;
-        /// Columns of its picture, even.
+        /// Video width in pixels, an even number.
         width: u32 = 1_280, in (64, 3_840);
-        /// Rows of its picture, even.
+        /// Video height in pixels, an even number.
         height: u32 = 720, in (64, 2_160);
-        /// Frames a second. More look smoother and take more of a core.
+        /// Frame rate. Higher is smoother and uses more CPU.
         frame_rate: u32 = 30, in (1, 60);
-        /// Bits a second of the picture.
+        /// Video bitrate.
         bitrate: BitRate = BitRate(2_500_000), in (BitRate(100_000), BitRate::mbps(50));
     }
 }
 
-/// The whole configuration as the file says it, each value of its type but not yet checked
-/// against the others.
+/// The whole configuration, parsed but not yet validated across keys.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct RawConfig {
-    /// Keys before any section.
+    /// Top-level keys.
     pub general: General,
     /// `[http]`
     pub http: Http,

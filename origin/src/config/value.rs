@@ -1,6 +1,4 @@
-//! The kinds of values a configuration key can have: how each is read and written.
-//!
-//! Not here: which keys there are (`schema`), what they mean together (`check`).
+//! The types of configuration values, and how each is parsed and rendered.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -10,12 +8,12 @@ use headwater_media::StreamName;
 use toml::de::DeValue;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 
-/// Where a value comes from: a TOML value, or text from a flag or an environment variable.
+/// An unparsed value.
 #[derive(Clone, Copy)]
 pub enum Input<'a> {
-    /// A value of the file.
+    /// A value from the TOML file.
     Toml(&'a DeValue<'a>),
-    /// Text, in which lists are separated by commas.
+    /// Text from a flag or an environment variable; lists are comma-separated.
     Text(&'a str),
 }
 
@@ -41,7 +39,7 @@ impl<'a> Input<'a> {
         }
     }
 
-    /// The value as an error message shows it, short.
+    /// The value for an error message, truncated.
     pub(crate) fn shown(self) -> String {
         let text = match self {
             Self::Text(text) => format!("{text:?}"),
@@ -62,22 +60,22 @@ impl<'a> Input<'a> {
     }
 }
 
-/// Longest value repeated in an error message.
+/// Maximum length of a value quoted in an error message.
 const SHOWN_CHARS_MAX: usize = 80;
 
-/// A type of value: read from TOML and from text, written as TOML.
+/// A value type that is parsed from TOML or text and rendered as TOML.
 pub trait Value: Sized {
-    /// Whether the value may not appear in messages.
+    /// Whether the value must not appear in messages.
     const SECRET: bool = false;
-    /// What is allowed, to follow "expected".
+    /// Describes the valid values, to follow "expected".
     fn allowed() -> String;
-    /// Reads it; none when it is not allowed.
+    /// Parses the value; `None` if it is invalid.
     fn read(input: Input<'_>) -> Option<Self>;
-    /// Writes it as TOML; reads back as the same value.
+    /// Renders the value as TOML that parses back to the same value.
     fn render(&self) -> String;
 }
 
-/// A string as TOML writes it.
+/// Quotes a string as TOML.
 pub(super) fn quoted(text: &str) -> String {
     toml::Value::from(text).to_string()
 }
@@ -139,7 +137,7 @@ impl Value for IpAddr {
     }
 }
 
-/// A value that may be missing: the empty text.
+/// An optional value: the empty string is `None`.
 impl<T: Value> Value for Option<T> {
     const SECRET: bool = T::SECRET;
     fn allowed() -> String {
@@ -203,25 +201,25 @@ fn with_unit(text: &str) -> Option<(f64, &str)> {
     Some((number, unit.trim()))
 }
 
-/// `number` of `unit` as a whole count; none when it has a fraction or is too large.
+/// `number` times `unit`; `None` if the product is fractional or too large.
 fn count(number: f64, unit: u64) -> Option<u64> {
-    /// Up to here `f64` counts exactly.
+    /// `f64` represents all integers up to this exactly.
     const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
     let exact = number * unit as f64;
-    // 8.2 of a million is 8,199,999.999…
+    // 8.2 times a million is 8,199,999.999…
     let total = exact.round();
     let is_whole = (exact - total).abs() <= exact * 4.0 * f64::EPSILON;
     (is_whole && (0.0..=EXACT_MAX).contains(&total)).then_some(total as u64)
 }
 
-/// Reads with the table of units, largest first.
+/// Parses a number with one of `units`.
 fn read_units(input: Input<'_>, units: &[(&str, u64)]) -> Option<u64> {
     let (number, unit) = with_unit(input.text()?)?;
     let (_, size) = units.iter().find(|(name, _)| *name == unit)?;
     count(number, *size)
 }
 
-/// Writes with the largest unit that leaves a whole number.
+/// Renders with the largest unit that gives a whole number; `units` is sorted largest first.
 fn render_units(total: u64, units: &[(&str, u64)]) -> String {
     let fits = units.iter().find(|(_, size)| total.is_multiple_of(*size) && total >= *size);
     let smallest = units.last().copied().unwrap_or(("", 1));
@@ -256,7 +254,7 @@ impl ByteSize {
         Self(count << 20)
     }
 
-    /// The size as an index type; saturates on small machines.
+    /// The size as `usize`, saturating.
     #[must_use]
     pub fn bytes(self) -> usize {
         usize::try_from(self.0).unwrap_or(usize::MAX)
@@ -278,12 +276,12 @@ impl Value for ByteSize {
     }
 }
 
-/// Bits a second.
+/// A bitrate in bits per second.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct BitRate(pub u64);
 
 impl BitRate {
-    /// `count` million bits a second.
+    /// `count` megabits per second.
     #[must_use]
     pub const fn mbps(count: u64) -> Self {
         Self(count * 1_000_000)
@@ -305,12 +303,12 @@ impl Value for BitRate {
     }
 }
 
-/// SRT's shared secret; none when empty. Its text stays out of logs.
+/// SRT's optional passphrase. `Debug` does not show it.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Passphrase(Option<String>);
 
 impl Passphrase {
-    /// The secret, where one is set.
+    /// The passphrase, if set.
     #[must_use]
     pub fn get(&self) -> Option<&str> {
         self.0.as_deref()
@@ -342,7 +340,7 @@ impl Value for Passphrase {
     }
 }
 
-/// Declares an enum whose values are words.
+/// Declares an enum whose values are written as keywords.
 macro_rules! words {
     ($(#[$doc:meta])* $name:ident { $($(#[$variant_doc:meta])* $variant:ident = $word:literal,)* }) => {
         $(#[$doc])*
@@ -381,11 +379,11 @@ words! {
 }
 
 words! {
-    /// What a node does in the cluster.
+    /// A node's role in the cluster.
     NodeRole {
-        /// It may vote, and takes publishers.
+        /// May vote, and accepts publishers.
         Origin = "origin",
-        /// It carries streams to viewers; it neither votes nor takes publishers.
+        /// Serves viewers; neither votes nor accepts publishers.
         Relay = "relay",
     }
 }
@@ -403,16 +401,16 @@ words! {
 }
 
 words! {
-    /// How log lines look.
+    /// The format of log lines.
     LogFormat {
         /// For people.
         Text = "text",
-        /// One JSON object a line.
+        /// One JSON object per line.
         Json = "json",
     }
 }
 
-/// A filter of log lines in the syntax of `RUST_LOG`.
+/// A log filter in the syntax of `RUST_LOG`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LogFilter(pub String);
 
@@ -425,7 +423,8 @@ impl Value for LogFilter {
     fn read(input: Input<'_>) -> Option<Self> {
         let text = input.text()?;
         text.parse::<Targets>().ok()?;
-        // A word alone that is no level is a module's name, and silences all others: `warning` would.
+        // A bare word that is not a level, such as `warning`, would be read as a module name and
+        // silence everything else.
         let is_meant = |part: &str| {
             let part = part.trim();
             let is_level = || !part.is_empty() && part.parse::<LevelFilter>().is_ok();

@@ -1,13 +1,11 @@
-//! A five by seven dot font for the demo's picture: capitals, digits and a little punctuation.
-//!
-//! Not here: where the dots go (`picture`).
+//! A 5x7 bitmap font with the characters that the test pattern needs.
 
-/// Dots across.
+/// Glyph width in dots.
 pub(super) const WIDTH: usize = 5;
 /// Dots from one character to the next.
 pub(super) const ADVANCE: usize = 6;
 
-/// Seven rows of five dots, the leftmost in the highest bit; blank for what is not drawn.
+/// Seven rows of five dots, the leftmost in the highest bit; blank for other characters.
 pub(super) fn glyph(character: char) -> [u8; 7] {
     match character {
         '0' => [0x0e, 0x11, 0x13, 0x15, 0x19, 0x11, 0x0e],

@@ -1,7 +1,5 @@
-//! The built-in test stream (driver): a moving picture with a burnt-in clock, and a tone,
-//! published through the same interface as any publisher.
-//!
-//! Not here: serving it. `headwater demo` is `serve` with this beside it.
+//! The test stream of `headwater demo`: a moving test pattern with a burnt-in clock, and a tone. It
+//! is published through the same interface as any other stream.
 
 mod font;
 mod picture;
@@ -31,21 +29,21 @@ use tokio_util::sync::CancellationToken;
 use self::picture::Picture;
 use self::sound::Tone;
 
-/// A little less than two seconds, so that the frame that reaches them is the keyframe.
+/// Just under two seconds, so that the frame at the two-second mark is the keyframe.
 const KEYFRAME_INTERVAL_MICROS: i64 = 1_990_000;
 
 /// The test stream's settings.
 #[derive(Clone, Debug)]
 pub struct DemoOptions {
-    /// Its name (`demo`).
+    /// Stream name (`demo`).
     pub stream: StreamName,
-    /// Columns, even (1280).
+    /// Video width, even (1280).
     pub width: usize,
-    /// Rows, even (720).
+    /// Video height, even (720).
     pub height: usize,
-    /// Frames a second (30).
+    /// Frame rate (30).
     pub fps: u32,
-    /// Bits a second of the picture (2.5 Mb/s).
+    /// Video bitrate (2.5 Mb/s).
     pub bitrate_bps: u32,
 }
 
@@ -65,25 +63,25 @@ impl Default for DemoOptions {
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum DemoError {
-    /// The node has all the sessions it may have.
+    /// The node's session limit is reached.
     #[error(transparent)]
     Session(#[from] OpenError),
     /// The stream cannot be published.
     #[error(transparent)]
     Publish(#[from] PublishError),
-    /// A frame was refused for good.
+    /// The stream refused a frame and cannot continue.
     #[error(transparent)]
     Push(#[from] PushError),
-    /// The picture's encoder failed.
+    /// The video encoder failed.
     #[error("H.264 encoder: {0}")]
     Video(#[from] openh264::Error),
-    /// The tone's encoder failed.
+    /// The audio encoder failed.
     #[error("Opus encoder: {0}")]
     Audio(#[from] opus::Error),
-    /// What the encoder made cannot be read.
+    /// The encoder's output cannot be parsed.
     #[error(transparent)]
     Codec(#[from] headwater_media::codec::CodecError),
-    /// The thread that encodes is gone.
+    /// The encoding task panicked or was cancelled.
     #[error("the demo's encoder stopped")]
     Stopped,
 }
@@ -118,14 +116,14 @@ pub async fn run(
             () = ended.cancelled() => return Ok(()),
             _ = ticks.tick() => {}
         }
-        // Encoding takes milliseconds: off the threads that serve.
+        // Encoding takes milliseconds, so keep it off the async workers.
         studio = tokio::task::spawn_blocking(move || studio.shoot())
             .await
             .map_err(|_| DemoError::Stopped)??;
     }
 }
 
-/// Camera, microphone and encoders.
+/// Generates, encodes and publishes video and audio.
 struct Studio {
     clock: Clock,
     publisher: Publisher,
@@ -136,10 +134,10 @@ struct Studio {
     encoder: Encoder,
     units: h264::AccessUnits,
     tone: Tone,
-    /// Where the timeline began, in microseconds of wall-clock time.
+    /// Start of the timeline, in wall-clock microseconds.
     begun: i64,
     frames: u64,
-    /// When the next keyframe is due, likewise.
+    /// When the next keyframe is due, in wall-clock microseconds.
     next_keyframe: i64,
 }
 
@@ -155,7 +153,7 @@ impl Studio {
             .bitrate(BitRate::from_bps(options.bitrate_bps))
             .rate_control_mode(RateControlMode::Bitrate)
             .profile(Profile::Baseline)
-            // Keyframes come by the clock: a machine that drops frames must not stretch them apart.
+            // Keyframes are forced by time, so that dropped frames do not stretch the interval.
             .intra_frame_period(IntraFramePeriod::from_num_frames(0))
             .scene_change_detect(false)
             .num_threads(1);
@@ -180,7 +178,7 @@ impl Studio {
         })
     }
 
-    /// Draws, encodes and publishes one frame, and the sound up to it.
+    /// Publishes one video frame and the audio up to it.
     fn shoot(mut self) -> Result<Self, DemoError> {
         let now = self.clock.now();
         self.picture.draw(now.micros().div_euclid(1_000), self.frames);
@@ -203,7 +201,7 @@ impl Studio {
             capture: Some(now),
             payload: unit.payload,
         };
-        // Empty where the encoder's rate control left the frame out.
+        // Empty if rate control skipped the frame.
         if !frame.payload.is_empty() {
             self.push(self.video, frame)?;
         }

@@ -1,7 +1,5 @@
-//! Draws the demo's picture: bars, movement, a clock to read and its bar code.
-//!
-//! Not here: encoding it (`super`). The bar code's layout is written down in
-//! `origin/web/js/clockcode.js`, which reads it.
+//! Draws the test pattern: colour bars, a moving ball, a clock and its bar code. The bar code's
+//! layout is documented with its reader, `origin/web/js/clockcode.js`.
 
 use openh264::formats::YUVSource;
 
@@ -31,7 +29,7 @@ const BARS: [Colour; 7] = [
 const CODE_COLUMNS: usize = 36;
 const CODE_BAND_DIVISOR: usize = 12;
 
-/// A 4:2:0 picture.
+/// A YUV 4:2:0 frame.
 pub(super) struct Picture {
     width: usize,
     height: usize,
@@ -50,7 +48,7 @@ struct Area {
 }
 
 impl Picture {
-    /// A black picture; both sides even.
+    /// A black frame; width and height must be even.
     pub(super) fn new(width: usize, height: usize) -> Self {
         let chroma = (width / 2) * (height / 2);
         Self {
@@ -114,7 +112,7 @@ impl Picture {
         }
     }
 
-    /// Draws a line of text in the middle, each dot of the font `dot` samples wide.
+    /// Draws centred text, with each dot of the font `dot` samples wide.
     fn text(&mut self, text: &str, top: usize, dot: usize, colour: Colour) {
         let dot = dot.max(1);
         let width = text.chars().count() * font::ADVANCE * dot;

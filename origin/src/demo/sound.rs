@@ -1,6 +1,4 @@
-//! The demo's sound: a soft tone with a beep at each full second, as Opus.
-//!
-//! Not here: when it is published (`super`).
+//! The demo's audio: a soft tone with a beep on every second, encoded as Opus.
 
 use std::f64::consts::TAU;
 
@@ -26,7 +24,7 @@ impl Tone {
         Ok(Self { encoder, samples: 0 })
     }
 
-    /// Samples made so far.
+    /// Samples generated so far.
     pub(super) fn position_samples(&self) -> i64 {
         self.samples
     }
@@ -36,7 +34,7 @@ impl Tone {
         self.samples * 1_000_000 / RATE
     }
 
-    /// The next 20 ms. `begun`: wall-clock microseconds of sample 0, for the beep.
+    /// Encodes the next 20 ms. `start` is the wall-clock time of sample 0 in microseconds.
     pub(super) fn packet(&mut self, begun: i64) -> Result<Vec<u8>, opus::Error> {
         let samples: Vec<f32> = (self.samples..self.samples + PACKET_SAMPLES)
             .map(|n| {

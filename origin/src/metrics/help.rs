@@ -1,10 +1,8 @@
-//! What each metric of the node means, for the `HELP` lines of `/metrics`.
-//!
-//! Not here: where they are counted. A rule of the tests (`tidy`) keeps this list whole.
+//! The `HELP` lines of `/metrics`. A test in `tests/tests/tidy.rs` checks that none is missing.
 
 use metrics::{KeyName, Recorder, Unit};
 
-/// Name and meaning, by name.
+/// Name and description, sorted by name.
 const HELP: [(&str, &str); 130] = [
     ("headwater_audio_bridge_errors_total", "Packets of sound that could not be transcoded."),
     ("headwater_audio_bridges", "Audio transcodes that run now."),
@@ -216,11 +214,11 @@ const HELP: [(&str, &str); 130] = [
     ("headwater_whip_frames_unusable_total", "Frames by WHIP that could not be read."),
 ];
 
-/// What the recorder cannot hold.
+/// Rendered by hand, because the recorder has no fractional counters.
 pub(super) const PROCESSOR_TIME: (&str, &str) =
     ("headwater_process_cpu_seconds_total", "Processor time of the process, user and system.");
 
-/// Tells the recorder what the metrics mean.
+/// Registers the descriptions.
 pub(super) fn describe(recorder: &impl Recorder) {
     for (name, text) in HELP {
         // The unit is in the name.

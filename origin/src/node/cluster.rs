@@ -1,11 +1,8 @@
-//! Opens the node's cluster. A driver file: awaits, opens sockets.
+//! Opens the node's cluster.
 //!
-//! **A port that is taken.** A node by itself needs no cluster port. So where `[cluster] listen` was
-//! not given and its default port cannot be had (a second node on the machine, say), a node that
-//! knows no other starts without the port, with a warning. Whoever gave the address, joins, or has
-//! other nodes in its directory wants the port: there it is an error.
-//!
-//! Not here: what the keys become (`options`), the cluster itself (`headwater-cluster`).
+//! A standalone node needs no cluster port. If the default port is in use (by a second node on the
+//! machine, for example), it starts without one and warns. This is an error instead if `[cluster]
+//! listen` is set, the node is joining, or it knows other nodes.
 
 use std::net::{SocketAddr, UdpSocket};
 
@@ -16,11 +13,10 @@ use headwater_cluster::endpoint;
 use super::cannot_listen;
 use crate::config::Config;
 
-/// Opens it, with the options that were made of `config`: reads the data folder, or joins, or begins
-/// a cluster of one.
+/// Resumes from the data folder, joins a cluster, or starts a cluster of one.
 ///
 /// # Errors
-/// Says what an operator should do.
+/// The message tells the operator what to do.
 pub(super) async fn open(config: &Config, mut options: ClusterOptions) -> anyhow::Result<Cluster> {
     let listen = config.values().cluster.listen;
     let may_do_without = options.join.is_none() && !config.is_given("cluster.listen");
@@ -31,7 +27,7 @@ pub(super) async fn open(config: &Config, mut options: ClusterOptions) -> anyhow
     let error = match taken {
         Some(error) => error,
         None => match Box::pin(Cluster::open(options.clone())).await {
-            // Somebody took it a moment ago.
+            // The port was taken after the probe.
             Err(OpenError::Endpoint(endpoint::OpenError::Listen { source, .. }))
                 if may_do_without =>
             {
@@ -60,7 +56,7 @@ pub(super) async fn open(config: &Config, mut options: ClusterOptions) -> anyhow
     Ok(cluster)
 }
 
-/// Why the port cannot be had, if it cannot. It is free again when this returns.
+/// Binds and releases the port; returns the error, if any.
 fn taken(listen: SocketAddr) -> Option<std::io::Error> {
     UdpSocket::bind(listen).err()
 }

@@ -1,7 +1,5 @@
-//! How a node leaves: its publishers and viewers go on elsewhere or are told of the end, then its
-//! listeners, its sessions and its cluster end, all within `drain_timeout`.
-//!
-//! Not here: starting and running (`node`), what makes a node drain (`cli`).
+//! Graceful shutdown within `drain_timeout`: moves publishers and viewers to other nodes or ends
+//! their streams, then stops the listeners, the sessions and the cluster.
 
 #![allow(clippy::disallowed_methods, reason = "driver: a drain has a limit")]
 
@@ -23,62 +21,61 @@ use crate::bridge::Bridge;
 use crate::http::App;
 use crate::ownership::StreamsHolder;
 
-/// How long playlists that have ended are still served in a drain: a player of parts of 200 ms asks
-/// several times within it.
+/// How long ended playlists are still served: with parts of 200 ms a player reloads several times.
 const LAST_WORDS: Duration = Duration::from_millis(1_500);
 
-/// Viewers by WebRTC go over to other nodes while they still watch here. How long one more is waited for
-/// after the last has left; and in all, as a share of the time for the drain. Players ask every two seconds
-/// whether they should go (`web/js/whep.js`), and connect before they leave.
+/// WHEP viewers connect to another node before they leave this one; they check every two seconds
+/// whether to move (`web/js/whep.js`). Waiting ends when none has left for this long, or after this
+/// share of `drain_timeout`.
 const NEXT_VIEWER: Duration = Duration::from_secs(5);
 const VIEWERS_SHARE: f32 = 0.6;
 const VIEWERS_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How long another origin that is held for dead may take to show that it is not: one that stood still for
-/// half a second is back within milliseconds.
+/// Maximum wait for another origin that is marked down to come back: one that stalled for half a
+/// second returns within milliseconds.
 const BACK_WITHIN: Duration = Duration::from_secs(1);
 
-/// How long publishers may take to leave, and with them the last frames of their groups. Nodes that take a
-/// stream from here have those only if they are not sent away before.
+/// Maximum wait for publishers to leave and finish their groups. Children only receive those last
+/// frames if they are sent away afterwards.
 const PUBLISHERS_LEFT: Duration = Duration::from_millis(500);
 const PUBLISHERS_INTERVAL: Duration = Duration::from_millis(10);
 
-/// How long the nodes that take streams from this one may take to find another parent.
+/// Maximum wait for children to find another parent.
 const CHILDREN_LEFT: Duration = Duration::from_secs(2);
 
-/// What is kept back of `drain_timeout` for what comes after the listeners, if that much is left then.
+/// Part of `drain_timeout` reserved for the steps after the listeners, if that much remains.
 const CLOSING: Duration = Duration::from_secs(3);
-/// What each of that gets even where nothing is left.
+/// Minimum time for each of those steps.
 const CLOSING_LEAST: Duration = Duration::from_millis(100);
 
-/// How long the cluster may take to note the ends of this node's streams.
+/// Maximum wait for the cluster to record the end of this node's streams.
 const NEWS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Balancers that send players here have noticed within this time that the node is not ready any more, if they look
-/// once a second: until then it goes on answering.
+/// How long the node keeps serving after it reports not ready, so that a load balancer that checks
+/// once a second notices.
 const NOTICED_WITHIN: Duration = Duration::from_secs(3);
-/// How long WebRTC workers may take to say goodbye to their sessions.
+/// Maximum time for the WebRTC workers to close their sessions.
 const SFU_STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A node that serves.
+/// A running node.
 pub(super) struct Running {
     pub(super) app: Arc<App>,
     pub(super) holder: StreamsHolder,
     pub(super) bridge: Arc<Bridge>,
-    /// Who serves playlists, if HTTP is on.
+    /// The HLS service, if HTTP is enabled.
     pub(super) players: Option<HlsService>,
-    /// What the data folder says of the node.
+    /// The node's record in the data folder.
     pub(super) record: Option<Written>,
     /// The listeners.
     pub(super) tasks: TaskTracker,
-    /// Has the listeners end when their connections have.
+    /// Stops the listeners once their connections have ended.
     pub(super) drain: CancellationToken,
-    /// Has them end at once.
+    /// Stops the listeners immediately.
     pub(super) force: CancellationToken,
 }
 
 impl Running {
-    /// Ends it within `drain_timeout`.
+    /// Shuts the node down within `drain_timeout`.
     pub(super) async fn drain(self) {
         let Self { app, holder, bridge, players, record, tasks, drain, force } = self;
         let (begun, limit) = (Instant::now(), app.config.values().general.drain_timeout);
@@ -87,7 +84,8 @@ impl Running {
         app.streams.refuse_publishers();
         let go_on = others_take_over(&app.cluster, BACK_WITHIN.min(limit / 4)).await;
         if go_on {
-            // The nodes to which they go take from here what is published here: it goes on until then.
+            // The viewers' new nodes pull from this one, so publishing continues until they have
+            // moved.
             viewers_left(&app.sessions, limit.mul_f32(VIEWERS_SHARE)).await;
             if hls::viewers_in_all(&app.packager) > 0 {
                 let noticed = NOTICED_WITHIN.min(limit / 3);
@@ -104,7 +102,7 @@ impl Running {
             app.streams.end_all();
         }
         if watched && !go_on {
-            // Players that are between two requests come back for the playlist's end.
+            // Let players that are between two requests fetch the end of the playlist.
             tokio::time::sleep(LAST_WORDS.min(limit / 2)).await;
         }
         drain.cancel();
@@ -130,7 +128,7 @@ impl Running {
         if let Some(record) = record {
             record.remove();
         }
-        // What the streams told last is in the log before it closes.
+        // Commit the last stream updates before the Raft log closes.
         if tokio::time::timeout(NEWS_TIMEOUT.min(left().max(CLOSING_LEAST)), app.streams.told())
             .await
             .is_err()
@@ -143,8 +141,8 @@ impl Running {
     }
 }
 
-/// Whether another origin is there at which this node's publishers can go on: then their streams
-/// wait for them, and viewers elsewhere are not told that they have ended.
+/// Whether another origin can take this node's publishers. If so, their streams wait for them
+/// instead of ending.
 async fn others_take_over(cluster: &Cluster, within: Duration) -> bool {
     let me = cluster.node();
     let others = |view: &View, state: Option<NodeState>| {
@@ -159,7 +157,7 @@ async fn others_take_over(cluster: &Cluster, within: Duration) -> bool {
     there.is_ok_and(|view| view.is_ok_and(|view| others(&view, None)))
 }
 
-/// Waits until nobody publishes here any more, up to `limit`.
+/// Waits up to `limit` until all publishers have left.
 async fn publishers_left(streams: &Streams, limit: Duration) {
     let left = async {
         while streams.has_publishers() {
@@ -171,7 +169,7 @@ async fn publishers_left(streams: &Streams, limit: Duration) {
     }
 }
 
-/// Waits until no viewer by WebRTC is left, up to `limit`, or none of those who are left seems to go.
+/// Waits up to `limit` until all WHEP viewers have left, or the rest do not seem to be leaving.
 async fn viewers_left(sessions: &Sessions, limit: Duration) {
     let count = || sessions.list().iter().filter(|one| one.info.protocol == "whep").count();
     let (begun, mut left) = (Instant::now(), count());

@@ -1,6 +1,4 @@
-//! From configuration keys to the options of each part.
-//!
-//! Not here: what a key means (`config`), what an option does (its part).
+//! Maps configuration keys to the options of each component.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -34,7 +32,7 @@ use crate::http::server::HttpOptions;
 /// The longest message that RTMP can carry, in bytes.
 const RTMP_MESSAGE_BYTES_MAX: usize = (1 << 24) - 1;
 
-/// A limit as a length.
+/// Converts a limit to `usize`.
 pub(super) fn count(limit: u32) -> usize {
     usize::try_from(limit).unwrap_or(usize::MAX)
 }
@@ -64,7 +62,7 @@ pub(super) fn sfu(config: &Config) -> SfuConfig {
         half_open_max: count(values.limits.webrtc_half_open),
         handshake_timeout: values.limits.webrtc_connect_timeout,
         keyframe_interval: values.ingest.keyframe_interval,
-        // Who keeps to what it is told must not be cut off for a moment above it.
+        // Advertise less than the limit, so that a compliant publisher survives a brief overshoot.
         publisher_bitrate_max: values.limits.publisher_bitrate.0 / 5 * 4,
         sdp_bytes_max: SDP_BYTES_MAX,
         ..usual
@@ -81,7 +79,7 @@ pub(super) fn audio(values: &RawConfig) -> AudioOptions {
 
 pub(super) fn rtmp(values: &RawConfig) -> RtmpOptions {
     let defaults = RtmpOptions::default();
-    // A message is a frame with a few bytes before it; others wait beside it.
+    // A message is one frame plus a small header; other messages are buffered alongside it.
     let message_bytes = values.limits.frame_bytes.bytes().min(RTMP_MESSAGE_BYTES_MAX);
     RtmpOptions {
         listen: available(values.rtmp.listen),
@@ -130,11 +128,10 @@ pub(super) fn streams(values: &RawConfig) -> StreamsOptions {
     }
 }
 
-/// What is taken from other nodes.
 pub(super) fn pulls(values: &RawConfig) -> PullOptions {
     PullOptions {
         linger: values.relay.linger,
-        // Whoever sets a longer wait for publishers means the viewers of other nodes, too.
+        // A longer reconnect window must also apply to viewers on other nodes.
         orphaned_after: values.media.window.max(values.ingest.reconnect_window),
         limits: streams(values).bus,
         streams_max: count(values.limits.streams),
@@ -142,7 +139,7 @@ pub(super) fn pulls(values: &RawConfig) -> PullOptions {
     }
 }
 
-/// The trees by which streams come to all nodes, as far as this one has anything to say about them.
+/// The tree options that are set explicitly.
 pub(super) fn tree(config: &Config) -> TreeWish {
     let relay = &config.values().relay;
     let given = |key, number| config.is_given(key).then_some(number);
@@ -152,19 +149,19 @@ pub(super) fn tree(config: &Config) -> TreeWish {
     }
 }
 
-/// Which streams are taken before anybody watches them.
+/// Selects the streams that are pulled before they have a viewer.
 pub(super) fn hot(values: &RawConfig) -> Box<dyn Fn(&StreamName) -> bool + Send + Sync> {
     let patterns = values.relay.hot.clone();
     Box::new(move |name| patterns.iter().any(|pattern| pattern.matches(name)))
 }
 
-/// The hops to other nodes, of a node of that name.
+/// Hop options for the node called `name`.
 pub(super) fn hop(values: &RawConfig, name: &str) -> HopOptions {
     let usual = HopOptions::new(name);
     let streams_max = values.limits.streams;
     HopOptions {
         subscriptions_max: count(streams_max).max(usual.subscriptions_max),
-        // Four tracks a stream, of which one group ends while the next begins.
+        // Four tracks per stream, each with one group ending while the next starts.
         group_streams_max: streams_max.saturating_mul(8).clamp(usual.group_streams_max, 1 << 16),
         limits: streams(values).bus,
         ping_interval: values.cluster.keep_alive,
@@ -196,14 +193,14 @@ pub(super) fn hls(values: &RawConfig) -> HlsOptions {
 }
 
 /// # Errors
-/// The node is to join and has no token.
+/// The node must join a cluster and has no token.
 pub(super) fn cluster(config: &Config, holder: Arc<dyn Holder>) -> anyhow::Result<ClusterOptions> {
     let values = config.values();
     let own = &values.cluster;
     let usual = EndpointOptions::new(own.listen);
     let endpoint = EndpointOptions {
         keep_alive: own.keep_alive,
-        // Who is not even suspected yet is still connected.
+        // Keep the connection at least until the peer is suspected.
         idle_timeout: usual.idle_timeout.max(own.suspect_after + own.keep_alive),
         connections_max: count(values.limits.cluster_connections),
         strangers_max: count(values.limits.cluster_strangers),
@@ -231,8 +228,8 @@ pub(super) fn cluster(config: &Config, holder: Arc<dyn Holder>) -> anyhow::Resul
     })
 }
 
-/// How the node joins; none where nothing is to be joined. Where its folder knows a cluster already, the
-/// token tells whether it is that one, and need not be there any more.
+/// The join settings, if any. Once the data folder belongs to a cluster, the token only verifies
+/// that it is the same cluster, and may be missing.
 fn join(values: &RawConfig) -> anyhow::Result<Option<Join>> {
     let Some(address) = &values.cluster.join else { return Ok(None) };
     match join_token(values, address) {
@@ -261,7 +258,7 @@ fn join_token(values: &RawConfig, address: &HostPort) -> anyhow::Result<JoinToke
     })
 }
 
-/// Where viewers reach the node. A port that the system is to choose cannot be told ahead.
+/// The URLs at which viewers reach the node. Empty for port 0, which is not known in advance.
 fn base_urls(values: &RawConfig) -> Vec<String> {
     let own = &values.cluster;
     let listen = values.http.listen;
@@ -279,12 +276,11 @@ fn base_urls(values: &RawConfig) -> Vec<String> {
     vec![format!("http://{here}")]
 }
 
-/// The machine's name.
 pub(super) fn host_name() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 
-/// The name of a machine as the name of a node.
+/// Derives a valid node name from a host name.
 fn node_name(host: &str) -> NodeName {
     let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     let name: String = host.chars().filter(|c| allowed(*c)).take(NAME_BYTES_MAX).collect();
@@ -374,11 +370,11 @@ mod tests {
         assert_eq!(hop(&raw, "a").silent_after, Duration::from_millis(1_234));
     }
 
-    /// Options of one part, as text.
+    /// Renders the options of one component.
     type Part = fn(&Config) -> String;
 
     fn hop_told(config: &Config) -> String {
-        // The clock tells another time each time.
+        // A fixed clock keeps the text stable.
         let wall = WallClock::new(|| WallTime(0));
         format!("{:?}", HopOptions { wall, ..hop(config.values(), "a") })
     }

@@ -1,6 +1,4 @@
-//! What the data folder records of the running node, so that commands find it.
-//!
-//! Not here: the node's state proper.
+//! Records the running node in its data folder, so that commands can find it.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -8,7 +6,6 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
 
-/// The record's name in the data folder.
 const FILE: &str = "node.json";
 
 /// The running node, as the data folder records it.
@@ -16,23 +13,23 @@ const FILE: &str = "node.json";
 pub struct Record {
     /// The API's URL as seen from this machine.
     pub api: String,
-    /// The process.
+    /// The process id.
     pub pid: u32,
 }
 
-/// A record that was written; [`Written::remove`] takes it away.
+/// The record on disk.
 pub(super) struct Written {
     path: PathBuf,
     record: Record,
 }
 
-/// Writes the record, making the folder if need be.
+/// Writes the record, creating the folder if necessary.
 pub(super) fn write(data: &Path, http: SocketAddr) -> anyhow::Result<Written> {
     let record = Record { api: api_url(http), pid: std::process::id() };
     std::fs::create_dir_all(data)
         .with_context(|| format!("cannot make the data folder {}", data.display()))?;
     let path = data.join(FILE);
-    // Written aside and renamed, so that no reader meets half a record.
+    // Write and rename, so that readers never see a partial record.
     let aside = data.join(format!("{FILE}.{}", record.pid));
     std::fs::write(&aside, serde_json::to_vec_pretty(&record)?)
         .and_then(|()| std::fs::rename(&aside, &path))
@@ -41,7 +38,7 @@ pub(super) fn write(data: &Path, http: SocketAddr) -> anyhow::Result<Written> {
 }
 
 impl Written {
-    /// Takes the record away, unless another node has written its own since.
+    /// Removes the record, unless another node has replaced it.
     pub(super) fn remove(self) {
         let ours = read(&self.path).is_ok_and(|found| found == self.record);
         if ours && let Err(error) = std::fs::remove_file(&self.path) {
@@ -50,7 +47,7 @@ impl Written {
     }
 }
 
-/// The record in the folder `data`.
+/// Reads the record in the folder `data`.
 ///
 /// # Errors
 /// There is none, or it cannot be read.

@@ -1,6 +1,4 @@
-//! Asks the real cluster. Driver: awaits and reads the clock.
-//!
-//! Not here: how the cluster comes to its answers (`headwater-cluster`).
+//! Claims streams from the cluster, and reports their pauses, ends and group reservations to it.
 #![allow(clippy::disallowed_methods, reason = "driver: news has a time after which it is old")]
 
 use std::collections::HashSet;
@@ -27,35 +25,35 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 use super::granted;
 use crate::bridge::Bridge;
 
-/// News that may wait to be told: a stream has one or two at a time.
+/// Maximum queued updates; a stream has one or two at a time.
 const NEWS_MAX: usize = 8_192;
-/// Commands that are told at once.
+/// Maximum concurrent proposals.
 const TOLD_AT_ONCE: usize = 64;
-/// Streams in one command.
+/// Maximum streams per `Extend` command.
 const EXTENSIONS_MAX: usize = 256;
-/// Between two attempts to tell what could not be told.
+/// Interval between retries of a failed proposal.
 const RETRY: Duration = Duration::from_millis(250);
-/// How long a publisher that comes back at once waits until the cluster knows that the one before
+/// Maximum time a reconnecting publisher waits for the cluster to record that its previous session
 /// has left.
 const LEAVING_WITHIN: Duration = Duration::from_secs(1);
-/// How long it is watched whether a claim without an answer is granted after all. What comes later
-/// is released when nobody is found to publish it.
+/// How long to watch for a late grant of an unanswered claim. An even later one is released by the
+/// cluster bridge, as a grant without a publisher.
 const DISOWN_WITHIN: Duration = Duration::from_secs(10);
-/// News older than this is dropped: a publisher's leaving shows by then in other ways, and numbers
-/// are asked for again while they are short.
+/// Older updates are dropped: by then a publisher's departure is detected by other means, and
+/// reservations are requested again as long as they are needed.
 const OLD: Duration = Duration::from_secs(60);
 
-/// Origins that a publisher is told of who came to a relay.
+/// Maximum origins suggested to a publisher that connects to a relay.
 const ORIGINS_TOLD: usize = 3;
 
-/// What a node has to tell its cluster, and since when.
+/// Stream updates waiting to be proposed to the cluster.
 pub type NewsQueue = mpsc::Receiver<Told>;
 
-/// A piece of news on its way.
+/// A queued stream update.
 pub struct Told {
     since: Instant,
     news: News,
-    /// Says that it was told, or given up.
+    /// Dropped when the update is committed or abandoned.
     _done: TaskTrackerToken,
 }
 
@@ -63,27 +61,27 @@ pub struct Told {
 pub struct Clustered {
     cluster: Cluster,
     news: mpsc::Sender<Told>,
-    /// Set once the node has its media ties.
+    /// Set once the cluster bridge exists.
     bridge: OnceLock<Weak<Bridge>>,
     untold: TaskTracker,
 }
 
 impl Clustered {
-    /// A node's way to its cluster, and the queue of what it tells; see [`Self::run`].
+    /// Returns the ownership and its update queue, which must be passed to [`Self::run`].
     #[must_use]
     pub fn new(cluster: Cluster) -> (Self, NewsQueue) {
         let (news, queue) = mpsc::channel(NEWS_MAX);
         (Self { cluster, news, bridge: OnceLock::new(), untold: TaskTracker::new() }, queue)
     }
 
-    /// The node's media ties, which bring a stream here that this node takes over. To be called once.
+    /// Sets the cluster bridge, which completes a stream that this node takes over. Call it once.
     pub fn set_bridge(&self, bridge: &Arc<Bridge>) {
-        // There is one bridge in a node.
+        // A node has only one cluster bridge.
         let _ = self.bridge.set(Arc::downgrade(bridge));
     }
 
-    /// Waits until the cluster knows that the publisher of epoch `left` has left this node: a claim
-    /// that overtakes the news would find the stream busy.
+    /// Waits until the cluster has recorded that the publisher of epoch `left` has left: a claim
+    /// that overtakes this update would find the stream busy.
     async fn told_of_leaving(&self, stream: &StreamName, left: Epoch) {
         let mut views = self.cluster.view();
         let known = views.wait_for(|view| {
@@ -91,12 +89,12 @@ impl Clustered {
             let gone = |publisher| publisher != Publisher::Live;
             record.is_some_and(|it| it.epoch() > left || (it.epoch() == left && gone(it.publisher)))
         });
-        // The claim itself says what is wrong if this does not come.
+        // On a timeout the claim itself reports the problem.
         let _ = tokio::time::timeout(LEAVING_WITHIN, known).await;
     }
 
-    /// The number to begin at, at least, after the publisher of `record`. Another node may have listed gaps since
-    /// that left, under numbers that the cluster does not know of.
+    /// The lowest group number for the next publisher. Since the last one left, another node may
+    /// have listed gaps under numbers that the cluster does not know of.
     fn first_after(&self, record: &StreamRecord) -> GroupSeq {
         let Owner { node, incarnation } = record.claimant;
         let is_own = node == self.cluster.node() && incarnation == self.cluster.incarnation();
@@ -106,8 +104,8 @@ impl Clustered {
         GroupSeq(record.reserved_to.0.saturating_add(ABSENCE_GROUPS_MAX))
     }
 
-    /// A claim that nobody answered may be granted all the same, to a session that is gone by then:
-    /// the stream is given back at once, so that its publisher does not find itself in the way.
+    /// An unanswered claim may still be granted after its session is gone. Pauses the stream as
+    /// soon as that happens, so that the publisher's retry does not find it busy.
     fn disown(&self, ask: &Ask) {
         let (mut views, news, untold) =
             (self.cluster.view(), self.news.clone(), self.untold.clone());
@@ -129,7 +127,7 @@ impl Clustered {
         });
     }
 
-    /// Whether the publisher that has the stream at another node has fallen silent.
+    /// Whether the stream's publisher on another node has stopped sending.
     async fn is_silent(&self, owner: NodeId, ask: &Ask) -> bool {
         let elsewhere = owner != self.cluster.node();
         let silence =
@@ -137,8 +135,8 @@ impl Clustered {
         silence.is_some_and(|silence| silence >= ask.takeover_after)
     }
 
-    /// Tells the news of `queue` until the node is gone. What a stream's numbers were extended to
-    /// is given back to `streams`, and so is that a stream was lost.
+    /// Proposes the updates of `queue` until it closes, and reports extended reservations and lost
+    /// streams to `streams`.
     pub async fn run(cluster: Cluster, streams: Streams, mut queue: NewsQueue) {
         let mut telling = tokio::task::JoinSet::new();
         while let Some(told) = queue.recv().await {
@@ -179,7 +177,7 @@ async fn tell(cluster: Cluster, streams: Streams, told: Told) {
                     }
                     break;
                 }
-                // Asked for again by the next sweep, while it is still short.
+                // The next sweep requests it again if it is still needed.
                 Err(_) if matches!(command, Command::Extend { .. }) => break,
                 Err(error) if since.elapsed() > OLD => {
                     tracing::warn!(%error, %command, "the cluster could not be told");
@@ -206,11 +204,13 @@ fn extended(streams: &Streams, wanted: &[Extension], answer: Answer) {
     }
 }
 
-/// Whether a stream's next publisher goes on with its numbers. Not so where the stream was ended: its owner may
-/// have been cut off, and have gone on by itself beyond all that was reserved. Those who have had its numbers
-/// could not follow to lower ones, and caches hold what was under them. But where its node has started anew,
-/// viewers elsewhere may still wait for its publisher, and go on without a jump; what the process before it
-/// used without a majority is not known then.
+/// Whether the next publisher continues the stream's group numbers.
+///
+/// Not after the stream was ended: its owner may have been partitioned and have published beyond
+/// its reservation. Receivers could not go back to lower numbers, and caches hold the old content.
+/// The exception is an owner that has restarted: viewers elsewhere may still be waiting for the
+/// publisher and should continue without a jump. Numbers that the previous process used without a
+/// quorum are then unknown.
 fn counts_on(record: &StreamRecord, view: &View) -> bool {
     let Owner { node, incarnation } = record.claimant;
     let started_anew =
@@ -218,7 +218,7 @@ fn counts_on(record: &StreamRecord, view: &View) -> bool {
     record.publisher != Publisher::None || view.node(node).is_some_and(started_anew)
 }
 
-/// The origins that take publishers, as a sentence lists them: `a at http://10.0.0.1:8080`.
+/// Lists origins that accept publishers, such as `a at http://10.0.0.1:8080`.
 fn origins(view: &View) -> String {
     let fit = |node: &&NodeRecord| node.info.role == Role::Origin && node.state() == NodeState::Up;
     let told = view.nodes().filter(fit).take(ORIGINS_TOLD).map(|node| {

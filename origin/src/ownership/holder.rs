@@ -1,6 +1,4 @@
-//! Tells other nodes how far this one has a stream, and stops it for good when it is another's turn.
-//!
-//! Not here: what is made of the answers (`headwater-cluster`), the streams (`streams`).
+//! Answers other nodes' queries about a stream's progress here, and fences it for a new owner.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,21 +10,21 @@ use headwater_live::streams::Streams;
 use headwater_media::{Epoch, StreamName};
 use parking_lot::RwLock;
 
-/// The node's streams, as the cluster asks about them. It is made before them, since the cluster
-/// is there first. They hold the cluster in turn, so the node lets them go at its end: a data folder
-/// stays locked as long as its cluster lives.
+/// Gives the cluster access to the node's streams, which are created after it. The streams also
+/// hold the cluster, so [`Self::clear`] must break the cycle at shutdown: the data folder stays
+/// locked while the cluster lives.
 #[derive(Clone, Default)]
 pub struct StreamsHolder {
     streams: Arc<RwLock<Option<Streams>>>,
 }
 
 impl StreamsHolder {
-    /// The streams are there.
+    /// Attaches the streams.
     pub fn set(&self, streams: Streams) {
         *self.streams.write() = Some(streams);
     }
 
-    /// The streams are gone.
+    /// Detaches the streams.
     pub fn clear(&self) {
         *self.streams.write() = None;
     }

@@ -11,7 +11,7 @@ pub use self::holder::StreamsHolder;
 #[doc(hidden)]
 pub use crate::deprecated::ownership::*;
 
-/// What an answer of the cluster means for who asked; `name_of` tells what people call a node.
+/// Converts the cluster's answer to a claim into its result; `name_of` gives a node's name.
 pub(crate) fn granted(
     answer: Answer,
     ask: &Ask,
