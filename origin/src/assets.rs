@@ -29,8 +29,8 @@ const POLICY: &str = "default-src 'self'; media-src 'self' blob:; worker-src 'se
                       img-src 'self' data:; base-uri 'none'; frame-ancestors 'self'";
 
 /// Pages that fail over to other nodes, and so must be allowed to connect to them.
-const MOVING: [&str; 2] = ["play.html", "publish.html"];
-const MOVING_POLICY: &str = "default-src 'self'; media-src 'self' blob: http: https:; \
+const FAILOVER_PAGES: [&str; 2] = ["play.html", "publish.html"];
+const FAILOVER_POLICY: &str = "default-src 'self'; media-src 'self' blob: http: https:; \
                              connect-src 'self' http: https:; worker-src 'self' blob:; \
                              img-src 'self' data:; base-uri 'none'; frame-ancestors 'self'";
 
@@ -84,7 +84,7 @@ pub fn respond(asset: &'static Asset, request: &HeaderMap) -> Response<Bytes> {
         (VARY, "accept-encoding"),
         (
             CONTENT_SECURITY_POLICY,
-            if MOVING.contains(&asset.path) { MOVING_POLICY } else { POLICY },
+            if FAILOVER_PAGES.contains(&asset.path) { FAILOVER_POLICY } else { POLICY },
         ),
         (X_CONTENT_TYPE_OPTIONS, "nosniff"),
     ] {
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_browser_that_has_the_page_is_told_so() {
+    fn a_matching_etag_gets_304() {
         let page = find("/").expect("the overview is embedded");
         let full = respond(page, &headers(&[]));
         assert_eq!(full.status(), StatusCode::OK);
@@ -170,12 +170,12 @@ mod tests {
     }
 
     #[test]
-    fn pages_that_send_or_play_may_turn_to_other_nodes() {
-        for (path, elsewhere) in [("/", false), ("/publish/a", true), ("/play/a", true)] {
+    fn the_publish_and_play_pages_may_connect_to_other_nodes() {
+        for (path, fails_over) in [("/", false), ("/publish/a", true), ("/play/a", true)] {
             let page = find(path).expect("the page is embedded");
             let policy = respond(page, &headers(&[])).headers()[CONTENT_SECURITY_POLICY].clone();
             let policy = policy.to_str().expect("the policy is text");
-            assert_eq!(policy.contains("connect-src"), elsewhere, "{path}");
+            assert_eq!(policy.contains("connect-src"), fails_over, "{path}");
             assert!(policy.starts_with("default-src 'self'"), "{path}");
         }
     }

@@ -1,5 +1,11 @@
-//! Old paths of public items.
+//! Old paths and names of public items.
 
+use std::time::Duration;
+
+use headwater_relay::plan::Options as TreeOptions;
+
+use crate::bridge::{Bridge, TreeOverrides};
+use crate::config::ConfigErrors;
 #[deprecated(note = "use the crate `headwater-access`")]
 pub use headwater_access as auth;
 #[deprecated(note = "use `headwater_hls::packager`")]
@@ -39,6 +45,48 @@ pub(crate) mod http {
     pub use headwater_hls::service::{self as hls, Seat};
 }
 
+pub(crate) mod bridge {
+    #[deprecated(note = "use `TreeOverrides`")]
+    pub use crate::bridge::TreeOverrides as TreeWish;
+}
+
+pub(crate) mod logging {
+    #[deprecated(note = "use `LogGuard`")]
+    pub use crate::logging::LogGuard as Written;
+}
+
+impl Bridge {
+    /// See [`Self::send_goaway`].
+    #[deprecated(note = "use `send_goaway`")]
+    pub fn say_goodbye(&self) {
+        self.send_goaway();
+    }
+
+    /// See [`Self::wait_for_children`].
+    #[deprecated(note = "use `wait_for_children`")]
+    pub async fn children_left(&self, limit: Duration) {
+        self.wait_for_children(limit).await;
+    }
+}
+
+impl TreeOverrides {
+    /// See [`Self::conflict_warning`].
+    #[must_use]
+    #[deprecated(note = "use `conflict_warning`")]
+    pub fn objection(self, agreed: TreeOptions) -> Option<String> {
+        self.conflict_warning(agreed)
+    }
+}
+
+impl ConfigErrors {
+    /// See [`Self::is_usage_error`].
+    #[must_use]
+    #[deprecated(note = "use `is_usage_error`")]
+    pub fn are_of_flags(&self) -> bool {
+        self.is_usage_error()
+    }
+}
+
 pub(crate) mod ownership {
     #[deprecated(note = "use `headwater_live::ownership`")]
     pub use headwater_live::ownership::{Ask, ClaimError, Granted, News, Ownership, Pulse};
@@ -62,7 +110,7 @@ pub(crate) mod ownership {
         const NODE: NodeId = NodeId(1);
         const START: Incarnation = Incarnation(1);
 
-        /// A node that takes nothing from others.
+        /// A pull table with default options, for a standalone node.
         #[must_use]
         pub fn pulls() -> Pulls {
             Pulls::new(PullOptions::default())
@@ -100,7 +148,7 @@ pub(crate) mod ownership {
                 state.1.apply(index, command)
             }
 
-            /// What the directory says.
+            /// The current view of the directory.
             #[must_use]
             pub fn view(&self) -> View {
                 View::from(self.state.lock().1.directory())

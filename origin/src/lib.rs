@@ -7,7 +7,7 @@ pub mod cli;
 pub mod config;
 pub mod demo;
 mod deprecated;
-mod descriptors;
+mod fd_limit;
 #[doc(hidden)]
 pub mod fuzz;
 pub mod http;

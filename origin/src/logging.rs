@@ -5,13 +5,15 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::format::FmtSpan;
 
 use crate::config::{Input, Log, LogFilter, LogFormat, Value as _};
+#[doc(hidden)]
+pub use crate::deprecated::logging::*;
 
 /// Lines buffered for a slow log reader. Further lines are dropped, so that logging never blocks
 /// the node.
 const LINES_MAX: usize = 10_000;
 
 /// Keeps the log writer running, and flushes it when dropped.
-pub struct Written {
+pub struct LogGuard {
     _worker: WorkerGuard,
 }
 
@@ -19,11 +21,11 @@ pub struct Written {
 ///
 /// # Errors
 /// The filter is invalid, or a subscriber is already installed.
-pub fn install(log: &Log) -> anyhow::Result<Written> {
-    let wished = std::env::var("RUST_LOG").ok().filter(|text| !text.is_empty());
-    let is_filter = wished.as_deref().map(|text| LogFilter::read(Input::Text(text)).is_some());
-    let filter = filter(&match wished.as_deref().filter(|_| is_filter == Some(true)) {
-        Some(text) if speaks_of_us(text) => text.to_owned(),
+pub fn install(log: &Log) -> anyhow::Result<LogGuard> {
+    let rust_log = std::env::var("RUST_LOG").ok().filter(|text| !text.is_empty());
+    let is_filter = rust_log.as_deref().map(|text| LogFilter::read(Input::Text(text)).is_some());
+    let filter = filter(&match rust_log.as_deref().filter(|_| is_filter == Some(true)) {
+        Some(text) if applies_to_headwater(text) => text.to_owned(),
         Some(text) => format!("{},{text}", log.filter.0),
         None => log.filter.0.clone(),
     })?;
@@ -48,16 +50,13 @@ pub fn install(log: &Log) -> anyhow::Result<Written> {
     installed.map_err(|error| anyhow::anyhow!("cannot set up logging: {error}"))?;
     if is_filter == Some(false) {
         let expected = LogFilter::allowed();
-        tracing::warn!(
-            "RUST_LOG={} is left aside: expected {expected}",
-            wished.unwrap_or_default()
-        );
+        tracing::warn!("ignoring RUST_LOG={}: expected {expected}", rust_log.unwrap_or_default());
     }
-    Ok(Written { _worker: worker })
+    Ok(LogGuard { _worker: worker })
 }
 
 /// Whether a filter covers this program. One meant for another program would silence it.
-fn speaks_of_us(filter: &str) -> bool {
+fn applies_to_headwater(filter: &str) -> bool {
     filter.split(',').any(|part| !part.contains('=') || part.trim().starts_with("headwater"))
 }
 
@@ -73,8 +72,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_filter_for_another_program_says_nothing_of_this_one() {
-        assert!(speaks_of_us("debug,quinn=off") && speaks_of_us("headwater_sfu=trace"));
-        assert!(!speaks_of_us("myapp=debug"));
+    fn a_filter_for_another_program_does_not_apply() {
+        assert!(
+            applies_to_headwater("debug,quinn=off") && applies_to_headwater("headwater_sfu=trace")
+        );
+        assert!(!applies_to_headwater("myapp=debug"));
     }
 }

@@ -28,7 +28,7 @@ pub fn install() {
         let recorder = match builder {
             Ok(builder) => builder.build_recorder(),
             Err(error) => {
-                tracing::error!(%error, "metrics are off: their buckets are refused");
+                tracing::error!(%error, "metrics are disabled: invalid histogram buckets");
                 return None;
             }
         };
@@ -58,9 +58,9 @@ pub fn render() -> String {
     if text.contains(" NaN\n") {
         text = text.split_inclusive('\n').filter(|line| !line.ends_with(" NaN\n")).collect();
     }
-    if let Some(seconds) = processor_seconds() {
+    if let Some(seconds) = cpu_seconds() {
         // Written by hand, because the recorder's counters are integers.
-        let (name, help) = help::PROCESSOR_TIME;
+        let (name, help) = help::CPU_TIME;
         // Writing to a string cannot fail.
         let _ = write!(text, "# HELP {name} {help}\n# TYPE {name} counter\n{name} {seconds}\n\n");
     }
@@ -86,22 +86,22 @@ fn record_process() {
 }
 
 /// User and system CPU time of all threads.
-pub(crate) fn processor_seconds() -> Option<f64> {
+pub(crate) fn cpu_seconds() -> Option<f64> {
     /// `USER_HZ`, 100 on every Linux that Rust supports.
-    const TICKS_A_SECOND: f64 = 100.0;
+    const TICKS_PER_SECOND: f64 = 100.0;
     let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
     // The command name in parentheses may contain anything, so count fields after it.
     let (_, fields) = stat.rsplit_once(')')?;
     let mut fields = fields.split_ascii_whitespace().skip(11);
     let user: f64 = fields.next()?.parse().ok()?;
     let system: f64 = fields.next()?.parse().ok()?;
-    Some((user + system) / TICKS_A_SECOND)
+    Some((user + system) / TICKS_PER_SECOND)
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
-    fn the_text_bears_the_process_and_what_was_counted() {
+    fn the_text_includes_process_metrics_and_recorded_ones() {
         super::install();
         super::install();
         metrics::counter!("headwater_test_total").increment(3);

@@ -46,7 +46,7 @@ use crate::ownership::{Clustered, NewsQueue, StreamsHolder};
 const SWEEP_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A system clock step larger than this is logged.
-const CLOCK_SET_MICROS: i64 = 2_000_000;
+const CLOCK_STEP_MICROS: i64 = 2_000_000;
 
 /// A node whose listeners are bound.
 pub struct Node {
@@ -81,8 +81,8 @@ impl Node {
         let streams = Streams::new(clock, options::streams(&values), owning, pulls.clone());
         holder.set(streams.clone());
         let here = streams.clone();
-        let made_here = Arc::new(move |broadcast: &Broadcast| here.made_of(broadcast));
-        let bridges = AudioBridges::new(clock, options::audio(&values), made_here);
+        let local_source = Arc::new(move |broadcast: &Broadcast| here.made_of(broadcast));
+        let bridges = AudioBridges::new(clock, options::audio(&values), local_source);
         let media = BridgeParts {
             clock,
             streams: streams.clone(),
@@ -115,12 +115,12 @@ impl Node {
             started: clock.now(),
             config: Arc::new(config),
         });
-        let mut unbound = Unbound::default();
-        let http = unbound.note(bind_http(&values));
-        let sfu = unbound.note(bind_webrtc(&app));
-        let rtmp = unbound.note(bind_rtmp(&app).await);
-        let srt = unbound.note(bind_srt(&app));
-        unbound.none()?;
+        let mut errors = BindErrors::default();
+        let http = errors.collect(bind_http(&values));
+        let sfu = errors.collect(bind_webrtc(&app));
+        let rtmp = errors.collect(bind_rtmp(&app).await);
+        let srt = errors.collect(bind_srt(&app));
+        errors.check()?;
         let mut addresses = Addresses::default();
         if let Some(http) = &http {
             addresses.http = Some(http.address()?);
@@ -164,7 +164,7 @@ impl Node {
     pub async fn run(self, shutdown: CancellationToken) -> anyhow::Result<()> {
         let Self { app, holder, bridge, news, http, rtmp, srt, addresses } = self;
         let values = app.config.values();
-        announce(&app.config, &addresses);
+        log_startup(&app.config, &addresses);
         let record = match addresses.http {
             Some(address) => Some(record::write(&values.general.data, address)?),
             None => None,
@@ -186,17 +186,17 @@ impl Node {
             let demand = Arc::new(HlsAudio::new(app.streams.clone(), app.bridges.clone()));
             let hls = HlsService::new(packager, app.access.clone(), demand, options::hls(values));
             players = Some(hls.clone());
-            background.spawn(send_away(app.cluster.clone(), hls.clone()));
+            background.spawn(close_hls_on_removal(app.cluster.clone(), hls.clone()));
             let routes = Arc::new(Routes::new(&app, hls));
             let serving = http.run(routes, drain.clone(), force.clone());
-            watch(&tasks, &app.health, &drain, "http", serving);
+            supervise(&tasks, &app.health, &drain, "http", serving);
         }
         if let Some(rtmp) = rtmp {
-            watch(&tasks, &app.health, &drain, "rtmp", rtmp.run(drain.clone()));
+            supervise(&tasks, &app.health, &drain, "rtmp", rtmp.run(drain.clone()));
         }
         if let Some(srt) = srt {
             let until = drain.clone();
-            watch(&tasks, &app.health, &drain, "srt", async move {
+            supervise(&tasks, &app.health, &drain, "srt", async move {
                 if let Err(error) = srt.run(until).await {
                     tracing::error!(%error, "SRT ended");
                 }
@@ -210,7 +210,7 @@ impl Node {
 
 /// Sends HLS players to other nodes once this node is removed from its cluster and receives no more
 /// media.
-async fn send_away(cluster: Cluster, hls: HlsService) {
+async fn close_hls_on_removal(cluster: Cluster, hls: HlsService) {
     let mut fault = cluster.fault();
     if fault.wait_for(|fault| *fault == Some(Fault::Removed)).await.is_ok() {
         hls.close();
@@ -218,7 +218,7 @@ async fn send_away(cluster: Cluster, hls: HlsService) {
 }
 
 /// Runs a listener, and marks it as failed if it ends before the drain.
-fn watch(
+fn supervise(
     tasks: &TaskTracker,
     health: &Health,
     drain: &CancellationToken,
@@ -241,20 +241,20 @@ fn watch(
 async fn sweep(app: Arc<App>) {
     let mut ticks = tokio::time::interval(SWEEP_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let mut told = false;
+    let mut warned = false;
     loop {
         ticks.tick().await;
         let off = app.clock.off_by();
-        if !told && off.abs() > CLOCK_SET_MICROS {
-            told = true;
+        if !warned && off.abs() > CLOCK_STEP_MICROS {
+            warned = true;
             tracing::warn!(
                 seconds = off / 1_000_000,
-                "the system's clock has been set since this node started: \
-                the times that it tells, in playlists too, are off by so much until it is started again"
+                "the system clock was stepped since this node started: \
+                 its timestamps, including those in playlists, are off by this much until it restarts"
             );
         }
         if app.sfu.load().as_ref().is_some_and(|sfu| sfu.has_failed()) {
-            app.health.failed("webrtc", "a worker has ended: start the node again");
+            app.health.failed("webrtc", "a worker has ended: restart the node");
         }
         app.streams.sweep();
         let now = Instant::now();
@@ -268,26 +268,26 @@ async fn sweep(app: Arc<App>) {
 
 /// Collects bind errors, so that all are reported at once.
 #[derive(Default)]
-struct Unbound(Vec<anyhow::Error>);
+struct BindErrors(Vec<anyhow::Error>);
 
-impl Unbound {
-    fn note<T>(&mut self, bound: anyhow::Result<Option<T>>) -> Option<T> {
+impl BindErrors {
+    fn collect<T>(&mut self, bound: anyhow::Result<Option<T>>) -> Option<T> {
         bound.unwrap_or_else(|error| {
             self.0.push(error);
             None
         })
     }
 
-    fn none(self) -> anyhow::Result<()> {
+    fn check(self) -> anyhow::Result<()> {
         if self.0.is_empty() {
             return Ok(());
         }
-        let is_taken = |error: &anyhow::Error| {
+        let is_in_use = |error: &anyhow::Error| {
             let io = error.chain().find_map(|cause| cause.downcast_ref::<io::Error>());
             io.is_some_and(|error| error.kind() == io::ErrorKind::AddrInUse)
         };
-        let hint = "\nAnother program has what is in use: stop it, or set another `listen`, or `enabled = false`";
-        let hint = if self.0.iter().any(is_taken) { hint } else { "" };
+        let hint = "\nAnother program uses the address: stop it, change `listen`, or set `enabled = false`";
+        let hint = if self.0.iter().any(is_in_use) { hint } else { "" };
         let lines: Vec<_> = self.0.iter().map(|error| format!("{error:#}")).collect();
         anyhow::bail!("{}{hint}", lines.join("\n"))
     }
@@ -355,19 +355,18 @@ fn cannot_listen(section: &str, address: SocketAddr) -> String {
 }
 
 /// Logs the configuration warnings and the bound addresses.
-fn announce(config: &Config, addresses: &Addresses) {
+fn log_startup(config: &Config, addresses: &Addresses) {
     for warning in config.warnings() {
         tracing::warn!("{warning}");
     }
     if config.values().auth.open {
         tracing::warn!(
-            "OPEN TO EVERYBODY: [auth] open = true lets every address publish, play and look into \
-             the API"
+            "OPEN TO EVERYBODY: [auth] open = true lets any address publish, play and use the API"
         );
     } else {
         tracing::warn!(
             "OPEN ON LOOPBACK ONLY: publishing, playing and the API are refused from other \
-             machines; [auth] open = true lets everybody in"
+             machines; [auth] open = true allows any address"
         );
     }
     if let Some(http) = addresses.http {

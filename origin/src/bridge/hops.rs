@@ -1,15 +1,18 @@
 //! The table of hops: outbound to possible parents, opened on demand, and inbound from children.
-#![allow(clippy::disallowed_methods, reason = "driver: a hop that nobody asks for is closed")]
+#![allow(clippy::disallowed_methods, reason = "driver: idle hops time out")]
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use dashmap::DashMap;
+use dashmap::mapref::entry::Entry;
 use headwater_cluster::endpoint::Inbound;
 use headwater_cluster::id::NodeId;
 use headwater_cluster::view::View;
 use headwater_relay::hop::{Hop, HopStatus, Source};
-use headwater_relay::pulls::Way;
+use headwater_relay::pulls::HopState;
 use tokio::task::JoinSet;
 
 use super::Bridge;
@@ -24,25 +27,41 @@ const RETRY_MAX: Duration = Duration::from_secs(1);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A hop is closed this long after it was last requested. Each pulled stream requests its hops,
 /// including that to its backup parent, every ten seconds.
-const KEPT: Duration = Duration::from_secs(30);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The hops to and from other nodes. Never hold a guard across an await.
 #[derive(Default)]
 pub(super) struct Hops {
     /// By peer.
-    outward: HashMap<NodeId, Outward>,
+    outbound: DashMap<NodeId, OutboundHop>,
     /// By sequence number.
-    inward: HashMap<u64, Inward>,
-    last_inward: u64,
+    inbound: DashMap<u64, InboundHop>,
+    next_inbound: AtomicU64,
 }
 
-struct Outward {
+impl Hops {
+    /// The open hops to known nodes, each with its peer and whether it is outbound.
+    fn open(&self) -> Vec<(NodeId, bool, Hop)> {
+        let outbound = self.outbound.iter();
+        let mut open: Vec<_> =
+            outbound.filter_map(|it| Some((*it.key(), true, it.hop.clone()?))).collect();
+        open.extend(self.inbound.iter().filter_map(|it| Some((it.node?, false, it.hop.clone()))));
+        open
+    }
+
+    /// Removes an outbound entry that has timed out, and returns whether it did.
+    fn remove_if_idle(&self, node: NodeId) -> bool {
+        self.outbound.remove_if(&node, |_, it| it.requested.elapsed() >= IDLE_TIMEOUT).is_some()
+    }
+}
+
+struct OutboundHop {
     /// `None` while connecting.
     hop: Option<Hop>,
-    asked: Instant,
+    requested: Instant,
 }
 
-struct Inward {
+struct InboundHop {
     node: Option<NodeId>,
     hop: Hop,
 }
@@ -81,55 +100,51 @@ impl HopReport {
 impl Bridge {
     /// The state of the hop to `node`. If there is none, starts connecting; pulls are reconsidered
     /// once it is open.
-    pub(super) fn way_to(&self, node: NodeId) -> Way {
+    pub(super) fn hop_state(&self, node: NodeId) -> HopState {
         let now = Instant::now();
-        let mut hops = self.hops.lock();
-        if let Some(outward) = hops.outward.get_mut(&node) {
-            outward.asked = now;
-            return outward.hop.as_ref().map_or(Way::Opening, |hop| Way::Hop(hop.clone()));
+        match self.hops.outbound.entry(node) {
+            Entry::Occupied(mut entry) => {
+                let outbound = entry.get_mut();
+                outbound.requested = now;
+                outbound.hop.clone().map_or(HopState::Opening, HopState::Hop)
+            }
+            Entry::Vacant(entry) => {
+                let Some(bridge) = self.me.upgrade() else { return HopState::None };
+                entry.insert(OutboundHop { hop: None, requested: now });
+                tokio::spawn(bridge.maintain_hop(node));
+                HopState::Opening
+            }
         }
-        let Some(bridge) = self.me.upgrade() else { return Way::None };
-        hops.outward.insert(node, Outward { hop: None, asked: now });
-        tokio::spawn(bridge.keep_hop(node));
-        Way::Opening
     }
 
     /// The hop to `node` if it is open; otherwise starts connecting.
     pub(super) fn hop_to(&self, node: NodeId) -> Option<Hop> {
-        match self.way_to(node) {
-            Way::Hop(hop) => Some(hop),
-            Way::Opening | Way::None => None,
+        match self.hop_state(node) {
+            HopState::Hop(hop) => Some(hop),
+            HopState::Opening | HopState::None => None,
         }
     }
 
     /// The inbound hops.
     pub(super) fn children(&self) -> Vec<Hop> {
-        self.hops.lock().inward.values().map(|inward| inward.hop.clone()).collect()
+        self.hops.inbound.iter().map(|inbound| inbound.hop.clone()).collect()
     }
 
     /// All open hops.
     #[must_use]
     pub fn hops(&self) -> Vec<HopReport> {
-        let hops = self.hops.lock();
-        let outward = hops
-            .outward
-            .iter()
-            .filter_map(|(node, outward)| Some(HopReport::new(*node, true, outward.hop.as_ref()?)));
-        let inward = hops
-            .inward
-            .values()
-            .filter_map(|inward| Some(HopReport::new(inward.node?, false, &inward.hop)));
-        outward.chain(inward).collect()
+        let open = self.hops.open();
+        open.iter().map(|(node, outbound, hop)| HopReport::new(*node, *outbound, hop)).collect()
     }
 
     /// Connects and drives a hop, reconnecting for as long as it is requested.
-    async fn keep_hop(self: Arc<Self>, node: NodeId) {
-        let mut pause = RETRY;
-        while self.is_asked_for(node) {
+    async fn maintain_hop(self: Arc<Self>, node: NodeId) {
+        let mut backoff = RETRY;
+        while !self.hops.remove_if_idle(node) {
             let connecting = self.cluster.connect_relay(node);
             match tokio::time::timeout(CONNECT_TIMEOUT, connecting).await {
                 Ok(Ok(connection)) => {
-                    pause = RETRY;
+                    backoff = RETRY;
                     let source: Arc<dyn Source> = self.clone();
                     let (hop, driver) = Hop::new(connection, self.options.clone(), source);
                     // Start monitoring now, so that a silent parent is known before it is chosen.
@@ -140,66 +155,55 @@ impl Bridge {
                     tracing::info!(node = node.0, reason = %ended, "hop ended");
                     self.set_hop(node, None);
                 }
-                Ok(Err(error)) => tracing::debug!(node = node.0, %error, "no hop"),
-                Err(_) => tracing::debug!(node = node.0, "no hop: the node does not answer"),
+                Ok(Err(error)) => tracing::debug!(node = node.0, %error, "cannot open a hop"),
+                Err(_) => {
+                    tracing::debug!(node = node.0, "cannot open a hop: the node does not answer")
+                }
             }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(RETRY_MAX);
+            tokio::time::sleep(backoff).await;
+            backoff = (backoff * 2).min(RETRY_MAX);
         }
-        self.hops.lock().outward.remove(&node);
-    }
-
-    fn is_asked_for(&self, node: NodeId) -> bool {
-        let hops = self.hops.lock();
-        hops.outward.get(&node).is_some_and(|outward| outward.asked.elapsed() < KEPT)
     }
 
     fn set_hop(&self, node: NodeId, hop: Option<Hop>) {
-        let mut hops = self.hops.lock();
         if hop.is_none() {
             // NaN removes a gauge from `/metrics`.
             for name in [ROUND_TRIP, CLOCK_OFFSET] {
                 metrics::gauge!(name, "node" => node.0.to_string()).set(f64::NAN);
             }
         }
-        if let Some(outward) = hops.outward.get_mut(&node) {
-            outward.hop = hop;
+        if let Some(mut outbound) = self.hops.outbound.get_mut(&node) {
+            outbound.hop = hop;
         }
-        drop(hops);
         self.pulls.reconsider(None);
     }
 
     /// Closes the hops to and from nodes that were removed from the cluster.
-    pub(super) fn part_up(&self, view: &View) {
-        let hops = self.hops.lock();
-        let outward =
-            hops.outward.iter().filter_map(|(node, outward)| Some((*node, outward.hop.clone()?)));
-        let inward =
-            hops.inward.values().filter_map(|inward| Some((inward.node?, inward.hop.clone())));
-        let gone: Vec<_> =
-            outward.chain(inward).filter(|(node, _)| view.is_removed(*node)).collect();
-        drop(hops);
-        for (node, hop) in gone {
+    pub(super) fn close_removed_hops(&self, view: &View) {
+        for (node, _, hop) in
+            self.hops.open().into_iter().filter(|(node, ..)| view.is_removed(*node))
+        {
             tracing::info!(node = node.0, "the node was removed: its hop is closed");
             hop.close("the node was removed from the cluster");
         }
     }
 
     /// Closes idle outbound hops and updates the gauges of the others.
-    pub(super) fn tidy_hops(&self) {
+    pub(super) fn close_idle_hops(&self) {
         let now = Instant::now();
-        let taken = self.pulls.list();
+        let pulled = self.pulls.list();
         let parents: HashSet<_> =
-            taken.iter().filter_map(|(name, _)| self.pulls.parent_of(name)).collect();
-        let mut unused = Vec::new();
-        for (node, outward) in &mut self.hops.lock().outward {
+            pulled.iter().filter_map(|(name, _)| self.pulls.parent_of(name)).collect();
+        let mut idle = Vec::new();
+        for mut outbound in self.hops.outbound.iter_mut() {
+            let node = *outbound.key();
             if parents.contains(&node.0) {
                 // This parent may no longer be preferred, but be the only one that works.
-                outward.asked = now;
+                outbound.requested = now;
             }
-            let Some(hop) = &outward.hop else { continue };
-            if outward.asked.elapsed() >= KEPT {
-                unused.push(hop.clone());
+            let Some(hop) = &outbound.hop else { continue };
+            if outbound.requested.elapsed() >= IDLE_TIMEOUT {
+                idle.push(hop.clone());
                 continue;
             }
             let status = hop.status();
@@ -212,13 +216,13 @@ impl Bridge {
                 metrics::gauge!(CLOCK_OFFSET, "node" => peer).set(micros as f64 / 1e6);
             }
         }
-        for hop in unused {
-            hop.close("nothing is taken by it");
+        for hop in idle {
+            hop.close("the hop is idle");
         }
     }
 
     /// Accepts and serves inbound hops.
-    pub(super) async fn take_connections(self: Arc<Self>) {
+    pub(super) async fn accept_hops(self: Arc<Self>) {
         let Some(mut queue) = self.cluster.take_relay_connections() else { return };
         let mut hops = JoinSet::new();
         loop {
@@ -236,30 +240,25 @@ impl Bridge {
         let source: Arc<dyn Source> = self.clone();
         let (hop, driver) = Hop::new(inbound.connection.clone(), self.options.clone(), source);
         let node = inbound.peer.as_ref().map(|peer| peer.node);
-        let id = {
-            let mut hops = self.hops.lock();
-            hops.last_inward += 1;
-            let id = hops.last_inward;
-            hops.inward.insert(id, Inward { node, hop });
-            id
-        };
+        let id = self.hops.next_inbound.fetch_add(1, Ordering::Relaxed);
+        self.hops.inbound.insert(id, InboundHop { node, hop });
         // The node may have been removed since its handshake.
         let view = self.cluster.view().borrow().clone();
-        self.part_up(&view);
-        let _gone = Gone { bridge: &self, id };
+        self.close_removed_hops(&view);
+        let _guard = InboundGuard { bridge: &self, id };
         let ended = driver.await;
         tracing::debug!(peer = ?inbound.peer, reason = %ended, "a child's hop ended");
     }
 }
 
 /// Removes an inbound hop from the table however its task ends.
-struct Gone<'a> {
+struct InboundGuard<'a> {
     bridge: &'a Bridge,
     id: u64,
 }
 
-impl Drop for Gone<'_> {
+impl Drop for InboundGuard<'_> {
     fn drop(&mut self) {
-        self.bridge.hops.lock().inward.remove(&self.id);
+        self.bridge.hops.inbound.remove(&self.id);
     }
 }

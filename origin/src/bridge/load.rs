@@ -1,5 +1,5 @@
 //! Measures this node's load, which is reported to children in each reply to a ping.
-#![allow(clippy::disallowed_methods, reason = "driver: what is used up in a time is a rate")]
+#![allow(clippy::disallowed_methods, reason = "driver: measures rates")]
 
 use std::num::NonZeroUsize;
 use std::time::Instant;
@@ -7,28 +7,29 @@ use std::time::Instant;
 use headwater_relay::wire::Load;
 
 /// Turns CPU time and bytes sent into rates.
-pub(super) struct Meter {
-    looked: Instant,
+pub(super) struct LoadMeter {
+    sampled_at: Instant,
     cpu_seconds: f64,
     sent_bytes: u64,
     cores: f64,
 }
 
-impl Meter {
+impl LoadMeter {
     pub(super) fn new() -> Self {
         let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
         Self {
-            looked: Instant::now(),
-            cpu_seconds: crate::metrics::processor_seconds().unwrap_or_default(),
+            sampled_at: Instant::now(),
+            cpu_seconds: crate::metrics::cpu_seconds().unwrap_or_default(),
             sent_bytes: sent_bytes(),
             cores: cores as f64,
         }
     }
 
     /// The load since the previous sample. Values that `/proc` lacks are 0.
-    pub(super) fn look(&mut self, children: usize) -> Load {
+    pub(super) fn sample(&mut self, children: usize) -> Load {
         let before = std::mem::replace(self, Self { cores: self.cores, ..Self::new() });
-        let seconds = self.looked.saturating_duration_since(before.looked).as_secs_f64().max(0.001);
+        let seconds =
+            self.sampled_at.saturating_duration_since(before.sampled_at).as_secs_f64().max(0.001);
         let busy = (self.cpu_seconds - before.cpu_seconds) / seconds / self.cores;
         let sent = self.sent_bytes.saturating_sub(before.sent_bytes) as f64 / seconds;
         // The casts saturate.
@@ -43,15 +44,15 @@ impl Meter {
 /// Bytes sent by this host's busiest interface. A sum would count bridged and bonded interfaces
 /// twice.
 fn sent_bytes() -> u64 {
-    sent_of(&std::fs::read_to_string("/proc/self/net/dev").unwrap_or_default())
+    max_sent_bytes(&std::fs::read_to_string("/proc/self/net/dev").unwrap_or_default())
 }
 
 /// The largest transmit byte count (ninth column), excluding loopback.
-fn sent_of(table: &str) -> u64 {
+fn max_sent_bytes(table: &str) -> u64 {
     let interfaces = table.lines().filter_map(|line| line.split_once(':'));
     let others = interfaces.filter(|(name, _)| name.trim() != "lo");
-    let sent = others.filter_map(|(_, figures)| figures.split_ascii_whitespace().nth(8));
-    sent.filter_map(|figure| figure.parse::<u64>().ok()).max().unwrap_or(0)
+    let sent = others.filter_map(|(_, columns)| columns.split_ascii_whitespace().nth(8));
+    sent.filter_map(|column| column.parse::<u64>().ok()).max().unwrap_or(0)
 }
 
 #[cfg(test)]
@@ -59,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_busiest_interface_but_loopback_counts() {
+    fn the_busiest_interface_counts_except_loopback() {
         let table = "\
 Inter-|   Receive                                                |  Transmit
  face |bytes    packets errs drop fifo frame compressed multicast|bytes    packets errs drop
@@ -67,18 +68,18 @@ Inter-|   Receive                                                |  Transmit
   eth0: 5000      20    0    0    0     0          0         0     7000      30    0    0
   eth1:    1       1    0    0    0     0          0         0       50       1    0    0
 ";
-        assert_eq!(sent_of(table), 7_000);
-        assert_eq!(sent_of("nonsense: 1 2"), 0);
+        assert_eq!(max_sent_bytes(table), 7_000);
+        assert_eq!(max_sent_bytes("nonsense: 1 2"), 0);
     }
 
     #[test]
-    fn a_busy_node_says_so() {
-        let mut meter = Meter::new();
+    fn a_busy_node_reports_cpu_load() {
+        let mut meter = LoadMeter::new();
         // The kernel counts in hundredths of a second.
-        let used = || crate::metrics::processor_seconds().unwrap();
+        let used = || crate::metrics::cpu_seconds().unwrap();
         let before = used();
         while used() < before + 0.02 {}
-        let load = meter.look(3);
+        let load = meter.sample(3);
         assert!(load.cpu_permille > 0, "{load:?}");
         assert_eq!(load.children, 3);
     }

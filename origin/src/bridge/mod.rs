@@ -1,15 +1,15 @@
 //! The cluster bridge: connects the cluster, which decides who owns a stream, to the relay, which
 //! carries it between nodes. The audio bridge is in `headwater_transcode::audio`.
 
-pub(crate) mod agreed;
-mod arrivals;
-mod follow;
+mod children;
+mod failover;
 mod hops;
+mod link_quality;
 mod load;
-mod serve;
-mod tidy;
+mod maintenance;
+mod receive_stats;
 mod tree;
-mod ways;
+pub(crate) mod tree_policy;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -32,16 +32,18 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-pub use self::agreed::TreeWish;
-use self::arrivals::Asked;
 pub use self::hops::HopReport;
 use self::hops::Hops;
-use self::tidy::Hot;
+use self::receive_stats::{ReceiveStatsCache, StatsByNode};
 use self::tree::Tree;
 pub(crate) use self::tree::nodes_of;
+pub(crate) use self::tree_policy as agreed;
+pub use self::tree_policy::TreeOverrides;
+#[doc(hidden)]
+pub use crate::deprecated::bridge::*;
 
 /// Poll interval while waiting for children to leave.
-const LEFT_INTERVAL: Duration = Duration::from_millis(10);
+const CHILDREN_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The components and settings that the cluster bridge needs.
 pub struct BridgeParts {
@@ -56,7 +58,7 @@ pub struct BridgeParts {
     /// How long a stream waits for its publisher (`[ingest] reconnect_window`).
     pub reconnect_window: Duration,
     /// The tree options set in this node's configuration.
-    pub tree: TreeWish,
+    pub tree: TreeOverrides,
     /// Selects the streams that are pulled before they have a viewer here (`[relay] hot`).
     pub hot: Box<dyn Fn(&StreamName) -> bool + Send + Sync>,
 }
@@ -67,18 +69,18 @@ pub struct Bridge {
     clock: Clock,
     streams: Streams,
     pulls: Pulls,
-    bridges: AudioBridges,
+    audio_bridges: AudioBridges,
     reconnect_window: Duration,
     options: HopOptions,
-    hops: Mutex<Hops>,
+    hops: Hops,
     tree: Mutex<Tree>,
-    wish: TreeWish,
-    hot: Hot,
+    overrides: TreeOverrides,
+    is_hot: Box<dyn Fn(&StreamName) -> bool + Send + Sync>,
     /// Updated every second.
     load: Mutex<Load>,
     /// The streams available here, for children that subscribe to the list.
     announced: watch::Sender<Arc<Vec<Announced>>>,
-    asked: Mutex<Asked>,
+    receive_stats: ReceiveStatsCache,
     /// Set while draining: new subscriptions are refused.
     leaving: AtomicBool,
     /// For spawning tasks from `&self`.
@@ -99,16 +101,16 @@ impl Bridge {
             clock,
             streams,
             pulls,
-            bridges,
+            audio_bridges: bridges,
             reconnect_window,
             options,
-            hops: Mutex::default(),
+            hops: Hops::default(),
             tree: Mutex::new(Tree::new(me, tree)),
-            wish: tree,
-            hot: Hot::new(hot),
+            overrides: tree,
+            is_hot: hot,
             load: Mutex::default(),
             announced: watch::Sender::default(),
-            asked: Mutex::default(),
+            receive_stats: ReceiveStatsCache::default(),
             leaving: AtomicBool::new(false),
             me: weak.clone(),
         })
@@ -119,10 +121,10 @@ impl Bridge {
         let mut tasks = JoinSet::new();
         let parents: Arc<dyn Parents> = self.clone();
         tasks.spawn(self.pulls.clone().run(parents));
-        tasks.spawn(Self::take_connections(self.clone()));
-        tasks.spawn(Self::follow(self.clone()));
-        tasks.spawn(Self::beat(self.clone()));
-        tasks.spawn(Self::tidy(self.clone()));
+        tasks.spawn(Self::accept_hops(self.clone()));
+        tasks.spawn(Self::watch_views(self.clone()));
+        tasks.spawn(Self::heartbeat(self.clone()));
+        tasks.spawn(Self::maintain(self.clone()));
         // Dropping this future aborts the tasks.
         while tasks.join_next().await.is_some() {}
     }
@@ -130,14 +132,19 @@ impl Bridge {
     /// The tree options in effect, and a warning if this node's configuration differs.
     #[must_use]
     pub fn tree_options(&self, view: &View) -> (TreeOptions, Option<String>) {
-        match agreed::read(view) {
-            Some(agreed) => (agreed, self.wish.objection(agreed)),
-            None => (self.wish.over(TreeOptions::default()), None),
+        match tree_policy::read(view) {
+            Some(agreed) => (agreed, self.overrides.conflict_warning(agreed)),
+            None => (self.overrides.over(TreeOptions::default()), None),
         }
     }
 
+    /// How `nodes` receive `stream`, as each of them reports it.
+    pub(crate) async fn arrivals(&self, stream: &StreamName, nodes: Vec<NodeId>) -> StatsByNode {
+        self.receive_stats.get(&self.cluster, stream, nodes).await
+    }
+
     /// Tells all children to find another parent, and refuses new subscriptions.
-    pub fn say_goodbye(&self) {
+    pub fn send_goaway(&self) {
         self.leaving.store(true, Ordering::Relaxed);
         for hop in self.children() {
             hop.goaway("the node is shutting down");
@@ -146,14 +153,17 @@ impl Bridge {
 
     /// Waits up to `limit` for children to move to other parents. Returns at once if nothing is
     /// pulled here: streams that this node owns have no other source.
-    pub async fn children_left(&self, limit: Duration) {
+    pub async fn wait_for_children(&self, limit: Duration) {
         let left = async {
             while !self.pulls.list().is_empty() && self.subscriptions() > 0 {
-                tokio::time::sleep(LEFT_INTERVAL).await;
+                tokio::time::sleep(CHILDREN_POLL_INTERVAL).await;
             }
         };
         if tokio::time::timeout(limit, left).await.is_err() {
-            tracing::warn!(subscriptions = self.subscriptions(), "some nodes still take from here");
+            tracing::warn!(
+                subscriptions = self.subscriptions(),
+                "some children did not move to another parent"
+            );
         }
     }
 
@@ -198,7 +208,7 @@ impl Parents for Bridge {
             }
         }
         let candidate = |(node, last_resort)| {
-            let way = self.way_to(NodeId(node));
+            let way = self.hop_state(NodeId(node));
             Candidate { node, way, last_resort }
         };
         offered.into_iter().map(candidate).collect()
@@ -217,7 +227,7 @@ mod tests {
     use headwater_relay::wire::ALPN;
 
     #[test]
-    fn cluster_and_relay_name_the_protocol_of_hops_alike() {
+    fn cluster_and_relay_use_the_same_alpn_for_hops() {
         assert_eq!(Alpn::Relay.name().as_bytes(), ALPN);
     }
 }

@@ -12,10 +12,10 @@ use headwater_relay::choice;
 use headwater_relay::plan::links::Links;
 use headwater_relay::plan::{Node, Options, Parents, Role, Topology};
 
-use super::agreed::{self, TreeWish};
+use super::tree_policy::{self, TreeOverrides};
 
 /// Time for the cluster to notice all nodes of a region that returns from a partition.
-const NEIGHBOURS_WITHIN_MICROS: i64 = 1_000_000;
+const REJOIN_SETTLE_MICROS: i64 = 1_000_000;
 
 /// Maximum cached plans; the cache is cleared when full.
 const PLANS_MAX: usize = 4_096;
@@ -46,7 +46,7 @@ const DETOUR_MICROS: i64 = 5_000_000;
 /// The current topology and the plans cached for it.
 pub(super) struct Tree {
     me: NodeId,
-    wish: TreeWish,
+    overrides: TreeOverrides,
     options: Options,
     links: Links,
     /// Version of the cluster configuration from which `options` and `links` were read.
@@ -62,12 +62,12 @@ pub(super) struct Tree {
 }
 
 impl Tree {
-    pub(super) fn new(me: NodeId, wish: TreeWish) -> Self {
-        let options = wish.over(Options::default());
+    pub(super) fn new(me: NodeId, overrides: TreeOverrides) -> Self {
+        let options = overrides.over(Options::default());
         let topology = Topology::new(&[], options);
         Self {
             me,
-            wish,
+            overrides,
             options,
             links: Links::default(),
             config: 0,
@@ -81,16 +81,16 @@ impl Tree {
 
     /// Updates the topology from the view and returns whether it changed. The update may be
     /// deferred, so call this periodically.
-    pub(super) fn follow(&mut self, view: &View, now: WallTime) -> bool {
+    pub(super) fn update(&mut self, view: &View, now: WallTime) -> bool {
         if view.index() == self.index {
             return false;
         }
         let nodes = nodes_of(view);
-        if self.is_just_back(&nodes, now) {
+        if self.is_rejoining(&nodes, now) {
             return false;
         }
         self.index = view.index();
-        if !self.agree(view) && nodes == self.nodes {
+        if !self.read_policy(view) && nodes == self.nodes {
             return false;
         }
         self.topology = Topology::with_links(&nodes, self.options, &self.links);
@@ -103,31 +103,31 @@ impl Tree {
     /// last tree. Its neighbours return with it but are marked up one by one. Planning in between
     /// would leave it without parents, or make it the region's only gateway, pulling everything
     /// from the owners.
-    fn is_just_back(&mut self, nodes: &[Node], now: WallTime) -> bool {
+    fn is_rejoining(&mut self, nodes: &[Node], now: WallTime) -> bool {
         let me = self.me.0;
         let is_up = |nodes: &[Node]| nodes.iter().any(|node| node.id == me && node.usable);
         if !is_up(nodes) {
             self.down_at = Some(now);
         }
-        let is_past = |at: WallTime| now.micros_since(at) >= NEIGHBOURS_WITHIN_MICROS;
+        let is_past = |at: WallTime| now.micros_since(at) >= REJOIN_SETTLE_MICROS;
         self.down_at.take_if(|at| is_past(*at));
         // A restarted node has no tree to keep.
         self.down_at.is_some() && is_up(&self.nodes)
     }
 
     /// Reads the cluster's tree policy and returns whether it changed.
-    fn agree(&mut self, view: &View) -> bool {
+    fn read_policy(&mut self, view: &View) -> bool {
         let version = view.config().version;
         if version == self.config {
             return false;
         }
         self.config = version;
-        let before = (self.options, std::mem::replace(&mut self.links, agreed::links(view)));
-        if let Some(agreed) = agreed::read(view).filter(|agreed| *agreed != self.options) {
+        let before = (self.options, std::mem::replace(&mut self.links, tree_policy::links(view)));
+        if let Some(agreed) = tree_policy::read(view).filter(|agreed| *agreed != self.options) {
             self.options = agreed;
         }
-        if let Some(objection) = self.wish.objection(self.options) {
-            tracing::warn!("{objection}");
+        if let Some(conflict_warning) = self.overrides.conflict_warning(self.options) {
+            tracing::warn!("{conflict_warning}");
         }
         before.0 != self.options || before.1 != self.links
     }
@@ -165,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_is_back_keeps_its_last_tree_until_the_cluster_knows_of_its_neighbours_too() {
+    fn a_rejoining_node_keeps_its_tree_until_its_neighbours_are_marked_up() {
         let node = |id: u64, usable: bool| Node {
             id,
             role: Role::Relay,
@@ -174,15 +174,18 @@ mod tests {
             usable,
             draining: false,
         };
-        let mut tree = Tree::new(NodeId(2), TreeWish::default());
+        let mut tree = Tree::new(NodeId(2), TreeOverrides::default());
         let at = |ms: i64| WallTime(1_700_000_000_000_000 + ms * 1_000);
-        assert!(!tree.is_just_back(&[node(1, true), node(2, false)], at(0)), "there is no other");
+        assert!(!tree.is_rejoining(&[node(1, true), node(2, false)], at(0)), "no tree to keep");
         tree.nodes = vec![node(1, true), node(2, false)];
-        assert!(!tree.is_just_back(&[node(1, true), node(2, true)], at(1)), "nor one with it");
+        assert!(
+            !tree.is_rejoining(&[node(1, true), node(2, true)], at(1)),
+            "the last tree lacks it"
+        );
         tree.nodes = vec![node(1, true), node(2, true)];
-        assert!(!tree.is_just_back(&[node(1, false), node(2, true)], at(5_000)));
-        assert!(tree.is_just_back(&[node(1, false), node(2, false)], at(6_000)));
-        assert!(tree.is_just_back(&[node(1, false), node(2, true)], at(6_999)));
-        assert!(!tree.is_just_back(&[node(1, true), node(2, true)], at(7_000)));
+        assert!(!tree.is_rejoining(&[node(1, false), node(2, true)], at(5_000)));
+        assert!(tree.is_rejoining(&[node(1, false), node(2, false)], at(6_000)));
+        assert!(tree.is_rejoining(&[node(1, false), node(2, true)], at(6_999)));
+        assert!(!tree.is_rejoining(&[node(1, true), node(2, true)], at(7_000)));
     }
 }

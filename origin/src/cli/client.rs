@@ -47,7 +47,7 @@ fn find(args: &FindArgs) -> anyhow::Result<String> {
         }
         _ => {}
     }
-    anyhow::ensure!(http.enabled, "a node with [http] enabled = false has no API to ask");
+    anyhow::ensure!(http.enabled, "a node with [http] enabled = false has no API");
     Ok(api_url(http.listen))
 }
 
@@ -55,14 +55,14 @@ fn find(args: &FindArgs) -> anyhow::Result<String> {
 ///
 /// # Errors
 /// The node is unreachable, or refuses with its own message.
-pub(super) fn ask(args: &FindArgs, method: Method, path: &str) -> anyhow::Result<Value> {
+pub(super) fn call(args: &FindArgs, method: Method, path: &str) -> anyhow::Result<Value> {
     send(args, method, path, None)
 }
 
 /// Sends a request with an optional JSON body.
 ///
 /// # Errors
-/// As [`ask`].
+/// As [`call`].
 pub(super) fn send(
     args: &FindArgs,
     method: Method,

@@ -17,9 +17,9 @@ use headwater_media::StreamName;
 use http::Method;
 use serde_json::Value as Json;
 
-use super::client::{ask, send};
+use super::client::{call, send};
 use super::table::Table;
-use super::{FindArgs, complain, say, tree};
+use super::{FindArgs, print, print_error, tree};
 use crate::config::{Config, Input, NodeRole, Value as _};
 
 #[derive(Subcommand, Debug)]
@@ -147,12 +147,12 @@ pub(super) fn run(command: ClusterCommand) -> anyhow::Result<()> {
             let body: HashMap<&str, u32> = given.collect();
             let body = serde_json::to_value(body)?;
             send(&find, Method::PUT, "/api/v1/cluster/tree", Some(&body))?;
-            say("all nodes plan anew\n")
+            print("tree options changed: all nodes are replanning\n")
         }
         ClusterCommand::Drain { node, end, find } => drain(&find, &node, end),
         ClusterCommand::Remove { node, find } => {
-            ask(&find, Method::DELETE, &format!("/api/v1/cluster/nodes/{node}"))?;
-            say(&format!("{node} is removed\n"))
+            call(&find, Method::DELETE, &format!("/api/v1/cluster/nodes/{node}"))?;
+            print(&format!("{node} is removed\n"))
         }
         ClusterCommand::Recover { force, folder } => recover(&folder, force),
     }
@@ -163,11 +163,11 @@ fn init(folder: &FolderArgs) -> anyhow::Result<()> {
     let config = Config::load(folder.config.as_deref(), &[])?;
     anyhow::ensure!(
         config.values().cluster.role == NodeRole::Origin,
-        "a cluster's first node is an origin, and the configuration says that this one is a relay"
+        "a cluster's first node must be an origin: set [cluster] role = \"origin\""
     );
     let identity = Identity::init(&data, SystemTime::now())?;
     let subject = identity.subject();
-    say(&format!(
+    print(&format!(
         "{} is node {} of the new cluster {}\n",
         data.display(),
         subject.node,
@@ -186,73 +186,71 @@ fn join_token(find: &FindArgs, expires: Duration, role: NodeRole) -> anyhow::Res
     let text = |key| answer.get(key).and_then(Json::as_str);
     let token = text("token").context("the node's answer has no token")?;
     if let Some(end) = text("expires") {
-        let whom = if role == NodeRole::Relay { "relay" } else { "node" };
-        complain(&format!("for one {whom}, until {end}"));
+        let kind = if role == NodeRole::Relay { "relay" } else { "node" };
+        print_error(&format!("for one {kind}, until {end}"));
     }
-    say(&format!("{token}\n"))
+    print(&format!("{token}\n"))
 }
 
 fn status(find: &FindArgs, json: bool) -> anyhow::Result<()> {
-    let answer = ask(find, Method::GET, "/api/v1/cluster")?;
+    let answer = call(find, Method::GET, "/api/v1/cluster")?;
     if json {
-        return say(&format!("{}\n", serde_json::to_string_pretty(&answer)?));
+        return print(&format!("{}\n", serde_json::to_string_pretty(&answer)?));
     }
-    say(&description(&answer))
+    print(&description(&answer))
 }
 
 fn drain(find: &FindArgs, node: &str, end: bool) -> anyhow::Result<()> {
     let path = format!("/api/v1/cluster/nodes/{node}/drain");
     if end {
-        ask(find, Method::DELETE, &path)?;
-        return say(&format!("{node} takes publishers again\n"));
+        call(find, Method::DELETE, &path)?;
+        return print(&format!("{node} accepts publishers again\n"));
     }
-    ask(find, Method::PUT, &path)?;
-    say(&format!("{node} drains: it takes no new publishers until it is started anew\n"))?;
-    let cluster = ask(find, Method::GET, "/api/v1/cluster")?;
+    call(find, Method::PUT, &path)?;
+    print(&format!("{node} is draining: it accepts no new publishers until it restarts\n"))?;
+    let cluster = call(find, Method::GET, "/api/v1/cluster")?;
     let nodes = cluster.get("nodes").and_then(Json::as_array).map_or(&[][..], Vec::as_slice);
     if !nodes.iter().any(|node| node["role"] == "origin" && node["state"] == "up") {
-        complain(&format!(
-            "WARNING: no origin is left that takes publishers; to undo it: headwater cluster drain --end {node}{}",
-            find.words()
+        print_error(&format!(
+            "WARNING: no origin is left to accept publishers; to undo: headwater cluster drain --end {node}{}",
+            find.to_flags()
         ));
     }
     Ok(())
 }
 
 fn explain(find: &FindArgs, stream: &StreamName, json: bool) -> anyhow::Result<()> {
-    let answer = ask(find, Method::GET, &format!("/api/v1/cluster/tree/{stream}?coming=all"))?;
+    let answer = call(find, Method::GET, &format!("/api/v1/cluster/tree/{stream}?coming=all"))?;
     if json {
-        return say(&format!("{}\n", serde_json::to_string_pretty(&answer)?));
+        return print(&format!("{}\n", serde_json::to_string_pretty(&answer)?));
     }
-    say(&tree::drawing(&answer))
+    print(&tree::draw(&answer))
 }
 
 /// The warning shown before a recovery.
 const RECOVER: &str = "\
-This makes the node of the data folder a cluster of its own, with what it knows. It is meant for one \
-case: most of the cluster's origins are lost for good.
-- What the lost nodes had decided and this one had not yet heard is gone: the claims and ends of \
-streams of the last moments. Give the origin that was up to date last; `applied` in `cluster status \
---json` tells.
-- All other origins are removed. They must never run again on their old data: if they are alive, \
-there are two clusters that give the same numbers. Stop them first; they join anew with empty data \
-folders.";
+This turns the data folder's node into a cluster of one, with the state that it has. Use it only \
+when most of the cluster's origins are permanently lost.
+- Changes that this node had not received are lost: the most recent claims and stream ends. Choose \
+the most up-to-date origin; see `applied` in `cluster status --json`.
+- All other origins are removed. They must never run again on their old data, or two clusters will \
+assign the same numbers. Stop them first, then rejoin them with empty data folders.";
 
 fn recover(folder: &FolderArgs, force: bool) -> anyhow::Result<()> {
     let data = folder.data()?;
     let command = format!("headwater cluster recover --force --data {}", data.display());
-    anyhow::ensure!(force, "{RECOVER}\nTo do it: {command}");
+    anyhow::ensure!(force, "{RECOVER}\nTo proceed: {command}");
     if !Folder::exists(&data) {
-        anyhow::bail!("{} is no node's data folder", data.display());
+        anyhow::bail!("{} is not a node's data folder", data.display());
     }
-    complain(&format!("WARNING: {RECOVER}\nThe data folder is {}", data.display()));
+    print_error(&format!("WARNING: {RECOVER}\nThe data folder is {}", data.display()));
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.context("cannot start the runtime")?;
     let first = floor_of_unknown(Clock::start().now());
     let done = runtime.block_on(async { Box::pin(recover_force(&data, first)).await })?;
     let removed: Vec<_> = done.removed.iter().map(ToString::to_string).collect();
     let removed = if removed.is_empty() { "none".to_owned() } else { removed.join(", ") };
-    say(&format!(
+    print(&format!(
         "node {} is a cluster of its own from entry {} on; removed: {removed}\n",
         done.node, done.last_index
     ))
@@ -301,7 +299,7 @@ fn description(answer: &Json) -> String {
         Some(fault) => out += &format!("FAULT of this node: {fault}\n"),
         None if !is(answer, "quorum") => {
             out += &format!(
-                "NO QUORUM: {NO_QUORUM}; live streams go on, new publishers are refused\n"
+                "NO QUORUM: {NO_QUORUM}; live streams continue, new publishers are refused\n"
             );
         }
         None => {}
@@ -312,8 +310,9 @@ fn description(answer: &Json) -> String {
     for node in nodes.iter().filter(|node| !is(node, "connected")) {
         let why = text(node, "error");
         if node.get("id") == answer.get("this") {
-            out +=
-                &format!("no origin feeds this relay, which goes on with what it knows: {why}\n");
+            out += &format!(
+                "no origin feeds this relay, which continues with its last known state: {why}\n"
+            );
             continue;
         }
         out += &format!("no connection to {} ({}): {why}\n", text(node, "name"), text(node, "id"));
@@ -351,14 +350,14 @@ no connection to a-long-name (2): silent
         answer["warning"] = "it has no effect".into();
         answer["quorum"] = false.into();
         answer["nodes"] = serde_json::json!([]);
-        let told = description(&answer);
+        let text = description(&answer);
         for line in ["WITHOUT A LEADER", "NO QUORUM", "WARNING: it has no effect"] {
-            assert!(told.contains(line), "{told}");
+            assert!(text.contains(line), "{text}");
         }
         answer["fault"] = "its disk is full".into();
-        let told = description(&answer);
-        assert!(told.contains("FAULT of this node: its disk is full"), "{told}");
-        assert!(!told.contains("NO QUORUM"), "the others may be well: {told}");
+        let text = description(&answer);
+        assert!(text.contains("FAULT of this node: its disk is full"), "{text}");
+        assert!(!text.contains("NO QUORUM"), "the others may have a quorum: {text}");
         assert_eq!(description(&Json::Null).lines().count(), 3);
     }
 

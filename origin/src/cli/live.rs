@@ -4,8 +4,8 @@ use headwater_media::{SessionId, StreamName};
 use http::Method;
 use serde_json::Value;
 
-use super::client::ask;
-use super::{FindArgs, say};
+use super::client::call;
+use super::{FindArgs, print};
 
 /// Lists streams, or shows one with its sessions.
 pub(super) fn streams(
@@ -14,34 +14,34 @@ pub(super) fn streams(
     json: bool,
 ) -> anyhow::Result<()> {
     let Some(name) = name else {
-        let answer = ask(find, Method::GET, "/api/v1/streams")?;
-        return if json { say_json(&answer) } else { say(&table(&answer)) };
+        let answer = call(find, Method::GET, "/api/v1/streams")?;
+        return if json { print_json(&answer) } else { print(&table(&answer)) };
     };
-    let mut stream = ask(find, Method::GET, &format!("/api/v1/streams/{name}"))?;
+    let mut stream = call(find, Method::GET, &format!("/api/v1/streams/{name}"))?;
     let mut sessions =
-        ask(find, Method::GET, &format!("/api/v1/sessions?stream={name}&limit={}", u32::MAX))?;
+        call(find, Method::GET, &format!("/api/v1/sessions?stream={name}&limit={}", u32::MAX))?;
     let sessions = sessions.get_mut("sessions").map(Value::take).unwrap_or_default();
     if json {
         if let Some(members) = stream.as_object_mut() {
             members.insert("sessions".into(), sessions);
         }
-        say_json(&stream)
+        print_json(&stream)
     } else {
-        say(&description(&stream, &sessions))
+        print(&description(&stream, &sessions))
     }
 }
 
-fn say_json(value: &Value) -> anyhow::Result<()> {
-    say(&format!("{}\n", serde_json::to_string_pretty(value)?))
+fn print_json(value: &Value) -> anyhow::Result<()> {
+    print(&format!("{}\n", serde_json::to_string_pretty(value)?))
 }
 
 /// Ends a session.
 pub(super) fn kick(find: &FindArgs, id: SessionId, json: bool) -> anyhow::Result<()> {
-    ask(find, Method::DELETE, &format!("/api/v1/sessions/{id}"))?;
+    call(find, Method::DELETE, &format!("/api/v1/sessions/{id}"))?;
     if json {
-        say(&format!("{}\n", serde_json::json!({ "kicked": id.to_string() })))
+        print(&format!("{}\n", serde_json::json!({ "kicked": id.to_string() })))
     } else {
-        say(&format!("kicked {id}\n"))
+        print(&format!("kicked {id}\n"))
     }
 }
 

@@ -150,7 +150,7 @@ struct FindArgs {
 
 impl FindArgs {
     /// These options as flags, to append to a suggested command.
-    fn words(&self) -> String {
+    fn to_flags(&self) -> String {
         let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
         let given =
             [("--api", self.api.clone()), ("-c", path(&self.config)), ("--data", path(&self.data))];
@@ -171,12 +171,12 @@ pub fn main() -> ExitCode {
             match error.downcast_ref::<ConfigErrors>() {
                 // No prefix: editors and scripts expect `file:line:` at the start.
                 Some(errors) => {
-                    complain(&errors.to_string());
-                    if errors.are_of_flags() {
+                    print_error(&errors.to_string());
+                    if errors.is_usage_error() {
                         return ExitCode::from(BAD_USAGE);
                     }
                 }
-                None => complain(&format!("error: {}", told(&error))),
+                None => print_error(&format!("error: {}", format_error(&error))),
             }
             ExitCode::FAILURE
         }
@@ -184,19 +184,19 @@ pub fn main() -> ExitCode {
 }
 
 /// Formats an error with its causes, skipping those that a message already includes.
-fn told(error: &anyhow::Error) -> String {
+fn format_error(error: &anyhow::Error) -> String {
     let mut out = String::new();
     for cause in error.chain().map(ToString::to_string) {
         if !out.ends_with(&cause) {
-            let joint = if out.is_empty() { "" } else { ": " };
-            out = out + joint + &cause;
+            let separator = if out.is_empty() { "" } else { ": " };
+            out = out + separator + &cause;
         }
     }
     out
 }
 
 /// Writes to standard output, ignoring a closed pipe.
-fn say(text: &str) -> anyhow::Result<()> {
+fn print(text: &str) -> anyhow::Result<()> {
     let mut out = std::io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(error.into()),
@@ -205,7 +205,7 @@ fn say(text: &str) -> anyhow::Result<()> {
 }
 
 /// Writes a line to standard error, ignoring failure.
-fn complain(line: &str) {
+fn print_error(line: &str) {
     drop(writeln!(std::io::stderr(), "{line}"));
 }
 
@@ -216,11 +216,11 @@ fn run(cli: Cli) -> anyhow::Result<()> {
         Command::Check { file } => {
             let config = Config::load(Some(&file), &[])?;
             for warning in config.warnings() {
-                complain(&format!("warning: {warning}"));
+                print_error(&format!("warning: {warning}"));
             }
-            say(&format!("{} is fine\n", file.display()))
+            print(&format!("{} is fine\n", file.display()))
         }
-        Command::Config(ConfigCommand::Default) => say(&default_file()),
+        Command::Config(ConfigCommand::Default) => print(&default_file()),
         Command::Cluster(command) => cluster::run(command),
         Command::Streams { name, json, find } => live::streams(&find, name.as_ref(), json),
         Command::Kick { session, json, find } => live::kick(&find, session, json),

@@ -10,16 +10,16 @@ use tokio_util::sync::CancellationToken;
 use crate::config::{Config, Demo};
 use crate::demo::{self, DemoOptions};
 use crate::node::{Node, api_url};
-use crate::{descriptors, logging};
+use crate::{fd_limit, logging};
 
 /// Signals within this time of the first count as one.
-const SIGNALS_TOGETHER: Duration = Duration::from_millis(500);
+const SIGNAL_DEBOUNCE: Duration = Duration::from_millis(500);
 
 /// Runs a node, with the test stream if `demo` is set. SIGTERM or SIGINT drains it; a second signal
 /// exits immediately.
 pub(super) fn serve(config: Config, demo: bool) -> anyhow::Result<()> {
     let _log = logging::install(&config.values().log)?;
-    descriptors::raise(config.values());
+    fd_limit::raise(config.values());
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
@@ -29,12 +29,12 @@ pub(super) fn serve(config: Config, demo: bool) -> anyhow::Result<()> {
         let node = Node::bind(config).await?;
         let shutdown = CancellationToken::new();
         if demo {
-            begin_demo(&node, shutdown.clone());
+            start_demo(&node, shutdown.clone());
         }
         let mut running = std::pin::pin!(node.run(shutdown.clone()));
         tokio::select! {
             ended = &mut running => return ended,
-            name = signals.next() => tracing::info!("{name}: once more ends at once"),
+            name = signals.next() => tracing::info!("{name}: draining; a second signal exits immediately"),
         }
         shutdown.cancel();
         // `timeout` and similar tools signal both the process and its group.
@@ -44,12 +44,12 @@ pub(super) fn serve(config: Config, demo: bool) -> anyhow::Result<()> {
                     signals.next().await;
                 }
             };
-            let _ = tokio::time::timeout(SIGNALS_TOGETHER, rest).await;
+            let _ = tokio::time::timeout(SIGNAL_DEBOUNCE, rest).await;
             signals.next().await
         };
         tokio::select! {
             ended = running => ended,
-            name = again => anyhow::bail!("{name} came again: ended without draining"),
+            name = again => anyhow::bail!("second {name}: exiting without draining"),
         }
     });
     // Do not wait for tasks that outlived the drain.
@@ -58,17 +58,17 @@ pub(super) fn serve(config: Config, demo: bool) -> anyhow::Result<()> {
 }
 
 /// Publishes the test stream and prints its player URL.
-fn begin_demo(node: &Node, shutdown: CancellationToken) {
+fn start_demo(node: &Node, shutdown: CancellationToken) {
     let app = node.app();
     let options = demo_options(&app.config.values().demo);
     match node.addresses().http {
         Some(http) => {
             let page = format!("{}/play/{}\n", api_url(http), options.stream);
-            if let Err(error) = super::say(&page) {
+            if let Err(error) = super::print(&page) {
                 tracing::warn!(%error, "cannot print the demo's page");
             }
         }
-        None => tracing::warn!("no page shows the demo: [http] enabled = false"),
+        None => tracing::warn!("the demo has no player page: [http] enabled = false"),
     }
     let (streams, sessions, clock) = (app.streams.clone(), app.sessions.clone(), app.clock);
     tokio::spawn(async move {
@@ -121,7 +121,7 @@ impl Signals {
                 return "SIGHUP";
             }
             tracing::warn!(
-                "SIGHUP: nothing is read anew; restart the node to change its configuration"
+                "SIGHUP: reloading is not supported; restart the node to change its configuration"
             );
         }
     }

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use serde_json::Value as Json;
 
 /// Draws a response of `/api/v1/cluster/tree/{stream}`.
-pub(super) fn drawing(answer: &Json) -> String {
+pub(super) fn draw(answer: &Json) -> String {
     let nodes = answer.get("nodes").and_then(Json::as_array).map_or(&[][..], Vec::as_slice);
     let names: HashMap<u64, String> =
         nodes.iter().filter_map(|node| Some((number(node, "id")?, title(node)))).collect();
@@ -18,7 +18,7 @@ pub(super) fn drawing(answer: &Json) -> String {
     let figure = |key| number(answer, key).map_or_else(|| "-".to_owned(), |n| n.to_string());
     let mut out = format!(
         "{}, epoch {}: {} nodes, {} hops at most; seen from node {}\
-         \n{} gateways a region, {} children a node at most\n",
+         \n{} gateways per region, {} children per node at most\n",
         text(answer, "stream"),
         figure("epoch"),
         nodes.len(),
@@ -33,41 +33,40 @@ pub(super) fn drawing(answer: &Json) -> String {
         .filter(|node| number(node, "parent").is_none())
         .map(|node| (node, String::new(), String::new()))
         .collect();
-    while let Some((node, before, below)) = left.pop() {
-        out += &format!("{before}{}\n", described(node, &names));
-        let mine = number(node, "id").and_then(|id| children.remove(&id)).unwrap_or_default();
-        for (at, child) in mine.iter().enumerate().rev() {
-            let (turn, line) =
-                if at + 1 == mine.len() { ("└─ ", "   ") } else { ("├─ ", "│  ") };
-            left.push((child, format!("{below}{turn}"), format!("{below}{line}")));
+    while let Some((node, prefix, indent)) = left.pop() {
+        out += &format!("{prefix}{}\n", describe_node(node, &names));
+        let own = number(node, "id").and_then(|id| children.remove(&id)).unwrap_or_default();
+        for (at, child) in own.iter().enumerate().rev() {
+            let (branch, line) =
+                if at + 1 == own.len() { ("└─ ", "   ") } else { ("├─ ", "│  ") };
+            left.push((child, format!("{indent}{branch}"), format!("{indent}{line}")));
         }
     }
     out
 }
 
-fn described(node: &Json, names: &HashMap<u64, String>) -> String {
-    let mut words = format!("{} {}, {}", title(node), text(node, "region"), text(node, "role"));
+fn describe_node(node: &Json, names: &HashMap<u64, String>) -> String {
+    let mut line = format!("{} {}, {}", title(node), text(node, "region"), text(node, "role"));
     if text(node, "state") != "up" {
-        words += &format!(", {}", text(node, "state"));
+        line += &format!(", {}", text(node, "state"));
     }
-    words += &format!(": {}", text(node, "reason"));
+    line += &format!(": {}", text(node, "reason"));
     if let Some(second) = number(node, "second") {
         let name = names.get(&second).cloned().unwrap_or_else(|| second.to_string());
-        words += &format!("; else from {name}");
+        line += &format!("; else from {name}");
     }
-    let Some(coming) = node.get("coming").filter(|coming| coming.is_object()) else { return words };
-    if let Some(parent) = number(coming, "parent")
+    let Some(stats) = node.get("coming").filter(|stats| stats.is_object()) else { return line };
+    if let Some(parent) = number(stats, "parent")
         && Some(parent) != number(node, "parent")
     {
         let name = names.get(&parent).cloned().unwrap_or_else(|| parent.to_string());
-        words += &format!("; now from {name}");
+        line += &format!("; now from {name}");
     }
     // The capture time of SRT and RTMP frames is unknown to the owner.
-    if let Some(delay) = coming.get("delay_ms").and_then(Json::as_f64).filter(|delay| *delay > 0.0)
-    {
-        words += &format!("; {delay:.0} ms behind the camera");
+    if let Some(delay) = stats.get("delay_ms").and_then(Json::as_f64).filter(|delay| *delay > 0.0) {
+        line += &format!("; {delay:.0} ms behind the camera");
     }
-    words
+    line
 }
 
 fn title(node: &Json) -> String {
@@ -88,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_node_stands_under_its_parent_with_the_reason_and_the_way_out() {
+    fn each_node_is_drawn_under_its_parent_with_the_reason_and_its_backup() {
         let node = |id: u64, parent: Option<u64>, second: Option<u64>, region: &str, why: &str| {
             serde_json::json!({
                 "id": id, "name": format!("n{id}"), "role": "relay", "region": region,
@@ -109,21 +108,21 @@ mod tests {
         });
         let expected = "\
 a/b, epoch 7: 5 nodes, 2 hops at most; seen from node 3
-2 gateways a region, 32 children a node at most
+2 gateways per region, 32 children per node at most
 n1 (1) eu, relay: owns it
 ├─ n3 (3) us, relay: gateway 1 of its region; else from n2 (2)
 │  └─ n4 (4) us, relay, draining: from a gateway of its region; else from n5 (5); now from n5 (5); 42 ms behind the camera
 ├─ n5 (5) us, relay: gateway 2 of its region; else from n2 (2)
 └─ n2 (2) eu, relay: in the owner's region
 ";
-        assert_eq!(drawing(&answer), expected);
-        assert_eq!(drawing(&Json::Null).lines().count(), 2);
+        assert_eq!(draw(&answer), expected);
+        assert_eq!(draw(&Json::Null).lines().count(), 2);
     }
 
     #[test]
-    fn an_answer_that_makes_no_tree_is_drawn_as_far_as_it_does() {
+    fn nodes_in_a_cycle_are_not_drawn() {
         let node = |id: u64, parent: u64| serde_json::json!({ "id": id, "parent": parent });
         let answer = serde_json::json!({ "nodes": [node(1, 2), node(2, 1)] });
-        assert_eq!(drawing(&answer).lines().count(), 2);
+        assert_eq!(draw(&answer).lines().count(), 2);
     }
 }

@@ -13,8 +13,8 @@ pub(super) fn bind(reading: &mut Reading) {
     let (http, webrtc) = (free("http.listen"), free("webrtc.listen"));
     let (srt, rtmp) = (free("srt.listen"), free("rtmp.listen"));
     // Other nodes cannot connect to a wildcard address unless `advertise` is set.
-    let is_told = !ip.is_unspecified() || reading.raw.cluster.advertise.is_some();
-    let cluster = free("cluster.listen") && is_told;
+    let is_reachable = !ip.is_unspecified() || reading.raw.cluster.advertise.is_some();
+    let cluster = free("cluster.listen") && is_reachable;
     let raw = &mut reading.raw;
     for (moves, listen) in [
         (http, &mut raw.http.listen),
@@ -34,7 +34,7 @@ pub(super) fn check(reading: &mut Reading) {
     let raw = reading.raw.clone();
     if raw.media.max_group > raw.media.window {
         let (window, group) = (raw.media.window.render(), raw.media.max_group.render());
-        blame(
+        conflict(
             reading,
             ("media.max_group", format!("must not be longer than media.window, which is {window}")),
             ("media.window", format!("must not be shorter than media.max_group, which is {group}")),
@@ -42,7 +42,7 @@ pub(super) fn check(reading: &mut Reading) {
     }
     if raw.limits.frame_bytes > raw.limits.track_bytes {
         let (track, frame) = (raw.limits.track_bytes.render(), raw.limits.frame_bytes.render());
-        blame(
+        conflict(
             reading,
             (
                 "limits.frame_bytes",
@@ -55,7 +55,7 @@ pub(super) fn check(reading: &mut Reading) {
         );
     }
     if raw.webrtc.enabled && !raw.http.enabled {
-        blame(
+        conflict(
             reading,
             ("webrtc.enabled", "needs http.enabled = true, which carries WHIP and WHEP".into()),
             ("http.enabled", "carries WHIP and WHEP: set webrtc.enabled = false too".into()),
@@ -64,37 +64,39 @@ pub(super) fn check(reading: &mut Reading) {
     let workers = u16::try_from(super::workers(&raw)).unwrap_or(u16::MAX);
     let first = raw.webrtc.listen.port();
     if raw.webrtc.enabled && first != 0 && first.checked_add(workers - 1).is_none() {
-        let message = format!("{workers} workers need as many ports from {first} on, up to 65535");
-        blame(reading, ("webrtc.workers", message.clone()), ("webrtc.listen", message));
+        let message = format!(
+            "{workers} workers need consecutive ports from {first}, which would exceed 65535"
+        );
+        conflict(reading, ("webrtc.workers", message.clone()), ("webrtc.listen", message));
     }
     collisions(reading, &raw, workers);
     if raw.cluster.enabled {
-        cluster_times(reading, &raw);
-        cluster_reach(reading, &raw);
+        cluster_timings(reading, &raw);
+        cluster_address(reading, &raw);
     }
-    joining(reading, &raw);
+    join_settings(reading, &raw);
 }
 
 /// Rejects timings that would cause needless elections or false failure detection.
-fn cluster_times(reading: &mut Reading, raw: &RawConfig) {
+fn cluster_timings(reading: &mut Reading, raw: &RawConfig) {
     let own = &raw.cluster;
     let (least, most) = (own.election_min.render(), own.election_max.render());
     if own.election_min < own.heartbeat * 2 {
         let heartbeat = own.heartbeat.render();
-        blame(
+        conflict(
             reading,
             (
                 "cluster.heartbeat",
-                format!("must be half of cluster.election_min at most, which is {least}"),
+                format!("must be at most half of cluster.election_min, which is {least}"),
             ),
             (
                 "cluster.election_min",
-                format!("must be twice cluster.heartbeat at least, which is {heartbeat}"),
+                format!("must be at least twice cluster.heartbeat, which is {heartbeat}"),
             ),
         );
     }
     if own.election_min >= own.election_max {
-        blame(
+        conflict(
             reading,
             (
                 "cluster.election_min",
@@ -108,48 +110,52 @@ fn cluster_times(reading: &mut Reading, raw: &RawConfig) {
     }
     if own.suspect_after < own.keep_alive * 2 {
         let (suspect, keep_alive) = (own.suspect_after.render(), own.keep_alive.render());
-        blame(
+        conflict(
             reading,
             (
                 "cluster.suspect_after",
-                format!("must be twice cluster.keep_alive at least, which is {keep_alive}"),
+                format!("must be at least twice cluster.keep_alive, which is {keep_alive}"),
             ),
             (
                 "cluster.keep_alive",
-                format!("must be half of cluster.suspect_after at most, which is {suspect}"),
+                format!("must be at most half of cluster.suspect_after, which is {suspect}"),
             ),
         );
     }
 }
 
 /// Checks that other nodes can reach the cluster address.
-fn cluster_reach(reading: &mut Reading, raw: &RawConfig) {
+fn cluster_address(reading: &mut Reading, raw: &RawConfig) {
     let own = &raw.cluster;
     let ip = own.listen.ip();
     if let Some(advertise) = &own.advertise {
         let host = advertise.host().trim_matches(['[', ']']);
-        let is_far = host.parse().map_or(host != "localhost", |ip: IpAddr| !ip.is_loopback());
-        if is_far && ip.is_loopback() {
+        let is_remote = host.parse().map_or(host != "localhost", |ip: IpAddr| !ip.is_loopback());
+        if is_remote && ip.is_loopback() {
             reading.warnings.push(format!(
-                "cluster.listen is {ip}, this machine's own: other machines do not reach it at {host} \
-                 (cluster.advertise); set it to 0.0.0.0, say"
+                "cluster.listen is {ip}, a loopback address: other machines cannot reach it at {host} \
+                 (cluster.advertise); set it to 0.0.0.0, for example"
             ));
         }
         return;
     }
     if ip.is_unspecified() {
-        let message = "is every interface: set cluster.advertise to the address at which the \
+        let message = "is a wildcard address: set cluster.advertise to the address at which the \
                        other nodes reach this one";
-        blame(reading, ("cluster.listen", message.into()), ("cluster.advertise", message.into()));
+        conflict(
+            reading,
+            ("cluster.listen", message.into()),
+            ("cluster.advertise", message.into()),
+        );
     }
     let join = own.join.as_ref().map(|join| join.host().trim_matches(['[', ']']));
-    let far = join.and_then(|host| host.parse::<IpAddr>().ok()).filter(|ip| !ip.is_loopback());
-    if let Some(far) = far
+    let remote = join.and_then(|host| host.parse::<IpAddr>().ok()).filter(|ip| !ip.is_loopback());
+    if let Some(remote) = remote
         && ip.is_loopback()
     {
-        blame(
+        conflict(
             reading,
-            ("cluster.listen", format!("{ip} is this machine's own, where {far} cannot reach it")),
+            ("cluster.listen", format!("{ip} is a loopback address, which {remote} cannot reach")),
             (
                 "cluster.join",
                 format!("cannot reach cluster.listen, which is {ip}: set it to another address"),
@@ -159,10 +165,10 @@ fn cluster_reach(reading: &mut Reading, raw: &RawConfig) {
 }
 
 /// Checks that the join settings are complete and consistent.
-fn joining(reading: &mut Reading, raw: &RawConfig) {
+fn join_settings(reading: &mut Reading, raw: &RawConfig) {
     let own = &raw.cluster;
     if own.join.is_some() && !own.enabled {
-        blame(
+        conflict(
             reading,
             ("cluster.join", "needs cluster.enabled = true".into()),
             ("cluster.enabled", "must be true to join others (cluster.join)".into()),
@@ -170,22 +176,21 @@ fn joining(reading: &mut Reading, raw: &RawConfig) {
     }
     if own.join_token.is_some() && own.join_token_file.is_some() {
         let message = "give cluster.join_token or cluster.join_token_file, not both";
-        blame(
+        conflict(
             reading,
             ("cluster.join_token_file", message.into()),
             ("cluster.join_token", message.into()),
         );
     }
     if own.join.is_none() && (own.join_token.is_some() || own.join_token_file.is_some()) {
-        let warning = "there is a join token but no cluster.join (--join) that says where to join: \
-                       the token is not used";
+        let warning = "the join token is ignored: set cluster.join (--join) to the address to join";
         reading.warnings.push(warning.into());
     }
 }
 
 /// Reports a conflict on the first of two keys that was set explicitly: a default has no line to
 /// point to.
-fn blame(reading: &mut Reading, one: (&str, String), other: (&str, String)) {
+fn conflict(reading: &mut Reading, one: (&str, String), other: (&str, String)) {
     let given = |key: &str| reading.origin(key) != Origin::Default;
     let (key, message) = if given(one.0) || !given(other.0) { one } else { other };
     let origin = reading.origin(key);
@@ -209,9 +214,9 @@ fn collisions(reading: &mut Reading, raw: &RawConfig, workers: u16) {
             for (other_key, other_on, other, other_ports) in listeners.iter().take(index) {
                 if *on && *other_on && overlap((*address, *ports), (*other, *other_ports)) {
                     let taken = |address: &SocketAddr, by: &str| {
-                        format!("{address} ({transport}) is taken by {by} already")
+                        format!("{address} ({transport}) is already used by {by}")
                     };
-                    blame(
+                    conflict(
                         reading,
                         (*key, taken(address, other_key)),
                         (*other_key, taken(other, key)),
@@ -235,7 +240,7 @@ mod tests {
     use crate::config::{Config, Origin};
 
     #[test]
-    fn values_that_do_not_fit_together_are_told_with_the_line_of_one() {
+    fn conflicting_values_are_reported_on_the_line_of_one_of_them() {
         for (text, line, key) in [
             ("[media]\nwindow = \"5s\"\nmax_group = \"10s\"", 3, "media.max_group"),
             ("[limits]\ntrack_bytes = \"1MiB\"\nframe_bytes = \"2MiB\"", 3, "limits.frame_bytes"),
@@ -264,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_join_token_is_given_once_and_is_of_no_use_without_a_place_to_join() {
+    fn a_join_token_has_one_source_and_needs_a_join_address() {
         let both = "[cluster]\njoin_token_file = \"f\"";
         let token = headwater_cluster::identity::JoinToken::create(
             headwater_cluster::identity::ClusterId::from_bytes([1; 16]),
@@ -283,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn listeners_on_any_free_port_or_switched_off_do_not_collide() {
+    fn listeners_on_port_0_or_disabled_do_not_collide() {
         let text = "[http]\nlisten = \"127.0.0.1:0\"\n[rtmp]\nlisten = \"127.0.0.1:0\"\n\
                     [srt]\nenabled = false\nlisten = \"0.0.0.0:8189\"";
         assert!(Config::read(Some(("f", text)), &[], []).is_ok());

@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn base_urls_have_a_scheme_and_a_host_and_nothing_behind() {
+    fn base_urls_have_a_scheme_and_a_host_and_no_query_or_user() {
         let urls: Vec<BaseUrl> = read("http://10.0.0.1:8080/, https://a.example/live").unwrap();
         let texts: Vec<_> = urls.iter().map(BaseUrl::as_str).collect();
         assert_eq!(texts, ["http://10.0.0.1:8080", "https://a.example/live"]);
@@ -182,20 +182,20 @@ mod tests {
     }
 
     #[test]
-    fn every_value_reads_back_what_it_writes_and_none_is_empty() {
-        fn round<T: Value + PartialEq + std::fmt::Debug>(value: T) {
+    fn values_round_trip_and_none_is_the_empty_string() {
+        fn round_trip<T: Value + PartialEq + std::fmt::Debug>(value: T) {
             let text = format!("k = {}", value.render());
             let table = toml::de::DeTable::parse(&text).unwrap();
             let read = T::read(Input::Toml(table.get_ref().get("k").unwrap().get_ref()));
             assert_eq!(read, Some(value), "{text}");
         }
-        round(read::<HostPort>("[::1]:80"));
-        round(None::<HostPort>);
-        round(read::<Vec<BaseUrl>>("http://a,https://b").unwrap());
-        round(read::<NodeName>("origin-1"));
-        round(read::<Region>("eu-west").unwrap());
+        round_trip(read::<HostPort>("[::1]:80"));
+        round_trip(None::<HostPort>);
+        round_trip(read::<Vec<BaseUrl>>("http://a,https://b").unwrap());
+        round_trip(read::<NodeName>("origin-1"));
+        round_trip(read::<Region>("eu-west").unwrap());
         let token = JoinToken::create(ClusterId::from_bytes([7; 16]), b"ca").unwrap();
-        round(Some(token));
+        round_trip(Some(token));
         assert_eq!(read::<Option<HostPort>>(""), Some(None));
         assert_eq!(read::<Option<HostPort>>("nonsense"), None);
     }

@@ -19,21 +19,21 @@ impl StreamGlob {
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let allowed = |c: char| c.is_ascii_alphanumeric() || "._~-/*".contains(c);
-        let fits = (1..=BYTES_MAX).contains(&text.len()) && text.chars().all(allowed);
+        let valid = (1..=BYTES_MAX).contains(&text.len()) && text.chars().all(allowed);
         let segments = !text.split('/').any(str::is_empty);
-        (fits && segments && !text.contains("***")).then(|| Self(text.to_owned()))
+        (valid && segments && !text.contains("***")).then(|| Self(text.to_owned()))
     }
 
     /// Whether `name` matches.
     #[must_use]
     pub fn matches(&self, name: &StreamName) -> bool {
-        fits(self.0.as_bytes(), name.as_str().as_bytes())
+        glob_matches(self.0.as_bytes(), name.as_str().as_bytes())
     }
 }
 
 /// A backtracking point: a wildcard and the pattern after it.
 #[derive(Clone, Copy)]
-struct Star<'a> {
+struct Wildcard<'a> {
     deep: bool,
     pattern: &'a [u8],
     /// The part of the name that the wildcard has not consumed.
@@ -42,17 +42,17 @@ struct Star<'a> {
 
 /// Matches with limited backtracking: on a mismatch the latest wildcard consumes one more byte; if
 /// it cannot, the latest `**` before it does.
-fn fits<'a>(mut pattern: &'a [u8], mut name: &'a [u8]) -> bool {
-    let (mut shallow, mut deep): (Option<Star<'a>>, Option<Star<'a>>) = (None, None);
+fn glob_matches<'a>(mut pattern: &'a [u8], mut name: &'a [u8]) -> bool {
+    let (mut shallow, mut deep): (Option<Wildcard<'a>>, Option<Wildcard<'a>>) = (None, None);
     loop {
         match (pattern, name) {
             ([b'*', b'*', rest @ ..], _) => {
-                (shallow, deep) = (None, Some(Star { deep: true, pattern: rest, name }));
+                (shallow, deep) = (None, Some(Wildcard { deep: true, pattern: rest, name }));
                 pattern = rest;
                 continue;
             }
             ([b'*', rest @ ..], _) => {
-                shallow = Some(Star { deep: false, pattern: rest, name });
+                shallow = Some(Wildcard { deep: false, pattern: rest, name });
                 pattern = rest;
                 continue;
             }
@@ -63,16 +63,18 @@ fn fits<'a>(mut pattern: &'a [u8], mut name: &'a [u8]) -> bool {
             }
             _ => {}
         }
-        let more = |star: Star<'a>| match star.name {
-            [byte, tail @ ..] if star.deep || *byte != b'/' => Some(Star { name: tail, ..star }),
+        let more = |wildcard: Wildcard<'a>| match wildcard.name {
+            [byte, tail @ ..] if wildcard.deep || *byte != b'/' => {
+                Some(Wildcard { name: tail, ..wildcard })
+            }
             _ => None,
         };
         shallow = shallow.and_then(more);
         if shallow.is_none() {
             deep = deep.and_then(more);
         }
-        let Some(star) = shallow.or(deep) else { return false };
-        (pattern, name) = (star.pattern, star.name);
+        let Some(wildcard) = shallow.or(deep) else { return false };
+        (pattern, name) = (wildcard.pattern, wildcard.name);
     }
 }
 
@@ -134,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_name_could_fit_is_no_pattern() {
+    fn patterns_that_cannot_match_any_name_are_rejected() {
         for bad in ["", "/a", "a/", "a//b", "a b", "***", "ä", "a?"] {
             assert!(StreamGlob::parse(bad).is_none(), "{bad}");
         }
@@ -143,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hostile_pattern_takes_no_time() {
+    fn a_pathological_pattern_does_not_backtrack_exponentially() {
         let glob = StreamGlob::parse(&"*a".repeat(30)).unwrap();
         assert!(!glob.matches(&StreamName::parse(&"a".repeat(29)).unwrap()));
         let glob = StreamGlob::parse(&"**a*a".repeat(20)).unwrap();

@@ -3,9 +3,9 @@
 
 mod check;
 mod cluster;
+mod confusables;
 mod glob;
 mod ice;
-mod lookalike;
 mod page_origin;
 mod read;
 mod schema;
@@ -46,14 +46,14 @@ impl Config {
         flags: &[FlagValue],
         variables: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, ConfigErrors> {
-        Self::read_as(file, flags, variables, true)
+        Self::read_with(file, flags, variables, true)
     }
 
-    fn read_as(
+    fn read_with(
         file: Option<(&str, &str)>,
         flags: &[FlagValue],
         variables: impl IntoIterator<Item = (String, String)>,
-        is_whole: bool,
+        cross_check: bool,
     ) -> Result<Self, ConfigErrors> {
         let mut reading = Reading::default();
         if let Some((_, text)) = file {
@@ -63,7 +63,7 @@ impl Config {
         reading.variables(variables);
         let given = reading.given();
         check::bind(&mut reading);
-        if is_whole {
+        if cross_check {
             check::check(&mut reading);
         }
         let Reading { raw, mut errors, warnings, .. } = reading;
@@ -101,7 +101,7 @@ impl Config {
     /// # Errors
     /// The file cannot be read, or as [`Self::read`].
     pub fn load(path: Option<&Path>, flags: &[FlagValue]) -> anyhow::Result<Self> {
-        Self::load_as(path, flags, true)
+        Self::load_with(path, flags, true)
     }
 
     /// Like [`Self::load`], without validation across keys. For commands that only locate a running
@@ -110,10 +110,14 @@ impl Config {
     /// # Errors
     /// The file cannot be read, or a single value is invalid.
     pub fn load_parts(path: Option<&Path>) -> anyhow::Result<Self> {
-        Self::load_as(path, &[], false)
+        Self::load_with(path, &[], false)
     }
 
-    fn load_as(path: Option<&Path>, flags: &[FlagValue], is_whole: bool) -> anyhow::Result<Self> {
+    fn load_with(
+        path: Option<&Path>,
+        flags: &[FlagValue],
+        cross_check: bool,
+    ) -> anyhow::Result<Self> {
         let name = path.map(|path| path.display().to_string()).unwrap_or_default();
         let text = match path {
             Some(path) => {
@@ -133,7 +137,7 @@ impl Config {
         let variables = std::env::vars_os().filter_map(|(name, value)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))
         });
-        Ok(Self::read_as(file, flags, variables, is_whole)?)
+        Ok(Self::read_with(file, flags, variables, cross_check)?)
     }
 
     /// The values.
@@ -166,8 +170,7 @@ fn text(bytes: Vec<u8>) -> Result<String, ConfigError> {
     String::from_utf8(bytes).map_err(|error| {
         let before = error.as_bytes().iter().take(error.utf8_error().valid_up_to());
         let line = before.filter(|byte| **byte == b'\n').count() + 1;
-        let message =
-            "here is a character that is not UTF-8: save the file in that encoding".to_owned();
+        let message = "invalid UTF-8: save the file as UTF-8".to_owned();
         ConfigError { origin: Origin::Line(line), key: String::new(), message }
     })
 }
@@ -204,7 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_in_another_encoding_is_told_of_with_its_line() {
+    fn invalid_utf8_is_reported_with_its_line() {
         assert_eq!(text("[http]\n# für alle".into()).unwrap(), "[http]\n# für alle");
         let error = text(b"[http]\n# f\xfcr alle\n".to_vec()).unwrap_err();
         assert_eq!(error.origin, Origin::Line(2));

@@ -11,18 +11,18 @@ pub struct PageOrigin(String);
 impl PageOrigin {
     fn parse(text: &str) -> Option<Self> {
         let uri: Uri = text.parse().ok()?;
-        let own_port = match uri.scheme_str()? {
+        let default_port = match uri.scheme_str()? {
             "http" => 80,
             "https" => 443,
             _ => return None,
         };
         let host = uri.host().filter(|host| !host.is_empty())?;
-        let port = uri.port_u16().filter(|port| *port != own_port);
-        let is_alone = matches!(uri.path(), "" | "/") && uri.query().is_none();
+        let port = uri.port_u16().filter(|port| *port != default_port);
+        let has_no_path = matches!(uri.path(), "" | "/") && uri.query().is_none();
         let has_user = uri.authority().map(Authority::as_str).is_some_and(|it| it.contains('@'));
         let origin = format!("{}://{host}", uri.scheme_str()?).to_ascii_lowercase();
         let port = port.map(|port| format!(":{port}")).unwrap_or_default();
-        (is_alone && !has_user).then(|| Self(origin + &port))
+        (has_no_path && !has_user).then(|| Self(origin + &port))
     }
 
     /// The origin.

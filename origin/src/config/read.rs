@@ -6,7 +6,7 @@ use std::fmt;
 
 use toml::de::{DeTable, DeValue};
 
-use super::lookalike;
+use super::confusables;
 use super::schema::{RawConfig, Section, SetError};
 use super::value::Input;
 
@@ -46,7 +46,7 @@ pub struct ConfigErrors {
 impl ConfigErrors {
     /// Whether all errors are in command-line flags.
     #[must_use]
-    pub fn are_of_flags(&self) -> bool {
+    pub fn is_usage_error(&self) -> bool {
         self.errors.iter().all(|error| matches!(error.origin, Origin::Flag(_)))
     }
 }
@@ -121,8 +121,9 @@ impl Reading {
         let (table, errors) = DeTable::parse_recoverable(text);
         for error in errors {
             let line = error.span().map_or(1, |span| line_of(text, span.start));
-            let lookalike = text.lines().nth(line.saturating_sub(1)).and_then(lookalike::first_of);
-            let message = lookalike.unwrap_or_else(|| error.message().to_owned());
+            let confusable =
+                text.lines().nth(line.saturating_sub(1)).and_then(confusables::describe_first);
+            let message = confusable.unwrap_or_else(|| error.message().to_owned());
             self.error(Origin::Line(line), &key_at(text, line), message);
         }
         let broken: Vec<_> = self.errors.iter().map(|error| error.origin.clone()).collect();
@@ -142,15 +143,16 @@ impl Reading {
             }
         }
         // On a line with a syntax error, drop the follow-on errors.
-        let mut place = 0;
+        let mut position = 0;
         self.errors.retain(|error| {
-            place += 1;
-            place <= broken.len() || !broken.contains(&error.origin)
+            position += 1;
+            position <= broken.len() || !broken.contains(&error.origin)
         });
         for error in self.errors.iter_mut().skip(broken.len()) {
             let Origin::Line(line) = error.origin else { continue };
-            let lookalike = text.lines().nth(line.saturating_sub(1)).and_then(lookalike::first_of);
-            error.message.extend(lookalike.map(|named| format!("; {named}")));
+            let confusable =
+                text.lines().nth(line.saturating_sub(1)).and_then(confusables::describe_first);
+            error.message.extend(confusable.map(|named| format!("; {named}")));
         }
     }
 
@@ -180,7 +182,7 @@ impl Reading {
                     self.set(origin, "cluster", JOIN_TOKEN, Input::Text(&value));
                 }
                 None if self.knows("", &path) => self.set(origin, "", &path, Input::Text(&value)),
-                None => self.warnings.push(format!("the variable {name} is not known and ignored")),
+                None => self.warnings.push(format!("ignoring the unknown variable {name}")),
             }
         }
     }
@@ -351,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn all_errors_come_at_once() {
+    fn all_errors_are_reported_at_once() {
         let text = "x = 1\n[http]\nlisten = 1\nfoo = 2\n[srt]\nlatency = 3\n[nope]\n";
         assert_eq!(errors_of(text).len(), 5);
     }
@@ -365,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn variables_go_before_flags_and_flags_before_the_file() {
+    fn variables_override_flags_and_flags_override_the_file() {
         let mut reading = Reading::default();
         reading.file("data = \"a\"\ndrain_timeout = \"1s\"\n[log]\nformat = \"json\"");
         let flag =
@@ -382,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn nested_variables_and_lists_are_read_and_unknown_ones_told() {
+    fn nested_variables_and_lists_are_read_and_unknown_ones_reported() {
         let mut reading = Reading::default();
         let pairs = [
             ("HEADWATER_HTTP__LISTEN", "127.0.0.1:1"),

@@ -132,7 +132,7 @@ macro_rules! section {
 }
 
 /// The dual-stack wildcard address.
-const fn every_interface(port: u16) -> SocketAddr {
+const fn all_interfaces(port: u16) -> SocketAddr {
     SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), port)
 }
 
@@ -172,7 +172,7 @@ section! {
         enabled: bool = true;
         /// TCP address and port. "[::]" is all interfaces over IPv6 and IPv4 (IPv4 only if the
         /// system has no IPv6); "0.0.0.0" is all interfaces over IPv4.
-        listen: SocketAddr = every_interface(8080);
+        listen: SocketAddr = all_interfaces(8080);
     }
 }
 
@@ -183,7 +183,7 @@ section! {
         enabled: bool = true;
         /// UDP and TCP address and port of the first worker; further workers use the following
         /// ports.
-        listen: SocketAddr = every_interface(8189);
+        listen: SocketAddr = all_interfaces(8189);
         /// Addresses at which clients reach this node, if they differ from those of its interfaces
         /// (NAT, containers). Empty: the interfaces' addresses.
         public_addresses: Vec<IpAddr> = Vec::new();
@@ -202,7 +202,7 @@ section! {
         /// Whether the listener is enabled.
         enabled: bool = true;
         /// UDP address and port.
-        listen: SocketAddr = every_interface(8890);
+        listen: SocketAddr = all_interfaces(8890);
         /// Time allowed for a packet to arrive, including retransmissions; the caller's value
         /// applies if it is higher. Longer survives more loss and adds as much latency.
         latency: Duration = ms(120), in (ms(20), secs(8));
@@ -221,7 +221,7 @@ section! {
         /// Whether the listener is enabled.
         enabled: bool = true;
         /// TCP address and port.
-        listen: SocketAddr = every_interface(1935);
+        listen: SocketAddr = all_interfaces(1935);
     }
 }
 
@@ -533,9 +533,9 @@ impl RawConfig {
 #[must_use]
 pub fn default_file() -> String {
     let mut text = String::from(
-        "# The configuration of Headwater with every key at its default. Keys may be left out.\n\
-         # Environment variables go before this file: HEADWATER_HTTP__LISTEN sets http.listen;\n\
-         # lists are separated by commas there.\n",
+        "# The configuration of Headwater with every key at its default. All keys are optional.\n\
+         # Environment variables override this file: HEADWATER_HTTP__LISTEN sets http.listen;\n\
+         # their lists are comma-separated.\n",
     );
     let config = RawConfig::default();
     for section in config.sections() {
@@ -573,7 +573,7 @@ mod tests {
     }
 
     #[test]
-    fn every_section_is_found_by_its_name_and_takes_its_own_defaults() {
+    fn every_section_is_found_by_its_name_and_accepts_its_own_defaults() {
         let mut config = RawConfig::default();
         let names: Vec<_> = config.sections().iter().map(|section| section.name()).collect();
         for name in names {

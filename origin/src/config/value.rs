@@ -293,7 +293,7 @@ const RATE_UNITS: [(&str, u64); 4] =
 
 impl Value for BitRate {
     fn allowed() -> String {
-        "a bit rate with a unit (bps, kbps, Mbps, Gbps) such as \"50Mbps\"".into()
+        "a bitrate with a unit (bps, kbps, Mbps, Gbps) such as \"50Mbps\"".into()
     }
     fn read(input: Input<'_>) -> Option<Self> {
         read_units(input, &RATE_UNITS).map(Self)
@@ -341,7 +341,7 @@ impl Value for Passphrase {
 }
 
 /// Declares an enum whose values are written as keywords.
-macro_rules! words {
+macro_rules! keywords {
     ($(#[$doc:meta])* $name:ident { $($(#[$variant_doc:meta])* $variant:ident = $word:literal,)* }) => {
         $(#[$doc])*
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -349,10 +349,10 @@ macro_rules! words {
 
         impl Value for $name {
             fn allowed() -> String {
-                let words = [$($word),*].map(|word| format!("\"{word}\""));
-                match &words[..] {
+                let keywords = [$($word),*].map(|word| format!("\"{word}\""));
+                match &keywords[..] {
                     [only] => only.clone(),
-                    _ => format!("one of {}", words.join(", ")),
+                    _ => format!("one of {}", keywords.join(", ")),
                 }
             }
             fn read(input: Input<'_>) -> Option<Self> {
@@ -368,7 +368,7 @@ macro_rules! words {
     };
 }
 
-words! {
+keywords! {
     /// What happens to a second publisher of a live stream.
     SecondPublisher {
         /// It is refused.
@@ -378,7 +378,7 @@ words! {
     }
 }
 
-words! {
+keywords! {
     /// A node's role in the cluster.
     NodeRole {
         /// May vote, and accepts publishers.
@@ -388,7 +388,7 @@ words! {
     }
 }
 
-words! {
+keywords! {
     /// Which audio codecs HLS offers.
     HlsAudio {
         /// Opus.
@@ -400,7 +400,7 @@ words! {
     }
 }
 
-words! {
+keywords! {
     /// The format of log lines.
     LogFormat {
         /// For people.
@@ -425,12 +425,12 @@ impl Value for LogFilter {
         text.parse::<Targets>().ok()?;
         // A bare word that is not a level, such as `warning`, would be read as a module name and
         // silence everything else.
-        let is_meant = |part: &str| {
+        let is_valid = |part: &str| {
             let part = part.trim();
             let is_level = || !part.is_empty() && part.parse::<LevelFilter>().is_ok();
             part.contains('=') || part.starts_with("headwater") || is_level()
         };
-        text.split(',').all(is_meant).then(|| Self(text.to_owned()))
+        text.split(',').all(is_valid).then(|| Self(text.to_owned()))
     }
     fn render(&self) -> String {
         quoted(&self.0)
@@ -446,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_filter_is_no_misspelt_level() {
+    fn a_misspelt_log_level_is_rejected() {
         for good in
             ["info", "WARN", "off", "info,headwater_sfu=debug", "headwater=trace", "headwater"]
         {
@@ -475,21 +475,21 @@ mod tests {
     }
 
     #[test]
-    fn every_value_reads_back_what_it_writes() {
-        fn round<T: Value + PartialEq + std::fmt::Debug>(value: T) {
+    fn values_round_trip() {
+        fn round_trip<T: Value + PartialEq + std::fmt::Debug>(value: T) {
             let text = format!("k = {}", value.render());
             let table = toml::de::DeTable::parse(&text).unwrap();
             let read = T::read(Input::Toml(table.get_ref().get("k").unwrap().get_ref()));
             assert_eq!(read, Some(value), "{text}");
         }
-        round(Duration::from_millis(1_500));
-        round(Duration::ZERO);
-        round(ByteSize(1_025));
-        round(BitRate::mbps(20));
-        round(HlsAudio::Both);
-        round(Passphrase(Some("say \"friend\" \\ enter".into())));
-        round(vec!["10.0.0.1".parse::<IpAddr>().unwrap(), "::1".parse().unwrap()]);
-        round(PathBuf::from("./a b"));
+        round_trip(Duration::from_millis(1_500));
+        round_trip(Duration::ZERO);
+        round_trip(ByteSize(1_025));
+        round_trip(BitRate::mbps(20));
+        round_trip(HlsAudio::Both);
+        round_trip(Passphrase(Some("say \"friend\" \\ enter".into())));
+        round_trip(vec!["10.0.0.1".parse::<IpAddr>().unwrap(), "::1".parse().unwrap()]);
+        round_trip(PathBuf::from("./a b"));
     }
 
     #[test]

@@ -2,8 +2,8 @@
 //! is published through the same interface as any other stream.
 
 mod font;
-mod picture;
-mod sound;
+mod test_pattern;
+mod tone;
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -26,8 +26,8 @@ use thiserror::Error;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use self::picture::Picture;
-use self::sound::Tone;
+use self::test_pattern::TestPattern;
+use self::tone::Tone;
 
 /// Just under two seconds, so that the frame at the two-second mark is the keyframe.
 const KEYFRAME_INTERVAL_MICROS: i64 = 1_990_000;
@@ -106,7 +106,7 @@ pub async fn run(
     let publisher = streams.publish(&options.stream, &session).await?;
     let ended = publisher.ended();
     let counters = Arc::clone(session.counters());
-    let mut studio = Studio::new(&options, publisher, counters, clock)?;
+    let mut generator = Generator::new(&options, publisher, counters, clock)?;
     let mut ticks = tokio::time::interval(Duration::from_secs(1) / options.fps.max(1));
     // A machine that cannot keep up drops frames, as a camera would.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -117,31 +117,31 @@ pub async fn run(
             _ = ticks.tick() => {}
         }
         // Encoding takes milliseconds, so keep it off the async workers.
-        studio = tokio::task::spawn_blocking(move || studio.shoot())
+        generator = tokio::task::spawn_blocking(move || generator.next_frame())
             .await
             .map_err(|_| DemoError::Stopped)??;
     }
 }
 
 /// Generates, encodes and publishes video and audio.
-struct Studio {
+struct Generator {
     clock: Clock,
     publisher: Publisher,
     counters: Arc<SessionCounters>,
     video: TrackId,
     audio: TrackId,
-    picture: Picture,
+    pattern: TestPattern,
     encoder: Encoder,
     units: h264::AccessUnits,
     tone: Tone,
     /// Start of the timeline, in wall-clock microseconds.
-    begun: i64,
+    start: i64,
     frames: u64,
     /// When the next keyframe is due, in wall-clock microseconds.
     next_keyframe: i64,
 }
 
-impl Studio {
+impl Generator {
     fn new(
         options: &DemoOptions,
         mut publisher: Publisher,
@@ -168,31 +168,31 @@ impl Studio {
             counters,
             video,
             audio,
-            picture: Picture::new(options.width, options.height),
+            pattern: TestPattern::new(options.width, options.height),
             encoder,
             units: h264::AccessUnits::default(),
             tone: Tone::new()?,
-            begun: clock.now().micros(),
+            start: clock.now().micros(),
             frames: 0,
             next_keyframe: 0,
         })
     }
 
     /// Publishes one video frame and the audio up to it.
-    fn shoot(mut self) -> Result<Self, DemoError> {
+    fn next_frame(mut self) -> Result<Self, DemoError> {
         let now = self.clock.now();
-        self.picture.draw(now.micros().div_euclid(1_000), self.frames);
+        self.pattern.draw(now.micros().div_euclid(1_000), self.frames);
         self.frames += 1;
         if now.micros() >= self.next_keyframe {
             self.encoder.force_intra_frame();
             self.next_keyframe = now.micros() + KEYFRAME_INTERVAL_MICROS;
         }
-        let bits = self.encoder.encode(&self.picture)?.to_vec();
+        let bits = self.encoder.encode(&self.pattern)?.to_vec();
         let unit = self.units.annex_b(&bits)?;
         if let Some(config) = unit.config_changed {
             self.publisher.configure(self.video, Codec::H264(config))?;
         }
-        let at = MediaTime::new(now.micros() - self.begun, ClockRate::MICROS);
+        let at = MediaTime::new(now.micros() - self.start, ClockRate::MICROS);
         let at = at.to_rate(ClockRate::VIDEO);
         let frame = RawFrame {
             pts: at,
@@ -205,14 +205,14 @@ impl Studio {
         if !frame.payload.is_empty() {
             self.push(self.video, frame)?;
         }
-        while self.tone.position_micros() < now.micros() - self.begun {
+        while self.tone.position_micros() < now.micros() - self.start {
             let at = MediaTime::new(self.tone.position_samples(), ClockRate::OPUS);
             let frame = RawFrame {
                 pts: at,
                 dts: at,
                 keyframe: true,
                 capture: Some(now),
-                payload: Bytes::from(self.tone.packet(self.begun)?),
+                payload: Bytes::from(self.tone.packet(self.start)?),
             };
             self.push(self.audio, frame)?;
         }

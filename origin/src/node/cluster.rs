@@ -19,17 +19,17 @@ use crate::config::Config;
 /// The message tells the operator what to do.
 pub(super) async fn open(config: &Config, mut options: ClusterOptions) -> anyhow::Result<Cluster> {
     let listen = config.values().cluster.listen;
-    let may_do_without = options.join.is_none() && !config.is_given("cluster.listen");
-    let taken = match &options.endpoint {
-        Some(_) if may_do_without => taken(listen),
+    let port_is_optional = options.join.is_none() && !config.is_given("cluster.listen");
+    let bind_error = match &options.endpoint {
+        Some(_) if port_is_optional => probe(listen),
         _ => None,
     };
-    let error = match taken {
+    let error = match bind_error {
         Some(error) => error,
         None => match Box::pin(Cluster::open(options.clone())).await {
             // The port was taken after the probe.
             Err(OpenError::Endpoint(endpoint::OpenError::Listen { source, .. }))
-                if may_do_without =>
+                if port_is_optional =>
             {
                 source
             }
@@ -50,14 +50,14 @@ pub(super) async fn open(config: &Config, mut options: ClusterOptions) -> anyhow
     }
     tracing::warn!(
         address = %listen, %error,
-        "the cluster port is taken: this node starts by itself, and no other can join it; set \
-         [cluster] listen to an address of its own, or [cluster] enabled = false"
+        "the cluster port is in use: this node starts standalone and cannot be joined; set \
+         [cluster] listen to a free address, or [cluster] enabled = false"
     );
     Ok(cluster)
 }
 
 /// Binds and releases the port; returns the error, if any.
-fn taken(listen: SocketAddr) -> Option<std::io::Error> {
+fn probe(listen: SocketAddr) -> Option<std::io::Error> {
     UdpSocket::bind(listen).err()
 }
 

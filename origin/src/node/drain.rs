@@ -1,7 +1,7 @@
 //! Graceful shutdown within `drain_timeout`: moves publishers and viewers to other nodes or ends
 //! their streams, then stops the listeners, the sessions and the cluster.
 
-#![allow(clippy::disallowed_methods, reason = "driver: a drain has a limit")]
+#![allow(clippy::disallowed_methods, reason = "driver: a drain has a deadline")]
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,44 +16,44 @@ use headwater_live::streams::Streams;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::record::Written;
+use super::record::RecordFile;
 use crate::bridge::Bridge;
 use crate::http::App;
 use crate::ownership::StreamsHolder;
 
 /// How long ended playlists are still served: with parts of 200 ms a player reloads several times.
-const LAST_WORDS: Duration = Duration::from_millis(1_500);
+const ENDED_PLAYLIST_LINGER: Duration = Duration::from_millis(1_500);
 
 /// WHEP viewers connect to another node before they leave this one; they check every two seconds
 /// whether to move (`web/js/whep.js`). Waiting ends when none has left for this long, or after this
 /// share of `drain_timeout`.
-const NEXT_VIEWER: Duration = Duration::from_secs(5);
+const NEXT_VIEWER_TIMEOUT: Duration = Duration::from_secs(5);
 const VIEWERS_SHARE: f32 = 0.6;
 const VIEWERS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Maximum wait for another origin that is marked down to come back: one that stalled for half a
 /// second returns within milliseconds.
-const BACK_WITHIN: Duration = Duration::from_secs(1);
+const ORIGIN_RETURN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Maximum wait for publishers to leave and finish their groups. Children only receive those last
 /// frames if they are sent away afterwards.
-const PUBLISHERS_LEFT: Duration = Duration::from_millis(500);
+const PUBLISHERS_TIMEOUT: Duration = Duration::from_millis(500);
 const PUBLISHERS_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Maximum wait for children to find another parent.
-const CHILDREN_LEFT: Duration = Duration::from_secs(2);
+const CHILDREN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Part of `drain_timeout` reserved for the steps after the listeners, if that much remains.
-const CLOSING: Duration = Duration::from_secs(3);
+const CLOSE_RESERVE: Duration = Duration::from_secs(3);
 /// Minimum time for each of those steps.
-const CLOSING_LEAST: Duration = Duration::from_millis(100);
+const CLOSE_STEP_MIN: Duration = Duration::from_millis(100);
 
 /// Maximum wait for the cluster to record the end of this node's streams.
-const NEWS_TIMEOUT: Duration = Duration::from_secs(1);
+const UPDATES_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long the node keeps serving after it reports not ready, so that a load balancer that checks
 /// once a second notices.
-const NOTICED_WITHIN: Duration = Duration::from_secs(3);
+const LOAD_BALANCER_DELAY: Duration = Duration::from_secs(3);
 /// Maximum time for the WebRTC workers to close their sessions.
 const SFU_STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -65,7 +65,7 @@ pub(super) struct Running {
     /// The HLS service, if HTTP is enabled.
     pub(super) players: Option<HlsService>,
     /// The node's record in the data folder.
-    pub(super) record: Option<Written>,
+    pub(super) record: Option<RecordFile>,
     /// The listeners.
     pub(super) tasks: TaskTracker,
     /// Stops the listeners once their connections have ended.
@@ -78,32 +78,32 @@ impl Running {
     /// Shuts the node down within `drain_timeout`.
     pub(super) async fn drain(self) {
         let Self { app, holder, bridge, players, record, tasks, drain, force } = self;
-        let (begun, limit) = (Instant::now(), app.config.values().general.drain_timeout);
+        let (started, limit) = (Instant::now(), app.config.values().general.drain_timeout);
         tracing::info!(limit_seconds = limit.as_secs_f32(), "draining");
         app.health.draining();
         app.streams.refuse_publishers();
-        let go_on = others_take_over(&app.cluster, BACK_WITHIN.min(limit / 4)).await;
-        if go_on {
+        let hand_over = has_other_origin(&app.cluster, ORIGIN_RETURN_TIMEOUT.min(limit / 4)).await;
+        if hand_over {
             // The viewers' new nodes pull from this one, so publishing continues until they have
             // moved.
-            viewers_left(&app.sessions, limit.mul_f32(VIEWERS_SHARE)).await;
+            wait_for_viewers(&app.sessions, limit.mul_f32(VIEWERS_SHARE)).await;
             if hls::viewers_in_all(&app.packager) > 0 {
-                let noticed = NOTICED_WITHIN.min(limit / 3);
-                tokio::time::sleep(noticed.saturating_sub(begun.elapsed())).await;
+                let delay = LOAD_BALANCER_DELAY.min(limit / 3);
+                tokio::time::sleep(delay.saturating_sub(started.elapsed())).await;
             }
         }
         app.streams.drain();
-        publishers_left(&app.streams, PUBLISHERS_LEFT.min(limit / 4)).await;
-        bridge.say_goodbye();
-        let left = limit.saturating_sub(begun.elapsed());
-        bridge.children_left(CHILDREN_LEFT.min(left / 2)).await;
+        wait_for_publishers(&app.streams, PUBLISHERS_TIMEOUT.min(limit / 4)).await;
+        bridge.send_goaway();
+        let left = limit.saturating_sub(started.elapsed());
+        bridge.wait_for_children(CHILDREN_TIMEOUT.min(left / 2)).await;
         let watched = !app.streams.list().is_empty();
-        if !go_on {
+        if !hand_over {
             app.streams.end_all();
         }
-        if watched && !go_on {
+        if watched && !hand_over {
             // Let players that are between two requests fetch the end of the playlist.
-            tokio::time::sleep(LAST_WORDS.min(limit / 2)).await;
+            tokio::time::sleep(ENDED_PLAYLIST_LINGER.min(limit / 2)).await;
         }
         drain.cancel();
         if let Some(players) = players {
@@ -111,17 +111,17 @@ impl Running {
         }
         let sfu = app.sfu.swap(None);
         tasks.close();
-        let left = || limit.saturating_sub(begun.elapsed());
-        let for_tasks = left().saturating_sub(CLOSING).max(left() / 2);
+        let left = || limit.saturating_sub(started.elapsed());
+        let for_tasks = left().saturating_sub(CLOSE_RESERVE).max(left() / 2);
         if tokio::time::timeout(for_tasks, tasks.wait()).await.is_err() {
-            tracing::warn!("closing what did not end within drain_timeout");
+            tracing::warn!("closing connections that outlasted drain_timeout");
             force.cancel();
-            if tokio::time::timeout((left() / 2).max(CLOSING_LEAST), tasks.wait()).await.is_err() {
+            if tokio::time::timeout((left() / 2).max(CLOSE_STEP_MIN), tasks.wait()).await.is_err() {
                 tracing::warn!("some connections did not end in time");
             }
         }
         if let Some(sfu) = sfu.and_then(Arc::into_inner)
-            && !sfu.shutdown(SFU_STOP_TIMEOUT.min(left().max(CLOSING_LEAST))).await
+            && !sfu.shutdown(SFU_STOP_TIMEOUT.min(left().max(CLOSE_STEP_MIN))).await
         {
             tracing::warn!("a WebRTC worker did not end in time");
         }
@@ -129,11 +129,11 @@ impl Running {
             record.remove();
         }
         // Commit the last stream updates before the Raft log closes.
-        if tokio::time::timeout(NEWS_TIMEOUT.min(left().max(CLOSING_LEAST)), app.streams.told())
+        if tokio::time::timeout(UPDATES_TIMEOUT.min(left().max(CLOSE_STEP_MIN)), app.streams.told())
             .await
             .is_err()
         {
-            tracing::warn!("the cluster was not told of every stream's end");
+            tracing::warn!("not every stream's end was reported to the cluster");
         }
         app.cluster.shutdown().await;
         holder.clear();
@@ -143,7 +143,7 @@ impl Running {
 
 /// Whether another origin can take this node's publishers. If so, their streams wait for them
 /// instead of ending.
-async fn others_take_over(cluster: &Cluster, within: Duration) -> bool {
+async fn has_other_origin(cluster: &Cluster, within: Duration) -> bool {
     let me = cluster.node();
     let others = |view: &View, state: Option<NodeState>| {
         view.nodes().any(|node| {
@@ -158,23 +158,23 @@ async fn others_take_over(cluster: &Cluster, within: Duration) -> bool {
 }
 
 /// Waits up to `limit` until all publishers have left.
-async fn publishers_left(streams: &Streams, limit: Duration) {
+async fn wait_for_publishers(streams: &Streams, limit: Duration) {
     let left = async {
         while streams.has_publishers() {
             tokio::time::sleep(PUBLISHERS_INTERVAL).await;
         }
     };
     if tokio::time::timeout(limit, left).await.is_err() {
-        tracing::debug!("some publishers take their time to leave");
+        tracing::debug!("some publishers did not leave in time");
     }
 }
 
 /// Waits up to `limit` until all WHEP viewers have left, or the rest do not seem to be leaving.
-async fn viewers_left(sessions: &Sessions, limit: Duration) {
+async fn wait_for_viewers(sessions: &Sessions, limit: Duration) {
     let count = || sessions.list().iter().filter(|one| one.info.protocol == "whep").count();
-    let (begun, mut left) = (Instant::now(), count());
-    let mut last = begun;
-    while left > 0 && begun.elapsed() < limit && last.elapsed() < NEXT_VIEWER {
+    let (started, mut left) = (Instant::now(), count());
+    let mut last = started;
+    while left > 0 && started.elapsed() < limit && last.elapsed() < NEXT_VIEWER_TIMEOUT {
         tokio::time::sleep(VIEWERS_INTERVAL).await;
         let now = count();
         if now < left {
@@ -183,6 +183,6 @@ async fn viewers_left(sessions: &Sessions, limit: Duration) {
         left = now;
     }
     if left > 0 {
-        tracing::warn!(viewers = left, "some viewers did not go to another node by themselves");
+        tracing::warn!(viewers = left, "some viewers did not move to another node");
     }
 }

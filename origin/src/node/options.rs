@@ -23,9 +23,9 @@ use headwater_sfu::SfuConfig;
 use headwater_srt::SrtOptions;
 use headwater_transcode::audio::AudioOptions;
 
-use crate::bridge::TreeWish;
+use crate::bridge::TreeOverrides;
 use crate::config::{Config, HlsAudio, HostPort, RawConfig, SecondPublisher};
-use crate::descriptors;
+use crate::fd_limit;
 use crate::http::SDP_BYTES_MAX;
 use crate::http::server::HttpOptions;
 
@@ -40,7 +40,7 @@ pub(super) fn count(limit: u32) -> usize {
 pub(super) fn http(values: &RawConfig) -> HttpOptions {
     HttpOptions {
         listen: available(values.http.listen),
-        connections: descriptors::places(values).0,
+        connections: fd_limit::connection_limits(values).0,
         header_timeout: values.limits.http_header_timeout,
         write_timeout: values.limits.http_write_timeout,
         idle_timeout: values.limits.http_idle_timeout,
@@ -48,15 +48,12 @@ pub(super) fn http(values: &RawConfig) -> HttpOptions {
 }
 
 pub(super) fn sfu(config: &Config) -> SfuConfig {
-    let (values, usual) = (config.values(), SfuConfig::default());
+    let (values, defaults) = (config.values(), SfuConfig::default());
     let workers = config.webrtc_workers();
     SfuConfig {
         listen: available(values.webrtc.listen),
         workers,
-        tcp_half_open_max: descriptors::half_open(
-            count(values.limits.webrtc_tcp_half_open),
-            workers,
-        ),
+        tcp_half_open_max: fd_limit::half_open(count(values.limits.webrtc_tcp_half_open), workers),
         public_addresses: values.webrtc.public_addresses.clone(),
         sessions_max: count(values.limits.sessions),
         half_open_max: count(values.limits.webrtc_half_open),
@@ -65,7 +62,7 @@ pub(super) fn sfu(config: &Config) -> SfuConfig {
         // Advertise less than the limit, so that a compliant publisher survives a brief overshoot.
         publisher_bitrate_max: values.limits.publisher_bitrate.0 / 5 * 4,
         sdp_bytes_max: SDP_BYTES_MAX,
-        ..usual
+        ..defaults
     }
 }
 
@@ -83,7 +80,7 @@ pub(super) fn rtmp(values: &RawConfig) -> RtmpOptions {
     let message_bytes = values.limits.frame_bytes.bytes().min(RTMP_MESSAGE_BYTES_MAX);
     RtmpOptions {
         listen: available(values.rtmp.listen),
-        connections: descriptors::places(values).1,
+        connections: fd_limit::connection_limits(values).1,
         message_bytes,
         buffered_bytes: message_bytes + defaults.buffered_bytes / 4,
         ..defaults
@@ -140,10 +137,10 @@ pub(super) fn pulls(values: &RawConfig) -> PullOptions {
 }
 
 /// The tree options that are set explicitly.
-pub(super) fn tree(config: &Config) -> TreeWish {
+pub(super) fn tree(config: &Config) -> TreeOverrides {
     let relay = &config.values().relay;
     let given = |key, number| config.is_given(key).then_some(number);
-    TreeWish {
+    TreeOverrides {
         gateways: given("relay.gateways", relay.gateways),
         max_children: given("relay.max_children", relay.max_children),
     }
@@ -157,16 +154,16 @@ pub(super) fn hot(values: &RawConfig) -> Box<dyn Fn(&StreamName) -> bool + Send 
 
 /// Hop options for the node called `name`.
 pub(super) fn hop(values: &RawConfig, name: &str) -> HopOptions {
-    let usual = HopOptions::new(name);
+    let defaults = HopOptions::new(name);
     let streams_max = values.limits.streams;
     HopOptions {
-        subscriptions_max: count(streams_max).max(usual.subscriptions_max),
+        subscriptions_max: count(streams_max).max(defaults.subscriptions_max),
         // Four tracks per stream, each with one group ending while the next starts.
-        group_streams_max: streams_max.saturating_mul(8).clamp(usual.group_streams_max, 1 << 16),
+        group_streams_max: streams_max.saturating_mul(8).clamp(defaults.group_streams_max, 1 << 16),
         limits: streams(values).bus,
         ping_interval: values.cluster.keep_alive,
         silent_after: values.cluster.suspect_after,
-        ..usual
+        ..defaults
     }
 }
 
@@ -197,14 +194,14 @@ pub(super) fn hls(values: &RawConfig) -> HlsOptions {
 pub(super) fn cluster(config: &Config, holder: Arc<dyn Holder>) -> anyhow::Result<ClusterOptions> {
     let values = config.values();
     let own = &values.cluster;
-    let usual = EndpointOptions::new(own.listen);
+    let defaults = EndpointOptions::new(own.listen);
     let endpoint = EndpointOptions {
         keep_alive: own.keep_alive,
         // Keep the connection at least until the peer is suspected.
-        idle_timeout: usual.idle_timeout.max(own.suspect_after + own.keep_alive),
+        idle_timeout: defaults.idle_timeout.max(own.suspect_after + own.keep_alive),
         connections_max: count(values.limits.cluster_connections),
         strangers_max: count(values.limits.cluster_strangers),
-        ..usual
+        ..defaults
     };
     Ok(ClusterOptions {
         data: values.general.data.clone(),
@@ -251,7 +248,7 @@ fn join_token(values: &RawConfig, address: &HostPort) -> anyhow::Result<JoinToke
         }
         (None, None) => anyhow::bail!(
             "to join {} this node needs a token: run `headwater cluster join-token` on a node of \
-             that cluster, and give what it prints by --join-token, --join-token-file or \
+             that cluster, and pass its output with --join-token, --join-token-file or \
              HEADWATER_JOIN_TOKEN",
             address.as_str()
         ),
@@ -322,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn viewers_are_told_where_http_listens_unless_the_file_says_otherwise() {
+    fn base_urls_default_to_the_http_listener() {
         for (text, urls) in [
             ("", &["http://127.0.0.1:8080"][..]),
             ("bind = \"127.0.0.2\"", &["http://127.0.0.2:8080"]),
@@ -337,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_to_join_and_has_no_token_is_told_where_to_get_one() {
+    fn joining_without_a_token_explains_how_to_get_one() {
         let text = "data = \"/nowhere\"\n[cluster]\njoin = \"127.0.0.1:1\"";
         let error = read(text).err().unwrap().to_string();
         assert!(error.contains("headwater cluster join-token"), "{error}");
@@ -347,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machines_name_becomes_a_nodes_name() {
+    fn a_host_name_becomes_a_valid_node_name() {
         for (host, name) in [("box-1.example", "box-1.example"), ("b\u{f6}x", "bx"), ("", "node")] {
             assert_eq!(node_name(host).as_str(), name);
         }
@@ -355,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn defaults_of_the_configuration_and_of_the_parts_agree() {
+    fn defaults_of_the_configuration_and_of_the_components_agree() {
         let raw = RawConfig::default();
         let (ours, theirs) = (streams(&raw), StreamsOptions::default());
         assert_eq!(format!("{ours:?}"), format!("{theirs:?}"));
@@ -371,24 +368,30 @@ mod tests {
     }
 
     /// Renders the options of one component.
-    type Part = fn(&Config) -> String;
+    type Component = fn(&Config) -> String;
 
-    fn hop_told(config: &Config) -> String {
+    fn hop_text(config: &Config) -> String {
         // A fixed clock keeps the text stable.
         let wall = WallClock::new(|| WallTime(0));
         format!("{:?}", HopOptions { wall, ..hop(config.values(), "a") })
     }
 
-    fn cluster_told(config: &Config) -> String {
-        let told = cluster(config, Arc::new(HoldsNothing)).unwrap();
-        let node =
-            (told.name, told.region, told.capacity_mbps, told.role, told.advertise, told.http);
-        format!("{node:?} {:?} {:?} {}", told.endpoint, told.timings, told.proposals_max)
+    fn cluster_text(config: &Config) -> String {
+        let options = cluster(config, Arc::new(HoldsNothing)).unwrap();
+        let node = (
+            options.name,
+            options.region,
+            options.capacity_mbps,
+            options.role,
+            options.advertise,
+            options.http,
+        );
+        format!("{node:?} {:?} {:?} {}", options.endpoint, options.timings, options.proposals_max)
     }
 
     #[test]
-    fn every_key_reaches_the_parts_that_it_is_for() {
-        let parts: [(Part, &[&str]); 13] = [
+    fn every_key_reaches_its_components() {
+        let parts: [(Component, &[&str]); 13] = [
             (
                 |config| format!("{:?}", http(config.values())),
                 &[
@@ -470,7 +473,7 @@ mod tests {
                 &["relay.hot = [\"a/*\"]"],
             ),
             (
-                hop_told,
+                hop_text,
                 &[
                     "cluster.keep_alive = \"50ms\"",
                     "cluster.suspect_after = \"1s\"",
@@ -490,7 +493,7 @@ mod tests {
                 &["hls.audio = \"both\"", "limits.hls_waiting = 1"],
             ),
             (
-                cluster_told,
+                cluster_text,
                 &[
                     "cluster.listen = \"127.0.0.1:1\"",
                     "cluster.advertise = \"127.0.0.1:1\"",
@@ -514,12 +517,12 @@ mod tests {
         let read = |text: &str| Config::read(Some(("f", text)), &[], []).unwrap();
         let defaults = read("");
         for (part, keys) in parts {
-            let usual = part(&defaults);
-            assert_eq!(usual, part(&defaults));
+            let baseline = part(&defaults);
+            assert_eq!(baseline, part(&defaults));
             for key in keys {
                 let (section, line) = key.split_once('.').unwrap();
                 let config = read(&format!("[{section}]\n{line}"));
-                assert_ne!(part(&config), usual, "{key} changes nothing");
+                assert_ne!(part(&config), baseline, "{key} changes nothing");
             }
         }
     }

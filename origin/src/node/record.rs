@@ -18,26 +18,26 @@ pub struct Record {
 }
 
 /// The record on disk.
-pub(super) struct Written {
+pub(super) struct RecordFile {
     path: PathBuf,
     record: Record,
 }
 
 /// Writes the record, creating the folder if necessary.
-pub(super) fn write(data: &Path, http: SocketAddr) -> anyhow::Result<Written> {
+pub(super) fn write(data: &Path, http: SocketAddr) -> anyhow::Result<RecordFile> {
     let record = Record { api: api_url(http), pid: std::process::id() };
     std::fs::create_dir_all(data)
-        .with_context(|| format!("cannot make the data folder {}", data.display()))?;
+        .with_context(|| format!("cannot create the data folder {}", data.display()))?;
     let path = data.join(FILE);
     // Write and rename, so that readers never see a partial record.
-    let aside = data.join(format!("{FILE}.{}", record.pid));
-    std::fs::write(&aside, serde_json::to_vec_pretty(&record)?)
-        .and_then(|()| std::fs::rename(&aside, &path))
+    let temporary = data.join(format!("{FILE}.{}", record.pid));
+    std::fs::write(&temporary, serde_json::to_vec_pretty(&record)?)
+        .and_then(|()| std::fs::rename(&temporary, &path))
         .with_context(|| format!("cannot write {}", path.display()))?;
-    Ok(Written { path, record })
+    Ok(RecordFile { path, record })
 }
 
-impl Written {
+impl RecordFile {
     /// Removes the record, unless another node has replaced it.
     pub(super) fn remove(self) {
         let ours = read(&self.path).is_ok_and(|found| found == self.record);

@@ -1,5 +1,5 @@
 //! Claims streams from the cluster, and reports their pauses, ends and group reservations to it.
-#![allow(clippy::disallowed_methods, reason = "driver: news has a time after which it is old")]
+#![allow(clippy::disallowed_methods, reason = "driver: queued updates expire")]
 
 use std::collections::HashSet;
 use std::sync::{Arc, OnceLock, Weak};
@@ -22,35 +22,34 @@ use tokio::sync::mpsc;
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
-use super::granted;
 use crate::bridge::Bridge;
 
 /// Maximum queued updates; a stream has one or two at a time.
-const NEWS_MAX: usize = 8_192;
+const UPDATES_MAX: usize = 8_192;
 /// Maximum concurrent proposals.
-const TOLD_AT_ONCE: usize = 64;
+const PROPOSALS_MAX: usize = 64;
 /// Maximum streams per `Extend` command.
 const EXTENSIONS_MAX: usize = 256;
 /// Interval between retries of a failed proposal.
 const RETRY: Duration = Duration::from_millis(250);
 /// Maximum time a reconnecting publisher waits for the cluster to record that its previous session
 /// has left.
-const LEAVING_WITHIN: Duration = Duration::from_secs(1);
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to watch for a late grant of an unanswered claim. An even later one is released by the
 /// cluster bridge, as a grant without a publisher.
-const DISOWN_WITHIN: Duration = Duration::from_secs(10);
+const LATE_GRANT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Older updates are dropped: by then a publisher's departure is detected by other means, and
 /// reservations are requested again as long as they are needed.
-const OLD: Duration = Duration::from_secs(60);
+const UPDATE_AGE_MAX: Duration = Duration::from_secs(60);
 
 /// Maximum origins suggested to a publisher that connects to a relay.
-const ORIGINS_TOLD: usize = 3;
+const ORIGINS_LISTED_MAX: usize = 3;
 
 /// Stream updates waiting to be proposed to the cluster.
-pub type NewsQueue = mpsc::Receiver<Told>;
+pub type NewsQueue = mpsc::Receiver<PendingUpdate>;
 
 /// A queued stream update.
-pub struct Told {
+pub struct PendingUpdate {
     since: Instant,
     news: News,
     /// Dropped when the update is committed or abandoned.
@@ -60,18 +59,18 @@ pub struct Told {
 /// Ownership as the cluster decides it.
 pub struct Clustered {
     cluster: Cluster,
-    news: mpsc::Sender<Told>,
+    news: mpsc::Sender<PendingUpdate>,
     /// Set once the cluster bridge exists.
     bridge: OnceLock<Weak<Bridge>>,
-    untold: TaskTracker,
+    pending: TaskTracker,
 }
 
 impl Clustered {
     /// Returns the ownership and its update queue, which must be passed to [`Self::run`].
     #[must_use]
     pub fn new(cluster: Cluster) -> (Self, NewsQueue) {
-        let (news, queue) = mpsc::channel(NEWS_MAX);
-        (Self { cluster, news, bridge: OnceLock::new(), untold: TaskTracker::new() }, queue)
+        let (news, queue) = mpsc::channel(UPDATES_MAX);
+        (Self { cluster, news, bridge: OnceLock::new(), pending: TaskTracker::new() }, queue)
     }
 
     /// Sets the cluster bridge, which completes a stream that this node takes over. Call it once.
@@ -82,7 +81,7 @@ impl Clustered {
 
     /// Waits until the cluster has recorded that the publisher of epoch `left` has left: a claim
     /// that overtakes this update would find the stream busy.
-    async fn told_of_leaving(&self, stream: &StreamName, left: Epoch) {
+    async fn wait_for_leave(&self, stream: &StreamName, left: Epoch) {
         let mut views = self.cluster.view();
         let known = views.wait_for(|view| {
             let record = view.stream(stream);
@@ -90,7 +89,7 @@ impl Clustered {
             record.is_some_and(|it| it.epoch() > left || (it.epoch() == left && gone(it.publisher)))
         });
         // On a timeout the claim itself reports the problem.
-        let _ = tokio::time::timeout(LEAVING_WITHIN, known).await;
+        let _ = tokio::time::timeout(LEAVE_TIMEOUT, known).await;
     }
 
     /// The lowest group number for the next publisher. Since the last one left, another node may
@@ -106,9 +105,9 @@ impl Clustered {
 
     /// An unanswered claim may still be granted after its session is gone. Pauses the stream as
     /// soon as that happens, so that the publisher's retry does not find it busy.
-    fn disown(&self, ask: &Ask) {
-        let (mut views, news, untold) =
-            (self.cluster.view(), self.news.clone(), self.untold.clone());
+    fn undo_late_grant(&self, ask: &Ask) {
+        let (mut views, news, pending) =
+            (self.cluster.view(), self.news.clone(), self.pending.clone());
         let (stream, session) = (ask.stream.clone(), ask.session);
         tokio::spawn(async move {
             let is_granted = |record: &StreamRecord| {
@@ -116,14 +115,16 @@ impl Clustered {
             };
             let granted =
                 views.wait_for(|view| view.stream(&stream).is_some_and(|r| is_granted(r)));
-            let Ok(Ok(view)) = tokio::time::timeout(DISOWN_WITHIN, granted).await else { return };
+            let Ok(Ok(view)) = tokio::time::timeout(LATE_GRANT_TIMEOUT, granted).await else {
+                return;
+            };
             let Some(record) = view.stream(&stream) else { return };
             let Grant { epoch, first_group, discontinuity, .. } = record.grant;
-            tracing::info!(%stream, "given back: it was granted after its publisher was refused");
+            tracing::info!(%stream, "undoing a grant that arrived after its publisher was refused");
             let (next_group, now) = (first_group, record.since);
             let stop = Stop { stream, epoch, next_group, discontinuity, now };
             drop(view);
-            push(&news, untold.token(), News::Paused(stop));
+            push(&news, pending.token(), News::Paused(stop));
         });
     }
 
@@ -138,24 +139,24 @@ impl Clustered {
     /// Proposes the updates of `queue` until it closes, and reports extended reservations and lost
     /// streams to `streams`.
     pub async fn run(cluster: Cluster, streams: Streams, mut queue: NewsQueue) {
-        let mut telling = tokio::task::JoinSet::new();
-        while let Some(told) = queue.recv().await {
-            while telling.len() >= TOLD_AT_ONCE {
-                telling.join_next().await;
+        let mut proposals = tokio::task::JoinSet::new();
+        while let Some(update) = queue.recv().await {
+            while proposals.len() >= PROPOSALS_MAX {
+                proposals.join_next().await;
             }
-            telling.spawn(tell(cluster.clone(), streams.clone(), told));
+            proposals.spawn(propose(cluster.clone(), streams.clone(), update));
         }
     }
 }
 
-fn push(queue: &mpsc::Sender<Told>, done: TaskTrackerToken, news: News) {
-    if queue.try_send(Told { since: Instant::now(), news, _done: done }).is_err() {
+fn push(queue: &mpsc::Sender<PendingUpdate>, done: TaskTrackerToken, news: News) {
+    if queue.try_send(PendingUpdate { since: Instant::now(), news, _done: done }).is_err() {
         metrics::counter!("headwater_cluster_news_dropped_total").increment(1);
     }
 }
 
-async fn tell(cluster: Cluster, streams: Streams, told: Told) {
-    let Told { since, news, _done } = told;
+async fn propose(cluster: Cluster, streams: Streams, update: PendingUpdate) {
+    let PendingUpdate { since, news, _done } = update;
     let commands: Vec<Command> = match news {
         News::Paused(stop) => vec![Command::Pause(stop)],
         News::Released(stop) => vec![Command::Release(stop)],
@@ -179,8 +180,8 @@ async fn tell(cluster: Cluster, streams: Streams, told: Told) {
                 }
                 // The next sweep requests it again if it is still needed.
                 Err(_) if matches!(command, Command::Extend { .. }) => break,
-                Err(error) if since.elapsed() > OLD => {
-                    tracing::warn!(%error, %command, "the cluster could not be told");
+                Err(error) if since.elapsed() > UPDATE_AGE_MAX => {
+                    tracing::warn!(%error, %command, "cannot report a stream update to the cluster");
                     metrics::counter!("headwater_cluster_news_dropped_total").increment(1);
                     break;
                 }
@@ -192,7 +193,7 @@ async fn tell(cluster: Cluster, streams: Streams, told: Told) {
 
 fn extended(streams: &Streams, wanted: &[Extension], answer: Answer) {
     let Answer::Extended { stale } = answer else {
-        tracing::warn!(?answer, "numbers were not reserved");
+        tracing::warn!(?answer, "group numbers were not reserved");
         return;
     };
     let lost: HashSet<&StreamName> = stale.iter().map(|one| &one.stream).collect();
@@ -211,38 +212,56 @@ fn extended(streams: &Streams, wanted: &[Extension], answer: Answer) {
 /// The exception is an owner that has restarted: viewers elsewhere may still be waiting for the
 /// publisher and should continue without a jump. Numbers that the previous process used without a
 /// quorum are then unknown.
-fn counts_on(record: &StreamRecord, view: &View) -> bool {
+fn continues_numbering(record: &StreamRecord, view: &View) -> bool {
     let Owner { node, incarnation } = record.claimant;
-    let started_anew =
+    let restarted =
         |node: &NodeRecord| node.state() != NodeState::Down && node.info.incarnation != incarnation;
-    record.publisher != Publisher::None || view.node(node).is_some_and(started_anew)
+    record.publisher != Publisher::None || view.node(node).is_some_and(restarted)
+}
+
+/// Converts the cluster's answer to a claim into its result; `name_of` gives a node's name.
+pub(crate) fn granted(
+    answer: Answer,
+    ask: &Ask,
+    name_of: impl FnOnce(NodeId) -> String,
+) -> Result<Grant, ClaimError> {
+    match answer {
+        Answer::Granted(grant) => Ok(grant),
+        Answer::Refused(Refusal::Busy { owner }) => {
+            Err(ClaimError::Busy { stream: ask.stream.clone(), node: name_of(owner) })
+        }
+        Answer::Refused(Refusal::TooManyStreams { max }) => Err(ClaimError::TooManyStreams(max)),
+        Answer::Refused(refusal) => Err(ClaimError::NotHere(refusal.to_string())),
+        _ => Err(ClaimError::NotHere("unexpected answer from the cluster".to_owned())),
+    }
 }
 
 /// Lists origins that accept publishers, such as `a at http://10.0.0.1:8080`.
 fn origins(view: &View) -> String {
-    let fit = |node: &&NodeRecord| node.info.role == Role::Origin && node.state() == NodeState::Up;
-    let told = view.nodes().filter(fit).take(ORIGINS_TOLD).map(|node| {
+    let is_up =
+        |node: &&NodeRecord| node.info.role == Role::Origin && node.state() == NodeState::Up;
+    let listed = view.nodes().filter(is_up).take(ORIGINS_LISTED_MAX).map(|node| {
         let (name, url) = (&node.info.name, node.info.http.first());
         url.map_or_else(|| name.to_string(), |url| format!("{name} at {url}"))
     });
-    let told: Vec<_> = told.collect();
-    if told.is_empty() { "none is known to be up now".to_owned() } else { told.join(", ") }
+    let listed: Vec<_> = listed.collect();
+    if listed.is_empty() { "none is known to be up now".to_owned() } else { listed.join(", ") }
 }
 
 #[async_trait]
 impl Ownership for Clustered {
     async fn claim(&self, ask: Ask) -> Result<Granted, ClaimError> {
-        if let Some(nobody) = self.takes_nobody() {
-            return Err(nobody);
+        if let Some(error) = self.takes_nobody() {
+            return Err(error);
         }
         if let Some(left) = ask.left.filter(|_| !ask.takeover) {
-            self.told_of_leaving(&ask.stream, left).await;
+            self.wait_for_leave(&ask.stream, left).await;
         }
         let view = self.cluster.view().borrow().clone();
-        let record = view.stream(&ask.stream).filter(|record| counts_on(record, &view));
+        let record = view.stream(&ask.stream).filter(|record| continues_numbering(record, &view));
         let first_group = record.map_or(ask.floor, |record| self.first_after(record));
         drop(view);
-        let mut wish = Wish {
+        let mut request = Wish {
             stream: ask.stream.clone(),
             node: self.cluster.node(),
             incarnation: self.cluster.incarnation(),
@@ -250,12 +269,12 @@ impl Ownership for Clustered {
             takeover: ask.takeover,
             first_group,
         };
-        let mut claimed = self.cluster.claim(wish.clone()).await;
+        let mut claimed = self.cluster.claim(request.clone()).await;
         if let Err(cluster::ClaimError::Refused(Refusal::Busy { owner })) = claimed
             && self.is_silent(owner, &ask).await
         {
-            wish.takeover = true;
-            claimed = self.cluster.claim(wish).await;
+            request.takeover = true;
+            claimed = self.cluster.claim(request).await;
         }
         let mut heritage = None;
         let answer = match claimed {
@@ -267,11 +286,11 @@ impl Ownership for Clustered {
             }
             Err(cluster::ClaimError::Refused(refusal)) => Answer::Refused(refusal),
             Err(cluster::ClaimError::Propose(cluster::ProposeError::Stopped(why))) => {
-                self.disown(&ask);
+                self.undo_late_grant(&ask);
                 return Err(ClaimError::NotHere(why));
             }
             Err(_) => {
-                self.disown(&ask);
+                self.undo_late_grant(&ask);
                 return Err(ClaimError::NoQuorum);
             }
         };
@@ -311,12 +330,12 @@ impl Ownership for Clustered {
     }
 
     fn tell(&self, news: News) {
-        push(&self.news, self.untold.token(), news);
+        push(&self.news, self.pending.token(), news);
     }
 
     async fn told(&self) {
-        self.untold.close();
-        self.untold.wait().await;
-        self.untold.reopen();
+        self.pending.close();
+        self.pending.wait().await;
+        self.pending.reopen();
     }
 }

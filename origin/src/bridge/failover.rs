@@ -18,7 +18,7 @@ use headwater_relay::intake::CutOutcome;
 use super::Bridge;
 
 /// Maximum time to fetch the rest of a group that was in flight when its owner died.
-const FILL_WITHIN: Duration = Duration::from_secs(2);
+const FILL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Poll interval while waiting for a hop. Also the initial backoff after a fetch that returned
 /// nothing new; it doubles up to the maximum.
 const FILL_RETRY: Duration = Duration::from_millis(10);
@@ -26,11 +26,11 @@ const FILL_RETRY_MAX: Duration = Duration::from_millis(160);
 
 /// Maximum time a new publisher waits for the rest of the previous group. A node that has it
 /// answers within milliseconds.
-const TAKE_OVER_WITHIN: Duration = Duration::from_millis(300);
+const TAKEOVER_TIMEOUT: Duration = Duration::from_millis(300);
 /// Maximum time to wait for the cluster after a process pause shorter than [`SHORT_PAUSE`]: without
 /// a quorum no answer arrives, and publishers' frames are blocked meanwhile. After a longer pause
 /// the connections must be reopened first, so this limit does not apply.
-const ASK_WITHIN: Duration = Duration::from_millis(300);
+const QUORUM_TIMEOUT: Duration = Duration::from_millis(300);
 const SHORT_PAUSE: Duration = Duration::from_secs(2);
 
 /// Where the tracks of the previous epoch end.
@@ -61,7 +61,7 @@ fn origins(view: &View) -> Vec<NodeId> {
 impl Bridge {
     /// Drives the streams' heartbeat. After a process pause, first asks the cluster whether they
     /// changed owner; without a quorum they continue.
-    pub(super) async fn beat(self: Arc<Self>) {
+    pub(super) async fn heartbeat(self: Arc<Self>) {
         let mut ticks = tokio::time::interval(self.streams.pulse().interval());
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut views = self.cluster.view();
@@ -76,33 +76,35 @@ impl Bridge {
             }
             if pulse.is_late(self.clock.now()) {
                 tracing::warn!(
-                    "this node was stopped for a while: asking what became of its streams"
+                    "this process was paused: checking whether its streams changed owner"
                 );
                 let short = pulse.silence(self.clock.now()) < SHORT_PAUSE;
-                let within = if short { ASK_WITHIN } else { Duration::MAX };
-                match tokio::time::timeout(within, self.cluster.linearizable()).await {
+                let timeout = if short { QUORUM_TIMEOUT } else { Duration::MAX };
+                match tokio::time::timeout(timeout, self.cluster.linearizable()).await {
                     Ok(Ok(())) => {}
-                    Ok(Err(error)) => tracing::warn!(%error, "going on without knowing"),
-                    Err(_) => tracing::warn!("going on without knowing: no answer in time"),
+                    Ok(Err(error)) => {
+                        tracing::warn!(%error, "continuing without an ownership check")
+                    }
+                    Err(_) => tracing::warn!("continuing without an ownership check: timed out"),
                 }
                 let view = self.cluster.view().borrow().clone();
-                self.settle(&view);
+                self.apply_view(&view);
             }
             pulse.beat(self.clock.now());
         }
     }
 
     /// Applies each new view until the cluster shuts down.
-    pub(super) async fn follow(self: Arc<Self>) {
+    pub(super) async fn watch_views(self: Arc<Self>) {
         let (mut views, mut faults) = (self.cluster.view(), self.cluster.fault());
         loop {
             let view = views.borrow_and_update().clone();
             // A removed node may never receive the log entry that removed it.
-            let told = *faults.borrow_and_update() == Some(Fault::Removed);
-            if told || view.is_removed(self.cluster.node()) {
+            let removed = *faults.borrow_and_update() == Some(Fault::Removed);
+            if removed || view.is_removed(self.cluster.node()) {
                 self.streams.expel();
             }
-            self.settle(&view);
+            self.apply_view(&view);
             let changed = tokio::select! {
                 changed = views.changed() => changed,
                 changed = faults.changed() => changed,
@@ -115,14 +117,14 @@ impl Bridge {
 
     /// Replans the trees if the view requires it.
     pub(super) fn plan(&self, view: &View) {
-        if self.tree.lock().follow(view, self.clock.now()) {
+        if self.tree.lock().update(view, self.clock.now()) {
             self.pulls.reconsider(None);
         }
     }
 
-    fn settle(&self, view: &View) {
+    fn apply_view(&self, view: &View) {
         let me = self.cluster.node();
-        self.part_up(view);
+        self.close_removed_hops(view);
         self.plan(view);
         let (published, _) = self.streams.names();
         for name in published {
@@ -143,7 +145,7 @@ impl Bridge {
             let Some(record) = view.stream(&name) else { continue };
             let Some(known) = self.pulls.settled(&name) else { continue };
             if known < record.epoch() {
-                self.go_over(&name, (record, known), view);
+                self.switch_owner(&name, (record, known), view);
             }
         }
         // Viewers may be waiting for a new stream.
@@ -152,13 +154,18 @@ impl Bridge {
 
     /// Switches a pulled stream to its new owner: the group in flight ends at the claim's cut, and
     /// further frames of the old owner are dropped.
-    fn go_over(&self, name: &StreamName, (record, before): (&StreamRecord, Epoch), view: &View) {
+    fn switch_owner(
+        &self,
+        name: &StreamName,
+        (record, before): (&StreamRecord, Epoch),
+        view: &View,
+    ) {
         for cut in all_cuts_after(record, before) {
             if let CutOutcome::Missing(from) = self.cut(name, cut) {
                 tracing::info!(stream = %name, track = %cut.track, group = cut.group.0, from,
-                    frames = cut.frames, "the rest of a group is fetched");
+                    frames = cut.frames, "fetching the rest of a group");
                 if let Some(bridge) = self.me.upgrade() {
-                    let nodes = self.who_may_have(name, record, view);
+                    let nodes = self.fill_sources(name, record, view);
                     tokio::spawn(bridge.fill(name.clone(), cut.clone(), nodes));
                 }
             }
@@ -168,7 +175,7 @@ impl Bridge {
 
     /// The nodes that may have the rest of a group. An origin asks all origins. A relay asks only
     /// its parent and the new owner, because relays are numerous.
-    fn who_may_have(&self, name: &StreamName, record: &StreamRecord, view: &View) -> Vec<NodeId> {
+    fn fill_sources(&self, name: &StreamName, record: &StreamRecord, view: &View) -> Vec<NodeId> {
         let me = self.cluster.node();
         let is_origin = view.node(me).is_none_or(|node| node.info.role == Role::Origin);
         let mut nodes = if is_origin { origins(view) } else { vec![record.claimant.node] };
@@ -188,36 +195,36 @@ impl Bridge {
     pub(crate) async fn take_over(&self, name: &StreamName, epoch: Epoch) -> Option<Heritage> {
         // A pull may have just started and have no media yet.
         let has_media = |track: &Track| track.newest().is_some();
-        let taken = self.pulls.get(name);
-        let follows = taken.is_some_and(|(taken, _)| taken.tracks().iter().any(has_media));
+        let pulled = self.pulls.get(name);
+        let was_pulled = pulled.is_some_and(|(pulled, _)| pulled.tracks().iter().any(has_media));
         let mut views = self.cluster.view();
         let known = views.wait_for(|view| view.epoch_of(name) >= epoch);
-        let view = match tokio::time::timeout(FILL_WITHIN, known).await {
+        let view = match tokio::time::timeout(FILL_TIMEOUT, known).await {
             Ok(Ok(view)) => View::clone(&view),
             Ok(Err(_)) | Err(_) => return None,
         };
         let record = view.stream(name)?;
-        if !follows && self.streams.owned(name).is_some() {
+        if !was_pulled && self.streams.owned(name).is_some() {
             self.streams.succeed(name, cuts_of(record));
             return None;
         }
-        if !follows {
-            return self.heritage(name, record, &view).await;
+        if !was_pulled {
+            return self.fetch_timeline(name, record, &view).await;
         }
         let missing = cuts_of(record)
             .iter()
             .filter(|cut| matches!(self.cut(name, cut), CutOutcome::Missing(_)));
         let others = origins(&view);
         let filling = join_all(missing.map(|cut| self.fill_from_any(name, cut, &others)));
-        if tokio::time::timeout(TAKE_OVER_WITHIN, filling).await.is_err() {
+        if tokio::time::timeout(TAKEOVER_TIMEOUT, filling).await.is_err() {
             metrics::counter!("headwater_cluster_groups_unfilled_total").increment(1);
-            tracing::warn!(stream = %name, "the rest of the group in flight is nowhere to be had");
+            tracing::warn!(stream = %name, "no node delivered the rest of the group in flight");
         }
         None
     }
 
     /// Fetches the timeline of the last group before the grant from another origin.
-    async fn heritage(
+    async fn fetch_timeline(
         &self,
         name: &StreamName,
         record: &StreamRecord,
@@ -240,20 +247,20 @@ impl Bridge {
         wanted.sort_by_key(|(track, _)| *track != TrackName::video());
         let me = self.cluster.node();
         let others = origins(view).into_iter().filter(|node| *node != me);
-        let mut asked: FuturesUnordered<_> =
-            others.map(|node| self.heritage_at(node, name, &wanted)).collect();
+        let mut requests: FuturesUnordered<_> =
+            others.map(|node| self.fetch_timeline_from(node, name, &wanted)).collect();
         let first = async {
-            while let Some(answer) = asked.next().await {
+            while let Some(answer) = requests.next().await {
                 if answer.is_some() {
                     return answer;
                 }
             }
             None
         };
-        tokio::time::timeout(TAKE_OVER_WITHIN, first).await.ok().flatten()
+        tokio::time::timeout(TAKEOVER_TIMEOUT, first).await.ok().flatten()
     }
 
-    async fn heritage_at(
+    async fn fetch_timeline_from(
         &self,
         node: NodeId,
         name: &StreamName,
@@ -265,15 +272,15 @@ impl Bridge {
                 None => tokio::time::sleep(FILL_RETRY).await,
             }
         };
-        let asked =
+        let requests =
             wanted.iter().map(|(track, group)| hop.peek(name.clone(), track.clone(), *group));
-        let known = join_all(asked).await.into_iter().flatten();
+        let known = join_all(requests).await.into_iter().flatten();
         // A group that was cut before its first part has no video timestamps.
         let heritage = known
             .map(|known| Heritage::of(&known.header, known.frames.first()))
             .reduce(Heritage::and)
             .filter(Heritage::tells_time)?;
-        tracing::info!(stream = %name, node = node.0, "it knows how the stream went on");
+        tracing::info!(stream = %name, node = node.0, "fetched the stream's timeline from another node");
         Some(heritage)
     }
 
@@ -282,17 +289,18 @@ impl Bridge {
     async fn fill_from_any(&self, name: &StreamName, cut: &Cut, nodes: &[NodeId]) {
         let me = self.cluster.node();
         let others = nodes.iter().filter(|node| **node != me);
-        let asked: Vec<_> = others.map(|node| Box::pin(self.fill_from(name, cut, *node))).collect();
-        if !asked.is_empty() {
-            select_all(asked).await;
+        let requests: Vec<_> =
+            others.map(|node| Box::pin(self.fill_from(name, cut, *node))).collect();
+        if !requests.is_empty() {
+            select_all(requests).await;
         }
     }
 
     /// Fetches until the group is complete or can no longer be completed.
     async fn fill_from(&self, name: &StreamName, cut: &Cut, node: NodeId) {
-        let (mut pause, mut asked_from) = (FILL_RETRY, None);
+        let (mut pause, mut requested_from) = (FILL_RETRY, None);
         while let CutOutcome::Missing(from) = self.cut(name, cut) {
-            if asked_from == Some(from) {
+            if requested_from == Some(from) {
                 tokio::time::sleep(pause).await;
                 pause = (pause * 2).min(FILL_RETRY_MAX);
             }
@@ -300,7 +308,7 @@ impl Bridge {
                 tokio::time::sleep(FILL_RETRY).await;
                 continue;
             };
-            asked_from = Some(from);
+            requested_from = Some(from);
             // The next cut shows whether frames are still missing.
             let _ = self.pulls.fill(&hop, name, &cut.track, cut.group).await;
         }
@@ -309,9 +317,9 @@ impl Bridge {
     /// Fetches the rest of a group, giving up after [`FILL_TIMEOUT`].
     async fn fill(self: Arc<Self>, name: StreamName, cut: Cut, nodes: Vec<NodeId>) {
         let filling = self.fill_from_any(&name, &cut, &nodes);
-        if tokio::time::timeout(FILL_WITHIN, filling).await.is_err() {
+        if tokio::time::timeout(FILL_TIMEOUT, filling).await.is_err() {
             tracing::warn!(stream = %name, track = %cut.track, group = cut.group.0,
-                "the rest of a group is nowhere to be had");
+                "no node delivered the rest of a group");
             metrics::counter!("headwater_cluster_groups_unfilled_total").increment(1);
         }
     }

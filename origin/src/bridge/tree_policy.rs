@@ -23,46 +23,46 @@ const TREE: &str = "tree";
 /// nodes fit into a policy.
 const LINKS: &str = "ways";
 /// Key under which earlier versions stored the grades, without delta encoding.
-const LINKS_BEFORE: &str = "links";
+const LEGACY_LINKS: &str = "links";
 
 /// Tree options that are set explicitly, in a configuration or an API request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct TreeWish {
+pub struct TreeOverrides {
     /// `[relay] gateways`, if set.
     pub gateways: Option<u32>,
     /// `[relay] max_children`, if set.
     pub max_children: Option<u32>,
 }
 
-impl TreeWish {
+impl TreeOverrides {
     /// Returns `defaults` with the options that are set here replaced.
     #[must_use]
-    pub fn over(self, others: Options) -> Options {
+    pub fn over(self, defaults: Options) -> Options {
         Options {
-            gateways: self.gateways.unwrap_or(others.gateways),
-            max_children: self.max_children.unwrap_or(others.max_children),
+            gateways: self.gateways.unwrap_or(defaults.gateways),
+            max_children: self.max_children.unwrap_or(defaults.max_children),
         }
     }
 
     /// A warning for the operator if an option set here differs from the cluster's.
     #[must_use]
-    pub fn objection(self, agreed: Options) -> Option<String> {
+    pub fn conflict_warning(self, agreed: Options) -> Option<String> {
         let mut text = String::new();
-        let numbers = [
+        let options = [
             ("gateways", self.gateways, agreed.gateways),
             ("max_children", self.max_children, agreed.max_children),
         ];
-        for (key, here, there) in numbers {
-            if let Some(here) = here.filter(|here| *here != there) {
+        for (key, local, shared) in options {
+            if let Some(local) = local.filter(|local| *local != shared) {
                 // Writing to a string cannot fail.
                 let _ = write!(
                     text,
-                    "[relay] {key} = {here} has no effect: the cluster's is {there}; "
+                    "[relay] {key} = {local} has no effect: the cluster's is {shared}; "
                 );
             }
         }
         (!text.is_empty())
-            .then(|| text + "`headwater cluster set` changes it for all nodes, or take the key out")
+            .then(|| text + "`headwater cluster set` changes it for all nodes, or remove the key")
     }
 }
 
@@ -104,7 +104,7 @@ pub(crate) fn agree(view: &View, options: Options) -> Command {
 
 /// A command that sets the link grades, refused if the policy has changed since `view`. Unknown
 /// nodes are omitted.
-pub(crate) fn tell_links(view: &View, links: &Links) -> Command {
+pub(crate) fn set_links(view: &View, links: &Links) -> Command {
     let mut by_region: BTreeMap<&str, BTreeMap<u8, Vec<u64>>> = BTreeMap::new();
     let mut last = BTreeMap::new();
     let known = links.iter().filter(|(node, ..)| view.node(NodeId(*node)).is_some());
@@ -119,7 +119,7 @@ pub(crate) fn tell_links(view: &View, links: &Links) -> Command {
 fn put(view: &View, part: &str, value: Value) -> Command {
     let mut policy = policy(view);
     policy.insert(part.to_owned(), value);
-    policy.remove(LINKS_BEFORE);
+    policy.remove(LEGACY_LINKS);
     Command::PutPolicy {
         glob: ALL.to_owned(),
         policy: Bytes::from(Value::Object(policy).to_string()),
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_numbers_stand_until_somebody_who_knows_them_sets_others() {
+    fn a_proposal_from_a_stale_view_does_not_replace_the_options() {
         let mut directory = Directory::default();
         let before = View::from(directory.directory());
         assert_eq!(read(&before), None);
@@ -166,38 +166,38 @@ mod tests {
     }
 
     #[test]
-    fn ways_are_told_for_nodes_that_there_are_and_leave_the_numbers_alone() {
+    fn setting_links_omits_unknown_nodes_and_keeps_the_options() {
         let mut directory = Directory::default();
         assert_eq!(directory.apply(1, &relay(1)), Answer::Done);
-        let numbers = agree(&directory.directory().into(), Options::default());
-        assert_eq!(directory.apply(2, &numbers), Answer::Done);
+        let options = agree(&directory.directory().into(), Options::default());
+        assert_eq!(directory.apply(2, &options), Answer::Done);
         let view = View::from(directory.directory());
         assert_eq!(links(&view), Links::default());
-        let mut told = Links::default();
-        told.set(1, "eu", Grade::new(3));
-        let mut with_a_ghost = told.clone();
-        with_a_ghost.set(9, "eu", Grade::WORST);
-        assert_eq!(directory.apply(3, &tell_links(&view, &with_a_ghost)), Answer::Done);
+        let mut reported = Links::default();
+        reported.set(1, "eu", Grade::new(3));
+        let mut with_unknown_node = reported.clone();
+        with_unknown_node.set(9, "eu", Grade::WORST);
+        assert_eq!(directory.apply(3, &set_links(&view, &with_unknown_node)), Answer::Done);
         let view = View::from(directory.directory());
-        assert_eq!((links(&view), read(&view)), (told, Some(Options::default())));
+        assert_eq!((links(&view), read(&view)), (reported, Some(Options::default())));
     }
 
     #[test]
-    fn ways_of_as_many_nodes_as_a_cluster_may_have_fit_into_a_policy() {
-        let (mut directory, mut told) = (Directory::default(), Links::default());
+    fn links_of_the_largest_cluster_fit_into_a_policy() {
+        let (mut directory, mut reported) = (Directory::default(), Links::default());
         for id in 1..=u64::from(NODES_MAX) {
             assert_eq!(directory.apply(id, &relay(id)), Answer::Done);
             for region in ["eu-west", "ap-south", "sa-east", "us-west", "us-east", "af-south"] {
-                told.set(id, region, Grade::new((id % 5) as u8));
+                reported.set(id, region, Grade::new((id % 5) as u8));
             }
         }
         let view = View::from(directory.directory());
-        assert_eq!(directory.apply(5_000, &tell_links(&view, &told)), Answer::Done);
-        assert_eq!(links(&directory.directory().into()), told);
+        assert_eq!(directory.apply(5_000, &set_links(&view, &reported)), Answer::Done);
+        assert_eq!(links(&directory.directory().into()), reported);
     }
 
     #[test]
-    fn a_policys_other_parts_stay_and_one_that_cannot_be_read_is_replaced() {
+    fn other_policy_keys_are_kept_and_an_unreadable_policy_is_replaced() {
         for (policy, kept) in [(r#"{"record":true}"#, Some(&Value::Bool(true))), ("garbage", None)]
         {
             let mut directory = Directory::default();
@@ -217,14 +217,14 @@ mod tests {
     }
 
     #[test]
-    fn a_configuration_objects_only_where_it_says_something_else() {
+    fn only_overrides_that_differ_cause_a_warning() {
         let agreed = Options { gateways: 2, max_children: 32 };
-        assert_eq!(TreeWish::default().objection(agreed), None);
-        let same = TreeWish { gateways: Some(2), max_children: None };
-        assert_eq!(same.objection(agreed), None);
-        let other = TreeWish { gateways: Some(3), max_children: Some(32) };
-        let told = other.objection(agreed).unwrap();
-        assert!(told.contains("gateways = 3") && !told.contains("max_children"), "{told}");
+        assert_eq!(TreeOverrides::default().conflict_warning(agreed), None);
+        let same = TreeOverrides { gateways: Some(2), max_children: None };
+        assert_eq!(same.conflict_warning(agreed), None);
+        let other = TreeOverrides { gateways: Some(3), max_children: Some(32) };
+        let warning = other.conflict_warning(agreed).unwrap();
+        assert!(warning.contains("gateways = 3") && !warning.contains("max_children"), "{warning}");
         assert_eq!(other.over(agreed), Options { gateways: 3, max_children: 32 });
     }
 }

@@ -17,75 +17,76 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
 use super::Bridge;
-use super::load::Meter;
+use super::load::LoadMeter;
 
 /// Interval at which a subscription checks for a new owner and renews its audio bridges.
-const HOLD_INTERVAL: Duration = Duration::from_millis(250);
+const REFRESH_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A child's subscription: sets its priority, and stops its task when dropped.
 #[derive(Debug)]
-struct Held {
+struct Subscription {
     task: AbortHandle,
     priority: watch::Sender<u8>,
 }
 
-impl Hold for Held {
+impl Hold for Subscription {
     fn terms(&self, terms: Terms) {
-        self.priority.send_replace(worth(terms));
+        self.priority.send_replace(child_priority(terms));
     }
 }
 
 /// A child's priority, clamped so that it can neither outrank all others nor have its stream
 /// evicted.
-fn worth(terms: Terms) -> u8 {
+fn child_priority(terms: Terms) -> u8 {
     terms.priority.clamp(UNWATCHED, WATCHED)
 }
 
-impl Drop for Held {
+impl Drop for Subscription {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
 /// Keeps a stream available for a child across changes of owner.
-struct Holding {
+struct SubscriptionTask {
     streams: Streams,
     pulls: Pulls,
-    bridges: AudioBridges,
+    audio_bridges: AudioBridges,
     broadcast: Broadcast,
     standing: watch::Sender<Standing>,
     pull: Option<Pull>,
     priority: watch::Receiver<u8>,
 }
 
-impl Holding {
+impl SubscriptionTask {
     /// While this node owns the stream, keeps its audio transcoded to every codec that viewers may
     /// need: only the owner transcodes, so that all nodes serve the same bytes. Otherwise pulls the
     /// stream.
     async fn run(mut self) {
         loop {
             let mut changes = None;
-            let mut sound = Vec::new();
+            let mut transcodes = Vec::new();
             if let Some(epoch) = self.owned() {
                 self.pull = None;
                 // Not for a child that only prefetches the stream.
                 if *self.priority.borrow() >= WATCHED {
-                    let made = AudioTarget::ALL.map(|to| self.bridges.listen(&self.broadcast, to));
-                    sound.extend(made.into_iter().flatten());
+                    let started =
+                        AudioTarget::ALL.map(|to| self.audio_bridges.listen(&self.broadcast, to));
+                    transcodes.extend(started.into_iter().flatten());
                 }
-                self.tell(Standing { epoch, route: Route::owner() });
+                self.announce(Standing { epoch, route: Route::owner() });
             } else if let Some(pull) = self.pull() {
                 let mut standing = pull.standing();
                 let now = standing.borrow_and_update().clone();
                 changes = Some(standing);
-                self.tell(now);
+                self.announce(now);
             }
             tokio::select! {
-                () = tokio::time::sleep(HOLD_INTERVAL) => {}
+                () = tokio::time::sleep(REFRESH_INTERVAL) => {}
                 () = changed(&mut changes) => {}
                 Ok(()) = self.priority.changed() => {}
             }
-            drop(sound);
+            drop(transcodes);
         }
     }
 
@@ -105,7 +106,7 @@ impl Holding {
         self.pull.as_ref().inspect(|pull| pull.prefer(priority))
     }
 
-    fn tell(&self, now: Standing) {
+    fn announce(&self, now: Standing) {
         self.standing.send_if_modified(|standing| {
             let changed = *standing != now;
             *standing = now;
@@ -131,32 +132,32 @@ impl Bridge {
         broadcast: Broadcast,
         standing: Standing,
         pull: Option<Pull>,
-        worth: u8,
+        priority: u8,
     ) -> Found {
         let (sender, standing) = watch::channel(standing);
-        let (priority, wanted) = watch::channel(worth);
-        let holding = Holding {
+        let (priority, wanted) = watch::channel(priority);
+        let task = SubscriptionTask {
             streams: self.streams.clone(),
             pulls: self.pulls.clone(),
-            bridges: self.bridges.clone(),
+            audio_bridges: self.audio_bridges.clone(),
             broadcast: broadcast.clone(),
             standing: sender,
             pull,
             priority: wanted,
         };
-        let task = tokio::spawn(holding.run());
-        let held = Held { task: task.abort_handle(), priority };
-        Found { broadcast, standing, hold: Some(Arc::new(held)) }
+        let task = tokio::spawn(task.run());
+        let subscription = Subscription { task: task.abort_handle(), priority };
+        Found { broadcast, standing, hold: Some(Arc::new(subscription)) }
     }
 
     /// Updates the load and the stream list that children see.
-    pub(super) fn introduce(&self, meter: &mut Meter) {
-        let takes = |hop: &Hop| hop.status().borrow().subscriptions > 0;
-        let children = self.children().iter().filter(|hop| takes(hop)).count();
-        *self.load.lock() = meter.look(children);
+    pub(super) fn update_announcements(&self, meter: &mut LoadMeter) {
+        let is_subscribed = |hop: &Hop| hop.status().borrow().subscriptions > 0;
+        let children = self.children().iter().filter(|hop| is_subscribed(hop)).count();
+        *self.load.lock() = meter.sample(children);
         let published = self.streams.list().into_iter().map(|broadcast| broadcast.name().clone());
-        let taken = self.pulls.list().into_iter().map(|(name, _)| name);
-        let names: BTreeSet<StreamName> = published.chain(taken).collect();
+        let pulled = self.pulls.list().into_iter().map(|(name, _)| name);
+        let names: BTreeSet<StreamName> = published.chain(pulled).collect();
         let here = names.into_iter().filter_map(|stream| {
             let known = self.streams.owned(&stream).or_else(|| self.pulls.get(&stream));
             let (broadcast, epoch) = known?;
@@ -194,7 +195,7 @@ impl Source for Bridge {
                 broadcast,
                 Standing { epoch, route: Route::owner() },
                 None,
-                worth(terms),
+                child_priority(terms),
             ));
         }
         let owner = self.owner(stream);
@@ -215,18 +216,19 @@ impl Source for Bridge {
                 return Err(Refusal { epoch: known, ..Refusal::new(code) });
             }
         };
-        let pull =
-            self.pulls.pull_from(stream, (epoch, from.1), worth(terms)).map_err(|error| {
-                tracing::warn!(%stream, %error, "not taken for a child");
+        let pull = self.pulls.pull_from(stream, (epoch, from.1), child_priority(terms)).map_err(
+            |error| {
+                tracing::warn!(%stream, %error, "cannot pull the stream for a child");
                 Refusal { epoch, ..Refusal::new(RefusalCode::Limit) }
-            })?;
+            },
+        )?;
         if let Some((broadcast, epoch)) = self.streams.owned(stream) {
             // A publisher has started here meanwhile, so the pull is not needed.
             return Ok(self.hold(
                 broadcast,
                 Standing { epoch, route: Route::owner() },
                 None,
-                worth(terms),
+                child_priority(terms),
             ));
         }
         let (broadcast, standing) = (pull.broadcast(), pull.standing().borrow().clone());
@@ -234,7 +236,7 @@ impl Source for Bridge {
             // The owner's current broadcast has not arrived yet.
             return Err(Refusal { epoch, ..Refusal::new(RefusalCode::EpochTooOld) });
         }
-        Ok(self.hold(broadcast, standing, Some(pull), worth(terms)))
+        Ok(self.hold(broadcast, standing, Some(pull), child_priority(terms)))
     }
 
     fn announced(&self) -> Option<watch::Receiver<Arc<Vec<Announced>>>> {

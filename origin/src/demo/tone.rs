@@ -35,11 +35,11 @@ impl Tone {
     }
 
     /// Encodes the next 20 ms. `start` is the wall-clock time of sample 0 in microseconds.
-    pub(super) fn packet(&mut self, begun: i64) -> Result<Vec<u8>, opus::Error> {
+    pub(super) fn packet(&mut self, start: i64) -> Result<Vec<u8>, opus::Error> {
         let samples: Vec<f32> = (self.samples..self.samples + PACKET_SAMPLES)
             .map(|n| {
                 let seconds = n as f64 / RATE as f64;
-                let micros = begun + n * 1_000_000 / RATE;
+                let micros = start + n * 1_000_000 / RATE;
                 let beep = micros.rem_euclid(1_000_000) < BEEP_MICROS;
                 let beep = if beep { (seconds * BEEP_HZ * TAU).sin() * BEEP_GAIN } else { 0.0 };
                 ((seconds * TONE_HZ * TAU).sin() * TONE_GAIN + beep) as f32

@@ -30,7 +30,7 @@ const CODE_COLUMNS: usize = 36;
 const CODE_BAND_DIVISOR: usize = 12;
 
 /// A YUV 4:2:0 frame.
-pub(super) struct Picture {
+pub(super) struct TestPattern {
     width: usize,
     height: usize,
     y: Vec<u8>,
@@ -47,7 +47,7 @@ struct Area {
     bottom: usize,
 }
 
-impl Picture {
+impl TestPattern {
     /// A black frame; width and height must be even.
     pub(super) fn new(width: usize, height: usize) -> Self {
         let chroma = (width / 2) * (height / 2);
@@ -173,7 +173,7 @@ fn crc8(value: u32) -> u8 {
     })
 }
 
-impl YUVSource for Picture {
+impl YUVSource for TestPattern {
     fn dimensions(&self) -> (usize, usize) {
         (self.width, self.height)
     }
@@ -200,17 +200,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_codes_check_is_the_one_its_readers_compute() {
+    fn the_bar_codes_crc_matches_its_readers() {
         assert_eq!(crc8(0x12_34_56), 0x57);
     }
 
     #[test]
-    fn the_code_can_be_read_back_from_the_picture() {
-        let mut picture = Picture::new(640, 360);
-        picture.draw(1_795_384_844_123, 7);
+    fn the_code_can_be_read_back_from_the_frame() {
+        let mut pattern = TestPattern::new(640, 360);
+        pattern.draw(1_795_384_844_123, 7);
         let row = 10;
         let bits: Vec<bool> = (0..CODE_COLUMNS)
-            .map(|n| picture.y[row * 640 + n * 640 / CODE_COLUMNS + 8] > 128)
+            .map(|n| pattern.y[row * 640 + n * 640 / CODE_COLUMNS + 8] > 128)
             .collect();
         let value = bits[2..26].iter().fold(0i64, |value, bit| value << 1 | i64::from(*bit));
         assert_eq!(value, 1_795_384_844_123 % (1 << 24));
@@ -219,11 +219,11 @@ mod tests {
     }
 
     #[test]
-    fn odd_sizes_and_any_time_stay_within_the_picture() {
+    fn odd_sizes_and_any_time_stay_within_the_frame() {
         for (width, height) in [(2, 2), (64, 36), (320, 180), (1_920, 1_080)] {
-            let mut picture = Picture::new(width, height);
+            let mut pattern = TestPattern::new(width, height);
             for millis in [0, -1, i64::MAX, 999, 3_999] {
-                picture.draw(millis, u64::MAX);
+                pattern.draw(millis, u64::MAX);
             }
         }
     }
