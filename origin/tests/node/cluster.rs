@@ -261,13 +261,13 @@ async fn commands_show_and_change_the_cluster_of_a_running_node() {
         assert_eq!(code, Some(1), "{out}");
         assert!(err.contains("nobody publishes a/b now"), "{err}");
 
-        let drained = "b drains: it takes no new publishers until it is started anew\n";
+        let drained = "b is draining: it accepts no new publishers until it restarts\n";
         let (code, out, err) = run(&["cluster", "drain", "b", "--api", &url]);
         assert_eq!((code, out.as_str(), err.as_str()), (Some(0), drained, ""));
         let (code, _, err) = run(&["cluster", "drain", "a", "--api", &url]);
         assert!(code == Some(0) && err.contains("no origin is left"), "{err}");
         let (code, out, err) = run(&["cluster", "drain", "--end", "a", "--api", &url]);
-        assert_eq!((code, out.as_str()), (Some(0), "a takes publishers again\n"), "{err}");
+        assert_eq!((code, out.as_str()), (Some(0), "a accepts publishers again\n"), "{err}");
         let (code, out, err) = run(&["cluster", "remove", "2", "--api", &url]);
         assert_eq!((code, out.as_str()), (Some(0), "2 is removed\n"), "{err}");
         let (code, _, err) = run(&["cluster", "remove", "2", "--api", &url]);

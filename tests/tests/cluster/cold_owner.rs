@@ -13,7 +13,7 @@ const STREAM: &str = "live/cam";
 /// Logged when a node starts pulling a stream from another.
 const PULLING: &str = "parent selected";
 /// Logged when a new owner has learned the stream's state from another node.
-const STATE_LEARNED: &str = "it knows how the stream went on";
+const STATE_LEARNED: &str = "fetched the stream's timeline from another node";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn playback_continues_when_the_stream_moves_to_a_node_without_its_media() {
