@@ -1,7 +1,4 @@
-//! The built-in pages: files embedded by the build, found by the path of a request, and the
-//! responses that carry them.
-//! Not here: which routes lead here, methods other than GET and HEAD, errors (the router); what
-//! the pages do (`origin/web`).
+//! Serves the built-in pages, which `build.rs` embeds from `origin/web`.
 
 use bytes::Bytes;
 use http::header::{
@@ -13,32 +10,32 @@ use http::{HeaderMap, Response, StatusCode};
 /// One embedded file.
 #[derive(Debug)]
 pub struct Asset {
-    /// Path below `/assets/`, or the name of a page's document.
+    /// Path below `/assets/`, or the file name of a page.
     pub path: &'static str,
     /// The `Content-Type` to serve it with.
     pub content_type: &'static str,
-    /// A strong entity tag, quotes included: it changes with the bytes.
+    /// A strong entity tag derived from the content, including its quotes.
     pub etag: &'static str,
     /// The file.
     pub bytes: &'static [u8],
-    /// The file compressed by gzip, where that is worth it.
+    /// The gzipped file, if it is large enough to benefit.
     pub gzip: Option<&'static [u8]>,
 }
 
 static ASSETS: &[Asset] = include!(concat!(env!("OUT_DIR"), "/assets.rs"));
 
-/// Pages load only what this node serves. hls.js starts its worker from a blob and plays one.
+/// Pages load only from this node. hls.js needs blobs for its worker and its media.
 const POLICY: &str = "default-src 'self'; media-src 'self' blob:; worker-src 'self' blob:; \
                       img-src 'self' data:; base-uri 'none'; frame-ancestors 'self'";
 
-/// The player may play from any other node, and the publisher's page send to it: its own may die.
-const MOVING: [&str; 2] = ["play.html", "publish.html"];
-const MOVING_POLICY: &str = "default-src 'self'; media-src 'self' blob: http: https:; \
+/// Pages that fail over to other nodes, and so must be allowed to connect to them.
+const FAILOVER_PAGES: [&str; 2] = ["play.html", "publish.html"];
+const FAILOVER_POLICY: &str = "default-src 'self'; media-src 'self' blob: http: https:; \
                              connect-src 'self' http: https:; worker-src 'self' blob:; \
                              img-src 'self' data:; base-uri 'none'; frame-ancestors 'self'";
 
-/// The embedded file for the path of a request: `/`, `/publish/{stream}`, `/play/{stream}`
-/// (stream names are checked by the routes that use them), or `/assets/{file}`.
+/// The embedded file for a request path: `/`, `/publish/{stream}`, `/play/{stream}` or
+/// `/assets/{file}`. Stream names are not validated here.
 pub fn find(path: &str) -> Option<&'static Asset> {
     let name = match path {
         "/" => "index.html",
@@ -53,7 +50,7 @@ pub fn find(path: &str) -> Option<&'static Asset> {
     ASSETS.iter().find(|asset| asset.path == name)
 }
 
-/// The response to a GET for `asset`; for HEAD, take its parts and leave the body.
+/// The response to a GET for `asset`; for HEAD, drop the body.
 pub fn respond(asset: &'static Asset, request: &HeaderMap) -> Response<Bytes> {
     let accepts = |wanted: &str| {
         let values =
@@ -82,12 +79,12 @@ pub fn respond(asset: &'static Asset, request: &HeaderMap) -> Response<Bytes> {
     for (name, value) in [
         (CONTENT_TYPE, asset.content_type),
         (ETAG, asset.etag),
-        // Asked for again each time and answered with 304: pages never outlive an upgrade.
+        // Always revalidate, so that a cached page never outlives an upgrade.
         (CACHE_CONTROL, "no-cache"),
         (VARY, "accept-encoding"),
         (
             CONTENT_SECURITY_POLICY,
-            if MOVING.contains(&asset.path) { MOVING_POLICY } else { POLICY },
+            if FAILOVER_PAGES.contains(&asset.path) { FAILOVER_POLICY } else { POLICY },
         ),
         (X_CONTENT_TYPE_OPTIONS, "nosniff"),
     ] {
@@ -152,7 +149,7 @@ mod tests {
                 for after in text.split(start).skip(1) {
                     let name = after.split(['"', '\'']).next().unwrap_or_default();
                     let found = find(&format!("/assets/{name}")).is_some();
-                    // hls.js is there only where npm fetched it.
+                    // hls.js is only embedded if npm has fetched it.
                     assert!(found || name.starts_with("vendor/"), "{} names {name}", asset.path);
                 }
             }
@@ -160,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_browser_that_has_the_page_is_told_so() {
+    fn a_matching_etag_gets_304() {
         let page = find("/").expect("the overview is embedded");
         let full = respond(page, &headers(&[]));
         assert_eq!(full.status(), StatusCode::OK);
@@ -173,12 +170,12 @@ mod tests {
     }
 
     #[test]
-    fn pages_that_send_or_play_may_turn_to_other_nodes() {
-        for (path, elsewhere) in [("/", false), ("/publish/a", true), ("/play/a", true)] {
+    fn the_publish_and_play_pages_may_connect_to_other_nodes() {
+        for (path, fails_over) in [("/", false), ("/publish/a", true), ("/play/a", true)] {
             let page = find(path).expect("the page is embedded");
             let policy = respond(page, &headers(&[])).headers()[CONTENT_SECURITY_POLICY].clone();
             let policy = policy.to_str().expect("the policy is text");
-            assert_eq!(policy.contains("connect-src"), elsewhere, "{path}");
+            assert_eq!(policy.contains("connect-src"), fails_over, "{path}");
             assert!(policy.starts_with("default-src 'self'"), "{path}");
         }
     }

@@ -1,8 +1,5 @@
-//! `headwater cluster …`: a cluster's life cycle.
-//!
-//! `init` and `recover` work on the data folder of a stopped node; the others ask a running one.
-//!
-//! Not here: how the node is found (`client`), what the cluster does (`headwater-cluster`).
+//! `headwater cluster …`. `init` and `recover` work on the data folder of a stopped node; the other
+//! commands call a running node.
 #![allow(clippy::disallowed_methods, reason = "driver: a new cluster's certificates begin now")]
 
 use std::collections::HashMap;
@@ -20,9 +17,9 @@ use headwater_media::StreamName;
 use http::Method;
 use serde_json::Value as Json;
 
-use super::client::{ask, send};
+use super::client::{call, send};
 use super::table::Table;
-use super::{FindArgs, complain, say, tree};
+use super::{FindArgs, print, print_error, tree};
 use crate::config::{Config, Input, NodeRole, Value as _};
 
 #[derive(Subcommand, Debug)]
@@ -32,18 +29,18 @@ pub(super) enum ClusterCommand {
         #[command(flatten)]
         folder: FolderArgs,
     },
-    /// Print a token with which one node can join the cluster of a running node
+    /// Print a token that lets one node join the cluster of a running node
     JoinToken {
         /// How long the token is valid, such as 30m or 1h
         #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = duration)]
         expires: Duration,
-        /// What may join with it: `relay` keeps origins out, who are given the key of the cluster's CA
+        /// Role that may join; `relay` excludes origins, which receive the cluster's CA key
         #[arg(long, value_name = "ROLE", default_value = "origin", value_parser = role)]
         role: NodeRole,
         #[command(flatten)]
         find: FindArgs,
     },
-    /// Show the cluster: its nodes, who leads, who owns streams
+    /// Show the cluster's nodes, its leader and the streams per node
     Status {
         /// Print JSON
         #[arg(long)]
@@ -51,7 +48,7 @@ pub(super) enum ClusterCommand {
         #[command(flatten)]
         find: FindArgs,
     },
-    /// Draw the tree in which a stream goes to all nodes, with the reason for each edge
+    /// Draw a stream's distribution tree, with the reason for each edge
     Explain {
         /// The stream
         #[arg(value_parser = StreamName::parse)]
@@ -62,39 +59,39 @@ pub(super) enum ClusterCommand {
         #[command(flatten)]
         find: FindArgs,
     },
-    /// Change how all nodes plan the trees by which streams come to them
+    /// Change the distribution tree options of the whole cluster
     Set {
-        /// Nodes of each region that take a stream from its owner's region
+        /// Nodes per region that pull a stream from its owner's region
         #[arg(long, value_name = "NUMBER", required_unless_present = "max_children")]
         gateways: Option<u32>,
-        /// Most nodes that take a stream from one node
+        /// Maximum nodes that pull a stream from one node
         #[arg(long, value_name = "NUMBER")]
         max_children: Option<u32>,
         #[command(flatten)]
         find: FindArgs,
     },
-    /// Let a node leave gently: it takes no new publishers and gives leadership away, until it is started anew
+    /// Drain a node: it accepts no new publishers and hands over leadership, until it restarts
     Drain {
-        /// The node's number or name; `id:NUMBER` where a number is another one's name
+        /// The node's id or name; use `id:NUMBER` if the id is also another node's name
         #[arg(value_parser = node)]
         node: String,
-        /// Take it back: it takes publishers again
+        /// End the drain: the node accepts publishers again
         #[arg(long)]
         end: bool,
         #[command(flatten)]
         find: FindArgs,
     },
-    /// Remove a node for good
+    /// Remove a node permanently
     Remove {
-        /// The node's number or name; `id:NUMBER` where a number is another one's name
+        /// The node's id or name; use `id:NUMBER` if the id is also another node's name
         #[arg(value_parser = node)]
         node: String,
         #[command(flatten)]
         find: FindArgs,
     },
-    /// Make a stopped node a cluster of its own, when most origins are lost for good
+    /// Turn a stopped node into a cluster of one, after most origins are permanently lost
     Recover {
-        /// Do it, whatever the others had decided without this node
+        /// Proceed, discarding what the other nodes committed without this one
         #[arg(long)]
         force: bool,
         #[command(flatten)]
@@ -102,7 +99,7 @@ pub(super) enum ClusterCommand {
     },
 }
 
-/// Whose data folder is meant.
+/// Selects a data folder.
 #[derive(Args, Debug, Default)]
 pub(super) struct FolderArgs {
     /// The node's configuration file
@@ -114,7 +111,7 @@ pub(super) struct FolderArgs {
 }
 
 impl FolderArgs {
-    /// The folder that is named counts, whatever the environment says: what is done to one cannot be undone.
+    /// `--data` takes precedence over the environment, because these commands cannot be undone.
     fn data(&self) -> anyhow::Result<PathBuf> {
         if let Some(data) = self.data.as_ref().filter(|data| !data.is_empty()) {
             return Ok(PathBuf::from(data));
@@ -129,7 +126,7 @@ fn duration(text: &str) -> Result<Duration, String> {
     read.ok_or_else(|| format!("expected {}", Duration::allowed()))
 }
 
-/// A node as the API reads it, which may stand in a path.
+/// Validates a node id or name, which makes it safe in a URL path.
 fn node(text: &str) -> Result<String, NameError> {
     NodeName::parse(text.strip_prefix("id:").unwrap_or(text)).map(|_| text.to_owned())
 }
@@ -150,12 +147,12 @@ pub(super) fn run(command: ClusterCommand) -> anyhow::Result<()> {
             let body: HashMap<&str, u32> = given.collect();
             let body = serde_json::to_value(body)?;
             send(&find, Method::PUT, "/api/v1/cluster/tree", Some(&body))?;
-            say("all nodes plan anew\n")
+            print("tree options changed: all nodes are replanning\n")
         }
         ClusterCommand::Drain { node, end, find } => drain(&find, &node, end),
         ClusterCommand::Remove { node, find } => {
-            ask(&find, Method::DELETE, &format!("/api/v1/cluster/nodes/{node}"))?;
-            say(&format!("{node} is removed\n"))
+            call(&find, Method::DELETE, &format!("/api/v1/cluster/nodes/{node}"))?;
+            print(&format!("{node} is removed\n"))
         }
         ClusterCommand::Recover { force, folder } => recover(&folder, force),
     }
@@ -166,11 +163,11 @@ fn init(folder: &FolderArgs) -> anyhow::Result<()> {
     let config = Config::load(folder.config.as_deref(), &[])?;
     anyhow::ensure!(
         config.values().cluster.role == NodeRole::Origin,
-        "a cluster's first node is an origin, and the configuration says that this one is a relay"
+        "a cluster's first node must be an origin: set [cluster] role = \"origin\""
     );
     let identity = Identity::init(&data, SystemTime::now())?;
     let subject = identity.subject();
-    say(&format!(
+    print(&format!(
         "{} is node {} of the new cluster {}\n",
         data.display(),
         subject.node,
@@ -179,9 +176,9 @@ fn init(folder: &FolderArgs) -> anyhow::Result<()> {
 }
 
 fn join_token(find: &FindArgs, expires: Duration, role: NodeRole) -> anyhow::Result<()> {
-    // Whole milliseconds: the API reads what configurations say.
+    // The API parses durations like the configuration does.
     let mut body = serde_json::json!({ "expires": format!("{}ms", expires.as_millis().max(1)) });
-    // What is usual is not said: nodes of before know nothing of it.
+    // Omit the default role: older nodes do not know the field.
     if role == NodeRole::Relay {
         body["role"] = "relay".into();
     }
@@ -189,73 +186,71 @@ fn join_token(find: &FindArgs, expires: Duration, role: NodeRole) -> anyhow::Res
     let text = |key| answer.get(key).and_then(Json::as_str);
     let token = text("token").context("the node's answer has no token")?;
     if let Some(end) = text("expires") {
-        let whom = if role == NodeRole::Relay { "relay" } else { "node" };
-        complain(&format!("for one {whom}, until {end}"));
+        let kind = if role == NodeRole::Relay { "relay" } else { "node" };
+        print_error(&format!("for one {kind}, until {end}"));
     }
-    say(&format!("{token}\n"))
+    print(&format!("{token}\n"))
 }
 
 fn status(find: &FindArgs, json: bool) -> anyhow::Result<()> {
-    let answer = ask(find, Method::GET, "/api/v1/cluster")?;
+    let answer = call(find, Method::GET, "/api/v1/cluster")?;
     if json {
-        return say(&format!("{}\n", serde_json::to_string_pretty(&answer)?));
+        return print(&format!("{}\n", serde_json::to_string_pretty(&answer)?));
     }
-    say(&description(&answer))
+    print(&description(&answer))
 }
 
 fn drain(find: &FindArgs, node: &str, end: bool) -> anyhow::Result<()> {
     let path = format!("/api/v1/cluster/nodes/{node}/drain");
     if end {
-        ask(find, Method::DELETE, &path)?;
-        return say(&format!("{node} takes publishers again\n"));
+        call(find, Method::DELETE, &path)?;
+        return print(&format!("{node} accepts publishers again\n"));
     }
-    ask(find, Method::PUT, &path)?;
-    say(&format!("{node} drains: it takes no new publishers until it is started anew\n"))?;
-    let cluster = ask(find, Method::GET, "/api/v1/cluster")?;
+    call(find, Method::PUT, &path)?;
+    print(&format!("{node} is draining: it accepts no new publishers until it restarts\n"))?;
+    let cluster = call(find, Method::GET, "/api/v1/cluster")?;
     let nodes = cluster.get("nodes").and_then(Json::as_array).map_or(&[][..], Vec::as_slice);
     if !nodes.iter().any(|node| node["role"] == "origin" && node["state"] == "up") {
-        complain(&format!(
-            "WARNING: no origin is left that takes publishers; to undo it: headwater cluster drain --end {node}{}",
-            find.words()
+        print_error(&format!(
+            "WARNING: no origin is left to accept publishers; to undo: headwater cluster drain --end {node}{}",
+            find.to_flags()
         ));
     }
     Ok(())
 }
 
 fn explain(find: &FindArgs, stream: &StreamName, json: bool) -> anyhow::Result<()> {
-    let answer = ask(find, Method::GET, &format!("/api/v1/cluster/tree/{stream}?coming=all"))?;
+    let answer = call(find, Method::GET, &format!("/api/v1/cluster/tree/{stream}?coming=all"))?;
     if json {
-        return say(&format!("{}\n", serde_json::to_string_pretty(&answer)?));
+        return print(&format!("{}\n", serde_json::to_string_pretty(&answer)?));
     }
-    say(&tree::drawing(&answer))
+    print(&tree::draw(&answer))
 }
 
-/// What `recover` does, before it is done.
+/// The warning shown before a recovery.
 const RECOVER: &str = "\
-This makes the node of the data folder a cluster of its own, with what it knows. It is meant for one \
-case: most of the cluster's origins are lost for good.
-- What the lost nodes had decided and this one had not yet heard is gone: the claims and ends of \
-streams of the last moments. Give the origin that was up to date last; `applied` in `cluster status \
---json` tells.
-- All other origins are removed. They must never run again on their old data: if they are alive, \
-there are two clusters that give the same numbers. Stop them first; they join anew with empty data \
-folders.";
+This turns the data folder's node into a cluster of one, with the state that it has. Use it only \
+when most of the cluster's origins are permanently lost.
+- Changes that this node had not received are lost: the most recent claims and stream ends. Choose \
+the most up-to-date origin; see `applied` in `cluster status --json`.
+- All other origins are removed. They must never run again on their old data, or two clusters will \
+assign the same numbers. Stop them first, then rejoin them with empty data folders.";
 
 fn recover(folder: &FolderArgs, force: bool) -> anyhow::Result<()> {
     let data = folder.data()?;
     let command = format!("headwater cluster recover --force --data {}", data.display());
-    anyhow::ensure!(force, "{RECOVER}\nTo do it: {command}");
+    anyhow::ensure!(force, "{RECOVER}\nTo proceed: {command}");
     if !Folder::exists(&data) {
-        anyhow::bail!("{} is no node's data folder", data.display());
+        anyhow::bail!("{} is not a node's data folder", data.display());
     }
-    complain(&format!("WARNING: {RECOVER}\nThe data folder is {}", data.display()));
+    print_error(&format!("WARNING: {RECOVER}\nThe data folder is {}", data.display()));
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.context("cannot start the runtime")?;
     let first = floor_of_unknown(Clock::start().now());
     let done = runtime.block_on(async { Box::pin(recover_force(&data, first)).await })?;
     let removed: Vec<_> = done.removed.iter().map(ToString::to_string).collect();
     let removed = if removed.is_empty() { "none".to_owned() } else { removed.join(", ") };
-    say(&format!(
+    print(&format!(
         "node {} is a cluster of its own from entry {} on; removed: {removed}\n",
         done.node, done.last_index
     ))
@@ -300,11 +295,11 @@ fn description(answer: &Json) -> String {
     }
     out += &table.render();
     match answer.get("fault").and_then(Json::as_str) {
-        // It takes no part, and cannot say how the others are.
+        // A faulty node cannot tell whether the others have a quorum.
         Some(fault) => out += &format!("FAULT of this node: {fault}\n"),
         None if !is(answer, "quorum") => {
             out += &format!(
-                "NO QUORUM: {NO_QUORUM}; live streams go on, new publishers are refused\n"
+                "NO QUORUM: {NO_QUORUM}; live streams continue, new publishers are refused\n"
             );
         }
         None => {}
@@ -315,8 +310,9 @@ fn description(answer: &Json) -> String {
     for node in nodes.iter().filter(|node| !is(node, "connected")) {
         let why = text(node, "error");
         if node.get("id") == answer.get("this") {
-            out +=
-                &format!("no origin feeds this relay, which goes on with what it knows: {why}\n");
+            out += &format!(
+                "no origin feeds this relay, which continues with its last known state: {why}\n"
+            );
             continue;
         }
         out += &format!("no connection to {} ({}): {why}\n", text(node, "name"), text(node, "id"));
@@ -354,14 +350,14 @@ no connection to a-long-name (2): silent
         answer["warning"] = "it has no effect".into();
         answer["quorum"] = false.into();
         answer["nodes"] = serde_json::json!([]);
-        let told = description(&answer);
+        let text = description(&answer);
         for line in ["WITHOUT A LEADER", "NO QUORUM", "WARNING: it has no effect"] {
-            assert!(told.contains(line), "{told}");
+            assert!(text.contains(line), "{text}");
         }
         answer["fault"] = "its disk is full".into();
-        let told = description(&answer);
-        assert!(told.contains("FAULT of this node: its disk is full"), "{told}");
-        assert!(!told.contains("NO QUORUM"), "the others may be well: {told}");
+        let text = description(&answer);
+        assert!(text.contains("FAULT of this node: its disk is full"), "{text}");
+        assert!(!text.contains("NO QUORUM"), "the others may have a quorum: {text}");
         assert_eq!(description(&Json::Null).lines().count(), 3);
     }
 

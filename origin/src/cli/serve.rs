@@ -1,6 +1,4 @@
-//! `headwater serve`: a runtime, a node, and the signals that end it. A driver file.
-//!
-//! Not here: what the node does.
+//! `headwater serve`: runs a node and handles signals.
 
 use std::io::IsTerminal as _;
 use std::time::Duration;
@@ -12,15 +10,16 @@ use tokio_util::sync::CancellationToken;
 use crate::config::{Config, Demo};
 use crate::demo::{self, DemoOptions};
 use crate::node::{Node, api_url};
-use crate::{descriptors, logging};
+use crate::{fd_limit, logging};
 
-/// Signals that come so soon after one another mean the same.
-const SIGNALS_TOGETHER: Duration = Duration::from_millis(500);
+/// Signals within this time of the first count as one.
+const SIGNAL_DEBOUNCE: Duration = Duration::from_millis(500);
 
-/// Runs a node, with the test stream where `demo` says so, until SIGTERM or SIGINT, then drains; a second signal ends at once.
+/// Runs a node, with the test stream if `demo` is set. SIGTERM or SIGINT drains it; a second signal
+/// exits immediately.
 pub(super) fn serve(config: Config, demo: bool) -> anyhow::Result<()> {
     let _log = logging::install(&config.values().log)?;
-    descriptors::raise(config.values());
+    fd_limit::raise(config.values());
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
@@ -30,46 +29,46 @@ pub(super) fn serve(config: Config, demo: bool) -> anyhow::Result<()> {
         let node = Node::bind(config).await?;
         let shutdown = CancellationToken::new();
         if demo {
-            begin_demo(&node, shutdown.clone());
+            start_demo(&node, shutdown.clone());
         }
         let mut running = std::pin::pin!(node.run(shutdown.clone()));
         tokio::select! {
             ended = &mut running => return ended,
-            name = signals.next() => tracing::info!("{name}: once more ends at once"),
+            name = signals.next() => tracing::info!("{name}: draining; a second signal exits immediately"),
         }
         shutdown.cancel();
-        // One wish may come as two signals: `timeout` and others send one to the process and one to its group.
+        // `timeout` and similar tools signal both the process and its group.
         let again = async {
             let rest = async {
                 loop {
                     signals.next().await;
                 }
             };
-            let _ = tokio::time::timeout(SIGNALS_TOGETHER, rest).await;
+            let _ = tokio::time::timeout(SIGNAL_DEBOUNCE, rest).await;
             signals.next().await
         };
         tokio::select! {
             ended = running => ended,
-            name = again => anyhow::bail!("{name} came again: ended without draining"),
+            name = again => anyhow::bail!("second {name}: exiting without draining"),
         }
     });
-    // Whatever still runs has had its time.
+    // Do not wait for tasks that outlived the drain.
     runtime.shutdown_background();
     result
 }
 
-/// Publishes the test stream beside the node and says where it is shown.
-fn begin_demo(node: &Node, shutdown: CancellationToken) {
+/// Publishes the test stream and prints its player URL.
+fn start_demo(node: &Node, shutdown: CancellationToken) {
     let app = node.app();
     let options = demo_options(&app.config.values().demo);
     match node.addresses().http {
         Some(http) => {
             let page = format!("{}/play/{}\n", api_url(http), options.stream);
-            if let Err(error) = super::say(&page) {
+            if let Err(error) = super::print(&page) {
                 tracing::warn!(%error, "cannot print the demo's page");
             }
         }
-        None => tracing::warn!("no page shows the demo: [http] enabled = false"),
+        None => tracing::warn!("the demo has no player page: [http] enabled = false"),
     }
     let (streams, sessions, clock) = (app.streams.clone(), app.sessions.clone(), app.clock);
     tokio::spawn(async move {
@@ -96,7 +95,7 @@ struct Signals {
     terminate: tokio::signal::unix::Signal,
     interrupt: tokio::signal::unix::Signal,
     hangup: tokio::signal::unix::Signal,
-    /// Then a SIGHUP says that it is gone; of a service, that its configuration has changed.
+    /// With a terminal, SIGHUP means that it closed; without one, that a reload is requested.
     has_terminal: bool,
 }
 
@@ -122,7 +121,7 @@ impl Signals {
                 return "SIGHUP";
             }
             tracing::warn!(
-                "SIGHUP: nothing is read anew; restart the node to change its configuration"
+                "SIGHUP: reloading is not supported; restart the node to change its configuration"
             );
         }
     }

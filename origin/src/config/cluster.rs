@@ -1,6 +1,4 @@
-//! The kinds of values by which nodes are named, reached and let in.
-//!
-//! Not here: which keys there are (`schema`), what a node does with them (`headwater-cluster`).
+//! Value types of the `[cluster]` section: addresses, names and join tokens.
 
 use std::net::Ipv6Addr;
 
@@ -42,13 +40,13 @@ impl HostPort {
         good.then(|| Self { text: text.to_owned(), host_len: host.len() })
     }
 
-    /// The whole text.
+    /// The address as `host:port`.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.text
     }
 
-    /// The host; an IPv6 address is in its brackets.
+    /// The host; an IPv6 address keeps its brackets.
     #[must_use]
     pub fn host(&self) -> &str {
         self.text.get(..self.host_len).unwrap_or_default()
@@ -67,8 +65,7 @@ impl Value for HostPort {
     }
 }
 
-/// The beginning of every URL of a node: scheme, host, port if need be, perhaps a path; no slash at
-/// its end.
+/// The prefix of a node's URLs: scheme, host, optional port and path, no trailing slash.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BaseUrl(String);
 
@@ -104,7 +101,7 @@ impl Value for Vec<BaseUrl> {
     }
 }
 
-/// What names may be made of.
+/// Describes a valid name.
 const NAME: &str = "1 to 64 characters of A-Z a-z 0-9 . _ - such as";
 
 impl Value for NodeName {
@@ -173,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn base_urls_have_a_scheme_and_a_host_and_nothing_behind() {
+    fn base_urls_have_a_scheme_and_a_host_and_no_query_or_user() {
         let urls: Vec<BaseUrl> = read("http://10.0.0.1:8080/, https://a.example/live").unwrap();
         let texts: Vec<_> = urls.iter().map(BaseUrl::as_str).collect();
         assert_eq!(texts, ["http://10.0.0.1:8080", "https://a.example/live"]);
@@ -185,20 +182,20 @@ mod tests {
     }
 
     #[test]
-    fn every_value_reads_back_what_it_writes_and_none_is_empty() {
-        fn round<T: Value + PartialEq + std::fmt::Debug>(value: T) {
+    fn values_round_trip_and_none_is_the_empty_string() {
+        fn round_trip<T: Value + PartialEq + std::fmt::Debug>(value: T) {
             let text = format!("k = {}", value.render());
             let table = toml::de::DeTable::parse(&text).unwrap();
             let read = T::read(Input::Toml(table.get_ref().get("k").unwrap().get_ref()));
             assert_eq!(read, Some(value), "{text}");
         }
-        round(read::<HostPort>("[::1]:80"));
-        round(None::<HostPort>);
-        round(read::<Vec<BaseUrl>>("http://a,https://b").unwrap());
-        round(read::<NodeName>("origin-1"));
-        round(read::<Region>("eu-west").unwrap());
+        round_trip(read::<HostPort>("[::1]:80"));
+        round_trip(None::<HostPort>);
+        round_trip(read::<Vec<BaseUrl>>("http://a,https://b").unwrap());
+        round_trip(read::<NodeName>("origin-1"));
+        round_trip(read::<Region>("eu-west").unwrap());
         let token = JoinToken::create(ClusterId::from_bytes([7; 16]), b"ca").unwrap();
-        round(Some(token));
+        round_trip(Some(token));
         assert_eq!(read::<Option<HostPort>>(""), Some(None));
         assert_eq!(read::<Option<HostPort>>("nonsense"), None);
     }

@@ -1,6 +1,4 @@
-//! From configuration keys to the options of each part.
-//!
-//! Not here: what a key means (`config`), what an option does (its part).
+//! Maps configuration keys to the options of each component.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -25,16 +23,16 @@ use headwater_sfu::SfuConfig;
 use headwater_srt::SrtOptions;
 use headwater_transcode::audio::AudioOptions;
 
-use crate::bridge::TreeWish;
+use crate::bridge::TreeOverrides;
 use crate::config::{Config, HlsAudio, HostPort, RawConfig, SecondPublisher};
-use crate::descriptors;
+use crate::fd_limit;
 use crate::http::SDP_BYTES_MAX;
 use crate::http::server::HttpOptions;
 
 /// The longest message that RTMP can carry, in bytes.
 const RTMP_MESSAGE_BYTES_MAX: usize = (1 << 24) - 1;
 
-/// A limit as a length.
+/// Converts a limit to `usize`.
 pub(super) fn count(limit: u32) -> usize {
     usize::try_from(limit).unwrap_or(usize::MAX)
 }
@@ -42,7 +40,7 @@ pub(super) fn count(limit: u32) -> usize {
 pub(super) fn http(values: &RawConfig) -> HttpOptions {
     HttpOptions {
         listen: available(values.http.listen),
-        connections: descriptors::places(values).0,
+        connections: fd_limit::connection_limits(values).0,
         header_timeout: values.limits.http_header_timeout,
         write_timeout: values.limits.http_write_timeout,
         idle_timeout: values.limits.http_idle_timeout,
@@ -50,24 +48,21 @@ pub(super) fn http(values: &RawConfig) -> HttpOptions {
 }
 
 pub(super) fn sfu(config: &Config) -> SfuConfig {
-    let (values, usual) = (config.values(), SfuConfig::default());
+    let (values, defaults) = (config.values(), SfuConfig::default());
     let workers = config.webrtc_workers();
     SfuConfig {
         listen: available(values.webrtc.listen),
         workers,
-        tcp_half_open_max: descriptors::half_open(
-            count(values.limits.webrtc_tcp_half_open),
-            workers,
-        ),
+        tcp_half_open_max: fd_limit::half_open(count(values.limits.webrtc_tcp_half_open), workers),
         public_addresses: values.webrtc.public_addresses.clone(),
         sessions_max: count(values.limits.sessions),
         half_open_max: count(values.limits.webrtc_half_open),
         handshake_timeout: values.limits.webrtc_connect_timeout,
         keyframe_interval: values.ingest.keyframe_interval,
-        // Who keeps to what it is told must not be cut off for a moment above it.
+        // Advertise less than the limit, so that a compliant publisher survives a brief overshoot.
         publisher_bitrate_max: values.limits.publisher_bitrate.0 / 5 * 4,
         sdp_bytes_max: SDP_BYTES_MAX,
-        ..usual
+        ..defaults
     }
 }
 
@@ -81,11 +76,11 @@ pub(super) fn audio(values: &RawConfig) -> AudioOptions {
 
 pub(super) fn rtmp(values: &RawConfig) -> RtmpOptions {
     let defaults = RtmpOptions::default();
-    // A message is a frame with a few bytes before it; others wait beside it.
+    // A message is one frame plus a small header; other messages are buffered alongside it.
     let message_bytes = values.limits.frame_bytes.bytes().min(RTMP_MESSAGE_BYTES_MAX);
     RtmpOptions {
         listen: available(values.rtmp.listen),
-        connections: descriptors::places(values).1,
+        connections: fd_limit::connection_limits(values).1,
         message_bytes,
         buffered_bytes: message_bytes + defaults.buffered_bytes / 4,
         ..defaults
@@ -130,11 +125,10 @@ pub(super) fn streams(values: &RawConfig) -> StreamsOptions {
     }
 }
 
-/// What is taken from other nodes.
 pub(super) fn pulls(values: &RawConfig) -> PullOptions {
     PullOptions {
         linger: values.relay.linger,
-        // Whoever sets a longer wait for publishers means the viewers of other nodes, too.
+        // A longer reconnect window must also apply to viewers on other nodes.
         orphaned_after: values.media.window.max(values.ingest.reconnect_window),
         limits: streams(values).bus,
         streams_max: count(values.limits.streams),
@@ -142,34 +136,34 @@ pub(super) fn pulls(values: &RawConfig) -> PullOptions {
     }
 }
 
-/// The trees by which streams come to all nodes, as far as this one has anything to say about them.
-pub(super) fn tree(config: &Config) -> TreeWish {
+/// The tree options that are set explicitly.
+pub(super) fn tree(config: &Config) -> TreeOverrides {
     let relay = &config.values().relay;
     let given = |key, number| config.is_given(key).then_some(number);
-    TreeWish {
+    TreeOverrides {
         gateways: given("relay.gateways", relay.gateways),
         max_children: given("relay.max_children", relay.max_children),
     }
 }
 
-/// Which streams are taken before anybody watches them.
+/// Selects the streams that are pulled before they have a viewer.
 pub(super) fn hot(values: &RawConfig) -> Box<dyn Fn(&StreamName) -> bool + Send + Sync> {
     let patterns = values.relay.hot.clone();
     Box::new(move |name| patterns.iter().any(|pattern| pattern.matches(name)))
 }
 
-/// The hops to other nodes, of a node of that name.
+/// Hop options for the node called `name`.
 pub(super) fn hop(values: &RawConfig, name: &str) -> HopOptions {
-    let usual = HopOptions::new(name);
+    let defaults = HopOptions::new(name);
     let streams_max = values.limits.streams;
     HopOptions {
-        subscriptions_max: count(streams_max).max(usual.subscriptions_max),
-        // Four tracks a stream, of which one group ends while the next begins.
-        group_streams_max: streams_max.saturating_mul(8).clamp(usual.group_streams_max, 1 << 16),
+        subscriptions_max: count(streams_max).max(defaults.subscriptions_max),
+        // Four tracks per stream, each with one group ending while the next starts.
+        group_streams_max: streams_max.saturating_mul(8).clamp(defaults.group_streams_max, 1 << 16),
         limits: streams(values).bus,
         ping_interval: values.cluster.keep_alive,
         silent_after: values.cluster.suspect_after,
-        ..usual
+        ..defaults
     }
 }
 
@@ -196,18 +190,18 @@ pub(super) fn hls(values: &RawConfig) -> HlsOptions {
 }
 
 /// # Errors
-/// The node is to join and has no token.
+/// The node must join a cluster and has no token.
 pub(super) fn cluster(config: &Config, holder: Arc<dyn Holder>) -> anyhow::Result<ClusterOptions> {
     let values = config.values();
     let own = &values.cluster;
-    let usual = EndpointOptions::new(own.listen);
+    let defaults = EndpointOptions::new(own.listen);
     let endpoint = EndpointOptions {
         keep_alive: own.keep_alive,
-        // Who is not even suspected yet is still connected.
-        idle_timeout: usual.idle_timeout.max(own.suspect_after + own.keep_alive),
+        // Keep the connection at least until the peer is suspected.
+        idle_timeout: defaults.idle_timeout.max(own.suspect_after + own.keep_alive),
         connections_max: count(values.limits.cluster_connections),
         strangers_max: count(values.limits.cluster_strangers),
-        ..usual
+        ..defaults
     };
     Ok(ClusterOptions {
         data: values.general.data.clone(),
@@ -231,8 +225,8 @@ pub(super) fn cluster(config: &Config, holder: Arc<dyn Holder>) -> anyhow::Resul
     })
 }
 
-/// How the node joins; none where nothing is to be joined. Where its folder knows a cluster already, the
-/// token tells whether it is that one, and need not be there any more.
+/// The join settings, if any. Once the data folder belongs to a cluster, the token only verifies
+/// that it is the same cluster, and may be missing.
 fn join(values: &RawConfig) -> anyhow::Result<Option<Join>> {
     let Some(address) = &values.cluster.join else { return Ok(None) };
     match join_token(values, address) {
@@ -254,14 +248,14 @@ fn join_token(values: &RawConfig, address: &HostPort) -> anyhow::Result<JoinToke
         }
         (None, None) => anyhow::bail!(
             "to join {} this node needs a token: run `headwater cluster join-token` on a node of \
-             that cluster, and give what it prints by --join-token, --join-token-file or \
+             that cluster, and pass its output with --join-token, --join-token-file or \
              HEADWATER_JOIN_TOKEN",
             address.as_str()
         ),
     })
 }
 
-/// Where viewers reach the node. A port that the system is to choose cannot be told ahead.
+/// The URLs at which viewers reach the node. Empty for port 0, which is not known in advance.
 fn base_urls(values: &RawConfig) -> Vec<String> {
     let own = &values.cluster;
     let listen = values.http.listen;
@@ -279,12 +273,11 @@ fn base_urls(values: &RawConfig) -> Vec<String> {
     vec![format!("http://{here}")]
 }
 
-/// The machine's name.
 pub(super) fn host_name() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 
-/// The name of a machine as the name of a node.
+/// Derives a valid node name from a host name.
 fn node_name(host: &str) -> NodeName {
     let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     let name: String = host.chars().filter(|c| allowed(*c)).take(NAME_BYTES_MAX).collect();
@@ -326,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn viewers_are_told_where_http_listens_unless_the_file_says_otherwise() {
+    fn base_urls_default_to_the_http_listener() {
         for (text, urls) in [
             ("", &["http://127.0.0.1:8080"][..]),
             ("bind = \"127.0.0.2\"", &["http://127.0.0.2:8080"]),
@@ -341,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_to_join_and_has_no_token_is_told_where_to_get_one() {
+    fn joining_without_a_token_explains_how_to_get_one() {
         let text = "data = \"/nowhere\"\n[cluster]\njoin = \"127.0.0.1:1\"";
         let error = read(text).err().unwrap().to_string();
         assert!(error.contains("headwater cluster join-token"), "{error}");
@@ -351,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machines_name_becomes_a_nodes_name() {
+    fn a_host_name_becomes_a_valid_node_name() {
         for (host, name) in [("box-1.example", "box-1.example"), ("b\u{f6}x", "bx"), ("", "node")] {
             assert_eq!(node_name(host).as_str(), name);
         }
@@ -359,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn defaults_of_the_configuration_and_of_the_parts_agree() {
+    fn defaults_of_the_configuration_and_of_the_components_agree() {
         let raw = RawConfig::default();
         let (ours, theirs) = (streams(&raw), StreamsOptions::default());
         assert_eq!(format!("{ours:?}"), format!("{theirs:?}"));
@@ -374,25 +367,31 @@ mod tests {
         assert_eq!(hop(&raw, "a").silent_after, Duration::from_millis(1_234));
     }
 
-    /// Options of one part, as text.
-    type Part = fn(&Config) -> String;
+    /// Renders the options of one component.
+    type Component = fn(&Config) -> String;
 
-    fn hop_told(config: &Config) -> String {
-        // The clock tells another time each time.
+    fn hop_text(config: &Config) -> String {
+        // A fixed clock keeps the text stable.
         let wall = WallClock::new(|| WallTime(0));
         format!("{:?}", HopOptions { wall, ..hop(config.values(), "a") })
     }
 
-    fn cluster_told(config: &Config) -> String {
-        let told = cluster(config, Arc::new(HoldsNothing)).unwrap();
-        let node =
-            (told.name, told.region, told.capacity_mbps, told.role, told.advertise, told.http);
-        format!("{node:?} {:?} {:?} {}", told.endpoint, told.timings, told.proposals_max)
+    fn cluster_text(config: &Config) -> String {
+        let options = cluster(config, Arc::new(HoldsNothing)).unwrap();
+        let node = (
+            options.name,
+            options.region,
+            options.capacity_mbps,
+            options.role,
+            options.advertise,
+            options.http,
+        );
+        format!("{node:?} {:?} {:?} {}", options.endpoint, options.timings, options.proposals_max)
     }
 
     #[test]
-    fn every_key_reaches_the_parts_that_it_is_for() {
-        let parts: [(Part, &[&str]); 13] = [
+    fn every_key_reaches_its_components() {
+        let parts: [(Component, &[&str]); 13] = [
             (
                 |config| format!("{:?}", http(config.values())),
                 &[
@@ -474,7 +473,7 @@ mod tests {
                 &["relay.hot = [\"a/*\"]"],
             ),
             (
-                hop_told,
+                hop_text,
                 &[
                     "cluster.keep_alive = \"50ms\"",
                     "cluster.suspect_after = \"1s\"",
@@ -494,7 +493,7 @@ mod tests {
                 &["hls.audio = \"both\"", "limits.hls_waiting = 1"],
             ),
             (
-                cluster_told,
+                cluster_text,
                 &[
                     "cluster.listen = \"127.0.0.1:1\"",
                     "cluster.advertise = \"127.0.0.1:1\"",
@@ -518,12 +517,12 @@ mod tests {
         let read = |text: &str| Config::read(Some(("f", text)), &[], []).unwrap();
         let defaults = read("");
         for (part, keys) in parts {
-            let usual = part(&defaults);
-            assert_eq!(usual, part(&defaults));
+            let baseline = part(&defaults);
+            assert_eq!(baseline, part(&defaults));
             for key in keys {
                 let (section, line) = key.split_once('.').unwrap();
                 let config = read(&format!("[{section}]\n{line}"));
-                assert_ne!(part(&config), usual, "{key} changes nothing");
+                assert_ne!(part(&config), baseline, "{key} changes nothing");
             }
         }
     }

@@ -1,7 +1,5 @@
-//! Asks the real cluster. Driver: awaits and reads the clock.
-//!
-//! Not here: how the cluster comes to its answers (`headwater-cluster`).
-#![allow(clippy::disallowed_methods, reason = "driver: news has a time after which it is old")]
+//! Claims streams from the cluster, and reports their pauses, ends and group reservations to it.
+#![allow(clippy::disallowed_methods, reason = "driver: queued updates expire")]
 
 use std::collections::HashSet;
 use std::sync::{Arc, OnceLock, Weak};
@@ -24,79 +22,78 @@ use tokio::sync::mpsc;
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
-use super::granted;
 use crate::bridge::Bridge;
 
-/// News that may wait to be told: a stream has one or two at a time.
-const NEWS_MAX: usize = 8_192;
-/// Commands that are told at once.
-const TOLD_AT_ONCE: usize = 64;
-/// Streams in one command.
+/// Maximum queued updates; a stream has one or two at a time.
+const UPDATES_MAX: usize = 8_192;
+/// Maximum concurrent proposals.
+const PROPOSALS_MAX: usize = 64;
+/// Maximum streams per `Extend` command.
 const EXTENSIONS_MAX: usize = 256;
-/// Between two attempts to tell what could not be told.
+/// Interval between retries of a failed proposal.
 const RETRY: Duration = Duration::from_millis(250);
-/// How long a publisher that comes back at once waits until the cluster knows that the one before
+/// Maximum time a reconnecting publisher waits for the cluster to record that its previous session
 /// has left.
-const LEAVING_WITHIN: Duration = Duration::from_secs(1);
-/// How long it is watched whether a claim without an answer is granted after all. What comes later
-/// is released when nobody is found to publish it.
-const DISOWN_WITHIN: Duration = Duration::from_secs(10);
-/// News older than this is dropped: a publisher's leaving shows by then in other ways, and numbers
-/// are asked for again while they are short.
-const OLD: Duration = Duration::from_secs(60);
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long to watch for a late grant of an unanswered claim. An even later one is released by the
+/// cluster bridge, as a grant without a publisher.
+const LATE_GRANT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Older updates are dropped: by then a publisher's departure is detected by other means, and
+/// reservations are requested again as long as they are needed.
+const UPDATE_AGE_MAX: Duration = Duration::from_secs(60);
 
-/// Origins that a publisher is told of who came to a relay.
-const ORIGINS_TOLD: usize = 3;
+/// Maximum origins suggested to a publisher that connects to a relay.
+const ORIGINS_LISTED_MAX: usize = 3;
 
-/// What a node has to tell its cluster, and since when.
-pub type NewsQueue = mpsc::Receiver<Told>;
+/// Stream updates waiting to be proposed to the cluster.
+pub type NewsQueue = mpsc::Receiver<PendingUpdate>;
 
-/// A piece of news on its way.
-pub struct Told {
+/// A queued stream update.
+pub struct PendingUpdate {
     since: Instant,
     news: News,
-    /// Says that it was told, or given up.
+    /// Dropped when the update is committed or abandoned.
     _done: TaskTrackerToken,
 }
 
 /// Ownership as the cluster decides it.
 pub struct Clustered {
     cluster: Cluster,
-    news: mpsc::Sender<Told>,
-    /// Set once the node has its media ties.
+    news: mpsc::Sender<PendingUpdate>,
+    /// Set once the cluster bridge exists.
     bridge: OnceLock<Weak<Bridge>>,
-    untold: TaskTracker,
+    pending: TaskTracker,
 }
 
 impl Clustered {
-    /// A node's way to its cluster, and the queue of what it tells; see [`Self::run`].
+    /// Returns the ownership and its update queue, which must be passed to [`Self::run`].
     #[must_use]
     pub fn new(cluster: Cluster) -> (Self, NewsQueue) {
-        let (news, queue) = mpsc::channel(NEWS_MAX);
-        (Self { cluster, news, bridge: OnceLock::new(), untold: TaskTracker::new() }, queue)
+        let (news, queue) = mpsc::channel(UPDATES_MAX);
+        (Self { cluster, news, bridge: OnceLock::new(), pending: TaskTracker::new() }, queue)
     }
 
-    /// The node's media ties, which bring a stream here that this node takes over. To be called once.
+    /// Sets the cluster bridge, which completes a stream that this node takes over. Call it once.
     pub fn set_bridge(&self, bridge: &Arc<Bridge>) {
-        // There is one bridge in a node.
+        // A node has only one cluster bridge.
         let _ = self.bridge.set(Arc::downgrade(bridge));
     }
 
-    /// Waits until the cluster knows that the publisher of epoch `left` has left this node: a claim
-    /// that overtakes the news would find the stream busy.
-    async fn told_of_leaving(&self, stream: &StreamName, left: Epoch) {
+    /// Waits until the cluster has recorded that the publisher of epoch `left` has left: a claim
+    /// that overtakes this update would find the stream busy.
+    async fn wait_for_leave(&self, stream: &StreamName, left: Epoch) {
         let mut views = self.cluster.view();
         let known = views.wait_for(|view| {
             let record = view.stream(stream);
             let gone = |publisher| publisher != Publisher::Live;
             record.is_some_and(|it| it.epoch() > left || (it.epoch() == left && gone(it.publisher)))
         });
-        // The claim itself says what is wrong if this does not come.
-        let _ = tokio::time::timeout(LEAVING_WITHIN, known).await;
+        // On a timeout the claim itself reports the problem.
+        let _ = tokio::time::timeout(LEAVE_TIMEOUT, known).await;
     }
 
-    /// The number to begin at, at least, after the publisher of `record`. Another node may have listed gaps since
-    /// that left, under numbers that the cluster does not know of.
+    /// The lowest group number for the next publisher. Since the last one left, another node may
+    /// have listed gaps under numbers that the cluster does not know of.
     fn first_after(&self, record: &StreamRecord) -> GroupSeq {
         let Owner { node, incarnation } = record.claimant;
         let is_own = node == self.cluster.node() && incarnation == self.cluster.incarnation();
@@ -106,11 +103,11 @@ impl Clustered {
         GroupSeq(record.reserved_to.0.saturating_add(ABSENCE_GROUPS_MAX))
     }
 
-    /// A claim that nobody answered may be granted all the same, to a session that is gone by then:
-    /// the stream is given back at once, so that its publisher does not find itself in the way.
-    fn disown(&self, ask: &Ask) {
-        let (mut views, news, untold) =
-            (self.cluster.view(), self.news.clone(), self.untold.clone());
+    /// An unanswered claim may still be granted after its session is gone. Pauses the stream as
+    /// soon as that happens, so that the publisher's retry does not find it busy.
+    fn undo_late_grant(&self, ask: &Ask) {
+        let (mut views, news, pending) =
+            (self.cluster.view(), self.news.clone(), self.pending.clone());
         let (stream, session) = (ask.stream.clone(), ask.session);
         tokio::spawn(async move {
             let is_granted = |record: &StreamRecord| {
@@ -118,18 +115,20 @@ impl Clustered {
             };
             let granted =
                 views.wait_for(|view| view.stream(&stream).is_some_and(|r| is_granted(r)));
-            let Ok(Ok(view)) = tokio::time::timeout(DISOWN_WITHIN, granted).await else { return };
+            let Ok(Ok(view)) = tokio::time::timeout(LATE_GRANT_TIMEOUT, granted).await else {
+                return;
+            };
             let Some(record) = view.stream(&stream) else { return };
             let Grant { epoch, first_group, discontinuity, .. } = record.grant;
-            tracing::info!(%stream, "given back: it was granted after its publisher was refused");
+            tracing::info!(%stream, "undoing a grant that arrived after its publisher was refused");
             let (next_group, now) = (first_group, record.since);
             let stop = Stop { stream, epoch, next_group, discontinuity, now };
             drop(view);
-            push(&news, untold.token(), News::Paused(stop));
+            push(&news, pending.token(), News::Paused(stop));
         });
     }
 
-    /// Whether the publisher that has the stream at another node has fallen silent.
+    /// Whether the stream's publisher on another node has stopped sending.
     async fn is_silent(&self, owner: NodeId, ask: &Ask) -> bool {
         let elsewhere = owner != self.cluster.node();
         let silence =
@@ -137,27 +136,27 @@ impl Clustered {
         silence.is_some_and(|silence| silence >= ask.takeover_after)
     }
 
-    /// Tells the news of `queue` until the node is gone. What a stream's numbers were extended to
-    /// is given back to `streams`, and so is that a stream was lost.
+    /// Proposes the updates of `queue` until it closes, and reports extended reservations and lost
+    /// streams to `streams`.
     pub async fn run(cluster: Cluster, streams: Streams, mut queue: NewsQueue) {
-        let mut telling = tokio::task::JoinSet::new();
-        while let Some(told) = queue.recv().await {
-            while telling.len() >= TOLD_AT_ONCE {
-                telling.join_next().await;
+        let mut proposals = tokio::task::JoinSet::new();
+        while let Some(update) = queue.recv().await {
+            while proposals.len() >= PROPOSALS_MAX {
+                proposals.join_next().await;
             }
-            telling.spawn(tell(cluster.clone(), streams.clone(), told));
+            proposals.spawn(propose(cluster.clone(), streams.clone(), update));
         }
     }
 }
 
-fn push(queue: &mpsc::Sender<Told>, done: TaskTrackerToken, news: News) {
-    if queue.try_send(Told { since: Instant::now(), news, _done: done }).is_err() {
+fn push(queue: &mpsc::Sender<PendingUpdate>, done: TaskTrackerToken, news: News) {
+    if queue.try_send(PendingUpdate { since: Instant::now(), news, _done: done }).is_err() {
         metrics::counter!("headwater_cluster_news_dropped_total").increment(1);
     }
 }
 
-async fn tell(cluster: Cluster, streams: Streams, told: Told) {
-    let Told { since, news, _done } = told;
+async fn propose(cluster: Cluster, streams: Streams, update: PendingUpdate) {
+    let PendingUpdate { since, news, _done } = update;
     let commands: Vec<Command> = match news {
         News::Paused(stop) => vec![Command::Pause(stop)],
         News::Released(stop) => vec![Command::Release(stop)],
@@ -179,10 +178,10 @@ async fn tell(cluster: Cluster, streams: Streams, told: Told) {
                     }
                     break;
                 }
-                // Asked for again by the next sweep, while it is still short.
+                // The next sweep requests it again if it is still needed.
                 Err(_) if matches!(command, Command::Extend { .. }) => break,
-                Err(error) if since.elapsed() > OLD => {
-                    tracing::warn!(%error, %command, "the cluster could not be told");
+                Err(error) if since.elapsed() > UPDATE_AGE_MAX => {
+                    tracing::warn!(%error, %command, "cannot report a stream update to the cluster");
                     metrics::counter!("headwater_cluster_news_dropped_total").increment(1);
                     break;
                 }
@@ -194,7 +193,7 @@ async fn tell(cluster: Cluster, streams: Streams, told: Told) {
 
 fn extended(streams: &Streams, wanted: &[Extension], answer: Answer) {
     let Answer::Extended { stale } = answer else {
-        tracing::warn!(?answer, "numbers were not reserved");
+        tracing::warn!(?answer, "group numbers were not reserved");
         return;
     };
     let lost: HashSet<&StreamName> = stale.iter().map(|one| &one.stream).collect();
@@ -206,43 +205,63 @@ fn extended(streams: &Streams, wanted: &[Extension], answer: Answer) {
     }
 }
 
-/// Whether a stream's next publisher goes on with its numbers. Not so where the stream was ended: its owner may
-/// have been cut off, and have gone on by itself beyond all that was reserved. Those who have had its numbers
-/// could not follow to lower ones, and caches hold what was under them. But where its node has started anew,
-/// viewers elsewhere may still wait for its publisher, and go on without a jump; what the process before it
-/// used without a majority is not known then.
-fn counts_on(record: &StreamRecord, view: &View) -> bool {
+/// Whether the next publisher continues the stream's group numbers.
+///
+/// Not after the stream was ended: its owner may have been partitioned and have published beyond
+/// its reservation. Receivers could not go back to lower numbers, and caches hold the old content.
+/// The exception is an owner that has restarted: viewers elsewhere may still be waiting for the
+/// publisher and should continue without a jump. Numbers that the previous process used without a
+/// quorum are then unknown.
+fn continues_numbering(record: &StreamRecord, view: &View) -> bool {
     let Owner { node, incarnation } = record.claimant;
-    let started_anew =
+    let restarted =
         |node: &NodeRecord| node.state() != NodeState::Down && node.info.incarnation != incarnation;
-    record.publisher != Publisher::None || view.node(node).is_some_and(started_anew)
+    record.publisher != Publisher::None || view.node(node).is_some_and(restarted)
 }
 
-/// The origins that take publishers, as a sentence lists them: `a at http://10.0.0.1:8080`.
+/// Converts the cluster's answer to a claim into its result; `name_of` gives a node's name.
+pub(crate) fn granted(
+    answer: Answer,
+    ask: &Ask,
+    name_of: impl FnOnce(NodeId) -> String,
+) -> Result<Grant, ClaimError> {
+    match answer {
+        Answer::Granted(grant) => Ok(grant),
+        Answer::Refused(Refusal::Busy { owner }) => {
+            Err(ClaimError::Busy { stream: ask.stream.clone(), node: name_of(owner) })
+        }
+        Answer::Refused(Refusal::TooManyStreams { max }) => Err(ClaimError::TooManyStreams(max)),
+        Answer::Refused(refusal) => Err(ClaimError::NotHere(refusal.to_string())),
+        _ => Err(ClaimError::NotHere("unexpected answer from the cluster".to_owned())),
+    }
+}
+
+/// Lists origins that accept publishers, such as `a at http://10.0.0.1:8080`.
 fn origins(view: &View) -> String {
-    let fit = |node: &&NodeRecord| node.info.role == Role::Origin && node.state() == NodeState::Up;
-    let told = view.nodes().filter(fit).take(ORIGINS_TOLD).map(|node| {
+    let is_up =
+        |node: &&NodeRecord| node.info.role == Role::Origin && node.state() == NodeState::Up;
+    let listed = view.nodes().filter(is_up).take(ORIGINS_LISTED_MAX).map(|node| {
         let (name, url) = (&node.info.name, node.info.http.first());
         url.map_or_else(|| name.to_string(), |url| format!("{name} at {url}"))
     });
-    let told: Vec<_> = told.collect();
-    if told.is_empty() { "none is known to be up now".to_owned() } else { told.join(", ") }
+    let listed: Vec<_> = listed.collect();
+    if listed.is_empty() { "none is known to be up now".to_owned() } else { listed.join(", ") }
 }
 
 #[async_trait]
 impl Ownership for Clustered {
     async fn claim(&self, ask: Ask) -> Result<Granted, ClaimError> {
-        if let Some(nobody) = self.takes_nobody() {
-            return Err(nobody);
+        if let Some(error) = self.takes_nobody() {
+            return Err(error);
         }
         if let Some(left) = ask.left.filter(|_| !ask.takeover) {
-            self.told_of_leaving(&ask.stream, left).await;
+            self.wait_for_leave(&ask.stream, left).await;
         }
         let view = self.cluster.view().borrow().clone();
-        let record = view.stream(&ask.stream).filter(|record| counts_on(record, &view));
+        let record = view.stream(&ask.stream).filter(|record| continues_numbering(record, &view));
         let first_group = record.map_or(ask.floor, |record| self.first_after(record));
         drop(view);
-        let mut wish = Wish {
+        let mut request = Wish {
             stream: ask.stream.clone(),
             node: self.cluster.node(),
             incarnation: self.cluster.incarnation(),
@@ -250,12 +269,12 @@ impl Ownership for Clustered {
             takeover: ask.takeover,
             first_group,
         };
-        let mut claimed = self.cluster.claim(wish.clone()).await;
+        let mut claimed = self.cluster.claim(request.clone()).await;
         if let Err(cluster::ClaimError::Refused(Refusal::Busy { owner })) = claimed
             && self.is_silent(owner, &ask).await
         {
-            wish.takeover = true;
-            claimed = self.cluster.claim(wish).await;
+            request.takeover = true;
+            claimed = self.cluster.claim(request).await;
         }
         let mut heritage = None;
         let answer = match claimed {
@@ -267,11 +286,11 @@ impl Ownership for Clustered {
             }
             Err(cluster::ClaimError::Refused(refusal)) => Answer::Refused(refusal),
             Err(cluster::ClaimError::Propose(cluster::ProposeError::Stopped(why))) => {
-                self.disown(&ask);
+                self.undo_late_grant(&ask);
                 return Err(ClaimError::NotHere(why));
             }
             Err(_) => {
-                self.disown(&ask);
+                self.undo_late_grant(&ask);
                 return Err(ClaimError::NoQuorum);
             }
         };
@@ -311,12 +330,12 @@ impl Ownership for Clustered {
     }
 
     fn tell(&self, news: News) {
-        push(&self.news, self.untold.token(), news);
+        push(&self.news, self.pending.token(), news);
     }
 
     async fn told(&self) {
-        self.untold.close();
-        self.untold.wait().await;
-        self.untold.reopen();
+        self.pending.close();
+        self.pending.wait().await;
+        self.pending.reopen();
     }
 }

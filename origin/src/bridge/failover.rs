@@ -1,6 +1,4 @@
-//! Brings what this node publishes and takes into line with what the cluster says of owners.
-//!
-//! Driver: awaits. Not here: hops (`hops`).
+//! Handles changes of a stream's owner: fences the old epoch and completes the group in flight.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,40 +17,41 @@ use headwater_relay::intake::CutOutcome;
 
 use super::Bridge;
 
-/// How long the rest of a group is looked for that was in flight when its owner died.
-const FILL_WITHIN: Duration = Duration::from_secs(2);
-/// Between two looks for a hop by which it may come; and the first pause after an answer that brought
-/// nothing new, which doubles up to the longest.
+/// Maximum time to fetch the rest of a group that was in flight when its owner died.
+const FILL_TIMEOUT: Duration = Duration::from_secs(2);
+/// Poll interval while waiting for a hop. Also the initial backoff after a fetch that returned
+/// nothing new; it doubles up to the maximum.
 const FILL_RETRY: Duration = Duration::from_millis(10);
 const FILL_RETRY_MAX: Duration = Duration::from_millis(160);
 
-/// How long a publisher waits for the rest of the group before its own first one. A node that has
-/// more answers within milliseconds.
-const TAKE_OVER_WITHIN: Duration = Duration::from_millis(300);
-/// Time for the cluster's answer after a pause so short that its connections live: without a majority
-/// there is none, and the publishers' frames wait. After a longer one they are made anew first.
-const ASK_WITHIN: Duration = Duration::from_millis(300);
+/// Maximum time a new publisher waits for the rest of the previous group. A node that has it
+/// answers within milliseconds.
+const TAKEOVER_TIMEOUT: Duration = Duration::from_millis(300);
+/// Maximum time to wait for the cluster after a process pause shorter than [`SHORT_PAUSE`]: without
+/// a quorum no answer arrives, and publishers' frames are blocked meanwhile. After a longer pause
+/// the connections must be reopened first, so this limit does not apply.
+const QUORUM_TIMEOUT: Duration = Duration::from_millis(300);
 const SHORT_PAUSE: Duration = Duration::from_secs(2);
 
-/// Where the tracks of the epoch before end.
+/// Where the tracks of the previous epoch end.
 fn cuts_of(record: &StreamRecord) -> &[Cut] {
     record.starts.last().map(|start| start.cut.as_slice()).unwrap_or_default()
 }
 
-/// Where the tracks of `epoch` end, by what was agreed on with the claim after it.
+/// Where the tracks of `epoch` end, according to the next claim.
 fn cuts_after(record: &StreamRecord, epoch: Epoch) -> &[Cut] {
     let next = record.starts.iter().find(|start| start.epoch > epoch);
     next.map(|start| start.cut.as_slice()).unwrap_or_default()
 }
 
-/// Where tracks end by what was agreed on with every claim after `epoch`: of some, the newest group may be
-/// older than that of others.
+/// The cuts of all claims after `epoch`: one track's newest group may be from an older epoch than
+/// another's.
 fn all_cuts_after(record: &StreamRecord, epoch: Epoch) -> impl Iterator<Item = &Cut> {
     let later = record.starts.iter().filter(move |start| start.epoch > epoch);
     later.flat_map(|start| &start.cut)
 }
 
-/// The origins that are not dead: a claim asks these how far the stream has come.
+/// The origins that are not down. A claim asks these for the stream's progress.
 fn origins(view: &View) -> Vec<NodeId> {
     let alive = view.nodes().filter(|node| node.state() != NodeState::Down);
     let origins = alive.filter(|node| node.info.role == Role::Origin);
@@ -60,9 +59,9 @@ fn origins(view: &View) -> Vec<NodeId> {
 }
 
 impl Bridge {
-    /// Keeps the streams' pulse. After a pause, the cluster is asked first what became of them; if
-    /// it has no quorum to answer, they go on.
-    pub(super) async fn beat(self: Arc<Self>) {
+    /// Drives the streams' heartbeat. After a process pause, first asks the cluster whether they
+    /// changed owner; without a quorum they continue.
+    pub(super) async fn heartbeat(self: Arc<Self>) {
         let mut ticks = tokio::time::interval(self.streams.pulse().interval());
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut views = self.cluster.view();
@@ -77,33 +76,35 @@ impl Bridge {
             }
             if pulse.is_late(self.clock.now()) {
                 tracing::warn!(
-                    "this node was stopped for a while: asking what became of its streams"
+                    "this process was paused: checking whether its streams changed owner"
                 );
                 let short = pulse.silence(self.clock.now()) < SHORT_PAUSE;
-                let within = if short { ASK_WITHIN } else { Duration::MAX };
-                match tokio::time::timeout(within, self.cluster.linearizable()).await {
+                let timeout = if short { QUORUM_TIMEOUT } else { Duration::MAX };
+                match tokio::time::timeout(timeout, self.cluster.linearizable()).await {
                     Ok(Ok(())) => {}
-                    Ok(Err(error)) => tracing::warn!(%error, "going on without knowing"),
-                    Err(_) => tracing::warn!("going on without knowing: no answer in time"),
+                    Ok(Err(error)) => {
+                        tracing::warn!(%error, "continuing without an ownership check")
+                    }
+                    Err(_) => tracing::warn!("continuing without an ownership check: timed out"),
                 }
                 let view = self.cluster.view().borrow().clone();
-                self.settle(&view);
+                self.apply_view(&view);
             }
             pulse.beat(self.clock.now());
         }
     }
 
-    /// Follows the cluster's view until it is gone.
-    pub(super) async fn follow(self: Arc<Self>) {
+    /// Applies each new view until the cluster shuts down.
+    pub(super) async fn watch_views(self: Arc<Self>) {
         let (mut views, mut faults) = (self.cluster.view(), self.cluster.fault());
         loop {
             let view = views.borrow_and_update().clone();
-            // The others may not have let it see the entry that removed it.
-            let told = *faults.borrow_and_update() == Some(Fault::Removed);
-            if told || view.is_removed(self.cluster.node()) {
+            // A removed node may never receive the log entry that removed it.
+            let removed = *faults.borrow_and_update() == Some(Fault::Removed);
+            if removed || view.is_removed(self.cluster.node()) {
                 self.streams.expel();
             }
-            self.settle(&view);
+            self.apply_view(&view);
             let changed = tokio::select! {
                 changed = views.changed() => changed,
                 changed = faults.changed() => changed,
@@ -114,16 +115,16 @@ impl Bridge {
         }
     }
 
-    /// Plans trees by the view, if it is time to.
+    /// Replans the trees if the view requires it.
     pub(super) fn plan(&self, view: &View) {
-        if self.tree.lock().follow(view, self.clock.now()) {
+        if self.tree.lock().update(view, self.clock.now()) {
             self.pulls.reconsider(None);
         }
     }
 
-    fn settle(&self, view: &View) {
+    fn apply_view(&self, view: &View) {
         let me = self.cluster.node();
-        self.part_up(view);
+        self.close_removed_hops(view);
         self.plan(view);
         let (published, _) = self.streams.names();
         for name in published {
@@ -139,27 +140,32 @@ impl Bridge {
                 self.pulls.fence(&name, record.epoch());
             }
         }
-        // Also what is taken for other nodes alone.
+        // Includes streams that are only pulled for other nodes.
         for (name, _) in self.pulls.list() {
             let Some(record) = view.stream(&name) else { continue };
             let Some(known) = self.pulls.settled(&name) else { continue };
             if known < record.epoch() {
-                self.go_over(&name, (record, known), view);
+                self.switch_owner(&name, (record, known), view);
             }
         }
-        // Viewers may wait for a stream that is new.
+        // Viewers may be waiting for a new stream.
         self.streams.changed();
     }
 
-    /// The stream has a new owner: the group that was in flight ends where the claim says, and
-    /// what the old owner still sends is dropped.
-    fn go_over(&self, name: &StreamName, (record, before): (&StreamRecord, Epoch), view: &View) {
+    /// Switches a pulled stream to its new owner: the group in flight ends at the claim's cut, and
+    /// further frames of the old owner are dropped.
+    fn switch_owner(
+        &self,
+        name: &StreamName,
+        (record, before): (&StreamRecord, Epoch),
+        view: &View,
+    ) {
         for cut in all_cuts_after(record, before) {
             if let CutOutcome::Missing(from) = self.cut(name, cut) {
                 tracing::info!(stream = %name, track = %cut.track, group = cut.group.0, from,
-                    frames = cut.frames, "the rest of a group is fetched");
+                    frames = cut.frames, "fetching the rest of a group");
                 if let Some(bridge) = self.me.upgrade() {
-                    let nodes = self.who_may_have(name, record, view);
+                    let nodes = self.fill_sources(name, record, view);
                     tokio::spawn(bridge.fill(name.clone(), cut.clone(), nodes));
                 }
             }
@@ -167,9 +173,9 @@ impl Bridge {
         self.pulls.fence(name, record.epoch());
     }
 
-    /// Who may have the rest of a group. An origin asks all origins. A relay asks who it takes the
-    /// stream from and the new owner: there are too many relays to ask more.
-    fn who_may_have(&self, name: &StreamName, record: &StreamRecord, view: &View) -> Vec<NodeId> {
+    /// The nodes that may have the rest of a group. An origin asks all origins. A relay asks only
+    /// its parent and the new owner, because relays are numerous.
+    fn fill_sources(&self, name: &StreamName, record: &StreamRecord, view: &View) -> Vec<NodeId> {
         let me = self.cluster.node();
         let is_origin = view.node(me).is_none_or(|node| node.info.role == Role::Origin);
         let mut nodes = if is_origin { origins(view) } else { vec![record.claimant.node] };
@@ -183,42 +189,42 @@ impl Bridge {
         self.pulls.cut(name, &cut.track, cut.group, cut.frames)
     }
 
-    /// This node has been granted a stream. If it took it from elsewhere until now, brings the group in
-    /// flight to its agreed end, from whoever has more of it, before the publisher goes on; if it has
-    /// nothing of it, asks the others how it went on until now.
+    /// Prepares a stream that was granted to this node, before its publisher starts. If the stream
+    /// was pulled here, completes the group in flight up to its cut. If this node has none of it,
+    /// fetches its timeline from the other origins.
     pub(crate) async fn take_over(&self, name: &StreamName, epoch: Epoch) -> Option<Heritage> {
-        // Somebody may have asked for it here just now, and nothing have come yet.
+        // A pull may have just started and have no media yet.
         let has_media = |track: &Track| track.newest().is_some();
-        let taken = self.pulls.get(name);
-        let follows = taken.is_some_and(|(taken, _)| taken.tracks().iter().any(has_media));
+        let pulled = self.pulls.get(name);
+        let was_pulled = pulled.is_some_and(|(pulled, _)| pulled.tracks().iter().any(has_media));
         let mut views = self.cluster.view();
         let known = views.wait_for(|view| view.epoch_of(name) >= epoch);
-        let view = match tokio::time::timeout(FILL_WITHIN, known).await {
+        let view = match tokio::time::timeout(FILL_TIMEOUT, known).await {
             Ok(Ok(view)) => View::clone(&view),
             Ok(Err(_)) | Err(_) => return None,
         };
         let record = view.stream(name)?;
-        if !follows && self.streams.owned(name).is_some() {
+        if !was_pulled && self.streams.owned(name).is_some() {
             self.streams.succeed(name, cuts_of(record));
             return None;
         }
-        if !follows {
-            return self.heritage(name, record, &view).await;
+        if !was_pulled {
+            return self.fetch_timeline(name, record, &view).await;
         }
         let missing = cuts_of(record)
             .iter()
             .filter(|cut| matches!(self.cut(name, cut), CutOutcome::Missing(_)));
         let others = origins(&view);
         let filling = join_all(missing.map(|cut| self.fill_from_any(name, cut, &others)));
-        if tokio::time::timeout(TAKE_OVER_WITHIN, filling).await.is_err() {
+        if tokio::time::timeout(TAKEOVER_TIMEOUT, filling).await.is_err() {
             metrics::counter!("headwater_cluster_groups_unfilled_total").increment(1);
-            tracing::warn!(stream = %name, "the rest of the group in flight is nowhere to be had");
+            tracing::warn!(stream = %name, "no node delivered the rest of the group in flight");
         }
         None
     }
 
-    /// What another node has of the last group before the stream was granted to this one.
-    async fn heritage(
+    /// Fetches the timeline of the last group before the grant from another origin.
+    async fn fetch_timeline(
         &self,
         name: &StreamName,
         record: &StreamRecord,
@@ -231,29 +237,30 @@ impl Bridge {
         let cut = cuts_of(record).iter().map(|cut| (cut.track.clone(), cut.group));
         let mut wanted: Vec<_> = cut.collect();
         if wanted.is_empty() {
-            // Its publisher had left: all that was published is whole, below the numbers left for an absence.
+            // The publisher had left, so all groups are complete. The last one precedes the numbers
+            // reserved for gaps.
             let before = GroupSeq(last.0.saturating_sub(ABSENCE_GROUPS_MAX));
             let tracks = [TrackName::video(), TrackName::audio()];
             wanted = tracks.into_iter().flat_map(|it| [(it.clone(), before), (it, last)]).collect();
         }
-        // The video's first frame tells best.
+        // The first video frame is the best time reference.
         wanted.sort_by_key(|(track, _)| *track != TrackName::video());
         let me = self.cluster.node();
         let others = origins(view).into_iter().filter(|node| *node != me);
-        let mut asked: FuturesUnordered<_> =
-            others.map(|node| self.heritage_at(node, name, &wanted)).collect();
+        let mut requests: FuturesUnordered<_> =
+            others.map(|node| self.fetch_timeline_from(node, name, &wanted)).collect();
         let first = async {
-            while let Some(answer) = asked.next().await {
+            while let Some(answer) = requests.next().await {
                 if answer.is_some() {
                     return answer;
                 }
             }
             None
         };
-        tokio::time::timeout(TAKE_OVER_WITHIN, first).await.ok().flatten()
+        tokio::time::timeout(TAKEOVER_TIMEOUT, first).await.ok().flatten()
     }
 
-    async fn heritage_at(
+    async fn fetch_timeline_from(
         &self,
         node: NodeId,
         name: &StreamName,
@@ -265,34 +272,35 @@ impl Bridge {
                 None => tokio::time::sleep(FILL_RETRY).await,
             }
         };
-        let asked =
+        let requests =
             wanted.iter().map(|(track, group)| hop.peek(name.clone(), track.clone(), *group));
-        let known = join_all(asked).await.into_iter().flatten();
-        // One that was cut before its first part says nothing of the pictures' times.
+        let known = join_all(requests).await.into_iter().flatten();
+        // A group that was cut before its first part has no video timestamps.
         let heritage = known
             .map(|known| Heritage::of(&known.header, known.frames.first()))
             .reduce(Heritage::and)
             .filter(Heritage::tells_time)?;
-        tracing::info!(stream = %name, node = node.0, "it knows how the stream went on");
+        tracing::info!(stream = %name, node = node.0, "fetched the stream's timeline from another node");
         Some(heritage)
     }
 
-    /// Fetches the rest of a group from whichever node gives it first. A node that has died may
-    /// leave its question open for long, so all are asked at once.
+    /// Fetches the rest of a group from the first node that delivers it. All are asked at once,
+    /// because a dead node may not fail for a long time.
     async fn fill_from_any(&self, name: &StreamName, cut: &Cut, nodes: &[NodeId]) {
         let me = self.cluster.node();
         let others = nodes.iter().filter(|node| **node != me);
-        let asked: Vec<_> = others.map(|node| Box::pin(self.fill_from(name, cut, *node))).collect();
-        if !asked.is_empty() {
-            select_all(asked).await;
+        let requests: Vec<_> =
+            others.map(|node| Box::pin(self.fill_from(name, cut, *node))).collect();
+        if !requests.is_empty() {
+            select_all(requests).await;
         }
     }
 
-    /// Until the group is complete here, or cannot become so any more.
+    /// Fetches until the group is complete or can no longer be completed.
     async fn fill_from(&self, name: &StreamName, cut: &Cut, node: NodeId) {
-        let (mut pause, mut asked_from) = (FILL_RETRY, None);
+        let (mut pause, mut requested_from) = (FILL_RETRY, None);
         while let CutOutcome::Missing(from) = self.cut(name, cut) {
-            if asked_from == Some(from) {
+            if requested_from == Some(from) {
                 tokio::time::sleep(pause).await;
                 pause = (pause * 2).min(FILL_RETRY_MAX);
             }
@@ -300,18 +308,18 @@ impl Bridge {
                 tokio::time::sleep(FILL_RETRY).await;
                 continue;
             };
-            asked_from = Some(from);
-            // Whatever it says, what is here now tells whether to ask on.
+            requested_from = Some(from);
+            // The next cut shows whether frames are still missing.
             let _ = self.pulls.fill(&hop, name, &cut.track, cut.group).await;
         }
     }
 
-    /// Fetches the rest of a group: the new owner has it if it followed the stream, others may.
+    /// Fetches the rest of a group, giving up after [`FILL_TIMEOUT`].
     async fn fill(self: Arc<Self>, name: StreamName, cut: Cut, nodes: Vec<NodeId>) {
         let filling = self.fill_from_any(&name, &cut, &nodes);
-        if tokio::time::timeout(FILL_WITHIN, filling).await.is_err() {
+        if tokio::time::timeout(FILL_TIMEOUT, filling).await.is_err() {
             tracing::warn!(stream = %name, track = %cut.track, group = cut.group.0,
-                "the rest of a group is nowhere to be had");
+                "no node delivered the rest of a group");
             metrics::counter!("headwater_cluster_groups_unfilled_total").increment(1);
         }
     }
