@@ -1,6 +1,4 @@
-//! Reads request bodies: short ones, within a time.
-//!
-//! Not here: what they mean.
+//! Reads request bodies, with size and time limits.
 
 use std::time::Duration;
 
@@ -12,13 +10,13 @@ use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 
 use super::Problem;
 
-/// Bytes of an SDP offer or an ICE fragment. Browsers send 3 to 10 kB.
+/// Maximum size of an SDP offer or ICE fragment. Browsers send 3 to 10 kB.
 pub const SDP_BYTES_MAX: usize = 64 << 10;
 
 /// Reads a body as text.
 ///
 /// # Errors
-/// 413 above [`SDP_BYTES_MAX`], 408 after `timeout`, 400 when it breaks off or is not UTF-8.
+/// 413 above [`SDP_BYTES_MAX`], 408 after `timeout`, 400 if truncated or not UTF-8.
 pub(super) async fn text(body: Body, timeout: Duration) -> Result<String, Problem> {
     let bad = |detail: &str| {
         Problem::new(StatusCode::BAD_REQUEST, "malformed-body", "Malformed body", detail)
@@ -28,7 +26,7 @@ pub(super) async fn text(body: Body, timeout: Duration) -> Result<String, Proble
         let title = "Body too large";
         Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "body-too-large", title, detail)
     };
-    // What is announced needs not be waited for.
+    // Reject on `Content-Length` without waiting for the body.
     if body.size_hint().lower() > SDP_BYTES_MAX as u64 {
         return Err(too_large());
     }

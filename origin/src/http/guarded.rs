@@ -1,7 +1,5 @@
-//! An answer's body with something that lives until the system has the last of its bytes: the library takes
-//! hundreds of KiB into queues of its own, and forgets the body.
-//!
-//! Not here: what that is for (`held`, `idle`, `stall`).
+//! Keeps a guard alive until a response body has been written to the socket. Tying it to the body
+//! is not enough: hyper queues hundreds of KiB and then drops the body.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -11,30 +9,30 @@ use axum::body::Body;
 use bytes::Bytes;
 use http_body::{Body as HttpBody, Frame, SizeHint};
 
-/// Bytes that are handed on at a time: what a client takes is seen piece by piece.
+/// Bodies are split into chunks of this size so that the client's progress is visible.
 const PIECE_BYTES: usize = 16 << 10;
 
-/// Lives with a body.
+/// Observes a body until its last chunk is written.
 pub(super) trait Guard: Send + Sync + 'static {
-    /// So many bytes were handed to the library.
+    /// A chunk of `bytes` was handed to hyper.
     fn gave(&self, bytes: usize) {
         let _ = bytes;
     }
 
-    /// So many of them have gone to the system.
+    /// A chunk of `bytes` was written to the socket.
     fn sent(&self, bytes: usize) {
         let _ = bytes;
     }
 }
 
-/// `body`, with `guard` until all of it is sent.
+/// Wraps `body` so that `guard` lives until all of it is sent.
 pub(super) fn guarded(body: Body, guard: impl Guard) -> Body {
     Body::new(Guarded { body, rest: Bytes::new(), guard: Arc::new(guard) })
 }
 
 struct Guarded<G> {
     body: Body,
-    /// What `body` gave and was not handed on yet.
+    /// Data from `body` not yet handed to hyper.
     rest: Bytes,
     guard: Arc<G>,
 }
@@ -79,7 +77,7 @@ impl<G: Guard> HttpBody for Guarded<G> {
     }
 }
 
-/// Bytes on their way through the library.
+/// A chunk queued in hyper, which drops it once written.
 struct Piece<G: Guard> {
     bytes: Bytes,
     guard: Arc<G>,

@@ -1,6 +1,4 @@
-//! Whether the node lives and is ready, and if not, why: `/healthz`, `/readyz`.
-//!
-//! Not here: what the parts are (the node registers them).
+//! Liveness and readiness of the node's components, for `/healthz` and `/readyz`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +6,6 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use serde::Serialize;
 
-/// A part's condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Condition {
     Starting,
@@ -22,14 +19,14 @@ struct State {
     draining: bool,
 }
 
-/// The node's health; clones are one.
+/// The node's health. Clones share state.
 #[derive(Clone, Default)]
 pub struct Health(Arc<RwLock<State>>);
 
-/// The answer of a health route.
+/// The response of a health route.
 #[derive(Serialize, Debug, PartialEq, Eq)]
 pub struct Report {
-    /// `ok`, or what is the matter in a word: players leave a node that is `draining`.
+    /// `ok`, `failed`, `not-ready` or `draining`. Players leave a node that is `draining`.
     pub status: &'static str,
     /// Why it is not `ok`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -37,13 +34,13 @@ pub struct Report {
 }
 
 impl Report {
-    /// The report with more reasons why the node should not be given work.
+    /// Adds reasons why the node is not ready.
     #[must_use]
     pub fn and(self, more: Vec<String>) -> Self {
         report("not-ready", self.reasons.into_iter().chain(more).collect())
     }
 
-    /// Whether the answer is 200.
+    /// Whether the status code is 200.
     #[must_use]
     pub fn is_ok(&self) -> bool {
         self.reasons.is_empty()
@@ -51,22 +48,22 @@ impl Report {
 }
 
 impl Health {
-    /// A part that must be up before the node is ready.
+    /// Registers a component that must be up before the node is ready.
     pub fn expect(&self, part: &'static str) {
         self.0.write().parts.insert(part, Condition::Starting);
     }
 
-    /// The part works.
+    /// Marks a component as running.
     pub fn up(&self, part: &'static str) {
         self.0.write().parts.insert(part, Condition::Up);
     }
 
-    /// The part has ended though it should not.
+    /// Marks a component as having stopped unexpectedly.
     pub fn failed(&self, part: &'static str, why: impl Into<String>) {
         self.0.write().parts.insert(part, Condition::Failed(why.into()));
     }
 
-    /// The node takes no new sessions any more.
+    /// Marks the node as draining: it accepts no new sessions.
     pub fn draining(&self) {
         self.0.write().draining = true;
     }
@@ -77,7 +74,7 @@ impl Health {
         self.0.read().draining
     }
 
-    /// Whether every part that ever came up still works.
+    /// Liveness: whether no component has failed.
     #[must_use]
     pub fn alive(&self) -> Report {
         let state = self.0.read();
@@ -88,7 +85,7 @@ impl Health {
         report("failed", state.parts.iter().filter_map(failed).collect())
     }
 
-    /// Whether the node should be given work.
+    /// Readiness: whether the node should receive traffic.
     #[must_use]
     pub fn ready(&self) -> Report {
         let state = self.0.read();

@@ -1,7 +1,5 @@
-//! Bounds the memory of large answers that are made for one asker: whoever reads slowly, or not at all, holds
-//! one for as long as that takes.
-//!
-//! Not here: how long that may be (`stall`), media and playlists, which all players share (`hls`).
+//! Limits the memory of large API responses, which a slow client pins until it has read them. Media
+//! and playlists are shared by all players and not counted.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -20,14 +18,14 @@ use super::guarded::{Guard, guarded};
 use super::server::Peer;
 use super::{App, Problem, names};
 
-/// Smaller answers are not counted: they weigh no more than their requests.
+/// Responses up to this size are not counted: they cost no more than their requests.
 const SMALL_BYTES: usize = 2 << 10;
-/// One network has one in so many of the bytes that are free at most, or one answer that is larger. Alone it
-/// gets a quarter of all.
+/// A client network may use a third of the free bytes, or one larger response. A lone network thus
+/// gets a quarter of the budget.
 const FAIR_SHARE: usize = 3;
 const RETRY_SECONDS: u32 = 5;
 
-/// Room for the answers that are being sent.
+/// Middleware state for [`bounded`].
 #[derive(Clone)]
 pub(super) struct Room {
     app: Arc<App>,
@@ -35,14 +33,14 @@ pub(super) struct Room {
 }
 
 impl Room {
-    /// Of the size that `[limits] api_answers` gives.
+    /// Sized by `[limits] api_answers`.
     pub(super) fn new(app: &Arc<App>) -> Self {
         let most = app.config.values().limits.api_answers.bytes();
         Self { app: Arc::clone(app), taken: Arc::new(Taken::new(most)) }
     }
 }
 
-/// Answers with what the route says if there is room for it. The node's operator needs none.
+/// Replaces the response with 503 if it exceeds the budget. Operators are exempt.
 pub(super) async fn bounded(State(room): State<Room>, request: Request, next: Next) -> Response {
     let (parts, body) = request.into_parts();
     let stranger = parts.extensions.get::<Peer>().and_then(|Peer(peer)| {
@@ -73,7 +71,7 @@ fn hold(taken: &Arc<Taken>, asker: IpAddr, answer: Response) -> Response {
     answer.map(|body| guarded(body, place))
 }
 
-/// The bytes that are held, in all and by network.
+/// Bytes reserved, in total and by client network. One lock, since both change together.
 #[derive(Debug)]
 struct Taken {
     most: usize,
@@ -99,7 +97,7 @@ impl Taken {
     }
 }
 
-/// Gives its bytes back when it is dropped.
+/// Returns its bytes to the budget on drop.
 #[derive(Debug)]
 struct Place {
     of: Arc<Taken>,

@@ -1,21 +1,19 @@
-//! Translates into bridges what HLS clients ask for, and what the owner before has made.
-//!
-//! Not here: what a playlist lists (`packager`), the bridges themselves (`super`).
+//! Starts audio transcoding on demand for HLS clients.
 
 use headwater_hls::service::{AudioCodec, Demand};
 use headwater_live::streams::Streams;
 use headwater_media::{Broadcast, StreamName};
 use headwater_transcode::audio::{AudioBridges, AudioTarget};
 
-/// Finds streams, and begins and prolongs bridges, for HLS, whose clients have no sessions: each request for a
-/// playlist counts as listening.
+/// Finds streams for HLS, and starts audio bridges and keeps them alive. HLS clients have no
+/// sessions, so each playlist request counts as a listener.
 pub struct HlsAudio {
     streams: Streams,
     bridges: AudioBridges,
 }
 
 impl HlsAudio {
-    /// For the streams of a node.
+    /// Serves the given node's streams.
     #[must_use]
     pub fn new(streams: Streams, bridges: AudioBridges) -> Self {
         Self { streams, bridges }

@@ -1,6 +1,4 @@
-//! Knows since when a connection has no request under way.
-//!
-//! Not here: closing the connection (`library`).
+//! Tracks how long a connection has had no request in flight.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::sync::Arc;
@@ -13,24 +11,24 @@ use parking_lot::Mutex;
 #[derive(Debug)]
 pub(super) struct Requests {
     state: Mutex<State>,
-    /// Where the listener looks.
+    /// Read by the listener to evict idle connections.
     idle: Idle,
 }
 
 #[derive(Debug, Default)]
 struct State {
     underway: usize,
-    /// When the last one that was under way ended, while none is.
+    /// When the last request ended; `None` while one is in flight.
     idle_since: Option<Instant>,
 }
 
 impl Requests {
-    /// None yet; `idle` is kept up to date.
+    /// Keeps `idle` up to date.
     pub(super) fn new(idle: Idle) -> Self {
         Self { state: Mutex::default(), idle }
     }
 
-    /// A request begins; it is over when what is given back is dropped.
+    /// Counts a request as in flight until the returned guard is dropped.
     pub(super) fn begin(self: &Arc<Self>) -> Underway {
         let mut state = self.state.lock();
         state.underway += 1;
@@ -39,19 +37,18 @@ impl Requests {
         Underway { of: Arc::clone(self) }
     }
 
-    /// How many there are now.
     pub(super) fn underway(&self) -> usize {
         self.state.lock().underway
     }
 
-    /// For how long there has been none; nothing while there is one, and before the first.
+    /// Time since the last request ended; `None` during a request and before the first.
     pub(super) fn idle_for(&self, now: Instant) -> Option<Duration> {
         let since = self.state.lock().idle_since?;
         Some(now.saturating_duration_since(since))
     }
 }
 
-/// A request that is under way, until its answer is sent.
+/// A request whose response has not been sent completely.
 #[derive(Debug)]
 pub(super) struct Underway {
     of: Arc<Requests>,

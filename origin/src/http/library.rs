@@ -1,8 +1,4 @@
-//! One connection behind the direct path, served by the HTTP library. Driver: awaits, reads the
-//! clock.
-//!
-//! Not here: accepting (`server`), what a request gets (the `Service`), finding answers that are
-//! not taken (`stall`) and connections without a request (`idle`).
+//! Serves a connection with hyper after the direct path has handed it over.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::convert::Infallible;
@@ -27,35 +23,31 @@ use super::refusal::Worded;
 use super::server::{HEADER_BYTES_MAX, HttpOptions, Local, Peer, Service};
 use super::stall::Bodies;
 
-/// What all connections have in common.
+/// Shared server state, borrowed by one connection.
 pub(super) struct Terms<'a, S> {
-    /// The library, with its settings.
     pub(super) builder: &'a auto::Builder<TokioExecutor>,
-    /// Answers.
     pub(super) service: &'a Arc<S>,
-    /// The limits.
     pub(super) options: HttpOptions,
-    /// When to close.
     pub(super) closing: &'a Closing,
-    /// Set while it has no request under way.
+    /// Set while no request is in flight.
     pub(super) idle: &'a Idle,
 }
 
-/// So many times [`HttpOptions::write_timeout`] others are served beside one who takes nothing: whoever
-/// follows a feed of events would never end.
+/// How many [`HttpOptions::write_timeout`] periods other requests may continue beside a stalled
+/// response. Without a limit, an event stream would keep the connection open forever.
 const STALLS_MAX: u32 = 5;
 
-/// What the connection's timer is for.
+/// What the connection's timer waits for.
 enum Due {
-    /// The first request. The library's own time-out begins once it knows the protocol.
+    /// The first request. hyper's own timeout starts only once it has detected the protocol.
     First,
-    /// A look whether there has been no request for too long.
+    /// The next idle check.
     Idle,
-    /// The client's consent to the end that it was told.
+    /// The client closing after a graceful shutdown.
     End,
 }
 
-/// Serves a connection to its end; `unread` was read from it already.
+/// Serves a connection until it closes. `unread` was already read from the socket.
 pub(super) async fn serve<S: Service>(
     stream: TcpStream,
     unread: Bytes,
@@ -98,8 +90,8 @@ pub(super) async fn serve<S: Service>(
     let mut timer = std::pin::pin!(timer);
     loop {
         let wait = tokio::select! {
-            // What has been read comes before the end: the library closes what it has not looked
-            // at yet.
+            // Poll the connection before shutting down: hyper discards requests it has not parsed
+            // yet.
             biased;
             ended = &mut connection => return match ended {
                 Ok(()) if matches!(due, Due::End) => Why::Idle,
@@ -117,8 +109,8 @@ pub(super) async fn serve<S: Service>(
                 if stalled > 0 && (stalled >= requests.underway() || stalls > STALLS_MAX) {
                     return Why::Stalled;
                 }
-                // By HTTP/2 a proxy may bring many clients. The others are served to their end, and
-                // new ones told to come by another connection.
+                // A proxy may multiplex many clients over HTTP/2. Let the other requests finish;
+                // GOAWAY sends new ones to another connection.
                 if stalled > 0 && !told {
                     told = true;
                     connection.as_mut().graceful_shutdown();
@@ -142,7 +134,7 @@ pub(super) async fn serve<S: Service>(
                     options.header_timeout
                 }
                 (Due::Idle, idle) => options.idle_timeout - idle.unwrap_or_default(),
-                // A request crossed the goodbye.
+                // A request raced with the shutdown.
                 (Due::End, None) => options.header_timeout,
                 (Due::End, Some(_)) => return Why::Idle,
             },

@@ -1,6 +1,4 @@
-//! HTTP: the listener, the routes and what they answer.
-//!
-//! Not here: what streams and sessions are (`streams`, `sessions`), WebRTC (`headwater-sfu`).
+//! The HTTP listener and its routes.
 
 pub mod api;
 mod body;
@@ -50,12 +48,12 @@ use crate::config::Config;
 #[doc(hidden)]
 pub use crate::deprecated::http::*;
 
-/// Where the node's listeners are bound; none for those switched off.
+/// The bound listener addresses; `None` for disabled listeners.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Addresses {
     /// HTTP, TCP.
     pub http: Option<SocketAddr>,
-    /// WebRTC, UDP and TCP, one a worker.
+    /// WebRTC, UDP and TCP, one per worker.
     pub webrtc: Vec<SocketAddr>,
     /// SRT, UDP.
     pub srt: Option<SocketAddr>,
@@ -65,11 +63,11 @@ pub struct Addresses {
     pub cluster: Option<SocketAddr>,
 }
 
-/// What every route may use.
+/// State shared by all routes.
 pub struct App {
     /// The node's configuration.
     pub config: Arc<Config>,
-    /// Who may do what.
+    /// Access control.
     pub access: Access,
     /// The node's clock.
     pub clock: Clock,
@@ -77,33 +75,33 @@ pub struct App {
     pub sessions: Sessions,
     /// The node's cluster.
     pub cluster: Cluster,
-    /// Whether a majority of it answers.
+    /// Cached check of the cluster's quorum.
     pub quorum: Quorum,
-    /// The node's media ties with the others.
+    /// Media links to other nodes.
     pub bridge: Arc<Bridge>,
     /// The node's streams.
     pub streams: Streams,
     /// The streams' HLS renditions.
     pub packager: Packager,
-    /// Makes AAC of Opus and the other way round while someone listens.
+    /// On-demand transcoding between Opus and AAC.
     pub bridges: AudioBridges,
-    /// WebRTC, while it is on.
+    /// The SFU, while WebRTC is enabled.
     pub sfu: ArcSwapOption<Sfu>,
-    /// WebRTC sessions by their resources.
+    /// WHIP and WHEP sessions.
     pub webrtc: WebRtcSessions,
     /// The node's health.
     pub health: Health,
-    /// Where it listens, once bound.
+    /// Listener addresses, once bound.
     pub addresses: OnceLock<Addresses>,
-    /// When it started.
+    /// Start time.
     pub started: WallTime,
 }
 
 impl App {
-    /// Lets a request pass the one seam of access.
+    /// Authorizes a request. All routes check access here.
     ///
     /// # Errors
-    /// 401 without a token, 403 with one, and what to do about it.
+    /// 401 without a token, 403 with one.
     fn allow(
         &self,
         peer: SocketAddr,

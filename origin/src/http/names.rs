@@ -1,6 +1,4 @@
-//! What requests name: streams and sessions in paths, tokens and numbers in headers and queries.
-//!
-//! Not here: whether they exist.
+//! Parses and validates paths, headers and query parameters.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
@@ -16,10 +14,10 @@ use http::{HeaderMap, Request, StatusCode, Version};
 use super::Problem;
 use super::server::HEADER_FIELDS_MAX;
 
-/// The variable part of a path, as the router gives it.
+/// A path parameter as the router extracts it.
 pub(super) type PathOf = Result<Path<String>, PathRejection>;
 
-/// The variable part of a path.
+/// Unwraps a path parameter.
 pub(super) fn path(path: PathOf) -> Result<String, Problem> {
     path.map(|Path(text)| text).map_err(|_| invalid_name("the path is not UTF-8".to_owned()))
 }
@@ -29,8 +27,8 @@ fn invalid_name(detail: String) -> Problem {
     Problem::new(StatusCode::BAD_REQUEST, "invalid-stream-name", title, detail)
 }
 
-/// Who asks, for people to read and for fair shares; nothing is allowed by it. A proxy on this machine is
-/// believed, and of its list the entry that it has added itself.
+/// The client's address, for display and fair sharing; never for authorization. Only a proxy on
+/// this machine is trusted, and only for the `X-Forwarded-For` entry that it appended.
 pub(super) fn client(peer: SocketAddr, headers: &HeaderMap, access: &Access) -> SocketAddr {
     if !access.is_own(peer.ip()) {
         return peer;
@@ -41,8 +39,8 @@ pub(super) fn client(peer: SocketAddr, headers: &HeaderMap, access: &Access) -> 
     ip.map_or(peer, |ip| SocketAddr::new(ip, 0))
 }
 
-/// Checks that a request names one host: just one in HTTP/1.1, at most one elsewhere (RFC 9112
-/// §3.2). What another server on the way makes of such a request is not what this one would.
+/// Requires exactly one valid `Host` in HTTP/1.1 and at most one otherwise (RFC 9112 §3.2). An
+/// intermediary could interpret other requests differently than this server.
 pub(super) fn host<B>(request: &Request<B>) -> Result<(), Problem> {
     let mut hosts = request.headers().get_all(HOST).iter();
     let detail = match (hosts.next(), hosts.next()) {
@@ -60,7 +58,7 @@ pub(super) fn host<B>(request: &Request<B>) -> Result<(), Problem> {
     })
 }
 
-/// Checks that a request has no more header fields than it may.
+/// Enforces [`HEADER_FIELDS_MAX`].
 pub(super) fn fields<B>(request: &Request<B>) -> Result<(), Problem> {
     if request.headers().len() <= HEADER_FIELDS_MAX {
         return Ok(());
@@ -70,7 +68,7 @@ pub(super) fn fields<B>(request: &Request<B>) -> Result<(), Problem> {
     Err(Problem::new(status, "header-too-large", "Header too large", detail))
 }
 
-/// Whether a text has the form `uri-host [":" port]` (RFC 9110 §7.2), which may be empty.
+/// Whether `text` matches `uri-host [":" port]` (RFC 9110 §7.2), which may be empty.
 pub(super) fn is_host(text: &str) -> bool {
     let (known, port) = match text.strip_prefix('[').map(|rest| rest.split_once(']')) {
         Some(Some((literal, port))) => (literal.parse::<Ipv6Addr>().is_ok(), port),
@@ -85,15 +83,15 @@ pub(super) fn is_host(text: &str) -> bool {
     known && (port.is_empty() || port.strip_prefix(':').is_some_and(digits))
 }
 
-/// What names of hosts have besides letters and digits (RFC 3986 §3.2.2).
+/// Characters allowed in host names besides letters and digits (RFC 3986 §3.2.2).
 const NAME_MARKS: &[u8] = b"-._~%!$&'()*+,;=";
 
-/// Reads a stream's name.
+/// Parses a stream name.
 pub(super) fn stream(text: &str) -> Result<StreamName, Problem> {
     StreamName::parse(text).map_err(|error| invalid_name(error.to_string()))
 }
 
-/// Reads `{stream}` or `{stream}/-/{session}`; the session's text is not yet an id.
+/// Parses `{stream}` or `{stream}/-/{session}`, leaving the session unparsed.
 pub(super) fn stream_and_session(path: &str) -> Result<(StreamName, Option<&str>), Problem> {
     match path.split_once("/-/") {
         Some((name, session)) => Ok((stream(name)?, Some(session))),
@@ -101,7 +99,7 @@ pub(super) fn stream_and_session(path: &str) -> Result<(StreamName, Option<&str>
     }
 }
 
-/// Reads a session's id; what is not one names no session.
+/// Parses a session id; a malformed id is a 404.
 pub(super) fn session(text: &str) -> Result<SessionId, Problem> {
     text.parse().map_err(|_| no_such_session())
 }
@@ -116,7 +114,7 @@ pub(super) fn no_such_session() -> Problem {
     )
 }
 
-/// 404 for a stream of which this node knows nothing, though it is published.
+/// 404 for a stream that is published on another node and not relayed to this one.
 pub(super) fn elsewhere(name: &StreamName) -> Problem {
     let detail = format!(
         "{name} is published at another node, and nobody watches it here; \
@@ -132,7 +130,7 @@ pub(super) fn no_such_stream(name: &StreamName) -> Problem {
         .retry_after(2)
 }
 
-/// 404 for a stream that has a publisher and nothing to play; `warnings` are the stream's.
+/// 404 for a stream with a publisher but no playable track.
 pub(super) fn nothing_to_play(name: &StreamName, warnings: &[String]) -> Problem {
     let why = match warnings {
         [] => "its publisher has sent no audio or video yet".to_owned(),
@@ -143,13 +141,13 @@ pub(super) fn nothing_to_play(name: &StreamName, warnings: &[String]) -> Problem
         .retry_after(2)
 }
 
-/// 404 for a live stream of which nothing can be played; `why` says what to change.
+/// 404 for a live stream with only unsupported codecs; `why` says what to change.
 pub(super) fn not_carried(why: &str) -> Problem {
     let detail = format!("the stream is published in codecs that are not carried: {why}");
     Problem::new(StatusCode::NOT_FOUND, "codec-not-carried", "Codec not carried", detail)
 }
 
-/// 503 for a stream that another node has and this one cannot take.
+/// 503 for a remote stream that has not reached this node yet.
 pub(super) fn not_here_yet(name: &StreamName) -> Problem {
     let detail = format!("{name} is published at another node, and is not here yet; try again");
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "media-not-ready", "Media not ready", detail)

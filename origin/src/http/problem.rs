@@ -1,6 +1,4 @@
-//! Errors as clients see them: `application/problem+json` (RFC 9457).
-//!
-//! Not here: when an error arises (the routes).
+//! Error responses as `application/problem+json` (RFC 9457).
 
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
@@ -12,7 +10,7 @@ use serde::Serialize;
 /// The media type of [`Problem`]'s body.
 pub const PROBLEM_TYPE: &str = "application/problem+json";
 
-/// One error for a client.
+/// An error response.
 #[derive(Clone, Debug)]
 pub struct Problem {
     status: StatusCode,
@@ -23,7 +21,7 @@ pub struct Problem {
     publisher_elsewhere: Option<String>,
 }
 
-/// The members of RFC 9457 §3.1, and one of our own.
+/// The members of RFC 9457 §3.1 and one extension.
 #[derive(Serialize)]
 struct Members<'a> {
     r#type: &'a str,
@@ -34,12 +32,12 @@ struct Members<'a> {
     publisher_elsewhere: Option<&'a str>,
 }
 
-/// Bytes of `detail` that are told: some say what was asked for, which may be long.
+/// `detail` is truncated to this length, since it may echo client input.
 const DETAIL_BYTES_MAX: usize = 1 << 10;
 
 impl Problem {
-    /// A problem: `slug` is its stable `type`, `title` its kind in words, `detail` what was wrong
-    /// this time and what to do.
+    /// `slug` is the stable `type`, `title` summarizes the type, and `detail` gives this
+    /// occurrence's cause and remedy.
     #[must_use]
     pub fn new(
         status: StatusCode,
@@ -55,7 +53,7 @@ impl Problem {
         Self { status, slug, title, detail, headers, publisher_elsewhere: None }
     }
 
-    /// The problem with the beginning of the id by which the stream is published at another node.
+    /// Adds the id prefix of the session that publishes the stream on another node.
     #[must_use]
     pub fn published_by(mut self, session: Option<String>) -> Self {
         self.publisher_elsewhere = session;
@@ -68,20 +66,20 @@ impl Problem {
         self.status
     }
 
-    /// The problem with one more header.
+    /// Adds a response header.
     #[must_use]
     pub fn with_header(mut self, name: HeaderName, value: HeaderValue) -> Self {
         self.headers.push((name, value));
         self
     }
 
-    /// The problem with `Retry-After` in whole seconds.
+    /// Adds `Retry-After`.
     #[must_use]
     pub fn retry_after(self, seconds: u32) -> Self {
         self.with_header(RETRY_AFTER, HeaderValue::from(seconds))
     }
 
-    /// The response for a service without axum.
+    /// Converts to a plain `http` response.
     #[must_use]
     pub fn into_hyper(self) -> http::Response<Full<Bytes>> {
         let members = Members {

@@ -1,8 +1,5 @@
-//! Answers that come before any request is understood: the listener is full, or what came is not
-//! HTTP. The library behind the listener answers the latter with a bare head; here it gets the
-//! body and the `Server` that all our errors have.
-//!
-//! Not here: errors of requests that were read (`problem`), HTTP/2, whose errors are frames.
+//! HTTP/1 error responses sent before a request is parsed: listener full, or malformed request.
+//! hyper's own are bare; this replaces them with a problem body and our `Server` header.
 
 use std::io::{self, ErrorKind, IoSlice};
 use std::pin::Pin;
@@ -14,7 +11,7 @@ use hyper::rt::{Read, ReadBufCursor, Write};
 
 use super::problem::PROBLEM_TYPE;
 
-/// One answer, whole, after which the connection ends.
+/// A complete response that closes the connection.
 fn answer(status: &str, slug: &str, title: &str, detail: &str, more: &str) -> Vec<u8> {
     let code: u16 = status.get(..3).and_then(|code| code.parse().ok()).unwrap_or(400);
     let body = serde_json::json!({
@@ -31,7 +28,7 @@ fn answer(status: &str, slug: &str, title: &str, detail: &str, more: &str) -> Ve
     .into_bytes()
 }
 
-/// What a full listener says before it hangs up.
+/// The response of a listener at its connection limit.
 pub(super) fn full() -> Vec<u8> {
     answer(
         "503 Service Unavailable",
@@ -43,9 +40,9 @@ pub(super) fn full() -> Vec<u8> {
     )
 }
 
-/// Our words for a bare head of the library; none for everything else.
+/// The replacement for `written` if it is one of hyper's bare error responses.
 fn words_for(written: &[u8], header_bytes_max: u32) -> Option<Vec<u8>> {
-    // Cheap, since all that is sent passes here: `HTTP/1.1 4xx`, and nothing after the head.
+    // Every response passes through here, so check cheaply for `HTTP/1.1 4xx` first.
     if written.get(..7) != Some(b"HTTP/1.") || written.get(9) != Some(&b'4') {
         return None;
     }
@@ -80,27 +77,28 @@ fn words_for(written: &[u8], header_bytes_max: u32) -> Option<Vec<u8>> {
     }
 }
 
-/// A connection whose bare errors get words. Everything else passes untouched.
+/// A socket that replaces hyper's bare error responses and passes everything else through.
 pub(super) struct Worded<T> {
     inner: T,
-    /// Bytes that were read from it before.
+    /// Bytes that the direct path has already read.
     unread: Bytes,
     header_bytes_max: u32,
-    /// An answer counts as over for the library once it has all of it, and the client may have little.
+    /// Refreshed on each write: hyper considers a response finished once it is queued, while a slow
+    /// client may still be reading.
     idle: Idle,
-    /// All that was given here has been sent: what comes next begins an answer.
+    /// Everything has been flushed, so the next write starts a response.
     between: bool,
-    /// Words that are on their way; nothing may follow them.
+    /// The replacement response and how much of it is sent. Nothing may follow it.
     words: Option<(Vec<u8>, usize)>,
 }
 
 impl<T: Write + Unpin> Worded<T> {
-    /// `unread` was read from `inner` already, and comes first.
+    /// `unread` is returned before anything from `inner`.
     pub(super) fn new(inner: T, unread: Bytes, header_bytes_max: u32, idle: Idle) -> Self {
         Self { inner, unread, header_bytes_max, idle, between: true, words: None }
     }
 
-    /// Takes what is to be written; true when words go in its place.
+    /// Inspects a write; true if it is replaced.
     fn takes(&mut self, written: &[u8]) -> io::Result<bool> {
         if self.words.is_some() {
             return Err(ErrorKind::BrokenPipe.into());
@@ -164,7 +162,7 @@ impl<T: Write + Unpin> Write for Worded<T> {
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        // A bare head comes alone.
+        // A bare response is a single slice.
         let alone = match slices {
             [one] => one,
             _ => &[][..],

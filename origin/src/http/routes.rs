@@ -1,6 +1,4 @@
-//! Which request goes where.
-//!
-//! Not here: the answers (a module a group of routes).
+//! The route table, and the handlers for health, metrics and pages.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -40,7 +38,7 @@ pub struct Routes {
 }
 
 impl Routes {
-    /// All routes over `app`.
+    /// Builds all routes.
     #[must_use]
     pub fn new(app: &Arc<App>, hls: HlsService) -> Self {
         let origin = app.config.values().hls.allow_origin.as_ref();
@@ -50,7 +48,7 @@ impl Routes {
         Self { router: router(app), hls }
     }
 
-    /// `/hls/` goes past the router: thousands of requests wait there at a time.
+    /// `/hls/` bypasses the router, since thousands of requests wait there at once.
     async fn route(&self, request: Request<Incoming>) -> Response {
         if request.uri().path().starts_with("/hls/")
             && let Some(peer) = request.extensions().get::<Peer>()
@@ -89,7 +87,7 @@ impl Service for Routes {
     }
 }
 
-/// The routes that are axum's.
+/// The routes served by axum.
 pub(super) fn router(app: &Arc<App>) -> Router {
     let tells = Router::new().route("/metrics", get(metrics)).merge(api::router());
     Router::new()
@@ -117,17 +115,17 @@ async fn readyz(State(app): State<Arc<App>>) -> Response {
         report.status = "draining";
     }
     let mut answer = health(&app, report);
-    // Players ask whether they should move: pages of other nodes, too.
+    // Players poll this to learn when to move, also from other nodes' pages.
     answer.headers_mut().insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
     answer
 }
 
-/// What a health route answers.
+/// The body of a health response.
 #[derive(Serialize)]
 struct Condition {
     #[serde(flatten)]
     report: Report,
-    /// By the node's clock: pages tell delays by it.
+    /// The node's clock, from which pages compute latency.
     time: String,
 }
 
@@ -150,7 +148,7 @@ async fn metrics(
     Ok((headers, crate::metrics::render()).into_response())
 }
 
-/// A page that names a stream.
+/// A page whose path contains a stream name.
 async fn stream_page(path: PathOf, uri: Uri, headers: HeaderMap) -> Result<Response, Problem> {
     let name = names::path(path)?;
     names::stream(name.strip_suffix('/').unwrap_or(&name))?;
@@ -162,7 +160,7 @@ async fn page(uri: Uri, headers: HeaderMap) -> Result<Response, Problem> {
     Ok(assets::respond(asset, &headers).map(Body::from))
 }
 
-/// What no route takes: MediaMTX's addresses begin with the stream.
+/// Unmatched paths. MediaMTX-style endpoints arrive here, since they start with the stream name.
 async fn fallback(
     State(app): State<Arc<App>>,
     Extension(Peer(peer)): Extension<Peer>,
@@ -192,7 +190,7 @@ async fn wrong_method(method: Method) -> Response {
     Problem::new(status, "method-not-allowed", "Wrong method", detail).into_response()
 }
 
-/// The answer to `OPTIONS` on any path: load balancers ask so whether a server is up (HAProxy's
+/// The response to `OPTIONS` on any path, which load balancers use as a health check (HAProxy's
 /// `option httpchk`).
 fn alive() -> Response {
     StatusCode::NO_CONTENT.into_response()

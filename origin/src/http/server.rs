@@ -1,8 +1,4 @@
-//! The HTTP listener: connections in, requests to the service, bounded in number and in time.
-//! A driver file.
-//!
-//! Not here: what a request gets (`routes`), how requests for media are read (`direct`), the other
-//! requests' connections (`library`).
+//! The HTTP listener: accepts connections and enforces their limits and timeouts.
 
 use std::io;
 use std::net::SocketAddr;
@@ -25,76 +21,76 @@ use tokio_util::sync::CancellationToken;
 use super::direct::{Closing, Ended, Terms, Why};
 use super::{direct, library, refusal};
 
-/// Streams of one HTTP/2 connection at a time. A player uses about ten; a shared proxy opens
-/// further connections.
+/// Concurrent streams per HTTP/2 connection. A player uses about ten; a shared proxy opens more
+/// connections.
 const H2_STREAMS_MAX: u32 = 256;
-/// Bytes of an answer that the library takes into its own queue at a time.
+/// hyper's send buffer per HTTP/2 stream.
 const H2_QUEUE_BYTES: usize = 64 << 10;
-/// Bytes of a request's header. Enough for long tokens and cookies of other services on the host.
+/// Maximum request header size. Enough for long tokens and the cookies of other services on the
+/// host.
 pub(super) const HEADER_BYTES_MAX: u32 = 32 << 10;
-/// And the most fields in it. The library has the same bound for HTTP/1, and none for HTTP/2, where a field
-/// may come as one byte and take a hundred here.
+/// Maximum number of header fields. hyper has this limit for HTTP/1 but none for HTTP/2, where a
+/// one-byte field can expand to a hundred bytes in memory.
 pub(super) const HEADER_FIELDS_MAX: usize = 100;
-/// How often an idle HTTP/2 connection is pinged, and how long an answer may take.
+/// Keepalive pings on idle HTTP/2 connections.
 const H2_PING_INTERVAL: Duration = Duration::from_secs(20);
 const H2_PING_TIMEOUT: Duration = Duration::from_secs(20);
-/// Connections of this machine beyond the limit: when players have taken all, its operator can still ask the
-/// node what it does, and tell it what to do.
+/// Extra loopback connections beyond the limit, so that the operator can reach a full node.
 const OWN_CONNECTIONS: usize = 8;
-/// So long nobody else gets the place of one that has no request under way: players that poll keep theirs.
+/// Grace period before an idle connection may be evicted, so that polling players keep theirs.
 const IDLE_KEPT: Duration = Duration::from_secs(10);
 
-/// Pause after a failed accept: descriptors come back as connections end.
+/// Pause after a failed accept, while closing connections free file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Failures in a row that make one line of the log.
+/// One in this many consecutive accept failures is logged.
 const ACCEPT_FAILURES_A_LINE: u64 = 200;
 
-/// Options of the listener.
+/// Listener options.
 #[derive(Clone, Copy, Debug)]
 pub struct HttpOptions {
     /// TCP address and port (`[http] listen`).
     pub listen: SocketAddr,
-    /// Open connections (`[limits] http_connections`). Further ones get the place of one that is idle for
-    /// long, else 503.
+    /// Maximum open connections (`[limits] http_connections`). A further one evicts a long-idle
+    /// connection, or gets 503.
     pub connections: usize,
-    /// How long the first request's header may take, from the connection's start
-    /// (`[limits] http_header_timeout`).
+    /// Maximum time from accept to the first complete request header (`[limits]
+    /// http_header_timeout`).
     pub header_timeout: Duration,
-    /// How long a client may take nothing of an answer (`[limits] http_write_timeout`).
+    /// Maximum time a client may read nothing of a response (`[limits] http_write_timeout`).
     pub write_timeout: Duration,
-    /// How long a connection may be without a further request (`[limits] http_idle_timeout`).
+    /// Maximum time between requests (`[limits] http_idle_timeout`).
     pub idle_timeout: Duration,
 }
 
-/// The client's address, as an extension of every request.
+/// Request extension: the client's address.
 #[derive(Clone, Copy, Debug)]
 pub struct Peer(pub SocketAddr);
 
-/// The address at which the client reached the node, as an extension of requests that the library reads.
+/// Request extension: the local address that the client connected to. Absent on the direct path.
 #[derive(Clone, Copy, Debug)]
 pub struct Local(pub SocketAddr);
 
-/// Answers requests. Shared by all connections.
+/// Handles requests for all connections.
 pub trait Service: Send + Sync + 'static {
-    /// Whether `answer` is to be asked, where a request is plain enough for the direct path.
+    /// Whether plain requests for `path` use the direct path ([`Self::answer`]).
     fn takes(&self, path: &str) -> bool;
 
-    /// Answers a request of the direct path. Dropping the future gives up waiting.
+    /// Handles a request on the direct path. Dropping the future cancels it.
     fn answer(&self, request: &Request<()>, peer: SocketAddr)
     -> impl Future<Output = Reply> + Send;
 
-    /// Lets the request wait in `seat` with others who wait for the same, so long at most; none
-    /// where [`Self::answer`] is to be asked.
+    /// Queues the request in `seat` for a response shared with other waiting requests, and returns
+    /// its timeout. `None` if [`Self::answer`] should handle it.
     fn park(&self, request: &Request<()>, peer: SocketAddr, seat: &Arc<Seat>) -> Option<Duration> {
         let _ = (request, peer, seat);
         None
     }
 
-    /// The answer to a request that has waited in vain for so long.
+    /// The response to a queued request that timed out.
     fn late(&self) -> Reply;
 
-    /// Answers one request, which bears [`Peer`] as an extension.
+    /// Handles any other request. It carries the [`Peer`] extension.
     fn call(
         self: Arc<Self>,
         request: Request<Incoming>,
@@ -108,24 +104,24 @@ pub struct HttpServer {
 }
 
 impl HttpServer {
-    /// Binds.
+    /// Binds the listener.
     ///
     /// # Errors
-    /// The address cannot be had.
+    /// The address cannot be bound.
     pub fn bind(options: HttpOptions) -> io::Result<Self> {
         Ok(Self { listener: listen::tcp(options.listen)?, options })
     }
 
-    /// Where it listens.
+    /// The bound address.
     ///
     /// # Errors
-    /// The system does not say.
+    /// The operating system does not report it.
     pub fn address(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
     }
 
-    /// Serves until `drain`; then takes no connection, lets requests under way finish, and closes
-    /// what is left when `force` comes.
+    /// Serves until `drain`, then stops accepting and lets requests in flight finish. `force`
+    /// closes the remaining connections.
     pub async fn run<S: Service>(
         self,
         service: Arc<S>,
@@ -181,7 +177,6 @@ impl HttpServer {
             () = ended => {}
             () = force.cancelled() => {}
         }
-        // Whatever has not ended is dropped where it stands.
         tasks.shutdown().await;
     }
 
@@ -190,7 +185,7 @@ impl HttpServer {
         builder
             .http1()
             .timer(TokioTimer::new())
-            // Where there is no request at all, `library` closes the connection before that.
+            // `library` closes idle connections before this fires.
             .header_read_timeout(self.options.idle_timeout + self.options.header_timeout)
             .max_buf_size(HEADER_BYTES_MAX as usize)
             .half_close(false);
@@ -206,7 +201,7 @@ impl HttpServer {
     }
 }
 
-/// Answers 503 with one write, without waiting, and leaves the connection to be closed.
+/// Sends 503 in one non-blocking write.
 fn refuse(stream: &TcpStream) {
     metrics::counter!("headwater_http_connections_refused_total").increment(1);
     if let Err(error) = SockRef::from(stream).send(&refusal::full()) {
@@ -224,8 +219,7 @@ struct Connection<S> {
 }
 
 impl<S: Service> Connection<S> {
-    /// Serves a connection to its end: by the direct path until something comes that is not
-    /// plain, and by the library from there on.
+    /// Serves on the direct path until a request is not plain, then with hyper.
     async fn serve(self, stream: TcpStream) {
         let (peer, options) = (self.peer, self.options);
         let unread = SockRef::from(&stream).set_tcp_user_timeout(Some(options.write_timeout));
@@ -243,7 +237,7 @@ impl<S: Service> Connection<S> {
         };
         let ended = direct::serve(stream, peer, terms).await;
         let why = match ended {
-            // The library's state is some KiB, which most connections do without.
+            // Boxed: hyper's state takes several KiB, and most connections never need it.
             Ended::Library(stream, unread) => {
                 let terms = library::Terms {
                     builder: &self.builder,

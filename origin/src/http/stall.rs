@@ -1,8 +1,5 @@
-//! Finds answers that a client does not take, or takes so slowly that it means to hold them: they are media
-//! that the node wants to forget.
-//!
-//! Not here: closing the connection (`library`); a client whose machine takes nothing at all, which
-//! the system finds (`TCP_USER_TIMEOUT`).
+//! Detects responses that a client reads too slowly, which would pin old media in memory. A peer
+//! that acknowledges nothing at all is caught by `TCP_USER_TIMEOUT`.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::sync::{Arc, Weak};
@@ -14,31 +11,31 @@ use parking_lot::Mutex;
 use super::guarded::{Guard, guarded};
 use super::idle::Underway;
 
-/// Bytes of an answer that its client must take in a second, on average and after the time that it has for
-/// beginning. Who gets less cannot play anything but sound, whose answers are small.
+/// Minimum average read rate after the initial timeout. A slower client could only play audio,
+/// whose responses are small.
 const TAKEN_BYTES_A_SECOND: u32 = 64 << 10;
 
-/// How much longer an answer of so many bytes may take.
+/// Extra time allowed for a response of this size.
 pub(super) fn time_for(bytes: usize) -> Duration {
     Duration::from_secs(bytes as u64) / TAKEN_BYTES_A_SECOND
 }
 
-/// The bodies of one connection.
+/// The response bodies of one connection.
 #[derive(Debug)]
 pub(super) struct Bodies {
-    /// How long a client may take nothing.
+    /// Maximum time a client may read nothing.
     patience: Duration,
     open: Mutex<Open>,
 }
 
-/// Bodies under way; those that are over are forgotten when there are `prune_at`.
+/// Bodies being sent. Finished ones are pruned when the list reaches `prune_at`.
 #[derive(Debug)]
 struct Open {
     bodies: Vec<Weak<Mutex<Handed>>>,
     prune_at: usize,
 }
 
-/// Bodies that are held before any is looked at: more than a player has under way.
+/// Lowest pruning threshold: more bodies than a player has in flight.
 const PRUNE_MIN: usize = 64;
 
 impl Open {
@@ -57,9 +54,8 @@ impl Bodies {
         Self { patience, open: Mutex::new(open) }
     }
 
-    /// Watches a request's answer; the request is under way until that is sent.
+    /// Watches a response body. The request stays in flight until the body is sent.
     pub(super) fn watch(&self, body: Body, underway: Underway) -> Body {
-        // One that is over already has nothing to hold.
         if body.is_end_stream() {
             return body;
         }
@@ -68,7 +64,7 @@ impl Bodies {
         guarded(body, watched)
     }
 
-    /// How many bodies wait for their client for too long. Forgets those that are over.
+    /// Counts bodies past their deadline, and prunes finished ones.
     pub(super) fn stalled(&self) -> usize {
         let now = Instant::now();
         let mut stalled = 0;
@@ -82,11 +78,11 @@ impl Bodies {
     }
 }
 
-/// What of a body the library has and the system has not.
+/// The part of a body that is queued in hyper and not yet written.
 #[derive(Debug)]
 struct Handed {
     bytes: usize,
-    /// When the client must have taken them: later by the time in which there were none.
+    /// Extended by any time during which nothing was queued.
     until: Instant,
     none_since: Instant,
 }
@@ -114,7 +110,8 @@ impl Guard for Watched {
             handed.until += idle;
         }
         handed.bytes += bytes;
-        // Each piece brings its own time and no more, or who takes one now and then would have for ever.
+        // Each chunk adds only its own time; otherwise an occasional read would avoid the deadline
+        // forever.
         let until = handed.until + time_for(bytes);
         handed.until = until.min(now + self.patience + time_for(handed.bytes));
     }
@@ -176,7 +173,7 @@ mod tests {
             let until = watched.handed.lock().until;
             until.saturating_duration_since(Instant::now()).as_secs_f32().round()
         };
-        // It takes nearly nothing, or all at once after a while: each piece is a second more.
+        // Whether the client reads almost nothing or catches up late, each chunk adds one second.
         for kept in [0, second] {
             let slow = watched(second + kept);
             slow.handed.lock().until -= patience;
@@ -184,14 +181,14 @@ mod tests {
             slow.gave(second);
             assert_eq!(left(&slow), 2.0 + (kept / second) as f32);
         }
-        // It takes much at once, and then nothing.
+        // A fast start earns no credit.
         let quick = watched(second * 2);
         for _ in 0..100 {
             quick.sent(second);
             quick.gave(second);
         }
         assert_eq!(left(&quick), 32.0);
-        // The node had nothing for it for ten seconds.
+        // The node had nothing to send for ten seconds.
         let waited = watched(second);
         waited.handed.lock().until -= patience;
         waited.sent(second);

@@ -1,6 +1,4 @@
-//! What a codec's frames say: the bus's form, keyframes, headers.
-//!
-//! Not here: the headers themselves (`headwater_media::codec`).
+//! Converts depacketized frames to the bus format, and detects keyframes and codec configuration.
 
 use bytes::Bytes;
 use headwater_media::Codec;
@@ -13,37 +11,37 @@ use headwater_media::codec::{
 };
 use headwater_sfu::IncomingCodec;
 
-/// A frame in the bus's form.
+/// A frame in the bus format.
 #[derive(Debug, PartialEq)]
 pub(super) struct Unit {
     /// Empty when there is nothing to decode.
     pub(super) payload: Bytes,
     pub(super) keyframe: bool,
-    /// The headers, when they are new.
+    /// The codec configuration, if it changed.
     pub(super) config: Option<Codec>,
     pub(super) stamp: Option<FrameStamp>,
 }
 
-/// Follows one encoded stream's headers and frames.
+/// Parses the frames of one encoded stream.
 pub(super) struct Decoder {
     kind: Kind,
-    /// Of codecs whose RTP packets say what a frame is.
+    /// For codecs whose frame boundaries come from RTP.
     times: FrameTimes,
 }
 
 enum Kind {
     H264(Box<Assembler<h264::ParameterSets>>),
     Av1(Box<av1::TemporalUnits>),
-    /// The newest keyframe's headers.
+    /// The last keyframe's configuration.
     Vp8(Option<Vp8Config>),
-    /// The newest keyframe's headers.
+    /// The last keyframe's configuration.
     Vp9(Option<Vp9Config>),
-    /// Its headers come from the negotiation; none once they were told.
+    /// The negotiated configuration, until it is first reported.
     Opus(Option<OpusConfig>),
 }
 
 impl Decoder {
-    /// `sets`: parameter sets that the offer brings.
+    /// `sets` are the H.264 parameter sets from the offer.
     pub(super) fn new(codec: IncomingCodec, sets: &[Vec<u8>]) -> Self {
         let kind = match codec {
             IncomingCodec::H264 => {
@@ -60,7 +58,7 @@ impl Decoder {
             IncomingCodec::Av1 => Kind::Av1(Box::default()),
             IncomingCodec::Opus { channels } => Kind::Opus(Some(OpusConfig {
                 channels,
-                // WebRTC has no start to cut off: a session joins a stream that runs.
+                // No priming samples to trim: a session joins a running stream.
                 pre_skip: 0,
                 input_sample_rate: 48_000,
             })),
@@ -68,7 +66,7 @@ impl Decoder {
         Self { kind, times: FrameTimes::default() }
     }
 
-    /// The size of the picture that begins with `data`, where that says it.
+    /// The video resolution, if `data` declares it.
     pub(super) fn size(codec: IncomingCodec, sets: &[Vec<u8>], data: &Bytes) -> Option<Resolution> {
         let config = match codec {
             IncomingCodec::H264 => {
@@ -81,14 +79,15 @@ impl Decoder {
         config?.resolution()
     }
 
-    /// Something was lost before what comes next.
+    /// Discards partial state after packet loss.
     pub(super) fn reset(&mut self) {
         if let Kind::H264(assembler) = &mut self.kind {
             assembler.reset();
         }
     }
 
-    /// Takes what came up to an RTP marker, which need not be one frame; gives the frames that are complete.
+    /// Takes the data up to an RTP marker, which need not be one frame, and returns the completed
+    /// frames.
     pub(super) fn take(
         &mut self,
         data: &Bytes,
@@ -110,12 +109,13 @@ impl Decoder {
         vec![self.whole(data).map(|unit| Unit { stamp, ..unit })]
     }
 
-    /// Whether decoding can start nowhere after the first keyframe.
+    /// Whether the stream uses intra refresh, so that decoding can start only at its first
+    /// keyframe.
     pub(super) fn has_intra_refresh(&self) -> bool {
         matches!(&self.kind, Kind::H264(assembler) if assembler.has_intra_refresh())
     }
 
-    /// Reads a frame of a codec whose RTP packets say what one is.
+    /// Parses a frame of a codec whose frame boundaries come from RTP.
     fn whole(&mut self, data: &Bytes) -> Result<Unit, CodecError> {
         match &mut self.kind {
             Kind::H264(_) => Err(CodecError::Unsupported("H.264 in one piece")),
@@ -137,7 +137,7 @@ fn of<C>(unit: AccessUnit<C>, codec: impl FnOnce(C) -> Codec) -> Unit {
     Unit { payload: unit.payload, keyframe: unit.keyframe, config, stamp: None }
 }
 
-/// A frame that the bus takes as it is; `header` is there on keyframes.
+/// Passes a frame through unchanged. Keyframes have a `header`.
 fn whole<C: Clone + PartialEq>(
     data: &Bytes,
     known: &mut Option<C>,
@@ -227,7 +227,7 @@ mod tests {
                     }
                 }
             }
-            // With slices apart the last frame may still go on.
+            // With a marker per slice, the last frame is not known to be complete.
             let expected: Vec<_> = (0..if marked { 9 } else { 10 }).map(|n| n * 20).collect();
             assert_eq!(times, expected);
         }

@@ -1,6 +1,4 @@
-//! Which m-lines of an SDP answer will bring media, and what an offer says of its keyframes.
-//!
-//! Not here: offers and what is answered to them (`headwater-sfu`).
+//! Reads what ingest needs from SDP: accepted m-lines, keyframe feedback and parameter sets.
 
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use base64::{Engine, alphabet};
@@ -10,15 +8,15 @@ use headwater_media::MediaKind;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Line {
     pub(super) kind: MediaKind,
-    /// Its place in the answer, from 0.
+    /// Its index in the answer.
     pub(super) index: usize,
-    /// The first simulcast layer, the one the publisher prefers (RFC 8853 §5.1); none without
-    /// simulcast.
+    /// The publisher's preferred simulcast layer (RFC 8853 §5.1); `None` without simulcast.
     pub(super) first_layer: Option<String>,
 }
 
 impl Line {
-    /// Whether this is the line's main stream: the only one, or the first layer.
+    /// Whether `index` and `rid` identify this m-line's primary stream: its only one, or its first
+    /// layer.
     pub(super) fn takes(&self, index: usize, rid: Option<&str>) -> bool {
         self.index == index
             && match (&self.first_layer, rid) {
@@ -28,7 +26,7 @@ impl Line {
     }
 }
 
-/// The m-lines that were answered with `recvonly`. Reads our own answers, leniently.
+/// The m-lines answered with `recvonly`. Lenient, since it only reads our own answers.
 pub(super) fn accepted_lines(answer: &str) -> Vec<Line> {
     let mut lines = Vec::new();
     let mut current: Option<Line> = None;
@@ -60,16 +58,16 @@ pub(super) fn accepted_lines(answer: &str) -> Vec<Line> {
     lines
 }
 
-/// Whether the publisher makes keyframes when asked. One that takes Full Intra Requests must obey
-/// them (RFC 5104 §3.5.1), and so all browsers do. OBS and ffmpeg leave them out of their offers:
-/// their encoders keep a rhythm of their own, though OBS offers picture loss indications.
+/// Whether the publisher sends keyframes on request. One that offers FIR must honour it (RFC 5104
+/// §3.5.1), as all browsers do. OBS and ffmpeg omit FIR and keep a fixed keyframe interval,
+/// although OBS offers PLI.
 pub(super) fn makes_keyframes_on_request(offer: &str) -> bool {
     let feedback = offer.lines().filter_map(|line| line.strip_prefix("a=rtcp-fb:"));
     feedback.filter_map(|text| text.split_once(' ')).any(|(_, kind)| kind.trim() == "ccm fir")
 }
 
-/// The H.264 parameter sets that an offer has beside its formats (`sprop-parameter-sets`, RFC 6184 §8.1), by
-/// m-line: some publishers send them nowhere else.
+/// The offer's H.264 `sprop-parameter-sets` (RFC 6184 §8.1), by m-line. Some publishers never send
+/// them in band.
 pub(super) fn parameter_sets(offer: &str) -> Vec<Vec<Vec<u8>>> {
     const NAME: &str = "sprop-parameter-sets=";
     let lenient =
@@ -85,7 +83,7 @@ pub(super) fn parameter_sets(offer: &str) -> Vec<Vec<Vec<u8>>> {
         };
         let parameters = format.split_once(' ').map_or("", |(_, parameters)| parameters);
         let sets = parameters.split(';').find_map(|parameter| parameter.trim().strip_prefix(NAME));
-        // Formats of one m-line differ in how they are packetised: the first that has sets tells for all.
+        // An m-line's formats differ only in packetization, so use the first that has sets.
         if let Some(sets) = sets.filter(|_| line.is_empty()) {
             line.extend(sets.split(',').filter_map(|set| base64.decode(set).ok()));
         }

@@ -1,9 +1,5 @@
-//! From a WHIP session's frames to the publisher's interface (driver: called on the SFU's
-//! threads, reads the node's clock).
-//!
-//! Frames carry capture times that line up across tracks; these are the publisher's timeline.
-//! Not here: RTP and the timeline itself (`headwater-sfu`), HTTP (`http::webrtc`), final times
-//! (`ingest::core`).
+//! WHIP ingest: passes a session's frames from the SFU's threads to its [`Publisher`]. Frames are
+//! timed by their capture times, which are aligned across tracks. Signalling is in `http::webrtc`.
 
 mod decoder;
 mod lines;
@@ -26,28 +22,26 @@ use tokio::sync::Notify;
 use self::decoder::{Decoder, Unit};
 use self::lines::{Line, accepted_lines, makes_keyframes_on_request, parameter_sets};
 
-/// Takes a session's frames. Clones are one: the SFU has one, who answers the offer another.
+/// Receives a session's frames. Clones share state: the SFU has one, the HTTP handler another.
 #[derive(Clone)]
 pub struct WhipSink {
     clock: Clock,
-    /// Whether the publisher makes keyframes when asked.
     obliging: bool,
-    /// The parameter sets that the offer has, by m-line.
+    /// The offer's parameter sets, by m-line.
     sets: Arc<[Vec<Vec<u8>>]>,
     state: Arc<Mutex<State>>,
     came: Arc<Notify>,
 }
 
-/// Frames kept while a claim is on its way, which the cluster answers within 100 ms or so: four
-/// seconds of video at 30 frames a second with its sound.
+/// Frames buffered during a claim, which takes about 100 ms: four seconds of 30 fps video with
+/// audio.
 const HELD_FRAMES_MAX: usize = 384;
-/// Their bytes: 1.3 seconds of the greatest bit rate that publishers have by default.
+/// Bytes buffered during a claim: 1.3 seconds at the default maximum publisher bitrate.
 const HELD_BYTES_MAX: usize = 16 << 20;
 
-/// Where the session is.
 enum State {
-    /// No stream has been taken: the offer is being answered, or the stream is another's until
-    /// media comes. What comes meanwhile begins with a keyframe and is kept.
+    /// The stream is not claimed yet: the offer is being answered, or the current publisher stays
+    /// until media arrives. Frames are buffered, starting with a keyframe.
     Answering(Held),
     Live(Box<Live>),
     Closed,
@@ -58,18 +52,17 @@ struct Live {
     session: SessionHandle,
     tracks: Vec<Track>,
     sets: Arc<[Vec<Vec<u8>>]>,
-    /// The publisher's intra refresh was warned of.
     refreshes: bool,
-    /// A keyframe came without its beginning: another is wanted, which the RTP side does not know.
+    /// A keyframe lost its first slice, which the RTP layer cannot detect, so request another.
     torn: bool,
 }
 
-/// Frames that came before their stream was taken.
+/// Frames received before the stream was claimed.
 #[derive(Default)]
 struct Held {
     frames: Vec<IncomingFrame>,
     bytes: usize,
-    /// There were too many: those that follow wait for a keyframe in vain, and are dropped too.
+    /// The buffer overflowed. Later frames are dropped too, since their keyframe is gone.
     full: bool,
 }
 
@@ -91,11 +84,11 @@ impl Held {
 /// One encoded stream of the session.
 struct Track {
     line: Line,
-    /// What feeds it, once its first frame has come.
+    /// Its RTP source, known from the first frame.
     slot: Option<TrackSlot>,
     id: TrackId,
     decoder: Option<(IncomingCodec, Decoder)>,
-    /// A frame is missing: what follows cannot be decoded before the next keyframe.
+    /// A frame is missing, so nothing can be decoded until the next keyframe.
     broken: bool,
 }
 
@@ -109,8 +102,8 @@ impl WhipSink {
         Self { clock, obliging, sets, state, came: Arc::default() }
     }
 
-    /// The session has taken its stream; `answer` is the SDP answer, which says what will come.
-    /// What has come while the stream was asked for goes first.
+    /// Starts publishing once the stream is claimed, beginning with the buffered frames. `answer`
+    /// is the SDP answer, which lists the tracks.
     pub fn begin(&self, mut publisher: Publisher, session: SessionHandle, answer: &str) {
         if self.obliging {
             publisher.set_keyframes_on_request();
@@ -129,17 +122,17 @@ impl WhipSink {
             let mut live =
                 Box::new(Live { publisher, session, tracks, sets, refreshes: false, torn: false });
             let taken = held.frames.into_iter().try_for_each(|frame| live.frame(self.clock, frame));
-            // The session ends with the next frame.
+            // After an error, the next frame closes the session.
             *state = taken.map_or(State::Closed, |()| State::Live(live));
         }
     }
 
-    /// Waits until a frame has come, while the session has not taken its stream.
+    /// Waits for a frame to arrive before the stream is claimed.
     pub async fn first_frame(&self) {
         self.came.notified().await;
     }
 
-    /// Closes; what the session held is dropped outside the lock.
+    /// Returns the live state so that it is dropped outside the lock.
     fn close(&self) -> Option<Box<Live>> {
         match std::mem::replace(&mut *self.state.lock(), State::Closed) {
             State::Live(live) => Some(live),
@@ -201,7 +194,7 @@ impl Live {
         }
     }
 
-    /// Whether nothing had to be dropped that cannot be decoded.
+    /// Parses and publishes a frame; false if any of it was dropped.
     fn take(&mut self, clock: Clock, frame: IncomingFrame) -> Result<bool, PushError> {
         let Some(at) = self.track(&frame)? else { return Ok(false) };
         let Some(track) = self.tracks.get_mut(at) else { return Err(PushError::NoTrack) };
@@ -238,7 +231,7 @@ impl Live {
         false
     }
 
-    /// Whether the frame was pushed; it is dropped where it cannot be decoded.
+    /// Publishes a frame; false if it was dropped as undecodable.
     fn push(
         &mut self,
         clock: Clock,
@@ -269,8 +262,9 @@ impl Live {
         Ok(true)
     }
 
-    /// The track that this encoded stream feeds: its own, else the one announced for its m-line,
-    /// else a further one (a simulcast layer), which is named by its size: none before that is known.
+    /// The index of the frame's track: an existing one, the one announced for its m-line, or a new
+    /// one. A new simulcast layer is named by its resolution, so this is `None` until that is
+    /// known.
     fn track(&mut self, frame: &IncomingFrame) -> Result<Option<usize>, PushError> {
         let slot = &frame.track;
         if let Some(at) = self.tracks.iter().position(|track| track.slot.as_ref() == Some(slot)) {
@@ -333,7 +327,7 @@ mod tests {
         }
     }
 
-    /// Frames that the stream has got, of those that came before it was taken.
+    /// How many of the frames sent before the claim reach the stream.
     async fn taken_of(frames: i64, size: usize) -> u64 {
         let (clock, sessions) = (Clock::start(), Sessions::new(Clock::start(), 10));
         let streams = Streams::new(clock, StreamsOptions::default(), Standalone::new(), NoUpstream);

@@ -1,10 +1,7 @@
-//! The cluster in the API: what it looks like from this node, and what an operator may do to it.
+//! Cluster status and administration routes.
 //!
-//! What changes something is asked for in ways that a browser's page from elsewhere cannot use
-//! unasked (`PUT`, `DELETE`, a body of JSON): a closed node trusts its own machine, browsers on it
-//! included.
-//!
-//! Not here: what the cluster does (`headwater-cluster`), the commands that ask (`cli::cluster`).
+//! Changes use `PUT`, `DELETE` or a JSON body, which need a CORS preflight. This prevents
+//! cross-site requests: a closed node trusts its own machine, including browsers on it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,13 +25,12 @@ use crate::config::{Input, NodeRole, Value};
 use crate::http::names::{self, PathOf};
 use crate::http::{App, Problem};
 
-/// Life of a join token unless it is asked for another one.
+/// Default lifetime of a join token.
 const TOKEN_LIFE: Duration = Duration::from_secs(3_600);
 
-/// When to try again what had no quorum, in seconds: an election is over by then.
+/// `Retry-After` without a quorum: an election is over by then.
 const RETRY_SECONDS: u32 = 1;
 
-/// The routes of the cluster.
 pub(super) fn router() -> Router<Arc<App>> {
     Router::new()
         .route("/api/v1/cluster", get(status))
@@ -44,7 +40,7 @@ pub(super) fn router() -> Router<Arc<App>> {
         .route("/api/v1/cluster/nodes/{node}/drain", put(drain).delete(end_drain))
 }
 
-/// Why this node takes no part in its cluster; nothing if it does.
+/// Why this node is not participating in its cluster; empty if it is.
 pub(in crate::http) fn unready(cluster: &Cluster) -> Vec<String> {
     if let Some(fault) = cluster.fault().borrow().as_ref() {
         return vec![format!("cluster: {fault}")];
@@ -63,7 +59,7 @@ pub(in crate::http) fn unready(cluster: &Cluster) -> Vec<String> {
     standing.map(str::to_owned).into_iter().collect()
 }
 
-/// Whether the cluster drains the node, or has removed it: players go elsewhere.
+/// Whether the cluster is draining this node or has removed it, so that players should move.
 pub(in crate::http) fn drains(cluster: &Cluster) -> bool {
     if *cluster.fault().borrow() == Some(Fault::Removed) {
         return true;
@@ -96,13 +92,13 @@ async fn status(Onlooker { app, .. }: Onlooker) -> Result<Response, Problem> {
     }))
 }
 
-/// What the body of a request for a join token may say.
+/// The body of a join token request.
 #[derive(Deserialize, Default)]
 #[serde(deny_unknown_fields)]
 struct TokenRequest {
-    /// How long the token is valid, as configuration keys say it: `1h`.
+    /// Lifetime in the configuration's duration syntax, such as `1h`.
     expires: Option<String>,
-    /// `relay` where no origin is to join with it.
+    /// `relay` restricts the token to relays.
     role: Option<String>,
 }
 
@@ -137,7 +133,7 @@ async fn join_token(
     Ok((StatusCode::CREATED, headers, axum::Json(answer)).into_response())
 }
 
-/// Reads for whom a token is to be, and how long.
+/// Parses the requested role and lifetime.
 async fn guest(app: &App, parts: &Parts, body: Body) -> Result<(Role, Duration), Problem> {
     let request: TokenRequest = super::request(app, parts, body).await?;
     let role = request
@@ -181,7 +177,7 @@ async fn remove(Operator { app, peer }: Operator, path: PathOf) -> Result<Respon
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-/// The node that a path names, by its number or by its name.
+/// Resolves the node id or name in the path.
 fn named(app: &App, path: PathOf) -> Result<NodeId, Problem> {
     let text = names::path(path).map_err(|_| no_such_node("of that name"))?;
     let view = app.cluster.view().borrow().clone();

@@ -1,24 +1,21 @@
-//! Rates of a track as the last seconds on its bus show them.
-//!
-//! Not here: rates that playlists promise (the packager).
+//! Measures a track's recent frame rate and bitrate.
 
 use std::sync::Arc;
 
 use headwater_media::Group;
 
-/// Media time that is looked back on: long enough to hold a group of most publishers.
+/// Measurement window in media time: at least one GOP for most publishers.
 const LOOK_BACK_SECONDS: f64 = 4.0;
 
-/// What was measured.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Rates {
-    /// Frames a second.
+    /// Frames per second.
     pub(super) frame_rate: f64,
-    /// Bits a second.
+    /// Bits per second.
     pub(super) bitrate: u64,
 }
 
-/// Measures the newest groups that together cover the look-back; none while there is nothing.
+/// Measures the newest groups that cover the window; `None` without media.
 pub(super) fn measure(window: &[Arc<Group>]) -> Option<Rates> {
     let (mut seconds, mut bytes, mut frames) = (0.0, 0u64, 0u64);
     for group in window.iter().rev() {

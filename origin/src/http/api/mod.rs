@@ -1,6 +1,4 @@
 //! The JSON API under `/api/v1`: the node, its streams and its sessions.
-//!
-//! Not here: the cluster (`cluster`, `tree`), the shapes (`view`), what is measured from the bus (`measure`).
 
 mod cluster;
 mod measure;
@@ -38,13 +36,11 @@ use super::names::PathOf;
 use super::server::Peer;
 use super::{App, Problem, body, names};
 
-/// Sessions in one answer unless `?limit=` says otherwise.
+/// Default of `?limit=` for the session list.
 const SESSIONS_DEFAULT: usize = 1_000;
 
-/// The document that describes the routes below.
 const OPENAPI: &str = include_str!("openapi.json");
 
-/// The routes of the API.
 pub(super) fn router() -> Router<Arc<App>> {
     Router::new()
         .route("/api/v1/openapi.json", get(openapi))
@@ -57,10 +53,10 @@ pub(super) fn router() -> Router<Arc<App>> {
         .merge(cluster::router())
 }
 
-/// Who asks may see how the node does: the seam of access has let the request pass.
+/// Extractor for a caller with read access.
 struct Onlooker {
     app: Arc<App>,
-    /// It may change the node as well.
+    /// The caller also has admin access.
     is_operator: bool,
 }
 
@@ -76,7 +72,7 @@ impl FromRequestParts<Arc<App>> for Onlooker {
     }
 }
 
-/// Who asks is an operator: the seam of access has let the request pass.
+/// Extractor for a caller with admin access.
 struct Operator {
     app: Arc<App>,
     peer: SocketAddr,
@@ -102,7 +98,7 @@ fn invalid(detail: String) -> Problem {
     Problem::new(StatusCode::BAD_REQUEST, "invalid-request", "Invalid request", detail)
 }
 
-/// Reads a request's body of JSON.
+/// Parses a JSON request body.
 async fn request<T: DeserializeOwned>(app: &App, parts: &Parts, body: Body) -> Result<T, Problem> {
     let kind = parts.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let kind = kind.and_then(|kind| kind.split(';').next()).unwrap_or_default();
@@ -150,7 +146,8 @@ async fn streams(Onlooker { app, is_operator }: Onlooker) -> Result<Response, Pr
     Ok(json(StreamList { streams }))
 }
 
-/// Pages of other nodes may ask as well: a publisher's that has moved here must know who has its stream.
+/// Allows cross-origin requests: a publishing page that failed over to this node must learn which
+/// session has its stream.
 async fn stream(onlooker: Onlooker, path: PathOf) -> Response {
     let mut response = stream_for(&onlooker, path).into_response();
     response.headers_mut().insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
@@ -160,7 +157,7 @@ async fn stream(onlooker: Onlooker, path: PathOf) -> Response {
 fn stream_for(onlooker: &Onlooker, path: PathOf) -> Result<Response, Problem> {
     let Onlooker { app, is_operator } = onlooker;
     let name = names::stream(&names::path(path)?)?;
-    // Players ask this again and again where a stream is over.
+    // Players poll this after a stream ends, so skip the session lookup then.
     let is_here = app.streams.get(&name).is_some();
     let sessions = Attendance::of(if is_here { app.sessions.of(&name) } else { Vec::new() });
     view_of(app, &name, &sessions, *is_operator).map(json).ok_or_else(|| {
@@ -204,7 +201,7 @@ async fn kick(Operator { app, peer }: Operator, path: PathOf) -> Result<StatusCo
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Who is there, by stream.
+/// Viewer counts by stream, and publishers by session id.
 struct Attendance {
     viewers: HashMap<StreamName, usize>,
     publishers: HashMap<headwater_media::SessionId, SessionSnapshot>,
@@ -216,7 +213,7 @@ impl Attendance {
         let mut publishers = HashMap::new();
         for session in sessions {
             match session.info.role {
-                // One that has not connected yet may never do so.
+                // It may never connect.
                 Role::Viewer if !session.connected => {}
                 Role::Viewer => {
                     *viewers.entry(session.info.stream).or_insert(0) += 1;

@@ -1,6 +1,4 @@
-//! Whether a majority of the cluster answers, for all who look.
-//!
-//! Driver: awaits and reads the clock. Not here: what else is told of the cluster (`cluster`).
+//! A cached check of whether the cluster has a quorum.
 #![allow(clippy::disallowed_methods, reason = "driver: answers are good for a moment")]
 
 use std::sync::Arc;
@@ -9,23 +7,25 @@ use std::time::{Duration, Instant};
 use headwater_cluster::cluster::Cluster;
 use tokio::sync::Mutex;
 
-/// How long an answer is good: for each question the leader may have to ask all origins.
+/// Each check may make the leader contact every origin, so results are reused.
 const GOOD_FOR: Duration = Duration::from_millis(250);
 
-/// The newest answer. Clones are the same one.
+/// The latest quorum check. Clones share state.
 #[derive(Clone, Debug, Default)]
 pub struct Quorum(Arc<Mutex<Option<(Instant, bool)>>>);
 
 impl Quorum {
-    /// Whether a majority answers now. Raft's own idea of its leader outlives the leader.
+    /// Whether a majority responds now. Raft's known leader does not show this: it outlives the
+    /// leader.
     pub(super) async fn ask(&self, cluster: &Cluster) -> bool {
         let (this, cluster) = (self.clone(), cluster.clone());
-        // By itself: without a majority the answer takes longer than some monitors wait.
+        // Spawned so that it finishes if the request is dropped: without a quorum, the check takes
+        // longer than some monitors wait.
         tokio::spawn(async move { this.answer(&cluster).await }).await.unwrap_or(false)
     }
 
     async fn answer(&self, cluster: &Cluster) -> bool {
-        // Whoever comes meanwhile waits here, and is given the same answer.
+        // Concurrent callers wait here and share the result.
         let mut newest = self.0.lock().await;
         if let Some((at, answer)) = *newest
             && at.elapsed() < GOOD_FOR

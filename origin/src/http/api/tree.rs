@@ -1,7 +1,5 @@
-//! The tree of a stream in the API: who takes it from whom, and why.
-//!
-//! It is planned here as every node plans it, from the cluster as this node sees it. Not here: the
-//! planning (`headwater_relay::plan`), measuring the hops (`bridge`).
+//! A stream's relay tree in the API, computed from this node's view of the cluster with the planner
+//! that all nodes use.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -26,9 +24,9 @@ use crate::bridge::{HopReport, TreeWish, agreed, nodes_of};
 use crate::http::Problem;
 use crate::http::names::{self, PathOf};
 
-/// What `[relay] gateways` may be.
+/// Valid range of `[relay] gateways`.
 const GATEWAYS: RangeInclusive<u32> = 1..=16;
-/// What `[relay] max_children` may be. With two, trees would be longer than any way that nodes follow.
+/// Valid range of `[relay] max_children`. With two, trees would exceed the maximum route length.
 const CHILDREN: RangeInclusive<u32> = 3..=1_000;
 
 /// `/api/v1/cluster/tree/{stream}`.
@@ -36,35 +34,35 @@ const CHILDREN: RangeInclusive<u32> = 3..=1_000;
 pub struct TreeView {
     /// The stream.
     pub stream: String,
-    /// The number of the node that answers.
+    /// The responding node's id.
     pub this: u64,
-    /// The number of the node that owns the stream.
+    /// The id of the node that owns the stream.
     pub owner: u64,
-    /// The ownership's epoch.
+    /// The ownership epoch.
     pub epoch: u64,
-    /// Nodes of each region that take it from the owner's.
+    /// Nodes per region that pull from the owner's region.
     pub gateways: u32,
-    /// Most nodes that take it from one.
+    /// Maximum children per node.
     pub max_children: u32,
     /// Hops from the owner to the farthest node.
     pub depth: u32,
     /// The owner first, then each node after its parent.
     pub nodes: Vec<TreeNodeView>,
-    /// How the stream comes to the node that answers; none if it does not take it.
+    /// How the responding node receives the stream; `None` if it does not.
     pub coming: Option<ComingView>,
-    /// What the node that answers measures of its hops to other nodes.
+    /// The responding node's measurements of its hops.
     pub hops: Vec<HopView>,
 }
 
-/// How a stream comes to a node.
+/// How a node receives a stream.
 #[derive(Serialize, Clone, Debug)]
 pub struct ComingView {
-    /// The node that it is taken from now, which may be another than the planned one; none while one
-    /// is looked for, and of the owner.
+    /// The current parent, which may differ from the planned one. `None` on the owner and while
+    /// searching.
     pub parent: Option<u64>,
-    /// Payload bytes that have come.
+    /// Payload bytes received.
     pub bytes: u64,
-    /// From a frame's capture to its arrival, milliseconds.
+    /// Latency from capture to arrival, in milliseconds.
     pub delay_ms: Option<f64>,
 }
 
@@ -79,26 +77,26 @@ impl From<&Arrival> for ComingView {
     }
 }
 
-/// A hop between two nodes, which carries all that the one has for the other.
+/// The connection between two nodes, shared by all streams.
 #[derive(Serialize, Debug)]
 pub struct HopView {
     /// The node at the other end.
     pub node: u64,
-    /// Whether this node opened it, to take from there.
+    /// Whether this node opened it, as the puller.
     pub outward: bool,
-    /// The shortest round trip of late, milliseconds; where this node opened it.
+    /// Recent minimum round-trip time in milliseconds; outward hops only.
     pub round_trip_ms: Option<f64>,
-    /// Whether the other end has fallen silent.
+    /// Whether the peer has stopped responding.
     pub silent: bool,
-    /// How busy the other end says it is; where this node opened it.
+    /// The peer's reported load; outward hops only.
     pub load: Option<LoadView>,
-    /// Bytes sent, QUIC's own included.
+    /// Bytes sent, including QUIC overhead.
     pub bytes_sent: u64,
-    /// Bytes received, the same way.
+    /// Bytes received, including QUIC overhead.
     pub bytes_received: u64,
     /// Packets sent.
     pub packets_sent: u64,
-    /// Of them, those that were lost.
+    /// Sent packets that were lost.
     pub packets_lost: u64,
 }
 
@@ -118,14 +116,14 @@ impl From<HopReport> for HopView {
     }
 }
 
-/// How busy a node is.
+/// A node's load.
 #[derive(Serialize, Debug)]
 pub struct LoadView {
-    /// Of all its cores.
+    /// CPU use across all cores.
     pub cpu_percent: f64,
-    /// Nodes that take streams from it.
+    /// Nodes that pull from it.
     pub children: u32,
-    /// What its host sends to others, all programs together.
+    /// Egress bitrate of the whole host.
     pub sent_bps: u64,
 }
 
@@ -146,33 +144,33 @@ fn milliseconds(time: Duration) -> f64 {
 /// A node of a tree.
 #[derive(Serialize, Debug)]
 pub struct TreeNodeView {
-    /// Its number.
+    /// Its id.
     pub id: u64,
     /// Its name.
     pub name: String,
     /// `origin` or `relay`.
     pub role: &'static str,
-    /// Where it stands.
+    /// Its region.
     pub region: String,
     /// `up`, `draining` or `down`.
     pub state: &'static str,
     /// Hops from the owner.
     pub depth: u32,
-    /// From whom it takes the stream; none of the owner.
+    /// Its planned parent; `None` for the owner.
     pub parent: Option<u64>,
-    /// From whom it takes it when that one is silent.
+    /// Its backup parent.
     pub second: Option<u64>,
     /// `owner`, `near`, `gateway`, `branch` or `member`.
     pub place: &'static str,
-    /// Why it takes it from its parent, in words.
+    /// Why that parent was chosen.
     pub reason: String,
-    /// How many nodes take it from this one.
+    /// How many nodes pull from it.
     pub children: usize,
-    /// How it comes there; none of those that do not take it, and of those that were not asked.
+    /// How it receives the stream; `None` if it does not or was not queried.
     pub coming: Option<ComingView>,
 }
 
-/// Answers with the tree of a stream. With `?coming=all` the other nodes are asked how it comes there.
+/// Returns a stream's tree. `?coming=all` also queries the other nodes' receive statistics.
 pub(super) async fn tree(
     Onlooker { app, .. }: Onlooker,
     parts: Parts,
@@ -204,7 +202,7 @@ pub(super) async fn tree(
     Ok(json(tree))
 }
 
-/// What the body of a change of the trees' numbers may say; what it leaves out stays.
+/// The body of a tree settings update. Omitted fields keep their values.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct TreeChange {
@@ -212,14 +210,14 @@ struct TreeChange {
     max_children: Option<u32>,
 }
 
-/// Changes the numbers by which all nodes plan.
+/// Updates the cluster-wide tree settings.
 pub(super) async fn set(
     Operator { app, peer }: Operator,
     parts: Parts,
     body: Body,
 ) -> Result<Response, Problem> {
     let TreeChange { gateways, max_children } = super::request(&app, &parts, body).await?;
-    // A relay's replica may be behind, and so may this one: the newest numbers are changed.
+    // This replica may lag: catch up so that the update applies to the latest settings.
     app.cluster.linearizable().await.map_err(|error| undecided(&error))?;
     let view = app.cluster.view().borrow().clone();
     let (before, _) = app.bridge.tree_options(&view);
@@ -244,7 +242,7 @@ fn describe(view: &View, name: &StreamName, options: Options, this: NodeId) -> O
     let topology = Topology::with_links(&nodes_of(view), options, &agreed::links(view));
     let plan = topology.plan(name, owner.0);
     let mut nodes = Vec::new();
-    // Each node after its parent, and the children of one together.
+    // Depth first, so each node follows its parent.
     let mut left = vec![owner.0];
     while let Some(id) = left.pop() {
         let children = plan.children(id);

@@ -1,6 +1,4 @@
-//! The shapes of the API's answers, as `openapi.json` describes them.
-//!
-//! Not here: where the values come from (the routes, `measure`).
+//! The API's response types, as described in `openapi.json`.
 
 use std::net::SocketAddr;
 
@@ -23,9 +21,9 @@ pub struct NodeView {
     pub state: &'static str,
     /// Seconds since the start.
     pub uptime_seconds: i64,
-    /// Whether others than its own machine are let in.
+    /// Whether clients on other machines are allowed.
     pub open: bool,
-    /// Where it listens.
+    /// Listener addresses.
     pub listeners: Addresses,
     /// Streams live or waiting for their publisher.
     pub streams: usize,
@@ -38,47 +36,46 @@ pub struct NodeView {
 pub struct ClusterView {
     /// The cluster's id.
     pub cluster: String,
-    /// The number of the node that answers.
+    /// The responding node's id.
     pub this: u64,
-    /// The number of the node that leads, if any does.
+    /// The leader's id, if there is one.
     pub leader: Option<u64>,
-    /// Whether a majority answers now: without one, nothing new is decided.
+    /// Whether a majority responds now. Without one, the cluster state cannot change.
     pub quorum: bool,
-    /// Raft's term: rises at each election.
+    /// The Raft term, which increases with each election.
     pub term: u64,
-    /// Index of the newest entry of the log that this node has applied.
+    /// Index of the last log entry that this node has applied.
     pub applied: u64,
-    /// Why this node takes no part, in words.
+    /// Why this node is not participating.
     pub fault: Option<String>,
-    /// Nodes of each region that take a stream from its owner's region.
+    /// Nodes per region that pull a stream from its owner's region.
     pub gateways: u32,
-    /// Most nodes that take a stream from one node.
+    /// Maximum children per node in a stream's tree.
     pub max_children: u32,
-    /// What of this node's configuration has no effect, because the cluster has agreed on something
-    /// else.
+    /// Local settings that cluster-wide settings override.
     pub warning: Option<String>,
-    /// The origin that feeds this node with the directory, if it is a relay that has one.
+    /// On a relay, the origin that it replicates the directory from.
     pub fed_by: Option<u64>,
-    /// All nodes, by number.
+    /// All nodes, ordered by id.
     pub nodes: Vec<ClusterNodeView>,
 }
 
 /// A node of the cluster.
 #[derive(Serialize, Debug)]
 pub struct ClusterNodeView {
-    /// What the cluster's handle tells.
+    /// Its status in the cluster.
     #[serde(flatten)]
     pub node: NodeStatus,
     /// Base URLs at which viewers reach it.
     pub http: Vec<String>,
 }
 
-/// A join token that was made.
+/// A new join token.
 #[derive(Serialize, Debug)]
 pub struct JoinTokenView {
     /// The token.
     pub token: String,
-    /// When it ends, RFC 3339.
+    /// Expiry time, RFC 3339.
     pub expires: String,
 }
 
@@ -100,31 +97,31 @@ pub struct StreamView {
     pub since: String,
     /// Its publisher's session, while it has one.
     pub publisher: Option<SessionView>,
-    /// The beginning of its id where it publishes at another node.
+    /// The publisher's session id prefix, if it is connected to another node.
     pub publisher_elsewhere: Option<String>,
     /// Connected sessions that receive it (HLS players are not sessions).
     pub viewers: usize,
-    /// HLS players that follow it, estimated from the playlists that they took from this node.
+    /// HLS players, estimated from playlist requests to this node.
     pub hls_viewers: usize,
     /// Its tracks.
     pub tracks: Vec<TrackView>,
-    /// What an operator should know.
+    /// Warnings for the operator.
     pub warnings: Vec<String>,
 }
 
-/// A picture's size.
+/// A video resolution.
 #[derive(Serialize, Debug)]
 pub struct ResolutionView {
-    /// Columns.
+    /// Width in pixels.
     pub width: u32,
-    /// Rows.
+    /// Height in pixels.
     pub height: u32,
 }
 
 /// A track.
 #[derive(Serialize, Debug)]
 pub struct TrackView {
-    /// Its name, which is its rendition's.
+    /// Its name, which is also its rendition name.
     pub name: String,
     /// `video` or `audio`.
     pub kind: &'static str,
@@ -132,19 +129,19 @@ pub struct TrackView {
     pub codec: Option<&'static str>,
     /// The codec with its profile, as in `CODECS`.
     pub codecs: Option<String>,
-    /// A video's size.
+    /// Video resolution.
     pub resolution: Option<ResolutionView>,
-    /// Frames a second, as measured.
+    /// Measured frames per second.
     pub frame_rate: Option<f64>,
-    /// Bits a second, as measured.
+    /// Measured bits per second.
     pub bitrate: Option<u64>,
-    /// An audio track's samples a second.
+    /// Audio sample rate in Hz.
     pub sample_rate: Option<u32>,
-    /// An audio track's channels.
+    /// Audio channel count.
     pub channels: Option<u8>,
-    /// The newest group's number.
+    /// Sequence number of the newest group.
     pub group: Option<u64>,
-    /// Groups that slow readers were made to skip.
+    /// Groups skipped by slow readers.
     pub groups_skipped: u64,
 }
 
@@ -180,7 +177,7 @@ impl TrackView {
 pub struct SessionList {
     /// The oldest sessions, up to the limit.
     pub sessions: Vec<SessionView>,
-    /// How many there are.
+    /// The count before the limit is applied.
     pub total: usize,
 }
 
@@ -193,9 +190,9 @@ pub struct SessionView {
     pub role: &'static str,
     /// `whip`, `whep`, `srt`, `rtmp` or `demo`.
     pub protocol: &'static str,
-    /// On which stream.
+    /// The stream's name.
     pub stream: String,
-    /// From which address.
+    /// The peer's address.
     pub peer: String,
     /// When it opened, RFC 3339.
     pub since: String,
@@ -211,7 +208,7 @@ pub struct SessionView {
     pub frames_dropped: u64,
 }
 
-/// As much of a session's id as everybody may know.
+/// The prefix of a session id that is safe to show to anyone.
 pub(super) fn short(id: SessionId) -> String {
     let mut id = id.to_string();
     id.truncate(ID_SHOWN);
@@ -219,10 +216,9 @@ pub(super) fn short(id: SessionId) -> String {
 }
 
 impl SessionView {
-    /// As an operator sees it, or everybody on an open node: who knows a whole id can end the session,
-    /// and addresses are nobody else's business.
+    /// Only operators see the peer address and the full id, which is enough to end the session.
     pub(super) fn of(session: SessionSnapshot, is_operator: bool) -> Self {
-        // An IPv4 peer of a dual-stack socket comes as ::ffff:127.0.0.1.
+        // A dual-stack socket reports IPv4 peers as ::ffff:127.0.0.1.
         let ip = session.info.peer.ip().to_canonical();
         let mut peer = SocketAddr::new(ip, session.info.peer.port()).to_string();
         if !is_operator {
@@ -244,12 +240,12 @@ impl SessionView {
     }
 }
 
-/// Digits of a session's id that everybody may see: enough to tell it from others.
+/// Public digits of a session id: enough to distinguish sessions.
 const ID_SHOWN: usize = 8;
-/// In place of an address.
+/// Shown instead of the peer address.
 const HIDDEN: &str = "hidden";
 
-/// The API's word for a broadcast's state.
+/// The API's name for a broadcast state.
 pub(super) fn state_name(state: BroadcastState) -> &'static str {
     match state {
         BroadcastState::Live => "live",

@@ -1,7 +1,5 @@
-//! The one timer of a connection: asked for with each look, and set anew only where it would be
-//! too late. Deadlines move on with every answer, mostly long before they come. Driver: awaits.
-//!
-//! Not here: the deadlines (`connection`).
+//! A connection's single timer. Deadlines move later with every response, so it is reset only when
+//! it would fire too late or has fired too early.
 #![allow(clippy::disallowed_methods, reason = "driver: sleeps")]
 
 use std::pin::Pin;
@@ -9,7 +7,6 @@ use std::task::{Context, Poll, ready};
 
 use tokio::time::{Instant, Sleep};
 
-/// See the module.
 pub(super) struct Alarm<'a> {
     sleep: Pin<&'a mut Sleep>,
 }

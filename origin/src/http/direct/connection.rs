@@ -1,6 +1,4 @@
-//! One connection of the direct path. Driver: awaits, reads the clock.
-//!
-//! Not here: what heads say (`head`), what requests get (the `Service`), other requests (`server`).
+//! Serves one connection on the direct path.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::cell::Cell;
@@ -32,15 +30,15 @@ use super::outgoing::Outgoing;
 use crate::http::server::Service;
 use crate::http::stall;
 
-/// Bytes that are read at a time: most heads have less than 1 KiB.
+/// Read buffer size. Most request heads are under 1 KiB.
 const READ_BYTES: usize = 4 << 10;
 
-/// A body in one piece of at most so many bytes, a playlist, is copied behind its head: the system
-/// takes one buffer by a shorter way than two, and that saves more than the copy costs.
+/// A contiguous body up to this size (a playlist) is copied after its head: a plain write is
+/// cheaper than a vectored one by more than the copy costs.
 const COPIED_BYTES_MAX: usize = 8 << 10;
 
-/// Tells connections between two requests to close. A connection asks for the wake-up once in its
-/// life; afterwards a look at the flag does.
+/// Tells connections to close between requests. Each registers its waker once and afterwards only
+/// checks the flag.
 #[derive(Default)]
 pub(in crate::http) struct Closing {
     now: AtomicBool,
@@ -48,13 +46,13 @@ pub(in crate::http) struct Closing {
 }
 
 impl Closing {
-    /// From now on no connection waits for a further request.
+    /// Stops connections from waiting for further requests.
     pub(in crate::http) fn begin(&self) {
         self.now.store(true, Ordering::Release);
         self.wake.cancel();
     }
 
-    /// Waits for that.
+    /// Resolves once [`Self::begin`] was called.
     pub(in crate::http) fn begun(&self) -> WaitForCancellationFuture<'_> {
         self.wake.cancelled()
     }
@@ -64,41 +62,38 @@ impl Closing {
     }
 }
 
-/// What all connections have in common.
+/// Shared server state, borrowed by one connection.
 pub(in crate::http) struct Terms<'a, S> {
-    /// Answers.
     pub(in crate::http) service: &'a S,
-    /// How long the first head may take, from the connection's start.
+    /// Maximum time from accept to the first request head.
     pub(in crate::http) header_timeout: Duration,
-    /// How long the next head may take, from the last answer's end.
+    /// Maximum time from the end of a response to the next request head.
     pub(in crate::http) idle_timeout: Duration,
-    /// How long a client may take nothing of an answer.
+    /// Maximum time a client may read nothing of a response.
     pub(in crate::http) write_timeout: Duration,
-    /// When to close.
     pub(in crate::http) closing: &'a Closing,
-    /// Set while it has no request under way.
+    /// Set while no request is in flight.
     pub(in crate::http) idle: &'a Idle,
 }
 
 /// How the direct path ended.
 #[derive(Debug)]
 pub(in crate::http) enum Ended {
-    /// The connection is to be closed.
     Closed(Why),
-    /// The connection goes on in the library, which is to read these bytes first.
+    /// hyper takes over, starting with these bytes.
     Library(TcpStream, Bytes),
 }
 
-/// Why a connection ends.
+/// Why a connection closed.
 #[derive(Debug)]
 pub(in crate::http) enum Why {
-    /// The client went, or asked for it, or the node drains.
+    /// The client closed it or asked to, or the node is draining.
     Wanted,
-    /// No first request came in time.
+    /// The first request did not arrive in time.
     Silent,
-    /// An answer was not taken in time.
+    /// The client did not read a response in time.
     Stalled,
-    /// It was open for too long without a further request.
+    /// No further request arrived in time.
     Idle,
     /// The socket failed.
     Failed(io::Error),
@@ -110,7 +105,7 @@ impl From<io::Error> for Why {
     }
 }
 
-/// Serves a connection for as long as its requests are plain.
+/// Serves a connection while its requests are plain.
 pub(in crate::http) async fn serve<S: Service>(
     stream: TcpStream,
     peer: SocketAddr,
@@ -133,48 +128,45 @@ pub(in crate::http) async fn serve<S: Service>(
         }
     };
     if matches!(why, Why::Wanted) {
-        // One that has gone already cannot be told.
+        // Fails only if the client is already gone.
         let _ = SockRef::from(connection.seat.stream()).shutdown(Shutdown::Write);
     }
     Ended::Closed(why)
 }
 
-/// What became of one request.
+/// The outcome of one request.
 enum Round {
     Answered,
     Over,
     Library(Bytes),
 }
 
-/// How a request that waits with others ended.
+/// The outcome of waiting for a shared response.
 enum Waited {
-    /// It was answered.
+    /// The response was sent in full.
     Answered,
-    /// So much of its answer was sent.
+    /// The response, and how many of its bytes were sent.
     Begun(Bytes, usize),
-    /// It is to be answered in the ordinary way.
+    /// The request needs its own response.
     Ordinary,
-    /// It has taken too long.
     Late,
-    /// The client went.
     Gone,
 }
 
 struct Connection<'a, S> {
     read: OwnedReadHalf,
     seat: Arc<Seat>,
-    /// Bytes that were read and are not yet used: a part of a head, or requests sent ahead.
+    /// Bytes read but not consumed: a partial head, or pipelined requests.
     unread: Vec<u8>,
     alarm: Alarm<'a>,
-    /// When the next head must be there.
+    /// Deadline for the next request head.
     asked_by: Instant,
     terms: Terms<'a, S>,
-    /// There was a request.
     asked: bool,
 }
 
 impl<S: Service> Connection<'_, S> {
-    /// Reads a request and answers it.
+    /// Reads one request and responds.
     async fn round(&mut self, peer: SocketAddr) -> Result<Round, Why> {
         let (request, close) = loop {
             if !self.unread.is_empty() {
@@ -231,8 +223,8 @@ impl<S: Service> Connection<'_, S> {
         self.terms.idle.since(at.into_std());
     }
 
-    /// Waits where others wait for the same, if that is what the request is for. Whoever has the
-    /// answer for all sends it; this connection hears of it with its next request.
+    /// Waits for a shared response, if the request qualifies. The task that produces the response
+    /// writes it to the socket; this connection notices at its next request.
     async fn wait_with_others(
         &mut self,
         request: &Request<()>,
@@ -268,14 +260,14 @@ impl<S: Service> Connection<'_, S> {
             if let Some(told) = self.seat.look() {
                 return Poll::Ready(self.heard(told));
             }
-            // What is sent ahead is kept for later, so much and no more.
+            // Buffer pipelined requests, up to a limit.
             if self.unread.len() >= HEAD_BYTES_MAX {
                 break;
             }
             match self.poll_read(context) {
                 Poll::Pending => break,
                 Poll::Ready(Ok(0) | Err(_)) => {
-                    // It may have been answered, and gone after that.
+                    // The client may have received its response before closing.
                     self.seat.leave();
                     return Poll::Ready(Waited::Gone);
                 }
@@ -285,7 +277,7 @@ impl<S: Service> Connection<'_, S> {
             }
         }
         if self.terms.closing.is_now() {
-            // Its answer is the last, and says so.
+            // Respond individually, with `Connection: close`.
             let told = self.seat.leave().unwrap_or(Told::Ordinary);
             return Poll::Ready(self.heard(told));
         }
@@ -308,10 +300,10 @@ impl<S: Service> Connection<'_, S> {
         }
     }
 
-    /// Gives the connection to the library.
+    /// Hands the connection over to hyper.
     async fn into_library(self, unread: Bytes) -> Ended {
         let (read, mut seat) = (self.read, self.seat);
-        // Somebody with an old ticket may be looking at it just now.
+        // A task with a stale ticket may briefly hold a reference.
         let write = loop {
             match Arc::try_unwrap(seat) {
                 Ok(seat) => break seat.into_write(),
@@ -321,13 +313,13 @@ impl<S: Service> Connection<'_, S> {
         };
         match read.reunite(write) {
             Ok(stream) => Ended::Library(stream, unread),
-            // They are halves of one.
+            // Unreachable: both halves belong to one stream.
             Err(error) => Ended::Closed(Why::Failed(io::Error::other(error))),
         }
     }
 
-    /// Reads more of a head; false when there is none to come. A request that came before it was
-    /// time to close is still read.
+    /// Reads more of a request head; false if none will follow. A request that arrived before
+    /// shutdown is still read.
     fn poll_head(&mut self, context: &mut Context<'_>) -> Poll<Result<bool, Why>> {
         if let Poll::Ready(read) = self.poll_read(context) {
             return Poll::Ready(Ok(read? > 0));
@@ -342,7 +334,7 @@ impl<S: Service> Connection<'_, S> {
         Poll::Ready(Err(if self.asked { Why::Idle } else { Why::Silent }))
     }
 
-    /// Reads what there is; 0 at the end.
+    /// Appends available bytes to `unread`; 0 at end of stream.
     fn poll_read(&mut self, context: &mut Context<'_>) -> Poll<io::Result<usize>> {
         let mut room = [const { MaybeUninit::uninit() }; READ_BYTES];
         let mut room = ReadBuf::uninit(&mut room);
@@ -351,8 +343,8 @@ impl<S: Service> Connection<'_, S> {
         Poll::Ready(Ok(room.filled().len()))
     }
 
-    /// Whether something has come that is not yet answered. Asks the system itself: the runtime
-    /// may not have heard of it yet.
+    /// Whether unprocessed bytes have arrived. Reads the socket directly, since the runtime may not
+    /// have seen its readiness yet.
     fn has_more(&mut self) -> io::Result<bool> {
         if self.unread.is_empty() {
             let mut room = [0; READ_BYTES];
@@ -365,14 +357,14 @@ impl<S: Service> Connection<'_, S> {
         Ok(!self.unread.is_empty())
     }
 
-    /// Waits for an answer; none when the client goes before it is there.
+    /// Awaits a response; `None` if the client disconnects first.
     async fn attend<T>(&mut self, answer: impl Future<Output = T>) -> Option<T> {
         let mut answer = pin!(answer);
         std::future::poll_fn(|context| {
             if let Poll::Ready(answer) = answer.as_mut().poll(context) {
                 return Poll::Ready(Some(answer));
             }
-            // What is sent ahead is kept for later, so much and no more.
+            // Buffer pipelined requests, up to a limit.
             while self.unread.len() < HEAD_BYTES_MAX {
                 match ready!(self.poll_read(context)) {
                     Ok(0) | Err(_) => return Poll::Ready(None),
@@ -418,7 +410,7 @@ impl<S: Service> Connection<'_, S> {
                             continue;
                         }
                         let timeout = self.terms.write_timeout;
-                        // Who takes a little now and then would hold old media for hours.
+                        // An overall deadline, or a trickling reader could pin old media for hours.
                         let last = *last.get_or_insert_with(|| {
                             Instant::now() + timeout + stall::time_for(out.bytes_left())
                         });
@@ -437,7 +429,7 @@ impl<S: Service> Connection<'_, S> {
 }
 
 thread_local! {
-    /// Room for what is sent, which nearly always goes in one call, so that a thread needs it once.
+    /// Output buffer. Nearly every response is sent in one write, so one per thread is enough.
     static SCRATCH: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 
 }

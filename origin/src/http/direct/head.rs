@@ -1,7 +1,4 @@
-//! Heads of HTTP/1.1 messages: reads those of plain requests, writes those of answers. Pure.
-//!
-//! Not here: the grammar of requests (`httparse`), all that is not plain (the library behind
-//! `server`), when to read and to write (`connection`).
+//! Parses HTTP/1.1 request heads and decides whether a request is plain enough for the direct path.
 
 use std::mem::MaybeUninit;
 
@@ -15,13 +12,13 @@ use http::{Method, Request, Uri};
 
 use crate::http::names::is_host;
 
-/// Fields of a plain request; browsers send about fifteen.
+/// Maximum header fields in a plain request. Browsers send about fifteen.
 const FIELDS_MAX: usize = 48;
-/// Bytes of a plain request's head. A longer one is the library's, whose limit is higher.
+/// Maximum head size of a plain request. Longer ones go to hyper, whose limit is higher.
 pub(super) const HEAD_BYTES_MAX: usize = 8 << 10;
 
-/// What a plain request's answer may depend on. A browser sends twice as many fields, which would be kept for as
-/// long as the request waits.
+/// The headers that can affect a response. Browsers send twice as many; the rest are dropped to
+/// save memory while the request waits.
 static READ: [HeaderName; 18] = [
     HOST,
     CONNECTION,
@@ -42,31 +39,30 @@ static READ: [HeaderName; 18] = [
     HeaderName::from_static("x-forwarded-proto"),
     HeaderName::from_static("x-real-ip"),
 ];
-/// Of these so many come, as a rule.
+/// How many of them a typical request has.
 const READ_USUAL: usize = 6;
 
-/// What the bytes of a connection begin with.
+/// What the buffered input starts with.
 #[derive(Debug)]
 #[allow(clippy::large_enum_variant, reason = "taken apart where it is returned")]
 pub(super) enum Read {
-    /// A head that is not whole: the bytes again.
+    /// An incomplete head; returns the input.
     More(Bytes),
     /// A plain request.
     Plain {
         /// The request, which has no body.
         request: Request<()>,
-        /// The client wants the connection closed after the answer.
+        /// The client sent `Connection: close`.
         close: bool,
         /// What follows the head.
         rest: Bytes,
     },
-    /// Something else, HTTP/2 or not HTTP at all: the bytes again.
+    /// Any other request, HTTP/2, or not HTTP; returns the input.
     Other(Bytes),
 }
 
-/// Reads a head. Plain is a request by HTTP/1.1 for a path that `takes` says yes to, by a method
-/// that has no body, to one host, with nothing in it that changes the connection but
-/// `Connection: close`.
+/// Parses a head. A plain request is an HTTP/1.1 `GET`, `HEAD` or `OPTIONS` for a path that `takes`
+/// accepts, with one `Host`, no body, and no connection option but `close` or `keep-alive`.
 pub(super) fn read(unread: Bytes, takes: impl Fn(&str) -> bool) -> Read {
     let mut fields = [const { MaybeUninit::uninit() }; FIELDS_MAX];
     let mut head = httparse::Request::new(&mut []);
@@ -112,7 +108,7 @@ fn plain(
         }
         fields.try_append(name, value).ok()?;
     }
-    // The library's side says what is wrong with another number (RFC 9112 §3.2).
+    // The hyper path reports a missing or repeated `Host` (RFC 9112 §3.2).
     if hosts != 1 {
         return None;
     }
@@ -123,7 +119,7 @@ fn plain(
     Some((request, close))
 }
 
-/// Whether a `Connection` field asks for the end; none where it asks for anything else.
+/// Whether a `Connection` header says `close`; `None` if it has an unsupported option.
 fn closes(value: &HeaderValue) -> Option<bool> {
     let mut close = false;
     for option in value.to_str().ok()?.split(',').map(str::trim) {

@@ -1,10 +1,8 @@
-//! The direct path: plain HTTP/1.1 requests for playlists and media, which thousands of clients
-//! keep waiting at a time, are read and answered here, a few hundred bytes of state a connection
-//! and one system call a message.
+//! The direct path for plain HTTP/1.1 playlist and media requests, thousands of which wait at once:
+//! a few hundred bytes per connection and one system call per message.
 //!
-//! Not here: everything else. A connection whose bytes are not a plain request (`head::read`) goes
-//! to the library behind `server` with these bytes unread, and stays there: HTTP/2, other routes,
-//! bodies, upgrades, and all that is malformed.
+//! At the first request that is not plain (see `head::read`), the connection moves to hyper for
+//! good.
 
 mod alarm;
 mod connection;
@@ -15,7 +13,7 @@ mod tests;
 
 pub(super) use connection::{Closing, Ended, Terms, Why, serve};
 
-/// Bytes as a stranger sends them, for fuzzing.
+/// Fuzzes the request head parser.
 pub(crate) fn fuzz_target(bytes: &[u8]) {
     let text = bytes::Bytes::copy_from_slice(bytes);
     match head::read(text, |path| path.starts_with("/hls/")) {

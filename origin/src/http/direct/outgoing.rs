@@ -1,27 +1,23 @@
-//! An answer on its way: head and body in shared pieces, taken by the socket in one call where it
-//! has room. Pure.
-//!
-//! Not here: the socket (`connection`).
+//! Tracks the progress of a vectored write of a response's head and body.
 
 use std::io::IoSlice;
 
 use bytes::Bytes;
 
-/// Pieces that are handed to the system at a time. A part has one for each frame and a few more.
+/// Maximum slices per write. An HLS part has one per frame and a few more.
 const PIECES_MAX: usize = 64;
 
-/// Bytes that are still to be sent.
+/// A response being sent.
 pub(super) struct Outgoing<'a> {
     head: &'a [u8],
     body: &'a [Bytes],
-    /// Pieces that are sent whole, the head being the first.
+    /// Pieces sent completely, counting the head.
     whole: usize,
-    /// Bytes of the next that are sent.
+    /// Bytes sent of the next piece.
     within: usize,
 }
 
 impl<'a> Outgoing<'a> {
-    /// All of them.
     pub(super) fn new(head: &'a [u8], body: &'a [Bytes]) -> Self {
         Self { head, body, whole: 0, within: 0 }
     }
@@ -35,17 +31,15 @@ impl<'a> Outgoing<'a> {
         })
     }
 
-    /// Whether nothing is left.
     pub(super) fn is_done(&self) -> bool {
         self.whole > self.body.len()
     }
 
-    /// What is left, in bytes.
     pub(super) fn bytes_left(&self) -> usize {
         self.left().map(<[u8]>::len).sum()
     }
 
-    /// Shows `take` the next pieces.
+    /// Calls `take` with the next unsent slices.
     pub(super) fn with<R>(&self, take: impl FnOnce(&[IoSlice<'_>]) -> R) -> R {
         let mut slices = [IoSlice::new(&[]); PIECES_MAX];
         let mut count = 0;
@@ -56,7 +50,7 @@ impl<'a> Outgoing<'a> {
         take(slices.get(..count).unwrap_or_default())
     }
 
-    /// Notes that so many bytes more are sent.
+    /// Advances by `bytes`.
     pub(super) fn sent(&mut self, mut bytes: usize) {
         let mut whole = 0;
         let mut within = self.within;

@@ -1,4 +1,4 @@
-//! Connections of the direct path, and of the library behind it, over loopback.
+//! Loopback tests of the direct path and the handover to hyper.
 #![allow(clippy::disallowed_methods, reason = "tests: they measure how long something takes")]
 
 use std::net::SocketAddr;
@@ -23,16 +23,16 @@ use tokio_util::sync::CancellationToken;
 
 use crate::http::server::{HttpOptions, HttpServer, Service};
 
-/// Long enough for what must happen.
+/// Timeout for events that must happen.
 const PATIENCE: Duration = Duration::from_secs(10);
 const BIG_BYTES: usize = 16 << 20;
 
-/// Answers `/hls/wait` and `/wait` when told, begins `/hls/begun` before that, gives much for `/hls/big`, and
-/// their path for all others under `/hls/`.
+/// Echoes the request path. `/hls/wait` and `/wait` block until `open` is set, `/hls/big` and
+/// `/big` return a large body, and `/hls/parked` waits for a shared response.
 struct Echo {
     open: watch::Sender<bool>,
     waiting: AtomicUsize,
-    /// Those who wait with others.
+    /// Requests waiting for a shared response.
     parked: Mutex<Vec<(Arc<Seat>, u64)>>,
     patience: Duration,
 }
@@ -144,7 +144,7 @@ impl Running {
 }
 
 impl Running {
-    /// Waits until so many are parked, and takes them.
+    /// Waits until `count` requests are queued, and takes them.
     async fn parked(&self, count: usize) -> Vec<(Arc<Seat>, u64)> {
         let begun = Instant::now();
         while self.echo.parked.lock().len() < count {
@@ -154,7 +154,7 @@ impl Running {
         std::mem::take(&mut *self.echo.parked.lock())
     }
 
-    /// Gives all who are parked this.
+    /// Sends `text` to all queued requests; returns how many accepted it.
     async fn give(&self, count: usize, text: &Bytes) -> usize {
         let given = |(seat, ticket): &(Arc<Seat>, u64)| seat.give(*ticket, text, Instant::now());
         self.parked(count).await.iter().filter(|parked| given(parked)).count()
@@ -187,7 +187,7 @@ async fn a_request_that_was_sent_ahead_has_its_turn_after_the_one_that_waited() 
     let mut client = running.client(&ahead).await;
     assert_eq!(running.give(1, &said("first")).await, 1);
     read_to(&mut client, "/hls/next").await;
-    // Likewise where it comes while the first one waits already.
+    // The same when it arrives while the first is already waiting.
     client.write_all(get("/hls/parked").as_bytes()).await.unwrap();
     let parked = running.parked(1).await;
     client.write_all(get("/hls/last").as_bytes()).await.unwrap();
@@ -238,7 +238,7 @@ fn get(path: &str) -> String {
     format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n")
 }
 
-/// Reads on until what was read ends with `end`.
+/// Reads until the input ends with `end`.
 async fn read_to(stream: &mut TcpStream, end: &str) -> String {
     let mut all = Vec::new();
     let reading = async {
@@ -250,7 +250,7 @@ async fn read_to(stream: &mut TcpStream, end: &str) -> String {
     String::from_utf8(all).unwrap()
 }
 
-/// Reads on until the connection ends, however it does.
+/// Reads until the connection closes or fails.
 async fn read_all(stream: &mut TcpStream) -> Vec<u8> {
     let mut all = Vec::new();
     let reading = async { while stream.read_buf(&mut all).await.is_ok_and(|count| count > 0) {} };
@@ -336,7 +336,7 @@ async fn a_request_that_comes_just_before_its_connection_would_end_is_answered()
         stream
     });
     tokio::time::sleep(limit / 4).await;
-    // Both are due when the runtime looks again: it hears of the request only after the time is up.
+    // Block the runtime so that it sees the request only after the timeout has expired.
     std::thread::sleep(limit);
     let mut stream = asks.await.unwrap();
     read_to(&mut stream, "\r\n\r\n/hls/1").await;
@@ -350,7 +350,7 @@ async fn who_has_asked_before_may_be_silent_for_longer_and_is_then_ended() {
         let mut stream = running.client(&get(path)).await;
         for _ in 0..2 {
             read_to(&mut stream, path).await;
-            // Nothing comes, the end neither.
+            // The connection stays open and silent.
             let more = tokio::time::timeout(limit * 3, stream.read_u8()).await;
             assert!(more.is_err(), "{path}: {more:?}");
             stream.write_all(get(path).as_bytes()).await.unwrap();
@@ -374,8 +374,8 @@ async fn who_takes_nothing_of_an_answer_is_cut_off_in_time_and_who_takes_it_slow
     let begun = Instant::now();
     let deaf = connect().await;
     let mut slow = connect().await;
-    // One mebibyte each tenth of the patience: more than the patience in all. (Much less at a time
-    // would not do: the system says that a socket has room once a third of its buffer is free.)
+    // One MiB per tenth of the timeout, which exceeds the timeout in total. Much smaller reads
+    // would not work: the kernel reports a socket writable only once a third of its buffer is free.
     let (mut all, mut piece) = (0, vec![0; 1 << 20]);
     let mut pace = tokio::time::interval(patience / 10);
     while all + piece.len() < BIG_BYTES {
@@ -427,7 +427,7 @@ async fn requests_that_came_before_a_drain_are_answered_by_either_path() {
     }
 }
 
-/// An HTTP/2 connection, and what its end is.
+/// An HTTP/2 client and its connection task.
 async fn http2_client(
     running: &Running,
 ) -> (http2::SendRequest<Empty<Bytes>>, tokio::task::JoinHandle<hyper::Result<()>>) {
@@ -454,7 +454,7 @@ async fn an_http2_connection_without_requests_is_ended_in_time_and_one_that_wait
     for _ in 0..2 {
         assert_eq!(ask(&mut idle, "/other").await.unwrap(), "library /other");
     }
-    // A goodbye, not a break.
+    // A graceful shutdown, not an error.
     tokio::time::timeout(PATIENCE, idle_end).await.expect("it is ended").unwrap().unwrap();
     assert!(begun.elapsed() >= limit, "{:?}", begun.elapsed());
     assert!(!waits_end.is_finished());
@@ -474,14 +474,14 @@ async fn one_who_takes_nothing_ends_an_http2_connection_only_after_the_others_on
     let mut waits = client.clone();
     let mut waiting = tokio::spawn(async move { ask(&mut waits, "/wait").await });
     running.until_waiting(1).await;
-    // The others are told to come by another connection …
+    // New requests are refused.
     let mut late = client;
     let began = Instant::now();
     while ask(&mut late, "/other").await.is_ok() {
         assert!(began.elapsed() < PATIENCE, "new requests are still taken");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    // … and those who are there are served.
+    // Requests in flight are still served.
     let early = tokio::time::timeout(patience * 3, &mut waiting).await;
     assert!(early.is_err(), "{early:?}");
     running.echo.open.send_replace(true);

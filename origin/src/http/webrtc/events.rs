@@ -1,11 +1,8 @@
-//! The server-sent events of a WHEP session ("Server Sent Events" of the WHEP core extensions, which
-//! drafts after draft-ietf-wish-whep-02 leave to a document of its own): whether the stream has a
-//! publisher, which layers, how many watch it, and that the node is about to go.
+//! The WHEP "Server Sent Events" extension (a separate document after draft-ietf-wish-whep-02):
+//! publisher state, layers, viewer count and reconnect requests.
 //!
-//! `POST …/sse` with a JSON list of event names answers with the URL of a feed of these events;
-//! `GET …/sse` itself is a feed of all of them, and `DELETE` of a feed's URL ends it.
-//!
-//! Not here: which sessions there are (`sessions`), the viewers of LL-HLS, which have no sessions.
+//! `POST …/sse` with a JSON list of event names returns the URL of their feed. `GET …/sse` is a
+//! feed of all events. `DELETE` on a feed's URL ends it.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -25,27 +22,26 @@ use super::layers::{Layer, Screen};
 use super::{JSON, Request, media_type, reply};
 use crate::http::{App, Problem, api, names};
 
-/// The extension's name, as `Link` gives it.
+/// The extension's `Link` relation.
 pub(super) const RELATION: &str = "urn:ietf:params:whep:ext:core:server-sent-events";
-/// The last part of the extension's URL.
+/// The last path segment of the extension's URL.
 pub(super) const PATH: &str = "sse";
-/// How often the number of viewers is looked at.
+/// How often the viewer count is checked.
 const COUNT_INTERVAL: Duration = Duration::from_secs(1);
-/// How often a feed with nothing to say shows that it is alive.
+/// Keepalive interval of a quiet feed.
 const ALIVE_INTERVAL: Duration = Duration::from_secs(15);
-/// Entries of a list of events that are read; there are five events.
+/// Maximum event names read from a request. There are five events.
 const LISTED_MAX: usize = 16;
 
-/// One kind of event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Kind {
     /// A publisher is connected.
     Active,
-    /// The publisher is away.
+    /// The publisher is disconnected.
     Inactive,
-    /// Which layers of video there are.
+    /// The available video layers.
     Layers,
-    /// The session is better begun anew: on another node, since this one is about to go.
+    /// This node is draining: reconnect, preferably to another node.
     Reconnect,
     /// How many WebRTC and SRT viewers the stream has.
     ViewerCount,
@@ -66,17 +62,17 @@ impl Kind {
     }
 }
 
-/// The names of these events, as a URL and `Link` list them.
+/// Comma-separated event names, as used in URLs and `Link`.
 fn list(kinds: &[Kind]) -> String {
     kinds.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(",")
 }
 
-/// The `Link` by which the session at `location` offers its events.
+/// The `Link` header value that advertises events for the session at `location`.
 pub(super) fn link(location: &str) -> String {
     format!("<{location}/{PATH}>; rel=\"{RELATION}\"; events=\"{}\"", list(&KINDS))
 }
 
-/// The events of these names, which must be among those that the session's `Link` lists.
+/// Parses event names, rejecting unknown ones and an empty list.
 fn wanted<'a>(names: impl Iterator<Item = &'a str>) -> Result<Vec<Kind>, Problem> {
     let refused = |why: String| {
         let detail = format!("{why}; the session's events are {}", list(&KINDS));
@@ -91,7 +87,7 @@ fn wanted<'a>(names: impl Iterator<Item = &'a str>) -> Result<Vec<Kind>, Problem
     if kinds.is_empty() { Err(refused("no event is named".to_owned())) } else { Ok(kinds) }
 }
 
-/// Answers a request for `…/{session}/{path}`.
+/// Handles `…/{session}/{path}`.
 pub(super) async fn answer(
     request: &Request,
     stream: &StreamName,
@@ -134,14 +130,13 @@ pub(super) async fn answer(
     feed(request, stream, id, kinds)
 }
 
-/// 404 for a feed that its session gave up.
+/// 404 for a deleted feed.
 fn no_such_feed() -> Problem {
     let detail = "the session has ended, or gave this feed up; POST to …/sse for a new one";
     Problem::new(StatusCode::NOT_FOUND, "feed-not-found", "Feed not found", detail)
 }
 
-/// `POST`: a list of events becomes the URL of their feed, which says it all. Without a body all
-/// events are meant.
+/// `POST`: returns a feed URL that encodes the requested events. An empty body means all events.
 async fn subscribe(
     request: &Request,
     stream: &StreamName,
@@ -165,7 +160,7 @@ async fn subscribe(
     reply::feed_created(&format!("/whep/{stream}/-/{id}/{PATH}/{}", list(&kinds)))
 }
 
-/// `GET`: the events as they come, until the session is over or asks for another feed.
+/// `GET`: streams events until the session ends or opens another feed.
 fn feed(
     request: &Request,
     stream: &StreamName,
@@ -182,12 +177,12 @@ fn feed(
     });
     let alive = KeepAlive::new().interval(ALIVE_INTERVAL);
     let mut response = Sse::new(events).keep_alive(alive).into_response();
-    // Proxies that buffer answers would keep the events to themselves.
+    // Stop reverse proxies from buffering the events.
     response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
     Ok(response)
 }
 
-/// What a feed has said so far, and whence it learns more.
+/// A feed's event sources and the state that it last reported.
 struct Feed {
     app: Arc<App>,
     broadcast: Broadcast,
@@ -200,7 +195,6 @@ struct Feed {
     active: Option<bool>,
     layers: Vec<Layer>,
     viewers: Option<usize>,
-    /// It has said that the node is about to go.
     farewell: bool,
 }
 
@@ -230,8 +224,8 @@ impl Feed {
         }
     }
 
-    /// The next event; `None` when the session is over, or about to be: the node waits for its
-    /// requests before it ends its sessions.
+    /// The next event; `None` once the session ends or the node shuts down. Shutdown waits for open
+    /// requests before it ends sessions, so the feed must end first.
     async fn next(&mut self) -> Option<Event> {
         loop {
             let draining = self.app.health.is_draining();
@@ -239,7 +233,7 @@ impl Feed {
             self.farewell &= leaves;
             if leaves && !self.farewell && self.kinds.contains(&Kind::Reconnect) {
                 let url = self.elsewhere();
-                // A node that the cluster drains goes on for a while: without another one it is the best.
+                // A node drained by the cluster keeps running, so stay if there is no other.
                 if draining || url.is_some() {
                     self.farewell = true;
                     return Some(farewell(url));
@@ -256,21 +250,21 @@ impl Feed {
                 more = self.changes.changed() => more,
                 _ = self.ticks.tick() => true,
             };
-            // A node that is about to stop ends its sessions, and has something to say.
+            // If shutdown ended the session, loop once more to send `reconnect`.
             if !goes_on && !self.app.health.is_draining() {
                 return None;
             }
         }
     }
 
-    /// The stream's endpoint at another node.
+    /// The stream's WHEP endpoint on another node.
     fn elsewhere(&self) -> Option<String> {
         let view = self.app.cluster.view().borrow().clone();
         let base = another(&view, self.app.cluster.node(), self.session)?;
         Some(format!("{}/whep/{}", base.trim_end_matches('/'), self.broadcast.name()))
     }
 
-    /// Something that has not been said yet.
+    /// An event for the next unreported change.
     fn news(&mut self) -> Option<Event> {
         let active = self.broadcast.state() == BroadcastState::Live;
         let kind = if active { Kind::Active } else { Kind::Inactive };
@@ -301,14 +295,14 @@ impl Feed {
     }
 }
 
-/// Says to begin anew, and where: without a URL, at the same one.
+/// The `reconnect` event. Without a URL, the player reuses its endpoint.
 fn farewell(url: Option<String>) -> Event {
     let data = url.map_or_else(|| serde_json::json!({}), |url| serde_json::json!({ "url": url }));
     Event::default().event(Kind::Reconnect.name()).data(data.to_string())
 }
 
-/// Where a session of the node `own` may go on: near by if it can, and another node for each, so that they
-/// share the viewers.
+/// The base URL of a node to move to from `own`. Prefers the same region, and spreads viewers by
+/// session id.
 fn another(view: &View, own: NodeId, session: SessionId) -> Option<&str> {
     let region = view.node(own).map(|node| &node.info.region);
     let others = view.nodes().filter(|node| {

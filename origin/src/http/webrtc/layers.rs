@@ -1,10 +1,7 @@
-//! Which of a stream's video layers a WHEP session is sent, and the extension by which a player
-//! chooses one ("Video Layer Selection" of the WHEP core extensions).
+//! Chooses a WHEP session's video layer, and implements the "Video Layer Selection" extension.
 //!
-//! `GET …/layer` and the event `layers` list them, `POST …/layer` says which are wanted. A layer
-//! bears the name of its rendition as `rid`: that is the same on every node, and in HLS.
-//!
-//! Not here: sending a layer (`headwater-sfu`), when a session is looked after (`whep`).
+//! `GET …/layer` and the `layers` event list the layers; `POST …/layer` sets a preference. A
+//! layer's `rid` is its rendition name, which is the same on every node and in HLS.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -22,25 +19,25 @@ use tokio::sync::watch;
 use super::{JSON, Request, media_type, reply};
 use crate::http::{Problem, names};
 
-/// The extension's name, as `Link` gives it.
+/// The extension's `Link` relation.
 const RELATION: &str = "urn:ietf:params:whep:ext:core:layer";
-/// The last part of the extension's URL.
+/// The last path segment of the extension's URL.
 pub(super) const PATH: &str = "layer";
 const METHODS: &str = "GET, POST, OPTIONS";
 
-/// The `Link` by which the session at `location` offers its layers.
+/// The `Link` header value that advertises layer selection for the session at `location`.
 pub(super) fn link(location: &str) -> String {
     format!("<{location}/{PATH}>; rel=\"{RELATION}\"")
 }
 
-/// What a player wants to be sent. The extension's other fields choose layers within one encoding, which are all
-/// sent.
+/// A player's layer preference. The extension's other fields select layers within one encoding,
+/// which is not supported.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct Wish {
-    /// The place of the m-line.
+    /// The m-line index.
     media_id: Option<String>,
-    /// The one layer that is wanted; `encodingId` in the extension's first drafts.
+    /// A specific layer; `encodingId` in early drafts.
     #[serde(alias = "encodingId")]
     rid: Option<String>,
     max_width: Option<u32>,
@@ -57,26 +54,26 @@ impl Wish {
     }
 }
 
-/// Where a session's video is shown, and what the player wishes for there.
+/// Layer selection state for a session's video.
 pub(super) struct Screen {
-    /// The place of its m-line.
+    /// The m-line index.
     line: usize,
     shown: Mutex<Track>,
     wish: watch::Sender<Wish>,
-    /// By how many layers less than the largest the viewer's line bears.
+    /// How many sizes below the largest the viewer's link sustains.
     lower: AtomicUsize,
 }
 
-/// A layer as players are told of it.
+/// A layer as reported to players.
 #[derive(Clone)]
 pub(super) struct Layer {
     track: Track,
     size: Resolution,
-    /// It goes on.
+    /// The publisher is still sending it.
     active: bool,
 }
 
-/// Players need not be told again of a layer for its bit rate.
+/// Ignores bitrate, so that bitrate changes cause no events.
 impl PartialEq for Layer {
     fn eq(&self, other: &Self) -> bool {
         self.track.is(&other.track) && (self.size, self.active) == (other.size, other.active)
@@ -89,7 +86,7 @@ impl Screen {
         Self { line, shown: Mutex::new(track), wish, lower }
     }
 
-    /// The layer that is sent.
+    /// The layer being sent.
     pub(super) fn shown(&self) -> Track {
         self.shown.lock().clone()
     }
@@ -98,23 +95,23 @@ impl Screen {
         *self.shown.lock() = track;
     }
 
-    /// Changes with what the player wishes for.
+    /// Watches the player's preference.
     pub(super) fn wishes(&self) -> watch::Receiver<Wish> {
         self.wish.subscribe()
     }
 
-    /// The viewer's line bears so many layers less than the largest.
+    /// Caps the selection at `by` sizes below the largest.
     pub(super) fn lower(&self, by: usize) {
         self.lower.store(by, Ordering::Relaxed);
     }
 
-    /// How many sizes of layers there are below the largest.
+    /// The number of layer sizes below the largest.
     pub(super) fn smaller(&self, broadcast: &Broadcast) -> usize {
         sizes(&self.tracks(broadcast)).len().saturating_sub(1)
     }
 
-    /// The layer to send now: the largest that is wished for, goes on, and is borne; else the largest of
-    /// another name. Where there is none such, another one is better than none.
+    /// The layer to send now: the largest active one that matches the preference and fits the link.
+    /// Failing that, ignores the preferred `rid`, then the link, then the size limits.
     pub(super) fn choose(&self, broadcast: &Broadcast) -> Option<Track> {
         let (wish, shown) = (self.wish.borrow().clone(), self.shown());
         let layers = self.tracks(broadcast);
@@ -125,7 +122,7 @@ impl Screen {
         let wished = |wish| going_on.iter().copied().filter(move |track| Wish::admits(wish, track));
         let largest = |wish| {
             let borne = wished(wish).filter(|track| Some(pixels(track)) <= borne);
-            // What is shown stays where another one is no larger.
+            // On a tie, keep the current layer.
             borne.max_by_key(|track| (pixels(track), track.is(&shown)))
         };
         let chosen = largest(&wish).or_else(|| largest(&any_name));
@@ -133,7 +130,7 @@ impl Screen {
         chosen.or_else(|| going_on.last().copied()).cloned()
     }
 
-    /// The layers that the session could be sent, the largest first.
+    /// The layers available to the session, largest first.
     pub(super) fn layers(&self, broadcast: &Broadcast) -> Vec<Layer> {
         let tracks = self.tracks(broadcast);
         let layer = |track: &Track| Layer {
@@ -144,12 +141,12 @@ impl Screen {
         tracks.iter().map(layer).collect()
     }
 
-    /// Layers as the extension writes them: by the m-line's place.
+    /// Layers in the extension's JSON format, keyed by m-line index.
     pub(super) fn describe(&self, layers: &[Layer]) -> Value {
         let described = layers.iter().map(|Layer { track, size, active }| {
             let name = track.name().as_str();
             let mut layer = json!({ "rid": name, "width": size.width, "height": size.height });
-            // A layer without a bit rate is inactive.
+            // The extension marks an inactive layer by omitting its bitrate.
             if *active && let Some(layer) = layer.as_object_mut() {
                 layer.insert("bitrate".to_owned(), bitrate(track).into());
             }
@@ -158,7 +155,7 @@ impl Screen {
         json!({ self.line.to_string(): described.collect::<Vec<_>>() })
     }
 
-    /// What is shown and its other encodings in the same codec, the largest first.
+    /// The current track and its other encodings in the same codec, largest first.
     fn tracks(&self, broadcast: &Broadcast) -> Vec<Track> {
         let shown = self.shown();
         let codec = |track: &Track| track.config().map(|config| config.codec.name());
@@ -174,14 +171,14 @@ impl Screen {
     }
 }
 
-/// The sizes of these layers, which come with the largest first.
+/// The distinct pixel counts of `layers`, which must be sorted.
 fn sizes(layers: &[Track]) -> Vec<u64> {
     let mut sizes: Vec<_> = layers.iter().map(pixels).collect();
     sizes.dedup();
     sizes
 }
 
-/// Answers a request for the session's layers.
+/// Handles `…/{session}/layer`.
 pub(super) async fn answer(
     request: &Request,
     stream: &StreamName,
@@ -215,7 +212,7 @@ pub(super) async fn answer(
 }
 
 impl Screen {
-    /// Takes a wish that can be fulfilled.
+    /// Stores the preference if an active layer satisfies it.
     fn take(&self, wish: Wish, broadcast: &Broadcast) -> Result<(), Problem> {
         let line = self.line.to_string();
         let here = wish.media_id.as_ref().is_none_or(|place| *place == line);
@@ -234,7 +231,7 @@ impl Screen {
     }
 }
 
-/// Whether browsers take this over WebRTC as it is.
+/// Whether browsers can receive this codec over WebRTC without transcoding.
 pub(super) fn carried(codec: &Codec) -> bool {
     match codec {
         Codec::H264(config) => config.reorder_frames == 0,
@@ -243,7 +240,7 @@ pub(super) fn carried(codec: &Codec) -> bool {
     }
 }
 
-/// Bits a second of the groups that are kept; never 0.
+/// Bits per second over the buffered groups; never 0.
 fn bitrate(track: &Track) -> u64 {
     let window = track.window();
     let bytes: u64 = window.iter().map(|group| group.bytes()).sum();
@@ -269,7 +266,7 @@ mod tests {
 
     use super::*;
 
-    /// A stream's layers, each with the second in which its newest group began.
+    /// A stream with layers and a clock in seconds.
     struct Layers {
         broadcast: Broadcast,
         writers: Vec<TrackWriter>,
@@ -289,7 +286,7 @@ mod tests {
             layers
         }
 
-        /// Lets a second pass, in which these have a keyframe.
+        /// Advances one second, with a keyframe on each of the given layers.
         fn go_on(&mut self, heights: &[u32]) {
             for height in heights {
                 let name = format!("video-{height}p");

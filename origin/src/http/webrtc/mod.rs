@@ -1,7 +1,5 @@
-//! WHIP (RFC 9725) and WHEP: SDP offers in, sessions out. What both have in common: methods,
-//! media types, entity tags, CORS, the way of a session from its answer to its end.
-//!
-//! Not here: WebRTC (`headwater-sfu`), where a publisher's frames go (`ingest::whip`).
+//! WHIP (RFC 9725) and WHEP signalling. This module has what both share: routing, media types,
+//! entity tags, `PATCH` and `DELETE`.
 
 mod events;
 mod layers;
@@ -40,13 +38,12 @@ const JSON: &str = "application/json";
 /// The media type of ICE fragments (RFC 8840).
 const FRAGMENT: &str = "application/trickle-ice-sdpfrag";
 
-/// `GET` and `HEAD` tell what an address is, and give nothing (RFC 9725 §4.1).
+/// `GET` and `HEAD` identify the resource and return no content (RFC 9725 §4.1).
 const ENDPOINT_METHODS: &str = "GET, HEAD, POST, OPTIONS";
 const SESSION_METHODS: &str = "GET, HEAD, PATCH, DELETE, OPTIONS";
 
 static REFUSALS: LogLimit = LogLimit::new();
 
-/// Which of the two protocols a request speaks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Protocol {
     Whip,
@@ -69,7 +66,6 @@ impl Protocol {
     }
 }
 
-/// The routes of both protocols.
 pub(super) fn router() -> Router<Arc<App>> {
     Router::new()
         .route("/whip/{*path}", any(whip_route))
@@ -80,7 +76,7 @@ pub(super) fn router() -> Router<Arc<App>> {
         .route("/whep/", any(nameless))
 }
 
-/// What is most often forgotten where a program asks for "the WHIP URL".
+/// Explains the most common mistake in a WHIP or WHEP URL.
 async fn nameless(uri: Uri) -> Response {
     let endpoint = uri.path().trim_end_matches('/');
     let detail = format!("the address needs the stream's name: {endpoint}/NAME");
@@ -112,8 +108,8 @@ async fn whep_route(
     request.answer(path, body).await
 }
 
-/// Answers a request to one of MediaMTX's endpoints, `/{stream}/whip` and `/{stream}/whep`; none where `parts`
-/// has another path.
+/// Handles the MediaMTX-style endpoints `/{stream}/whip` and `/{stream}/whep`; `None` for other
+/// paths.
 pub(super) async fn stream_first(
     app: &Arc<App>,
     peer: SocketAddr,
@@ -122,7 +118,7 @@ pub(super) async fn stream_first(
 ) -> Option<Response> {
     let (protocol, stream) = split_stream_first(parts.uri.path())?;
     let request = Request { app: Arc::clone(app), peer, parts: parts.clone(), protocol };
-    // Proxies guard publishing and playing by the beginning of the path.
+    // Proxies authorize by path prefix, so redirect to the canonical path.
     if parts.method == Method::POST && request.is_proxied() {
         let query = parts.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
         return Some(reply::redirect(&format!("/{}/{stream}{query}", protocol.name())));
@@ -131,7 +127,7 @@ pub(super) async fn stream_first(
     Some(request.answer(Ok(Path(stream)), body).await)
 }
 
-/// The protocol and the stream of one of MediaMTX's endpoints.
+/// Splits a MediaMTX-style path into protocol and stream.
 fn split_stream_first(path: &str) -> Option<(Protocol, &str)> {
     let path = path.strip_prefix('/')?;
     let (stream, protocol) = path.strip_suffix('/').unwrap_or(path).rsplit_once('/')?;
@@ -139,7 +135,7 @@ fn split_stream_first(path: &str) -> Option<(Protocol, &str)> {
     Some((protocol?, stream))
 }
 
-/// One request and what it needs.
+/// A WHIP or WHEP request.
 struct Request {
     app: Arc<App>,
     peer: SocketAddr,
@@ -173,13 +169,13 @@ impl Request {
                 Method::OPTIONS => {
                     let accept = Some((reply::ACCEPT_POST, SDP));
                     let response = reply::options(ENDPOINT_METHODS, accept);
-                    // Their passwords are for those who may publish or play (RFC 9725 §4.6).
+                    // TURN credentials are only for authorized clients (RFC 9725 §4.6).
                     let servers = &self.app.config.values().webrtc.ice_servers;
                     let shown = if self.allow(&stream).is_ok() { &servers[..] } else { &[] };
                     reply::with_servers(response, shown)
                 }
                 Method::POST => self.offer(&stream, body).await.inspect_err(|problem| {
-                    // Encoders show a status at most.
+                    // Encoders show at most the status code, so log the reason.
                     if matches!(self.protocol, Protocol::Whip) && REFUSALS.may_log() {
                         tracing::info!(%stream, peer = %self.client(), %problem, "WHIP publisher refused");
                     }
@@ -254,7 +250,7 @@ impl Request {
         if draining { Err(problem_of(SfuError::ShuttingDown)) } else { Ok(()) }
     }
 
-    /// 201 for a session that was answered (RFC 9725 §4.2).
+    /// 201 with the SDP answer (RFC 9725 §4.2).
     fn created(
         &self,
         stream: &StreamName,
@@ -271,11 +267,13 @@ impl Request {
         reply::created(&location, self.near(sdp), etag, servers, &extensions)
     }
 
-    /// An answer, or its part after an ICE restart, that begins with the address by which the client came.
+    /// Puts the address that the client connected to first among the candidates of an answer or ICE
+    /// restart fragment.
     fn near(&self, answer: String) -> String {
         let Some(Local(here)) = self.parts.extensions.get::<Local>() else { return answer };
         let here = here.ip().to_canonical();
-        // Behind a proxy it is the proxy's way; and candidates have no zones.
+        // Behind a proxy, the address is the one the proxy used. Link-local addresses need a zone,
+        // which candidates cannot carry.
         let links_alone = matches!(here, IpAddr::V6(ip) if ip.is_unicast_link_local());
         if here.is_loopback() || links_alone || self.is_proxied() {
             return answer;
@@ -286,7 +284,8 @@ impl Request {
         reply::nearest_first(&answer, here, reaches && webrtc.public_addresses.is_empty())
     }
 
-    /// The session must be one of this stream and protocol: ids alone open nothing.
+    /// Checks that the session exists and belongs to this stream and protocol: an id alone grants
+    /// nothing.
     fn known(&self, stream: &StreamName, session: SessionId) -> Result<(), Problem> {
         let (status, slug, detail) = match self.app.sessions.dismissed(session) {
             Some(Dismissal::Kicked) => {
@@ -344,21 +343,21 @@ impl Request {
         }
     }
 
-    /// `DELETE`: the session's end.
+    /// `DELETE`: ends the session.
     async fn delete(&self, stream: &StreamName, session: SessionId) -> Result<Response, Problem> {
         self.allow(stream)?;
         self.known(stream, session)?;
         self.app.webrtc.remove(session);
         let sfu = self.sfu()?;
-        // Also for a client that does not wait for the answer.
+        // Spawned so that it completes even if the client disconnects.
         let closing = tokio::spawn(async move { sfu.close(session, CloseReason::Requested).await });
         let _ = closing.await;
         Ok(StatusCode::OK.into_response())
     }
 }
 
-/// Checks `Content-Type`, parameters aside, of which there must be one, and that the body is sent
-/// as it is.
+/// Requires exactly one `Content-Type` matching `expected`, ignoring parameters, and no content
+/// coding.
 fn media_type(headers: &HeaderMap, expected: &'static str) -> Result<(), Problem> {
     let mut given = headers.get_all(CONTENT_TYPE).iter();
     let one = given.next().filter(|_| given.next().is_none());
@@ -379,11 +378,11 @@ fn media_type(headers: &HeaderMap, expected: &'static str) -> Result<(), Problem
     ))
 }
 
-/// Entity tags that `If-Match` may list at most.
+/// Maximum entity tags read from `If-Match`.
 const TAGS_MAX: usize = 8;
 
-/// The tags of `If-Match` without quotes, if there is one. None among them stands for `*`, which examples of WHEP
-/// quote. Weak tags never match (RFC 9110 §13.1.1) and are left out.
+/// The unquoted tags of `If-Match`, if present. A `None` entry is `*`, which WHEP's examples quote.
+/// Weak tags never match (RFC 9110 §13.1.1) and are skipped.
 fn entity_tags(headers: &HeaderMap) -> Result<Option<Vec<Option<String>>>, Problem> {
     let Some(value) = headers.get(IF_MATCH) else { return Ok(None) };
     let text = value.to_str().unwrap_or("");
@@ -404,7 +403,7 @@ fn stale(detail: &str) -> Problem {
     Problem::new(status, "precondition-failed", "Stale entity tag", detail)
 }
 
-/// What a client is told of an error of the SFU.
+/// Maps an SFU error to a response.
 fn problem_of(error: SfuError) -> Problem {
     let detail = error.to_string();
     let bad = StatusCode::BAD_REQUEST;
@@ -413,7 +412,7 @@ fn problem_of(error: SfuError) -> Problem {
         SfuError::MalformedFragment(_) => {
             Problem::new(bad, "malformed-sdp-fragment", "Malformed ICE fragment", detail)
         }
-        // Not 406, which says to a WHEP player that it is answered with an offer to it.
+        // Not 406, which in WHEP announces a counter-offer.
         SfuError::NotAcceptable(_) => Problem::new(
             StatusCode::UNPROCESSABLE_ENTITY,
             "not-acceptable",
@@ -443,7 +442,7 @@ fn problem_of(error: SfuError) -> Problem {
     }
 }
 
-/// The method as a label with few values.
+/// The method as a low-cardinality metric label.
 fn method_label(method: &Method) -> &'static str {
     match *method {
         Method::POST => "POST",

@@ -1,6 +1,4 @@
-//! Headers of WHIP and WHEP answers.
-//!
-//! Not here: when which answer is given.
+//! Builds WHIP and WHEP responses.
 
 use std::net::IpAddr;
 
@@ -17,16 +15,16 @@ use crate::http::Problem;
 
 /// RFC 5789 §3.1.
 pub(super) const ACCEPT_PATCH: HeaderName = HeaderName::from_static("accept-patch");
-/// What a session's `PATCH` takes.
+/// The media type that a session's `PATCH` accepts.
 pub(super) const FRAGMENT_VALUE: HeaderValue = HeaderValue::from_static(super::FRAGMENT);
-/// The answer header of `OPTIONS` on an endpoint (RFC 9725 §4.6).
+/// Sent in response to `OPTIONS` on an endpoint (RFC 9725 §4.6).
 pub(super) const ACCEPT_POST: HeaderName = HeaderName::from_static("accept-post");
 const SDP_VALUE: HeaderValue = HeaderValue::from_static(super::SDP);
 
-/// How long a browser may keep the answer to its preflight, in seconds.
+/// How long a browser may cache a preflight response, in seconds.
 const PREFLIGHT_AGE: &str = "86400";
 
-/// CORS for every answer: pages of other origins may publish and play, and read these headers.
+/// Adds CORS headers, so that pages of any origin may publish and play.
 pub(super) fn open_to_all_origins(response: &mut Response) {
     let headers = response.headers_mut();
     headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
@@ -36,8 +34,7 @@ pub(super) fn open_to_all_origins(response: &mut Response) {
     );
 }
 
-/// The answer to `OPTIONS`, preflight or not: 200 (RFC 9725 §4.2); `accept` says which media type
-/// a body must have.
+/// 200 for `OPTIONS`, preflight or not (RFC 9725 §4.2). `accept` advertises the body's media type.
 pub(super) fn options(
     methods: &'static str,
     accept: Option<(HeaderName, &'static str)>,
@@ -57,13 +54,13 @@ pub(super) fn options(
     response
 }
 
-/// The answer to `GET` and `HEAD` on an endpoint: players tell by the type what an address is
-/// (draft-ietf-wish-whep-03 §4.2).
+/// The response to `GET` and `HEAD` on an endpoint. Players recognize an endpoint by its content
+/// type (draft-ietf-wish-whep-03 §4.2).
 pub(super) fn endpoint() -> Response {
     ([(CONTENT_TYPE, SDP_VALUE), (ACCEPT_POST, SDP_VALUE)], ()).into_response()
 }
 
-/// 307: the client is to send the same offer there (RFC 9725 §4.5).
+/// 307: the client repeats its offer at `path` (RFC 9725 §4.5).
 pub(super) fn redirect(path: &str) -> Response {
     let mut response = match value(path) {
         Ok(path) => (StatusCode::TEMPORARY_REDIRECT, [(LOCATION, path)]).into_response(),
@@ -73,7 +70,7 @@ pub(super) fn redirect(path: &str) -> Response {
     response
 }
 
-/// 405 with what is allowed.
+/// 405 with `Allow`.
 pub(super) fn wrong_method(methods: &'static str) -> Problem {
     Problem::new(
         StatusCode::METHOD_NOT_ALLOWED,
@@ -84,7 +81,7 @@ pub(super) fn wrong_method(methods: &'static str) -> Problem {
     .with_header(ALLOW, HeaderValue::from_static(methods))
 }
 
-/// 201 with the answer and its links.
+/// 201 with the SDP answer and its links.
 pub(super) fn created(
     location: &str,
     sdp: String,
@@ -104,7 +101,7 @@ pub(super) fn created(
     with_servers(response, servers)
 }
 
-/// Tells of the STUN and TURN servers that the operator names (RFC 9725 §4.6).
+/// Adds a `Link` for each configured STUN or TURN server (RFC 9725 §4.6).
 pub(super) fn with_servers(
     mut response: Response,
     servers: &[IceServer],
@@ -115,9 +112,9 @@ pub(super) fn with_servers(
     Ok(response)
 }
 
-/// An answer whose candidates begin with the address at which the offer came: some clients try the first one
-/// alone (ffmpeg), and on a machine of several networks another might not be reached. An address that the machine
-/// got after the node's start is added, where `may_add`.
+/// Moves the candidates for `here`, where the offer arrived, to the front. Some clients (ffmpeg)
+/// try only the first, and other addresses of a multihomed host may be unreachable. With `may_add`,
+/// adds candidates for an address acquired after startup.
 pub(super) fn nearest_first(answer: &str, here: IpAddr, may_add: bool) -> String {
     let ip_of = |line: &str| line.split(' ').nth(4).and_then(|ip| ip.parse::<IpAddr>().ok());
     let is_candidate = |line: &&str| line.starts_with("a=candidate:");
@@ -127,7 +124,7 @@ pub(super) fn nearest_first(answer: &str, here: IpAddr, may_add: bool) -> String
         .map(str::to_owned)
         .partition(|line| ip_of(line) == Some(here));
     if near.is_empty() && may_add {
-        // What is said of another address, by UDP and by TCP, said of this one.
+        // Copy another address's UDP and TCP candidates.
         let alike = others.first().and_then(|line| ip_of(line));
         let of_it = others.iter().filter(|line| ip_of(line) == alike);
         let named = |line: &String| {
@@ -144,14 +141,14 @@ pub(super) fn nearest_first(answer: &str, here: IpAddr, may_add: bool) -> String
     lines.collect()
 }
 
-/// 201 with the place of a feed of events.
+/// 201 with the URL of an event feed.
 pub(super) fn feed_created(location: &str) -> Result<Response, Problem> {
     let mut response = StatusCode::CREATED.into_response();
     response.headers_mut().insert(LOCATION, value(location)?);
     Ok(response)
 }
 
-/// An entity tag as its header writes it.
+/// An entity tag as a header value.
 pub(super) fn quoted(etag: &str) -> Result<HeaderValue, Problem> {
     value(&format!("\"{etag}\""))
 }

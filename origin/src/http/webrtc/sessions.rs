@@ -1,6 +1,4 @@
-//! Which WebRTC sessions there are, and under which resource.
-//!
-//! Not here: the node's list of all sessions (`headwater_live::sessions`), their media (the SFU).
+//! WHIP and WHEP session resources. The node's list of all sessions is `headwater_live::sessions`.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,11 +12,11 @@ use tokio_util::sync::CancellationToken;
 use super::layers::Screen;
 use crate::http::Problem;
 
-/// The sessions that have a resource. Bounded by `[limits] sessions`, since each holds a handle
-/// of that registry.
+/// The open WHIP and WHEP sessions. Bounded by `[limits] sessions`, since each is also in the
+/// node's session list.
 pub struct WebRtcSessions {
     open: Mutex<HashMap<SessionId, Entry>>,
-    /// Places for players whose stream has yet to begin. They have no session.
+    /// Slots for players waiting for their stream to start. They have no session yet.
     waiting: Semaphore,
     waiting_max: usize,
 }
@@ -26,23 +24,23 @@ pub struct WebRtcSessions {
 struct Entry {
     stream: StreamName,
     protocol: &'static str,
-    /// Where a viewer is shown video.
+    /// Set for viewers that receive video.
     screen: Option<Arc<Screen>>,
-    /// Cancelled when the session ends, asks for another feed of events, or gives this one up.
+    /// Cancelled when the session ends, or replaces or deletes its event feed.
     feed: CancellationToken,
-    /// The session gave its feed up, and has not asked for a new one.
+    /// The feed was deleted and no new one has been requested.
     given_up: bool,
 }
 
 impl WebRtcSessions {
-    /// None yet; `waiting` players at most may wait for their stream to begin.
+    /// `waiting` is the maximum number of players waiting for a stream to start.
     #[must_use]
     pub fn new(waiting: usize) -> Self {
         let places = Semaphore::new(waiting.min(Semaphore::MAX_PERMITS));
         Self { open: Mutex::default(), waiting: places, waiting_max: waiting }
     }
 
-    /// A place to wait, free again when dropped.
+    /// Acquires a waiting slot, released on drop.
     pub(super) fn wait(&self) -> Result<SemaphorePermit<'_>, Problem> {
         self.waiting.try_acquire().map_err(|_| {
             metrics::counter!("headwater_webrtc_refused_total", "limit" => "waiting").increment(1);
@@ -73,23 +71,22 @@ impl WebRtcSessions {
         }
     }
 
-    /// Whether the session is one of this stream and protocol.
+    /// Whether the session belongs to this stream and protocol.
     pub(super) fn is(&self, id: SessionId, stream: &StreamName, protocol: &'static str) -> bool {
         let open = self.open.lock();
         open.get(&id).is_some_and(|entry| entry.stream == *stream && entry.protocol == protocol)
     }
 
-    /// Where the session is shown video.
     pub(super) fn screen(&self, id: SessionId) -> Option<Arc<Screen>> {
         self.open.lock().get(&id)?.screen.clone()
     }
 
-    /// Whether feeds of events may be had (again): false for an unknown session.
+    /// Allows event feeds again after a delete. False for an unknown session.
     pub(super) fn offer_feed(&self, id: SessionId) -> bool {
         self.open.lock().get_mut(&id).map(|entry| entry.given_up = false).is_some()
     }
 
-    /// Ends the session's feed of events. False when it has none to end.
+    /// Ends the session's event feed. False if there is none.
     pub(super) fn give_feed_up(&self, id: SessionId) -> bool {
         let mut open = self.open.lock();
         let Some(entry) = open.get_mut(&id).filter(|entry| !entry.given_up) else { return false };
@@ -98,8 +95,8 @@ impl WebRtcSessions {
         true
     }
 
-    /// Begins a feed of events for the session, in the place of the one that it had: what tells
-    /// it to end. None when the session gave its feed up.
+    /// Starts an event feed, replacing the previous one, and returns its cancellation token. `None`
+    /// if the feed was deleted.
     pub(super) fn feed(&self, id: SessionId) -> Option<CancellationToken> {
         let mut open = self.open.lock();
         let entry = open.get_mut(&id).filter(|entry| !entry.given_up)?;

@@ -1,35 +1,32 @@
-//! Whether a viewer's line bears the layer that it is sent, or any.
-//!
-//! Not here: which layers there are, and which the player wishes for (`layers`).
+//! Estimates from a viewer's packet loss how much video its link can sustain.
 
 use std::time::{Duration, Instant};
 
-/// Where this share of the packets is lost, too few come again in time: a picture that breaks is worse than
-/// a smaller one.
+/// At this loss rate too few retransmissions arrive in time, and a smaller layer is better than
+/// corrupt video.
 const HEAVY_LOSS: f64 = 0.1;
-/// Where this share is lost even of the smallest layer, no picture comes whole but now and then, and the sound
-/// breaks with it.
+/// At this loss rate on the smallest layer, few frames arrive complete and audio suffers too.
 const HOPELESS_LOSS: f64 = 0.2;
-/// So long it must be bad before there is a smaller layer.
+/// Duration of heavy loss before stepping down.
 const FALLS_AFTER: Duration = Duration::from_secs(3);
-/// So long it must be good before there is a larger one; doubled for each time that one had to be left.
+/// Duration of low loss before stepping up. Doubles with each further downgrade.
 const RISES_AFTER: Duration = Duration::from_secs(10);
 const DOUBLINGS_MAX: u32 = 5;
-/// As [`DOUBLINGS_MAX`], where there are keyframes alone: nobody bears those for minutes.
+/// Backoff limit in keyframe-only mode, which viewers will not tolerate for minutes.
 const STILL_DOUBLINGS_MAX: u32 = 1;
-/// After so long without that it is as at first.
+/// The backoff resets after this long without a downgrade.
 const FORGIVEN: Duration = Duration::from_secs(600);
 
-/// What a line bears.
+/// The most video that a link sustains.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct Borne {
-    /// By how many layers less than the largest.
+    /// Layer sizes below the largest.
     pub(super) lower: usize,
-    /// Not even the smallest one: keyframes alone.
+    /// Even the smallest layer is too much.
     pub(super) keyframes_only: bool,
 }
 
-/// How often something had to be left, and when last.
+/// Downgrade history, for exponential backoff.
 #[derive(Debug, Default)]
 struct Falls {
     count: u32,
@@ -43,41 +40,41 @@ impl Falls {
         self.last = Some(now);
     }
 
-    /// How long the line must be good before that comes back.
+    /// How long the link must be good before an upgrade.
     fn rest(&self, doublings_max: u32) -> Duration {
         RISES_AFTER * (1 << self.count.saturating_sub(1).min(doublings_max))
     }
 }
 
-/// A viewer's line, as far as its reports tell.
+/// A viewer's link quality, from its RTCP receiver reports.
 #[derive(Debug, Default)]
 pub(super) struct Strain {
     borne: Borne,
-    /// Whether the line was bad, and when that was told.
+    /// Whether the link was bad at the last report, and that report's time.
     told: Option<(bool, Instant)>,
-    /// How long it has been bad without a break, and how long good since it last was bad for too long: a burst of
-    /// losses now and then keeps nobody from what was left.
+    /// `bad_for` is uninterrupted. `good_for` accumulates since the last sustained loss, so that
+    /// occasional bursts do not block an upgrade.
     bad_for: Duration,
     good_for: Duration,
-    /// Where a layer had to be left, and where all of them.
+    /// Downgrades to a smaller layer, and to keyframes only.
     layers: Falls,
     pictures: Falls,
-    /// The share of packets that it has lost of late.
+    /// Smoothed loss rate.
     lost: f64,
-    /// How many reports there were.
+    /// The report count last seen.
     reports: u64,
 }
 
 impl Strain {
-    /// Takes note of the share of packets `lost` by the newest of so many `reports`. Gives what the viewer is
-    /// to be sent, where there are so many `smaller` layers than the largest.
+    /// Updates the limit. `lost` is the loss rate in the latest report, `reports` the report count,
+    /// and `smaller` the number of layer sizes below the largest.
     pub(super) fn judge(&mut self, lost: f64, reports: u64, smaller: usize, now: Instant) -> Borne {
         if std::mem::replace(&mut self.reports, reports) == reports {
             return self.borne;
         }
-        // Packets get lost in bursts, which says little of the next ones.
+        // Loss is bursty, so smooth it.
         self.lost += (lost - self.lost) / 4.0;
-        // Some players ask for nothing again, and see pictures of a line that is not hopeless all the same.
+        // Some players send no NACKs but still show video below severe loss.
         let bad_from = if self.borne.keyframes_only { HOPELESS_LOSS } else { HEAVY_LOSS };
         let bad = self.lost >= bad_from;
         let step = match self.told.replace((bad, now)) {
@@ -86,7 +83,7 @@ impl Strain {
         };
         if bad {
             self.bad_for += step;
-            // What was lost in one burst weighs on for a while, though the line may be good again.
+            // The average lags after a burst, so require current loss too.
             if lost >= HEAVY_LOSS && self.bad_for >= FALLS_AFTER {
                 self.fall(smaller, now);
             }
@@ -124,7 +121,7 @@ impl Strain {
         }
     }
 
-    /// What the line bore of another picture says little of this one.
+    /// Measurements at the previous limit say little about the new one.
     fn judge_anew(&mut self) {
         (self.told, self.bad_for, self.good_for) = (None, Duration::ZERO, Duration::ZERO);
     }
@@ -135,7 +132,7 @@ impl Strain {
 mod tests {
     use super::*;
 
-    /// How many layers less there are after each of these seconds of a line that loses so much.
+    /// Runs with loss rate `lost` and returns the steps down at each of `seconds`.
     fn after(strain: &mut Strain, now: &mut Instant, lost: f64, seconds: &[u64]) -> Vec<usize> {
         let mut lower = Vec::new();
         for second in 1..=seconds.last().copied().unwrap_or(0) {
@@ -153,7 +150,7 @@ mod tests {
         let (mut strain, mut now) = (Strain::default(), Instant::now());
         assert_eq!(after(&mut strain, &mut now, 0.05, &[60]), [0], "NACKs mend that");
         assert_eq!(after(&mut strain, &mut now, 0.19, &[4, 5, 8, 9, 60]), [0, 1, 1, 2, 2]);
-        // Two had to be left.
+        // Two downgrades double the delay.
         assert_eq!(after(&mut strain, &mut now, 0.0, &[22, 23, 43, 44]), [2, 1, 1, 0]);
         assert_eq!(after(&mut strain, &mut now, 0.2, &[6]), [1]);
         assert_eq!(after(&mut strain, &mut now, 0.0, &[41, 42]), [1, 0], "it waits for longer");
@@ -172,7 +169,7 @@ mod tests {
         assert!((0..60).all(|_| second(0.4)));
         let rose = (0..60).position(|_| !second(0.15));
         assert!(rose.is_some_and(|after| (10..20).contains(&after)), "{rose:?}");
-        // However often that was too soon.
+        // The backoff stays short, however often the upgrade fails.
         for _ in 0..9 {
             assert!((0..20).any(|_| second(0.4)));
             assert!((0..30).any(|_| !second(0.0)));
@@ -195,7 +192,7 @@ mod tests {
     fn a_burst_of_losses_now_and_then_is_borne() {
         let (mut strain, mut now) = (Strain::default(), Instant::now());
         for second in 0..3_600 {
-            // Nothing comes for a second, now and then.
+            // An occasional one-second outage.
             let lost = if second % 20 == 0 { 1.0 } else { 0.0 };
             assert_eq!(after(&mut strain, &mut now, lost, &[1]), [0], "second {second}");
         }

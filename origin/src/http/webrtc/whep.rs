@@ -1,7 +1,5 @@
-//! `POST /whep/{stream}`: a player's offer becomes a session (draft-ietf-wish-whep-04, of whose two
-//! ways the one in which the server accepts the player's offer; it makes none itself).
-//!
-//! Not here: what the sessions of both protocols share (`super`), packets (`headwater-sfu`).
+//! `POST /whep/{stream}`: creates a viewer session (draft-ietf-wish-whep-04). The server accepts
+//! the player's offer and never makes a counter-offer.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -26,20 +24,19 @@ use super::strain::Strain;
 use super::{Request, problem_of, whip};
 use crate::http::{App, Problem, names};
 
-/// Longest `?wait=`; longer is taken as this.
+/// `?wait=` is clamped to this.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-/// How long a stream that has just begun may take until its tracks can be offered, and how much
-/// later than its first track the others may begin to be waited for.
+/// Maximum wait for a new stream's first track, and for the other tracks after the first.
 const TRACKS_WAIT: Duration = Duration::from_secs(3);
-/// A picture that stands for so long while another one goes on will not come back soon.
+/// Video stalled this long while another track continues is unlikely to resume soon.
 const STANDS: Duration = Duration::from_secs(3);
-/// How often a session's counters are brought up to date.
+/// How often a session's counters are updated.
 const COUNT_INTERVAL: Duration = Duration::from_secs(1);
-/// Sessions are counted so many microseconds apart at least: a thousand viewers wake the node ten times a
-/// second for it, and not a thousand times.
+/// Counter updates are aligned to this grid, so that a thousand viewers cause ten wakeups per
+/// second instead of a thousand.
 const COUNT_STEP_MICROS: i64 = 100_000;
-/// How often it is looked whether a session has connected, from when on it counts as a viewer.
-/// `[limits] webrtc_half_open` of them, 1,000, ask 4,000 times a second.
+/// How often a new session is checked for having connected, which makes it count as a viewer. At
+/// the default `[limits] webrtc_half_open` of 1,000, that is 4,000 checks per second.
 const CONNECT_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Answers a player's offer.
@@ -87,7 +84,7 @@ pub(super) async fn play(
     for warning in &answer.warnings {
         tracing::warn!(%stream, session = %id, "{warning}");
     }
-    // Who takes no picture misses none.
+    // An audio-only session needs no layer selection.
     let shown = answer.video_line.zip(video);
     let screen = shown.map(|(line, track)| Arc::new(Screen::new(line, track)));
     app.webrtc.insert(id, stream.clone(), "whep", screen.clone());
@@ -98,7 +95,7 @@ pub(super) async fn play(
     request.created(stream, id, answer.sdp, &answer.etag)
 }
 
-/// `?wait=` in whole seconds; nothing without it.
+/// Parses `?wait=` in whole seconds; zero if absent.
 fn wait_of(request: &Request) -> Result<Duration, Problem> {
     let Some(text) = names::query(&request.parts, "wait") else { return Ok(Duration::ZERO) };
     let seconds: u32 = text.parse().map_err(|_| {
@@ -108,9 +105,8 @@ fn wait_of(request: &Request) -> Result<Duration, Problem> {
     Ok(Duration::from_secs(seconds.into()).min(WAIT_MAX))
 }
 
-/// Waits until each of the broadcast's tracks has begun, so that it is known which of them a
-/// player can be sent; gives up after `timeout`. A track that was announced and stays silent
-/// holds up players for [`TRACKS_WAIT`] after the first track began, not each of them for as long.
+/// Waits up to `timeout` for all tracks to start, so that their codecs are known. An announced but
+/// silent track delays players only until [`TRACKS_WAIT`] after the first track started.
 async fn settle(broadcast: &Broadcast, clock: Clock, timeout: Duration) {
     let mut changes = broadcast.watch();
     let settled = async {
@@ -135,12 +131,11 @@ async fn settle(broadcast: &Broadcast, clock: Clock, timeout: Duration) {
             }
         }
     };
-    // What has not begun by now is left out of the answer.
+    // Tracks that have not started by then are left out of the answer.
     let _ = tokio::time::timeout(timeout, settled).await;
 }
 
-/// How long ago the oldest frame of these tracks was captured that can still be read; nothing
-/// where none has begun.
+/// Time since the capture of the oldest buffered frame; zero if there is none.
 fn age(tracks: &[Track], clock: Clock) -> Duration {
     let first = |track: &Track| track.window().first().map(|group| group.header().wall);
     let oldest = tracks.iter().filter_map(first).min();
@@ -148,9 +143,9 @@ fn age(tracks: &[Track], clock: Clock) -> Duration {
     Duration::from_micros(u64::try_from(micros).unwrap_or_default())
 }
 
-/// The track of this kind to send: of those of the first camera that go on and that WebRTC can carry the one with
-/// most pixels (the highest layer of a publisher's simulcast, in whatever order it lists them), the first of
-/// equals; else the first of all, for which the answer says what is wrong with it.
+/// The track to send: the largest active, WebRTC-compatible layer of the first source, the first on
+/// a tie. Falls back to the first track of this kind, so that the SFU can report why it is
+/// unsuitable.
 fn choose(broadcast: &Broadcast, kind: MediaKind) -> Option<Track> {
     let tracks = broadcast.tracks();
     let fits = |track: &&Track| {
@@ -164,11 +159,11 @@ fn choose(broadcast: &Broadcast, kind: MediaKind) -> Option<Track> {
     found.or_else(|| tracks.iter().find(|track| track.kind() == kind)).cloned()
 }
 
-/// A track of sound, and what keeps it being made while the session lives.
+/// An audio track, and the handle that keeps its transcoder running.
 type Sound = (Track, Option<Listening>);
 
-/// The broadcast's sound as Opus, made of AAC where need be; else its own as it is, for which the
-/// answer says what is wrong with it.
+/// The audio as Opus, transcoded from AAC if necessary. Falls back to the original track, so that
+/// the SFU can report why it is unsuitable.
 async fn sound(app: &App, broadcast: &Broadcast) -> Option<Sound> {
     match app.bridges.track(broadcast, AudioTarget::Opus, TRACKS_WAIT).await {
         Some(sound) => Some(sound),
@@ -176,37 +171,35 @@ async fn sound(app: &App, broadcast: &Broadcast) -> Option<Sound> {
     }
 }
 
-/// Whether keyframes alone are something to see: some streams have one at their start, and none for minutes.
+/// Whether keyframe-only mode is useful: some streams have no keyframe for minutes after the first.
 fn has_keyframes(track: &Track) -> bool {
     track.window().iter().filter(|group| group.header().independent).nth(1).is_some()
 }
 
-/// Whether a session would get anything of this track. Sound is transcoded where need be.
+/// Whether a session could receive this track. Audio can always be transcoded.
 fn can_come(track: &Track) -> bool {
     let carried = |codec: &Codec| track.kind() == MediaKind::Audio || layers::carried(codec);
     !track.is_finished() && track.config().is_some_and(|config| carried(&config.codec))
 }
 
-/// What a session is sent.
+/// The media that a session receives.
 struct Sent {
     broadcast: Broadcast,
-    /// Where it is shown one of the broadcast's layers.
+    /// Set if the session receives video.
     screen: Option<Arc<Screen>>,
     climb: Climb,
     strain: Strain,
-    /// Whether it is sent keyframes alone.
     thin: bool,
-    /// Since when the picture stands while another one goes on.
+    /// Since when the video has been stalled while another track continues.
     stands: Option<Instant>,
     audio: Option<Sound>,
-    /// What it asked for when there was none.
+    /// Media kinds that the player requested but the stream did not have.
     lacks: Vec<MediaKind>,
 }
 
 impl Sent {
-    /// Has transcoded sound go on being made. The stream may have come to this node, which then makes
-    /// it itself. A session that went without, as there were too many such tracks, is to have it when there
-    /// is room.
+    /// Keeps audio transcoding running. It moves here if this node becomes the stream's owner. Also
+    /// retries for a session that got no audio because the transcoder limit was reached.
     fn keep_sound(&mut self, app: &App, stream: &StreamName) {
         let unheard = self.is_unheard();
         if let Some((track, listening)) = &mut self.audio
@@ -217,15 +210,15 @@ impl Sent {
         }
     }
 
-    /// Whether there is sound that WebRTC cannot carry, of which the session gets nothing.
+    /// Whether the audio is in a codec that WebRTC cannot carry.
     fn is_unheard(&self) -> bool {
         let config = self.audio.as_ref().and_then(|(track, _)| track.config());
         config.is_some_and(|config| !layers::carried(&config.codec))
     }
 
-    /// Why the session would get more by connecting again, if it would.
+    /// Why the session would receive more after reconnecting, if it would.
     fn misses(&mut self, now: Instant) -> Option<&'static str> {
-        // When a publisher resumes, its pictures do not come back at one moment.
+        // When a publisher resumes, its video tracks do not all restart at once.
         let video = self.screen.as_ref().map(|screen| screen.shown());
         let stands = self.screen.as_ref().is_some_and(|screen| self.has_stopped(screen));
         self.stands = self.stands.or(Some(now)).filter(|_| stands);
@@ -242,8 +235,8 @@ impl Sent {
             .then_some("the stream has more to send now; connect again for it")
     }
 
-    /// Whether the picture stands while another one goes on that the session cannot be changed to: another
-    /// camera's, or one in another codec.
+    /// Whether the video is stalled while a track continues that the session cannot switch to:
+    /// another camera, or another codec.
     fn has_stopped(&self, screen: &Screen) -> bool {
         let tracks = self.broadcast.tracks();
         let goes_on = |track: &Track| keeps_up(track, &tracks);
@@ -254,7 +247,7 @@ impl Sent {
         !goes_on(&shown) && !layer.is_some_and(|layer| goes_on(&layer)) && other
     }
 
-    /// Sees how well the picture comes, and with that what the viewer's line bears.
+    /// Adapts the layer limit and keyframe-only mode to the viewer's packet loss.
     async fn weigh(&mut self, sfu: &Weak<Sfu>, session: SessionId, stats: &SessionStats) {
         let Some(screen) = self.screen.as_ref().filter(|_| stats.connected) else { return };
         let (smaller, now) = (screen.smaller(&self.broadcast), Instant::now().into_std());
@@ -270,8 +263,8 @@ impl Sent {
         }
     }
 
-    /// Has the session shown another layer where that is the one to show now; at once where the player
-    /// `wishes` it.
+    /// Switches to the selected layer. If `wishes`, the player asked for it and no upgrade delay
+    /// applies.
     async fn follow(&mut self, sfu: &Weak<Sfu>, session: SessionId, wishes: bool) {
         let Some(screen) = &self.screen else { return };
         let shown = screen.shown();
@@ -288,14 +281,14 @@ impl Sent {
                 tracing::debug!(%session, layer = %layer.name(), "a viewer is sent another layer");
                 screen.shows(layer);
             }
-            // It is looked at again before long.
+            // Retried on the next tick.
             Err(error) => tracing::debug!(%session, %error, "a viewer stays with its layer"),
         }
     }
 }
 
-/// Keeps the session listed and counted until it is over; ends it when it is kicked, and when it
-/// would get a picture by connecting again alone. It must not keep the SFU from shutting down.
+/// Updates a session's layer and counters until it ends. Closes it when it is kicked or must
+/// reconnect to get media. Holds the SFU weakly so as not to block shutdown.
 async fn guard(
     app: Arc<App>,
     sfu: Weak<Sfu>,
@@ -341,7 +334,7 @@ async fn guard(
     tracing::info!(stream = %session.info().stream, session = %id, reason, "WHEP session closed");
 }
 
-/// Waits until the player wishes for another layer.
+/// Waits until the player's layer preference changes.
 async fn changed(wishes: &mut Option<watch::Receiver<Wish>>) {
     if let Some(wishes) = wishes
         && wishes.changed().await.is_ok()
@@ -351,7 +344,7 @@ async fn changed(wishes: &mut Option<watch::Receiver<Wish>>) {
     std::future::pending().await
 }
 
-/// When a session is counted: at the same moments as others.
+/// A counter update interval aligned with those of other sessions.
 fn counting(now: WallTime) -> Interval {
     let ahead = COUNT_STEP_MICROS - now.0.rem_euclid(COUNT_STEP_MICROS);
     let first = Instant::now() + Duration::from_micros(ahead.unsigned_abs());
@@ -428,7 +421,7 @@ mod tests {
         assert!(sent.misses(Instant::now()).unwrap().contains("more"), "sound that came later");
     }
 
-    /// What a session is sent that is shown this track alone.
+    /// A session that receives only `shown`.
     fn sent(broadcast: &Broadcast, shown: Option<Track>) -> Sent {
         Sent {
             broadcast: broadcast.clone(),

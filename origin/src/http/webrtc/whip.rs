@@ -1,6 +1,4 @@
-//! `POST /whip/{stream}`: a publisher's offer becomes a session (RFC 9725).
-//!
-//! Not here: what the sessions of both protocols share (`super`), frames (`ingest::whip`).
+//! `POST /whip/{stream}`: creates a publisher session (RFC 9725). Its frames go to `crate::whip`.
 
 use std::sync::{Arc, Weak};
 
@@ -26,7 +24,7 @@ pub(super) async fn publish(
 ) -> Result<Response, Problem> {
     let app = &request.app;
     let sfu = request.sfu()?;
-    // Asked before the SFU makes a session of the offer; asked again when the stream is taken.
+    // An early check, before the SFU creates a session. The claim checks again.
     let standing = app.streams.may_publish(stream).map_err(refused)?;
     let info = SessionInfo {
         role: Role::Publisher,
@@ -37,8 +35,8 @@ pub(super) async fn publish(
     let session = app.sessions.open(info).map_err(full)?;
     let id = session.id();
     let sink = WhipSink::new(app.clock, offer);
-    // Only an offer that can be answered takes the stream: under the policy "replace" a broken
-    // one must not end the publisher that is there.
+    // Claim the stream only after the offer is accepted: under the "replace" policy, a broken offer
+    // must not evict the current publisher.
     let answer =
         sfu.publish(offer, id, stream, Box::new(sink.clone())).await.map_err(problem_of)?;
     for warning in &answer.warnings {
@@ -66,7 +64,7 @@ pub(super) async fn publish(
     request.created(stream, id, answer.sdp, &answer.etag)
 }
 
-/// A session that is to take its stream.
+/// A session that has yet to claim its stream.
 struct Taking {
     stream: StreamName,
     session: SessionHandle,
@@ -75,7 +73,7 @@ struct Taking {
 }
 
 impl Taking {
-    /// Takes the stream; gives what says that it must let go again, and why.
+    /// Claims the stream. The returned handle signals when and why the publisher must stop.
     async fn take(self, app: &App) -> Result<PublisherControl, PublishError> {
         let publisher = app.streams.publish(&self.stream, &self.session).await?;
         let control = publisher.control();
@@ -84,7 +82,7 @@ impl Taking {
     }
 }
 
-/// Follows a session to its end. It must not keep the SFU from shutting down.
+/// Supervises a session until it ends. Holds the SFU weakly so as not to block shutdown.
 struct Guard {
     app: Arc<App>,
     sfu: Weak<Sfu>,
@@ -93,7 +91,7 @@ struct Guard {
 }
 
 impl Guard {
-    /// Somebody publishes the stream and gives way: but only to one whose media has come.
+    /// Replaces the current publisher, but only once this session delivers media.
     async fn take_with_first_frame(mut self, taking: Taking) {
         let kicked = taking.session.kicked();
         let stream = taking.stream.clone();
@@ -114,12 +112,12 @@ impl Guard {
         }
     }
 
-    /// Ends the session when its publisher must go, and forgets it when it is over.
+    /// Closes the session when its publisher is ended, and unregisters it when it closes.
     async fn run(mut self, publisher: PublisherControl) {
         tokio::select! {
             biased;
             () = publisher.ended.cancelled() => {
-                // Before the goodbye: with that the client asks whether it may come back.
+                // Record this before closing: the client then asks whether it may reconnect.
                 if publisher.reason() == Some(EndReason::Replaced) {
                     self.app.sessions.replaced(self.id);
                 }
@@ -137,7 +135,7 @@ impl Guard {
     }
 }
 
-/// What a client is told when the node has as many sessions as it may.
+/// 503 for a node at its session limit.
 pub(super) fn full(error: OpenError) -> Problem {
     let status = StatusCode::SERVICE_UNAVAILABLE;
     Problem::new(status, "limit-reached", "Limit reached", error.to_string()).retry_after(2)
