@@ -37,6 +37,11 @@ pub mod transcode {
 pub(crate) mod http {
     #[deprecated(note = "use `headwater_hls::service`")]
     pub use headwater_hls::service::{self as hls, Seat};
+
+    pub(crate) mod api {
+        #[deprecated(note = "use `ArrivalView`")]
+        pub use crate::http::api::ArrivalView as ComingView;
+    }
 }
 
 pub(crate) mod ownership {

@@ -22,7 +22,7 @@ pub(super) async fn text(body: Body, timeout: Duration) -> Result<String, Proble
         Problem::new(StatusCode::BAD_REQUEST, "malformed-body", "Malformed body", detail)
     };
     let too_large = || {
-        let detail = format!("the body may have {SDP_BYTES_MAX} bytes at most");
+        let detail = format!("the body exceeds {SDP_BYTES_MAX} bytes");
         let title = "Body too large";
         Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "body-too-large", title, detail)
     };
@@ -32,7 +32,7 @@ pub(super) async fn text(body: Body, timeout: Duration) -> Result<String, Proble
     }
     let limited = Limited::new(body, SDP_BYTES_MAX).collect();
     let collected = tokio::time::timeout(timeout, limited).await.map_err(|_| {
-        let detail = format!("the body did not come within {} s", timeout.as_secs_f32());
+        let detail = format!("the body did not arrive within {} s", timeout.as_secs_f32());
         Problem::new(StatusCode::REQUEST_TIMEOUT, "body-timeout", "Body too slow", detail)
     })?;
     let bytes: Bytes = match collected {
@@ -40,7 +40,7 @@ pub(super) async fn text(body: Body, timeout: Duration) -> Result<String, Proble
         Err(error) if error.is::<LengthLimitError>() => {
             return Err(too_large());
         }
-        Err(_) => return Err(bad("the body broke off")),
+        Err(_) => return Err(bad("the body is truncated")),
     };
     String::from_utf8(bytes.into()).map_err(|_| bad("the body is not UTF-8 text"))
 }

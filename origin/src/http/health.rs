@@ -15,7 +15,7 @@ enum Condition {
 
 #[derive(Default)]
 struct State {
-    parts: BTreeMap<&'static str, Condition>,
+    components: BTreeMap<&'static str, Condition>,
     draining: bool,
 }
 
@@ -49,18 +49,18 @@ impl Report {
 
 impl Health {
     /// Registers a component that must be up before the node is ready.
-    pub fn expect(&self, part: &'static str) {
-        self.0.write().parts.insert(part, Condition::Starting);
+    pub fn expect(&self, component: &'static str) {
+        self.0.write().components.insert(component, Condition::Starting);
     }
 
     /// Marks a component as running.
-    pub fn up(&self, part: &'static str) {
-        self.0.write().parts.insert(part, Condition::Up);
+    pub fn up(&self, component: &'static str) {
+        self.0.write().components.insert(component, Condition::Up);
     }
 
     /// Marks a component as having stopped unexpectedly.
-    pub fn failed(&self, part: &'static str, why: impl Into<String>) {
-        self.0.write().parts.insert(part, Condition::Failed(why.into()));
+    pub fn failed(&self, component: &'static str, why: impl Into<String>) {
+        self.0.write().components.insert(component, Condition::Failed(why.into()));
     }
 
     /// Marks the node as draining: it accepts no new sessions.
@@ -78,11 +78,11 @@ impl Health {
     #[must_use]
     pub fn alive(&self) -> Report {
         let state = self.0.read();
-        let failed = |(part, condition): (&&'static str, &Condition)| match condition {
-            Condition::Failed(why) => Some(format!("{part} has failed: {why}")),
+        let failed = |(component, condition): (&&'static str, &Condition)| match condition {
+            Condition::Failed(why) => Some(format!("{component} has failed: {why}")),
             Condition::Starting | Condition::Up => None,
         };
-        report("failed", state.parts.iter().filter_map(failed).collect())
+        report("failed", state.components.iter().filter_map(failed).collect())
     }
 
     /// Readiness: whether the node should receive traffic.
@@ -93,11 +93,11 @@ impl Health {
         if state.draining {
             reasons.push("the node is draining".to_owned());
         }
-        for (part, condition) in &state.parts {
+        for (component, condition) in &state.components {
             match condition {
                 Condition::Up => {}
-                Condition::Starting => reasons.push(format!("{part} has not started yet")),
-                Condition::Failed(why) => reasons.push(format!("{part} has failed: {why}")),
+                Condition::Starting => reasons.push(format!("{component} has not started yet")),
+                Condition::Failed(why) => reasons.push(format!("{component} has failed: {why}")),
             }
         }
         report("not-ready", reasons)
@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn readiness_waits_for_every_part_and_ends_with_drain_or_failure() {
+    fn readiness_needs_every_component_and_ends_with_drain_or_failure() {
         let health = Health::default();
         health.expect("http");
         health.expect("srt");

@@ -17,7 +17,7 @@ pub(super) struct Requests {
 
 #[derive(Debug, Default)]
 struct State {
-    underway: usize,
+    in_flight: usize,
     /// When the last request ended; `None` while one is in flight.
     idle_since: Option<Instant>,
 }
@@ -29,16 +29,16 @@ impl Requests {
     }
 
     /// Counts a request as in flight until the returned guard is dropped.
-    pub(super) fn begin(self: &Arc<Self>) -> Underway {
+    pub(super) fn begin(self: &Arc<Self>) -> InFlight {
         let mut state = self.state.lock();
-        state.underway += 1;
+        state.in_flight += 1;
         state.idle_since = None;
         self.idle.ends();
-        Underway { of: Arc::clone(self) }
+        InFlight { requests: Arc::clone(self) }
     }
 
-    pub(super) fn underway(&self) -> usize {
-        self.state.lock().underway
+    pub(super) fn in_flight(&self) -> usize {
+        self.state.lock().in_flight
     }
 
     /// Time since the last request ended; `None` during a request and before the first.
@@ -50,18 +50,18 @@ impl Requests {
 
 /// A request whose response has not been sent completely.
 #[derive(Debug)]
-pub(super) struct Underway {
-    of: Arc<Requests>,
+pub(super) struct InFlight {
+    requests: Arc<Requests>,
 }
 
-impl Drop for Underway {
+impl Drop for InFlight {
     fn drop(&mut self) {
-        let mut state = self.of.state.lock();
-        state.underway = state.underway.saturating_sub(1);
-        if state.underway == 0 {
+        let mut state = self.requests.state.lock();
+        state.in_flight = state.in_flight.saturating_sub(1);
+        if state.in_flight == 0 {
             let now = Instant::now();
             state.idle_since = Some(now);
-            self.of.idle.since(now);
+            self.requests.idle.since(now);
         }
     }
 }
@@ -71,13 +71,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_connection_is_idle_from_the_end_of_its_last_body_on() {
+    fn a_connection_is_idle_after_its_last_response() {
         let requests = Arc::new(Requests::new(Idle::new()));
         let later = || Instant::now() + Duration::from_secs(5);
-        assert_eq!(requests.idle_for(later()), None, "not asked anything yet");
+        assert_eq!(requests.idle_for(later()), None, "no request yet");
         let (first, second) = (requests.begin(), requests.begin());
         drop(first);
-        assert_eq!(requests.idle_for(later()), None, "another is under way");
+        assert_eq!(requests.idle_for(later()), None, "another is in flight");
         drop(second);
         assert!(requests.idle_for(later()).unwrap() >= Duration::from_secs(4));
         let _third = requests.begin();

@@ -2,18 +2,20 @@
 
 pub mod api;
 mod body;
+mod body_guard;
 mod direct;
-mod guarded;
+mod early_errors;
+mod errors;
 pub mod health;
-mod held;
-mod hls_demand;
+mod hls_audio;
+mod hyper_connection;
 mod idle;
-mod library;
-mod names;
+mod params;
 pub mod problem;
-mod refusal;
+mod response_budget;
 mod routes;
 pub mod server;
+mod service;
 mod stall;
 pub mod webrtc;
 
@@ -34,7 +36,7 @@ use headwater_media::{StreamName, WallTime};
 use headwater_sfu::Sfu;
 use headwater_transcode::audio::AudioBridges;
 pub use health::Health;
-pub use hls_demand::HlsAudio;
+pub use hls_audio::HlsAudio;
 use http::StatusCode;
 use http::header::{HeaderValue, WWW_AUTHENTICATE};
 use http::request::Parts;
@@ -109,7 +111,7 @@ impl App {
         action: Action,
         stream: Option<&StreamName>,
     ) -> Result<(), Problem> {
-        let token = names::token(parts);
+        let token = params::token(parts);
         let nearness =
             headwater_access::request::nearness(&parts.headers, &parts.uri, &self.access);
         let caller = Caller { peer: peer.ip(), token: token.as_deref(), nearness };

@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_asked_for_is_not_repeated_at_length() {
+    fn long_details_are_truncated() {
         let long = "ä".repeat(DETAIL_BYTES_MAX);
         let problem = Problem::new(StatusCode::NOT_FOUND, "not-found", "Not found", long);
         assert_eq!(problem.detail, "ä".repeat(DETAIL_BYTES_MAX / 2) + "…");

@@ -21,10 +21,10 @@ use serde::Serialize;
 use tower::ServiceExt as _;
 
 use super::health::Report;
-use super::held::{self, Room};
-use super::names::PathOf;
-use super::server::{Peer, Service};
-use super::{App, Problem, api, names, webrtc};
+use super::params::PathParam;
+use super::response_budget::{self, ResponseLimit};
+use super::service::{Peer, Service};
+use super::{App, Problem, api, params, webrtc};
 use crate::assets;
 
 /// `Server` of every response.
@@ -78,7 +78,7 @@ impl Service for Routes {
     }
 
     async fn call(self: Arc<Self>, request: Request<Incoming>) -> Response {
-        let mut response = match names::fields(&request).and_then(|()| names::host(&request)) {
+        let mut response = match params::fields(&request).and_then(|()| params::host(&request)) {
             Ok(()) => self.route(request).await,
             Err(problem) => problem.into_response(),
         };
@@ -89,11 +89,13 @@ impl Service for Routes {
 
 /// The routes served by axum.
 pub(super) fn router(app: &Arc<App>) -> Router {
-    let tells = Router::new().route("/metrics", get(metrics)).merge(api::router());
+    let api_routes = Router::new().route("/metrics", get(metrics)).merge(api::router());
     Router::new()
         .route("/healthz", get(healthz))
         .route("/readyz", get(readyz))
-        .merge(tells.layer(from_fn_with_state(Room::new(app), held::bounded)))
+        .merge(
+            api_routes.layer(from_fn_with_state(ResponseLimit::new(app), response_budget::enforce)),
+        )
         .merge(webrtc::router())
         .route("/", get(page))
         .route("/publish/{*stream}", get(stream_page))
@@ -110,8 +112,8 @@ async fn healthz(State(app): State<Arc<App>>) -> Response {
 }
 
 async fn readyz(State(app): State<Arc<App>>) -> Response {
-    let mut report = app.health.ready().and(api::unready(&app.cluster));
-    if app.health.is_draining() || api::drains(&app.cluster) {
+    let mut report = app.health.ready().and(api::not_ready_reasons(&app.cluster));
+    if app.health.is_draining() || api::is_draining(&app.cluster) {
         report.status = "draining";
     }
     let mut answer = health(&app, report);
@@ -122,7 +124,7 @@ async fn readyz(State(app): State<Arc<App>>) -> Response {
 
 /// The body of a health response.
 #[derive(Serialize)]
-struct Condition {
+struct HealthBody {
     #[serde(flatten)]
     report: Report,
     /// The node's clock, from which pages compute latency.
@@ -133,7 +135,7 @@ fn health(app: &App, report: Report) -> Response {
     let status = if report.is_ok() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     let no_store = [(CACHE_CONTROL, "no-store")];
     let time = app.clock.now().to_rfc3339_millis();
-    (status, no_store, axum::Json(Condition { report, time })).into_response()
+    (status, no_store, axum::Json(HealthBody { report, time })).into_response()
 }
 
 async fn metrics(
@@ -149,14 +151,14 @@ async fn metrics(
 }
 
 /// A page whose path contains a stream name.
-async fn stream_page(path: PathOf, uri: Uri, headers: HeaderMap) -> Result<Response, Problem> {
-    let name = names::path(path)?;
-    names::stream(name.strip_suffix('/').unwrap_or(&name))?;
+async fn stream_page(path: PathParam, uri: Uri, headers: HeaderMap) -> Result<Response, Problem> {
+    let name = params::path(path)?;
+    params::stream(name.strip_suffix('/').unwrap_or(&name))?;
     page(uri, headers).await
 }
 
 async fn page(uri: Uri, headers: HeaderMap) -> Result<Response, Problem> {
-    let Some(asset) = assets::find(uri.path()) else { return Err(nothing_at(&uri)) };
+    let Some(asset) = assets::find(uri.path()) else { return Err(not_found(&uri)) };
     Ok(assets::respond(asset, &headers).map(Body::from))
 }
 
@@ -173,10 +175,10 @@ async fn fallback(
     if parts.method == Method::OPTIONS {
         return alive();
     }
-    nothing_at(&parts.uri).into_response()
+    not_found(&parts.uri).into_response()
 }
 
-fn nothing_at(uri: &Uri) -> Problem {
+fn not_found(uri: &Uri) -> Problem {
     let detail = format!("there is nothing at {}", uri.path());
     Problem::new(StatusCode::NOT_FOUND, "not-found", "Not found", detail)
 }
@@ -185,7 +187,7 @@ async fn wrong_method(method: Method) -> Response {
     if method == Method::OPTIONS {
         return alive();
     }
-    let detail = "this resource does not take this method; see the header Allow";
+    let detail = "this resource does not support this method; see the Allow header";
     let status = StatusCode::METHOD_NOT_ALLOWED;
     Problem::new(status, "method-not-allowed", "Wrong method", detail).into_response()
 }

@@ -8,30 +8,30 @@ use std::time::{Duration, Instant};
 use axum::body::{Body, HttpBody as _};
 use parking_lot::Mutex;
 
-use super::guarded::{Guard, guarded};
-use super::idle::Underway;
+use super::body_guard::{Guard, guarded};
+use super::idle::InFlight;
 
 /// Minimum average read rate after the initial timeout. A slower client could only play audio,
 /// whose responses are small.
-const TAKEN_BYTES_A_SECOND: u32 = 64 << 10;
+const MIN_BYTES_PER_SECOND: u32 = 64 << 10;
 
 /// Extra time allowed for a response of this size.
 pub(super) fn time_for(bytes: usize) -> Duration {
-    Duration::from_secs(bytes as u64) / TAKEN_BYTES_A_SECOND
+    Duration::from_secs(bytes as u64) / MIN_BYTES_PER_SECOND
 }
 
 /// The response bodies of one connection.
 #[derive(Debug)]
 pub(super) struct Bodies {
     /// Maximum time a client may read nothing.
-    patience: Duration,
+    timeout: Duration,
     open: Mutex<Open>,
 }
 
 /// Bodies being sent. Finished ones are pruned when the list reaches `prune_at`.
 #[derive(Debug)]
 struct Open {
-    bodies: Vec<Weak<Mutex<Handed>>>,
+    bodies: Vec<Weak<Mutex<Backlog>>>,
     prune_at: usize,
 }
 
@@ -39,7 +39,7 @@ struct Open {
 const PRUNE_MIN: usize = 64;
 
 impl Open {
-    fn push(&mut self, body: Weak<Mutex<Handed>>) {
+    fn push(&mut self, body: Weak<Mutex<Backlog>>) {
         if self.bodies.len() >= self.prune_at {
             self.bodies.retain(|body| body.strong_count() > 0);
             self.prune_at = (2 * self.bodies.len()).max(PRUNE_MIN);
@@ -49,18 +49,18 @@ impl Open {
 }
 
 impl Bodies {
-    pub(super) fn new(patience: Duration) -> Self {
+    pub(super) fn new(timeout: Duration) -> Self {
         let open = Open { bodies: Vec::new(), prune_at: PRUNE_MIN };
-        Self { patience, open: Mutex::new(open) }
+        Self { timeout, open: Mutex::new(open) }
     }
 
     /// Watches a response body. The request stays in flight until the body is sent.
-    pub(super) fn watch(&self, body: Body, underway: Underway) -> Body {
+    pub(super) fn watch(&self, body: Body, in_flight: InFlight) -> Body {
         if body.is_end_stream() {
             return body;
         }
-        let watched = Watched::new(self.patience, underway);
-        self.open.lock().push(Arc::downgrade(&watched.handed));
+        let watched = Watched::new(self.timeout, in_flight);
+        self.open.lock().push(Arc::downgrade(&watched.backlog));
         guarded(body, watched)
     }
 
@@ -68,10 +68,10 @@ impl Bodies {
     pub(super) fn stalled(&self) -> usize {
         let now = Instant::now();
         let mut stalled = 0;
-        self.open.lock().bodies.retain(|handed| {
-            let Some(handed) = handed.upgrade() else { return false };
-            let handed = handed.lock();
-            stalled += usize::from(handed.bytes > 0 && handed.until < now);
+        self.open.lock().bodies.retain(|backlog| {
+            let Some(backlog) = backlog.upgrade() else { return false };
+            let backlog = backlog.lock();
+            stalled += usize::from(backlog.bytes > 0 && backlog.deadline < now);
             true
         });
         stalled
@@ -80,47 +80,47 @@ impl Bodies {
 
 /// The part of a body that is queued in hyper and not yet written.
 #[derive(Debug)]
-struct Handed {
+struct Backlog {
     bytes: usize,
     /// Extended by any time during which nothing was queued.
-    until: Instant,
-    none_since: Instant,
+    deadline: Instant,
+    empty_since: Instant,
 }
 
 struct Watched {
-    patience: Duration,
-    handed: Arc<Mutex<Handed>>,
-    _underway: Underway,
+    timeout: Duration,
+    backlog: Arc<Mutex<Backlog>>,
+    _in_flight: InFlight,
 }
 
 impl Watched {
-    fn new(patience: Duration, underway: Underway) -> Self {
+    fn new(timeout: Duration, in_flight: InFlight) -> Self {
         let now = Instant::now();
-        let handed = Handed { bytes: 0, until: now + patience, none_since: now };
-        Self { patience, handed: Arc::new(Mutex::new(handed)), _underway: underway }
+        let backlog = Backlog { bytes: 0, deadline: now + timeout, empty_since: now };
+        Self { timeout, backlog: Arc::new(Mutex::new(backlog)), _in_flight: in_flight }
     }
 }
 
 impl Guard for Watched {
-    fn gave(&self, bytes: usize) {
+    fn queued(&self, bytes: usize) {
         let now = Instant::now();
-        let mut handed = self.handed.lock();
-        if handed.bytes == 0 {
-            let idle = now.saturating_duration_since(handed.none_since);
-            handed.until += idle;
+        let mut backlog = self.backlog.lock();
+        if backlog.bytes == 0 {
+            let idle = now.saturating_duration_since(backlog.empty_since);
+            backlog.deadline += idle;
         }
-        handed.bytes += bytes;
+        backlog.bytes += bytes;
         // Each chunk adds only its own time; otherwise an occasional read would avoid the deadline
         // forever.
-        let until = handed.until + time_for(bytes);
-        handed.until = until.min(now + self.patience + time_for(handed.bytes));
+        let deadline = backlog.deadline + time_for(bytes);
+        backlog.deadline = deadline.min(now + self.timeout + time_for(backlog.bytes));
     }
 
     fn sent(&self, bytes: usize) {
-        let mut handed = self.handed.lock();
-        handed.bytes = handed.bytes.saturating_sub(bytes);
-        if handed.bytes == 0 {
-            handed.none_since = Instant::now();
+        let mut backlog = self.backlog.lock();
+        backlog.bytes = backlog.bytes.saturating_sub(bytes);
+        if backlog.bytes == 0 {
+            backlog.empty_since = Instant::now();
         }
     }
 }
@@ -140,60 +140,60 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_body_stalls_when_its_bytes_are_not_taken_and_not_when_it_waits_itself() {
-        let (patience, requests) = (Duration::from_millis(50), requests());
-        let bodies = Bodies::new(patience);
+    async fn a_body_stalls_only_while_queued_bytes_are_unread() {
+        let (timeout, requests) = (Duration::from_millis(50), requests());
+        let bodies = Bodies::new(timeout);
         let (sender, receiver) = tokio::sync::mpsc::channel::<Result<Frame<Bytes>, axum::Error>>(1);
         let stream = futures_util::stream::unfold(receiver, |mut receiver| async {
             Some((receiver.recv().await?, receiver))
         });
         let mut body = bodies.watch(Body::new(StreamBody::new(stream)), requests.begin());
-        std::thread::sleep(patience * 2);
-        assert_eq!(bodies.stalled(), 0, "not begun");
+        std::thread::sleep(timeout * 2);
+        assert_eq!(bodies.stalled(), 0, "nothing queued yet");
         sender.send(Ok(Frame::data(Bytes::from_static(b"a")))).await.unwrap();
-        let piece = body.frame().await.unwrap().unwrap();
+        let chunk = body.frame().await.unwrap().unwrap();
         drop((sender, body));
-        std::thread::sleep(patience * 2);
-        assert_eq!((bodies.stalled(), requests.underway()), (1, 1), "in a queue, and not taken");
-        drop(piece);
-        assert_eq!((bodies.stalled(), requests.underway()), (0, 0));
-        assert!(bodies.open.lock().bodies.is_empty(), "forgotten");
+        std::thread::sleep(timeout * 2);
+        assert_eq!((bodies.stalled(), requests.in_flight()), (1, 1), "queued but not read");
+        drop(chunk);
+        assert_eq!((bodies.stalled(), requests.in_flight()), (0, 0));
+        assert!(bodies.open.lock().bodies.is_empty(), "pruned");
     }
 
     #[test]
-    fn a_client_has_time_for_each_piece_and_saves_none() {
-        let second = TAKEN_BYTES_A_SECOND as usize;
-        let patience = Duration::from_secs(30);
+    fn each_chunk_extends_the_deadline_without_building_credit() {
+        let second = MIN_BYTES_PER_SECOND as usize;
+        let timeout = Duration::from_secs(30);
         let watched = |bytes| {
-            let watched = Watched::new(patience, requests().begin());
-            watched.gave(bytes);
+            let watched = Watched::new(timeout, requests().begin());
+            watched.queued(bytes);
             watched
         };
         let left = |watched: &Watched| {
-            let until = watched.handed.lock().until;
-            until.saturating_duration_since(Instant::now()).as_secs_f32().round()
+            let deadline = watched.backlog.lock().deadline;
+            deadline.saturating_duration_since(Instant::now()).as_secs_f32().round()
         };
         // Whether the client reads almost nothing or catches up late, each chunk adds one second.
         for kept in [0, second] {
             let slow = watched(second + kept);
-            slow.handed.lock().until -= patience;
+            slow.backlog.lock().deadline -= timeout;
             slow.sent(second);
-            slow.gave(second);
+            slow.queued(second);
             assert_eq!(left(&slow), 2.0 + (kept / second) as f32);
         }
         // A fast start earns no credit.
         let quick = watched(second * 2);
         for _ in 0..100 {
             quick.sent(second);
-            quick.gave(second);
+            quick.queued(second);
         }
         assert_eq!(left(&quick), 32.0);
         // The node had nothing to send for ten seconds.
         let waited = watched(second);
-        waited.handed.lock().until -= patience;
+        waited.backlog.lock().deadline -= timeout;
         waited.sent(second);
-        waited.handed.lock().none_since -= Duration::from_secs(10);
-        waited.gave(second);
+        waited.backlog.lock().empty_since -= Duration::from_secs(10);
+        waited.queued(second);
         assert_eq!(left(&waited), 12.0);
     }
 

@@ -1,8 +1,8 @@
 //! WHIP ingest: passes a session's frames from the SFU's threads to its [`Publisher`]. Frames are
 //! timed by their capture times, which are aligned across tracks. Signalling is in `http::webrtc`.
 
-mod decoder;
-mod lines;
+mod parser;
+mod sdp;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -19,30 +19,30 @@ use headwater_sfu::{
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use self::decoder::{Decoder, Unit};
-use self::lines::{Line, accepted_lines, makes_keyframes_on_request, parameter_sets};
+use self::parser::{FrameParser, Unit};
+use self::sdp::{MediaLine, accepted_lines, parameter_sets, sends_keyframes_on_request};
 
 /// Receives a session's frames. Clones share state: the SFU has one, the HTTP handler another.
 #[derive(Clone)]
 pub struct WhipSink {
     clock: Clock,
-    obliging: bool,
+    keyframes_on_request: bool,
     /// The offer's parameter sets, by m-line.
     sets: Arc<[Vec<Vec<u8>>]>,
     state: Arc<Mutex<State>>,
-    came: Arc<Notify>,
+    arrived: Arc<Notify>,
 }
 
 /// Frames buffered during a claim, which takes about 100 ms: four seconds of 30 fps video with
 /// audio.
-const HELD_FRAMES_MAX: usize = 384;
+const PENDING_FRAMES_MAX: usize = 384;
 /// Bytes buffered during a claim: 1.3 seconds at the default maximum publisher bitrate.
-const HELD_BYTES_MAX: usize = 16 << 20;
+const PENDING_BYTES_MAX: usize = 16 << 20;
 
 enum State {
     /// The stream is not claimed yet: the offer is being answered, or the current publisher stays
     /// until media arrives. Frames are buffered, starting with a keyframe.
-    Answering(Held),
+    Answering(Pending),
     Live(Box<Live>),
     Closed,
 }
@@ -52,24 +52,24 @@ struct Live {
     session: SessionHandle,
     tracks: Vec<Track>,
     sets: Arc<[Vec<Vec<u8>>]>,
-    refreshes: bool,
+    warned_of_intra_refresh: bool,
     /// A keyframe lost its first slice, which the RTP layer cannot detect, so request another.
-    torn: bool,
+    needs_keyframe: bool,
 }
 
 /// Frames received before the stream was claimed.
 #[derive(Default)]
-struct Held {
+struct Pending {
     frames: Vec<IncomingFrame>,
     bytes: usize,
     /// The buffer overflowed. Later frames are dropped too, since their keyframe is gone.
     full: bool,
 }
 
-impl Held {
+impl Pending {
     fn keep(&mut self, frame: IncomingFrame) {
         let bytes = self.bytes.saturating_add(frame.data.len());
-        self.full |= self.frames.len() >= HELD_FRAMES_MAX || bytes > HELD_BYTES_MAX;
+        self.full |= self.frames.len() >= PENDING_FRAMES_MAX || bytes > PENDING_BYTES_MAX;
         if self.full {
             let dropped = 1 + std::mem::take(&mut self.frames).len() as u64;
             metrics::counter!("headwater_ingest_dropped_total", "reason" => "before_claim")
@@ -83,45 +83,58 @@ impl Held {
 
 /// One encoded stream of the session.
 struct Track {
-    line: Line,
+    line: MediaLine,
     /// Its RTP source, known from the first frame.
     slot: Option<TrackSlot>,
     id: TrackId,
-    decoder: Option<(IncomingCodec, Decoder)>,
+    parser: Option<(IncomingCodec, FrameParser)>,
     /// A frame is missing, so nothing can be decoded until the next keyframe.
-    broken: bool,
+    awaits_keyframe: bool,
 }
 
 impl WhipSink {
     /// A sink for a session whose `offer` is about to be answered.
     #[must_use]
     pub fn new(clock: Clock, offer: &str) -> Self {
-        let state = Arc::new(Mutex::new(State::Answering(Held::default())));
-        let obliging = makes_keyframes_on_request(offer);
+        let state = Arc::new(Mutex::new(State::Answering(Pending::default())));
+        let keyframes_on_request = sends_keyframes_on_request(offer);
         let sets = parameter_sets(offer).into();
-        Self { clock, obliging, sets, state, came: Arc::default() }
+        Self { clock, keyframes_on_request, sets, state, arrived: Arc::default() }
     }
 
     /// Starts publishing once the stream is claimed, beginning with the buffered frames. `answer`
     /// is the SDP answer, which lists the tracks.
     pub fn begin(&self, mut publisher: Publisher, session: SessionHandle, answer: &str) {
-        if self.obliging {
+        if self.keyframes_on_request {
             publisher.set_keyframes_on_request();
         }
         let mut tracks = Vec::new();
         for line in accepted_lines(answer) {
             match publisher.add_track(line.kind) {
-                Ok(id) => tracks.push(Track { line, slot: None, id, decoder: None, broken: false }),
-                Err(error) => tracing::warn!(session = %session.id(), %error, "no track"),
+                Ok(id) => tracks.push(Track {
+                    line,
+                    slot: None,
+                    id,
+                    parser: None,
+                    awaits_keyframe: false,
+                }),
+                Err(error) => tracing::warn!(session = %session.id(), %error, "cannot add a track"),
             }
         }
         let mut state = self.state.lock();
-        if let State::Answering(held) = &mut *state {
-            let held = std::mem::take(held);
+        if let State::Answering(pending) = &mut *state {
+            let pending = std::mem::take(pending);
             let sets = Arc::clone(&self.sets);
-            let mut live =
-                Box::new(Live { publisher, session, tracks, sets, refreshes: false, torn: false });
-            let taken = held.frames.into_iter().try_for_each(|frame| live.frame(self.clock, frame));
+            let mut live = Box::new(Live {
+                publisher,
+                session,
+                tracks,
+                sets,
+                warned_of_intra_refresh: false,
+                needs_keyframe: false,
+            });
+            let taken =
+                pending.frames.into_iter().try_for_each(|frame| live.frame(self.clock, frame));
             // After an error, the next frame closes the session.
             *state = taken.map_or(State::Closed, |()| State::Live(live));
         }
@@ -129,7 +142,7 @@ impl WhipSink {
 
     /// Waits for a frame to arrive before the stream is claimed.
     pub async fn first_frame(&self) {
-        self.came.notified().await;
+        self.arrived.notified().await;
     }
 
     /// Returns the live state so that it is dropped outside the lock.
@@ -146,9 +159,9 @@ impl PublisherSink for WhipSink {
         let mut state = self.state.lock();
         match &mut *state {
             State::Live(live) => live.frame(self.clock, frame),
-            State::Answering(held) => {
-                held.keep(frame);
-                self.came.notify_one();
+            State::Answering(pending) => {
+                pending.keep(frame);
+                self.arrived.notify_one();
                 Ok(())
             }
             State::Closed => Err(SinkClosed),
@@ -158,8 +171,8 @@ impl PublisherSink for WhipSink {
     fn wants_keyframe(&mut self, now: Instant) -> bool {
         match &mut *self.state.lock() {
             State::Live(live) => {
-                let torn = std::mem::take(&mut live.torn);
-                live.publisher.wants_keyframe(self.clock.at(now)) || torn
+                let needs_keyframe = std::mem::take(&mut live.needs_keyframe);
+                live.publisher.wants_keyframe(self.clock.at(now)) || needs_keyframe
             }
             State::Answering(_) | State::Closed => false,
         }
@@ -198,36 +211,37 @@ impl Live {
     fn take(&mut self, clock: Clock, frame: IncomingFrame) -> Result<bool, PushError> {
         let Some(at) = self.track(&frame)? else { return Ok(false) };
         let Some(track) = self.tracks.get_mut(at) else { return Err(PushError::NoTrack) };
-        if !matches!(&track.decoder, Some((codec, _)) if *codec == frame.codec) {
+        if !matches!(&track.parser, Some((codec, _)) if *codec == frame.codec) {
             let sets = self.sets.get(frame.track.line).map_or(&[][..], Vec::as_slice);
-            track.decoder = Some((frame.codec, Decoder::new(frame.codec, sets)));
+            track.parser = Some((frame.codec, FrameParser::new(frame.codec, sets)));
         }
-        let Some((_, decoder)) = &mut track.decoder else { return Err(PushError::NoTrack) };
+        let Some((_, parser)) = &mut track.parser else { return Err(PushError::NoTrack) };
         if !frame.contiguous && track.line.kind == MediaKind::Video {
-            decoder.reset();
-            track.broken = true;
+            parser.reset();
+            track.awaits_keyframe = true;
         }
         let time = MediaTime::new(frame.capture.micros(), ClockRate::MICROS);
-        let mut is_whole = true;
-        if decoder.has_intra_refresh() && !std::mem::replace(&mut self.refreshes, true) {
+        let mut is_complete = true;
+        if parser.has_intra_refresh() && !std::mem::replace(&mut self.warned_of_intra_refresh, true)
+        {
             self.publisher.warn_of_intra_refresh();
         }
-        for unit in decoder.take(&frame.data, FrameStamp { pts: time, dts: time }) {
-            is_whole &= match unit {
+        for unit in parser.take(&frame.data, FrameStamp { pts: time, dts: time }) {
+            is_complete &= match unit {
                 Ok(unit) => self.push(clock, at, &frame, unit)?,
                 Err(error) => self.unusable(at, &frame, &error),
             };
         }
-        Ok(is_whole)
+        Ok(is_complete)
     }
 
     fn unusable(&mut self, at: usize, frame: &IncomingFrame, error: &CodecError) -> bool {
-        tracing::debug!(session = %self.session.id(), %error, "an unusable frame");
+        tracing::debug!(session = %self.session.id(), %error, "dropped a malformed frame");
         metrics::counter!("headwater_whip_frames_unusable_total").increment(1);
         if let Some(track) = self.tracks.get_mut(at) {
-            track.broken |= track.line.kind == MediaKind::Video;
+            track.awaits_keyframe |= track.line.kind == MediaKind::Video;
         }
-        self.torn |= frame.keyframe && *error == CodecError::Headless;
+        self.needs_keyframe |= frame.keyframe && *error == CodecError::Headless;
         false
     }
 
@@ -243,8 +257,8 @@ impl Live {
         let Some(FrameStamp { pts, dts }) = unit.stamp.filter(|_| !unit.payload.is_empty()) else {
             return Ok(false);
         };
-        track.broken &= !unit.keyframe;
-        if track.broken {
+        track.awaits_keyframe &= !unit.keyframe;
+        if track.awaits_keyframe {
             metrics::counter!("headwater_whip_frames_undecodable_total").increment(1);
             return Ok(false);
         }
@@ -271,7 +285,7 @@ impl Live {
             return Ok(Some(at));
         }
         let announced = |track: &Track| {
-            track.slot.is_none() && track.line.takes(slot.line, slot.rid.as_deref())
+            track.slot.is_none() && track.line.is_primary(slot.line, slot.rid.as_deref())
         };
         if let Some(at) = self.tracks.iter().position(announced) {
             if let Some(track) = self.tracks.get_mut(at) {
@@ -281,19 +295,19 @@ impl Live {
         }
         let of_line =
             |track: &&Track| track.line.kind == slot.kind && track.line.index == slot.line;
-        let picture = self.tracks.iter().find(of_line).map(|track| track.id);
-        let id = if let Some(picture) = picture.filter(|_| slot.kind == MediaKind::Video) {
+        let source = self.tracks.iter().find(of_line).map(|track| track.id);
+        let id = if let Some(source) = source.filter(|_| slot.kind == MediaKind::Video) {
             let sets = self.sets.get(slot.line).map_or(&[][..], Vec::as_slice);
-            let Some(size) = Decoder::size(frame.codec, sets, &frame.data) else {
+            let Some(size) = FrameParser::size(frame.codec, sets, &frame.data) else {
                 return Ok(None);
             };
-            self.publisher.add_layer(picture, size)?
+            self.publisher.add_layer(source, size)?
         } else {
             self.publisher.add_track(slot.kind)?
         };
-        let line = Line { kind: slot.kind, index: slot.line, first_layer: None };
+        let line = MediaLine { kind: slot.kind, index: slot.line, first_layer: None };
         let slot = Some(slot.clone());
-        self.tracks.push(Track { line, slot, id, decoder: None, broken: false });
+        self.tracks.push(Track { line, slot, id, parser: None, awaits_keyframe: false });
         Ok(Some(self.tracks.len() - 1))
     }
 }
@@ -311,7 +325,7 @@ mod tests {
 
     use super::*;
 
-    fn sound(clock: Clock, n: i64, size: usize) -> IncomingFrame {
+    fn audio_frame(clock: Clock, n: i64, size: usize) -> IncomingFrame {
         let mut data = vec![0; size];
         data[0] = 0xfc;
         IncomingFrame {
@@ -328,7 +342,7 @@ mod tests {
     }
 
     /// How many of the frames sent before the claim reach the stream.
-    async fn taken_of(frames: i64, size: usize) -> u64 {
+    async fn published_of(frames: i64, size: usize) -> u64 {
         let (clock, sessions) = (Clock::start(), Sessions::new(Clock::start(), 10));
         let streams = Streams::new(clock, StreamsOptions::default(), Standalone::new(), NoUpstream);
         let stream = StreamName::parse("cam").unwrap();
@@ -338,7 +352,7 @@ mod tests {
         let counters = Arc::clone(session.counters());
         let mut sink = WhipSink::new(clock, "");
         for n in 0..frames {
-            sink.frame(sound(clock, n, size)).unwrap();
+            sink.frame(audio_frame(clock, n, size)).unwrap();
         }
         sink.first_frame().await;
         let publisher = streams.publish(&stream, &session).await.unwrap();
@@ -348,9 +362,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_comes_while_the_stream_is_asked_for_goes_first_unless_it_is_too_much() {
-        assert_eq!(taken_of(50, 100).await, 50);
-        assert_eq!(taken_of(1 + HELD_FRAMES_MAX as i64, 100).await, 0, "too many frames");
-        assert_eq!(taken_of(40, HELD_BYTES_MAX / 32).await, 0, "too many bytes");
+    async fn frames_received_during_the_claim_are_published_up_to_a_limit() {
+        assert_eq!(published_of(50, 100).await, 50);
+        assert_eq!(published_of(1 + PENDING_FRAMES_MAX as i64, 100).await, 0, "too many frames");
+        assert_eq!(published_of(40, PENDING_BYTES_MAX / 32).await, 0, "too many bytes");
     }
 }

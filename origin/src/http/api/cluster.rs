@@ -20,13 +20,13 @@ use http::request::Parts;
 use serde::Deserialize;
 
 use super::view::{ClusterNodeView, ClusterView, JoinTokenView};
-use super::{Onlooker, Operator, invalid, json, tree};
+use super::{Operator, Reader, invalid, json};
 use crate::config::{Input, NodeRole, Value};
-use crate::http::names::{self, PathOf};
+use crate::http::params::{self, PathParam};
 use crate::http::{App, Problem};
 
 /// Default lifetime of a join token.
-const TOKEN_LIFE: Duration = Duration::from_secs(3_600);
+const TOKEN_LIFETIME: Duration = Duration::from_secs(3_600);
 
 /// `Retry-After` without a quorum: an election is over by then.
 const RETRY_SECONDS: u32 = 1;
@@ -35,32 +35,31 @@ pub(super) fn router() -> Router<Arc<App>> {
     Router::new()
         .route("/api/v1/cluster", get(status))
         .route("/api/v1/cluster/join-tokens", post(join_token))
-        .route("/api/v1/cluster/tree", put(tree::set))
         .route("/api/v1/cluster/nodes/{node}", delete(remove))
         .route("/api/v1/cluster/nodes/{node}/drain", put(drain).delete(end_drain))
 }
 
 /// Why this node is not participating in its cluster; empty if it is.
-pub(in crate::http) fn unready(cluster: &Cluster) -> Vec<String> {
+pub(in crate::http) fn not_ready_reasons(cluster: &Cluster) -> Vec<String> {
     if let Some(fault) = cluster.fault().borrow().as_ref() {
         return vec![format!("cluster: {fault}")];
     }
     let view = cluster.view().borrow().clone();
     let own = view.node(cluster.node());
     let joined = own.filter(|own| own.info.incarnation == cluster.incarnation());
-    let standing = match joined.map(|own| own.state()) {
+    let reason = match joined.map(|own| own.state()) {
         None => Some(
-            "the node has not joined its cluster yet: no majority has answered it. Start the other origins, or \
+            "the node has not joined its cluster yet: no majority is reachable. Start the other origins, or \
              see `headwater cluster recover`",
         ),
         Some(NodeState::Draining) => Some("the cluster drains the node"),
         Some(NodeState::Up | NodeState::Down) => None,
     };
-    standing.map(str::to_owned).into_iter().collect()
+    reason.map(str::to_owned).into_iter().collect()
 }
 
 /// Whether the cluster is draining this node or has removed it, so that players should move.
-pub(in crate::http) fn drains(cluster: &Cluster) -> bool {
+pub(in crate::http) fn is_draining(cluster: &Cluster) -> bool {
     if *cluster.fault().borrow() == Some(Fault::Removed) {
         return true;
     }
@@ -69,11 +68,11 @@ pub(in crate::http) fn drains(cluster: &Cluster) -> bool {
     view.node(cluster.node()).is_some_and(|own| own.state() == NodeState::Draining)
 }
 
-async fn status(Onlooker { app, .. }: Onlooker) -> Result<Response, Problem> {
-    let quorum = app.quorum.ask(&app.cluster).await;
+async fn status(Reader { app, .. }: Reader) -> Result<Response, Problem> {
+    let quorum = app.quorum.check(&app.cluster).await;
     let status = app.cluster.status();
     let view = app.cluster.view().borrow().clone();
-    let (tree, objection) = app.bridge.tree_options(&view);
+    let (tree, warning) = app.bridge.tree_options(&view);
     let urls = |id| view.node(id).map(|node| node.info.http.clone()).unwrap_or_default();
     let nodes = status.nodes.into_iter();
     Ok(json(ClusterView {
@@ -86,7 +85,7 @@ async fn status(Onlooker { app, .. }: Onlooker) -> Result<Response, Problem> {
         fault: status.fault,
         gateways: tree.gateways,
         max_children: tree.max_children,
-        warning: objection,
+        warning,
         fed_by: status.fed_by.map(|origin| origin.0),
         nodes: nodes.map(|node| ClusterNodeView { http: urls(node.id), node }).collect(),
     }))
@@ -107,9 +106,9 @@ async fn join_token(
     parts: Parts,
     body: Body,
 ) -> Result<Response, Problem> {
-    let (role, life) = guest(&app, &parts, body).await?;
+    let (role, lifetime) = token_request(&app, &parts, body).await?;
     if app.cluster.local_address().is_none() {
-        let detail = "no node can join this one: its cluster port is off ([cluster] enabled), or was taken when it \
+        let detail = "no node can join this one: its cluster port is off ([cluster] enabled), or was in use when it \
                       started ([cluster] listen)";
         return Err(Problem::new(
             StatusCode::CONFLICT,
@@ -118,13 +117,13 @@ async fn join_token(
             detail,
         ));
     }
-    let token = app.cluster.join_token(role, life).await.map_err(|error| match error {
-        TokenError::Propose(error) => undecided(&error),
+    let token = app.cluster.join_token(role, lifetime).await.map_err(|error| match error {
+        TokenError::Propose(error) => proposal_problem(&error),
         TokenError::Refused(refusal) => refused(&refusal),
         other => failed(other.to_string()),
     })?;
-    tracing::info!(peer = %peer, ?role, life_seconds = life.as_secs(), "made a join token");
-    let micros = i64::try_from(life.as_micros()).unwrap_or(i64::MAX);
+    tracing::info!(peer = %peer, ?role, life_seconds = lifetime.as_secs(), "created a join token");
+    let micros = i64::try_from(lifetime.as_micros()).unwrap_or(i64::MAX);
     let answer = JoinTokenView {
         token: token.to_string(),
         expires: app.clock.now().plus_micros(micros).to_rfc3339_millis(),
@@ -134,70 +133,71 @@ async fn join_token(
 }
 
 /// Parses the requested role and lifetime.
-async fn guest(app: &App, parts: &Parts, body: Body) -> Result<(Role, Duration), Problem> {
+async fn token_request(app: &App, parts: &Parts, body: Body) -> Result<(Role, Duration), Problem> {
     let request: TokenRequest = super::request(app, parts, body).await?;
     let role = request
         .role
         .as_deref()
         .map_or(Some(NodeRole::Origin), |role| NodeRole::read(Input::Text(role)));
     let role = role.ok_or_else(|| invalid(format!("role: expected {}", NodeRole::allowed())))?;
-    let life = request.expires.as_deref().map_or(Some(TOKEN_LIFE), |expires| {
-        Duration::read(Input::Text(expires)).filter(|life| !life.is_zero())
+    let lifetime = request.expires.as_deref().map_or(Some(TOKEN_LIFETIME), |expires| {
+        Duration::read(Input::Text(expires)).filter(|lifetime| !lifetime.is_zero())
     });
-    let life = life.ok_or_else(|| invalid(format!("expires: expected {}", Duration::allowed())))?;
-    Ok((role.into(), life))
+    let lifetime =
+        lifetime.ok_or_else(|| invalid(format!("expires: expected {}", Duration::allowed())))?;
+    Ok((role.into(), lifetime))
 }
 
-async fn drain(Operator { app, peer }: Operator, path: PathOf) -> Result<Response, Problem> {
-    let node = named(&app, path)?;
-    done(app.cluster.drain(node).await)?;
-    tracing::info!(%node, peer = %peer, "the node drains: asked for through the API");
+async fn drain(Operator { app, peer }: Operator, path: PathParam) -> Result<Response, Problem> {
+    let node = node_in_path(&app, path)?;
+    check_proposal(app.cluster.drain(node).await)?;
+    tracing::info!(%node, peer = %peer, "draining the node by API request");
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-async fn end_drain(Operator { app, peer }: Operator, path: PathOf) -> Result<Response, Problem> {
-    let node = named(&app, path)?;
-    done(app.cluster.end_drain(node).await)?;
-    tracing::info!(%node, peer = %peer, "the node drains no more: asked for through the API");
+async fn end_drain(Operator { app, peer }: Operator, path: PathParam) -> Result<Response, Problem> {
+    let node = node_in_path(&app, path)?;
+    check_proposal(app.cluster.end_drain(node).await)?;
+    tracing::info!(%node, peer = %peer, "stopped draining the node by API request");
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-async fn remove(Operator { app, peer }: Operator, path: PathOf) -> Result<Response, Problem> {
-    let node = named(&app, path)?;
+async fn remove(Operator { app, peer }: Operator, path: PathParam) -> Result<Response, Problem> {
+    let node = node_in_path(&app, path)?;
     let view = app.cluster.view().borrow().clone();
     let origin = |id: NodeId| {
         view.nodes().any(|other| other.info.role == Role::Origin && other.info.id != id)
     };
     if !origin(node) {
-        let detail = "it is the cluster's last origin, which cannot be removed";
+        let detail = "cannot remove the cluster's last origin";
         return Err(Problem::new(StatusCode::CONFLICT, "last-origin", "Last origin", detail));
     }
-    done(app.cluster.remove(node).await)?;
-    tracing::warn!(%node, peer = %peer, "removed the node: asked for through the API");
+    check_proposal(app.cluster.remove(node).await)?;
+    tracing::warn!(%node, peer = %peer, "removed the node by API request");
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 /// Resolves the node id or name in the path.
-fn named(app: &App, path: PathOf) -> Result<NodeId, Problem> {
-    let text = names::path(path).map_err(|_| no_such_node("of that name"))?;
+fn node_in_path(app: &App, path: PathParam) -> Result<NodeId, Problem> {
+    let text = params::path(path).map_err(|_| no_such_node("with that name"))?;
     let view = app.cluster.view().borrow().clone();
     find(&view, &text)
 }
 
 fn find(view: &View, text: &str) -> Result<NodeId, Problem> {
-    let of_number = |text: &str| text.parse().ok().filter(|id| view.node(*id).is_some());
+    let by_id = |text: &str| text.parse().ok().filter(|id| view.node(*id).is_some());
     if let Some(number) = text.strip_prefix("id:") {
-        return of_number(number).ok_or_else(|| no_such_node("of that number"));
+        return by_id(number).ok_or_else(|| no_such_node("with that id"));
     }
-    let of_name = view.nodes().filter(|node| node.info.name.as_str() == text);
-    let mut meant: Vec<_> = of_name.map(|node| node.info.id).chain(of_number(text)).collect();
-    meant.dedup();
-    match meant[..] {
+    let by_name = view.nodes().filter(|node| node.info.name.as_str() == text);
+    let mut matches: Vec<_> = by_name.map(|node| node.info.id).chain(by_id(text)).collect();
+    matches.dedup();
+    match matches[..] {
         [id] => Ok(id),
-        [] => Err(no_such_node("of that number or name")),
+        [] => Err(no_such_node("with that id or name")),
         _ => {
-            let detail = "several nodes have that name or number: say id:NUMBER, such as id:2, for the one of \
-                          that number";
+            let detail = "several nodes have that name or id: use id:NUMBER, such as id:2, to select one \
+                          by id";
             Err(Problem::new(StatusCode::CONFLICT, "ambiguous-node", "Ambiguous name", detail))
         }
     }
@@ -208,25 +208,25 @@ fn no_such_node(which: &str) -> Problem {
     Problem::new(StatusCode::NOT_FOUND, "node-not-found", "Node not found", detail)
 }
 
-pub(super) fn done(answer: Result<Answer, ProposeError>) -> Result<(), Problem> {
+pub(super) fn check_proposal(answer: Result<Answer, ProposeError>) -> Result<(), Problem> {
     match answer {
         Ok(Answer::Refused(refusal)) => Err(refused(&refusal)),
         Ok(_) => Ok(()),
-        Err(error) => Err(undecided(&error)),
+        Err(error) => Err(proposal_problem(&error)),
     }
 }
 
-pub(super) fn undecided(error: &ProposeError) -> Problem {
+pub(super) fn proposal_problem(error: &ProposeError) -> Problem {
     let slug = match error {
         ProposeError::NoQuorum => "no-quorum",
         ProposeError::TooBusy => "limit-reached",
         ProposeError::Relay => {
-            let (title, detail) = ("Ask an origin", error.to_string());
+            let (title, detail) = ("Not an origin", error.to_string());
             return Problem::new(StatusCode::CONFLICT, "not-an-origin", title, detail);
         }
         _ => return failed(error.to_string()),
     };
-    let title = "The cluster cannot decide now";
+    let title = "Cluster unavailable";
     let detail = format!("{error}; try again");
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, slug, title, detail).retry_after(RETRY_SECONDS)
 }
@@ -239,7 +239,7 @@ fn failed(detail: String) -> Problem {
 fn refused(refusal: &Refusal) -> Problem {
     let detail = refusal.to_string();
     match refusal {
-        Refusal::UnknownNode => no_such_node("of that number or name"),
+        Refusal::UnknownNode => no_such_node("with that id or name"),
         Refusal::OverLimit { .. } | Refusal::TokenExpired => {
             Problem::new(StatusCode::BAD_REQUEST, "invalid-request", "Invalid request", detail)
         }
@@ -248,7 +248,9 @@ fn refused(refusal: &Refusal) -> Problem {
             Problem::new(StatusCode::SERVICE_UNAVAILABLE, "limit-reached", title, detail)
                 .retry_after(RETRY_SECONDS)
         }
-        _ => Problem::new(StatusCode::CONFLICT, "cluster-refused", "The cluster refuses", detail),
+        _ => {
+            Problem::new(StatusCode::CONFLICT, "cluster-refused", "Refused by the cluster", detail)
+        }
     }
 }
 
@@ -279,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_named_by_its_number_or_its_name_and_never_by_a_guess() {
+    fn a_node_is_found_by_id_or_unambiguous_name() {
         let view = view(&["a", "twin", "twin", "1", "9"]);
         for (text, found) in [("a", Ok(1)), ("id:1", Ok(1)), ("2", Ok(2)), ("9", Ok(5))] {
             assert_eq!(find(&view, text).map(|id| id.0).map_err(|p| p.status().as_u16()), found);
@@ -298,11 +300,11 @@ mod tests {
     }
 
     #[test]
-    fn what_the_cluster_cannot_decide_is_worth_another_try_and_the_rest_is_not() {
-        assert_eq!(undecided(&ProposeError::NoQuorum).status(), 503);
+    fn only_transient_cluster_errors_suggest_a_retry() {
+        assert_eq!(proposal_problem(&ProposeError::NoQuorum).status(), 503);
         let retry = |problem: Problem| problem.into_hyper().headers().contains_key("retry-after");
-        assert!(retry(undecided(&ProposeError::TooBusy)));
-        assert!(!retry(undecided(&ProposeError::Stopped("x".into()))));
+        assert!(retry(proposal_problem(&ProposeError::TooBusy)));
+        assert!(!retry(proposal_problem(&ProposeError::Stopped("x".into()))));
         assert_eq!(refused(&Refusal::NodeDown).status(), 409);
         assert_eq!(refused(&Refusal::TokenExpired).status(), 400);
     }

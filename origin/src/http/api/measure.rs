@@ -5,7 +5,7 @@ use std::sync::Arc;
 use headwater_media::Group;
 
 /// Measurement window in media time: at least one GOP for most publishers.
-const LOOK_BACK_SECONDS: f64 = 4.0;
+const WINDOW_SECONDS: f64 = 4.0;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Rates {
@@ -22,7 +22,7 @@ pub(super) fn measure(window: &[Arc<Group>]) -> Option<Rates> {
         seconds += group.end().since(group.header().start).seconds().max(0.0);
         bytes = bytes.saturating_add(group.bytes());
         frames += u64::from(group.len());
-        if seconds >= LOOK_BACK_SECONDS {
+        if seconds >= WINDOW_SECONDS {
             break;
         }
     }

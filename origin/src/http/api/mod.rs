@@ -13,9 +13,9 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::FromRequestParts;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{delete, get};
+use axum::routing::{delete, get, put};
 use axum::{Extension, Json, Router};
-pub(super) use cluster::{drains, unready};
+pub(super) use cluster::{is_draining, not_ready_reasons};
 use headwater_access::Action;
 use headwater_cluster::command::Role as ClusterRole;
 use headwater_hls::service as hls;
@@ -26,15 +26,17 @@ use http::request::Parts;
 use http::{HeaderValue, StatusCode};
 pub use quorum::Quorum;
 use serde::de::DeserializeOwned;
-pub use tree::{ComingView, HopView, LoadView, TreeNodeView, TreeView};
+pub use tree::{ArrivalView, HopView, LoadView, TreeNodeView, TreeView};
 pub use view::{
     ClusterNodeView, ClusterView, JoinTokenView, NodeView, ResolutionView, SessionList,
     SessionView, StreamList, StreamView, TrackView,
 };
 
-use super::names::PathOf;
-use super::server::Peer;
-use super::{App, Problem, body, names};
+use super::params::PathParam;
+use super::service::Peer;
+use super::{App, Problem, body, errors, params};
+#[doc(hidden)]
+pub use crate::deprecated::http::api::*;
 
 /// Default of `?limit=` for the session list.
 const SESSIONS_DEFAULT: usize = 1_000;
@@ -49,18 +51,19 @@ pub(super) fn router() -> Router<Arc<App>> {
         .route("/api/v1/streams/{*stream}", get(stream))
         .route("/api/v1/sessions", get(sessions))
         .route("/api/v1/sessions/{session}", delete(kick))
+        .route("/api/v1/cluster/tree", put(tree::set))
         .route("/api/v1/cluster/tree/{*stream}", get(tree::tree))
         .merge(cluster::router())
 }
 
 /// Extractor for a caller with read access.
-struct Onlooker {
+struct Reader {
     app: Arc<App>,
     /// The caller also has admin access.
     is_operator: bool,
 }
 
-impl FromRequestParts<Arc<App>> for Onlooker {
+impl FromRequestParts<Arc<App>> for Reader {
     type Rejection = Response;
 
     async fn from_request_parts(parts: &mut Parts, app: &Arc<App>) -> Result<Self, Response> {
@@ -104,26 +107,26 @@ async fn request<T: DeserializeOwned>(app: &App, parts: &Parts, body: Body) -> R
     let kind = kind.and_then(|kind| kind.split(';').next()).unwrap_or_default();
     if !kind.trim().eq_ignore_ascii_case("application/json") {
         let (status, slug) = (StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported-media-type");
-        let detail = "send a body of application/json, {} at least";
+        let detail = "send an application/json body, at least {}";
         return Err(Problem::new(status, slug, "Unsupported media type", detail));
     }
     let text = body::text(body, app.config.values().limits.http_body_timeout).await?;
     let read = serde_json::from_str(&text);
-    read.map_err(|error| invalid(format!("the body is not what is expected: {error}")))
+    read.map_err(|error| invalid(format!("invalid JSON body: {error}")))
 }
 
 async fn openapi() -> Response {
     ([(CONTENT_TYPE, "application/json")], OPENAPI).into_response()
 }
 
-async fn node(Onlooker { app, .. }: Onlooker) -> Result<Response, Problem> {
+async fn node(Reader { app, .. }: Reader) -> Result<Response, Problem> {
     Ok(json(NodeView {
         version: env!("CARGO_PKG_VERSION"),
         role: match app.cluster.role() {
             ClusterRole::Origin => "origin",
             ClusterRole::Relay => "relay",
         },
-        state: if app.health.is_draining() || cluster::drains(&app.cluster) {
+        state: if app.health.is_draining() || cluster::is_draining(&app.cluster) {
             "draining"
         } else {
             "running"
@@ -136,8 +139,8 @@ async fn node(Onlooker { app, .. }: Onlooker) -> Result<Response, Problem> {
     }))
 }
 
-async fn streams(Onlooker { app, is_operator }: Onlooker) -> Result<Response, Problem> {
-    let sessions = Attendance::of(app.sessions.list());
+async fn streams(Reader { app, is_operator }: Reader) -> Result<Response, Problem> {
+    let sessions = SessionIndex::of(app.sessions.list());
     let broadcasts = app.streams.list();
     let streams = broadcasts
         .iter()
@@ -148,32 +151,29 @@ async fn streams(Onlooker { app, is_operator }: Onlooker) -> Result<Response, Pr
 
 /// Allows cross-origin requests: a publishing page that failed over to this node must learn which
 /// session has its stream.
-async fn stream(onlooker: Onlooker, path: PathOf) -> Response {
-    let mut response = stream_for(&onlooker, path).into_response();
+async fn stream(reader: Reader, path: PathParam) -> Response {
+    let mut response = stream_for(&reader, path).into_response();
     response.headers_mut().insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
     response
 }
 
-fn stream_for(onlooker: &Onlooker, path: PathOf) -> Result<Response, Problem> {
-    let Onlooker { app, is_operator } = onlooker;
-    let name = names::stream(&names::path(path)?)?;
+fn stream_for(reader: &Reader, path: PathParam) -> Result<Response, Problem> {
+    let Reader { app, is_operator } = reader;
+    let name = params::stream(&params::path(path)?)?;
     // Players poll this after a stream ends, so skip the session lookup then.
     let is_here = app.streams.get(&name).is_some();
-    let sessions = Attendance::of(if is_here { app.sessions.of(&name) } else { Vec::new() });
+    let sessions = SessionIndex::of(if is_here { app.sessions.of(&name) } else { Vec::new() });
     view_of(app, &name, &sessions, *is_operator).map(json).ok_or_else(|| {
         match app.streams.is_published_elsewhere(&name) {
-            true => names::elsewhere(&name)
+            true => errors::published_elsewhere(&name)
                 .published_by(app.streams.publisher_elsewhere(&name).map(view::short)),
-            false => names::no_such_stream(&name),
+            false => errors::no_such_stream(&name),
         }
     })
 }
 
-async fn sessions(
-    Onlooker { app, is_operator }: Onlooker,
-    parts: Parts,
-) -> Result<Response, Problem> {
-    let limit = match names::query(&parts, "limit").map(|text| text.parse()) {
+async fn sessions(Reader { app, is_operator }: Reader, parts: Parts) -> Result<Response, Problem> {
+    let limit = match params::query(&parts, "limit").map(|text| text.parse()) {
         None => SESSIONS_DEFAULT,
         Some(Ok(limit)) => limit,
         Some(Err(_)) => {
@@ -182,7 +182,7 @@ async fn sessions(
             return Err(Problem::new(StatusCode::BAD_REQUEST, "invalid-query", title, detail));
         }
     };
-    let wanted = names::query(&parts, "stream").map(|name| names::stream(&name)).transpose()?;
+    let wanted = params::query(&parts, "stream").map(|name| params::stream(&name)).transpose()?;
     let mut all = app.sessions.list();
     all.retain(|session| wanted.as_ref().is_none_or(|name| session.info.stream == *name));
     let total = all.len();
@@ -191,23 +191,23 @@ async fn sessions(
     Ok(json(SessionList { sessions, total }))
 }
 
-async fn kick(Operator { app, peer }: Operator, path: PathOf) -> Result<StatusCode, Problem> {
-    let text = names::path(path).map_err(|_| names::no_such_session())?;
-    let id = names::session(&text)?;
+async fn kick(Operator { app, peer }: Operator, path: PathParam) -> Result<StatusCode, Problem> {
+    let text = params::path(path).map_err(|_| errors::no_such_session())?;
+    let id = params::session(&text)?;
     if !app.sessions.kick(id) {
-        return Err(names::no_such_session());
+        return Err(errors::no_such_session());
     }
     tracing::info!(session = %id, peer = %peer, "kicked through the API");
     Ok(StatusCode::NO_CONTENT)
 }
 
 /// Viewer counts by stream, and publishers by session id.
-struct Attendance {
+struct SessionIndex {
     viewers: HashMap<StreamName, usize>,
     publishers: HashMap<headwater_media::SessionId, SessionSnapshot>,
 }
 
-impl Attendance {
+impl SessionIndex {
     fn of(sessions: Vec<SessionSnapshot>) -> Self {
         let mut viewers = HashMap::new();
         let mut publishers = HashMap::new();
@@ -230,7 +230,7 @@ impl Attendance {
 fn view_of(
     app: &App,
     name: &StreamName,
-    sessions: &Attendance,
+    sessions: &SessionIndex,
     is_operator: bool,
 ) -> Option<StreamView> {
     let snapshot = app.streams.snapshot(name)?;

@@ -1,5 +1,5 @@
 //! A cached check of whether the cluster has a quorum.
-#![allow(clippy::disallowed_methods, reason = "driver: answers are good for a moment")]
+#![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -8,7 +8,7 @@ use headwater_cluster::cluster::Cluster;
 use tokio::sync::Mutex;
 
 /// Each check may make the leader contact every origin, so results are reused.
-const GOOD_FOR: Duration = Duration::from_millis(250);
+const CACHE_TTL: Duration = Duration::from_millis(250);
 
 /// The latest quorum check. Clones share state.
 #[derive(Clone, Debug, Default)]
@@ -17,23 +17,23 @@ pub struct Quorum(Arc<Mutex<Option<(Instant, bool)>>>);
 impl Quorum {
     /// Whether a majority responds now. Raft's known leader does not show this: it outlives the
     /// leader.
-    pub(super) async fn ask(&self, cluster: &Cluster) -> bool {
+    pub(super) async fn check(&self, cluster: &Cluster) -> bool {
         let (this, cluster) = (self.clone(), cluster.clone());
         // Spawned so that it finishes if the request is dropped: without a quorum, the check takes
         // longer than some monitors wait.
-        tokio::spawn(async move { this.answer(&cluster).await }).await.unwrap_or(false)
+        tokio::spawn(async move { this.refresh(&cluster).await }).await.unwrap_or(false)
     }
 
-    async fn answer(&self, cluster: &Cluster) -> bool {
+    async fn refresh(&self, cluster: &Cluster) -> bool {
         // Concurrent callers wait here and share the result.
-        let mut newest = self.0.lock().await;
-        if let Some((at, answer)) = *newest
-            && at.elapsed() < GOOD_FOR
+        let mut cached = self.0.lock().await;
+        if let Some((at, has_quorum)) = *cached
+            && at.elapsed() < CACHE_TTL
         {
-            return answer;
+            return has_quorum;
         }
-        let answer = cluster.linearizable().await.is_ok();
-        *newest = Some((Instant::now(), answer));
-        answer
+        let has_quorum = cluster.linearizable().await.is_ok();
+        *cached = Some((Instant::now(), has_quorum));
+        has_quorum
     }
 }

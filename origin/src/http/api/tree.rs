@@ -18,11 +18,11 @@ use http::StatusCode;
 use http::request::Parts;
 use serde::{Deserialize, Serialize};
 
-use super::cluster::{done, undecided};
-use super::{Onlooker, Operator, invalid, json};
+use super::cluster::{check_proposal, proposal_problem};
+use super::{Operator, Reader, invalid, json};
 use crate::bridge::{HopReport, TreeWish, agreed, nodes_of};
-use crate::http::Problem;
-use crate::http::names::{self, PathOf};
+use crate::http::params::{self, PathParam};
+use crate::http::{Problem, errors};
 
 /// Valid range of `[relay] gateways`.
 const GATEWAYS: RangeInclusive<u32> = 1..=16;
@@ -49,14 +49,14 @@ pub struct TreeView {
     /// The owner first, then each node after its parent.
     pub nodes: Vec<TreeNodeView>,
     /// How the responding node receives the stream; `None` if it does not.
-    pub coming: Option<ComingView>,
+    pub coming: Option<ArrivalView>,
     /// The responding node's measurements of its hops.
     pub hops: Vec<HopView>,
 }
 
 /// How a node receives a stream.
 #[derive(Serialize, Clone, Debug)]
-pub struct ComingView {
+pub struct ArrivalView {
     /// The current parent, which may differ from the planned one. `None` on the owner and while
     /// searching.
     pub parent: Option<u64>,
@@ -66,7 +66,7 @@ pub struct ComingView {
     pub delay_ms: Option<f64>,
 }
 
-impl From<&Arrival> for ComingView {
+impl From<&Arrival> for ArrivalView {
     fn from(arrival: &Arrival) -> Self {
         let delay = arrival.delay_micros.map(Duration::from_micros);
         Self {
@@ -167,31 +167,31 @@ pub struct TreeNodeView {
     /// How many nodes pull from it.
     pub children: usize,
     /// How it receives the stream; `None` if it does not or was not queried.
-    pub coming: Option<ComingView>,
+    pub coming: Option<ArrivalView>,
 }
 
 /// Returns a stream's tree. `?coming=all` also queries the other nodes' receive statistics.
 pub(super) async fn tree(
-    Onlooker { app, .. }: Onlooker,
+    Reader { app, .. }: Reader,
     parts: Parts,
-    path: PathOf,
+    path: PathParam,
 ) -> Result<Response, Problem> {
-    let name = names::stream(&names::path(path)?)?;
+    let name = params::stream(&params::path(path)?)?;
     let view = app.cluster.view().borrow().clone();
     let (options, _) = app.bridge.tree_options(&view);
     let tree = describe(&view, &name, options, app.cluster.node());
-    let mut tree = tree.ok_or_else(|| names::no_such_stream(&name))?;
-    tree.coming = app.streams.coming(&name).map(|coming| ComingView {
+    let mut tree = tree.ok_or_else(|| errors::no_such_stream(&name))?;
+    tree.coming = app.streams.coming(&name).map(|coming| ArrivalView {
         parent: coming.parent,
         bytes: coming.bytes,
         delay_ms: coming.delay.map(milliseconds),
     });
-    if names::query(&parts, "coming").as_deref() == Some("all") {
+    if params::query(&parts, "coming").as_deref() == Some("all") {
         let others = tree.nodes.iter().filter(|node| node.id != tree.this && node.state != "down");
         let others = others.map(|node| NodeId(node.id)).collect();
         let arrivals = app.bridge.arrivals(&name, others).await;
         for node in &mut tree.nodes {
-            node.coming = arrivals.get(&NodeId(node.id)).map(ComingView::from);
+            node.coming = arrivals.get(&NodeId(node.id)).map(ArrivalView::from);
         }
     }
     let this = tree.nodes.iter_mut().find(|node| node.id == tree.this);
@@ -218,7 +218,7 @@ pub(super) async fn set(
 ) -> Result<Response, Problem> {
     let TreeChange { gateways, max_children } = super::request(&app, &parts, body).await?;
     // This replica may lag: catch up so that the update applies to the latest settings.
-    app.cluster.linearizable().await.map_err(|error| undecided(&error))?;
+    app.cluster.linearizable().await.map_err(|error| proposal_problem(&error))?;
     let view = app.cluster.view().borrow().clone();
     let (before, _) = app.bridge.tree_options(&view);
     let options = TreeWish { gateways, max_children }.over(before);
@@ -230,9 +230,9 @@ pub(super) async fn set(
             return Err(invalid(detail));
         }
     }
-    done(app.cluster.propose(agreed::agree(&view, options)).await)?;
+    check_proposal(app.cluster.propose(agreed::agree(&view, options)).await)?;
     let Options { gateways, max_children } = options;
-    tracing::info!(peer = %peer, gateways, max_children, "trees change: asked for through the API");
+    tracing::info!(peer = %peer, gateways, max_children, "changed the tree settings by API request");
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

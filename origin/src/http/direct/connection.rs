@@ -7,27 +7,23 @@ use std::mem::MaybeUninit;
 use std::net::{Shutdown, SocketAddr};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
 
 use bytes::Bytes;
 use headwater_hls::service::Reply;
 use headwater_hls::service::http1::write_head;
 use headwater_hls::service::seat::{Seat, Told};
-use headwater_live::slots::Idle;
 use http::Request;
 use socket2::SockRef;
 use tokio::io::{AsyncRead as _, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
 use tokio::time::Instant;
-use tokio_util::sync::{CancellationToken, WaitForCancellationFuture};
 
-use super::alarm::Alarm;
-use super::head::{self, HEAD_BYTES_MAX, Read};
+use super::head::{self, HEAD_BYTES_MAX, Parsed};
 use super::outgoing::Outgoing;
-use crate::http::server::Service;
+use super::timer::Timer;
+use crate::http::service::{CloseCause, ServerContext, Service};
 use crate::http::stall;
 
 /// Read buffer size. Most request heads are under 1 KiB.
@@ -37,112 +33,53 @@ const READ_BYTES: usize = 4 << 10;
 /// cheaper than a vectored one by more than the copy costs.
 const COPIED_BYTES_MAX: usize = 8 << 10;
 
-/// Tells connections to close between requests. Each registers its waker once and afterwards only
-/// checks the flag.
-#[derive(Default)]
-pub(in crate::http) struct Closing {
-    now: AtomicBool,
-    wake: CancellationToken,
-}
-
-impl Closing {
-    /// Stops connections from waiting for further requests.
-    pub(in crate::http) fn begin(&self) {
-        self.now.store(true, Ordering::Release);
-        self.wake.cancel();
-    }
-
-    /// Resolves once [`Self::begin`] was called.
-    pub(in crate::http) fn begun(&self) -> WaitForCancellationFuture<'_> {
-        self.wake.cancelled()
-    }
-
-    fn is_now(&self) -> bool {
-        self.now.load(Ordering::Acquire)
-    }
-}
-
-/// Shared server state, borrowed by one connection.
-pub(in crate::http) struct Terms<'a, S> {
-    pub(in crate::http) service: &'a S,
-    /// Maximum time from accept to the first request head.
-    pub(in crate::http) header_timeout: Duration,
-    /// Maximum time from the end of a response to the next request head.
-    pub(in crate::http) idle_timeout: Duration,
-    /// Maximum time a client may read nothing of a response.
-    pub(in crate::http) write_timeout: Duration,
-    pub(in crate::http) closing: &'a Closing,
-    /// Set while no request is in flight.
-    pub(in crate::http) idle: &'a Idle,
-}
-
 /// How the direct path ended.
 #[derive(Debug)]
 pub(in crate::http) enum Ended {
-    Closed(Why),
+    Closed(CloseCause),
     /// hyper takes over, starting with these bytes.
-    Library(TcpStream, Bytes),
-}
-
-/// Why a connection closed.
-#[derive(Debug)]
-pub(in crate::http) enum Why {
-    /// The client closed it or asked to, or the node is draining.
-    Wanted,
-    /// The first request did not arrive in time.
-    Silent,
-    /// The client did not read a response in time.
-    Stalled,
-    /// No further request arrived in time.
-    Idle,
-    /// The socket failed.
-    Failed(io::Error),
-}
-
-impl From<io::Error> for Why {
-    fn from(error: io::Error) -> Self {
-        Self::Failed(error)
-    }
+    Hyper(TcpStream, Bytes),
 }
 
 /// Serves a connection while its requests are plain.
 pub(in crate::http) async fn serve<S: Service>(
     stream: TcpStream,
     peer: SocketAddr,
-    terms: Terms<'_, S>,
+    server: ServerContext<'_, S>,
 ) -> Ended {
-    let mut wake = pin!(terms.closing.begun());
+    let mut wake = pin!(server.shutdown.begun());
     std::future::poll_fn(|context| Poll::Ready(wake.as_mut().poll(context).is_ready())).await;
-    let asked_by = Instant::now() + terms.header_timeout;
-    let sleep = pin!(tokio::time::sleep_until(asked_by));
-    let alarm = Alarm::new(sleep);
+    let head_deadline = Instant::now() + server.options.header_timeout;
+    let sleep = pin!(tokio::time::sleep_until(head_deadline));
+    let timer = Timer::new(sleep);
     let (read, write) = stream.into_split();
     let (seat, unread) = (Arc::new(Seat::new(write)), Vec::new());
-    let mut connection = Connection { read, seat, unread, alarm, asked_by, terms, asked: false };
-    let why = loop {
-        match connection.round(peer).await {
-            Ok(Round::Answered) => {}
-            Ok(Round::Over) => break Why::Wanted,
-            Ok(Round::Library(unread)) => return connection.into_library(unread).await,
-            Err(why) => break why,
+    let mut connection =
+        Connection { read, seat, unread, timer, head_deadline, server, has_request: false };
+    let cause = loop {
+        match connection.serve_one(peer).await {
+            Ok(Outcome::Answered) => {}
+            Ok(Outcome::Closed) => break CloseCause::Normal,
+            Ok(Outcome::Hyper(unread)) => return connection.into_hyper(unread).await,
+            Err(cause) => break cause,
         }
     };
-    if matches!(why, Why::Wanted) {
+    if matches!(cause, CloseCause::Normal) {
         // Fails only if the client is already gone.
         let _ = SockRef::from(connection.seat.stream()).shutdown(Shutdown::Write);
     }
-    Ended::Closed(why)
+    Ended::Closed(cause)
 }
 
 /// The outcome of one request.
-enum Round {
+enum Outcome {
     Answered,
-    Over,
-    Library(Bytes),
+    Closed,
+    Hyper(Bytes),
 }
 
 /// The outcome of waiting for a shared response.
-enum Waited {
+enum SharedWait {
     /// The response was sent in full.
     Answered,
     /// The response, and how many of its bytes were sent.
@@ -158,107 +95,107 @@ struct Connection<'a, S> {
     seat: Arc<Seat>,
     /// Bytes read but not consumed: a partial head, or pipelined requests.
     unread: Vec<u8>,
-    alarm: Alarm<'a>,
+    timer: Timer<'a>,
     /// Deadline for the next request head.
-    asked_by: Instant,
-    terms: Terms<'a, S>,
-    asked: bool,
+    head_deadline: Instant,
+    server: ServerContext<'a, S>,
+    has_request: bool,
 }
 
 impl<S: Service> Connection<'_, S> {
     /// Reads one request and responds.
-    async fn round(&mut self, peer: SocketAddr) -> Result<Round, Why> {
+    async fn serve_one(&mut self, peer: SocketAddr) -> Result<Outcome, CloseCause> {
         let (request, close) = loop {
             if !self.unread.is_empty() {
                 let unread = Bytes::from(std::mem::take(&mut self.unread));
-                match head::read(unread, |path| self.terms.service.takes(path)) {
-                    Read::Plain { request, close, rest } => {
+                match head::read(unread, |path| self.server.service.takes(path)) {
+                    Parsed::Plain { request, close, rest } => {
                         self.unread = rest.to_vec();
                         break (request, close);
                     }
-                    Read::Other(unread) => return Ok(Round::Library(unread)),
-                    Read::More(unread) => self.unread = unread.into(),
+                    Parsed::Other(unread) => return Ok(Outcome::Hyper(unread)),
+                    Parsed::Incomplete(unread) => self.unread = unread.into(),
                 }
             }
             if !std::future::poll_fn(|context| self.poll_head(context)).await? {
-                return Ok(Round::Over);
+                return Ok(Outcome::Closed);
             }
         };
-        self.asked = true;
-        self.terms.idle.ends();
+        self.has_request = true;
+        self.server.idle.ends();
         let mut late = None;
         if !close {
-            match self.wait_with_others(&request, peer, &mut late).await {
-                Waited::Answered => return Ok(Round::Answered),
-                Waited::Begun(answer, sent) => {
+            match self.wait_shared(&request, peer, &mut late).await {
+                SharedWait::Answered => return Ok(Outcome::Answered),
+                SharedWait::Begun(answer, sent) => {
                     let rest = answer.get(sent..).unwrap_or_default();
                     self.send_all(Outgoing::new(rest, &[])).await?;
                     self.answered_at(Instant::now());
-                    return Ok(Round::Answered);
+                    return Ok(Outcome::Answered);
                 }
-                Waited::Gone => return Ok(Round::Over),
-                Waited::Ordinary | Waited::Late => {}
+                SharedWait::Gone => return Ok(Outcome::Closed),
+                SharedWait::Ordinary | SharedWait::Late => {}
             }
         }
-        let service = self.terms.service;
+        let service = self.server.service;
         let reply = match late {
             Some(late) => late,
-            None => match self.attend(service.answer(&request, peer)).await {
+            None => match self.unless_disconnected(service.answer(&request, peer)).await {
                 Some(reply) => reply,
-                None => return Ok(Round::Over),
+                None => return Ok(Outcome::Closed),
             },
         };
         drop(request);
-        let close = close || (self.terms.closing.is_now() && !self.has_more()?);
+        let close = close || (self.server.shutdown.has_begun() && !self.has_more()?);
         self.send(reply, close).await?;
         if close {
-            return Ok(Round::Over);
+            return Ok(Outcome::Closed);
         }
         self.answered_at(Instant::now());
-        Ok(Round::Answered)
+        Ok(Outcome::Answered)
     }
 
     fn answered_at(&mut self, at: Instant) {
-        self.asked_by = at + self.terms.idle_timeout;
-        self.terms.idle.since(at.into_std());
+        self.head_deadline = at + self.server.options.idle_timeout;
+        self.server.idle.since(at.into_std());
     }
 
     /// Waits for a shared response, if the request qualifies. The task that produces the response
     /// writes it to the socket; this connection notices at its next request.
-    async fn wait_with_others(
+    async fn wait_shared(
         &mut self,
         request: &Request<()>,
         peer: SocketAddr,
         late: &mut Option<Reply>,
-    ) -> Waited {
+    ) -> SharedWait {
         let mut until = None;
         std::future::poll_fn(|context| {
             let until = match until {
                 Some(until) => until,
                 None => {
                     self.seat.wakes(context.waker());
-                    let parked = self.terms.service.park(request, peer, &self.seat);
-                    let Some(patience) = parked else { return Poll::Ready(Waited::Ordinary) };
+                    let queued = self.server.service.park(request, peer, &self.seat);
+                    let Some(timeout) = queued else { return Poll::Ready(SharedWait::Ordinary) };
                     if !self.unread.is_empty() {
                         self.seat.is_ahead();
                     }
-                    *until.insert(Instant::now() + patience)
+                    *until.insert(Instant::now() + timeout)
                 }
             };
-            self.poll_told(context, until, late)
+            self.poll_shared(context, until, late)
         })
         .await
     }
 
-    fn poll_told(
+    fn poll_shared(
         &mut self,
         context: &mut Context<'_>,
         until: Instant,
         late: &mut Option<Reply>,
-    ) -> Poll<Waited> {
+    ) -> Poll<SharedWait> {
         loop {
-            if let Some(told) = self.seat.look() {
-                return Poll::Ready(self.heard(told));
+            if let Some(outcome) = self.seat.look() {
+                return Poll::Ready(self.on_shared(outcome));
             }
             // Buffer pipelined requests, up to a limit.
             if self.unread.len() >= HEAD_BYTES_MAX {
@@ -269,39 +206,39 @@ impl<S: Service> Connection<'_, S> {
                 Poll::Ready(Ok(0) | Err(_)) => {
                     // The client may have received its response before closing.
                     self.seat.leave();
-                    return Poll::Ready(Waited::Gone);
+                    return Poll::Ready(SharedWait::Gone);
                 }
                 Poll::Ready(Ok(_)) => {
                     self.seat.is_ahead();
                 }
             }
         }
-        if self.terms.closing.is_now() {
+        if self.server.shutdown.has_begun() {
             // Respond individually, with `Connection: close`.
-            let told = self.seat.leave().unwrap_or(Told::Ordinary);
-            return Poll::Ready(self.heard(told));
+            let outcome = self.seat.leave().unwrap_or(Told::Ordinary);
+            return Poll::Ready(self.on_shared(outcome));
         }
-        ready!(self.alarm.poll(context, until));
-        if let Some(told) = self.seat.leave() {
-            return Poll::Ready(self.heard(told));
+        ready!(self.timer.poll(context, until));
+        if let Some(outcome) = self.seat.leave() {
+            return Poll::Ready(self.on_shared(outcome));
         }
-        *late = Some(self.terms.service.late());
-        Poll::Ready(Waited::Late)
+        *late = Some(self.server.service.late());
+        Poll::Ready(SharedWait::Late)
     }
 
-    fn heard(&mut self, told: Told) -> Waited {
-        match told {
+    fn on_shared(&mut self, outcome: Told) -> SharedWait {
+        match outcome {
             Told::Answered(at) => {
                 self.answered_at(Instant::from_std(at));
-                Waited::Answered
+                SharedWait::Answered
             }
-            Told::Begun(answer, sent) => Waited::Begun(answer, sent),
-            Told::Ordinary => Waited::Ordinary,
+            Told::Begun(answer, sent) => SharedWait::Begun(answer, sent),
+            Told::Ordinary => SharedWait::Ordinary,
         }
     }
 
     /// Hands the connection over to hyper.
-    async fn into_library(self, unread: Bytes) -> Ended {
+    async fn into_hyper(self, unread: Bytes) -> Ended {
         let (read, mut seat) = (self.read, self.seat);
         // A task with a stale ticket may briefly hold a reference.
         let write = loop {
@@ -312,44 +249,48 @@ impl<S: Service> Connection<'_, S> {
             tokio::task::yield_now().await;
         };
         match read.reunite(write) {
-            Ok(stream) => Ended::Library(stream, unread),
+            Ok(stream) => Ended::Hyper(stream, unread),
             // Unreachable: both halves belong to one stream.
-            Err(error) => Ended::Closed(Why::Failed(io::Error::other(error))),
+            Err(error) => Ended::Closed(CloseCause::Failed(io::Error::other(error))),
         }
     }
 
     /// Reads more of a request head; false if none will follow. A request that arrived before
     /// shutdown is still read.
-    fn poll_head(&mut self, context: &mut Context<'_>) -> Poll<Result<bool, Why>> {
+    fn poll_head(&mut self, context: &mut Context<'_>) -> Poll<Result<bool, CloseCause>> {
         if let Poll::Ready(read) = self.poll_read(context) {
             return Poll::Ready(Ok(read? > 0));
         }
-        if self.unread.is_empty() && self.terms.closing.is_now() {
+        if self.unread.is_empty() && self.server.shutdown.has_begun() {
             return Poll::Ready(Ok(self.has_more()?));
         }
-        ready!(self.alarm.poll(context, self.asked_by));
+        ready!(self.timer.poll(context, self.head_deadline));
         if self.unread.is_empty() && self.has_more()? {
             return Poll::Ready(Ok(true));
         }
-        Poll::Ready(Err(if self.asked { Why::Idle } else { Why::Silent }))
+        Poll::Ready(Err(if self.has_request {
+            CloseCause::IdleTimeout
+        } else {
+            CloseCause::HeaderTimeout
+        }))
     }
 
     /// Appends available bytes to `unread`; 0 at end of stream.
     fn poll_read(&mut self, context: &mut Context<'_>) -> Poll<io::Result<usize>> {
-        let mut room = [const { MaybeUninit::uninit() }; READ_BYTES];
-        let mut room = ReadBuf::uninit(&mut room);
-        ready!(Pin::new(&mut self.read).poll_read(context, &mut room))?;
-        self.unread.extend_from_slice(room.filled());
-        Poll::Ready(Ok(room.filled().len()))
+        let mut buffer = [const { MaybeUninit::uninit() }; READ_BYTES];
+        let mut buffer = ReadBuf::uninit(&mut buffer);
+        ready!(Pin::new(&mut self.read).poll_read(context, &mut buffer))?;
+        self.unread.extend_from_slice(buffer.filled());
+        Poll::Ready(Ok(buffer.filled().len()))
     }
 
     /// Whether unprocessed bytes have arrived. Reads the socket directly, since the runtime may not
     /// have seen its readiness yet.
     fn has_more(&mut self) -> io::Result<bool> {
         if self.unread.is_empty() {
-            let mut room = [0; READ_BYTES];
-            match (&*SockRef::from(self.seat.stream())).read(&mut room) {
-                Ok(count) => self.unread.extend(room.iter().take(count)),
+            let mut buffer = [0; READ_BYTES];
+            match (&*SockRef::from(self.seat.stream())).read(&mut buffer) {
+                Ok(count) => self.unread.extend(buffer.iter().take(count)),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(error) => return Err(error),
             }
@@ -358,7 +299,7 @@ impl<S: Service> Connection<'_, S> {
     }
 
     /// Awaits a response; `None` if the client disconnects first.
-    async fn attend<T>(&mut self, answer: impl Future<Output = T>) -> Option<T> {
+    async fn unless_disconnected<T>(&mut self, answer: impl Future<Output = T>) -> Option<T> {
         let mut answer = pin!(answer);
         std::future::poll_fn(|context| {
             if let Poll::Ready(answer) = answer.as_mut().poll(context) {
@@ -376,7 +317,7 @@ impl<S: Service> Connection<'_, S> {
         .await
     }
 
-    async fn send(&mut self, reply: Reply, close: bool) -> Result<(), Why> {
+    async fn send(&mut self, reply: Reply, close: bool) -> Result<(), CloseCause> {
         let mut head = SCRATCH.take();
         head.clear();
         write_head(&mut head, &reply, close);
@@ -392,7 +333,7 @@ impl<S: Service> Connection<'_, S> {
         sent
     }
 
-    async fn send_all(&mut self, mut out: Outgoing<'_>) -> Result<(), Why> {
+    async fn send_all(&mut self, mut out: Outgoing<'_>) -> Result<(), CloseCause> {
         let (mut until, mut last) = (None, None);
         std::future::poll_fn(|context| {
             while !out.is_done() {
@@ -409,15 +350,15 @@ impl<S: Service> Connection<'_, S> {
                             ready?;
                             continue;
                         }
-                        let timeout = self.terms.write_timeout;
+                        let timeout = self.server.options.write_timeout;
                         // An overall deadline, or a trickling reader could pin old media for hours.
                         let last = *last.get_or_insert_with(|| {
                             Instant::now() + timeout + stall::time_for(out.bytes_left())
                         });
                         let until =
                             *until.get_or_insert_with(|| last.min(Instant::now() + timeout));
-                        ready!(self.alarm.poll(context, until));
-                        return Poll::Ready(Err(Why::Stalled));
+                        ready!(self.timer.poll(context, until));
+                        return Poll::Ready(Err(CloseCause::WriteTimeout));
                     }
                     Err(error) => return Poll::Ready(Err(error.into())),
                 }

@@ -10,7 +10,7 @@ use http::header::{
 };
 use http::{Method, Request, Uri};
 
-use crate::http::names::is_host;
+use crate::http::params::is_host;
 
 /// Maximum header fields in a plain request. Browsers send about fifteen.
 const FIELDS_MAX: usize = 48;
@@ -19,7 +19,7 @@ pub(super) const HEAD_BYTES_MAX: usize = 8 << 10;
 
 /// The headers that can affect a response. Browsers send twice as many; the rest are dropped to
 /// save memory while the request waits.
-static READ: [HeaderName; 18] = [
+static RELEVANT_HEADERS: [HeaderName; 18] = [
     HOST,
     CONNECTION,
     ORIGIN,
@@ -40,14 +40,14 @@ static READ: [HeaderName; 18] = [
     HeaderName::from_static("x-real-ip"),
 ];
 /// How many of them a typical request has.
-const READ_USUAL: usize = 6;
+const TYPICAL_HEADERS: usize = 6;
 
 /// What the buffered input starts with.
 #[derive(Debug)]
 #[allow(clippy::large_enum_variant, reason = "taken apart where it is returned")]
-pub(super) enum Read {
+pub(super) enum Parsed {
     /// An incomplete head; returns the input.
-    More(Bytes),
+    Incomplete(Bytes),
     /// A plain request.
     Plain {
         /// The request, which has no body.
@@ -63,19 +63,19 @@ pub(super) enum Read {
 
 /// Parses a head. A plain request is an HTTP/1.1 `GET`, `HEAD` or `OPTIONS` for a path that `takes`
 /// accepts, with one `Host`, no body, and no connection option but `close` or `keep-alive`.
-pub(super) fn read(unread: Bytes, takes: impl Fn(&str) -> bool) -> Read {
+pub(super) fn read(unread: Bytes, takes: impl Fn(&str) -> bool) -> Parsed {
     let mut fields = [const { MaybeUninit::uninit() }; FIELDS_MAX];
     let mut head = httparse::Request::new(&mut []);
     let length = match head.parse_with_uninit_headers(&unread, &mut fields) {
         Ok(httparse::Status::Complete(length)) => length,
         Ok(httparse::Status::Partial) if unread.len() < HEAD_BYTES_MAX => {
-            return Read::More(unread);
+            return Parsed::Incomplete(unread);
         }
-        Ok(httparse::Status::Partial) | Err(_) => return Read::Other(unread),
+        Ok(httparse::Status::Partial) | Err(_) => return Parsed::Other(unread),
     };
     match plain(&unread, &head, takes) {
-        Some((request, close)) => Read::Plain { request, close, rest: unread.slice(length..) },
-        None => Read::Other(unread),
+        Some((request, close)) => Parsed::Plain { request, close, rest: unread.slice(length..) },
+        None => Parsed::Other(unread),
     }
 }
 
@@ -93,10 +93,10 @@ fn plain(
     };
     let mut close = false;
     let mut hosts = 0_u8;
-    let mut fields = HeaderMap::with_capacity(READ_USUAL);
+    let mut fields = HeaderMap::with_capacity(TYPICAL_HEADERS);
     for field in head.headers.iter() {
         let is = |name: &&HeaderName| name.as_str().eq_ignore_ascii_case(field.name);
-        let Some(name) = READ.iter().find(is).cloned() else { continue };
+        let Some(name) = RELEVANT_HEADERS.iter().find(is).cloned() else { continue };
         // The value shares the head's bytes.
         let value = HeaderValue::from_maybe_shared(text.slice_ref(field.value)).ok()?;
         if name == CONNECTION {
@@ -136,45 +136,45 @@ fn closes(value: &HeaderValue) -> Option<bool> {
 mod tests {
     use super::*;
 
-    fn of(text: &str) -> Read {
+    fn parse(text: &str) -> Parsed {
         read(Bytes::copy_from_slice(text.as_bytes()), |path| path.starts_with("/hls/"))
     }
 
     #[test]
-    fn a_plain_request_is_read_and_what_follows_it_kept() {
+    fn a_plain_request_is_parsed_and_the_rest_is_kept() {
         let text = "GET /hls/a/index.m3u8?x=1 HTTP/1.1\r\nHost: a\r\nVia: 1\r\nVIA: 2\r\nX-A: 3\r\n\r\nGET /h";
-        let Read::Plain { request, close, rest } = of(text) else { panic!("plain") };
+        let Parsed::Plain { request, close, rest } = parse(text) else { panic!("plain") };
         assert_eq!(
             (request.uri().path(), request.uri().query()),
             ("/hls/a/index.m3u8", Some("x=1"))
         );
         assert_eq!(request.method(), Method::GET);
         assert_eq!(request.headers().get_all("via").iter().count(), 2);
-        assert_eq!(request.headers().len(), 3, "nobody reads the others");
+        assert_eq!(request.headers().len(), 3, "other headers are dropped");
         assert_eq!((close, &rest[..]), (false, &b"GET /h"[..]));
         for (option, expected) in
             [("close", true), ("keep-alive", false), ("Keep-Alive, Close", true)]
         {
             let text =
                 format!("HEAD /hls/a HTTP/1.1\r\nHost: [::1]:80\r\nConnection: {option}\r\n\r\n");
-            let Read::Plain { close, .. } = of(&text) else { panic!("{option}") };
+            let Parsed::Plain { close, .. } = parse(&text) else { panic!("{option}") };
             assert_eq!(close, expected, "{option}");
         }
     }
 
     #[test]
-    fn what_is_not_whole_is_waited_for_up_to_a_limit() {
+    fn an_incomplete_head_is_buffered_up_to_a_limit() {
         let whole = "GET /hls/a HTTP/1.1\r\nHost: a\r\n\r\n";
         for end in 0..whole.len() {
-            assert!(matches!(of(&whole[..end]), Read::More(_)), "{end}");
+            assert!(matches!(parse(&whole[..end]), Parsed::Incomplete(_)), "{end}");
         }
         let long = format!("GET /hls/a HTTP/1.1\r\nX: {}", "a".repeat(HEAD_BYTES_MAX));
-        let Read::Other(again) = of(&long) else { panic!("too long") };
-        assert_eq!(again.len(), long.len(), "nothing is lost");
+        let Parsed::Other(input) = parse(&long) else { panic!("too long") };
+        assert_eq!(input.len(), long.len(), "nothing is lost");
     }
 
     #[test]
-    fn what_is_not_plain_is_left_to_the_library() {
+    fn other_requests_are_left_to_hyper() {
         let many = "X: 1\r\n".repeat(FIELDS_MAX + 1);
         for text in [
             "nonsense\r\n\r\n",
@@ -196,8 +196,8 @@ mod tests {
             "GET /hls/a HTTP/1.1\r\nHost: a@b\r\n\r\n",
             "GET /hls/a HTTP/1.1\r\nHost: a, b\r\n\r\n",
         ] {
-            let Read::Other(again) = of(text) else { panic!("{text:?}") };
-            assert_eq!(again, text.as_bytes());
+            let Parsed::Other(input) = parse(text) else { panic!("{text:?}") };
+            assert_eq!(input, text.as_bytes());
         }
     }
 }

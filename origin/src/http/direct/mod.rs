@@ -4,20 +4,20 @@
 //! At the first request that is not plain (see `head::read`), the connection moves to hyper for
 //! good.
 
-mod alarm;
 mod connection;
 mod head;
 mod outgoing;
 #[cfg(test)]
 mod tests;
+mod timer;
 
-pub(super) use connection::{Closing, Ended, Terms, Why, serve};
+pub(super) use connection::{Ended, serve};
 
 /// Fuzzes the request head parser.
 pub(crate) fn fuzz_target(bytes: &[u8]) {
     let text = bytes::Bytes::copy_from_slice(bytes);
     match head::read(text, |path| path.starts_with("/hls/")) {
-        head::Read::Plain { rest, .. } => assert!(rest.len() < bytes.len()),
-        head::Read::More(again) | head::Read::Other(again) => assert_eq!(again, bytes),
+        head::Parsed::Plain { rest, .. } => assert!(rest.len() < bytes.len()),
+        head::Parsed::Incomplete(input) | head::Parsed::Other(input) => assert_eq!(input, bytes),
     }
 }

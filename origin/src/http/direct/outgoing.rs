@@ -12,38 +12,38 @@ pub(super) struct Outgoing<'a> {
     head: &'a [u8],
     body: &'a [Bytes],
     /// Pieces sent completely, counting the head.
-    whole: usize,
+    pieces_sent: usize,
     /// Bytes sent of the next piece.
-    within: usize,
+    offset: usize,
 }
 
 impl<'a> Outgoing<'a> {
     pub(super) fn new(head: &'a [u8], body: &'a [Bytes]) -> Self {
-        Self { head, body, whole: 0, within: 0 }
+        Self { head, body, pieces_sent: 0, offset: 0 }
     }
 
-    fn left(&self) -> impl Iterator<Item = &'a [u8]> {
+    fn remaining(&self) -> impl Iterator<Item = &'a [u8]> {
         let body = self.body.iter().map(|piece| &**piece);
-        let mut within = self.within;
-        std::iter::once(self.head).chain(body).skip(self.whole).map(move |piece| {
-            let sent = std::mem::take(&mut within);
+        let mut offset = self.offset;
+        std::iter::once(self.head).chain(body).skip(self.pieces_sent).map(move |piece| {
+            let sent = std::mem::take(&mut offset);
             piece.get(sent..).unwrap_or_default()
         })
     }
 
     pub(super) fn is_done(&self) -> bool {
-        self.whole > self.body.len()
+        self.pieces_sent > self.body.len()
     }
 
     pub(super) fn bytes_left(&self) -> usize {
-        self.left().map(<[u8]>::len).sum()
+        self.remaining().map(<[u8]>::len).sum()
     }
 
     /// Calls `take` with the next unsent slices.
     pub(super) fn with<R>(&self, take: impl FnOnce(&[IoSlice<'_>]) -> R) -> R {
         let mut slices = [IoSlice::new(&[]); PIECES_MAX];
         let mut count = 0;
-        for (slot, piece) in slices.iter_mut().zip(self.left()) {
+        for (slot, piece) in slices.iter_mut().zip(self.remaining()) {
             *slot = IoSlice::new(piece);
             count += 1;
         }
@@ -52,23 +52,23 @@ impl<'a> Outgoing<'a> {
 
     /// Advances by `bytes`.
     pub(super) fn sent(&mut self, mut bytes: usize) {
-        let mut whole = 0;
-        let mut within = self.within;
-        for piece in self.left() {
+        let mut pieces_sent = 0;
+        let mut offset = self.offset;
+        for piece in self.remaining() {
             match bytes.checked_sub(piece.len()) {
                 Some(more) => {
                     bytes = more;
-                    whole += 1;
-                    within = 0;
+                    pieces_sent += 1;
+                    offset = 0;
                 }
                 None => {
-                    within += bytes;
+                    offset += bytes;
                     break;
                 }
             }
         }
-        self.whole += whole;
-        self.within = within;
+        self.pieces_sent += pieces_sent;
+        self.offset = offset;
     }
 }
 
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_byte_is_sent_once_in_order_however_few_are_taken_at_a_time() {
+    fn partial_writes_send_every_byte_once_in_order() {
         let pieces = (0..200_u8).map(|n| Bytes::from(vec![n; usize::from(n % 7) + 1]));
         let body: Vec<Bytes> = pieces.collect();
         let head = b"head";
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_without_a_body_is_its_head() {
+    fn a_response_without_a_body_is_only_its_head() {
         let mut out = Outgoing::new(b"ab", &[]);
         out.with(|slices| assert_eq!(slices.len(), 1));
         out.sent(2);

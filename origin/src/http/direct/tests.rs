@@ -24,22 +24,22 @@ use tokio_util::sync::CancellationToken;
 use crate::http::server::{HttpOptions, HttpServer, Service};
 
 /// Timeout for events that must happen.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 const BIG_BYTES: usize = 16 << 20;
 
 /// Echoes the request path. `/hls/wait` and `/wait` block until `open` is set, `/hls/big` and
-/// `/big` return a large body, and `/hls/parked` waits for a shared response.
+/// `/big` return a large body, and `/hls/queued` waits for a shared response.
 struct Echo {
     open: watch::Sender<bool>,
     waiting: AtomicUsize,
     /// Requests waiting for a shared response.
-    parked: Mutex<Vec<(Arc<Seat>, u64)>>,
-    patience: Duration,
+    queued: Mutex<Vec<(Arc<Seat>, u64)>>,
+    timeout: Duration,
 }
 
-struct Place<'a>(&'a AtomicUsize);
+struct WaitGuard<'a>(&'a AtomicUsize);
 
-impl Drop for Place<'_> {
+impl Drop for WaitGuard<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::SeqCst);
     }
@@ -48,7 +48,7 @@ impl Drop for Place<'_> {
 impl Echo {
     async fn wait(&self) {
         self.waiting.fetch_add(1, Ordering::SeqCst);
-        let _place = Place(&self.waiting);
+        let _guard = WaitGuard(&self.waiting);
         let _ = self.open.subscribe().wait_for(|open| *open).await;
     }
 }
@@ -70,10 +70,10 @@ impl Service for Echo {
     }
 
     fn park(&self, request: &Request<()>, _: SocketAddr, seat: &Arc<Seat>) -> Option<Duration> {
-        request.uri().path().starts_with("/hls/parked").then(|| {
+        request.uri().path().starts_with("/hls/queued").then(|| {
             let ticket = seat.take(Box::new(()));
-            self.parked.lock().push((Arc::clone(seat), ticket));
-            self.patience
+            self.queued.lock().push((Arc::clone(seat), ticket));
+            self.timeout
         })
     }
 
@@ -90,7 +90,7 @@ impl Service for Echo {
             let pieces = (0..256).map(move |_| Ok::<_, std::io::Error>(piece.clone()));
             return Response::new(Body::from_stream(futures_util::stream::iter(pieces)));
         }
-        Response::new(Body::from(format!("library {path}")))
+        Response::new(Body::from(format!("hyper {path}")))
     }
 }
 
@@ -104,10 +104,14 @@ struct Running {
 
 impl Running {
     fn start(header_timeout: Duration, write_timeout: Duration) -> Self {
-        Self::keeping(header_timeout, header_timeout, write_timeout)
+        Self::with_timeouts(header_timeout, header_timeout, write_timeout)
     }
 
-    fn keeping(header_timeout: Duration, idle_timeout: Duration, write_timeout: Duration) -> Self {
+    fn with_timeouts(
+        header_timeout: Duration,
+        idle_timeout: Duration,
+        write_timeout: Duration,
+    ) -> Self {
         let listen = SocketAddr::from(([127, 0, 0, 1], 0));
         let options =
             HttpOptions { listen, connections: 10, header_timeout, write_timeout, idle_timeout };
@@ -116,89 +120,87 @@ impl Running {
         let echo = Arc::new(Echo {
             open: watch::channel(false).0,
             waiting: AtomicUsize::new(0),
-            parked: Mutex::default(),
-            patience: header_timeout,
+            queued: Mutex::default(),
+            timeout: header_timeout,
         });
         let (drain, force) = (CancellationToken::new(), CancellationToken::new());
         let server = tokio::spawn(server.run(Arc::clone(&echo), drain.clone(), force.clone()));
         Self { echo, address, drain, force, server }
     }
 
-    fn patient() -> Self {
-        Self::start(PATIENCE * 2, PATIENCE * 2)
+    fn with_long_timeouts() -> Self {
+        Self::start(TIMEOUT * 2, TIMEOUT * 2)
     }
 
-    async fn client(&self, said: &str) -> TcpStream {
+    async fn client(&self, input: &str) -> TcpStream {
         let mut stream = TcpStream::connect(self.address).await.unwrap();
-        stream.write_all(said.as_bytes()).await.unwrap();
+        stream.write_all(input.as_bytes()).await.unwrap();
         stream
     }
 
     async fn until_waiting(&self, count: usize) {
         let begun = Instant::now();
         while self.echo.waiting.load(Ordering::SeqCst) != count {
-            assert!(begun.elapsed() < PATIENCE, "{count} wait");
+            assert!(begun.elapsed() < TIMEOUT, "expected {count} waiting requests");
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     }
-}
 
-impl Running {
     /// Waits until `count` requests are queued, and takes them.
-    async fn parked(&self, count: usize) -> Vec<(Arc<Seat>, u64)> {
+    async fn queued(&self, count: usize) -> Vec<(Arc<Seat>, u64)> {
         let begun = Instant::now();
-        while self.echo.parked.lock().len() < count {
-            assert!(begun.elapsed() < PATIENCE, "{count} are parked");
+        while self.echo.queued.lock().len() < count {
+            assert!(begun.elapsed() < TIMEOUT, "expected {count} queued requests");
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        std::mem::take(&mut *self.echo.parked.lock())
+        std::mem::take(&mut *self.echo.queued.lock())
     }
 
     /// Sends `text` to all queued requests; returns how many accepted it.
     async fn give(&self, count: usize, text: &Bytes) -> usize {
         let given = |(seat, ticket): &(Arc<Seat>, u64)| seat.give(*ticket, text, Instant::now());
-        self.parked(count).await.iter().filter(|parked| given(parked)).count()
+        self.queued(count).await.iter().filter(|queued| given(queued)).count()
     }
 }
 
-fn said(text: &'static str) -> Bytes {
+fn response(text: &'static str) -> Bytes {
     whole(&Reply::saying(text))
 }
 
 #[tokio::test]
-async fn one_who_waits_with_others_is_answered_from_outside_each_time_it_asks() {
-    let running = Running::patient();
-    let mut client = running.client(&get("/hls/parked")).await;
+async fn each_queued_request_gets_its_shared_response() {
+    let running = Running::with_long_timeouts();
+    let mut client = running.client(&get("/hls/queued")).await;
     for text in ["one", "two", "three"] {
-        assert_eq!(running.give(1, &said(text)).await, 1);
+        assert_eq!(running.give(1, &response(text)).await, 1);
         read_to(&mut client, text).await;
-        client.write_all(get("/hls/parked").as_bytes()).await.unwrap();
+        client.write_all(get("/hls/queued").as_bytes()).await.unwrap();
     }
-    let (seat, ticket) = running.parked(1).await.remove(0);
+    let (seat, ticket) = running.queued(1).await.remove(0);
     seat.release(ticket);
-    read_to(&mut client, "/hls/parked").await;
-    assert!(!seat.give(ticket, &said("stale"), Instant::now()), "it waits no more");
+    read_to(&mut client, "/hls/queued").await;
+    assert!(!seat.give(ticket, &response("stale"), Instant::now()), "the ticket is stale");
 }
 
 #[tokio::test]
-async fn a_request_that_was_sent_ahead_has_its_turn_after_the_one_that_waited() {
-    let running = Running::patient();
-    let ahead = get("/hls/parked") + &get("/hls/next");
+async fn a_pipelined_request_is_served_after_the_queued_one() {
+    let running = Running::with_long_timeouts();
+    let ahead = get("/hls/queued") + &get("/hls/next");
     let mut client = running.client(&ahead).await;
-    assert_eq!(running.give(1, &said("first")).await, 1);
+    assert_eq!(running.give(1, &response("first")).await, 1);
     read_to(&mut client, "/hls/next").await;
     // The same when it arrives while the first is already waiting.
-    client.write_all(get("/hls/parked").as_bytes()).await.unwrap();
-    let parked = running.parked(1).await;
+    client.write_all(get("/hls/queued").as_bytes()).await.unwrap();
+    let queued = running.queued(1).await;
     client.write_all(get("/hls/last").as_bytes()).await.unwrap();
-    assert!(parked[0].0.give(parked[0].1, &said("second"), Instant::now()));
+    assert!(queued[0].0.give(queued[0].1, &response("second"), Instant::now()));
     read_to(&mut client, "/hls/last").await;
 }
 
 #[tokio::test]
-async fn an_answer_that_the_socket_does_not_take_whole_is_finished_by_its_connection() {
-    let running = Running::patient();
-    let mut client = running.client(&get("/hls/parked")).await;
+async fn the_connection_finishes_a_partly_written_shared_response() {
+    let running = Running::with_long_timeouts();
+    let mut client = running.client(&get("/hls/queued")).await;
     let big = whole(&Reply::saying(vec![b'b'; BIG_BYTES]));
     assert_eq!(running.give(1, &big).await, 1);
     let mut got = vec![0; big.len()];
@@ -207,31 +209,31 @@ async fn an_answer_that_the_socket_does_not_take_whole_is_finished_by_its_connec
 }
 
 #[tokio::test]
-async fn one_who_has_waited_too_long_is_told_so_and_one_who_has_gone_is_not_answered() {
-    let running = Running::start(Duration::from_millis(50), PATIENCE);
-    let mut client = running.client(&get("/hls/parked")).await;
+async fn a_queued_request_ends_on_timeout_or_disconnect() {
+    let running = Running::start(Duration::from_millis(50), TIMEOUT);
+    let mut client = running.client(&get("/hls/queued")).await;
     read_to(&mut client, "late").await;
-    let running = Running::patient();
-    let client = running.client(&get("/hls/parked")).await;
-    let parked = running.parked(1).await;
+    let running = Running::with_long_timeouts();
+    let client = running.client(&get("/hls/queued")).await;
+    let queued = running.queued(1).await;
     drop(client);
     let begun = Instant::now();
-    while parked[0].0.waits(parked[0].1) {
-        assert!(begun.elapsed() < PATIENCE, "it has gone");
+    while queued[0].0.waits(queued[0].1) {
+        assert!(begun.elapsed() < TIMEOUT, "the disconnect was not noticed");
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    assert!(!parked[0].0.give(parked[0].1, &said("nobody"), Instant::now()));
+    assert!(!queued[0].0.give(queued[0].1, &response("unread"), Instant::now()));
 }
 
 #[tokio::test]
-async fn one_who_waits_while_the_node_drains_is_answered_in_the_ordinary_way() {
-    let running = Running::patient();
-    let mut client = running.client(&get("/hls/parked")).await;
-    drop(running.parked(1).await);
+async fn a_queued_request_gets_its_own_response_during_a_drain() {
+    let running = Running::with_long_timeouts();
+    let mut client = running.client(&get("/hls/queued")).await;
+    drop(running.queued(1).await);
     running.drain.cancel();
     let mut got = String::new();
     client.read_to_string(&mut got).await.unwrap();
-    assert!(got.contains("connection: close") && got.ends_with("/hls/parked"), "{got}");
+    assert!(got.contains("connection: close") && got.ends_with("/hls/queued"), "{got}");
 }
 
 fn get(path: &str) -> String {
@@ -243,10 +245,10 @@ async fn read_to(stream: &mut TcpStream, end: &str) -> String {
     let mut all = Vec::new();
     let reading = async {
         while !all.ends_with(end.as_bytes()) {
-            assert!(stream.read_buf(&mut all).await.unwrap() > 0, "the end comes too early");
+            assert!(stream.read_buf(&mut all).await.unwrap() > 0, "the connection closed early");
         }
     };
-    tokio::time::timeout(PATIENCE, reading).await.expect("it comes");
+    tokio::time::timeout(TIMEOUT, reading).await.expect("the response arrives");
     String::from_utf8(all).unwrap()
 }
 
@@ -254,25 +256,25 @@ async fn read_to(stream: &mut TcpStream, end: &str) -> String {
 async fn read_all(stream: &mut TcpStream) -> Vec<u8> {
     let mut all = Vec::new();
     let reading = async { while stream.read_buf(&mut all).await.is_ok_and(|count| count > 0) {} };
-    tokio::time::timeout(PATIENCE, reading).await.expect("it ends");
+    tokio::time::timeout(TIMEOUT, reading).await.expect("closes in time");
     all
 }
 
 #[tokio::test]
-async fn requests_sent_ahead_are_answered_in_order_and_others_go_on_in_the_library() {
-    let running = Running::patient();
-    let said = get("/hls/1") + &get("/hls/2") + &get("/other") + &get("/hls/3");
-    let mut stream = running.client(&said).await;
-    let text = read_to(&mut stream, "library /hls/3").await;
-    let places = ["\r\n\r\n/hls/1HTTP", "\r\n\r\n/hls/2HTTP", "\r\n\r\nlibrary /otherHTTP"];
-    let places = places.map(|place| text.find(place));
-    assert!(places.is_sorted() && places.iter().all(Option::is_some), "{text}");
+async fn pipelined_requests_stay_in_order_across_the_handover_to_hyper() {
+    let running = Running::with_long_timeouts();
+    let input = get("/hls/1") + &get("/hls/2") + &get("/other") + &get("/hls/3");
+    let mut stream = running.client(&input).await;
+    let text = read_to(&mut stream, "hyper /hls/3").await;
+    let positions = ["\r\n\r\n/hls/1HTTP", "\r\n\r\n/hls/2HTTP", "\r\n\r\nhyper /otherHTTP"];
+    let positions = positions.map(|marker| text.find(marker));
+    assert!(positions.is_sorted() && positions.iter().all(Option::is_some), "{text}");
 }
 
 #[tokio::test]
-async fn a_head_that_comes_byte_by_byte_is_read_and_what_was_read_reaches_the_library() {
-    let running = Running::patient();
-    for (path, answer) in [("/hls/1", "\r\n\r\n/hls/1"), ("/other", "library /other")] {
+async fn a_head_sent_byte_by_byte_works_on_both_paths() {
+    let running = Running::with_long_timeouts();
+    for (path, answer) in [("/hls/1", "\r\n\r\n/hls/1"), ("/other", "hyper /other")] {
         let mut stream = running.client("").await;
         stream.set_nodelay(true).unwrap();
         for byte in get(path).bytes() {
@@ -284,19 +286,19 @@ async fn a_head_that_comes_byte_by_byte_is_read_and_what_was_read_reaches_the_li
 }
 
 #[tokio::test]
-async fn an_answer_says_when_it_is_the_last() {
-    let running = Running::patient();
-    let said =
+async fn the_last_response_has_connection_close() {
+    let running = Running::with_long_timeouts();
+    let input =
         "GET /hls/1 HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n".to_owned() + &get("/hls/2");
-    let text = String::from_utf8(read_all(&mut running.client(&said).await).await).unwrap();
+    let text = String::from_utf8(read_all(&mut running.client(&input).await).await).unwrap();
     assert!(text.starts_with("HTTP/1.1 200 OK\r\n"), "{text}");
     assert!(text.contains("\r\nconnection: close\r\n") && text.contains("\r\ndate: "), "{text}");
     assert!(text.ends_with("\r\n\r\n/hls/1"), "{text}");
 }
 
 #[tokio::test]
-async fn a_client_that_goes_away_waits_no_longer_and_one_that_says_more_does() {
-    let running = Running::patient();
+async fn a_disconnect_cancels_a_request_but_pipelining_does_not() {
+    let running = Running::with_long_timeouts();
     let gone = running.client(&get("/hls/wait")).await;
     let mut stays = running.client(&get("/hls/wait")).await;
     running.until_waiting(2).await;
@@ -309,27 +311,27 @@ async fn a_client_that_goes_away_waits_no_longer_and_one_that_says_more_does() {
 }
 
 #[tokio::test]
-async fn who_says_nothing_is_cut_off_in_time_and_who_waits_for_an_answer_is_not() {
+async fn a_silent_client_times_out_but_a_waiting_one_does_not() {
     let limit = Duration::from_millis(200);
-    let running = Running::start(limit, PATIENCE * 2);
+    let running = Running::start(limit, TIMEOUT * 2);
     let mut waits = running.client(&get("/hls/wait")).await;
     running.until_waiting(1).await;
     for opening in ["", "GET /hls/1 HTTP/1.1\r\nHost:", &get("/hls/1")] {
         let begun = Instant::now();
         let mut stream = running.client(opening).await;
         read_all(&mut stream).await;
-        assert!(begun.elapsed() >= limit / 2, "{opening:?} is cut off too early");
+        assert!(begun.elapsed() >= limit / 2, "{opening:?} was closed too early");
     }
     running.echo.open.send_replace(true);
     read_to(&mut waits, "\r\n\r\n/hls/wait").await;
 }
 
 #[tokio::test]
-async fn a_request_that_comes_just_before_its_connection_would_end_is_answered() {
+async fn a_request_just_before_the_timeout_is_served() {
     let limit = Duration::from_millis(800);
-    let running = Running::start(limit, PATIENCE);
+    let running = Running::start(limit, TIMEOUT);
     let stream = running.client("").await;
-    let asks = tokio::spawn(async move {
+    let sender = tokio::spawn(async move {
         stream.writable().await.unwrap();
         tokio::time::sleep(limit / 2).await;
         assert!(stream.try_write(get("/hls/1").as_bytes()).unwrap() > 0);
@@ -338,14 +340,14 @@ async fn a_request_that_comes_just_before_its_connection_would_end_is_answered()
     tokio::time::sleep(limit / 4).await;
     // Block the runtime so that it sees the request only after the timeout has expired.
     std::thread::sleep(limit);
-    let mut stream = asks.await.unwrap();
+    let mut stream = sender.await.unwrap();
     read_to(&mut stream, "\r\n\r\n/hls/1").await;
 }
 
 #[tokio::test]
-async fn who_has_asked_before_may_be_silent_for_longer_and_is_then_ended() {
+async fn the_idle_timeout_applies_after_the_first_request() {
     let (limit, idle) = (Duration::from_millis(100), Duration::from_secs(3));
-    let running = Running::keeping(limit, idle, PATIENCE * 2);
+    let running = Running::with_timeouts(limit, idle, TIMEOUT * 2);
     for path in ["/hls/1", "/other"] {
         let mut stream = running.client(&get(path)).await;
         for _ in 0..2 {
@@ -361,9 +363,9 @@ async fn who_has_asked_before_may_be_silent_for_longer_and_is_then_ended() {
 }
 
 #[tokio::test]
-async fn who_takes_nothing_of_an_answer_is_cut_off_in_time_and_who_takes_it_slowly_is_not() {
-    let patience = Duration::from_millis(1_500);
-    let running = Running::start(PATIENCE * 2, patience);
+async fn a_stalled_reader_times_out_but_a_slow_one_does_not() {
+    let timeout = Duration::from_millis(1_500);
+    let running = Running::start(TIMEOUT * 2, timeout);
     let connect = async || {
         let socket = TcpSocket::new_v4().unwrap();
         socket.set_recv_buffer_size(64 << 10).unwrap();
@@ -372,30 +374,31 @@ async fn who_takes_nothing_of_an_answer_is_cut_off_in_time_and_who_takes_it_slow
         stream
     };
     let begun = Instant::now();
-    let deaf = connect().await;
+    let stalled = connect().await;
     let mut slow = connect().await;
     // One MiB per tenth of the timeout, which exceeds the timeout in total. Much smaller reads
     // would not work: the kernel reports a socket writable only once a third of its buffer is free.
     let (mut all, mut piece) = (0, vec![0; 1 << 20]);
-    let mut pace = tokio::time::interval(patience / 10);
+    let mut pace = tokio::time::interval(timeout / 10);
     while all + piece.len() < BIG_BYTES {
         pace.tick().await;
         all += slow.read_exact(&mut piece).await.unwrap();
     }
-    assert!(begun.elapsed() > patience, "{:?}", begun.elapsed());
+    assert!(begun.elapsed() > timeout, "{:?}", begun.elapsed());
     let mut rest = vec![0; BIG_BYTES - all];
-    slow.read_exact(&mut rest).await.expect("all of it comes");
+    slow.read_exact(&mut rest).await.expect("the slow reader gets everything");
     let begun = Instant::now();
-    let is_cut = || deaf.try_write(b"G").is_err_and(|e| e.kind() != std::io::ErrorKind::WouldBlock);
+    let is_cut =
+        || stalled.try_write(b"G").is_err_and(|e| e.kind() != std::io::ErrorKind::WouldBlock);
     while !is_cut() {
-        assert!(begun.elapsed() < PATIENCE, "it is cut off");
+        assert!(begun.elapsed() < TIMEOUT, "the stalled reader is still connected");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 
 #[tokio::test]
-async fn a_drain_closes_who_is_idle_answers_who_waits_and_ends() {
-    let running = Running::patient();
+async fn a_drain_closes_idle_connections_and_finishes_requests() {
+    let running = Running::with_long_timeouts();
     let mut idle = running.client(&get("/hls/1")).await;
     read_to(&mut idle, "\r\n\r\n/hls/1").await;
     let mut waits = running.client(&get("/hls/wait")).await;
@@ -405,25 +408,25 @@ async fn a_drain_closes_who_is_idle_answers_who_waits_and_ends() {
     running.echo.open.send_replace(true);
     let text = String::from_utf8(read_all(&mut waits).await).unwrap();
     assert!(text.contains("\r\nconnection: close\r\n"), "{text}");
-    tokio::time::timeout(PATIENCE, running.server).await.expect("it ends").unwrap();
+    tokio::time::timeout(TIMEOUT, running.server).await.expect("closes in time").unwrap();
 }
 
 #[tokio::test]
-async fn requests_that_came_before_a_drain_are_answered_by_either_path() {
-    for (said, end) in [
+async fn requests_sent_before_a_drain_are_served_on_both_paths() {
+    for (input, end) in [
         (get("/hls/1"), "\r\n\r\n/hls/1"),
-        (get("/other"), "library /other"),
+        (get("/other"), "hyper /other"),
         (get("/hls/1") + &get("/hls/2"), "\r\n\r\n/hls/2"),
-        (get("/hls/1") + &get("/other"), "library /other"),
+        (get("/hls/1") + &get("/other"), "hyper /other"),
     ] {
-        let running = Running::patient();
-        let mut asked = running.client(&get("/hls/0")).await;
-        read_to(&mut asked, "\r\n\r\n/hls/0").await;
-        assert_eq!(asked.try_write(said.as_bytes()).unwrap(), said.len());
+        let running = Running::with_long_timeouts();
+        let mut client = running.client(&get("/hls/0")).await;
+        read_to(&mut client, "\r\n\r\n/hls/0").await;
+        assert_eq!(client.try_write(input.as_bytes()).unwrap(), input.len());
         running.drain.cancel();
-        let text = String::from_utf8(read_all(&mut asked).await).unwrap();
-        assert!(text.ends_with(end), "{said:?}: {text}");
-        tokio::time::timeout(PATIENCE, running.server).await.expect("it ends").unwrap();
+        let text = String::from_utf8(read_all(&mut client).await).unwrap();
+        assert!(text.ends_with(end), "{input:?}: {text}");
+        tokio::time::timeout(TIMEOUT, running.server).await.expect("closes in time").unwrap();
     }
 }
 
@@ -437,81 +440,81 @@ async fn http2_client(
     (client, tokio::spawn(connection))
 }
 
-async fn ask(client: &mut http2::SendRequest<Empty<Bytes>>, path: &str) -> hyper::Result<Bytes> {
+async fn fetch(client: &mut http2::SendRequest<Empty<Bytes>>, path: &str) -> hyper::Result<Bytes> {
     let request = Request::get(format!("http://a{path}")).body(Empty::new()).unwrap();
     Ok(client.send_request(request).await?.into_body().collect().await?.to_bytes())
 }
 
 #[tokio::test]
-async fn an_http2_connection_without_requests_is_ended_in_time_and_one_that_waits_is_not() {
+async fn an_idle_http2_connection_times_out_but_a_waiting_one_does_not() {
     let limit = Duration::from_millis(200);
-    let running = Running::start(limit, PATIENCE * 2);
+    let running = Running::start(limit, TIMEOUT * 2);
     let (mut waits, waits_end) = http2_client(&running).await;
-    let waiting = tokio::spawn(async move { ask(&mut waits, "/wait").await });
+    let waiting = tokio::spawn(async move { fetch(&mut waits, "/wait").await });
     running.until_waiting(1).await;
     let begun = Instant::now();
     let (mut idle, idle_end) = http2_client(&running).await;
     for _ in 0..2 {
-        assert_eq!(ask(&mut idle, "/other").await.unwrap(), "library /other");
+        assert_eq!(fetch(&mut idle, "/other").await.unwrap(), "hyper /other");
     }
     // A graceful shutdown, not an error.
-    tokio::time::timeout(PATIENCE, idle_end).await.expect("it is ended").unwrap().unwrap();
+    tokio::time::timeout(TIMEOUT, idle_end).await.expect("closes in time").unwrap().unwrap();
     assert!(begun.elapsed() >= limit, "{:?}", begun.elapsed());
     assert!(!waits_end.is_finished());
     running.echo.open.send_replace(true);
-    assert_eq!(waiting.await.unwrap().unwrap(), "library /wait");
-    tokio::time::timeout(PATIENCE, waits_end).await.expect("it is ended").unwrap().unwrap();
+    assert_eq!(waiting.await.unwrap().unwrap(), "hyper /wait");
+    tokio::time::timeout(TIMEOUT, waits_end).await.expect("closes in time").unwrap().unwrap();
 }
 
 #[tokio::test]
-async fn one_who_takes_nothing_ends_an_http2_connection_only_after_the_others_on_it() {
-    let patience = Duration::from_millis(200);
-    let running = Running::start(PATIENCE * 2, patience);
+async fn a_stalled_http2_stream_lets_the_other_streams_finish() {
+    let timeout = Duration::from_millis(200);
+    let running = Running::start(TIMEOUT * 2, timeout);
     let (client, _) = http2_client(&running).await;
     let mut stalls = client.clone();
     let request = Request::get("http://a/big").body(Empty::new()).unwrap();
-    let untaken = stalls.send_request(request).await.unwrap();
+    let unread = stalls.send_request(request).await.unwrap();
     let mut waits = client.clone();
-    let mut waiting = tokio::spawn(async move { ask(&mut waits, "/wait").await });
+    let mut waiting = tokio::spawn(async move { fetch(&mut waits, "/wait").await });
     running.until_waiting(1).await;
     // New requests are refused.
     let mut late = client;
     let began = Instant::now();
-    while ask(&mut late, "/other").await.is_ok() {
-        assert!(began.elapsed() < PATIENCE, "new requests are still taken");
+    while fetch(&mut late, "/other").await.is_ok() {
+        assert!(began.elapsed() < TIMEOUT, "new requests are still accepted");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     // Requests in flight are still served.
-    let early = tokio::time::timeout(patience * 3, &mut waiting).await;
+    let early = tokio::time::timeout(timeout * 3, &mut waiting).await;
     assert!(early.is_err(), "{early:?}");
     running.echo.open.send_replace(true);
-    assert_eq!(waiting.await.unwrap().unwrap(), "library /wait");
+    assert_eq!(waiting.await.unwrap().unwrap(), "hyper /wait");
     running.drain.cancel();
-    tokio::time::timeout(PATIENCE, running.server).await.expect("it ends").unwrap();
-    drop(untaken);
+    tokio::time::timeout(TIMEOUT, running.server).await.expect("closes in time").unwrap();
+    drop(unread);
 }
 
 #[tokio::test]
 async fn a_drain_answers_the_requests_of_an_http2_connection_and_ends_it() {
-    let running = Running::patient();
+    let running = Running::with_long_timeouts();
     let (mut client, end) = http2_client(&running).await;
-    let waiting = tokio::spawn(async move { ask(&mut client, "/wait").await });
+    let waiting = tokio::spawn(async move { fetch(&mut client, "/wait").await });
     running.until_waiting(1).await;
     running.drain.cancel();
     running.echo.open.send_replace(true);
-    assert_eq!(waiting.await.unwrap().unwrap(), "library /wait");
-    tokio::time::timeout(PATIENCE, end).await.expect("it ends").unwrap().unwrap();
-    tokio::time::timeout(PATIENCE, running.server).await.expect("it ends").unwrap();
+    assert_eq!(waiting.await.unwrap().unwrap(), "hyper /wait");
+    tokio::time::timeout(TIMEOUT, end).await.expect("closes in time").unwrap().unwrap();
+    tokio::time::timeout(TIMEOUT, running.server).await.expect("closes in time").unwrap();
 }
 
 #[tokio::test]
-async fn what_does_not_end_in_a_drain_is_dropped_by_force() {
-    let running = Running::patient();
+async fn force_closes_connections_that_outlast_a_drain() {
+    let running = Running::with_long_timeouts();
     let mut waits = running.client(&get("/hls/wait")).await;
     running.until_waiting(1).await;
     running.drain.cancel();
     running.force.cancel();
     assert!(read_all(&mut waits).await.is_empty());
     running.until_waiting(0).await;
-    tokio::time::timeout(PATIENCE, running.server).await.expect("it ends").unwrap();
+    tokio::time::timeout(TIMEOUT, running.server).await.expect("closes in time").unwrap();
 }

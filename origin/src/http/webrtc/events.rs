@@ -18,9 +18,9 @@ use headwater_media::{Broadcast, BroadcastState, BroadcastWatch, SessionId, Stre
 use http::{HeaderValue, Method, StatusCode};
 use tokio_util::sync::CancellationToken;
 
-use super::layers::{Layer, Screen};
+use super::layers::{Layer, LayerSelector};
 use super::{JSON, Request, media_type, reply};
-use crate::http::{App, Problem, api, names};
+use crate::http::{App, Problem, api, errors, params};
 
 /// The extension's `Link` relation.
 pub(super) const RELATION: &str = "urn:ietf:params:whep:ext:core:server-sent-events";
@@ -73,7 +73,7 @@ pub(super) fn link(location: &str) -> String {
 }
 
 /// Parses event names, rejecting unknown ones and an empty list.
-fn wanted<'a>(names: impl Iterator<Item = &'a str>) -> Result<Vec<Kind>, Problem> {
+fn parse_kinds<'a>(names: impl Iterator<Item = &'a str>) -> Result<Vec<Kind>, Problem> {
     let refused = |why: String| {
         let detail = format!("{why}; the session's events are {}", list(&KINDS));
         Problem::new(StatusCode::BAD_REQUEST, "unknown-event", "No such event", detail)
@@ -98,7 +98,7 @@ pub(super) async fn answer(
     let names = match path.split_once('/') {
         None if path == PATH => None,
         Some((PATH, names)) => Some(names),
-        _ => return Err(names::no_such_session()),
+        _ => return Err(errors::no_such_session()),
     };
     let methods = if names.is_none() { "GET, POST, OPTIONS" } else { "GET, DELETE, OPTIONS" };
     match request.parts.method {
@@ -112,19 +112,19 @@ pub(super) async fn answer(
         Method::GET | Method::DELETE if names.is_some() => {}
         _ => return Err(reply::wrong_method(methods)),
     }
-    let id = names::session(session)?;
+    let id = params::session(session)?;
     request.allow(stream)?;
-    request.known(stream, id)?;
+    request.check_session(stream, id)?;
     match request.parts.method {
         Method::POST => return subscribe(request, stream, id, body).await,
-        Method::DELETE if request.app.webrtc.give_feed_up(id) => {
+        Method::DELETE if request.app.webrtc.delete_feed(id) => {
             return Ok(StatusCode::OK.into_response());
         }
         Method::DELETE => return Err(no_such_feed()),
         _ => {}
     }
     let kinds = match names {
-        Some(names) => wanted(names.split(','))?,
+        Some(names) => parse_kinds(names.split(','))?,
         None => KINDS.to_vec(),
     };
     feed(request, stream, id, kinds)
@@ -132,7 +132,7 @@ pub(super) async fn answer(
 
 /// 404 for a deleted feed.
 fn no_such_feed() -> Problem {
-    let detail = "the session has ended, or gave this feed up; POST to …/sse for a new one";
+    let detail = "the session has ended, or this feed was deleted; POST to …/sse for a new one";
     Problem::new(StatusCode::NOT_FOUND, "feed-not-found", "Feed not found", detail)
 }
 
@@ -152,10 +152,10 @@ async fn subscribe(
             let detail = format!("send a JSON list of event names: {error}");
             Problem::new(StatusCode::BAD_REQUEST, "malformed-body", "Malformed body", detail)
         })?;
-        wanted(names.iter().map(String::as_str))?
+        parse_kinds(names.iter().map(String::as_str))?
     };
-    if !request.app.webrtc.offer_feed(id) {
-        return Err(names::no_such_session());
+    if !request.app.webrtc.allow_feed(id) {
+        return Err(errors::no_such_session());
     }
     reply::feed_created(&format!("/whep/{stream}/-/{id}/{PATH}/{}", list(&kinds)))
 }
@@ -168,9 +168,9 @@ fn feed(
     kinds: Vec<Kind>,
 ) -> Result<Response, Problem> {
     let app = &request.app;
-    let over = app.webrtc.feed(id).ok_or_else(no_such_feed)?;
-    let broadcast = app.streams.get(stream).ok_or_else(|| names::no_such_stream(stream))?;
-    let feed = Feed::new(Arc::clone(app), broadcast, id, kinds, over);
+    let cancelled = app.webrtc.feed(id).ok_or_else(no_such_feed)?;
+    let broadcast = app.streams.get(stream).ok_or_else(|| errors::no_such_stream(stream))?;
+    let feed = Feed::new(Arc::clone(app), broadcast, id, kinds, cancelled);
     let events = futures_util::stream::unfold(feed, |mut feed| async move {
         let event = feed.next().await?;
         Some((Ok::<_, Infallible>(event), feed))
@@ -189,13 +189,13 @@ struct Feed {
     session: SessionId,
     changes: BroadcastWatch,
     ticks: tokio::time::Interval,
-    over: CancellationToken,
+    cancelled: CancellationToken,
     kinds: Vec<Kind>,
-    screen: Option<Arc<Screen>>,
+    selector: Option<Arc<LayerSelector>>,
     active: Option<bool>,
     layers: Vec<Layer>,
     viewers: Option<usize>,
-    farewell: bool,
+    reconnect_sent: bool,
 }
 
 impl Feed {
@@ -204,23 +204,23 @@ impl Feed {
         broadcast: Broadcast,
         session: SessionId,
         kinds: Vec<Kind>,
-        over: CancellationToken,
+        cancelled: CancellationToken,
     ) -> Self {
         let mut ticks = tokio::time::interval(COUNT_INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         Self {
             changes: broadcast.watch(),
-            screen: app.webrtc.screen(session),
+            selector: app.webrtc.selector(session),
             app,
             broadcast,
             session,
             ticks,
-            over,
+            cancelled,
             kinds,
             active: None,
             layers: Vec::new(),
             viewers: None,
-            farewell: false,
+            reconnect_sent: false,
         }
     }
 
@@ -229,57 +229,57 @@ impl Feed {
     async fn next(&mut self) -> Option<Event> {
         loop {
             let draining = self.app.health.is_draining();
-            let leaves = draining || api::drains(&self.app.cluster);
-            self.farewell &= leaves;
-            if leaves && !self.farewell && self.kinds.contains(&Kind::Reconnect) {
-                let url = self.elsewhere();
+            let is_leaving = draining || api::is_draining(&self.app.cluster);
+            self.reconnect_sent &= is_leaving;
+            if is_leaving && !self.reconnect_sent && self.kinds.contains(&Kind::Reconnect) {
+                let url = self.failover_url();
                 // A node drained by the cluster keeps running, so stay if there is no other.
                 if draining || url.is_some() {
-                    self.farewell = true;
-                    return Some(farewell(url));
+                    self.reconnect_sent = true;
+                    return Some(reconnect(url));
                 }
             }
             if draining {
                 return None;
             }
-            if let Some(event) = self.news() {
+            if let Some(event) = self.next_change() {
                 return Some(event);
             }
-            let goes_on = tokio::select! {
-                () = self.over.cancelled() => false,
+            let is_open = tokio::select! {
+                () = self.cancelled.cancelled() => false,
                 more = self.changes.changed() => more,
                 _ = self.ticks.tick() => true,
             };
             // If shutdown ended the session, loop once more to send `reconnect`.
-            if !goes_on && !self.app.health.is_draining() {
+            if !is_open && !self.app.health.is_draining() {
                 return None;
             }
         }
     }
 
     /// The stream's WHEP endpoint on another node.
-    fn elsewhere(&self) -> Option<String> {
+    fn failover_url(&self) -> Option<String> {
         let view = self.app.cluster.view().borrow().clone();
-        let base = another(&view, self.app.cluster.node(), self.session)?;
+        let base = failover_node(&view, self.app.cluster.node(), self.session)?;
         Some(format!("{}/whep/{}", base.trim_end_matches('/'), self.broadcast.name()))
     }
 
     /// An event for the next unreported change.
-    fn news(&mut self) -> Option<Event> {
+    fn next_change(&mut self) -> Option<Event> {
         let active = self.broadcast.state() == BroadcastState::Live;
         let kind = if active { Kind::Active } else { Kind::Inactive };
         let before = self.active.replace(active);
         // A feed never begins with `inactive`.
-        let news = before != Some(active) && (active || before.is_some());
-        if news && self.kinds.contains(&kind) {
+        let changed = before != Some(active) && (active || before.is_some());
+        if changed && self.kinds.contains(&kind) {
             return Some(Event::default().event(kind.name()).data("{}"));
         }
         if self.kinds.contains(&Kind::Layers)
-            && let Some(screen) = &self.screen
+            && let Some(selector) = &self.selector
         {
-            let layers = screen.layers(&self.broadcast);
+            let layers = selector.layers(&self.broadcast);
             if layers != self.layers {
-                let data = screen.describe(&layers).to_string();
+                let data = selector.describe(&layers).to_string();
                 self.layers = layers;
                 return Some(Event::default().event(Kind::Layers.name()).data(data));
             }
@@ -296,14 +296,14 @@ impl Feed {
 }
 
 /// The `reconnect` event. Without a URL, the player reuses its endpoint.
-fn farewell(url: Option<String>) -> Event {
+fn reconnect(url: Option<String>) -> Event {
     let data = url.map_or_else(|| serde_json::json!({}), |url| serde_json::json!({ "url": url }));
     Event::default().event(Kind::Reconnect.name()).data(data.to_string())
 }
 
 /// The base URL of a node to move to from `own`. Prefers the same region, and spreads viewers by
 /// session id.
-fn another(view: &View, own: NodeId, session: SessionId) -> Option<&str> {
+fn failover_node(view: &View, own: NodeId, session: SessionId) -> Option<&str> {
     let region = view.node(own).map(|node| &node.info.region);
     let others = view.nodes().filter(|node| {
         node.state() == NodeState::Up && node.info.id != own && !node.info.http.is_empty()
@@ -324,7 +324,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn viewers_of_a_node_that_leaves_stay_in_their_region_where_they_can() {
+    fn viewers_of_a_draining_node_prefer_the_same_region() {
         let mut state = State::default();
         let mut put = |id: u64, region: &str| {
             let info = NodeInfo {
@@ -347,20 +347,20 @@ mod tests {
         };
         put(1, "eu");
         let view = put(2, "us");
-        assert_eq!(another(&view, NodeId(1), session(1)), Some("http://us2"));
+        assert_eq!(failover_node(&view, NodeId(1), session(1)), Some("http://us2"));
         put(3, "us");
         put(4, "eu");
         let view = put(5, "eu");
         let mut bases: Vec<_> =
-            (0..50).filter_map(|first| another(&view, NodeId(1), session(first))).collect();
+            (0..50).filter_map(|first| failover_node(&view, NodeId(1), session(first))).collect();
         bases.sort_unstable();
         bases.dedup();
         assert_eq!(bases, ["http://eu4", "http://eu5"]);
     }
 
     #[test]
-    fn events_that_the_session_does_not_have_are_refused() {
-        let of = |names: &str| wanted(names.split(',')).map(|kinds| list(&kinds));
+    fn unknown_events_are_refused() {
+        let of = |names: &str| parse_kinds(names.split(',')).map(|kinds| list(&kinds));
         assert_eq!(of("viewercount,active").unwrap(), "active,viewercount");
         assert_eq!(of("inactive,inactive").unwrap(), "inactive");
         for bad in ["", "scte35", "Active", "viewercount,scte35,active"] {

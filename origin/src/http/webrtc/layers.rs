@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::{JSON, Request, media_type, reply};
-use crate::http::{Problem, names};
+use crate::http::{Problem, errors, params};
 
 /// The extension's `Link` relation.
 const RELATION: &str = "urn:ietf:params:whep:ext:core:layer";
@@ -34,7 +34,7 @@ pub(super) fn link(location: &str) -> String {
 /// which is not supported.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
-pub(super) struct Wish {
+pub(super) struct Preference {
     /// The m-line index.
     media_id: Option<String>,
     /// A specific layer; `encodingId` in early drafts.
@@ -44,10 +44,10 @@ pub(super) struct Wish {
     max_height: Option<u32>,
 }
 
-impl Wish {
-    fn admits(&self, track: &Track) -> bool {
+impl Preference {
+    fn matches(&self, track: &Track) -> bool {
         let size = resolution(track);
-        let fits = |most: Option<u32>, size: u32| most.is_none_or(|most| size <= most);
+        let fits = |max: Option<u32>, size: u32| max.is_none_or(|max| size <= max);
         self.rid.as_deref().is_none_or(|rid| rid == track.name().as_str())
             && fits(self.max_width, size.width)
             && fits(self.max_height, size.height)
@@ -55,13 +55,13 @@ impl Wish {
 }
 
 /// Layer selection state for a session's video.
-pub(super) struct Screen {
+pub(super) struct LayerSelector {
     /// The m-line index.
     line: usize,
-    shown: Mutex<Track>,
-    wish: watch::Sender<Wish>,
+    current: Mutex<Track>,
+    preference: watch::Sender<Preference>,
     /// How many sizes below the largest the viewer's link sustains.
-    lower: AtomicUsize,
+    steps_down: AtomicUsize,
 }
 
 /// A layer as reported to players.
@@ -80,54 +80,56 @@ impl PartialEq for Layer {
     }
 }
 
-impl Screen {
+impl LayerSelector {
     pub(super) fn new(line: usize, track: Track) -> Self {
-        let (wish, lower) = (watch::Sender::default(), AtomicUsize::new(0));
-        Self { line, shown: Mutex::new(track), wish, lower }
+        let (preference, steps_down) = (watch::Sender::default(), AtomicUsize::new(0));
+        Self { line, current: Mutex::new(track), preference, steps_down }
     }
 
     /// The layer being sent.
-    pub(super) fn shown(&self) -> Track {
-        self.shown.lock().clone()
+    pub(super) fn current(&self) -> Track {
+        self.current.lock().clone()
     }
 
-    pub(super) fn shows(&self, track: Track) {
-        *self.shown.lock() = track;
+    pub(super) fn set_current(&self, track: Track) {
+        *self.current.lock() = track;
     }
 
     /// Watches the player's preference.
-    pub(super) fn wishes(&self) -> watch::Receiver<Wish> {
-        self.wish.subscribe()
+    pub(super) fn preferences(&self) -> watch::Receiver<Preference> {
+        self.preference.subscribe()
     }
 
     /// Caps the selection at `by` sizes below the largest.
-    pub(super) fn lower(&self, by: usize) {
-        self.lower.store(by, Ordering::Relaxed);
+    pub(super) fn set_steps_down(&self, by: usize) {
+        self.steps_down.store(by, Ordering::Relaxed);
     }
 
     /// The number of layer sizes below the largest.
-    pub(super) fn smaller(&self, broadcast: &Broadcast) -> usize {
+    pub(super) fn smaller_sizes(&self, broadcast: &Broadcast) -> usize {
         sizes(&self.tracks(broadcast)).len().saturating_sub(1)
     }
 
     /// The layer to send now: the largest active one that matches the preference and fits the link.
     /// Failing that, ignores the preferred `rid`, then the link, then the size limits.
     pub(super) fn choose(&self, broadcast: &Broadcast) -> Option<Track> {
-        let (wish, shown) = (self.wish.borrow().clone(), self.shown());
+        let (preference, current) = (self.preference.borrow().clone(), self.current());
         let layers = self.tracks(broadcast);
-        let going_on: Vec<_> = layers.iter().filter(|track| keeps_up(track, &layers)).collect();
+        let active: Vec<_> = layers.iter().filter(|track| keeps_up(track, &layers)).collect();
         let sizes = sizes(&layers);
-        let borne = sizes.get(self.lower.load(Ordering::Relaxed)).or(sizes.last()).copied();
-        let any_name = Wish { rid: None, ..wish.clone() };
-        let wished = |wish| going_on.iter().copied().filter(move |track| Wish::admits(wish, track));
-        let largest = |wish| {
-            let borne = wished(wish).filter(|track| Some(pixels(track)) <= borne);
-            // On a tie, keep the current layer.
-            borne.max_by_key(|track| (pixels(track), track.is(&shown)))
+        let limit = sizes.get(self.steps_down.load(Ordering::Relaxed)).or(sizes.last()).copied();
+        let any_rid = Preference { rid: None, ..preference.clone() };
+        let matching = |preference| {
+            active.iter().copied().filter(move |track| Preference::matches(preference, track))
         };
-        let chosen = largest(&wish).or_else(|| largest(&any_name));
-        let chosen = chosen.or_else(|| wished(&any_name).min_by_key(|track| pixels(track)));
-        chosen.or_else(|| going_on.last().copied()).cloned()
+        let largest = |preference| {
+            let fitting = matching(preference).filter(|track| Some(pixels(track)) <= limit);
+            // On a tie, keep the current layer.
+            fitting.max_by_key(|track| (pixels(track), track.is(&current)))
+        };
+        let chosen = largest(&preference).or_else(|| largest(&any_rid));
+        let chosen = chosen.or_else(|| matching(&any_rid).min_by_key(|track| pixels(track)));
+        chosen.or_else(|| active.last().copied()).cloned()
     }
 
     /// The layers available to the session, largest first.
@@ -157,14 +159,15 @@ impl Screen {
 
     /// The current track and its other encodings in the same codec, largest first.
     fn tracks(&self, broadcast: &Broadcast) -> Vec<Track> {
-        let shown = self.shown();
+        let current = self.current();
         let codec = |track: &Track| track.config().map(|config| config.codec.name());
-        let wanted = codec(&shown);
+        let wanted = codec(&current);
         let mut tracks = broadcast.tracks().to_vec();
         tracks.retain(|track| {
-            let carried = track.config().is_some_and(|config| carried(&config.codec));
-            let same = track.name().source_name() == shown.name().source_name() && codec(track) == wanted;
-            carried && !track.is_finished() && same
+            let is_supported = track.config().is_some_and(|config| is_supported(&config.codec));
+            let same = track.name().source_name() == current.name().source_name()
+                && codec(track) == wanted;
+            is_supported && !track.is_finished() && same
         });
         tracks.sort_by_key(|track| std::cmp::Reverse(pixels(track)));
         tracks
@@ -190,35 +193,37 @@ pub(super) async fn answer(
         Method::GET | Method::POST => {}
         _ => return Err(reply::wrong_method(METHODS)),
     }
-    let id = names::session(session)?;
+    let id = params::session(session)?;
     request.allow(stream)?;
-    request.known(stream, id)?;
-    let broadcast = request.app.streams.get(stream).ok_or_else(|| names::no_such_stream(stream))?;
-    let screen = request.app.webrtc.screen(id).ok_or_else(|| {
-        let detail = "the session was answered without video";
+    request.check_session(stream, id)?;
+    let broadcast =
+        request.app.streams.get(stream).ok_or_else(|| errors::no_such_stream(stream))?;
+    let selector = request.app.webrtc.selector(id).ok_or_else(|| {
+        let detail = "the session has no video";
         Problem::new(StatusCode::NOT_FOUND, "layer-not-found", "Layer not found", detail)
     })?;
     if request.parts.method == Method::GET {
-        return Ok(axum::Json(screen.describe(&screen.layers(&broadcast))).into_response());
+        return Ok(axum::Json(selector.describe(&selector.layers(&broadcast))).into_response());
     }
     media_type(&request.parts.headers, JSON)?;
     let text = request.text(body).await?;
-    let wish: Wish = serde_json::from_str(&text).map_err(|error| {
+    let preference: Preference = serde_json::from_str(&text).map_err(|error| {
         let detail = format!("send a JSON object such as {{\"maxHeight\": 720}} or {{\"rid\": \"video-360p\"}}: {error}");
         Problem::new(StatusCode::BAD_REQUEST, "malformed-body", "Malformed body", detail)
     })?;
-    screen.take(wish, &broadcast)?;
+    selector.set_preference(preference, &broadcast)?;
     Ok(StatusCode::OK.into_response())
 }
 
-impl Screen {
+impl LayerSelector {
     /// Stores the preference if an active layer satisfies it.
-    fn take(&self, wish: Wish, broadcast: &Broadcast) -> Result<(), Problem> {
+    fn set_preference(&self, preference: Preference, broadcast: &Broadcast) -> Result<(), Problem> {
         let line = self.line.to_string();
-        let here = wish.media_id.as_ref().is_none_or(|place| *place == line);
+        let here = preference.media_id.as_ref().is_none_or(|index| *index == line);
         let layers = self.tracks(broadcast);
-        if here && layers.iter().any(|track| wish.admits(track) && keeps_up(track, &layers)) {
-            self.wish.send_replace(wish);
+        if here && layers.iter().any(|track| preference.matches(track) && keeps_up(track, &layers))
+        {
+            self.preference.send_replace(preference);
             return Ok(());
         }
         let detail = if here {
@@ -232,7 +237,7 @@ impl Screen {
 }
 
 /// Whether browsers can receive this codec over WebRTC without transcoding.
-pub(super) fn carried(codec: &Codec) -> bool {
+pub(super) fn is_supported(codec: &Codec) -> bool {
     match codec {
         Codec::H264(config) => config.reorder_frames == 0,
         Codec::Vp8(_) | Codec::Vp9(_) | Codec::Av1(_) | Codec::Opus(_) => true,
@@ -256,8 +261,8 @@ mod tests {
     use std::sync::Arc;
     use std::time::{Duration, Instant};
 
-    use headwater_media::codec::vp8::Vp8Config;
     use headwater_media::GroupHeader;
+    use headwater_media::codec::vp8::Vp8Config;
     use headwater_media::limits::BusLimits;
     use headwater_media::{
         ClockRate, ConfigVersion, DiscontinuitySeq, Epoch, GroupSeq, MediaKind, MediaTime,
@@ -282,12 +287,12 @@ mod tests {
             };
             let writers = heights.iter().map(add).collect();
             let mut layers = Self { broadcast, writers, seconds: 0 };
-            layers.go_on(heights);
+            layers.advance(heights);
             layers
         }
 
         /// Advances one second, with a keyframe on each of the given layers.
-        fn go_on(&mut self, heights: &[u32]) {
+        fn advance(&mut self, heights: &[u32]) {
             for height in heights {
                 let name = format!("video-{height}p");
                 let writer = self.writers.iter_mut().find(|it| it.track().name().as_str() == name);
@@ -322,15 +327,15 @@ mod tests {
         }
     }
 
-    fn wish(text: &str) -> Wish {
+    fn preference(text: &str) -> Preference {
         serde_json::from_str(text).unwrap()
     }
 
     #[test]
-    fn a_player_gets_the_largest_layer_that_it_wants() {
+    fn a_player_gets_the_largest_layer_matching_its_preference() {
         let layers = Layers::new(&[360, 1_080, 720]);
-        let screen = Screen::new(1, layers.track(720));
-        let chosen = || screen.choose(&layers.broadcast).unwrap();
+        let selector = LayerSelector::new(1, layers.track(720));
+        let chosen = || selector.choose(&layers.broadcast).unwrap();
         assert!(chosen().is(&layers.track(1_080)));
         for (text, height) in [
             (r#"{"maxHeight": 720}"#, 720),
@@ -339,61 +344,64 @@ mod tests {
             (r#"{"encodingId": "video-720p"}"#, 720),
             (r#"{"mediaId": "1"}"#, 1_080),
         ] {
-            screen.take(wish(text), &layers.broadcast).unwrap();
+            selector.set_preference(preference(text), &layers.broadcast).unwrap();
             assert!(chosen().is(&layers.track(height)), "{text}");
         }
-        screen.lower(1);
+        selector.set_steps_down(1);
         assert_eq!(
-            (screen.smaller(&layers.broadcast), chosen().name().as_str()),
+            (selector.smaller_sizes(&layers.broadcast), chosen().name().as_str()),
             (2, "video-720p")
         );
-        screen.lower(5);
+        selector.set_steps_down(5);
         assert!(chosen().is(&layers.track(360)));
-        screen.take(wish(r#"{"rid": "video-720p"}"#), &layers.broadcast).unwrap();
-        assert!(chosen().is(&layers.track(360)), "what is wished for is not borne");
-        screen.take(Wish::default(), &layers.broadcast).unwrap();
-        screen.lower(0);
-        let temporal = serde_json::from_str::<Wish>(r#"{"maxTemporalLayerId": 1}"#);
+        selector.set_preference(preference(r#"{"rid": "video-720p"}"#), &layers.broadcast).unwrap();
+        assert!(chosen().is(&layers.track(360)), "the link limit overrides the preference");
+        selector.set_preference(Preference::default(), &layers.broadcast).unwrap();
+        selector.set_steps_down(0);
+        let temporal = serde_json::from_str::<Preference>(r#"{"maxTemporalLayerId": 1}"#);
         assert!(temporal.is_err(), "layers within one encoding cannot be chosen");
         for text in [r#"{"rid": "h"}"#, r#"{"maxHeight": 100}"#, r#"{"mediaId": "0"}"#] {
-            let refused = screen.take(wish(text), &layers.broadcast).unwrap_err();
+            let refused = selector.set_preference(preference(text), &layers.broadcast).unwrap_err();
             assert_eq!(refused.status(), 404, "{text}");
         }
-        assert!(chosen().is(&layers.track(1_080)), "what is refused changes nothing");
+        assert!(chosen().is(&layers.track(1_080)), "a rejected preference changes nothing");
     }
 
     #[test]
-    fn a_layer_that_the_publisher_stops_is_left_until_it_comes_back() {
+    fn a_stopped_layer_is_avoided_until_it_resumes() {
         let mut layers = Layers::new(&[360, 720]);
         let (small, large) = (layers.track(360), layers.track(720));
-        let screen = Screen::new(0, large.clone());
-        screen.take(wish(r#"{"rid": "video-720p"}"#), &layers.broadcast).unwrap();
-        layers.go_on(&[360]);
-        assert!(screen.choose(&layers.broadcast).unwrap().is(&large), "a short pause");
-        layers.go_on(&[360]);
-        assert!(screen.choose(&layers.broadcast).unwrap().is(&small));
-        let told = screen.describe(&screen.layers(&layers.broadcast));
-        assert_eq!(told["0"][0]["rid"], "video-720p");
-        assert!(told["0"][0]["bitrate"].is_null() && told["0"][1]["bitrate"].as_u64() > Some(0));
-        screen.shows(small);
-        layers.go_on(&[360, 720]);
-        assert!(screen.choose(&layers.broadcast).unwrap().is(&large));
+        let selector = LayerSelector::new(0, large.clone());
+        selector.set_preference(preference(r#"{"rid": "video-720p"}"#), &layers.broadcast).unwrap();
+        layers.advance(&[360]);
+        assert!(selector.choose(&layers.broadcast).unwrap().is(&large), "a short pause");
+        layers.advance(&[360]);
+        assert!(selector.choose(&layers.broadcast).unwrap().is(&small));
+        let described = selector.describe(&selector.layers(&layers.broadcast));
+        assert_eq!(described["0"][0]["rid"], "video-720p");
+        assert!(
+            described["0"][0]["bitrate"].is_null()
+                && described["0"][1]["bitrate"].as_u64() > Some(0)
+        );
+        selector.set_current(small);
+        layers.advance(&[360, 720]);
+        assert!(selector.choose(&layers.broadcast).unwrap().is(&large));
     }
 
     #[test]
-    fn another_camera_is_no_layer() {
+    fn another_camera_is_not_a_layer() {
         let layers = Layers::new(&[360]);
         let mut other =
             layers.broadcast.add_track(TrackName::parse("video-2").unwrap(), MediaKind::Video);
         other.as_mut().unwrap().begin_group(Layers::header(1_080, 0)).unwrap();
-        for shown in layers.broadcast.tracks().iter() {
-            let screen = Screen::new(0, shown.clone());
-            assert!(screen.choose(&layers.broadcast).unwrap().is(shown), "{}", shown.name());
+        for current in layers.broadcast.tracks().iter() {
+            let selector = LayerSelector::new(0, current.clone());
+            assert!(selector.choose(&layers.broadcast).unwrap().is(current), "{}", current.name());
         }
     }
 
     #[test]
-    fn a_larger_layer_must_go_on_for_longer_each_time_that_it_was_left() {
+    fn the_upgrade_delay_doubles_each_time_a_layer_stops() {
         use headwater_live::layers::{Climb, FORGIVEN, STEADY};
 
         let layers = Layers::new(&[360, 720]);
@@ -405,15 +413,15 @@ mod tests {
             assert!(!climb.goes(&small, &large, false, now));
             now += Duration::from_millis(1);
             assert!(climb.goes(&small, &large, false, now));
-            assert!(climb.goes(&large, &small, true, now), "down at once");
+            assert!(climb.goes(&large, &small, true, now), "stepping down is immediate");
         }
         assert!(!climb.goes(&small, &large, false, now));
         climb.rests();
         now += Duration::from_secs(20);
-        assert!(!climb.goes(&small, &large, false, now), "it has begun anew");
+        assert!(!climb.goes(&small, &large, false, now), "the delay has restarted");
         assert!(climb.goes(&small, &large, true, now), "the small one has stopped");
         now += FORGIVEN + STEADY;
         assert!(!climb.goes(&small, &large, false, now));
-        assert!(climb.goes(&small, &large, false, now + STEADY), "long ago");
+        assert!(climb.goes(&small, &large, false, now + STEADY), "the backoff has reset");
     }
 }

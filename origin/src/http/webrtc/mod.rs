@@ -3,9 +3,9 @@
 
 mod events;
 mod layers;
+mod link_quality;
 mod reply;
 mod sessions;
-mod strain;
 mod whep;
 mod whip;
 
@@ -27,9 +27,9 @@ use http::request::Parts;
 use http::{HeaderMap, Method, StatusCode, Uri};
 pub use sessions::WebRtcSessions;
 
-use super::names::PathOf;
-use super::server::{Local, Peer};
-use super::{App, Problem, body, names};
+use super::params::PathParam;
+use super::service::{Local, Peer};
+use super::{App, Problem, body, errors, params};
 
 /// The media type of offers and answers.
 const SDP: &str = "application/sdp";
@@ -70,26 +70,26 @@ pub(super) fn router() -> Router<Arc<App>> {
     Router::new()
         .route("/whip/{*path}", any(whip_route))
         .route("/whep/{*path}", any(whep_route))
-        .route("/whip", any(nameless))
-        .route("/whip/", any(nameless))
-        .route("/whep", any(nameless))
-        .route("/whep/", any(nameless))
+        .route("/whip", any(missing_stream_name))
+        .route("/whip/", any(missing_stream_name))
+        .route("/whep", any(missing_stream_name))
+        .route("/whep/", any(missing_stream_name))
 }
 
 /// Explains the most common mistake in a WHIP or WHEP URL.
-async fn nameless(uri: Uri) -> Response {
+async fn missing_stream_name(uri: Uri) -> Response {
     let endpoint = uri.path().trim_end_matches('/');
-    let detail = format!("the address needs the stream's name: {endpoint}/NAME");
+    let detail = format!("the URL needs the stream's name: {endpoint}/NAME");
     let problem = Problem::new(StatusCode::NOT_FOUND, "not-found", "No stream named", detail);
     let mut response = problem.into_response();
-    reply::open_to_all_origins(&mut response);
+    reply::allow_any_origin(&mut response);
     response
 }
 
 async fn whip_route(
     State(app): State<Arc<App>>,
     Extension(Peer(peer)): Extension<Peer>,
-    path: PathOf,
+    path: PathParam,
     parts: Parts,
     body: Body,
 ) -> Response {
@@ -100,7 +100,7 @@ async fn whip_route(
 async fn whep_route(
     State(app): State<Arc<App>>,
     Extension(Peer(peer)): Extension<Peer>,
-    path: PathOf,
+    path: PathParam,
     parts: Parts,
     body: Body,
 ) -> Response {
@@ -144,13 +144,13 @@ struct Request {
 }
 
 impl Request {
-    async fn answer(self, path: PathOf, body: Body) -> Response {
+    async fn answer(self, path: PathParam, body: Body) -> Response {
         let method = self.parts.method.clone();
         let mut response = match self.dispatch(path, body).await {
             Ok(response) => response,
             Err(problem) => problem.into_response(),
         };
-        reply::open_to_all_origins(&mut response);
+        reply::allow_any_origin(&mut response);
         let (status, protocol) = (response.status().as_u16().to_string(), self.protocol.name());
         metrics::counter!("headwater_webrtc_requests_total", "protocol" => protocol,
             "method" => method_label(&method), "status" => status)
@@ -158,10 +158,10 @@ impl Request {
         response
     }
 
-    async fn dispatch(&self, path: PathOf, body: Body) -> Result<Response, Problem> {
-        let path = names::path(path)?;
+    async fn dispatch(&self, path: PathParam, body: Body) -> Result<Response, Problem> {
+        let path = params::path(path)?;
         let path = path.strip_suffix('/').unwrap_or(&path);
-        let (stream, session) = names::stream_and_session(path)?;
+        let (stream, session) = params::stream_and_session(path)?;
         let method = &self.parts.method;
         let Some(session) = session else {
             return match *method {
@@ -171,8 +171,8 @@ impl Request {
                     let response = reply::options(ENDPOINT_METHODS, accept);
                     // TURN credentials are only for authorized clients (RFC 9725 §4.6).
                     let servers = &self.app.config.values().webrtc.ice_servers;
-                    let shown = if self.allow(&stream).is_ok() { &servers[..] } else { &[] };
-                    reply::with_servers(response, shown)
+                    let visible = if self.allow(&stream).is_ok() { &servers[..] } else { &[] };
+                    reply::with_servers(response, visible)
                 }
                 Method::POST => self.offer(&stream, body).await.inspect_err(|problem| {
                     // Encoders show at most the status code, so log the reason.
@@ -196,17 +196,17 @@ impl Request {
             }
             Method::GET | Method::HEAD => {
                 self.allow(&stream)?;
-                self.known(&stream, names::session(session)?)?;
+                self.check_session(&stream, params::session(session)?)?;
                 Ok(StatusCode::NO_CONTENT.into_response())
             }
-            Method::PATCH => self.patch(&stream, names::session(session)?, body).await,
-            Method::DELETE => self.delete(&stream, names::session(session)?).await,
+            Method::PATCH => self.patch(&stream, params::session(session)?, body).await,
+            Method::DELETE => self.delete(&stream, params::session(session)?).await,
             _ => Err(reply::wrong_method(SESSION_METHODS)),
         }
     }
 
     fn client(&self) -> SocketAddr {
-        names::client(self.peer, &self.parts.headers, &self.app.access)
+        params::client(self.peer, &self.parts.headers, &self.app.access)
     }
 
     fn is_proxied(&self) -> bool {
@@ -223,8 +223,8 @@ impl Request {
             Problem::new(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "webrtc-off",
-                "No WebRTC here",
-                "WebRTC is switched off on this node ([webrtc] enabled), or it is shutting down",
+                "WebRTC disabled",
+                "WebRTC is disabled on this node ([webrtc] enabled), or the node is shutting down",
             )
         })
     }
@@ -247,7 +247,7 @@ impl Request {
 
     fn not_draining(&self) -> Result<(), Problem> {
         let draining = self.app.health.is_draining();
-        if draining { Err(problem_of(SfuError::ShuttingDown)) } else { Ok(()) }
+        if draining { Err(sfu_problem(SfuError::ShuttingDown)) } else { Ok(()) }
     }
 
     /// 201 with the SDP answer (RFC 9725 §4.2).
@@ -264,36 +264,38 @@ impl Request {
             Protocol::Whip => Vec::new(),
             Protocol::Whep => vec![events::link(&location), layers::link(&location)],
         };
-        reply::created(&location, self.near(sdp), etag, servers, &extensions)
+        reply::created(&location, self.prefer_local_address(sdp), etag, servers, &extensions)
     }
 
     /// Puts the address that the client connected to first among the candidates of an answer or ICE
     /// restart fragment.
-    fn near(&self, answer: String) -> String {
+    fn prefer_local_address(&self, answer: String) -> String {
         let Some(Local(here)) = self.parts.extensions.get::<Local>() else { return answer };
         let here = here.ip().to_canonical();
         // Behind a proxy, the address is the one the proxy used. Link-local addresses need a zone,
         // which candidates cannot carry.
-        let links_alone = matches!(here, IpAddr::V6(ip) if ip.is_unicast_link_local());
-        if here.is_loopback() || links_alone || self.is_proxied() {
+        let is_link_local = matches!(here, IpAddr::V6(ip) if ip.is_unicast_link_local());
+        if here.is_loopback() || is_link_local || self.is_proxied() {
             return answer;
         }
         let webrtc = &self.app.config.values().webrtc;
         let listens = webrtc.listen.ip();
         let reaches = listens.is_unspecified() && (listens.is_ipv6() || here.is_ipv4());
-        reply::nearest_first(&answer, here, reaches && webrtc.public_addresses.is_empty())
+        reply::prefer_address(&answer, here, reaches && webrtc.public_addresses.is_empty())
     }
 
     /// Checks that the session exists and belongs to this stream and protocol: an id alone grants
     /// nothing.
-    fn known(&self, stream: &StreamName, session: SessionId) -> Result<(), Problem> {
+    fn check_session(&self, stream: &StreamName, session: SessionId) -> Result<(), Problem> {
         let (status, slug, detail) = match self.app.sessions.dismissed(session) {
             Some(Dismissal::Kicked) => {
                 (StatusCode::GONE, "session-kicked", "an operator has ended this session")
             }
-            Some(Dismissal::Replaced) => {
-                (StatusCode::NOT_FOUND, "session-replaced", "another publisher takes its stream")
-            }
+            Some(Dismissal::Replaced) => (
+                StatusCode::NOT_FOUND,
+                "session-replaced",
+                "another publisher has taken over the stream",
+            ),
             None => return self.open(stream, session),
         };
         Err(Problem::new(status, slug, "Session ended", detail))
@@ -303,7 +305,7 @@ impl Request {
         if self.app.webrtc.is(session, stream, self.protocol.name()) {
             return Ok(());
         }
-        Err(names::no_such_session())
+        Err(errors::no_such_session())
     }
 
     /// `PATCH`: trickled candidates, or an ICE restart (RFC 9725 §4.3).
@@ -314,14 +316,14 @@ impl Request {
         body: Body,
     ) -> Result<Response, Problem> {
         self.allow(stream)?;
-        self.known(stream, session)?;
+        self.check_session(stream, session)?;
         media_type(&self.parts.headers, FRAGMENT)
             .map_err(|problem| problem.with_header(reply::ACCEPT_PATCH, reply::FRAGMENT_VALUE))?;
         let tags = entity_tags(&self.parts.headers)?;
         let fragment = self.text(body).await?;
         let sfu = self.sfu()?;
         let Some(tags) = tags else {
-            sfu.trickle(session, &fragment).await.map_err(problem_of)?;
+            sfu.trickle(session, &fragment).await.map_err(sfu_problem)?;
             return Ok(StatusCode::NO_CONTENT.into_response());
         };
         let mut outcome = Err(SfuError::UnknownSession);
@@ -331,10 +333,10 @@ impl Request {
                 break;
             }
         }
-        match outcome.map_err(problem_of)? {
+        match outcome.map_err(sfu_problem)? {
             PatchOutcome::NoContent => Ok(StatusCode::NO_CONTENT.into_response()),
             PatchOutcome::Restarted { fragment, etag } => {
-                let mut response = self.near(fragment).into_response();
+                let mut response = self.prefer_local_address(fragment).into_response();
                 let headers = response.headers_mut();
                 headers.insert(CONTENT_TYPE, reply::FRAGMENT_VALUE);
                 headers.insert(ETAG, reply::quoted(&etag)?);
@@ -346,7 +348,7 @@ impl Request {
     /// `DELETE`: ends the session.
     async fn delete(&self, stream: &StreamName, session: SessionId) -> Result<Response, Problem> {
         self.allow(stream)?;
-        self.known(stream, session)?;
+        self.check_session(stream, session)?;
         self.app.webrtc.remove(session);
         let sfu = self.sfu()?;
         // Spawned so that it completes even if the client disconnects.
@@ -395,7 +397,7 @@ fn entity_tags(headers: &HeaderMap) -> Result<Option<Vec<Option<String>>>, Probl
             |tag| if matches!(tag, "*" | "\"*\"") { Some(None) } else { strong(tag).map(Some) },
         )
         .collect();
-    if tags.is_empty() { Err(stale("the tag sent is not a strong one")) } else { Ok(Some(tags)) }
+    if tags.is_empty() { Err(stale("If-Match needs a strong entity tag")) } else { Ok(Some(tags)) }
 }
 
 fn stale(detail: &str) -> Problem {
@@ -404,7 +406,7 @@ fn stale(detail: &str) -> Problem {
 }
 
 /// Maps an SFU error to a response.
-fn problem_of(error: SfuError) -> Problem {
+fn sfu_problem(error: SfuError) -> Problem {
     let detail = error.to_string();
     let bad = StatusCode::BAD_REQUEST;
     match error {
@@ -424,7 +426,7 @@ fn problem_of(error: SfuError) -> Problem {
             let status = StatusCode::PRECONDITION_REQUIRED;
             Problem::new(status, "precondition-required", "If-Match required", detail)
         }
-        SfuError::UnknownSession => names::no_such_session(),
+        SfuError::UnknownSession => errors::no_such_session(),
         SfuError::LimitReached { .. } => {
             let detail = format!("{detail} ([limits] sessions, webrtc_half_open): try again");
             let status = StatusCode::SERVICE_UNAVAILABLE;
@@ -437,7 +439,7 @@ fn problem_of(error: SfuError) -> Problem {
         error => {
             tracing::error!(%error, "the SFU failed");
             let status = StatusCode::INTERNAL_SERVER_ERROR;
-            Problem::new(status, "internal", "Internal error", "the node could not do this")
+            Problem::new(status, "internal", "Internal error", "see the node's log")
         }
     }
 }

@@ -25,7 +25,7 @@ const SDP_VALUE: HeaderValue = HeaderValue::from_static(super::SDP);
 const PREFLIGHT_AGE: &str = "86400";
 
 /// Adds CORS headers, so that pages of any origin may publish and play.
-pub(super) fn open_to_all_origins(response: &mut Response) {
+pub(super) fn allow_any_origin(response: &mut Response) {
     let headers = response.headers_mut();
     headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
     headers.insert(
@@ -66,7 +66,7 @@ pub(super) fn redirect(path: &str) -> Response {
         Ok(path) => (StatusCode::TEMPORARY_REDIRECT, [(LOCATION, path)]).into_response(),
         Err(problem) => problem.into_response(),
     };
-    open_to_all_origins(&mut response);
+    allow_any_origin(&mut response);
     response
 }
 
@@ -76,7 +76,7 @@ pub(super) fn wrong_method(methods: &'static str) -> Problem {
         StatusCode::METHOD_NOT_ALLOWED,
         "method-not-allowed",
         "Wrong method",
-        format!("this resource takes {methods}"),
+        format!("this resource supports {methods}"),
     )
     .with_header(ALLOW, HeaderValue::from_static(methods))
 }
@@ -115,7 +115,7 @@ pub(super) fn with_servers(
 /// Moves the candidates for `here`, where the offer arrived, to the front. Some clients (ffmpeg)
 /// try only the first, and other addresses of a multihomed host may be unreachable. With `may_add`,
 /// adds candidates for an address acquired after startup.
-pub(super) fn nearest_first(answer: &str, here: IpAddr, may_add: bool) -> String {
+pub(super) fn prefer_address(answer: &str, here: IpAddr, may_add: bool) -> String {
     let ip_of = |line: &str| line.split(' ').nth(4).and_then(|ip| ip.parse::<IpAddr>().ok());
     let is_candidate = |line: &&str| line.starts_with("a=candidate:");
     let (mut near, others): (Vec<String>, Vec<String>) = answer
@@ -165,11 +165,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answers_candidates_begin_with_the_address_that_was_called() {
+    fn the_address_that_received_the_offer_is_the_first_candidate() {
         let candidate = |ip: &str| format!("a=candidate:1 1 udp 1 {ip} 8189 typ host\r\n");
         let [bridge, near, far] = ["172.17.0.1", "192.168.1.5", "fd00::3"].map(candidate);
         let answer = format!("v=0\r\n{bridge}{near}a=mid:0\r\n{far}a=sendonly\r\n");
-        let called = |here: &str, may_add| nearest_first(&answer, here.parse().unwrap(), may_add);
+        let called = |here: &str, may_add| prefer_address(&answer, here.parse().unwrap(), may_add);
         let expected = format!("v=0\r\n{near}{bridge}{far}a=mid:0\r\na=sendonly\r\n");
         assert_eq!(called("192.168.1.5", true), expected);
         let same = format!("v=0\r\n{bridge}{near}{far}a=mid:0\r\na=sendonly\r\n");

@@ -1,21 +1,20 @@
 //! WHIP and WHEP session resources. The node's list of all sessions is `headwater_live::sessions`.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
+use dashmap::DashMap;
 use headwater_media::{SessionId, StreamName};
 use http::StatusCode;
-use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
 
-use super::layers::Screen;
+use super::layers::LayerSelector;
 use crate::http::Problem;
 
 /// The open WHIP and WHEP sessions. Bounded by `[limits] sessions`, since each is also in the
 /// node's session list.
 pub struct WebRtcSessions {
-    open: Mutex<HashMap<SessionId, Entry>>,
+    open: DashMap<SessionId, Entry>,
     /// Slots for players waiting for their stream to start. They have no session yet.
     waiting: Semaphore,
     waiting_max: usize,
@@ -25,19 +24,19 @@ struct Entry {
     stream: StreamName,
     protocol: &'static str,
     /// Set for viewers that receive video.
-    screen: Option<Arc<Screen>>,
+    selector: Option<Arc<LayerSelector>>,
     /// Cancelled when the session ends, or replaces or deletes its event feed.
     feed: CancellationToken,
     /// The feed was deleted and no new one has been requested.
-    given_up: bool,
+    feed_deleted: bool,
 }
 
 impl WebRtcSessions {
     /// `waiting` is the maximum number of players waiting for a stream to start.
     #[must_use]
     pub fn new(waiting: usize) -> Self {
-        let places = Semaphore::new(waiting.min(Semaphore::MAX_PERMITS));
-        Self { open: Mutex::default(), waiting: places, waiting_max: waiting }
+        let slots = Semaphore::new(waiting.min(Semaphore::MAX_PERMITS));
+        Self { open: DashMap::new(), waiting: slots, waiting_max: waiting }
     }
 
     /// Acquires a waiting slot, released on drop.
@@ -45,7 +44,7 @@ impl WebRtcSessions {
         self.waiting.try_acquire().map_err(|_| {
             metrics::counter!("headwater_webrtc_refused_total", "limit" => "waiting").increment(1);
             let detail = format!(
-                "{} players wait for their stream already ([limits] whep_waiting)",
+                "{} players are already waiting for a stream ([limits] whep_waiting)",
                 self.waiting_max
             );
             let status = StatusCode::SERVICE_UNAVAILABLE;
@@ -58,39 +57,41 @@ impl WebRtcSessions {
         id: SessionId,
         stream: StreamName,
         protocol: &'static str,
-        screen: Option<Arc<Screen>>,
+        selector: Option<Arc<LayerSelector>>,
     ) {
         let feed = CancellationToken::new();
-        let entry = Entry { stream, protocol, screen, feed, given_up: false };
-        self.open.lock().insert(id, entry);
+        let entry = Entry { stream, protocol, selector, feed, feed_deleted: false };
+        self.open.insert(id, entry);
     }
 
     pub(super) fn remove(&self, id: SessionId) {
-        if let Some(entry) = self.open.lock().remove(&id) {
+        if let Some((_, entry)) = self.open.remove(&id) {
             entry.feed.cancel();
         }
     }
 
     /// Whether the session belongs to this stream and protocol.
     pub(super) fn is(&self, id: SessionId, stream: &StreamName, protocol: &'static str) -> bool {
-        let open = self.open.lock();
-        open.get(&id).is_some_and(|entry| entry.stream == *stream && entry.protocol == protocol)
+        self.open
+            .get(&id)
+            .is_some_and(|entry| entry.stream == *stream && entry.protocol == protocol)
     }
 
-    pub(super) fn screen(&self, id: SessionId) -> Option<Arc<Screen>> {
-        self.open.lock().get(&id)?.screen.clone()
+    pub(super) fn selector(&self, id: SessionId) -> Option<Arc<LayerSelector>> {
+        self.open.get(&id)?.selector.clone()
     }
 
     /// Allows event feeds again after a delete. False for an unknown session.
-    pub(super) fn offer_feed(&self, id: SessionId) -> bool {
-        self.open.lock().get_mut(&id).map(|entry| entry.given_up = false).is_some()
+    pub(super) fn allow_feed(&self, id: SessionId) -> bool {
+        self.open.get_mut(&id).map(|mut entry| entry.feed_deleted = false).is_some()
     }
 
     /// Ends the session's event feed. False if there is none.
-    pub(super) fn give_feed_up(&self, id: SessionId) -> bool {
-        let mut open = self.open.lock();
-        let Some(entry) = open.get_mut(&id).filter(|entry| !entry.given_up) else { return false };
-        entry.given_up = true;
+    pub(super) fn delete_feed(&self, id: SessionId) -> bool {
+        let Some(mut entry) = self.open.get_mut(&id).filter(|entry| !entry.feed_deleted) else {
+            return false;
+        };
+        entry.feed_deleted = true;
         entry.feed.cancel();
         true
     }
@@ -98,8 +99,7 @@ impl WebRtcSessions {
     /// Starts an event feed, replacing the previous one, and returns its cancellation token. `None`
     /// if the feed was deleted.
     pub(super) fn feed(&self, id: SessionId) -> Option<CancellationToken> {
-        let mut open = self.open.lock();
-        let entry = open.get_mut(&id).filter(|entry| !entry.given_up)?;
+        let mut entry = self.open.get_mut(&id).filter(|entry| !entry.feed_deleted)?;
         let feed = CancellationToken::new();
         std::mem::replace(&mut entry.feed, feed.clone()).cancel();
         Some(feed)
@@ -120,11 +120,11 @@ mod tests {
         assert!(!first.is_cancelled());
         let second = sessions.feed(id).unwrap();
         assert!(first.is_cancelled() && !second.is_cancelled());
-        assert!(sessions.give_feed_up(id) && second.is_cancelled());
-        assert!(!sessions.give_feed_up(id) && sessions.feed(id).is_none());
-        assert!(sessions.offer_feed(id));
+        assert!(sessions.delete_feed(id) && second.is_cancelled());
+        assert!(!sessions.delete_feed(id) && sessions.feed(id).is_none());
+        assert!(sessions.allow_feed(id));
         let third = sessions.feed(id).unwrap();
         sessions.remove(id);
-        assert!(third.is_cancelled() && !sessions.offer_feed(id));
+        assert!(third.is_cancelled() && !sessions.allow_feed(id));
     }
 }

@@ -19,17 +19,17 @@ use http::StatusCode;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, Interval};
 
-use super::layers::{self, Screen, Wish};
-use super::strain::Strain;
-use super::{Request, problem_of, whip};
-use crate::http::{App, Problem, names};
+use super::layers::{self, LayerSelector, Preference};
+use super::link_quality::LinkQuality;
+use super::{Request, sfu_problem};
+use crate::http::{App, Problem, errors, params};
 
 /// `?wait=` is clamped to this.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// Maximum wait for a new stream's first track, and for the other tracks after the first.
 const TRACKS_WAIT: Duration = Duration::from_secs(3);
 /// Video stalled this long while another track continues is unlikely to resume soon.
-const STANDS: Duration = Duration::from_secs(3);
+const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often a session's counters are updated.
 const COUNT_INTERVAL: Duration = Duration::from_secs(1);
 /// Counter updates are aligned to this grid, so that a thousand viewers cause ten wakeups per
@@ -47,26 +47,26 @@ pub(super) async fn play(
 ) -> Result<Response, Problem> {
     let app = &request.app;
     let sfu = request.sfu()?;
-    let wait = wait_of(request)?;
+    let wait = wait_param(request)?;
     let found = match app.streams.find(stream) {
         None if !wait.is_zero() => {
-            let _place = app.webrtc.wait()?;
+            let _slot = app.webrtc.wait()?;
             app.streams.wait(stream, wait).await
         }
         found => found,
     };
     request.not_draining()?;
     let broadcast = found.ok_or_else(|| match app.streams.is_published_elsewhere(stream) {
-        true => names::not_here_yet(stream),
-        false => names::no_such_stream(stream),
+        true => errors::not_relayed_yet(stream),
+        false => errors::no_such_stream(stream),
     })?;
-    settle(&broadcast, app.clock, wait.max(TRACKS_WAIT)).await;
+    wait_for_tracks(&broadcast, app.clock, wait.max(TRACKS_WAIT)).await;
     if broadcast.tracks().is_empty() {
         if let Some(why) = broadcast.left_out() {
-            return Err(names::not_carried(&why));
+            return Err(errors::unsupported_codecs(&why));
         }
         let warnings = app.streams.snapshot(stream).map(|found| found.warnings);
-        return Err(names::nothing_to_play(stream, &warnings.unwrap_or_default()));
+        return Err(errors::nothing_to_play(stream, &warnings.unwrap_or_default()));
     }
     let info = SessionInfo {
         role: Role::Viewer,
@@ -74,30 +74,45 @@ pub(super) async fn play(
         stream: stream.clone(),
         peer: request.client(),
     };
-    let session = app.sessions.open_half(info).map_err(whip::full)?;
+    let session = app.sessions.open_half(info).map_err(errors::session_limit)?;
     let id = session.id();
-    let audio = sound(app, &broadcast).await;
+    let audio = audio(app, &broadcast).await;
     let video = choose(&broadcast, MediaKind::Video);
     let tracks =
         PlayTracks { video: video.clone(), audio: audio.as_ref().map(|(track, _)| track.clone()) };
-    let answer = sfu.play(offer, id, stream, tracks).await.map_err(problem_of)?;
+    let answer = sfu.play(offer, id, stream, tracks).await.map_err(sfu_problem)?;
     for warning in &answer.warnings {
         tracing::warn!(%stream, session = %id, "{warning}");
     }
     // An audio-only session needs no layer selection.
-    let shown = answer.video_line.zip(video);
-    let screen = shown.map(|(line, track)| Arc::new(Screen::new(line, track)));
-    app.webrtc.insert(id, stream.clone(), "whep", screen.clone());
-    let (climb, strain, lacks) = (Climb::default(), Strain::default(), answer.lacks);
-    let (thin, stands) = (false, None);
-    let sent = Sent { broadcast, screen, climb, strain, thin, stands, audio, lacks };
-    tokio::spawn(guard(Arc::clone(app), Arc::downgrade(&sfu), session, sent, answer.closed));
+    let current = answer.video_line.zip(video);
+    let selector = current.map(|(line, track)| Arc::new(LayerSelector::new(line, track)));
+    app.webrtc.insert(id, stream.clone(), "whep", selector.clone());
+    let (climb, link, missing) = (Climb::default(), LinkQuality::default(), answer.lacks);
+    let (keyframes_only, stalled_since) = (false, None);
+    let playback = Playback {
+        broadcast,
+        selector,
+        climb,
+        link,
+        keyframes_only,
+        stalled_since,
+        audio,
+        missing,
+    };
+    tokio::spawn(supervise(
+        Arc::clone(app),
+        Arc::downgrade(&sfu),
+        session,
+        playback,
+        answer.closed,
+    ));
     request.created(stream, id, answer.sdp, &answer.etag)
 }
 
 /// Parses `?wait=` in whole seconds; zero if absent.
-fn wait_of(request: &Request) -> Result<Duration, Problem> {
-    let Some(text) = names::query(&request.parts, "wait") else { return Ok(Duration::ZERO) };
+fn wait_param(request: &Request) -> Result<Duration, Problem> {
+    let Some(text) = params::query(&request.parts, "wait") else { return Ok(Duration::ZERO) };
     let seconds: u32 = text.parse().map_err(|_| {
         let detail = "wait must be a whole number of seconds";
         Problem::new(StatusCode::BAD_REQUEST, "invalid-query", "Invalid query", detail)
@@ -107,9 +122,9 @@ fn wait_of(request: &Request) -> Result<Duration, Problem> {
 
 /// Waits up to `timeout` for all tracks to start, so that their codecs are known. An announced but
 /// silent track delays players only until [`TRACKS_WAIT`] after the first track started.
-async fn settle(broadcast: &Broadcast, clock: Clock, timeout: Duration) {
+async fn wait_for_tracks(broadcast: &Broadcast, clock: Clock, timeout: Duration) {
     let mut changes = broadcast.watch();
-    let settled = async {
+    let started = async {
         loop {
             let tracks = broadcast.tracks();
             let all = join_all(tracks.iter().map(Track::ready));
@@ -132,7 +147,7 @@ async fn settle(broadcast: &Broadcast, clock: Clock, timeout: Duration) {
         }
     };
     // Tracks that have not started by then are left out of the answer.
-    let _ = tokio::time::timeout(timeout, settled).await;
+    let _ = tokio::time::timeout(timeout, started).await;
 }
 
 /// Time since the capture of the oldest buffered frame; zero if there is none.
@@ -150,23 +165,24 @@ fn choose(broadcast: &Broadcast, kind: MediaKind) -> Option<Track> {
     let tracks = broadcast.tracks();
     let fits = |track: &&Track| {
         track.kind() == kind
-            && track.config().is_some_and(|config| layers::carried(&config.codec))
+            && track.config().is_some_and(|config| layers::is_supported(&config.codec))
             && keeps_up(track, &tracks)
     };
     let first = tracks.iter().find(fits).map(|track| track.name().source_name());
-    let of_first = |track: &&Track| Some(track.name().source_name()) == first;
-    let found = tracks.iter().filter(fits).filter(of_first).rev().max_by_key(|track| pixels(track));
+    let is_first_source = |track: &&Track| Some(track.name().source_name()) == first;
+    let found =
+        tracks.iter().filter(fits).filter(is_first_source).rev().max_by_key(|track| pixels(track));
     found.or_else(|| tracks.iter().find(|track| track.kind() == kind)).cloned()
 }
 
 /// An audio track, and the handle that keeps its transcoder running.
-type Sound = (Track, Option<Listening>);
+type Audio = (Track, Option<Listening>);
 
 /// The audio as Opus, transcoded from AAC if necessary. Falls back to the original track, so that
 /// the SFU can report why it is unsuitable.
-async fn sound(app: &App, broadcast: &Broadcast) -> Option<Sound> {
+async fn audio(app: &App, broadcast: &Broadcast) -> Option<Audio> {
     match app.bridges.track(broadcast, AudioTarget::Opus, TRACKS_WAIT).await {
-        Some(sound) => Some(sound),
+        Some(audio) => Some(audio),
         None => choose(broadcast, MediaKind::Audio).map(|track| (track, None)),
     }
 }
@@ -177,33 +193,34 @@ fn has_keyframes(track: &Track) -> bool {
 }
 
 /// Whether a session could receive this track. Audio can always be transcoded.
-fn can_come(track: &Track) -> bool {
-    let carried = |codec: &Codec| track.kind() == MediaKind::Audio || layers::carried(codec);
-    !track.is_finished() && track.config().is_some_and(|config| carried(&config.codec))
+fn is_playable(track: &Track) -> bool {
+    let is_supported =
+        |codec: &Codec| track.kind() == MediaKind::Audio || layers::is_supported(codec);
+    !track.is_finished() && track.config().is_some_and(|config| is_supported(&config.codec))
 }
 
 /// The media that a session receives.
-struct Sent {
+struct Playback {
     broadcast: Broadcast,
     /// Set if the session receives video.
-    screen: Option<Arc<Screen>>,
+    selector: Option<Arc<LayerSelector>>,
     climb: Climb,
-    strain: Strain,
-    thin: bool,
+    link: LinkQuality,
+    keyframes_only: bool,
     /// Since when the video has been stalled while another track continues.
-    stands: Option<Instant>,
-    audio: Option<Sound>,
+    stalled_since: Option<Instant>,
+    audio: Option<Audio>,
     /// Media kinds that the player requested but the stream did not have.
-    lacks: Vec<MediaKind>,
+    missing: Vec<MediaKind>,
 }
 
-impl Sent {
+impl Playback {
     /// Keeps audio transcoding running. It moves here if this node becomes the stream's owner. Also
     /// retries for a session that got no audio because the transcoder limit was reached.
-    fn keep_sound(&mut self, app: &App, stream: &StreamName) {
-        let unheard = self.is_unheard();
+    fn keep_transcoding(&mut self, app: &App, stream: &StreamName) {
+        let unsupported = self.has_unsupported_audio();
         if let Some((track, listening)) = &mut self.audio
-            && (unheard || *track.name() == AudioTarget::Opus.track_name())
+            && (unsupported || *track.name() == AudioTarget::Opus.track_name())
         {
             let broadcast = app.streams.get(stream);
             *listening = broadcast.and_then(|it| app.bridges.listen(&it, AudioTarget::Opus));
@@ -211,95 +228,99 @@ impl Sent {
     }
 
     /// Whether the audio is in a codec that WebRTC cannot carry.
-    fn is_unheard(&self) -> bool {
+    fn has_unsupported_audio(&self) -> bool {
         let config = self.audio.as_ref().and_then(|(track, _)| track.config());
-        config.is_some_and(|config| !layers::carried(&config.codec))
+        config.is_some_and(|config| !layers::is_supported(&config.codec))
     }
 
     /// Why the session would receive more after reconnecting, if it would.
-    fn misses(&mut self, now: Instant) -> Option<&'static str> {
+    fn reconnect_reason(&mut self, now: Instant) -> Option<&'static str> {
         // When a publisher resumes, its video tracks do not all restart at once.
-        let video = self.screen.as_ref().map(|screen| screen.shown());
-        let stands = self.screen.as_ref().is_some_and(|screen| self.has_stopped(screen));
-        self.stands = self.stands.or(Some(now)).filter(|_| stands);
-        if self.stands.is_some_and(|since| now - since >= STANDS) {
-            return Some("the publisher has stopped this picture; connect again for another");
+        let video = self.selector.as_ref().map(|selector| selector.current());
+        let is_stalled = self.selector.as_ref().is_some_and(|selector| self.has_stopped(selector));
+        self.stalled_since = self.stalled_since.or(Some(now)).filter(|_| is_stalled);
+        if self.stalled_since.is_some_and(|since| now - since >= STALL_TIMEOUT) {
+            return Some("the publisher has stopped this video track; reconnect for another");
         }
-        let is_there = |kind| choose(&self.broadcast, kind).is_some_and(|track| can_come(&track));
-        let sound = self.audio.as_ref().map(|(track, _)| track);
-        let ended = video.iter().chain(sound).filter(|track| track.is_finished());
-        let mut kinds = ended.map(Track::kind).chain(self.lacks.iter().copied());
-        let made = || self.broadcast.track(&AudioTarget::Opus.track_name());
-        let is_heard_now = self.is_unheard() && made().is_some_and(|track| can_come(&track));
-        (is_heard_now || kinds.any(is_there))
-            .then_some("the stream has more to send now; connect again for it")
+        let is_there =
+            |kind| choose(&self.broadcast, kind).is_some_and(|track| is_playable(&track));
+        let audio = self.audio.as_ref().map(|(track, _)| track);
+        let ended = video.iter().chain(audio).filter(|track| track.is_finished());
+        let mut kinds = ended.map(Track::kind).chain(self.missing.iter().copied());
+        let transcoded = || self.broadcast.track(&AudioTarget::Opus.track_name());
+        let is_transcoded_now =
+            self.has_unsupported_audio() && transcoded().is_some_and(|track| is_playable(&track));
+        (is_transcoded_now || kinds.any(is_there))
+            .then_some("the stream has more tracks now; reconnect to receive them")
     }
 
     /// Whether the video is stalled while a track continues that the session cannot switch to:
     /// another camera, or another codec.
-    fn has_stopped(&self, screen: &Screen) -> bool {
+    fn has_stopped(&self, selector: &LayerSelector) -> bool {
         let tracks = self.broadcast.tracks();
-        let goes_on = |track: &Track| keeps_up(track, &tracks);
-        let shown = screen.shown();
-        let layer = screen.choose(&self.broadcast);
-        let other = choose(&self.broadcast, shown.kind());
-        let other = other.is_some_and(|it| !it.is(&shown) && can_come(&it) && goes_on(&it));
-        !goes_on(&shown) && !layer.is_some_and(|layer| goes_on(&layer)) && other
+        let is_active = |track: &Track| keeps_up(track, &tracks);
+        let current = selector.current();
+        let layer = selector.choose(&self.broadcast);
+        let other = choose(&self.broadcast, current.kind());
+        let other = other.is_some_and(|it| !it.is(&current) && is_playable(&it) && is_active(&it));
+        !is_active(&current) && !layer.is_some_and(|layer| is_active(&layer)) && other
     }
 
     /// Adapts the layer limit and keyframe-only mode to the viewer's packet loss.
-    async fn weigh(&mut self, sfu: &Weak<Sfu>, session: SessionId, stats: &SessionStats) {
-        let Some(screen) = self.screen.as_ref().filter(|_| stats.connected) else { return };
-        let (smaller, now) = (screen.smaller(&self.broadcast), Instant::now().into_std());
-        let borne = self.strain.judge(stats.loss, stats.reports, smaller, now);
-        screen.lower(borne.lower);
-        let thin = borne.keyframes_only && has_keyframes(&screen.shown());
-        if thin != self.thin
+    async fn adapt(&mut self, sfu: &Weak<Sfu>, session: SessionId, stats: &SessionStats) {
+        let Some(selector) = self.selector.as_ref().filter(|_| stats.connected) else { return };
+        let (smaller_sizes, now) =
+            (selector.smaller_sizes(&self.broadcast), Instant::now().into_std());
+        let limit = self.link.update(stats.loss, stats.reports, smaller_sizes, now);
+        selector.set_steps_down(limit.steps_down);
+        let keyframes_only = limit.keyframes_only && has_keyframes(&selector.current());
+        if keyframes_only != self.keyframes_only
             && let Some(sfu) = sfu.upgrade()
-            && sfu.set_keyframes_only(session, thin).await.is_ok()
+            && sfu.set_keyframes_only(session, keyframes_only).await.is_ok()
         {
-            self.thin = thin;
-            tracing::info!(%session, keyframes_only = self.thin, "what a viewer's line bears has changed");
+            self.keyframes_only = keyframes_only;
+            tracing::info!(%session, keyframes_only, "keyframe-only mode changed");
         }
     }
 
-    /// Switches to the selected layer. If `wishes`, the player asked for it and no upgrade delay
+    /// Switches to the selected layer. If `requested`, the player asked for it and no upgrade delay
     /// applies.
-    async fn follow(&mut self, sfu: &Weak<Sfu>, session: SessionId, wishes: bool) {
-        let Some(screen) = &self.screen else { return };
-        let shown = screen.shown();
-        let Some(layer) = screen.choose(&self.broadcast).filter(|layer| !layer.is(&shown)) else {
+    async fn update_layer(&mut self, sfu: &Weak<Sfu>, session: SessionId, requested: bool) {
+        let Some(selector) = &self.selector else { return };
+        let current = selector.current();
+        let Some(layer) = selector.choose(&self.broadcast).filter(|layer| !layer.is(&current))
+        else {
             return self.climb.rests();
         };
-        let stopped = !keeps_up(&shown, &self.broadcast.tracks());
-        if !wishes && !self.climb.goes(&shown, &layer, stopped, Instant::now().into_std()) {
+        let stopped = !keeps_up(&current, &self.broadcast.tracks());
+        if !requested && !self.climb.goes(&current, &layer, stopped, Instant::now().into_std()) {
             return;
         }
         let Some(sfu) = sfu.upgrade() else { return };
         match sfu.switch_video(session, layer.clone()).await {
             Ok(()) => {
-                tracing::debug!(%session, layer = %layer.name(), "a viewer is sent another layer");
-                screen.shows(layer);
+                tracing::debug!(%session, layer = %layer.name(), "switched the viewer's layer");
+                selector.set_current(layer);
             }
             // Retried on the next tick.
-            Err(error) => tracing::debug!(%session, %error, "a viewer stays with its layer"),
+            Err(error) => tracing::debug!(%session, %error, "cannot switch the viewer's layer"),
         }
     }
 }
 
 /// Updates a session's layer and counters until it ends. Closes it when it is kicked or must
 /// reconnect to get media. Holds the SFU weakly so as not to block shutdown.
-async fn guard(
+async fn supervise(
     app: Arc<App>,
     sfu: Weak<Sfu>,
     session: SessionHandle,
-    mut sent: Sent,
+    mut playback: Playback,
     mut closed: oneshot::Receiver<CloseReason>,
 ) {
     let id = session.id();
     let kicked = session.kicked();
     let mut ticks = tokio::time::interval(CONNECT_INTERVAL);
-    let mut wishes = sent.screen.as_ref().map(|screen| screen.wishes());
+    let mut preferences = playback.selector.as_ref().map(|selector| selector.preferences());
     let mut connected = false;
     let reason = loop {
         tokio::select! {
@@ -310,20 +331,20 @@ async fn guard(
                 break Some(CloseReason::Requested);
             }
             reason = &mut closed => break reason.ok(),
-            () = changed(&mut wishes) => sent.follow(&sfu, id, true).await,
+            () = changed(&mut preferences) => playback.update_layer(&sfu, id, true).await,
             _ = ticks.tick() => {
-                sent.follow(&sfu, id, false).await;
-                sent.keep_sound(&app, &session.info().stream);
-                if let Some(why) = sent.misses(Instant::now()) && let Some(sfu) = sfu.upgrade() {
+                playback.update_layer(&sfu, id, false).await;
+                playback.keep_transcoding(&app, &session.info().stream);
+                if let Some(why) = playback.reconnect_reason(Instant::now()) && let Some(sfu) = sfu.upgrade() {
                     sfu.close(id, CloseReason::Renegotiate(why.into())).await;
                 }
                 let stats = sfu.upgrade().and_then(|sfu| sfu.session(id));
                 if let Some(stats) = stats {
-                    sent.weigh(&sfu, id, &stats).await;
+                    playback.adapt(&sfu, id, &stats).await;
                     count(&stats, &session);
                     if stats.connected && !std::mem::replace(&mut connected, true) {
                         session.connected();
-                        ticks = counting(app.clock.now());
+                        ticks = aligned_interval(app.clock.now());
                     }
                 }
             }
@@ -335,9 +356,9 @@ async fn guard(
 }
 
 /// Waits until the player's layer preference changes.
-async fn changed(wishes: &mut Option<watch::Receiver<Wish>>) {
-    if let Some(wishes) = wishes
-        && wishes.changed().await.is_ok()
+async fn changed(preferences: &mut Option<watch::Receiver<Preference>>) {
+    if let Some(preferences) = preferences
+        && preferences.changed().await.is_ok()
     {
         return;
     }
@@ -345,7 +366,7 @@ async fn changed(wishes: &mut Option<watch::Receiver<Wish>>) {
 }
 
 /// A counter update interval aligned with those of other sessions.
-fn counting(now: WallTime) -> Interval {
+fn aligned_interval(now: WallTime) -> Interval {
     let ahead = COUNT_STEP_MICROS - now.0.rem_euclid(COUNT_STEP_MICROS);
     let first = Instant::now() + Duration::from_micros(ahead.unsigned_abs());
     tokio::time::interval_at(first, COUNT_INTERVAL)
@@ -362,10 +383,10 @@ fn count(stats: &SessionStats, session: &SessionHandle) {
 
 #[cfg(test)]
 mod tests {
+    use headwater_media::GroupHeader;
     use headwater_media::codec::Resolution;
     use headwater_media::codec::opus::OpusConfig;
     use headwater_media::codec::vp8::Vp8Config;
-    use headwater_media::GroupHeader;
     use headwater_media::limits::BusLimits;
     use headwater_media::{
         ClockRate, ConfigVersion, DiscontinuitySeq, Epoch, GroupSeq, MediaTime, PartPlan,
@@ -391,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn of_simulcast_layers_the_largest_is_sent_in_whatever_order_they_came() {
+    fn the_largest_simulcast_layer_is_sent_regardless_of_order() {
         let layers = [
             ("video", 320),
             ("video-640p", 1_280),
@@ -411,53 +432,56 @@ mod tests {
         let chosen = choose(&broadcast, MediaKind::Video).unwrap();
         assert_eq!(chosen.name().as_str(), "video-640p", "and not another camera");
 
-        let mut sent = sent(&broadcast, None);
-        sent.lacks.push(MediaKind::Audio);
-        assert_eq!(sent.misses(Instant::now()), None);
-        let mut sound = broadcast.add_track(TrackName::audio(), MediaKind::Audio).unwrap();
-        assert_eq!(sent.misses(Instant::now()), None, "it is announced alone");
+        let mut playback = playback(&broadcast, None);
+        playback.missing.push(MediaKind::Audio);
+        assert_eq!(playback.reconnect_reason(Instant::now()), None);
+        let mut audio = broadcast.add_track(TrackName::audio(), MediaKind::Audio).unwrap();
+        assert_eq!(playback.reconnect_reason(Instant::now()), None, "announced but not started");
         let opus = Codec::Opus(OpusConfig { channels: 2, pre_skip: 0, input_sample_rate: 48_000 });
-        sound.begin_group(header(opus, WallTime(0))).unwrap();
-        assert!(sent.misses(Instant::now()).unwrap().contains("more"), "sound that came later");
+        audio.begin_group(header(opus, WallTime(0))).unwrap();
+        assert!(
+            playback.reconnect_reason(Instant::now()).unwrap().contains("more"),
+            "audio started later"
+        );
     }
 
-    /// A session that receives only `shown`.
-    fn sent(broadcast: &Broadcast, shown: Option<Track>) -> Sent {
-        Sent {
+    /// A session that receives only `current`.
+    fn playback(broadcast: &Broadcast, current: Option<Track>) -> Playback {
+        Playback {
             broadcast: broadcast.clone(),
-            screen: shown.map(|track| Arc::new(Screen::new(0, track))),
+            selector: current.map(|track| Arc::new(LayerSelector::new(0, track))),
             climb: Climb::default(),
-            strain: Strain::default(),
-            thin: false,
-            stands: None,
+            link: LinkQuality::default(),
+            keyframes_only: false,
+            stalled_since: None,
             audio: None,
-            lacks: Vec::new(),
+            missing: Vec::new(),
         }
     }
 
     #[test]
-    fn who_watches_a_camera_that_has_stopped_is_sent_to_another_one_after_a_while() {
+    fn a_viewer_of_a_stalled_camera_must_reconnect_after_a_timeout() {
         let broadcast = Broadcast::new(StreamName::parse("a").unwrap(), BusLimits::default());
         let resolution = Resolution { width: 640, height: 360 };
         let mut cameras = ["video", "video-2"].map(|name| {
             broadcast.add_track(TrackName::parse(name).unwrap(), MediaKind::Video).unwrap()
         });
-        let mut go_on = |camera: usize, second: u64| {
+        let mut advance = |camera: usize, second: u64| {
             let wall = WallTime(i64::try_from(second).unwrap() * 1_000_000);
             let header = header(Codec::Vp8(Vp8Config { resolution }), wall);
             let header = GroupHeader { seq: GroupSeq(second), ..header };
             cameras[camera].begin_group(header).unwrap();
         };
-        go_on(0, 0);
-        go_on(1, 0);
+        advance(0, 0);
+        advance(1, 0);
         let second = broadcast.tracks().last().cloned();
-        let (mut sent, now) = (sent(&broadcast, second), Instant::now());
-        assert_eq!(sent.misses(now), None);
-        go_on(0, 5);
-        assert_eq!(sent.misses(now), None, "it may come back at once");
-        assert!(sent.misses(now + STANDS).unwrap().contains("stopped"));
-        go_on(1, 6);
-        assert_eq!(sent.misses(now + STANDS), None, "it has come back");
+        let (mut playback, now) = (playback(&broadcast, second), Instant::now());
+        assert_eq!(playback.reconnect_reason(now), None);
+        advance(0, 5);
+        assert_eq!(playback.reconnect_reason(now), None, "it may resume soon");
+        assert!(playback.reconnect_reason(now + STALL_TIMEOUT).unwrap().contains("stopped"));
+        advance(1, 6);
+        assert_eq!(playback.reconnect_reason(now + STALL_TIMEOUT), None, "it has resumed");
     }
 
     #[tokio::test]
@@ -469,7 +493,7 @@ mod tests {
         let opus = Codec::Opus(OpusConfig { channels: 2, pre_skip: 0, input_sample_rate: 48_000 });
         let header = header(opus, clock.now().plus_micros(-10_000_000));
         audio.begin_group(header).unwrap();
-        let settled = settle(&broadcast, clock, Duration::from_secs(60));
-        tokio::time::timeout(TRACKS_WAIT, settled).await.unwrap();
+        let started = wait_for_tracks(&broadcast, clock, Duration::from_secs(60));
+        tokio::time::timeout(TRACKS_WAIT, started).await.unwrap();
     }
 }

@@ -5,15 +5,15 @@ use std::sync::{Arc, Weak};
 use axum::response::Response;
 use headwater_live::ingest::{EndReason, PublisherControl};
 use headwater_live::ownership::ClaimError;
-use headwater_live::sessions::{OpenError, Role, SessionHandle, SessionInfo};
+use headwater_live::sessions::{Role, SessionHandle, SessionInfo};
 use headwater_live::streams::{PublishError, Standing};
 use headwater_media::{SessionId, StreamName};
 use headwater_sfu::{CloseReason, Sfu};
 use http::StatusCode;
 use tokio::sync::oneshot;
 
-use super::{Request, problem_of};
-use crate::http::{App, Problem};
+use super::{Request, sfu_problem};
+use crate::http::{App, Problem, errors};
 use crate::whip::WhipSink;
 
 /// Answers a publisher's offer.
@@ -25,31 +25,31 @@ pub(super) async fn publish(
     let app = &request.app;
     let sfu = request.sfu()?;
     // An early check, before the SFU creates a session. The claim checks again.
-    let standing = app.streams.may_publish(stream).map_err(refused)?;
+    let availability = app.streams.may_publish(stream).map_err(refused)?;
     let info = SessionInfo {
         role: Role::Publisher,
         protocol: "whip",
         stream: stream.clone(),
         peer: request.client(),
     };
-    let session = app.sessions.open(info).map_err(full)?;
+    let session = app.sessions.open(info).map_err(errors::session_limit)?;
     let id = session.id();
     let sink = WhipSink::new(app.clock, offer);
     // Claim the stream only after the offer is accepted: under the "replace" policy, a broken offer
     // must not evict the current publisher.
     let answer =
-        sfu.publish(offer, id, stream, Box::new(sink.clone())).await.map_err(problem_of)?;
+        sfu.publish(offer, id, stream, Box::new(sink.clone())).await.map_err(sfu_problem)?;
     for warning in &answer.warnings {
         tracing::warn!(%stream, session = %id, "{warning}");
     }
-    let guard =
-        Guard { app: Arc::clone(app), sfu: Arc::downgrade(&sfu), id, closed: answer.closed };
-    let taking = Taking { stream: stream.clone(), session, sink, sdp: answer.sdp.clone() };
-    match standing {
-        Standing::Free => match taking.take(app).await {
+    let supervisor =
+        Supervisor { app: Arc::clone(app), sfu: Arc::downgrade(&sfu), id, closed: answer.closed };
+    let pending = PendingClaim { stream: stream.clone(), session, sink, sdp: answer.sdp.clone() };
+    match availability {
+        Standing::Free => match pending.claim(app).await {
             Ok(publisher) => {
                 app.webrtc.insert(id, stream.clone(), "whip", None);
-                tokio::spawn(guard.run(publisher));
+                tokio::spawn(supervisor.run(publisher));
             }
             Err(error) => {
                 sfu.close(id, CloseReason::Requested).await;
@@ -58,23 +58,23 @@ pub(super) async fn publish(
         },
         Standing::GivesWay => {
             app.webrtc.insert(id, stream.clone(), "whip", None);
-            tokio::spawn(guard.take_with_first_frame(taking));
+            tokio::spawn(supervisor.claim_on_first_frame(pending));
         }
     }
     request.created(stream, id, answer.sdp, &answer.etag)
 }
 
 /// A session that has yet to claim its stream.
-struct Taking {
+struct PendingClaim {
     stream: StreamName,
     session: SessionHandle,
     sink: WhipSink,
     sdp: String,
 }
 
-impl Taking {
+impl PendingClaim {
     /// Claims the stream. The returned handle signals when and why the publisher must stop.
-    async fn take(self, app: &App) -> Result<PublisherControl, PublishError> {
+    async fn claim(self, app: &App) -> Result<PublisherControl, PublishError> {
         let publisher = app.streams.publish(&self.stream, &self.session).await?;
         let control = publisher.control();
         self.sink.begin(publisher, self.session, &self.sdp);
@@ -83,30 +83,30 @@ impl Taking {
 }
 
 /// Supervises a session until it ends. Holds the SFU weakly so as not to block shutdown.
-struct Guard {
+struct Supervisor {
     app: Arc<App>,
     sfu: Weak<Sfu>,
     id: SessionId,
     closed: oneshot::Receiver<CloseReason>,
 }
 
-impl Guard {
+impl Supervisor {
     /// Replaces the current publisher, but only once this session delivers media.
-    async fn take_with_first_frame(mut self, taking: Taking) {
-        let kicked = taking.session.kicked();
-        let stream = taking.stream.clone();
-        let taken = tokio::select! {
-            () = taking.sink.first_frame() => taking.take(&self.app).await,
+    async fn claim_on_first_frame(mut self, pending: PendingClaim) {
+        let kicked = pending.session.kicked();
+        let stream = pending.stream.clone();
+        let claimed = tokio::select! {
+            () = pending.sink.first_frame() => pending.claim(&self.app).await,
             () = kicked.cancelled() => Err(PublishError::Busy(stream.clone())),
             _ = &mut self.closed => {
                 self.app.webrtc.remove(self.id);
                 return;
             }
         };
-        match taken {
+        match claimed {
             Ok(publisher) => self.run(publisher).await,
             Err(error) => {
-                tracing::warn!(%stream, session = %self.id, %error, "the stream was not given up");
+                tracing::warn!(%stream, session = %self.id, %error, "cannot take over the stream");
                 self.end().await;
             }
         }
@@ -135,12 +135,6 @@ impl Guard {
     }
 }
 
-/// 503 for a node at its session limit.
-pub(super) fn full(error: OpenError) -> Problem {
-    let status = StatusCode::SERVICE_UNAVAILABLE;
-    Problem::new(status, "limit-reached", "Limit reached", error.to_string()).retry_after(2)
-}
-
 fn refused(error: PublishError) -> Problem {
     let detail = error.to_string();
     let unavailable = StatusCode::SERVICE_UNAVAILABLE;
@@ -149,14 +143,14 @@ fn refused(error: PublishError) -> Problem {
             Problem::new(StatusCode::CONFLICT, "stream-busy", "Stream has a publisher", detail)
         }
         PublishError::Claim(ClaimError::Relay(_)) => {
-            let title = "Relays take no publishers";
+            let title = "Relays do not accept publishers";
             Problem::new(StatusCode::FORBIDDEN, "relay-takes-no-publishers", title, detail)
         }
         PublishError::Claim(ClaimError::NoQuorum) => {
             Problem::new(unavailable, "no-quorum", "No quorum", detail).retry_after(1)
         }
         PublishError::Draining | PublishError::Claim(ClaimError::NotHere(_)) => {
-            Problem::new(unavailable, "draining", "Not taking publishers", detail).retry_after(2)
+            Problem::new(unavailable, "draining", "Not accepting publishers", detail).retry_after(2)
         }
         PublishError::TooManyStreams(_) | PublishError::Claim(ClaimError::TooManyStreams(_)) => {
             Problem::new(unavailable, "limit-reached", "Limit reached", detail).retry_after(2)

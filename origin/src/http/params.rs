@@ -12,13 +12,14 @@ use http::request::Parts;
 use http::{HeaderMap, Request, StatusCode, Version};
 
 use super::Problem;
-use super::server::HEADER_FIELDS_MAX;
+use super::errors::no_such_session;
+use super::service::HEADER_FIELDS_MAX;
 
 /// A path parameter as the router extracts it.
-pub(super) type PathOf = Result<Path<String>, PathRejection>;
+pub(super) type PathParam = Result<Path<String>, PathRejection>;
 
 /// Unwraps a path parameter.
-pub(super) fn path(path: PathOf) -> Result<String, Problem> {
+pub(super) fn path(path: PathParam) -> Result<String, Problem> {
     path.map(|Path(text)| text).map_err(|_| invalid_name("the path is not UTF-8".to_owned()))
 }
 
@@ -44,10 +45,10 @@ pub(super) fn client(peer: SocketAddr, headers: &HeaderMap, access: &Access) -> 
 pub(super) fn host<B>(request: &Request<B>) -> Result<(), Problem> {
     let mut hosts = request.headers().get_all(HOST).iter();
     let detail = match (hosts.next(), hosts.next()) {
-        (None, _) if request.version() == Version::HTTP_11 => "HTTP/1.1 needs a header Host",
-        (Some(_), Some(_)) => "send one header Host, not several",
+        (None, _) if request.version() == Version::HTTP_11 => "HTTP/1.1 requires a Host header",
+        (Some(_), Some(_)) => "send only one Host header",
         (Some(value), None) if !value.to_str().is_ok_and(is_host) => {
-            "the header Host must be a name or an address, with or without a port"
+            "the Host header must be a name or an address with an optional port"
         }
         _ => return Ok(()),
     };
@@ -64,27 +65,28 @@ pub(super) fn fields<B>(request: &Request<B>) -> Result<(), Problem> {
         return Ok(());
     }
     let status = StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE;
-    let detail = format!("a request may have {HEADER_FIELDS_MAX} header fields at most");
+    let detail = format!("a request may have at most {HEADER_FIELDS_MAX} header fields");
     Err(Problem::new(status, "header-too-large", "Header too large", detail))
 }
 
 /// Whether `text` matches `uri-host [":" port]` (RFC 9110 §7.2), which may be empty.
 pub(super) fn is_host(text: &str) -> bool {
-    let (known, port) = match text.strip_prefix('[').map(|rest| rest.split_once(']')) {
+    let (is_valid, port) = match text.strip_prefix('[').map(|rest| rest.split_once(']')) {
         Some(Some((literal, port))) => (literal.parse::<Ipv6Addr>().is_ok(), port),
         Some(None) => return false,
         None => {
             let (name, port) = text.split_at(text.find(':').unwrap_or(text.len()));
-            let of_name = |byte: u8| byte.is_ascii_alphanumeric() || NAME_MARKS.contains(&byte);
-            (name.bytes().all(of_name), port)
+            let is_name_byte =
+                |byte: u8| byte.is_ascii_alphanumeric() || HOST_PUNCTUATION.contains(&byte);
+            (name.bytes().all(is_name_byte), port)
         }
     };
     let digits = |port: &str| port.bytes().all(|byte| byte.is_ascii_digit());
-    known && (port.is_empty() || port.strip_prefix(':').is_some_and(digits))
+    is_valid && (port.is_empty() || port.strip_prefix(':').is_some_and(digits))
 }
 
 /// Characters allowed in host names besides letters and digits (RFC 3986 §3.2.2).
-const NAME_MARKS: &[u8] = b"-._~%!$&'()*+,;=";
+const HOST_PUNCTUATION: &[u8] = b"-._~%!$&'()*+,;=";
 
 /// Parses a stream name.
 pub(super) fn stream(text: &str) -> Result<StreamName, Problem> {
@@ -102,56 +104,6 @@ pub(super) fn stream_and_session(path: &str) -> Result<(StreamName, Option<&str>
 /// Parses a session id; a malformed id is a 404.
 pub(super) fn session(text: &str) -> Result<SessionId, Problem> {
     text.parse().map_err(|_| no_such_session())
-}
-
-/// 404 for a session.
-pub(super) fn no_such_session() -> Problem {
-    Problem::new(
-        StatusCode::NOT_FOUND,
-        "session-not-found",
-        "Session not found",
-        "there is no such session, or it has ended",
-    )
-}
-
-/// 404 for a stream that is published on another node and not relayed to this one.
-pub(super) fn elsewhere(name: &StreamName) -> Problem {
-    let detail = format!(
-        "{name} is published at another node, and nobody watches it here; \
-         `headwater cluster explain {name}` tells where it is"
-    );
-    Problem::new(StatusCode::NOT_FOUND, "stream-not-found", "Stream not found", detail)
-}
-
-/// 404 for a stream that is not live.
-pub(super) fn no_such_stream(name: &StreamName) -> Problem {
-    let detail = format!("nobody publishes {name} now; try again when it is live");
-    Problem::new(StatusCode::NOT_FOUND, "stream-not-found", "Stream not found", detail)
-        .retry_after(2)
-}
-
-/// 404 for a stream with a publisher but no playable track.
-pub(super) fn nothing_to_play(name: &StreamName, warnings: &[String]) -> Problem {
-    let why = match warnings {
-        [] => "its publisher has sent no audio or video yet".to_owned(),
-        warnings => warnings.join("; "),
-    };
-    let detail = format!("{name} is published, but has nothing to play: {why}");
-    Problem::new(StatusCode::NOT_FOUND, "stream-not-found", "Nothing to play", detail)
-        .retry_after(2)
-}
-
-/// 404 for a live stream with only unsupported codecs; `why` says what to change.
-pub(super) fn not_carried(why: &str) -> Problem {
-    let detail = format!("the stream is published in codecs that are not carried: {why}");
-    Problem::new(StatusCode::NOT_FOUND, "codec-not-carried", "Codec not carried", detail)
-}
-
-/// 503 for a remote stream that has not reached this node yet.
-pub(super) fn not_here_yet(name: &StreamName) -> Problem {
-    let detail = format!("{name} is published at another node, and is not here yet; try again");
-    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "media-not-ready", "Media not ready", detail)
-        .retry_after(1)
 }
 
 /// The token of a request: `Authorization: Bearer`, else `?token=`.
@@ -219,10 +171,10 @@ mod tests {
             host(&request.body(()).unwrap()).is_ok()
         };
         let (one, two) = (&["a"][..], &["a", "a"][..]);
-        for (version, none_will_do) in
+        for (version, is_optional) in
             [(Version::HTTP_10, true), (Version::HTTP_11, false), (Version::HTTP_2, true)]
         {
-            assert_eq!(of(version, &[]), none_will_do, "{version:?}");
+            assert_eq!(of(version, &[]), is_optional, "{version:?}");
             assert!(of(version, one) && !of(version, two), "{version:?}");
             assert!(!of(version, &["a b"]), "{version:?}");
         }

@@ -12,7 +12,7 @@ use hyper::rt::{Read, ReadBufCursor, Write};
 use super::problem::PROBLEM_TYPE;
 
 /// A complete response that closes the connection.
-fn answer(status: &str, slug: &str, title: &str, detail: &str, more: &str) -> Vec<u8> {
+fn response(status: &str, slug: &str, title: &str, detail: &str, extra_headers: &str) -> Vec<u8> {
     let code: u16 = status.get(..3).and_then(|code| code.parse().ok()).unwrap_or(400);
     let body = serde_json::json!({
         "type": slug, "title": title, "status": code, "detail": detail,
@@ -20,7 +20,7 @@ fn answer(status: &str, slug: &str, title: &str, detail: &str, more: &str) -> Ve
     .to_string();
     format!(
         "HTTP/1.1 {status}\r\nServer: headwater/{version}\r\nContent-Type: {PROBLEM_TYPE}\r\n\
-         Cache-Control: no-store\r\n{more}Connection: close\r\nContent-Length: {length}\r\n\r\n\
+         Cache-Control: no-store\r\n{extra_headers}Connection: close\r\nContent-Length: {length}\r\n\r\n\
          {body}",
         version = env!("CARGO_PKG_VERSION"),
         length = body.len(),
@@ -30,18 +30,18 @@ fn answer(status: &str, slug: &str, title: &str, detail: &str, more: &str) -> Ve
 
 /// The response of a listener at its connection limit.
 pub(super) fn full() -> Vec<u8> {
-    answer(
+    response(
         "503 Service Unavailable",
         "too-many-connections",
         "Too many connections",
-        "the node has as many HTTP connections as it may ([limits] http_connections): try again \
+        "the node is at its HTTP connection limit ([limits] http_connections): try again \
          in a moment",
         "Retry-After: 2\r\n",
     )
 }
 
 /// The replacement for `written` if it is one of hyper's bare error responses.
-fn words_for(written: &[u8], header_bytes_max: u32) -> Option<Vec<u8>> {
+fn replacement_for(written: &[u8], header_bytes_max: u32) -> Option<Vec<u8>> {
     // Every response passes through here, so check cheaply for `HTTP/1.1 4xx` first.
     if written.get(..7) != Some(b"HTTP/1.") || written.get(9) != Some(&b'4') {
         return None;
@@ -52,25 +52,25 @@ fn words_for(written: &[u8], header_bytes_max: u32) -> Option<Vec<u8>> {
         return None;
     }
     match head.get(9..12)? {
-        "400" => Some(answer(
+        "400" => Some(response(
             "400 Bad Request",
             "malformed-request",
             "Malformed request",
-            "what came is not an HTTP request that this node can read",
+            "the request is not valid HTTP",
             "",
         )),
-        "414" => Some(answer(
+        "414" => Some(response(
             "414 URI Too Long",
             "uri-too-long",
-            "Address too long",
+            "URI too long",
             "the request's path and query are too long",
             "",
         )),
-        "431" => Some(answer(
+        "431" => Some(response(
             "431 Request Header Fields Too Large",
             "header-too-large",
             "Header too large",
-            &format!("a request's header may have {header_bytes_max} bytes and 100 fields at most"),
+            &format!("a request header may have at most {header_bytes_max} bytes and 100 fields"),
             "",
         )),
         _ => None,
@@ -78,7 +78,7 @@ fn words_for(written: &[u8], header_bytes_max: u32) -> Option<Vec<u8>> {
 }
 
 /// A socket that replaces hyper's bare error responses and passes everything else through.
-pub(super) struct Worded<T> {
+pub(super) struct ErrorRewriter<T> {
     inner: T,
     /// Bytes that the direct path has already read.
     unread: Bytes,
@@ -87,35 +87,36 @@ pub(super) struct Worded<T> {
     /// client may still be reading.
     idle: Idle,
     /// Everything has been flushed, so the next write starts a response.
-    between: bool,
+    at_response_start: bool,
     /// The replacement response and how much of it is sent. Nothing may follow it.
-    words: Option<(Vec<u8>, usize)>,
+    replacement: Option<(Vec<u8>, usize)>,
 }
 
-impl<T: Write + Unpin> Worded<T> {
+impl<T: Write + Unpin> ErrorRewriter<T> {
     /// `unread` is returned before anything from `inner`.
     pub(super) fn new(inner: T, unread: Bytes, header_bytes_max: u32, idle: Idle) -> Self {
-        Self { inner, unread, header_bytes_max, idle, between: true, words: None }
+        Self { inner, unread, header_bytes_max, idle, at_response_start: true, replacement: None }
     }
 
     /// Inspects a write; true if it is replaced.
-    fn takes(&mut self, written: &[u8]) -> io::Result<bool> {
-        if self.words.is_some() {
+    fn intercept(&mut self, written: &[u8]) -> io::Result<bool> {
+        if self.replacement.is_some() {
             return Err(ErrorKind::BrokenPipe.into());
         }
-        if !std::mem::replace(&mut self.between, false) {
+        if !std::mem::replace(&mut self.at_response_start, false) {
             return Ok(false);
         }
-        self.words = words_for(written, self.header_bytes_max).map(|words| (words, 0));
-        if self.words.is_some() {
+        self.replacement =
+            replacement_for(written, self.header_bytes_max).map(|replacement| (replacement, 0));
+        if self.replacement.is_some() {
             metrics::counter!("headwater_http_malformed_total").increment(1);
         }
-        Ok(self.words.is_some())
+        Ok(self.replacement.is_some())
     }
 
-    fn poll_words(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let Some((words, sent)) = &mut self.words else { return Poll::Ready(Ok(())) };
-        while let Some(rest) = words.get(*sent..).filter(|rest| !rest.is_empty()) {
+    fn poll_replacement(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let Some((replacement, sent)) = &mut self.replacement else { return Poll::Ready(Ok(())) };
+        while let Some(rest) = replacement.get(*sent..).filter(|rest| !rest.is_empty()) {
             match ready!(Pin::new(&mut self.inner).poll_write(context, rest))? {
                 0 => return Poll::Ready(Err(ErrorKind::WriteZero.into())),
                 count => *sent += count,
@@ -125,7 +126,7 @@ impl<T: Write + Unpin> Worded<T> {
     }
 }
 
-impl<T: Read + Unpin> Read for Worded<T> {
+impl<T: Read + Unpin> Read for ErrorRewriter<T> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -140,13 +141,13 @@ impl<T: Read + Unpin> Read for Worded<T> {
     }
 }
 
-impl<T: Write + Unpin> Write for Worded<T> {
+impl<T: Write + Unpin> Write for ErrorRewriter<T> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        if self.takes(bytes)? {
+        if self.intercept(bytes)? {
             return Poll::Ready(Ok(bytes.len()));
         }
         self.idle.moves();
@@ -167,7 +168,7 @@ impl<T: Write + Unpin> Write for Worded<T> {
             [one] => one,
             _ => &[][..],
         };
-        if self.takes(alone)? {
+        if self.intercept(alone)? {
             return Poll::Ready(Ok(alone.len()));
         }
         self.idle.moves();
@@ -175,13 +176,13 @@ impl<T: Write + Unpin> Write for Worded<T> {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.poll_words(context))?;
-        self.between = true;
+        ready!(self.poll_replacement(context))?;
+        self.at_response_start = true;
         Pin::new(&mut self.inner).poll_flush(context)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.poll_words(context))?;
+        ready!(self.poll_replacement(context))?;
         Pin::new(&mut self.inner).poll_shutdown(context)
     }
 }
@@ -191,11 +192,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_bare_heads_of_errors_get_words() {
-        let words = |text: &str| words_for(text.as_bytes(), 1_000);
+    fn only_bare_error_responses_are_replaced() {
+        let replacement = |text: &str| replacement_for(text.as_bytes(), 1_000);
         let bare = "HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
-        let worded = String::from_utf8(words(bare).unwrap()).unwrap();
-        let (head, body) = worded.split_once("\r\n\r\n").unwrap();
+        let replaced = String::from_utf8(replacement(bare).unwrap()).unwrap();
+        let (head, body) = replaced.split_once("\r\n\r\n").unwrap();
         assert!(head.contains("\r\nServer: headwater/"), "{head}");
         assert!(head.contains(&format!("\r\nContent-Length: {}", body.len())), "{head}");
         let json: serde_json::Value = serde_json::from_str(body).unwrap();
@@ -209,7 +210,7 @@ mod tests {
             "HTTP/1.1 400 Bad Request\r\n\r\nmore",
             "HTTP/1.1 400 Bad Request\r\n\r\nmore\r\n\r\n",
         ] {
-            assert_eq!(words(other), None, "{other:?}");
+            assert_eq!(replacement(other), None, "{other:?}");
         }
     }
 }

@@ -7,11 +7,11 @@ use std::task::{Context, Poll, ready};
 
 use tokio::time::{Instant, Sleep};
 
-pub(super) struct Alarm<'a> {
+pub(super) struct Timer<'a> {
     sleep: Pin<&'a mut Sleep>,
 }
 
-impl<'a> Alarm<'a> {
+impl<'a> Timer<'a> {
     pub(super) fn new(sleep: Pin<&'a mut Sleep>) -> Self {
         Self { sleep }
     }
@@ -39,13 +39,13 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn it_rings_at_the_newest_deadline_whether_earlier_or_later_than_the_one_before() {
+    async fn fires_at_the_most_recent_deadline_whether_earlier_or_later() {
         let begun = Instant::now();
         let at = |ms| begun + Duration::from_millis(ms);
         let sleep = pin!(tokio::time::sleep_until(at(60_000)));
-        let mut alarm = Alarm::new(sleep);
+        let mut timer = Timer::new(sleep);
         for ms in [20, 30, 30, 60, 90] {
-            std::future::poll_fn(|context| alarm.poll(context, at(ms))).await;
+            std::future::poll_fn(|context| timer.poll(context, at(ms))).await;
             assert!((at(ms)..at(60_000)).contains(&Instant::now()), "{ms}");
         }
     }

@@ -9,7 +9,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use headwater_live::slots::Idle;
 use http::Request;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -17,34 +16,23 @@ use hyper_util::server::conn::auto;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-use super::direct::{Closing, Why};
+use super::early_errors::ErrorRewriter;
 use super::idle::Requests;
-use super::refusal::Worded;
-use super::server::{HEADER_BYTES_MAX, HttpOptions, Local, Peer, Service};
+use super::service::{CloseCause, HEADER_BYTES_MAX, Local, Peer, ServerContext, Service};
 use super::stall::Bodies;
 
-/// Shared server state, borrowed by one connection.
-pub(super) struct Terms<'a, S> {
-    pub(super) builder: &'a auto::Builder<TokioExecutor>,
-    pub(super) service: &'a Arc<S>,
-    pub(super) options: HttpOptions,
-    pub(super) closing: &'a Closing,
-    /// Set while no request is in flight.
-    pub(super) idle: &'a Idle,
-}
-
-/// How many [`HttpOptions::write_timeout`] periods other requests may continue beside a stalled
-/// response. Without a limit, an event stream would keep the connection open forever.
+/// How many write timeouts other requests may continue for beside a stalled response. Without a
+/// limit, an event stream would keep the connection open forever.
 const STALLS_MAX: u32 = 5;
 
 /// What the connection's timer waits for.
-enum Due {
+enum TimerPhase {
     /// The first request. hyper's own timeout starts only once it has detected the protocol.
-    First,
+    FirstRequest,
     /// The next idle check.
     Idle,
     /// The client closing after a graceful shutdown.
-    End,
+    Close,
 }
 
 /// Serves a connection until it closes. `unread` was already read from the socket.
@@ -52,19 +40,20 @@ pub(super) async fn serve<S: Service>(
     stream: TcpStream,
     unread: Bytes,
     peer: SocketAddr,
-    terms: Terms<'_, S>,
-) -> Why {
-    let options = terms.options;
+    builder: &auto::Builder<TokioExecutor>,
+    server: ServerContext<'_, S>,
+) -> CloseCause {
+    let options = server.options;
     let local = stream.local_addr().map(Local).ok();
-    let asked = Arc::new(AtomicBool::new(false));
-    let requests = Arc::new(Requests::new(terms.idle.clone()));
+    let has_request = Arc::new(AtomicBool::new(false));
+    let requests = Arc::new(Requests::new(server.idle.clone()));
     let bodies = Arc::new(Bodies::new(options.write_timeout));
     let handler = {
-        let (service, bodies) = (Arc::clone(terms.service), Arc::clone(&bodies));
-        let (asked, requests) = (Arc::clone(&asked), Arc::clone(&requests));
+        let (service, bodies) = (Arc::clone(server.service), Arc::clone(&bodies));
+        let (has_request, requests) = (Arc::clone(&has_request), Arc::clone(&requests));
         hyper::service::service_fn(move |mut request: Request<Incoming>| {
-            asked.store(true, Ordering::Relaxed);
-            let underway = requests.begin();
+            has_request.store(true, Ordering::Relaxed);
+            let in_flight = requests.begin();
             request.extensions_mut().insert(Peer(peer));
             if let Some(local) = local {
                 request.extensions_mut().insert(local);
@@ -72,19 +61,20 @@ pub(super) async fn serve<S: Service>(
             let (service, bodies) = (Arc::clone(&service), Arc::clone(&bodies));
             async move {
                 let answer = service.call(request).await;
-                Ok::<_, Infallible>(answer.map(|body| bodies.watch(body, underway)))
+                Ok::<_, Infallible>(answer.map(|body| bodies.watch(body, in_flight)))
             }
         })
     };
-    let socket = Worded::new(TokioIo::new(stream), unread, HEADER_BYTES_MAX, terms.idle.clone());
-    let connection = terms.builder.serve_connection(socket, handler).into_owned();
+    let socket =
+        ErrorRewriter::new(TokioIo::new(stream), unread, HEADER_BYTES_MAX, server.idle.clone());
+    let connection = builder.serve_connection(socket, handler).into_owned();
     let mut connection = std::pin::pin!(connection);
-    let mut closing = std::pin::pin!(terms.closing.begun());
-    let mut told = false;
+    let mut shutdown = std::pin::pin!(server.shutdown.begun());
+    let mut is_closing = false;
     let mut stalls = 0;
-    let mut look = tokio::time::interval(options.write_timeout);
-    look.tick().await;
-    let mut due = Due::First;
+    let mut stall_check = tokio::time::interval(options.write_timeout);
+    stall_check.tick().await;
+    let mut phase = TimerPhase::FirstRequest;
     let begun = Instant::now();
     let timer = tokio::time::sleep(options.header_timeout.min(options.idle_timeout));
     let mut timer = std::pin::pin!(timer);
@@ -94,49 +84,49 @@ pub(super) async fn serve<S: Service>(
             // yet.
             biased;
             ended = &mut connection => return match ended {
-                Ok(()) if matches!(due, Due::End) => Why::Idle,
-                Ok(()) => Why::Wanted,
-                Err(error) => Why::Failed(io::Error::other(error)),
+                Ok(()) if matches!(phase, TimerPhase::Close) => CloseCause::IdleTimeout,
+                Ok(()) => CloseCause::Normal,
+                Err(error) => CloseCause::Failed(io::Error::other(error)),
             },
-            () = &mut closing, if !told => {
-                told = true;
+            () = &mut shutdown, if !is_closing => {
+                is_closing = true;
                 connection.as_mut().graceful_shutdown();
                 continue;
             }
-            _ = look.tick() => {
+            _ = stall_check.tick() => {
                 let stalled = bodies.stalled();
                 stalls = if stalled > 0 { stalls + 1 } else { 0 };
-                if stalled > 0 && (stalled >= requests.underway() || stalls > STALLS_MAX) {
-                    return Why::Stalled;
+                if stalled > 0 && (stalled >= requests.in_flight() || stalls > STALLS_MAX) {
+                    return CloseCause::WriteTimeout;
                 }
                 // A proxy may multiplex many clients over HTTP/2. Let the other requests finish;
                 // GOAWAY sends new ones to another connection.
-                if stalled > 0 && !told {
-                    told = true;
+                if stalled > 0 && !is_closing {
+                    is_closing = true;
                     connection.as_mut().graceful_shutdown();
                 }
                 continue;
             }
-            () = &mut timer => match (&due, requests.idle_for(std::time::Instant::now())) {
-                (Due::First, _) if !asked.load(Ordering::Relaxed) => {
+            () = &mut timer => match (&phase, requests.idle_for(std::time::Instant::now())) {
+                (TimerPhase::FirstRequest, _) if !has_request.load(Ordering::Relaxed) => {
                     match options.header_timeout.saturating_sub(begun.elapsed()) {
-                        Duration::ZERO => return Why::Silent,
+                        Duration::ZERO => return CloseCause::HeaderTimeout,
                         left => left,
                     }
                 }
-                (Due::First, idle) => {
-                    due = Due::Idle;
+                (TimerPhase::FirstRequest, idle) => {
+                    phase = TimerPhase::Idle;
                     options.idle_timeout.saturating_sub(idle.unwrap_or_default())
                 }
-                (Due::Idle, Some(idle)) if idle >= options.idle_timeout => {
-                    due = Due::End;
+                (TimerPhase::Idle, Some(idle)) if idle >= options.idle_timeout => {
+                    phase = TimerPhase::Close;
                     connection.as_mut().graceful_shutdown();
                     options.header_timeout
                 }
-                (Due::Idle, idle) => options.idle_timeout - idle.unwrap_or_default(),
+                (TimerPhase::Idle, idle) => options.idle_timeout - idle.unwrap_or_default(),
                 // A request raced with the shutdown.
-                (Due::End, None) => options.header_timeout,
-                (Due::End, Some(_)) => return Why::Idle,
+                (TimerPhase::Close, None) => options.header_timeout,
+                (TimerPhase::Close, Some(_)) => return CloseCause::IdleTimeout,
             },
         };
         timer.as_mut().reset(Instant::now() + wait);

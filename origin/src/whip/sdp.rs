@@ -6,7 +6,7 @@ use headwater_media::MediaKind;
 
 /// An m-line that the publisher may send on.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Line {
+pub(super) struct MediaLine {
     pub(super) kind: MediaKind,
     /// Its index in the answer.
     pub(super) index: usize,
@@ -14,10 +14,10 @@ pub(super) struct Line {
     pub(super) first_layer: Option<String>,
 }
 
-impl Line {
+impl MediaLine {
     /// Whether `index` and `rid` identify this m-line's primary stream: its only one, or its first
     /// layer.
-    pub(super) fn takes(&self, index: usize, rid: Option<&str>) -> bool {
+    pub(super) fn is_primary(&self, index: usize, rid: Option<&str>) -> bool {
         self.index == index
             && match (&self.first_layer, rid) {
                 (Some(first), Some(rid)) => first == rid,
@@ -27,9 +27,9 @@ impl Line {
 }
 
 /// The m-lines answered with `recvonly`. Lenient, since it only reads our own answers.
-pub(super) fn accepted_lines(answer: &str) -> Vec<Line> {
+pub(super) fn accepted_lines(answer: &str) -> Vec<MediaLine> {
     let mut lines = Vec::new();
-    let mut current: Option<Line> = None;
+    let mut current: Option<MediaLine> = None;
     let mut receives = false;
     let mut index = 0;
     for text in answer.lines().map(str::trim_end).chain(["m=end"]) {
@@ -43,7 +43,7 @@ pub(super) fn accepted_lines(answer: &str) -> Vec<Line> {
             };
             let rejected = words.next() == Some("0");
             current =
-                kind.filter(|_| !rejected).map(|kind| Line { kind, index, first_layer: None });
+                kind.filter(|_| !rejected).map(|kind| MediaLine { kind, index, first_layer: None });
             receives = false;
             index += 1;
         } else if text == "a=recvonly" {
@@ -61,7 +61,7 @@ pub(super) fn accepted_lines(answer: &str) -> Vec<Line> {
 /// Whether the publisher sends keyframes on request. One that offers FIR must honour it (RFC 5104
 /// §3.5.1), as all browsers do. OBS and ffmpeg omit FIR and keep a fixed keyframe interval,
 /// although OBS offers PLI.
-pub(super) fn makes_keyframes_on_request(offer: &str) -> bool {
+pub(super) fn sends_keyframes_on_request(offer: &str) -> bool {
     let feedback = offer.lines().filter_map(|line| line.strip_prefix("a=rtcp-fb:"));
     feedback.filter_map(|text| text.split_once(' ')).any(|(_, kind)| kind.trim() == "ccm fir")
 }
@@ -96,12 +96,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn browsers_make_keyframes_on_request_and_obs_does_not() {
+    fn browsers_send_keyframes_on_request_and_obs_does_not() {
         let obs = "m=video 9 UDP/TLS/RTP/SAVPF 96\r\na=rtpmap:96 H264/90000\r\n\
             a=rtcp-fb:96 nack\r\na=rtcp-fb:96 nack pli\r\na=rtcp-fb:96 goog-remb\r\n";
-        assert!(!makes_keyframes_on_request(obs));
-        assert!(makes_keyframes_on_request(&format!("{obs}a=rtcp-fb:96 ccm fir\r\n")));
-        assert!(makes_keyframes_on_request("a=rtcp-fb:* ccm fir\n"));
+        assert!(!sends_keyframes_on_request(obs));
+        assert!(sends_keyframes_on_request(&format!("{obs}a=rtcp-fb:96 ccm fir\r\n")));
+        assert!(sends_keyframes_on_request("a=rtcp-fb:* ccm fir\n"));
     }
 
     #[test]
@@ -125,11 +125,11 @@ mod tests {
             m=video 0 UDP/TLS/RTP/SAVPF 96\r\na=recvonly\r\nm=video 9 UDP/TLS/RTP/SAVPF 96\r\n\
             a=recvonly\r\na=rid:h recv\r\na=simulcast:recv h;m;l\r\nm=application 9 x 1\r\n\
             a=recvonly\r\n";
-        let audio = Line { kind: MediaKind::Audio, index: 0, first_layer: None };
-        let layers = Line { kind: MediaKind::Video, index: 3, first_layer: Some("h".into()) };
+        let audio = MediaLine { kind: MediaKind::Audio, index: 0, first_layer: None };
+        let layers = MediaLine { kind: MediaKind::Video, index: 3, first_layer: Some("h".into()) };
         assert_eq!(accepted_lines(answer), [audio, layers.clone()]);
-        assert!(layers.takes(3, Some("h")) && layers.takes(3, None));
-        assert!(!layers.takes(3, Some("l")) && !layers.takes(1, Some("h")));
+        assert!(layers.is_primary(3, Some("h")) && layers.is_primary(3, None));
+        assert!(!layers.is_primary(3, Some("l")) && !layers.is_primary(1, Some("h")));
         assert_eq!(accepted_lines("garbage"), []);
     }
 }

@@ -10,12 +10,12 @@ use bytes::Bytes;
 use http_body::{Body as HttpBody, Frame, SizeHint};
 
 /// Bodies are split into chunks of this size so that the client's progress is visible.
-const PIECE_BYTES: usize = 16 << 10;
+const CHUNK_BYTES: usize = 16 << 10;
 
 /// Observes a body until its last chunk is written.
 pub(super) trait Guard: Send + Sync + 'static {
     /// A chunk of `bytes` was handed to hyper.
-    fn gave(&self, bytes: usize) {
+    fn queued(&self, bytes: usize) {
         let _ = bytes;
     }
 
@@ -55,11 +55,11 @@ impl<G: Guard> HttpBody for Guarded<G> {
                 None => return Poll::Ready(None),
             }
         }
-        let size = self.rest.len().min(PIECE_BYTES);
+        let size = self.rest.len().min(CHUNK_BYTES);
         let bytes = self.rest.split_to(size);
-        self.guard.gave(size);
-        let piece = Piece { bytes, guard: Arc::clone(&self.guard) };
-        Poll::Ready(Some(Ok(Frame::data(Bytes::from_owner(piece)))))
+        self.guard.queued(size);
+        let chunk = Chunk { bytes, guard: Arc::clone(&self.guard) };
+        Poll::Ready(Some(Ok(Frame::data(Bytes::from_owner(chunk)))))
     }
 
     fn is_end_stream(&self) -> bool {
@@ -78,18 +78,18 @@ impl<G: Guard> HttpBody for Guarded<G> {
 }
 
 /// A chunk queued in hyper, which drops it once written.
-struct Piece<G: Guard> {
+struct Chunk<G: Guard> {
     bytes: Bytes,
     guard: Arc<G>,
 }
 
-impl<G: Guard> AsRef<[u8]> for Piece<G> {
+impl<G: Guard> AsRef<[u8]> for Chunk<G> {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
 }
 
-impl<G: Guard> Drop for Piece<G> {
+impl<G: Guard> Drop for Chunk<G> {
     fn drop(&mut self) {
         self.guard.sent(self.bytes.len());
     }
@@ -105,13 +105,13 @@ mod tests {
 
     #[derive(Default)]
     struct Count {
-        gave: AtomicUsize,
+        queued: AtomicUsize,
         sent: AtomicUsize,
     }
 
     impl Guard for Arc<Count> {
-        fn gave(&self, bytes: usize) {
-            self.gave.fetch_add(bytes, Ordering::Relaxed);
+        fn queued(&self, bytes: usize) {
+            self.queued.fetch_add(bytes, Ordering::Relaxed);
         }
 
         fn sent(&self, bytes: usize) {
@@ -120,19 +120,19 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_guard_outlives_its_body_until_the_last_piece_is_gone() {
+    async fn a_guard_lives_until_the_last_chunk_is_dropped() {
         let count = Arc::new(Count::default());
-        let whole: Vec<u8> = (0..PIECE_BYTES * 2 + 5).map(|at| at as u8).collect();
+        let whole: Vec<u8> = (0..CHUNK_BYTES * 2 + 5).map(|at| at as u8).collect();
         let body = guarded(Body::from(whole.clone()), Arc::clone(&count));
         assert_eq!(body.size_hint().exact(), Some(whole.len() as u64));
-        let mut pieces: Vec<Bytes> =
+        let mut chunks: Vec<Bytes> =
             body.into_data_stream().map(Result::unwrap).collect::<Vec<_>>().await;
-        assert_eq!((pieces.len(), pieces.concat()), (3, whole.clone()));
-        let now = || [&count.gave, &count.sent].map(|count| count.load(Ordering::Relaxed));
+        assert_eq!((chunks.len(), chunks.concat()), (3, whole.clone()));
+        let now = || [&count.queued, &count.sent].map(|count| count.load(Ordering::Relaxed));
         assert_eq!(now(), [whole.len(), 0]);
-        let last = pieces.pop();
-        drop(pieces);
-        assert_eq!((now(), Arc::strong_count(&count)), ([whole.len(), PIECE_BYTES * 2], 2));
+        let last = chunks.pop();
+        drop(chunks);
+        assert_eq!((now(), Arc::strong_count(&count)), ([whole.len(), CHUNK_BYTES * 2], 2));
         drop(last);
         assert_eq!((now(), Arc::strong_count(&count)), ([whole.len(); 2], 1));
     }

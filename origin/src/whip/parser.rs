@@ -23,7 +23,7 @@ pub(super) struct Unit {
 }
 
 /// Parses the frames of one encoded stream.
-pub(super) struct Decoder {
+pub(super) struct FrameParser {
     kind: Kind,
     /// For codecs whose frame boundaries come from RTP.
     times: FrameTimes,
@@ -40,7 +40,7 @@ enum Kind {
     Opus(Option<OpusConfig>),
 }
 
-impl Decoder {
+impl FrameParser {
     /// `sets` are the H.264 parameter sets from the offer.
     pub(super) fn new(codec: IncomingCodec, sets: &[Vec<u8>]) -> Self {
         let kind = match codec {
@@ -48,7 +48,7 @@ impl Decoder {
                 let mut assembler = Box::<Assembler<_>>::default();
                 for set in sets {
                     if let Err(error) = assembler.add_set(set) {
-                        tracing::debug!(%error, "a parameter set of the offer is of no use");
+                        tracing::debug!(%error, "invalid parameter set in the offer");
                     }
                 }
                 Kind::H264(assembler)
@@ -74,7 +74,7 @@ impl Decoder {
                 sets.iter().for_each(|set| units.add_set(set).unwrap_or_default());
                 units.annex_b(data).ok()?.config_changed.map(Codec::H264)
             }
-            _ => Self::new(codec, sets).whole(data).ok()?.config,
+            _ => Self::new(codec, sets).parse_frame(data).ok()?.config,
         };
         config?.resolution()
     }
@@ -98,7 +98,7 @@ impl Decoder {
             let found = std::iter::from_fn(|| assembler.poll());
             let units = found.map(|found| {
                 let TimedUnit { unit, stamp } = found?;
-                Ok(Unit { stamp, ..of(unit, Codec::H264) })
+                Ok(Unit { stamp, ..to_unit(unit, Codec::H264) })
             });
             return units.collect();
         }
@@ -106,7 +106,7 @@ impl Decoder {
             Kind::Opus(_) => Some(stamp),
             _ => self.times.next(Some(stamp), DisplayOrder::AsDecoded),
         };
-        vec![self.whole(data).map(|unit| Unit { stamp, ..unit })]
+        vec![self.parse_frame(data).map(|unit| Unit { stamp, ..unit })]
     }
 
     /// Whether the stream uses intra refresh, so that decoding can start only at its first
@@ -116,12 +116,16 @@ impl Decoder {
     }
 
     /// Parses a frame of a codec whose frame boundaries come from RTP.
-    fn whole(&mut self, data: &Bytes) -> Result<Unit, CodecError> {
+    fn parse_frame(&mut self, data: &Bytes) -> Result<Unit, CodecError> {
         match &mut self.kind {
-            Kind::H264(_) => Err(CodecError::Unsupported("H.264 in one piece")),
-            Kind::Av1(units) => units.take(data).map(|unit| of(unit, Codec::Av1)),
-            Kind::Vp8(known) => Ok(whole(data, known, Vp8Config::from_keyframe(data)?, Codec::Vp8)),
-            Kind::Vp9(known) => Ok(whole(data, known, Vp9Config::from_keyframe(data)?, Codec::Vp9)),
+            Kind::H264(_) => Err(CodecError::Unsupported("H.264 without frame assembly")),
+            Kind::Av1(units) => units.take(data).map(|unit| to_unit(unit, Codec::Av1)),
+            Kind::Vp8(known) => {
+                Ok(pass_through(data, known, Vp8Config::from_keyframe(data)?, Codec::Vp8))
+            }
+            Kind::Vp9(known) => {
+                Ok(pass_through(data, known, Vp9Config::from_keyframe(data)?, Codec::Vp9))
+            }
             Kind::Opus(config) => Ok(Unit {
                 payload: data.clone(),
                 keyframe: true,
@@ -132,24 +136,24 @@ impl Decoder {
     }
 }
 
-fn of<C>(unit: AccessUnit<C>, codec: impl FnOnce(C) -> Codec) -> Unit {
+fn to_unit<C>(unit: AccessUnit<C>, codec: impl FnOnce(C) -> Codec) -> Unit {
     let config = unit.config_changed.map(codec);
     Unit { payload: unit.payload, keyframe: unit.keyframe, config, stamp: None }
 }
 
 /// Passes a frame through unchanged. Keyframes have a `header`.
-fn whole<C: Clone + PartialEq>(
+fn pass_through<C: Clone + PartialEq>(
     data: &Bytes,
     known: &mut Option<C>,
     header: Option<C>,
     codec: impl FnOnce(C) -> Codec,
 ) -> Unit {
     let keyframe = header.is_some();
-    let news = header.filter(|header| known.as_ref() != Some(header));
-    if news.is_some() {
-        known.clone_from(&news);
+    let changed = header.filter(|header| known.as_ref() != Some(header));
+    if changed.is_some() {
+        known.clone_from(&changed);
     }
-    Unit { payload: data.clone(), keyframe, config: news.map(codec), stamp: None }
+    Unit { payload: data.clone(), keyframe, config: changed.map(codec), stamp: None }
 }
 
 #[cfg(test)]
@@ -166,8 +170,8 @@ mod tests {
         FrameStamp { pts: time, dts: time }
     }
 
-    fn only(decoder: &mut Decoder, data: &Bytes) -> Result<Unit, CodecError> {
-        decoder.take(data, at(0)).pop().unwrap()
+    fn only(parser: &mut FrameParser, data: &Bytes) -> Result<Unit, CodecError> {
+        parser.take(data, at(0)).pop().unwrap()
     }
 
     /// A VP8 keyframe's header of this width, 16 rows (RFC 6386 §9.1).
@@ -177,24 +181,24 @@ mod tests {
     }
 
     #[test]
-    fn headers_are_told_when_they_are_new_and_only_then() {
-        let mut decoder = Decoder::new(IncomingCodec::Vp8, &[]);
-        let mut told = Vec::new();
+    fn the_config_is_reported_only_when_it_changes() {
+        let mut parser = FrameParser::new(IncomingCodec::Vp8, &[]);
+        let mut widths = Vec::new();
         for (keyframe, width) in [(true, 32), (false, 32), (true, 32), (true, 64)] {
-            let unit = only(&mut decoder, &vp8(keyframe, width)).unwrap();
+            let unit = only(&mut parser, &vp8(keyframe, width)).unwrap();
             assert_eq!(unit.keyframe, keyframe);
             let size = unit.config.and_then(|config| config.resolution());
-            told.push(size.map(|size| size.width));
+            widths.push(size.map(|size| size.width));
         }
-        assert_eq!(told, [Some(32), None, None, Some(64)]);
+        assert_eq!(widths, [Some(32), None, None, Some(64)]);
     }
 
     #[test]
     fn opus_headers_come_from_the_negotiation_once() {
-        let mut decoder = Decoder::new(IncomingCodec::Opus { channels: 1 }, &[]);
-        let first = only(&mut decoder, &Bytes::from_static(&[0xfc, 0, 0])).unwrap();
+        let mut parser = FrameParser::new(IncomingCodec::Opus { channels: 1 }, &[]);
+        let first = only(&mut parser, &Bytes::from_static(&[0xfc, 0, 0])).unwrap();
         assert_eq!(first.config.and_then(|config| config.audio()), Some((48_000, 1)));
-        assert_eq!(only(&mut decoder, &Bytes::from_static(&[0xfc, 0, 0])).unwrap().config, None);
+        assert_eq!(only(&mut parser, &Bytes::from_static(&[0xfc, 0, 0])).unwrap().config, None);
     }
 
     /// A slice with a start code: first_mb_in_slice 0 or 1, slice_type 7 or 5, pps 0.
@@ -212,16 +216,20 @@ mod tests {
     fn a_marker_on_each_slice_multiplies_no_frames() {
         let sets = [SPS.to_vec(), PPS.to_vec()];
         for marked in [false, true] {
-            let mut decoder = Decoder::new(IncomingCodec::H264, &sets);
+            let mut parser = FrameParser::new(IncomingCodec::H264, &sets);
             let mut times = Vec::new();
             for n in 0..10 {
                 let slices = [slice(n == 0, true), slice(n == 0, false)];
                 let pieces = if marked { slices.to_vec() } else { vec![slices.concat().into()] };
                 for piece in pieces {
-                    for unit in decoder.take(&piece, at(n * 20)) {
+                    for unit in parser.take(&piece, at(n * 20)) {
                         let unit = unit.unwrap();
                         assert_eq!(unit.payload.len(), 2 * (4 + 3 + 9));
-                        assert_eq!(unit.keyframe, times.is_empty(), "the sets are the offer's");
+                        assert_eq!(
+                            unit.keyframe,
+                            times.is_empty(),
+                            "uses the parameter sets from the offer"
+                        );
                         assert_eq!(unit.config.is_some(), unit.keyframe);
                         times.push(unit.stamp.unwrap().pts.ticks());
                     }
@@ -235,10 +243,10 @@ mod tests {
 
     #[test]
     fn a_keyframe_without_its_first_slice_is_refused() {
-        let mut decoder = Decoder::new(IncomingCodec::H264, &[SPS.to_vec(), PPS.to_vec()]);
+        let mut parser = FrameParser::new(IncomingCodec::H264, &[SPS.to_vec(), PPS.to_vec()]);
         let mut errors = Vec::new();
         for piece in [slice(true, false), slice(false, true), slice(false, true)] {
-            errors.extend(decoder.take(&piece, at(0)).into_iter().filter_map(Result::err));
+            errors.extend(parser.take(&piece, at(0)).into_iter().filter_map(Result::err));
         }
         assert_eq!(errors, [CodecError::Headless]);
     }
@@ -247,7 +255,8 @@ mod tests {
     fn garbage_is_an_error_or_nothing_and_never_a_keyframe() {
         for codec in [IncomingCodec::H264, IncomingCodec::Vp9, IncomingCodec::Av1] {
             for bytes in [&[][..], &[0xff], &[0, 0, 0, 1], &[0x0a, 0xff, 0xff, 0xff, 0xff, 0x0f]] {
-                let units = Decoder::new(codec, &[]).take(&Bytes::copy_from_slice(bytes), at(0));
+                let units =
+                    FrameParser::new(codec, &[]).take(&Bytes::copy_from_slice(bytes), at(0));
                 let is_keyframe = |unit: Result<Unit, _>| unit.is_ok_and(|unit| unit.keyframe);
                 assert!(!units.into_iter().any(is_keyframe), "{codec:?} {bytes:?}");
             }

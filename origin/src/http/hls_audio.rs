@@ -35,11 +35,11 @@ impl Demand for HlsAudio {
         }
     }
 
-    fn want(&self, stream: &StreamName, codec: AudioCodec, made: bool) -> bool {
+    fn want(&self, stream: &StreamName, codec: AudioCodec, transcoded: bool) -> bool {
         let target = target(codec);
         let Some(broadcast) = self.streams.get(stream) else { return false };
         let listens = || self.bridges.listen(&broadcast, target).is_some();
-        (made && listens())
+        (transcoded && listens())
             || self.bridges.is_source(&broadcast, target)
             || self.bridges.comes_from_elsewhere(&broadcast)
             || listens()

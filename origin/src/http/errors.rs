@@ -1,0 +1,64 @@
+//! Error responses that several routes share.
+
+use headwater_live::sessions::OpenError;
+use headwater_media::StreamName;
+use http::StatusCode;
+
+use super::Problem;
+
+/// 404 for a session.
+pub(super) fn no_such_session() -> Problem {
+    Problem::new(
+        StatusCode::NOT_FOUND,
+        "session-not-found",
+        "Session not found",
+        "there is no such session, or it has ended",
+    )
+}
+
+/// 404 for a stream that is published on another node and not relayed to this one.
+pub(super) fn published_elsewhere(name: &StreamName) -> Problem {
+    let detail = format!(
+        "{name} is published on another node and has no viewers here; \
+         `headwater cluster explain {name}` shows where it is"
+    );
+    Problem::new(StatusCode::NOT_FOUND, "stream-not-found", "Stream not found", detail)
+}
+
+/// 404 for a stream that is not live.
+pub(super) fn no_such_stream(name: &StreamName) -> Problem {
+    let detail = format!("{name} has no publisher; try again when it is live");
+    Problem::new(StatusCode::NOT_FOUND, "stream-not-found", "Stream not found", detail)
+        .retry_after(2)
+}
+
+/// 404 for a stream with a publisher but no playable track.
+pub(super) fn nothing_to_play(name: &StreamName, warnings: &[String]) -> Problem {
+    let why = match warnings {
+        [] => "its publisher has sent no audio or video yet".to_owned(),
+        warnings => warnings.join("; "),
+    };
+    let detail = format!("{name} is published, but has nothing to play: {why}");
+    Problem::new(StatusCode::NOT_FOUND, "stream-not-found", "Nothing to play", detail)
+        .retry_after(2)
+}
+
+/// 404 for a live stream with only unsupported codecs; `why` says what to change.
+pub(super) fn unsupported_codecs(why: &str) -> Problem {
+    let detail = format!("the stream uses only unsupported codecs: {why}");
+    Problem::new(StatusCode::NOT_FOUND, "codec-not-carried", "Codec not carried", detail)
+}
+
+/// 503 for a remote stream that has not reached this node yet.
+pub(super) fn not_relayed_yet(name: &StreamName) -> Problem {
+    let detail =
+        format!("{name} is published on another node and has not reached this one yet; try again");
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "media-not-ready", "Media not ready", detail)
+        .retry_after(1)
+}
+
+/// 503 for a node at its session limit.
+pub(super) fn session_limit(error: OpenError) -> Problem {
+    let status = StatusCode::SERVICE_UNAVAILABLE;
+    Problem::new(status, "limit-reached", "Limit reached", error.to_string()).retry_after(2)
+}

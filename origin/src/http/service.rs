@@ -1,0 +1,127 @@
+//! What the listener and both connection drivers share: the [`Service`] trait, limits and shutdown.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use axum::body::Body;
+use headwater_hls::service::{Reply, Seat};
+use headwater_live::slots::Idle;
+use http::{Request, Response};
+use hyper::body::Incoming;
+use tokio_util::sync::{CancellationToken, WaitForCancellationFuture};
+
+/// Maximum request header size. Enough for long tokens and the cookies of other services on the
+/// host.
+pub(super) const HEADER_BYTES_MAX: u32 = 32 << 10;
+/// Maximum number of header fields. hyper has this limit for HTTP/1 but none for HTTP/2, where a
+/// one-byte field can expand to a hundred bytes in memory.
+pub(super) const HEADER_FIELDS_MAX: usize = 100;
+
+/// Listener options.
+#[derive(Clone, Copy, Debug)]
+pub struct HttpOptions {
+    /// TCP address and port (`[http] listen`).
+    pub listen: SocketAddr,
+    /// Maximum open connections (`[limits] http_connections`). A further one evicts a long-idle
+    /// connection, or gets 503.
+    pub connections: usize,
+    /// Maximum time from accept to the first complete request header (`[limits]
+    /// http_header_timeout`).
+    pub header_timeout: Duration,
+    /// Maximum time a client may read nothing of a response (`[limits] http_write_timeout`).
+    pub write_timeout: Duration,
+    /// Maximum time between requests (`[limits] http_idle_timeout`).
+    pub idle_timeout: Duration,
+}
+
+/// Request extension: the client's address.
+#[derive(Clone, Copy, Debug)]
+pub struct Peer(pub SocketAddr);
+
+/// Request extension: the local address that the client connected to. Absent on the direct path.
+#[derive(Clone, Copy, Debug)]
+pub struct Local(pub SocketAddr);
+
+/// Handles requests for all connections.
+pub trait Service: Send + Sync + 'static {
+    /// Whether plain requests for `path` use the direct path ([`Self::answer`]).
+    fn takes(&self, path: &str) -> bool;
+
+    /// Handles a request on the direct path. Dropping the future cancels it.
+    fn answer(&self, request: &Request<()>, peer: SocketAddr)
+    -> impl Future<Output = Reply> + Send;
+
+    /// Queues the request in `seat` for a response shared with other waiting requests, and returns
+    /// its timeout. `None` if [`Self::answer`] should handle it.
+    fn park(&self, request: &Request<()>, peer: SocketAddr, seat: &Arc<Seat>) -> Option<Duration> {
+        let _ = (request, peer, seat);
+        None
+    }
+
+    /// The response to a queued request that timed out.
+    fn late(&self) -> Reply;
+
+    /// Handles any other request. It carries the [`Peer`] extension.
+    fn call(
+        self: Arc<Self>,
+        request: Request<Incoming>,
+    ) -> impl Future<Output = Response<Body>> + Send;
+}
+
+/// Server state that a connection driver borrows.
+pub(super) struct ServerContext<'a, S> {
+    pub(super) service: &'a Arc<S>,
+    pub(super) options: &'a HttpOptions,
+    pub(super) shutdown: &'a ShutdownSignal,
+    /// Set while the connection has no request in flight.
+    pub(super) idle: &'a Idle,
+}
+
+/// Tells connections to close between requests. Each registers its waker once and afterwards only
+/// checks the flag.
+#[derive(Default)]
+pub(super) struct ShutdownSignal {
+    now: AtomicBool,
+    wake: CancellationToken,
+}
+
+impl ShutdownSignal {
+    /// Stops connections from waiting for further requests.
+    pub(super) fn begin(&self) {
+        self.now.store(true, Ordering::Release);
+        self.wake.cancel();
+    }
+
+    /// Resolves once [`Self::begin`] was called.
+    pub(super) fn begun(&self) -> WaitForCancellationFuture<'_> {
+        self.wake.cancelled()
+    }
+
+    pub(super) fn has_begun(&self) -> bool {
+        self.now.load(Ordering::Acquire)
+    }
+}
+
+/// Why a connection closed.
+#[derive(Debug)]
+pub(super) enum CloseCause {
+    /// The client closed it or asked to, or the node is draining.
+    Normal,
+    /// The first request did not arrive in time.
+    HeaderTimeout,
+    /// The client did not read a response in time.
+    WriteTimeout,
+    /// No further request arrived in time.
+    IdleTimeout,
+    /// The socket failed.
+    Failed(io::Error),
+}
+
+impl From<io::Error> for CloseCause {
+    fn from(error: io::Error) -> Self {
+        Self::Failed(error)
+    }
+}
