@@ -259,7 +259,7 @@ async fn commands_show_and_change_the_cluster_of_a_running_node() {
 
         let (code, out, err) = run(&["cluster", "explain", "a/b", "--api", &url]);
         assert_eq!(code, Some(1), "{out}");
-        assert!(err.contains("nobody publishes a/b now"), "{err}");
+        assert!(err.contains("a/b has no publisher"), "{err}");
 
         let drained = "b drains: it takes no new publishers until it is started anew\n";
         let (code, out, err) = run(&["cluster", "drain", "b", "--api", &url]);
