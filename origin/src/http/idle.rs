@@ -1,6 +1,4 @@
-//! Knows since when a connection has no request under way.
-//!
-//! Not here: closing the connection (`library`).
+//! Tracks how long a connection has had no request in flight.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::sync::Arc;
@@ -13,58 +11,57 @@ use parking_lot::Mutex;
 #[derive(Debug)]
 pub(super) struct Requests {
     state: Mutex<State>,
-    /// Where the listener looks.
+    /// Read by the listener to evict idle connections.
     idle: Idle,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    underway: usize,
-    /// When the last one that was under way ended, while none is.
+    in_flight: usize,
+    /// When the last request ended; `None` while one is in flight.
     idle_since: Option<Instant>,
 }
 
 impl Requests {
-    /// None yet; `idle` is kept up to date.
+    /// Keeps `idle` up to date.
     pub(super) fn new(idle: Idle) -> Self {
         Self { state: Mutex::default(), idle }
     }
 
-    /// A request begins; it is over when what is given back is dropped.
-    pub(super) fn begin(self: &Arc<Self>) -> Underway {
+    /// Counts a request as in flight until the returned guard is dropped.
+    pub(super) fn begin(self: &Arc<Self>) -> InFlight {
         let mut state = self.state.lock();
-        state.underway += 1;
+        state.in_flight += 1;
         state.idle_since = None;
         self.idle.ends();
-        Underway { of: Arc::clone(self) }
+        InFlight { requests: Arc::clone(self) }
     }
 
-    /// How many there are now.
-    pub(super) fn underway(&self) -> usize {
-        self.state.lock().underway
+    pub(super) fn in_flight(&self) -> usize {
+        self.state.lock().in_flight
     }
 
-    /// For how long there has been none; nothing while there is one, and before the first.
+    /// Time since the last request ended; `None` during a request and before the first.
     pub(super) fn idle_for(&self, now: Instant) -> Option<Duration> {
         let since = self.state.lock().idle_since?;
         Some(now.saturating_duration_since(since))
     }
 }
 
-/// A request that is under way, until its answer is sent.
+/// A request whose response has not been sent completely.
 #[derive(Debug)]
-pub(super) struct Underway {
-    of: Arc<Requests>,
+pub(super) struct InFlight {
+    requests: Arc<Requests>,
 }
 
-impl Drop for Underway {
+impl Drop for InFlight {
     fn drop(&mut self) {
-        let mut state = self.of.state.lock();
-        state.underway = state.underway.saturating_sub(1);
-        if state.underway == 0 {
+        let mut state = self.requests.state.lock();
+        state.in_flight = state.in_flight.saturating_sub(1);
+        if state.in_flight == 0 {
             let now = Instant::now();
             state.idle_since = Some(now);
-            self.of.idle.since(now);
+            self.requests.idle.since(now);
         }
     }
 }
@@ -74,13 +71,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_connection_is_idle_from_the_end_of_its_last_body_on() {
+    fn a_connection_is_idle_after_its_last_response() {
         let requests = Arc::new(Requests::new(Idle::new()));
         let later = || Instant::now() + Duration::from_secs(5);
-        assert_eq!(requests.idle_for(later()), None, "not asked anything yet");
+        assert_eq!(requests.idle_for(later()), None, "no request yet");
         let (first, second) = (requests.begin(), requests.begin());
         drop(first);
-        assert_eq!(requests.idle_for(later()), None, "another is under way");
+        assert_eq!(requests.idle_for(later()), None, "another is in flight");
         drop(second);
         assert!(requests.idle_for(later()).unwrap() >= Duration::from_secs(4));
         let _third = requests.begin();

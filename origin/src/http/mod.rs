@@ -1,21 +1,21 @@
-//! HTTP: the listener, the routes and what they answer.
-//!
-//! Not here: what streams and sessions are (`streams`, `sessions`), WebRTC (`headwater-sfu`).
+//! The HTTP listener and its routes.
 
 pub mod api;
 mod body;
+mod body_guard;
 mod direct;
-mod guarded;
+mod early_errors;
+mod errors;
 pub mod health;
-mod held;
-mod hls_demand;
+mod hls_audio;
+mod hyper_connection;
 mod idle;
-mod library;
-mod names;
+mod params;
 pub mod problem;
-mod refusal;
+mod response_budget;
 mod routes;
 pub mod server;
+mod service;
 mod stall;
 pub mod webrtc;
 
@@ -36,7 +36,7 @@ use headwater_media::{StreamName, WallTime};
 use headwater_sfu::Sfu;
 use headwater_transcode::audio::AudioBridges;
 pub use health::Health;
-pub use hls_demand::HlsAudio;
+pub use hls_audio::HlsAudio;
 use http::StatusCode;
 use http::header::{HeaderValue, WWW_AUTHENTICATE};
 use http::request::Parts;
@@ -50,12 +50,12 @@ use crate::config::Config;
 #[doc(hidden)]
 pub use crate::deprecated::http::*;
 
-/// Where the node's listeners are bound; none for those switched off.
+/// The bound listener addresses; `None` for disabled listeners.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Addresses {
     /// HTTP, TCP.
     pub http: Option<SocketAddr>,
-    /// WebRTC, UDP and TCP, one a worker.
+    /// WebRTC, UDP and TCP, one per worker.
     pub webrtc: Vec<SocketAddr>,
     /// SRT, UDP.
     pub srt: Option<SocketAddr>,
@@ -65,11 +65,11 @@ pub struct Addresses {
     pub cluster: Option<SocketAddr>,
 }
 
-/// What every route may use.
+/// State shared by all routes.
 pub struct App {
     /// The node's configuration.
     pub config: Arc<Config>,
-    /// Who may do what.
+    /// Access control.
     pub access: Access,
     /// The node's clock.
     pub clock: Clock,
@@ -77,33 +77,33 @@ pub struct App {
     pub sessions: Sessions,
     /// The node's cluster.
     pub cluster: Cluster,
-    /// Whether a majority of it answers.
+    /// Cached check of the cluster's quorum.
     pub quorum: Quorum,
-    /// The node's media ties with the others.
+    /// Media links to other nodes.
     pub bridge: Arc<Bridge>,
     /// The node's streams.
     pub streams: Streams,
     /// The streams' HLS renditions.
     pub packager: Packager,
-    /// Makes AAC of Opus and the other way round while someone listens.
+    /// On-demand transcoding between Opus and AAC.
     pub bridges: AudioBridges,
-    /// WebRTC, while it is on.
+    /// The SFU, while WebRTC is enabled.
     pub sfu: ArcSwapOption<Sfu>,
-    /// WebRTC sessions by their resources.
+    /// WHIP and WHEP sessions.
     pub webrtc: WebRtcSessions,
     /// The node's health.
     pub health: Health,
-    /// Where it listens, once bound.
+    /// Listener addresses, once bound.
     pub addresses: OnceLock<Addresses>,
-    /// When it started.
+    /// Start time.
     pub started: WallTime,
 }
 
 impl App {
-    /// Lets a request pass the one seam of access.
+    /// Authorizes a request. All routes check access here.
     ///
     /// # Errors
-    /// 401 without a token, 403 with one, and what to do about it.
+    /// 401 without a token, 403 with one.
     fn allow(
         &self,
         peer: SocketAddr,
@@ -111,7 +111,7 @@ impl App {
         action: Action,
         stream: Option<&StreamName>,
     ) -> Result<(), Problem> {
-        let token = names::token(parts);
+        let token = params::token(parts);
         let nearness =
             headwater_access::request::nearness(&parts.headers, &parts.uri, &self.access);
         let caller = Caller { peer: peer.ip(), token: token.as_deref(), nearness };

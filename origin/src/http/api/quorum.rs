@@ -1,7 +1,5 @@
-//! Whether a majority of the cluster answers, for all who look.
-//!
-//! Driver: awaits and reads the clock. Not here: what else is told of the cluster (`cluster`).
-#![allow(clippy::disallowed_methods, reason = "driver: answers are good for a moment")]
+//! A cached check of whether the cluster has a quorum.
+#![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,31 +7,33 @@ use std::time::{Duration, Instant};
 use headwater_cluster::cluster::Cluster;
 use tokio::sync::Mutex;
 
-/// How long an answer is good: for each question the leader may have to ask all origins.
-const GOOD_FOR: Duration = Duration::from_millis(250);
+/// Each check may make the leader contact every origin, so results are reused.
+const CACHE_TTL: Duration = Duration::from_millis(250);
 
-/// The newest answer. Clones are the same one.
+/// The latest quorum check. Clones share state.
 #[derive(Clone, Debug, Default)]
 pub struct Quorum(Arc<Mutex<Option<(Instant, bool)>>>);
 
 impl Quorum {
-    /// Whether a majority answers now. Raft's own idea of its leader outlives the leader.
-    pub(super) async fn ask(&self, cluster: &Cluster) -> bool {
+    /// Whether a majority responds now. Raft's known leader does not show this: it outlives the
+    /// leader.
+    pub(super) async fn check(&self, cluster: &Cluster) -> bool {
         let (this, cluster) = (self.clone(), cluster.clone());
-        // By itself: without a majority the answer takes longer than some monitors wait.
-        tokio::spawn(async move { this.answer(&cluster).await }).await.unwrap_or(false)
+        // Spawned so that it finishes if the request is dropped: without a quorum, the check takes
+        // longer than some monitors wait.
+        tokio::spawn(async move { this.refresh(&cluster).await }).await.unwrap_or(false)
     }
 
-    async fn answer(&self, cluster: &Cluster) -> bool {
-        // Whoever comes meanwhile waits here, and is given the same answer.
-        let mut newest = self.0.lock().await;
-        if let Some((at, answer)) = *newest
-            && at.elapsed() < GOOD_FOR
+    async fn refresh(&self, cluster: &Cluster) -> bool {
+        // Concurrent callers wait here and share the result.
+        let mut cached = self.0.lock().await;
+        if let Some((at, has_quorum)) = *cached
+            && at.elapsed() < CACHE_TTL
         {
-            return answer;
+            return has_quorum;
         }
-        let answer = cluster.linearizable().await.is_ok();
-        *newest = Some((Instant::now(), answer));
-        answer
+        let has_quorum = cluster.linearizable().await.is_ok();
+        *cached = Some((Instant::now(), has_quorum));
+        has_quorum
     }
 }

@@ -1,7 +1,4 @@
-//! Heads of HTTP/1.1 messages: reads those of plain requests, writes those of answers. Pure.
-//!
-//! Not here: the grammar of requests (`httparse`), all that is not plain (the library behind
-//! `server`), when to read and to write (`connection`).
+//! Parses HTTP/1.1 request heads and decides whether a request is plain enough for the direct path.
 
 use std::mem::MaybeUninit;
 
@@ -13,16 +10,16 @@ use http::header::{
 };
 use http::{Method, Request, Uri};
 
-use crate::http::names::is_host;
+use crate::http::params::is_host;
 
-/// Fields of a plain request; browsers send about fifteen.
+/// Maximum header fields in a plain request. Browsers send about fifteen.
 const FIELDS_MAX: usize = 48;
-/// Bytes of a plain request's head. A longer one is the library's, whose limit is higher.
+/// Maximum head size of a plain request. Longer ones go to hyper, whose limit is higher.
 pub(super) const HEAD_BYTES_MAX: usize = 8 << 10;
 
-/// What a plain request's answer may depend on. A browser sends twice as many fields, which would be kept for as
-/// long as the request waits.
-static READ: [HeaderName; 18] = [
+/// The headers that can affect a response. Browsers send twice as many; the rest are dropped to
+/// save memory while the request waits.
+static RELEVANT_HEADERS: [HeaderName; 18] = [
     HOST,
     CONNECTION,
     ORIGIN,
@@ -42,44 +39,43 @@ static READ: [HeaderName; 18] = [
     HeaderName::from_static("x-forwarded-proto"),
     HeaderName::from_static("x-real-ip"),
 ];
-/// Of these so many come, as a rule.
-const READ_USUAL: usize = 6;
+/// How many of them a typical request has.
+const TYPICAL_HEADERS: usize = 6;
 
-/// What the bytes of a connection begin with.
+/// What the buffered input starts with.
 #[derive(Debug)]
 #[allow(clippy::large_enum_variant, reason = "taken apart where it is returned")]
-pub(super) enum Read {
-    /// A head that is not whole: the bytes again.
-    More(Bytes),
+pub(super) enum Parsed {
+    /// An incomplete head; returns the input.
+    Incomplete(Bytes),
     /// A plain request.
     Plain {
         /// The request, which has no body.
         request: Request<()>,
-        /// The client wants the connection closed after the answer.
+        /// The client sent `Connection: close`.
         close: bool,
         /// What follows the head.
         rest: Bytes,
     },
-    /// Something else, HTTP/2 or not HTTP at all: the bytes again.
+    /// Any other request, HTTP/2, or not HTTP; returns the input.
     Other(Bytes),
 }
 
-/// Reads a head. Plain is a request by HTTP/1.1 for a path that `takes` says yes to, by a method
-/// that has no body, to one host, with nothing in it that changes the connection but
-/// `Connection: close`.
-pub(super) fn read(unread: Bytes, takes: impl Fn(&str) -> bool) -> Read {
+/// Parses a head. A plain request is an HTTP/1.1 `GET`, `HEAD` or `OPTIONS` for a path that `takes`
+/// accepts, with one `Host`, no body, and no connection option but `close` or `keep-alive`.
+pub(super) fn read(unread: Bytes, takes: impl Fn(&str) -> bool) -> Parsed {
     let mut fields = [const { MaybeUninit::uninit() }; FIELDS_MAX];
     let mut head = httparse::Request::new(&mut []);
     let length = match head.parse_with_uninit_headers(&unread, &mut fields) {
         Ok(httparse::Status::Complete(length)) => length,
         Ok(httparse::Status::Partial) if unread.len() < HEAD_BYTES_MAX => {
-            return Read::More(unread);
+            return Parsed::Incomplete(unread);
         }
-        Ok(httparse::Status::Partial) | Err(_) => return Read::Other(unread),
+        Ok(httparse::Status::Partial) | Err(_) => return Parsed::Other(unread),
     };
     match plain(&unread, &head, takes) {
-        Some((request, close)) => Read::Plain { request, close, rest: unread.slice(length..) },
-        None => Read::Other(unread),
+        Some((request, close)) => Parsed::Plain { request, close, rest: unread.slice(length..) },
+        None => Parsed::Other(unread),
     }
 }
 
@@ -97,10 +93,10 @@ fn plain(
     };
     let mut close = false;
     let mut hosts = 0_u8;
-    let mut fields = HeaderMap::with_capacity(READ_USUAL);
+    let mut fields = HeaderMap::with_capacity(TYPICAL_HEADERS);
     for field in head.headers.iter() {
         let is = |name: &&HeaderName| name.as_str().eq_ignore_ascii_case(field.name);
-        let Some(name) = READ.iter().find(is).cloned() else { continue };
+        let Some(name) = RELEVANT_HEADERS.iter().find(is).cloned() else { continue };
         // The value shares the head's bytes.
         let value = HeaderValue::from_maybe_shared(text.slice_ref(field.value)).ok()?;
         if name == CONNECTION {
@@ -112,7 +108,7 @@ fn plain(
         }
         fields.try_append(name, value).ok()?;
     }
-    // The library's side says what is wrong with another number (RFC 9112 §3.2).
+    // The hyper path reports a missing or repeated `Host` (RFC 9112 §3.2).
     if hosts != 1 {
         return None;
     }
@@ -123,7 +119,7 @@ fn plain(
     Some((request, close))
 }
 
-/// Whether a `Connection` field asks for the end; none where it asks for anything else.
+/// Whether a `Connection` header says `close`; `None` if it has an unsupported option.
 fn closes(value: &HeaderValue) -> Option<bool> {
     let mut close = false;
     for option in value.to_str().ok()?.split(',').map(str::trim) {
@@ -140,45 +136,45 @@ fn closes(value: &HeaderValue) -> Option<bool> {
 mod tests {
     use super::*;
 
-    fn of(text: &str) -> Read {
+    fn parse(text: &str) -> Parsed {
         read(Bytes::copy_from_slice(text.as_bytes()), |path| path.starts_with("/hls/"))
     }
 
     #[test]
-    fn a_plain_request_is_read_and_what_follows_it_kept() {
+    fn a_plain_request_is_parsed_and_the_rest_is_kept() {
         let text = "GET /hls/a/index.m3u8?x=1 HTTP/1.1\r\nHost: a\r\nVia: 1\r\nVIA: 2\r\nX-A: 3\r\n\r\nGET /h";
-        let Read::Plain { request, close, rest } = of(text) else { panic!("plain") };
+        let Parsed::Plain { request, close, rest } = parse(text) else { panic!("plain") };
         assert_eq!(
             (request.uri().path(), request.uri().query()),
             ("/hls/a/index.m3u8", Some("x=1"))
         );
         assert_eq!(request.method(), Method::GET);
         assert_eq!(request.headers().get_all("via").iter().count(), 2);
-        assert_eq!(request.headers().len(), 3, "nobody reads the others");
+        assert_eq!(request.headers().len(), 3, "other headers are dropped");
         assert_eq!((close, &rest[..]), (false, &b"GET /h"[..]));
         for (option, expected) in
             [("close", true), ("keep-alive", false), ("Keep-Alive, Close", true)]
         {
             let text =
                 format!("HEAD /hls/a HTTP/1.1\r\nHost: [::1]:80\r\nConnection: {option}\r\n\r\n");
-            let Read::Plain { close, .. } = of(&text) else { panic!("{option}") };
+            let Parsed::Plain { close, .. } = parse(&text) else { panic!("{option}") };
             assert_eq!(close, expected, "{option}");
         }
     }
 
     #[test]
-    fn what_is_not_whole_is_waited_for_up_to_a_limit() {
+    fn an_incomplete_head_is_buffered_up_to_a_limit() {
         let whole = "GET /hls/a HTTP/1.1\r\nHost: a\r\n\r\n";
         for end in 0..whole.len() {
-            assert!(matches!(of(&whole[..end]), Read::More(_)), "{end}");
+            assert!(matches!(parse(&whole[..end]), Parsed::Incomplete(_)), "{end}");
         }
         let long = format!("GET /hls/a HTTP/1.1\r\nX: {}", "a".repeat(HEAD_BYTES_MAX));
-        let Read::Other(again) = of(&long) else { panic!("too long") };
-        assert_eq!(again.len(), long.len(), "nothing is lost");
+        let Parsed::Other(input) = parse(&long) else { panic!("too long") };
+        assert_eq!(input.len(), long.len(), "nothing is lost");
     }
 
     #[test]
-    fn what_is_not_plain_is_left_to_the_library() {
+    fn other_requests_are_left_to_hyper() {
         let many = "X: 1\r\n".repeat(FIELDS_MAX + 1);
         for text in [
             "nonsense\r\n\r\n",
@@ -200,8 +196,8 @@ mod tests {
             "GET /hls/a HTTP/1.1\r\nHost: a@b\r\n\r\n",
             "GET /hls/a HTTP/1.1\r\nHost: a, b\r\n\r\n",
         ] {
-            let Read::Other(again) = of(text) else { panic!("{text:?}") };
-            assert_eq!(again, text.as_bytes());
+            let Parsed::Other(input) = parse(text) else { panic!("{text:?}") };
+            assert_eq!(input, text.as_bytes());
         }
     }
 }

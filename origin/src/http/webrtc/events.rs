@@ -1,11 +1,8 @@
-//! The server-sent events of a WHEP session ("Server Sent Events" of the WHEP core extensions, which
-//! drafts after draft-ietf-wish-whep-02 leave to a document of its own): whether the stream has a
-//! publisher, which layers, how many watch it, and that the node is about to go.
+//! The WHEP "Server Sent Events" extension (a separate document after draft-ietf-wish-whep-02):
+//! publisher state, layers, viewer count and reconnect requests.
 //!
-//! `POST …/sse` with a JSON list of event names answers with the URL of a feed of these events;
-//! `GET …/sse` itself is a feed of all of them, and `DELETE` of a feed's URL ends it.
-//!
-//! Not here: which sessions there are (`sessions`), the viewers of LL-HLS, which have no sessions.
+//! `POST …/sse` with a JSON list of event names returns the URL of their feed. `GET …/sse` is a
+//! feed of all events. `DELETE` on a feed's URL ends it.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -21,31 +18,30 @@ use headwater_media::{Broadcast, BroadcastState, BroadcastWatch, SessionId, Stre
 use http::{HeaderValue, Method, StatusCode};
 use tokio_util::sync::CancellationToken;
 
-use super::layers::{Layer, Screen};
+use super::layers::{Layer, LayerSelector};
 use super::{JSON, Request, media_type, reply};
-use crate::http::{App, Problem, api, names};
+use crate::http::{App, Problem, api, errors, params};
 
-/// The extension's name, as `Link` gives it.
+/// The extension's `Link` relation.
 pub(super) const RELATION: &str = "urn:ietf:params:whep:ext:core:server-sent-events";
-/// The last part of the extension's URL.
+/// The last path segment of the extension's URL.
 pub(super) const PATH: &str = "sse";
-/// How often the number of viewers is looked at.
+/// How often the viewer count is checked.
 const COUNT_INTERVAL: Duration = Duration::from_secs(1);
-/// How often a feed with nothing to say shows that it is alive.
+/// Keepalive interval of a quiet feed.
 const ALIVE_INTERVAL: Duration = Duration::from_secs(15);
-/// Entries of a list of events that are read; there are five events.
+/// Maximum event names read from a request. There are five events.
 const LISTED_MAX: usize = 16;
 
-/// One kind of event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Kind {
     /// A publisher is connected.
     Active,
-    /// The publisher is away.
+    /// The publisher is disconnected.
     Inactive,
-    /// Which layers of video there are.
+    /// The available video layers.
     Layers,
-    /// The session is better begun anew: on another node, since this one is about to go.
+    /// This node is draining: reconnect, preferably to another node.
     Reconnect,
     /// How many WebRTC and SRT viewers the stream has.
     ViewerCount,
@@ -66,18 +62,18 @@ impl Kind {
     }
 }
 
-/// The names of these events, as a URL and `Link` list them.
+/// Comma-separated event names, as used in URLs and `Link`.
 fn list(kinds: &[Kind]) -> String {
     kinds.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(",")
 }
 
-/// The `Link` by which the session at `location` offers its events.
+/// The `Link` header value that advertises events for the session at `location`.
 pub(super) fn link(location: &str) -> String {
     format!("<{location}/{PATH}>; rel=\"{RELATION}\"; events=\"{}\"", list(&KINDS))
 }
 
-/// The events of these names, which must be among those that the session's `Link` lists.
-fn wanted<'a>(names: impl Iterator<Item = &'a str>) -> Result<Vec<Kind>, Problem> {
+/// Parses event names, rejecting unknown ones and an empty list.
+fn parse_kinds<'a>(names: impl Iterator<Item = &'a str>) -> Result<Vec<Kind>, Problem> {
     let refused = |why: String| {
         let detail = format!("{why}; the session's events are {}", list(&KINDS));
         Problem::new(StatusCode::BAD_REQUEST, "unknown-event", "No such event", detail)
@@ -91,7 +87,7 @@ fn wanted<'a>(names: impl Iterator<Item = &'a str>) -> Result<Vec<Kind>, Problem
     if kinds.is_empty() { Err(refused("no event is named".to_owned())) } else { Ok(kinds) }
 }
 
-/// Answers a request for `…/{session}/{path}`.
+/// Handles `…/{session}/{path}`.
 pub(super) async fn answer(
     request: &Request,
     stream: &StreamName,
@@ -102,7 +98,7 @@ pub(super) async fn answer(
     let names = match path.split_once('/') {
         None if path == PATH => None,
         Some((PATH, names)) => Some(names),
-        _ => return Err(names::no_such_session()),
+        _ => return Err(errors::no_such_session()),
     };
     let methods = if names.is_none() { "GET, POST, OPTIONS" } else { "GET, DELETE, OPTIONS" };
     match request.parts.method {
@@ -116,32 +112,31 @@ pub(super) async fn answer(
         Method::GET | Method::DELETE if names.is_some() => {}
         _ => return Err(reply::wrong_method(methods)),
     }
-    let id = names::session(session)?;
+    let id = params::session(session)?;
     request.allow(stream)?;
-    request.known(stream, id)?;
+    request.check_session(stream, id)?;
     match request.parts.method {
         Method::POST => return subscribe(request, stream, id, body).await,
-        Method::DELETE if request.app.webrtc.give_feed_up(id) => {
+        Method::DELETE if request.app.webrtc.delete_feed(id) => {
             return Ok(StatusCode::OK.into_response());
         }
         Method::DELETE => return Err(no_such_feed()),
         _ => {}
     }
     let kinds = match names {
-        Some(names) => wanted(names.split(','))?,
+        Some(names) => parse_kinds(names.split(','))?,
         None => KINDS.to_vec(),
     };
     feed(request, stream, id, kinds)
 }
 
-/// 404 for a feed that its session gave up.
+/// 404 for a deleted feed.
 fn no_such_feed() -> Problem {
-    let detail = "the session has ended, or gave this feed up; POST to …/sse for a new one";
+    let detail = "the session has ended, or this feed was deleted; POST to …/sse for a new one";
     Problem::new(StatusCode::NOT_FOUND, "feed-not-found", "Feed not found", detail)
 }
 
-/// `POST`: a list of events becomes the URL of their feed, which says it all. Without a body all
-/// events are meant.
+/// `POST`: returns a feed URL that encodes the requested events. An empty body means all events.
 async fn subscribe(
     request: &Request,
     stream: &StreamName,
@@ -157,15 +152,15 @@ async fn subscribe(
             let detail = format!("send a JSON list of event names: {error}");
             Problem::new(StatusCode::BAD_REQUEST, "malformed-body", "Malformed body", detail)
         })?;
-        wanted(names.iter().map(String::as_str))?
+        parse_kinds(names.iter().map(String::as_str))?
     };
-    if !request.app.webrtc.offer_feed(id) {
-        return Err(names::no_such_session());
+    if !request.app.webrtc.allow_feed(id) {
+        return Err(errors::no_such_session());
     }
     reply::feed_created(&format!("/whep/{stream}/-/{id}/{PATH}/{}", list(&kinds)))
 }
 
-/// `GET`: the events as they come, until the session is over or asks for another feed.
+/// `GET`: streams events until the session ends or opens another feed.
 fn feed(
     request: &Request,
     stream: &StreamName,
@@ -173,35 +168,34 @@ fn feed(
     kinds: Vec<Kind>,
 ) -> Result<Response, Problem> {
     let app = &request.app;
-    let over = app.webrtc.feed(id).ok_or_else(no_such_feed)?;
-    let broadcast = app.streams.get(stream).ok_or_else(|| names::no_such_stream(stream))?;
-    let feed = Feed::new(Arc::clone(app), broadcast, id, kinds, over);
+    let cancelled = app.webrtc.feed(id).ok_or_else(no_such_feed)?;
+    let broadcast = app.streams.get(stream).ok_or_else(|| errors::no_such_stream(stream))?;
+    let feed = Feed::new(Arc::clone(app), broadcast, id, kinds, cancelled);
     let events = futures_util::stream::unfold(feed, |mut feed| async move {
         let event = feed.next().await?;
         Some((Ok::<_, Infallible>(event), feed))
     });
     let alive = KeepAlive::new().interval(ALIVE_INTERVAL);
     let mut response = Sse::new(events).keep_alive(alive).into_response();
-    // Proxies that buffer answers would keep the events to themselves.
+    // Stop reverse proxies from buffering the events.
     response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
     Ok(response)
 }
 
-/// What a feed has said so far, and whence it learns more.
+/// A feed's event sources and the state that it last reported.
 struct Feed {
     app: Arc<App>,
     broadcast: Broadcast,
     session: SessionId,
     changes: BroadcastWatch,
     ticks: tokio::time::Interval,
-    over: CancellationToken,
+    cancelled: CancellationToken,
     kinds: Vec<Kind>,
-    screen: Option<Arc<Screen>>,
+    selector: Option<Arc<LayerSelector>>,
     active: Option<bool>,
     layers: Vec<Layer>,
     viewers: Option<usize>,
-    /// It has said that the node is about to go.
-    farewell: bool,
+    reconnect_sent: bool,
 }
 
 impl Feed {
@@ -210,82 +204,82 @@ impl Feed {
         broadcast: Broadcast,
         session: SessionId,
         kinds: Vec<Kind>,
-        over: CancellationToken,
+        cancelled: CancellationToken,
     ) -> Self {
         let mut ticks = tokio::time::interval(COUNT_INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         Self {
             changes: broadcast.watch(),
-            screen: app.webrtc.screen(session),
+            selector: app.webrtc.selector(session),
             app,
             broadcast,
             session,
             ticks,
-            over,
+            cancelled,
             kinds,
             active: None,
             layers: Vec::new(),
             viewers: None,
-            farewell: false,
+            reconnect_sent: false,
         }
     }
 
-    /// The next event; `None` when the session is over, or about to be: the node waits for its
-    /// requests before it ends its sessions.
+    /// The next event; `None` once the session ends or the node shuts down. Shutdown waits for open
+    /// requests before it ends sessions, so the feed must end first.
     async fn next(&mut self) -> Option<Event> {
         loop {
             let draining = self.app.health.is_draining();
-            let leaves = draining || api::drains(&self.app.cluster);
-            self.farewell &= leaves;
-            if leaves && !self.farewell && self.kinds.contains(&Kind::Reconnect) {
-                let url = self.elsewhere();
-                // A node that the cluster drains goes on for a while: without another one it is the best.
+            let is_leaving = draining || api::is_draining(&self.app.cluster);
+            self.reconnect_sent &= is_leaving;
+            if is_leaving && !self.reconnect_sent && self.kinds.contains(&Kind::Reconnect) {
+                let url = self.failover_url();
+                // A node drained by the cluster keeps running, so stay if there is no other.
                 if draining || url.is_some() {
-                    self.farewell = true;
-                    return Some(farewell(url));
+                    self.reconnect_sent = true;
+                    return Some(reconnect(url));
                 }
             }
             if draining {
                 return None;
             }
-            if let Some(event) = self.news() {
+            if let Some(event) = self.next_change() {
                 return Some(event);
             }
-            let goes_on = tokio::select! {
-                () = self.over.cancelled() => false,
+            let is_open = tokio::select! {
+                () = self.cancelled.cancelled() => false,
                 more = self.changes.changed() => more,
                 _ = self.ticks.tick() => true,
             };
-            // A node that is about to stop ends its sessions, and has something to say.
-            if !goes_on && !self.app.health.is_draining() {
+            // If shutdown ended the session, loop once more to send `reconnect`.
+            if !is_open && !self.app.health.is_draining() {
                 return None;
             }
         }
     }
 
-    /// The stream's endpoint at another node.
-    fn elsewhere(&self) -> Option<String> {
+    /// The stream's WHEP endpoint on another node.
+    fn failover_url(&self) -> Option<String> {
         let view = self.app.cluster.view().borrow().clone();
-        let base = another(&view, self.app.cluster.node(), self.session)?;
+        let base = failover_node(&view, self.app.cluster.node(), self.session)?;
         Some(format!("{}/whep/{}", base.trim_end_matches('/'), self.broadcast.name()))
     }
 
-    /// Something that has not been said yet.
-    fn news(&mut self) -> Option<Event> {
+    /// An event for the next unreported change.
+    fn next_change(&mut self) -> Option<Event> {
         let active = self.broadcast.state() == BroadcastState::Live;
         let kind = if active { Kind::Active } else { Kind::Inactive };
         let before = self.active.replace(active);
         // A feed never begins with `inactive`.
-        let news = before != Some(active) && (active || before.is_some());
-        if news && self.kinds.contains(&kind) {
+        let changed = before != Some(active) && (active || before.is_some());
+        if changed && self.kinds.contains(&kind) {
             return Some(Event::default().event(kind.name()).data("{}"));
         }
         if self.kinds.contains(&Kind::Layers)
-            && let Some(screen) = &self.screen
+            && let Some(selector) = &self.selector
         {
-            let layers = screen.layers(&self.broadcast);
+            let layers = selector.layers(&self.broadcast);
             if layers != self.layers {
-                let data = screen.describe(&layers).to_string();
+                let data = selector.describe(&layers).to_string();
                 self.layers = layers;
                 return Some(Event::default().event(Kind::Layers.name()).data(data));
             }
@@ -301,15 +295,15 @@ impl Feed {
     }
 }
 
-/// Says to begin anew, and where: without a URL, at the same one.
-fn farewell(url: Option<String>) -> Event {
+/// The `reconnect` event. Without a URL, the player reuses its endpoint.
+fn reconnect(url: Option<String>) -> Event {
     let data = url.map_or_else(|| serde_json::json!({}), |url| serde_json::json!({ "url": url }));
     Event::default().event(Kind::Reconnect.name()).data(data.to_string())
 }
 
-/// Where a session of the node `own` may go on: near by if it can, and another node for each, so that they
-/// share the viewers.
-fn another(view: &View, own: NodeId, session: SessionId) -> Option<&str> {
+/// The base URL of a node to move to from `own`. Prefers the same region, and spreads viewers by
+/// session id.
+fn failover_node(view: &View, own: NodeId, session: SessionId) -> Option<&str> {
     let region = view.node(own).map(|node| &node.info.region);
     let others = view.nodes().filter(|node| {
         node.state() == NodeState::Up && node.info.id != own && !node.info.http.is_empty()
@@ -330,7 +324,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn viewers_of_a_node_that_leaves_stay_in_their_region_where_they_can() {
+    fn viewers_of_a_draining_node_prefer_the_same_region() {
         let mut state = State::default();
         let mut put = |id: u64, region: &str| {
             let info = NodeInfo {
@@ -353,20 +347,20 @@ mod tests {
         };
         put(1, "eu");
         let view = put(2, "us");
-        assert_eq!(another(&view, NodeId(1), session(1)), Some("http://us2"));
+        assert_eq!(failover_node(&view, NodeId(1), session(1)), Some("http://us2"));
         put(3, "us");
         put(4, "eu");
         let view = put(5, "eu");
         let mut bases: Vec<_> =
-            (0..50).filter_map(|first| another(&view, NodeId(1), session(first))).collect();
+            (0..50).filter_map(|first| failover_node(&view, NodeId(1), session(first))).collect();
         bases.sort_unstable();
         bases.dedup();
         assert_eq!(bases, ["http://eu4", "http://eu5"]);
     }
 
     #[test]
-    fn events_that_the_session_does_not_have_are_refused() {
-        let of = |names: &str| wanted(names.split(',')).map(|kinds| list(&kinds));
+    fn unknown_events_are_refused() {
+        let of = |names: &str| parse_kinds(names.split(',')).map(|kinds| list(&kinds));
         assert_eq!(of("viewercount,active").unwrap(), "active,viewercount");
         assert_eq!(of("inactive,inactive").unwrap(), "inactive");
         for bad in ["", "scte35", "Active", "viewercount,scte35,active"] {

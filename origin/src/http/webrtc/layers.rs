@@ -1,10 +1,7 @@
-//! Which of a stream's video layers a WHEP session is sent, and the extension by which a player
-//! chooses one ("Video Layer Selection" of the WHEP core extensions).
+//! Chooses a WHEP session's video layer, and implements the "Video Layer Selection" extension.
 //!
-//! `GET …/layer` and the event `layers` list them, `POST …/layer` says which are wanted. A layer
-//! bears the name of its rendition as `rid`: that is the same on every node, and in HLS.
-//!
-//! Not here: sending a layer (`headwater-sfu`), when a session is looked after (`whep`).
+//! `GET …/layer` and the `layers` event list the layers; `POST …/layer` sets a preference. A
+//! layer's `rid` is its rendition name, which is the same on every node and in HLS.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -20,120 +17,122 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::{JSON, Request, media_type, reply};
-use crate::http::{Problem, names};
+use crate::http::{Problem, errors, params};
 
-/// The extension's name, as `Link` gives it.
+/// The extension's `Link` relation.
 const RELATION: &str = "urn:ietf:params:whep:ext:core:layer";
-/// The last part of the extension's URL.
+/// The last path segment of the extension's URL.
 pub(super) const PATH: &str = "layer";
 const METHODS: &str = "GET, POST, OPTIONS";
 
-/// The `Link` by which the session at `location` offers its layers.
+/// The `Link` header value that advertises layer selection for the session at `location`.
 pub(super) fn link(location: &str) -> String {
     format!("<{location}/{PATH}>; rel=\"{RELATION}\"")
 }
 
-/// What a player wants to be sent. The extension's other fields choose layers within one encoding, which are all
-/// sent.
+/// A player's layer preference. The extension's other fields select layers within one encoding,
+/// which is not supported.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
-pub(super) struct Wish {
-    /// The place of the m-line.
+pub(super) struct Preference {
+    /// The m-line index.
     media_id: Option<String>,
-    /// The one layer that is wanted; `encodingId` in the extension's first drafts.
+    /// A specific layer; `encodingId` in early drafts.
     #[serde(alias = "encodingId")]
     rid: Option<String>,
     max_width: Option<u32>,
     max_height: Option<u32>,
 }
 
-impl Wish {
-    fn admits(&self, track: &Track) -> bool {
+impl Preference {
+    fn matches(&self, track: &Track) -> bool {
         let size = resolution(track);
-        let fits = |most: Option<u32>, size: u32| most.is_none_or(|most| size <= most);
+        let fits = |max: Option<u32>, size: u32| max.is_none_or(|max| size <= max);
         self.rid.as_deref().is_none_or(|rid| rid == track.name().as_str())
             && fits(self.max_width, size.width)
             && fits(self.max_height, size.height)
     }
 }
 
-/// Where a session's video is shown, and what the player wishes for there.
-pub(super) struct Screen {
-    /// The place of its m-line.
+/// Layer selection state for a session's video.
+pub(super) struct LayerSelector {
+    /// The m-line index.
     line: usize,
-    shown: Mutex<Track>,
-    wish: watch::Sender<Wish>,
-    /// By how many layers less than the largest the viewer's line bears.
-    lower: AtomicUsize,
+    current: Mutex<Track>,
+    preference: watch::Sender<Preference>,
+    /// How many sizes below the largest the viewer's link sustains.
+    steps_down: AtomicUsize,
 }
 
-/// A layer as players are told of it.
+/// A layer as reported to players.
 #[derive(Clone)]
 pub(super) struct Layer {
     track: Track,
     size: Resolution,
-    /// It goes on.
+    /// The publisher is still sending it.
     active: bool,
 }
 
-/// Players need not be told again of a layer for its bit rate.
+/// Ignores bitrate, so that bitrate changes cause no events.
 impl PartialEq for Layer {
     fn eq(&self, other: &Self) -> bool {
         self.track.is(&other.track) && (self.size, self.active) == (other.size, other.active)
     }
 }
 
-impl Screen {
+impl LayerSelector {
     pub(super) fn new(line: usize, track: Track) -> Self {
-        let (wish, lower) = (watch::Sender::default(), AtomicUsize::new(0));
-        Self { line, shown: Mutex::new(track), wish, lower }
+        let (preference, steps_down) = (watch::Sender::default(), AtomicUsize::new(0));
+        Self { line, current: Mutex::new(track), preference, steps_down }
     }
 
-    /// The layer that is sent.
-    pub(super) fn shown(&self) -> Track {
-        self.shown.lock().clone()
+    /// The layer being sent.
+    pub(super) fn current(&self) -> Track {
+        self.current.lock().clone()
     }
 
-    pub(super) fn shows(&self, track: Track) {
-        *self.shown.lock() = track;
+    pub(super) fn set_current(&self, track: Track) {
+        *self.current.lock() = track;
     }
 
-    /// Changes with what the player wishes for.
-    pub(super) fn wishes(&self) -> watch::Receiver<Wish> {
-        self.wish.subscribe()
+    /// Watches the player's preference.
+    pub(super) fn preferences(&self) -> watch::Receiver<Preference> {
+        self.preference.subscribe()
     }
 
-    /// The viewer's line bears so many layers less than the largest.
-    pub(super) fn lower(&self, by: usize) {
-        self.lower.store(by, Ordering::Relaxed);
+    /// Caps the selection at `by` sizes below the largest.
+    pub(super) fn set_steps_down(&self, by: usize) {
+        self.steps_down.store(by, Ordering::Relaxed);
     }
 
-    /// How many sizes of layers there are below the largest.
-    pub(super) fn smaller(&self, broadcast: &Broadcast) -> usize {
+    /// The number of layer sizes below the largest.
+    pub(super) fn smaller_sizes(&self, broadcast: &Broadcast) -> usize {
         sizes(&self.tracks(broadcast)).len().saturating_sub(1)
     }
 
-    /// The layer to send now: the largest that is wished for, goes on, and is borne; else the largest of
-    /// another name. Where there is none such, another one is better than none.
+    /// The layer to send now: the largest active one that matches the preference and fits the link.
+    /// Failing that, ignores the preferred `rid`, then the link, then the size limits.
     pub(super) fn choose(&self, broadcast: &Broadcast) -> Option<Track> {
-        let (wish, shown) = (self.wish.borrow().clone(), self.shown());
+        let (preference, current) = (self.preference.borrow().clone(), self.current());
         let layers = self.tracks(broadcast);
-        let going_on: Vec<_> = layers.iter().filter(|track| keeps_up(track, &layers)).collect();
+        let active: Vec<_> = layers.iter().filter(|track| keeps_up(track, &layers)).collect();
         let sizes = sizes(&layers);
-        let borne = sizes.get(self.lower.load(Ordering::Relaxed)).or(sizes.last()).copied();
-        let any_name = Wish { rid: None, ..wish.clone() };
-        let wished = |wish| going_on.iter().copied().filter(move |track| Wish::admits(wish, track));
-        let largest = |wish| {
-            let borne = wished(wish).filter(|track| Some(pixels(track)) <= borne);
-            // What is shown stays where another one is no larger.
-            borne.max_by_key(|track| (pixels(track), track.is(&shown)))
+        let limit = sizes.get(self.steps_down.load(Ordering::Relaxed)).or(sizes.last()).copied();
+        let any_rid = Preference { rid: None, ..preference.clone() };
+        let matching = |preference| {
+            active.iter().copied().filter(move |track| Preference::matches(preference, track))
         };
-        let chosen = largest(&wish).or_else(|| largest(&any_name));
-        let chosen = chosen.or_else(|| wished(&any_name).min_by_key(|track| pixels(track)));
-        chosen.or_else(|| going_on.last().copied()).cloned()
+        let largest = |preference| {
+            let fitting = matching(preference).filter(|track| Some(pixels(track)) <= limit);
+            // On a tie, keep the current layer.
+            fitting.max_by_key(|track| (pixels(track), track.is(&current)))
+        };
+        let chosen = largest(&preference).or_else(|| largest(&any_rid));
+        let chosen = chosen.or_else(|| matching(&any_rid).min_by_key(|track| pixels(track)));
+        chosen.or_else(|| active.last().copied()).cloned()
     }
 
-    /// The layers that the session could be sent, the largest first.
+    /// The layers available to the session, largest first.
     pub(super) fn layers(&self, broadcast: &Broadcast) -> Vec<Layer> {
         let tracks = self.tracks(broadcast);
         let layer = |track: &Track| Layer {
@@ -144,12 +143,12 @@ impl Screen {
         tracks.iter().map(layer).collect()
     }
 
-    /// Layers as the extension writes them: by the m-line's place.
+    /// Layers in the extension's JSON format, keyed by m-line index.
     pub(super) fn describe(&self, layers: &[Layer]) -> Value {
         let described = layers.iter().map(|Layer { track, size, active }| {
             let name = track.name().as_str();
             let mut layer = json!({ "rid": name, "width": size.width, "height": size.height });
-            // A layer without a bit rate is inactive.
+            // The extension marks an inactive layer by omitting its bitrate.
             if *active && let Some(layer) = layer.as_object_mut() {
                 layer.insert("bitrate".to_owned(), bitrate(track).into());
             }
@@ -158,30 +157,31 @@ impl Screen {
         json!({ self.line.to_string(): described.collect::<Vec<_>>() })
     }
 
-    /// What is shown and its other encodings in the same codec, the largest first.
+    /// The current track and its other encodings in the same codec, largest first.
     fn tracks(&self, broadcast: &Broadcast) -> Vec<Track> {
-        let shown = self.shown();
+        let current = self.current();
         let codec = |track: &Track| track.config().map(|config| config.codec.name());
-        let wanted = codec(&shown);
+        let wanted = codec(&current);
         let mut tracks = broadcast.tracks().to_vec();
         tracks.retain(|track| {
-            let carried = track.config().is_some_and(|config| carried(&config.codec));
-            let same = track.name().source_name() == shown.name().source_name() && codec(track) == wanted;
-            carried && !track.is_finished() && same
+            let is_supported = track.config().is_some_and(|config| is_supported(&config.codec));
+            let same = track.name().source_name() == current.name().source_name()
+                && codec(track) == wanted;
+            is_supported && !track.is_finished() && same
         });
         tracks.sort_by_key(|track| std::cmp::Reverse(pixels(track)));
         tracks
     }
 }
 
-/// The sizes of these layers, which come with the largest first.
+/// The distinct pixel counts of `layers`, which must be sorted.
 fn sizes(layers: &[Track]) -> Vec<u64> {
     let mut sizes: Vec<_> = layers.iter().map(pixels).collect();
     sizes.dedup();
     sizes
 }
 
-/// Answers a request for the session's layers.
+/// Handles `…/{session}/layer`.
 pub(super) async fn answer(
     request: &Request,
     stream: &StreamName,
@@ -193,35 +193,37 @@ pub(super) async fn answer(
         Method::GET | Method::POST => {}
         _ => return Err(reply::wrong_method(METHODS)),
     }
-    let id = names::session(session)?;
+    let id = params::session(session)?;
     request.allow(stream)?;
-    request.known(stream, id)?;
-    let broadcast = request.app.streams.get(stream).ok_or_else(|| names::no_such_stream(stream))?;
-    let screen = request.app.webrtc.screen(id).ok_or_else(|| {
-        let detail = "the session was answered without video";
+    request.check_session(stream, id)?;
+    let broadcast =
+        request.app.streams.get(stream).ok_or_else(|| errors::no_such_stream(stream))?;
+    let selector = request.app.webrtc.selector(id).ok_or_else(|| {
+        let detail = "the session has no video";
         Problem::new(StatusCode::NOT_FOUND, "layer-not-found", "Layer not found", detail)
     })?;
     if request.parts.method == Method::GET {
-        return Ok(axum::Json(screen.describe(&screen.layers(&broadcast))).into_response());
+        return Ok(axum::Json(selector.describe(&selector.layers(&broadcast))).into_response());
     }
     media_type(&request.parts.headers, JSON)?;
     let text = request.text(body).await?;
-    let wish: Wish = serde_json::from_str(&text).map_err(|error| {
+    let preference: Preference = serde_json::from_str(&text).map_err(|error| {
         let detail = format!("send a JSON object such as {{\"maxHeight\": 720}} or {{\"rid\": \"video-360p\"}}: {error}");
         Problem::new(StatusCode::BAD_REQUEST, "malformed-body", "Malformed body", detail)
     })?;
-    screen.take(wish, &broadcast)?;
+    selector.set_preference(preference, &broadcast)?;
     Ok(StatusCode::OK.into_response())
 }
 
-impl Screen {
-    /// Takes a wish that can be fulfilled.
-    fn take(&self, wish: Wish, broadcast: &Broadcast) -> Result<(), Problem> {
+impl LayerSelector {
+    /// Stores the preference if an active layer satisfies it.
+    fn set_preference(&self, preference: Preference, broadcast: &Broadcast) -> Result<(), Problem> {
         let line = self.line.to_string();
-        let here = wish.media_id.as_ref().is_none_or(|place| *place == line);
+        let here = preference.media_id.as_ref().is_none_or(|index| *index == line);
         let layers = self.tracks(broadcast);
-        if here && layers.iter().any(|track| wish.admits(track) && keeps_up(track, &layers)) {
-            self.wish.send_replace(wish);
+        if here && layers.iter().any(|track| preference.matches(track) && keeps_up(track, &layers))
+        {
+            self.preference.send_replace(preference);
             return Ok(());
         }
         let detail = if here {
@@ -234,8 +236,8 @@ impl Screen {
     }
 }
 
-/// Whether browsers take this over WebRTC as it is.
-pub(super) fn carried(codec: &Codec) -> bool {
+/// Whether browsers can receive this codec over WebRTC without transcoding.
+pub(super) fn is_supported(codec: &Codec) -> bool {
     match codec {
         Codec::H264(config) => config.reorder_frames == 0,
         Codec::Vp8(_) | Codec::Vp9(_) | Codec::Av1(_) | Codec::Opus(_) => true,
@@ -243,7 +245,7 @@ pub(super) fn carried(codec: &Codec) -> bool {
     }
 }
 
-/// Bits a second of the groups that are kept; never 0.
+/// Bits per second over the buffered groups; never 0.
 fn bitrate(track: &Track) -> u64 {
     let window = track.window();
     let bytes: u64 = window.iter().map(|group| group.bytes()).sum();
@@ -259,8 +261,8 @@ mod tests {
     use std::sync::Arc;
     use std::time::{Duration, Instant};
 
-    use headwater_media::codec::vp8::Vp8Config;
     use headwater_media::GroupHeader;
+    use headwater_media::codec::vp8::Vp8Config;
     use headwater_media::limits::BusLimits;
     use headwater_media::{
         ClockRate, ConfigVersion, DiscontinuitySeq, Epoch, GroupSeq, MediaKind, MediaTime,
@@ -269,7 +271,7 @@ mod tests {
 
     use super::*;
 
-    /// A stream's layers, each with the second in which its newest group began.
+    /// A stream with layers and a clock in seconds.
     struct Layers {
         broadcast: Broadcast,
         writers: Vec<TrackWriter>,
@@ -285,12 +287,12 @@ mod tests {
             };
             let writers = heights.iter().map(add).collect();
             let mut layers = Self { broadcast, writers, seconds: 0 };
-            layers.go_on(heights);
+            layers.advance(heights);
             layers
         }
 
-        /// Lets a second pass, in which these have a keyframe.
-        fn go_on(&mut self, heights: &[u32]) {
+        /// Advances one second, with a keyframe on each of the given layers.
+        fn advance(&mut self, heights: &[u32]) {
             for height in heights {
                 let name = format!("video-{height}p");
                 let writer = self.writers.iter_mut().find(|it| it.track().name().as_str() == name);
@@ -325,15 +327,15 @@ mod tests {
         }
     }
 
-    fn wish(text: &str) -> Wish {
+    fn preference(text: &str) -> Preference {
         serde_json::from_str(text).unwrap()
     }
 
     #[test]
-    fn a_player_gets_the_largest_layer_that_it_wants() {
+    fn a_player_gets_the_largest_layer_matching_its_preference() {
         let layers = Layers::new(&[360, 1_080, 720]);
-        let screen = Screen::new(1, layers.track(720));
-        let chosen = || screen.choose(&layers.broadcast).unwrap();
+        let selector = LayerSelector::new(1, layers.track(720));
+        let chosen = || selector.choose(&layers.broadcast).unwrap();
         assert!(chosen().is(&layers.track(1_080)));
         for (text, height) in [
             (r#"{"maxHeight": 720}"#, 720),
@@ -342,61 +344,64 @@ mod tests {
             (r#"{"encodingId": "video-720p"}"#, 720),
             (r#"{"mediaId": "1"}"#, 1_080),
         ] {
-            screen.take(wish(text), &layers.broadcast).unwrap();
+            selector.set_preference(preference(text), &layers.broadcast).unwrap();
             assert!(chosen().is(&layers.track(height)), "{text}");
         }
-        screen.lower(1);
+        selector.set_steps_down(1);
         assert_eq!(
-            (screen.smaller(&layers.broadcast), chosen().name().as_str()),
+            (selector.smaller_sizes(&layers.broadcast), chosen().name().as_str()),
             (2, "video-720p")
         );
-        screen.lower(5);
+        selector.set_steps_down(5);
         assert!(chosen().is(&layers.track(360)));
-        screen.take(wish(r#"{"rid": "video-720p"}"#), &layers.broadcast).unwrap();
-        assert!(chosen().is(&layers.track(360)), "what is wished for is not borne");
-        screen.take(Wish::default(), &layers.broadcast).unwrap();
-        screen.lower(0);
-        let temporal = serde_json::from_str::<Wish>(r#"{"maxTemporalLayerId": 1}"#);
+        selector.set_preference(preference(r#"{"rid": "video-720p"}"#), &layers.broadcast).unwrap();
+        assert!(chosen().is(&layers.track(360)), "the link limit overrides the preference");
+        selector.set_preference(Preference::default(), &layers.broadcast).unwrap();
+        selector.set_steps_down(0);
+        let temporal = serde_json::from_str::<Preference>(r#"{"maxTemporalLayerId": 1}"#);
         assert!(temporal.is_err(), "layers within one encoding cannot be chosen");
         for text in [r#"{"rid": "h"}"#, r#"{"maxHeight": 100}"#, r#"{"mediaId": "0"}"#] {
-            let refused = screen.take(wish(text), &layers.broadcast).unwrap_err();
+            let refused = selector.set_preference(preference(text), &layers.broadcast).unwrap_err();
             assert_eq!(refused.status(), 404, "{text}");
         }
-        assert!(chosen().is(&layers.track(1_080)), "what is refused changes nothing");
+        assert!(chosen().is(&layers.track(1_080)), "a rejected preference changes nothing");
     }
 
     #[test]
-    fn a_layer_that_the_publisher_stops_is_left_until_it_comes_back() {
+    fn a_stopped_layer_is_avoided_until_it_resumes() {
         let mut layers = Layers::new(&[360, 720]);
         let (small, large) = (layers.track(360), layers.track(720));
-        let screen = Screen::new(0, large.clone());
-        screen.take(wish(r#"{"rid": "video-720p"}"#), &layers.broadcast).unwrap();
-        layers.go_on(&[360]);
-        assert!(screen.choose(&layers.broadcast).unwrap().is(&large), "a short pause");
-        layers.go_on(&[360]);
-        assert!(screen.choose(&layers.broadcast).unwrap().is(&small));
-        let told = screen.describe(&screen.layers(&layers.broadcast));
-        assert_eq!(told["0"][0]["rid"], "video-720p");
-        assert!(told["0"][0]["bitrate"].is_null() && told["0"][1]["bitrate"].as_u64() > Some(0));
-        screen.shows(small);
-        layers.go_on(&[360, 720]);
-        assert!(screen.choose(&layers.broadcast).unwrap().is(&large));
+        let selector = LayerSelector::new(0, large.clone());
+        selector.set_preference(preference(r#"{"rid": "video-720p"}"#), &layers.broadcast).unwrap();
+        layers.advance(&[360]);
+        assert!(selector.choose(&layers.broadcast).unwrap().is(&large), "a short pause");
+        layers.advance(&[360]);
+        assert!(selector.choose(&layers.broadcast).unwrap().is(&small));
+        let described = selector.describe(&selector.layers(&layers.broadcast));
+        assert_eq!(described["0"][0]["rid"], "video-720p");
+        assert!(
+            described["0"][0]["bitrate"].is_null()
+                && described["0"][1]["bitrate"].as_u64() > Some(0)
+        );
+        selector.set_current(small);
+        layers.advance(&[360, 720]);
+        assert!(selector.choose(&layers.broadcast).unwrap().is(&large));
     }
 
     #[test]
-    fn another_camera_is_no_layer() {
+    fn another_camera_is_not_a_layer() {
         let layers = Layers::new(&[360]);
         let mut other =
             layers.broadcast.add_track(TrackName::parse("video-2").unwrap(), MediaKind::Video);
         other.as_mut().unwrap().begin_group(Layers::header(1_080, 0)).unwrap();
-        for shown in layers.broadcast.tracks().iter() {
-            let screen = Screen::new(0, shown.clone());
-            assert!(screen.choose(&layers.broadcast).unwrap().is(shown), "{}", shown.name());
+        for current in layers.broadcast.tracks().iter() {
+            let selector = LayerSelector::new(0, current.clone());
+            assert!(selector.choose(&layers.broadcast).unwrap().is(current), "{}", current.name());
         }
     }
 
     #[test]
-    fn a_larger_layer_must_go_on_for_longer_each_time_that_it_was_left() {
+    fn the_upgrade_delay_doubles_each_time_a_layer_stops() {
         use headwater_live::layers::{Climb, FORGIVEN, STEADY};
 
         let layers = Layers::new(&[360, 720]);
@@ -408,15 +413,15 @@ mod tests {
             assert!(!climb.goes(&small, &large, false, now));
             now += Duration::from_millis(1);
             assert!(climb.goes(&small, &large, false, now));
-            assert!(climb.goes(&large, &small, true, now), "down at once");
+            assert!(climb.goes(&large, &small, true, now), "stepping down is immediate");
         }
         assert!(!climb.goes(&small, &large, false, now));
         climb.rests();
         now += Duration::from_secs(20);
-        assert!(!climb.goes(&small, &large, false, now), "it has begun anew");
+        assert!(!climb.goes(&small, &large, false, now), "the delay has restarted");
         assert!(climb.goes(&small, &large, true, now), "the small one has stopped");
         now += FORGIVEN + STEADY;
         assert!(!climb.goes(&small, &large, false, now));
-        assert!(climb.goes(&small, &large, false, now + STEADY), "long ago");
+        assert!(climb.goes(&small, &large, false, now + STEADY), "the backoff has reset");
     }
 }

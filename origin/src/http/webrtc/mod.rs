@@ -1,13 +1,11 @@
-//! WHIP (RFC 9725) and WHEP: SDP offers in, sessions out. What both have in common: methods,
-//! media types, entity tags, CORS, the way of a session from its answer to its end.
-//!
-//! Not here: WebRTC (`headwater-sfu`), where a publisher's frames go (`ingest::whip`).
+//! WHIP (RFC 9725) and WHEP signalling. This module has what both share: routing, media types,
+//! entity tags, `PATCH` and `DELETE`.
 
 mod events;
 mod layers;
+mod link_quality;
 mod reply;
 mod sessions;
-mod strain;
 mod whep;
 mod whip;
 
@@ -29,9 +27,9 @@ use http::request::Parts;
 use http::{HeaderMap, Method, StatusCode, Uri};
 pub use sessions::WebRtcSessions;
 
-use super::names::PathOf;
-use super::server::{Local, Peer};
-use super::{App, Problem, body, names};
+use super::params::PathParam;
+use super::service::{Local, Peer};
+use super::{App, Problem, body, errors, params};
 
 /// The media type of offers and answers.
 const SDP: &str = "application/sdp";
@@ -40,13 +38,12 @@ const JSON: &str = "application/json";
 /// The media type of ICE fragments (RFC 8840).
 const FRAGMENT: &str = "application/trickle-ice-sdpfrag";
 
-/// `GET` and `HEAD` tell what an address is, and give nothing (RFC 9725 §4.1).
+/// `GET` and `HEAD` identify the resource and return no content (RFC 9725 §4.1).
 const ENDPOINT_METHODS: &str = "GET, HEAD, POST, OPTIONS";
 const SESSION_METHODS: &str = "GET, HEAD, PATCH, DELETE, OPTIONS";
 
 static REFUSALS: LogLimit = LogLimit::new();
 
-/// Which of the two protocols a request speaks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Protocol {
     Whip,
@@ -69,31 +66,30 @@ impl Protocol {
     }
 }
 
-/// The routes of both protocols.
 pub(super) fn router() -> Router<Arc<App>> {
     Router::new()
         .route("/whip/{*path}", any(whip_route))
         .route("/whep/{*path}", any(whep_route))
-        .route("/whip", any(nameless))
-        .route("/whip/", any(nameless))
-        .route("/whep", any(nameless))
-        .route("/whep/", any(nameless))
+        .route("/whip", any(missing_stream_name))
+        .route("/whip/", any(missing_stream_name))
+        .route("/whep", any(missing_stream_name))
+        .route("/whep/", any(missing_stream_name))
 }
 
-/// What is most often forgotten where a program asks for "the WHIP URL".
-async fn nameless(uri: Uri) -> Response {
+/// Explains the most common mistake in a WHIP or WHEP URL.
+async fn missing_stream_name(uri: Uri) -> Response {
     let endpoint = uri.path().trim_end_matches('/');
-    let detail = format!("the address needs the stream's name: {endpoint}/NAME");
+    let detail = format!("the URL needs the stream's name: {endpoint}/NAME");
     let problem = Problem::new(StatusCode::NOT_FOUND, "not-found", "No stream named", detail);
     let mut response = problem.into_response();
-    reply::open_to_all_origins(&mut response);
+    reply::allow_any_origin(&mut response);
     response
 }
 
 async fn whip_route(
     State(app): State<Arc<App>>,
     Extension(Peer(peer)): Extension<Peer>,
-    path: PathOf,
+    path: PathParam,
     parts: Parts,
     body: Body,
 ) -> Response {
@@ -104,7 +100,7 @@ async fn whip_route(
 async fn whep_route(
     State(app): State<Arc<App>>,
     Extension(Peer(peer)): Extension<Peer>,
-    path: PathOf,
+    path: PathParam,
     parts: Parts,
     body: Body,
 ) -> Response {
@@ -112,8 +108,8 @@ async fn whep_route(
     request.answer(path, body).await
 }
 
-/// Answers a request to one of MediaMTX's endpoints, `/{stream}/whip` and `/{stream}/whep`; none where `parts`
-/// has another path.
+/// Handles the MediaMTX-style endpoints `/{stream}/whip` and `/{stream}/whep`; `None` for other
+/// paths.
 pub(super) async fn stream_first(
     app: &Arc<App>,
     peer: SocketAddr,
@@ -122,7 +118,7 @@ pub(super) async fn stream_first(
 ) -> Option<Response> {
     let (protocol, stream) = split_stream_first(parts.uri.path())?;
     let request = Request { app: Arc::clone(app), peer, parts: parts.clone(), protocol };
-    // Proxies guard publishing and playing by the beginning of the path.
+    // Proxies authorize by path prefix, so redirect to the canonical path.
     if parts.method == Method::POST && request.is_proxied() {
         let query = parts.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
         return Some(reply::redirect(&format!("/{}/{stream}{query}", protocol.name())));
@@ -131,7 +127,7 @@ pub(super) async fn stream_first(
     Some(request.answer(Ok(Path(stream)), body).await)
 }
 
-/// The protocol and the stream of one of MediaMTX's endpoints.
+/// Splits a MediaMTX-style path into protocol and stream.
 fn split_stream_first(path: &str) -> Option<(Protocol, &str)> {
     let path = path.strip_prefix('/')?;
     let (stream, protocol) = path.strip_suffix('/').unwrap_or(path).rsplit_once('/')?;
@@ -139,7 +135,7 @@ fn split_stream_first(path: &str) -> Option<(Protocol, &str)> {
     Some((protocol?, stream))
 }
 
-/// One request and what it needs.
+/// A WHIP or WHEP request.
 struct Request {
     app: Arc<App>,
     peer: SocketAddr,
@@ -148,13 +144,13 @@ struct Request {
 }
 
 impl Request {
-    async fn answer(self, path: PathOf, body: Body) -> Response {
+    async fn answer(self, path: PathParam, body: Body) -> Response {
         let method = self.parts.method.clone();
         let mut response = match self.dispatch(path, body).await {
             Ok(response) => response,
             Err(problem) => problem.into_response(),
         };
-        reply::open_to_all_origins(&mut response);
+        reply::allow_any_origin(&mut response);
         let (status, protocol) = (response.status().as_u16().to_string(), self.protocol.name());
         metrics::counter!("headwater_webrtc_requests_total", "protocol" => protocol,
             "method" => method_label(&method), "status" => status)
@@ -162,10 +158,10 @@ impl Request {
         response
     }
 
-    async fn dispatch(&self, path: PathOf, body: Body) -> Result<Response, Problem> {
-        let path = names::path(path)?;
+    async fn dispatch(&self, path: PathParam, body: Body) -> Result<Response, Problem> {
+        let path = params::path(path)?;
         let path = path.strip_suffix('/').unwrap_or(&path);
-        let (stream, session) = names::stream_and_session(path)?;
+        let (stream, session) = params::stream_and_session(path)?;
         let method = &self.parts.method;
         let Some(session) = session else {
             return match *method {
@@ -173,13 +169,13 @@ impl Request {
                 Method::OPTIONS => {
                     let accept = Some((reply::ACCEPT_POST, SDP));
                     let response = reply::options(ENDPOINT_METHODS, accept);
-                    // Their passwords are for those who may publish or play (RFC 9725 §4.6).
+                    // TURN credentials are only for authorized clients (RFC 9725 §4.6).
                     let servers = &self.app.config.values().webrtc.ice_servers;
-                    let shown = if self.allow(&stream).is_ok() { &servers[..] } else { &[] };
-                    reply::with_servers(response, shown)
+                    let visible = if self.allow(&stream).is_ok() { &servers[..] } else { &[] };
+                    reply::with_servers(response, visible)
                 }
                 Method::POST => self.offer(&stream, body).await.inspect_err(|problem| {
-                    // Encoders show a status at most.
+                    // Encoders show at most the status code, so log the reason.
                     if matches!(self.protocol, Protocol::Whip) && REFUSALS.may_log() {
                         tracing::info!(%stream, peer = %self.client(), %problem, "WHIP publisher refused");
                     }
@@ -200,17 +196,17 @@ impl Request {
             }
             Method::GET | Method::HEAD => {
                 self.allow(&stream)?;
-                self.known(&stream, names::session(session)?)?;
+                self.check_session(&stream, params::session(session)?)?;
                 Ok(StatusCode::NO_CONTENT.into_response())
             }
-            Method::PATCH => self.patch(&stream, names::session(session)?, body).await,
-            Method::DELETE => self.delete(&stream, names::session(session)?).await,
+            Method::PATCH => self.patch(&stream, params::session(session)?, body).await,
+            Method::DELETE => self.delete(&stream, params::session(session)?).await,
             _ => Err(reply::wrong_method(SESSION_METHODS)),
         }
     }
 
     fn client(&self) -> SocketAddr {
-        names::client(self.peer, &self.parts.headers, &self.app.access)
+        params::client(self.peer, &self.parts.headers, &self.app.access)
     }
 
     fn is_proxied(&self) -> bool {
@@ -227,8 +223,8 @@ impl Request {
             Problem::new(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "webrtc-off",
-                "No WebRTC here",
-                "WebRTC is switched off on this node ([webrtc] enabled), or it is shutting down",
+                "WebRTC disabled",
+                "WebRTC is disabled on this node ([webrtc] enabled), or the node is shutting down",
             )
         })
     }
@@ -251,10 +247,10 @@ impl Request {
 
     fn not_draining(&self) -> Result<(), Problem> {
         let draining = self.app.health.is_draining();
-        if draining { Err(problem_of(SfuError::ShuttingDown)) } else { Ok(()) }
+        if draining { Err(sfu_problem(SfuError::ShuttingDown)) } else { Ok(()) }
     }
 
-    /// 201 for a session that was answered (RFC 9725 §4.2).
+    /// 201 with the SDP answer (RFC 9725 §4.2).
     fn created(
         &self,
         stream: &StreamName,
@@ -268,33 +264,38 @@ impl Request {
             Protocol::Whip => Vec::new(),
             Protocol::Whep => vec![events::link(&location), layers::link(&location)],
         };
-        reply::created(&location, self.near(sdp), etag, servers, &extensions)
+        reply::created(&location, self.prefer_local_address(sdp), etag, servers, &extensions)
     }
 
-    /// An answer, or its part after an ICE restart, that begins with the address by which the client came.
-    fn near(&self, answer: String) -> String {
+    /// Puts the address that the client connected to first among the candidates of an answer or ICE
+    /// restart fragment.
+    fn prefer_local_address(&self, answer: String) -> String {
         let Some(Local(here)) = self.parts.extensions.get::<Local>() else { return answer };
         let here = here.ip().to_canonical();
-        // Behind a proxy it is the proxy's way; and candidates have no zones.
-        let links_alone = matches!(here, IpAddr::V6(ip) if ip.is_unicast_link_local());
-        if here.is_loopback() || links_alone || self.is_proxied() {
+        // Behind a proxy, the address is the one the proxy used. Link-local addresses need a zone,
+        // which candidates cannot carry.
+        let is_link_local = matches!(here, IpAddr::V6(ip) if ip.is_unicast_link_local());
+        if here.is_loopback() || is_link_local || self.is_proxied() {
             return answer;
         }
         let webrtc = &self.app.config.values().webrtc;
         let listens = webrtc.listen.ip();
         let reaches = listens.is_unspecified() && (listens.is_ipv6() || here.is_ipv4());
-        reply::nearest_first(&answer, here, reaches && webrtc.public_addresses.is_empty())
+        reply::prefer_address(&answer, here, reaches && webrtc.public_addresses.is_empty())
     }
 
-    /// The session must be one of this stream and protocol: ids alone open nothing.
-    fn known(&self, stream: &StreamName, session: SessionId) -> Result<(), Problem> {
+    /// Checks that the session exists and belongs to this stream and protocol: an id alone grants
+    /// nothing.
+    fn check_session(&self, stream: &StreamName, session: SessionId) -> Result<(), Problem> {
         let (status, slug, detail) = match self.app.sessions.dismissed(session) {
             Some(Dismissal::Kicked) => {
                 (StatusCode::GONE, "session-kicked", "an operator has ended this session")
             }
-            Some(Dismissal::Replaced) => {
-                (StatusCode::NOT_FOUND, "session-replaced", "another publisher takes its stream")
-            }
+            Some(Dismissal::Replaced) => (
+                StatusCode::NOT_FOUND,
+                "session-replaced",
+                "another publisher has taken over the stream",
+            ),
             None => return self.open(stream, session),
         };
         Err(Problem::new(status, slug, "Session ended", detail))
@@ -304,7 +305,7 @@ impl Request {
         if self.app.webrtc.is(session, stream, self.protocol.name()) {
             return Ok(());
         }
-        Err(names::no_such_session())
+        Err(errors::no_such_session())
     }
 
     /// `PATCH`: trickled candidates, or an ICE restart (RFC 9725 §4.3).
@@ -315,14 +316,14 @@ impl Request {
         body: Body,
     ) -> Result<Response, Problem> {
         self.allow(stream)?;
-        self.known(stream, session)?;
+        self.check_session(stream, session)?;
         media_type(&self.parts.headers, FRAGMENT)
             .map_err(|problem| problem.with_header(reply::ACCEPT_PATCH, reply::FRAGMENT_VALUE))?;
         let tags = entity_tags(&self.parts.headers)?;
         let fragment = self.text(body).await?;
         let sfu = self.sfu()?;
         let Some(tags) = tags else {
-            sfu.trickle(session, &fragment).await.map_err(problem_of)?;
+            sfu.trickle(session, &fragment).await.map_err(sfu_problem)?;
             return Ok(StatusCode::NO_CONTENT.into_response());
         };
         let mut outcome = Err(SfuError::UnknownSession);
@@ -332,10 +333,10 @@ impl Request {
                 break;
             }
         }
-        match outcome.map_err(problem_of)? {
+        match outcome.map_err(sfu_problem)? {
             PatchOutcome::NoContent => Ok(StatusCode::NO_CONTENT.into_response()),
             PatchOutcome::Restarted { fragment, etag } => {
-                let mut response = self.near(fragment).into_response();
+                let mut response = self.prefer_local_address(fragment).into_response();
                 let headers = response.headers_mut();
                 headers.insert(CONTENT_TYPE, reply::FRAGMENT_VALUE);
                 headers.insert(ETAG, reply::quoted(&etag)?);
@@ -344,21 +345,21 @@ impl Request {
         }
     }
 
-    /// `DELETE`: the session's end.
+    /// `DELETE`: ends the session.
     async fn delete(&self, stream: &StreamName, session: SessionId) -> Result<Response, Problem> {
         self.allow(stream)?;
-        self.known(stream, session)?;
+        self.check_session(stream, session)?;
         self.app.webrtc.remove(session);
         let sfu = self.sfu()?;
-        // Also for a client that does not wait for the answer.
+        // Spawned so that it completes even if the client disconnects.
         let closing = tokio::spawn(async move { sfu.close(session, CloseReason::Requested).await });
         let _ = closing.await;
         Ok(StatusCode::OK.into_response())
     }
 }
 
-/// Checks `Content-Type`, parameters aside, of which there must be one, and that the body is sent
-/// as it is.
+/// Requires exactly one `Content-Type` matching `expected`, ignoring parameters, and no content
+/// coding.
 fn media_type(headers: &HeaderMap, expected: &'static str) -> Result<(), Problem> {
     let mut given = headers.get_all(CONTENT_TYPE).iter();
     let one = given.next().filter(|_| given.next().is_none());
@@ -379,11 +380,11 @@ fn media_type(headers: &HeaderMap, expected: &'static str) -> Result<(), Problem
     ))
 }
 
-/// Entity tags that `If-Match` may list at most.
+/// Maximum entity tags read from `If-Match`.
 const TAGS_MAX: usize = 8;
 
-/// The tags of `If-Match` without quotes, if there is one. None among them stands for `*`, which examples of WHEP
-/// quote. Weak tags never match (RFC 9110 §13.1.1) and are left out.
+/// The unquoted tags of `If-Match`, if present. A `None` entry is `*`, which WHEP's examples quote.
+/// Weak tags never match (RFC 9110 §13.1.1) and are skipped.
 fn entity_tags(headers: &HeaderMap) -> Result<Option<Vec<Option<String>>>, Problem> {
     let Some(value) = headers.get(IF_MATCH) else { return Ok(None) };
     let text = value.to_str().unwrap_or("");
@@ -396,7 +397,7 @@ fn entity_tags(headers: &HeaderMap) -> Result<Option<Vec<Option<String>>>, Probl
             |tag| if matches!(tag, "*" | "\"*\"") { Some(None) } else { strong(tag).map(Some) },
         )
         .collect();
-    if tags.is_empty() { Err(stale("the tag sent is not a strong one")) } else { Ok(Some(tags)) }
+    if tags.is_empty() { Err(stale("If-Match needs a strong entity tag")) } else { Ok(Some(tags)) }
 }
 
 fn stale(detail: &str) -> Problem {
@@ -404,8 +405,8 @@ fn stale(detail: &str) -> Problem {
     Problem::new(status, "precondition-failed", "Stale entity tag", detail)
 }
 
-/// What a client is told of an error of the SFU.
-fn problem_of(error: SfuError) -> Problem {
+/// Maps an SFU error to a response.
+fn sfu_problem(error: SfuError) -> Problem {
     let detail = error.to_string();
     let bad = StatusCode::BAD_REQUEST;
     match error {
@@ -413,7 +414,7 @@ fn problem_of(error: SfuError) -> Problem {
         SfuError::MalformedFragment(_) => {
             Problem::new(bad, "malformed-sdp-fragment", "Malformed ICE fragment", detail)
         }
-        // Not 406, which says to a WHEP player that it is answered with an offer to it.
+        // Not 406, which in WHEP announces a counter-offer.
         SfuError::NotAcceptable(_) => Problem::new(
             StatusCode::UNPROCESSABLE_ENTITY,
             "not-acceptable",
@@ -425,7 +426,7 @@ fn problem_of(error: SfuError) -> Problem {
             let status = StatusCode::PRECONDITION_REQUIRED;
             Problem::new(status, "precondition-required", "If-Match required", detail)
         }
-        SfuError::UnknownSession => names::no_such_session(),
+        SfuError::UnknownSession => errors::no_such_session(),
         SfuError::LimitReached { .. } => {
             let detail = format!("{detail} ([limits] sessions, webrtc_half_open): try again");
             let status = StatusCode::SERVICE_UNAVAILABLE;
@@ -438,12 +439,12 @@ fn problem_of(error: SfuError) -> Problem {
         error => {
             tracing::error!(%error, "the SFU failed");
             let status = StatusCode::INTERNAL_SERVER_ERROR;
-            Problem::new(status, "internal", "Internal error", "the node could not do this")
+            Problem::new(status, "internal", "Internal error", "see the node's log")
         }
     }
 }
 
-/// The method as a label with few values.
+/// The method as a low-cardinality metric label.
 fn method_label(method: &Method) -> &'static str {
     match *method {
         Method::POST => "POST",

@@ -1,6 +1,4 @@
-//! What requests name: streams and sessions in paths, tokens and numbers in headers and queries.
-//!
-//! Not here: whether they exist.
+//! Parses and validates paths, headers and query parameters.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
@@ -14,13 +12,14 @@ use http::request::Parts;
 use http::{HeaderMap, Request, StatusCode, Version};
 
 use super::Problem;
-use super::server::HEADER_FIELDS_MAX;
+use super::errors::no_such_session;
+use super::service::HEADER_FIELDS_MAX;
 
-/// The variable part of a path, as the router gives it.
-pub(super) type PathOf = Result<Path<String>, PathRejection>;
+/// A path parameter as the router extracts it.
+pub(super) type PathParam = Result<Path<String>, PathRejection>;
 
-/// The variable part of a path.
-pub(super) fn path(path: PathOf) -> Result<String, Problem> {
+/// Unwraps a path parameter.
+pub(super) fn path(path: PathParam) -> Result<String, Problem> {
     path.map(|Path(text)| text).map_err(|_| invalid_name("the path is not UTF-8".to_owned()))
 }
 
@@ -29,8 +28,8 @@ fn invalid_name(detail: String) -> Problem {
     Problem::new(StatusCode::BAD_REQUEST, "invalid-stream-name", title, detail)
 }
 
-/// Who asks, for people to read and for fair shares; nothing is allowed by it. A proxy on this machine is
-/// believed, and of its list the entry that it has added itself.
+/// The client's address, for display and fair sharing; never for authorization. Only a proxy on
+/// this machine is trusted, and only for the `X-Forwarded-For` entry that it appended.
 pub(super) fn client(peer: SocketAddr, headers: &HeaderMap, access: &Access) -> SocketAddr {
     if !access.is_own(peer.ip()) {
         return peer;
@@ -41,15 +40,15 @@ pub(super) fn client(peer: SocketAddr, headers: &HeaderMap, access: &Access) -> 
     ip.map_or(peer, |ip| SocketAddr::new(ip, 0))
 }
 
-/// Checks that a request names one host: just one in HTTP/1.1, at most one elsewhere (RFC 9112
-/// §3.2). What another server on the way makes of such a request is not what this one would.
+/// Requires exactly one valid `Host` in HTTP/1.1 and at most one otherwise (RFC 9112 §3.2). An
+/// intermediary could interpret other requests differently than this server.
 pub(super) fn host<B>(request: &Request<B>) -> Result<(), Problem> {
     let mut hosts = request.headers().get_all(HOST).iter();
     let detail = match (hosts.next(), hosts.next()) {
-        (None, _) if request.version() == Version::HTTP_11 => "HTTP/1.1 needs a header Host",
-        (Some(_), Some(_)) => "send one header Host, not several",
+        (None, _) if request.version() == Version::HTTP_11 => "HTTP/1.1 requires a Host header",
+        (Some(_), Some(_)) => "send only one Host header",
         (Some(value), None) if !value.to_str().is_ok_and(is_host) => {
-            "the header Host must be a name or an address, with or without a port"
+            "the Host header must be a name or an address with an optional port"
         }
         _ => return Ok(()),
     };
@@ -60,40 +59,41 @@ pub(super) fn host<B>(request: &Request<B>) -> Result<(), Problem> {
     })
 }
 
-/// Checks that a request has no more header fields than it may.
+/// Enforces [`HEADER_FIELDS_MAX`].
 pub(super) fn fields<B>(request: &Request<B>) -> Result<(), Problem> {
     if request.headers().len() <= HEADER_FIELDS_MAX {
         return Ok(());
     }
     let status = StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE;
-    let detail = format!("a request may have {HEADER_FIELDS_MAX} header fields at most");
+    let detail = format!("a request may have at most {HEADER_FIELDS_MAX} header fields");
     Err(Problem::new(status, "header-too-large", "Header too large", detail))
 }
 
-/// Whether a text has the form `uri-host [":" port]` (RFC 9110 §7.2), which may be empty.
+/// Whether `text` matches `uri-host [":" port]` (RFC 9110 §7.2), which may be empty.
 pub(super) fn is_host(text: &str) -> bool {
-    let (known, port) = match text.strip_prefix('[').map(|rest| rest.split_once(']')) {
+    let (is_valid, port) = match text.strip_prefix('[').map(|rest| rest.split_once(']')) {
         Some(Some((literal, port))) => (literal.parse::<Ipv6Addr>().is_ok(), port),
         Some(None) => return false,
         None => {
             let (name, port) = text.split_at(text.find(':').unwrap_or(text.len()));
-            let of_name = |byte: u8| byte.is_ascii_alphanumeric() || NAME_MARKS.contains(&byte);
-            (name.bytes().all(of_name), port)
+            let is_name_byte =
+                |byte: u8| byte.is_ascii_alphanumeric() || HOST_PUNCTUATION.contains(&byte);
+            (name.bytes().all(is_name_byte), port)
         }
     };
     let digits = |port: &str| port.bytes().all(|byte| byte.is_ascii_digit());
-    known && (port.is_empty() || port.strip_prefix(':').is_some_and(digits))
+    is_valid && (port.is_empty() || port.strip_prefix(':').is_some_and(digits))
 }
 
-/// What names of hosts have besides letters and digits (RFC 3986 §3.2.2).
-const NAME_MARKS: &[u8] = b"-._~%!$&'()*+,;=";
+/// Characters allowed in host names besides letters and digits (RFC 3986 §3.2.2).
+const HOST_PUNCTUATION: &[u8] = b"-._~%!$&'()*+,;=";
 
-/// Reads a stream's name.
+/// Parses a stream name.
 pub(super) fn stream(text: &str) -> Result<StreamName, Problem> {
     StreamName::parse(text).map_err(|error| invalid_name(error.to_string()))
 }
 
-/// Reads `{stream}` or `{stream}/-/{session}`; the session's text is not yet an id.
+/// Parses `{stream}` or `{stream}/-/{session}`, leaving the session unparsed.
 pub(super) fn stream_and_session(path: &str) -> Result<(StreamName, Option<&str>), Problem> {
     match path.split_once("/-/") {
         Some((name, session)) => Ok((stream(name)?, Some(session))),
@@ -101,59 +101,9 @@ pub(super) fn stream_and_session(path: &str) -> Result<(StreamName, Option<&str>
     }
 }
 
-/// Reads a session's id; what is not one names no session.
+/// Parses a session id; a malformed id is a 404.
 pub(super) fn session(text: &str) -> Result<SessionId, Problem> {
     text.parse().map_err(|_| no_such_session())
-}
-
-/// 404 for a session.
-pub(super) fn no_such_session() -> Problem {
-    Problem::new(
-        StatusCode::NOT_FOUND,
-        "session-not-found",
-        "Session not found",
-        "there is no such session, or it has ended",
-    )
-}
-
-/// 404 for a stream of which this node knows nothing, though it is published.
-pub(super) fn elsewhere(name: &StreamName) -> Problem {
-    let detail = format!(
-        "{name} is published at another node, and nobody watches it here; \
-         `headwater cluster explain {name}` tells where it is"
-    );
-    Problem::new(StatusCode::NOT_FOUND, "stream-not-found", "Stream not found", detail)
-}
-
-/// 404 for a stream that is not live.
-pub(super) fn no_such_stream(name: &StreamName) -> Problem {
-    let detail = format!("nobody publishes {name} now; try again when it is live");
-    Problem::new(StatusCode::NOT_FOUND, "stream-not-found", "Stream not found", detail)
-        .retry_after(2)
-}
-
-/// 404 for a stream that has a publisher and nothing to play; `warnings` are the stream's.
-pub(super) fn nothing_to_play(name: &StreamName, warnings: &[String]) -> Problem {
-    let why = match warnings {
-        [] => "its publisher has sent no audio or video yet".to_owned(),
-        warnings => warnings.join("; "),
-    };
-    let detail = format!("{name} is published, but has nothing to play: {why}");
-    Problem::new(StatusCode::NOT_FOUND, "stream-not-found", "Nothing to play", detail)
-        .retry_after(2)
-}
-
-/// 404 for a live stream of which nothing can be played; `why` says what to change.
-pub(super) fn not_carried(why: &str) -> Problem {
-    let detail = format!("the stream is published in codecs that are not carried: {why}");
-    Problem::new(StatusCode::NOT_FOUND, "codec-not-carried", "Codec not carried", detail)
-}
-
-/// 503 for a stream that another node has and this one cannot take.
-pub(super) fn not_here_yet(name: &StreamName) -> Problem {
-    let detail = format!("{name} is published at another node, and is not here yet; try again");
-    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "media-not-ready", "Media not ready", detail)
-        .retry_after(1)
 }
 
 /// The token of a request: `Authorization: Bearer`, else `?token=`.
@@ -221,10 +171,10 @@ mod tests {
             host(&request.body(()).unwrap()).is_ok()
         };
         let (one, two) = (&["a"][..], &["a", "a"][..]);
-        for (version, none_will_do) in
+        for (version, is_optional) in
             [(Version::HTTP_10, true), (Version::HTTP_11, false), (Version::HTTP_2, true)]
         {
-            assert_eq!(of(version, &[]), none_will_do, "{version:?}");
+            assert_eq!(of(version, &[]), is_optional, "{version:?}");
             assert!(of(version, one) && !of(version, two), "{version:?}");
             assert!(!of(version, &["a b"]), "{version:?}");
         }

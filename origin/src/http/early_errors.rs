@@ -1,8 +1,5 @@
-//! Answers that come before any request is understood: the listener is full, or what came is not
-//! HTTP. The library behind the listener answers the latter with a bare head; here it gets the
-//! body and the `Server` that all our errors have.
-//!
-//! Not here: errors of requests that were read (`problem`), HTTP/2, whose errors are frames.
+//! HTTP/1 error responses sent before a request is parsed: listener full, or malformed request.
+//! hyper's own are bare; this replaces them with a problem body and our `Server` header.
 
 use std::io::{self, ErrorKind, IoSlice};
 use std::pin::Pin;
@@ -14,8 +11,8 @@ use hyper::rt::{Read, ReadBufCursor, Write};
 
 use super::problem::PROBLEM_TYPE;
 
-/// One answer, whole, after which the connection ends.
-fn answer(status: &str, slug: &str, title: &str, detail: &str, more: &str) -> Vec<u8> {
+/// A complete response that closes the connection.
+fn response(status: &str, slug: &str, title: &str, detail: &str, extra_headers: &str) -> Vec<u8> {
     let code: u16 = status.get(..3).and_then(|code| code.parse().ok()).unwrap_or(400);
     let body = serde_json::json!({
         "type": slug, "title": title, "status": code, "detail": detail,
@@ -23,7 +20,7 @@ fn answer(status: &str, slug: &str, title: &str, detail: &str, more: &str) -> Ve
     .to_string();
     format!(
         "HTTP/1.1 {status}\r\nServer: headwater/{version}\r\nContent-Type: {PROBLEM_TYPE}\r\n\
-         Cache-Control: no-store\r\n{more}Connection: close\r\nContent-Length: {length}\r\n\r\n\
+         Cache-Control: no-store\r\n{extra_headers}Connection: close\r\nContent-Length: {length}\r\n\r\n\
          {body}",
         version = env!("CARGO_PKG_VERSION"),
         length = body.len(),
@@ -31,21 +28,21 @@ fn answer(status: &str, slug: &str, title: &str, detail: &str, more: &str) -> Ve
     .into_bytes()
 }
 
-/// What a full listener says before it hangs up.
+/// The response of a listener at its connection limit.
 pub(super) fn full() -> Vec<u8> {
-    answer(
+    response(
         "503 Service Unavailable",
         "too-many-connections",
         "Too many connections",
-        "the node has as many HTTP connections as it may ([limits] http_connections): try again \
+        "the node is at its HTTP connection limit ([limits] http_connections): try again \
          in a moment",
         "Retry-After: 2\r\n",
     )
 }
 
-/// Our words for a bare head of the library; none for everything else.
-fn words_for(written: &[u8], header_bytes_max: u32) -> Option<Vec<u8>> {
-    // Cheap, since all that is sent passes here: `HTTP/1.1 4xx`, and nothing after the head.
+/// The replacement for `written` if it is one of hyper's bare error responses.
+fn replacement_for(written: &[u8], header_bytes_max: u32) -> Option<Vec<u8>> {
+    // Every response passes through here, so check cheaply for `HTTP/1.1 4xx` first.
     if written.get(..7) != Some(b"HTTP/1.") || written.get(9) != Some(&b'4') {
         return None;
     }
@@ -55,69 +52,71 @@ fn words_for(written: &[u8], header_bytes_max: u32) -> Option<Vec<u8>> {
         return None;
     }
     match head.get(9..12)? {
-        "400" => Some(answer(
+        "400" => Some(response(
             "400 Bad Request",
             "malformed-request",
             "Malformed request",
-            "what came is not an HTTP request that this node can read",
+            "the request is not valid HTTP",
             "",
         )),
-        "414" => Some(answer(
+        "414" => Some(response(
             "414 URI Too Long",
             "uri-too-long",
-            "Address too long",
+            "URI too long",
             "the request's path and query are too long",
             "",
         )),
-        "431" => Some(answer(
+        "431" => Some(response(
             "431 Request Header Fields Too Large",
             "header-too-large",
             "Header too large",
-            &format!("a request's header may have {header_bytes_max} bytes and 100 fields at most"),
+            &format!("a request header may have at most {header_bytes_max} bytes and 100 fields"),
             "",
         )),
         _ => None,
     }
 }
 
-/// A connection whose bare errors get words. Everything else passes untouched.
-pub(super) struct Worded<T> {
+/// A socket that replaces hyper's bare error responses and passes everything else through.
+pub(super) struct ErrorRewriter<T> {
     inner: T,
-    /// Bytes that were read from it before.
+    /// Bytes that the direct path has already read.
     unread: Bytes,
     header_bytes_max: u32,
-    /// An answer counts as over for the library once it has all of it, and the client may have little.
+    /// Refreshed on each write: hyper considers a response finished once it is queued, while a slow
+    /// client may still be reading.
     idle: Idle,
-    /// All that was given here has been sent: what comes next begins an answer.
-    between: bool,
-    /// Words that are on their way; nothing may follow them.
-    words: Option<(Vec<u8>, usize)>,
+    /// Everything has been flushed, so the next write starts a response.
+    at_response_start: bool,
+    /// The replacement response and how much of it is sent. Nothing may follow it.
+    replacement: Option<(Vec<u8>, usize)>,
 }
 
-impl<T: Write + Unpin> Worded<T> {
-    /// `unread` was read from `inner` already, and comes first.
+impl<T: Write + Unpin> ErrorRewriter<T> {
+    /// `unread` is returned before anything from `inner`.
     pub(super) fn new(inner: T, unread: Bytes, header_bytes_max: u32, idle: Idle) -> Self {
-        Self { inner, unread, header_bytes_max, idle, between: true, words: None }
+        Self { inner, unread, header_bytes_max, idle, at_response_start: true, replacement: None }
     }
 
-    /// Takes what is to be written; true when words go in its place.
-    fn takes(&mut self, written: &[u8]) -> io::Result<bool> {
-        if self.words.is_some() {
+    /// Inspects a write; true if it is replaced.
+    fn intercept(&mut self, written: &[u8]) -> io::Result<bool> {
+        if self.replacement.is_some() {
             return Err(ErrorKind::BrokenPipe.into());
         }
-        if !std::mem::replace(&mut self.between, false) {
+        if !std::mem::replace(&mut self.at_response_start, false) {
             return Ok(false);
         }
-        self.words = words_for(written, self.header_bytes_max).map(|words| (words, 0));
-        if self.words.is_some() {
+        self.replacement =
+            replacement_for(written, self.header_bytes_max).map(|replacement| (replacement, 0));
+        if self.replacement.is_some() {
             metrics::counter!("headwater_http_malformed_total").increment(1);
         }
-        Ok(self.words.is_some())
+        Ok(self.replacement.is_some())
     }
 
-    fn poll_words(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let Some((words, sent)) = &mut self.words else { return Poll::Ready(Ok(())) };
-        while let Some(rest) = words.get(*sent..).filter(|rest| !rest.is_empty()) {
+    fn poll_replacement(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let Some((replacement, sent)) = &mut self.replacement else { return Poll::Ready(Ok(())) };
+        while let Some(rest) = replacement.get(*sent..).filter(|rest| !rest.is_empty()) {
             match ready!(Pin::new(&mut self.inner).poll_write(context, rest))? {
                 0 => return Poll::Ready(Err(ErrorKind::WriteZero.into())),
                 count => *sent += count,
@@ -127,7 +126,7 @@ impl<T: Write + Unpin> Worded<T> {
     }
 }
 
-impl<T: Read + Unpin> Read for Worded<T> {
+impl<T: Read + Unpin> Read for ErrorRewriter<T> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -142,13 +141,13 @@ impl<T: Read + Unpin> Read for Worded<T> {
     }
 }
 
-impl<T: Write + Unpin> Write for Worded<T> {
+impl<T: Write + Unpin> Write for ErrorRewriter<T> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        if self.takes(bytes)? {
+        if self.intercept(bytes)? {
             return Poll::Ready(Ok(bytes.len()));
         }
         self.idle.moves();
@@ -164,12 +163,12 @@ impl<T: Write + Unpin> Write for Worded<T> {
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        // A bare head comes alone.
+        // A bare response is a single slice.
         let alone = match slices {
             [one] => one,
             _ => &[][..],
         };
-        if self.takes(alone)? {
+        if self.intercept(alone)? {
             return Poll::Ready(Ok(alone.len()));
         }
         self.idle.moves();
@@ -177,13 +176,13 @@ impl<T: Write + Unpin> Write for Worded<T> {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.poll_words(context))?;
-        self.between = true;
+        ready!(self.poll_replacement(context))?;
+        self.at_response_start = true;
         Pin::new(&mut self.inner).poll_flush(context)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.poll_words(context))?;
+        ready!(self.poll_replacement(context))?;
         Pin::new(&mut self.inner).poll_shutdown(context)
     }
 }
@@ -193,11 +192,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_bare_heads_of_errors_get_words() {
-        let words = |text: &str| words_for(text.as_bytes(), 1_000);
+    fn only_bare_error_responses_are_replaced() {
+        let replacement = |text: &str| replacement_for(text.as_bytes(), 1_000);
         let bare = "HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
-        let worded = String::from_utf8(words(bare).unwrap()).unwrap();
-        let (head, body) = worded.split_once("\r\n\r\n").unwrap();
+        let replaced = String::from_utf8(replacement(bare).unwrap()).unwrap();
+        let (head, body) = replaced.split_once("\r\n\r\n").unwrap();
         assert!(head.contains("\r\nServer: headwater/"), "{head}");
         assert!(head.contains(&format!("\r\nContent-Length: {}", body.len())), "{head}");
         let json: serde_json::Value = serde_json::from_str(body).unwrap();
@@ -211,7 +210,7 @@ mod tests {
             "HTTP/1.1 400 Bad Request\r\n\r\nmore",
             "HTTP/1.1 400 Bad Request\r\n\r\nmore\r\n\r\n",
         ] {
-            assert_eq!(words(other), None, "{other:?}");
+            assert_eq!(replacement(other), None, "{other:?}");
         }
     }
 }

@@ -1,7 +1,5 @@
-//! The one timer of a connection: asked for with each look, and set anew only where it would be
-//! too late. Deadlines move on with every answer, mostly long before they come. Driver: awaits.
-//!
-//! Not here: the deadlines (`connection`).
+//! A connection's single timer. Deadlines move later with every response, so it is reset only when
+//! it would fire too late or has fired too early.
 #![allow(clippy::disallowed_methods, reason = "driver: sleeps")]
 
 use std::pin::Pin;
@@ -9,12 +7,11 @@ use std::task::{Context, Poll, ready};
 
 use tokio::time::{Instant, Sleep};
 
-/// See the module.
-pub(super) struct Alarm<'a> {
+pub(super) struct Timer<'a> {
     sleep: Pin<&'a mut Sleep>,
 }
 
-impl<'a> Alarm<'a> {
+impl<'a> Timer<'a> {
     pub(super) fn new(sleep: Pin<&'a mut Sleep>) -> Self {
         Self { sleep }
     }
@@ -42,13 +39,13 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn it_rings_at_the_newest_deadline_whether_earlier_or_later_than_the_one_before() {
+    async fn fires_at_the_most_recent_deadline_whether_earlier_or_later() {
         let begun = Instant::now();
         let at = |ms| begun + Duration::from_millis(ms);
         let sleep = pin!(tokio::time::sleep_until(at(60_000)));
-        let mut alarm = Alarm::new(sleep);
+        let mut timer = Timer::new(sleep);
         for ms in [20, 30, 30, 60, 90] {
-            std::future::poll_fn(|context| alarm.poll(context, at(ms))).await;
+            std::future::poll_fn(|context| timer.poll(context, at(ms))).await;
             assert!((at(ms)..at(60_000)).contains(&Instant::now()), "{ms}");
         }
     }

@@ -1,7 +1,5 @@
-//! An answer's body with something that lives until the system has the last of its bytes: the library takes
-//! hundreds of KiB into queues of its own, and forgets the body.
-//!
-//! Not here: what that is for (`held`, `idle`, `stall`).
+//! Keeps a guard alive until a response body has been written to the socket. Tying it to the body
+//! is not enough: hyper queues hundreds of KiB and then drops the body.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -11,30 +9,30 @@ use axum::body::Body;
 use bytes::Bytes;
 use http_body::{Body as HttpBody, Frame, SizeHint};
 
-/// Bytes that are handed on at a time: what a client takes is seen piece by piece.
-const PIECE_BYTES: usize = 16 << 10;
+/// Bodies are split into chunks of this size so that the client's progress is visible.
+const CHUNK_BYTES: usize = 16 << 10;
 
-/// Lives with a body.
+/// Observes a body until its last chunk is written.
 pub(super) trait Guard: Send + Sync + 'static {
-    /// So many bytes were handed to the library.
-    fn gave(&self, bytes: usize) {
+    /// A chunk of `bytes` was handed to hyper.
+    fn queued(&self, bytes: usize) {
         let _ = bytes;
     }
 
-    /// So many of them have gone to the system.
+    /// A chunk of `bytes` was written to the socket.
     fn sent(&self, bytes: usize) {
         let _ = bytes;
     }
 }
 
-/// `body`, with `guard` until all of it is sent.
+/// Wraps `body` so that `guard` lives until all of it is sent.
 pub(super) fn guarded(body: Body, guard: impl Guard) -> Body {
     Body::new(Guarded { body, rest: Bytes::new(), guard: Arc::new(guard) })
 }
 
 struct Guarded<G> {
     body: Body,
-    /// What `body` gave and was not handed on yet.
+    /// Data from `body` not yet handed to hyper.
     rest: Bytes,
     guard: Arc<G>,
 }
@@ -57,11 +55,11 @@ impl<G: Guard> HttpBody for Guarded<G> {
                 None => return Poll::Ready(None),
             }
         }
-        let size = self.rest.len().min(PIECE_BYTES);
+        let size = self.rest.len().min(CHUNK_BYTES);
         let bytes = self.rest.split_to(size);
-        self.guard.gave(size);
-        let piece = Piece { bytes, guard: Arc::clone(&self.guard) };
-        Poll::Ready(Some(Ok(Frame::data(Bytes::from_owner(piece)))))
+        self.guard.queued(size);
+        let chunk = Chunk { bytes, guard: Arc::clone(&self.guard) };
+        Poll::Ready(Some(Ok(Frame::data(Bytes::from_owner(chunk)))))
     }
 
     fn is_end_stream(&self) -> bool {
@@ -79,19 +77,19 @@ impl<G: Guard> HttpBody for Guarded<G> {
     }
 }
 
-/// Bytes on their way through the library.
-struct Piece<G: Guard> {
+/// A chunk queued in hyper, which drops it once written.
+struct Chunk<G: Guard> {
     bytes: Bytes,
     guard: Arc<G>,
 }
 
-impl<G: Guard> AsRef<[u8]> for Piece<G> {
+impl<G: Guard> AsRef<[u8]> for Chunk<G> {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
 }
 
-impl<G: Guard> Drop for Piece<G> {
+impl<G: Guard> Drop for Chunk<G> {
     fn drop(&mut self) {
         self.guard.sent(self.bytes.len());
     }
@@ -107,13 +105,13 @@ mod tests {
 
     #[derive(Default)]
     struct Count {
-        gave: AtomicUsize,
+        queued: AtomicUsize,
         sent: AtomicUsize,
     }
 
     impl Guard for Arc<Count> {
-        fn gave(&self, bytes: usize) {
-            self.gave.fetch_add(bytes, Ordering::Relaxed);
+        fn queued(&self, bytes: usize) {
+            self.queued.fetch_add(bytes, Ordering::Relaxed);
         }
 
         fn sent(&self, bytes: usize) {
@@ -122,19 +120,19 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_guard_outlives_its_body_until_the_last_piece_is_gone() {
+    async fn a_guard_lives_until_the_last_chunk_is_dropped() {
         let count = Arc::new(Count::default());
-        let whole: Vec<u8> = (0..PIECE_BYTES * 2 + 5).map(|at| at as u8).collect();
+        let whole: Vec<u8> = (0..CHUNK_BYTES * 2 + 5).map(|at| at as u8).collect();
         let body = guarded(Body::from(whole.clone()), Arc::clone(&count));
         assert_eq!(body.size_hint().exact(), Some(whole.len() as u64));
-        let mut pieces: Vec<Bytes> =
+        let mut chunks: Vec<Bytes> =
             body.into_data_stream().map(Result::unwrap).collect::<Vec<_>>().await;
-        assert_eq!((pieces.len(), pieces.concat()), (3, whole.clone()));
-        let now = || [&count.gave, &count.sent].map(|count| count.load(Ordering::Relaxed));
+        assert_eq!((chunks.len(), chunks.concat()), (3, whole.clone()));
+        let now = || [&count.queued, &count.sent].map(|count| count.load(Ordering::Relaxed));
         assert_eq!(now(), [whole.len(), 0]);
-        let last = pieces.pop();
-        drop(pieces);
-        assert_eq!((now(), Arc::strong_count(&count)), ([whole.len(), PIECE_BYTES * 2], 2));
+        let last = chunks.pop();
+        drop(chunks);
+        assert_eq!((now(), Arc::strong_count(&count)), ([whole.len(), CHUNK_BYTES * 2], 2));
         drop(last);
         assert_eq!((now(), Arc::strong_count(&count)), ([whole.len(); 2], 1));
     }
