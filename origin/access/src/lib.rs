@@ -1,8 +1,7 @@
-//! The one seam through which every publish, play and admin entry passes.
+//! The access check for every publish, play and API request.
 //!
-//! It allows all from the node's own machine, and from elsewhere only with `[auth] open = true`; changes of
-//! the node and its cluster never from elsewhere.
-//! Not here: sessions and their limits (`sessions`), how a protocol carries a token.
+//! Local clients are allowed; remote clients need `[auth] open = true`, and can never administer
+//! the node or its cluster.
 
 pub mod request;
 
@@ -11,58 +10,56 @@ use std::net::IpAddr;
 use headwater_media::StreamName;
 use thiserror::Error;
 
-/// What somebody wants to do.
+/// What a caller wants to do.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Action {
     /// Send media under a stream's name.
     Publish,
     /// Receive a stream's media or playlists.
     Play,
-    /// See by the API how the node does.
+    /// Read the node's status through the API.
     Look,
-    /// Change the node or its cluster, end sessions of others.
+    /// Change the node or its cluster, or end other clients' sessions.
     Admin,
 }
 
-/// Who asks.
+/// The client that makes a request.
 #[derive(Clone, Copy, Debug)]
 pub struct Caller<'a> {
-    /// From where.
+    /// The connection's source address.
     pub peer: IpAddr,
-    /// The token that was shown.
+    /// The token that it presented, if any.
     pub token: Option<&'a str>,
-    /// What an address of loopback says about the caller.
+    /// Whether `peer` can be trusted to identify the request's real source.
     pub nearness: Nearness,
 }
 
 impl<'a> Caller<'a> {
-    /// One who speaks to us without anybody between.
+    /// A caller that is connected directly, without a proxy or browser.
     #[must_use]
     pub fn direct(peer: IpAddr, token: Option<&'a str>) -> Self {
         Self { peer, token, nearness: Nearness::Direct }
     }
 }
 
-/// Whether a caller is where its address says.
+/// How a request relates to the connection that carried it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Nearness {
-    /// It is.
+    /// The peer itself makes the request.
     Direct,
-    /// A proxy speaks for somebody who may be anywhere.
+    /// A proxy forwards it for a client that may be anywhere.
     Proxied,
-    /// A browser of this machine that a page from elsewhere has led here under its own name (DNS
-    /// rebinding).
+    /// Its `Host` is not a name of this machine, as in a DNS rebinding attack on a local browser.
     ForeignHost,
-    /// A page of another site asks, in a browser of this machine. Such pages may publish and play, as CORS
-    /// tells them.
+    /// Its `Origin` is another site's page. Such pages may publish and play, as CORS announces.
     ForeignPage,
 }
 
-/// Why it is not allowed.
+/// Why a request was denied.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Denied {
-    /// An operator's request from elsewhere, whether the node is open or not.
+    /// An admin request that is not direct and local. Denied on open nodes too.
     #[error(
         "only callers of the node's own machine may change it or its cluster: run the command there, and \
          reach it by 127.0.0.1 if it listens at every address"
@@ -74,31 +71,30 @@ pub enum Denied {
          set `[auth] open = true` to let everybody in"
     )]
     NotOpen {
-        /// Whose request it was.
+        /// The caller's address.
         peer: IpAddr,
-        /// `publish`, `play` or `look in`.
+        /// The action, as worded in the message.
         verb: &'static str,
     },
-    /// A proxy on this machine asks for somebody else, and the node is not open.
+    /// A local proxy forwarded the request, and the node is not open.
     #[error(
         "somebody behind a proxy may not {verb} here: this node serves callers of \
          its own machine only; set `[auth] open = true` to let everybody in"
     )]
     Proxied {
-        /// `publish`, `play` or `look in`.
+        /// The action, as worded in the message.
         verb: &'static str,
     },
-    /// The request names this node by a name that is not its machine's own, and the node is not
-    /// open.
+    /// The request's `Host` is not a name of this machine, and the node is not open.
     #[error(
         "a request for another host's name may not {verb} here: this node answers to \
          localhost, its machine's own name and loopback addresses only; set `[auth] open = true` to let everybody in"
     )]
     ForeignHost {
-        /// `publish`, `play` or `look in`.
+        /// The action, as worded in the message.
         verb: &'static str,
     },
-    /// A page of another site asks for what is the operator's to see, and the node is not open.
+    /// Another site's page tried to read the API, and the node is not open.
     #[error(
         "a page of another site may publish and play, but not look in here; set `[auth] open = true` to \
          let everybody in"
@@ -106,7 +102,7 @@ pub enum Denied {
     ForeignPage,
 }
 
-/// Decides who may do what.
+/// The node's access policy.
 #[derive(Clone, Debug)]
 pub struct Access {
     open: bool,
@@ -115,49 +111,48 @@ pub struct Access {
 }
 
 impl Access {
-    /// `open`: `[auth] open`, whether addresses other than loopback are let in.
+    /// Creates a policy. `open` is `[auth] open`: whether remote clients are allowed.
     #[must_use]
     pub fn new(open: bool) -> Self {
         Self { open, own: None, name: None }
     }
 
-    /// Takes the address that the node listens at for its machine's own, as loopback addresses are: whoever
-    /// calls from there is on this machine. Not so for a node that listens at all of them: in some containers
-    /// every caller seems to come from the container itself.
+    /// Treats the node's listen address as local, like loopback. Wildcard addresses are ignored: in
+    /// some containers every caller appears to connect from the container's own address.
     #[must_use]
     pub fn at(self, listens: IpAddr) -> Self {
         let own = Some(listens.to_canonical()).filter(|ip| !ip.is_unspecified());
         Self { own, ..self }
     }
 
-    /// Takes `host` for a name that only this machine has, as `localhost` is.
+    /// Treats `host` as a name of this machine, like `localhost`.
     #[must_use]
     pub fn named(self, host: String) -> Self {
         Self { name: Some(host).filter(|host| !host.is_empty()), ..self }
     }
 
-    /// Whether only this machine can be meant by the name. Not so for others without a dot: whoever runs the
-    /// network says what they mean.
+    /// Whether `host` can only refer to this machine. Other dotless names do not qualify, because
+    /// the network's operator controls how they resolve.
     #[must_use]
     pub fn is_own_name(&self, host: &str) -> bool {
         let host = host.trim_end_matches('.').to_ascii_lowercase();
         let own = self.name.as_deref().is_some_and(|name| {
-            // Of `box.example.org` also `box`.
+            // `box.example.org` also matches `box`.
             let short = name.split('.').next().unwrap_or(name);
             host.eq_ignore_ascii_case(name) || host.eq_ignore_ascii_case(short)
         });
         own || host == "localhost" || host.ends_with(".localhost")
     }
 
-    /// Whether only this machine has the address.
+    /// Whether `address` belongs to this machine.
     #[must_use]
     pub fn is_own(&self, address: IpAddr) -> bool {
-        // An IPv4 peer of a dual-stack socket comes as ::ffff:127.0.0.1.
+        // An IPv4 peer of a dual-stack socket appears as ::ffff:127.0.0.1.
         let address = address.to_canonical();
         address.is_loopback() || self.own == Some(address)
     }
 
-    /// Whether everybody is let in.
+    /// Whether remote clients are allowed.
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.open
@@ -166,7 +161,7 @@ impl Access {
     /// Whether `caller` may take `action` on `stream`.
     ///
     /// # Errors
-    /// Says what to do about it.
+    /// The reason for the denial, with its remedy.
     pub fn check(
         &self,
         caller: Caller<'_>,
@@ -178,7 +173,7 @@ impl Access {
             Action::Play => "play",
             Action::Look => "look in",
             Action::Admin => {
-                // Whoever may watch an open node must not get its cluster with it.
+                // Opening a node to viewers must not give them control of its cluster.
                 let near = caller.nearness == Nearness::Direct;
                 let local = near && self.is_own(caller.peer);
                 return if local { Ok(()) } else { Err(Denied::NotOperator) };

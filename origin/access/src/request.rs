@@ -1,4 +1,4 @@
-//! Reads from an HTTP request what the access check needs.
+//! Extracts what the access check needs from an HTTP request.
 
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -9,7 +9,7 @@ use http::{HeaderMap, Uri};
 
 use crate::{Access, Nearness};
 
-/// Whether a request comes from where its connection does; `access` knows the machine's own addresses.
+/// Classifies a request by its proxy, `Host` and `Origin` headers.
 pub fn nearness(headers: &HeaderMap, uri: &Uri, access: &Access) -> Nearness {
     if FORWARDED.iter().any(|name| headers.contains_key(*name)) {
         return Nearness::Proxied;
@@ -23,19 +23,19 @@ pub fn nearness(headers: &HeaderMap, uri: &Uri, access: &Access) -> Nearness {
     }
 }
 
-/// Whether a browser asks for a page of this machine. Any page that its user opens can ask.
+/// Whether `origin` is a page on this machine. Any page open in a local browser can send requests.
 fn is_near(origin: &HeaderValue, access: &Access) -> bool {
     let origin = origin.to_str().ok().and_then(|text| text.parse::<Uri>().ok());
-    // Sandboxed pages are of nowhere: `null`.
+    // Sandboxed pages send `null`.
     let page = origin.as_ref().filter(|origin| origin.scheme().is_some());
     page.and_then(Uri::host).is_some_and(|host| of_this_machine(host, access))
 }
 
-/// Headers by which proxies say for whom they speak.
+/// Headers that reveal a proxy.
 const FORWARDED: [&str; 6] =
     ["forwarded", "x-forwarded-for", "x-forwarded-host", "x-forwarded-proto", "x-real-ip", "via"];
 
-/// Whether only this machine can be meant by `host`.
+/// Whether `host` can only refer to this machine.
 fn of_this_machine(host: &str, access: &Access) -> bool {
     let bare = host.trim_start_matches('[').trim_end_matches(']');
     match bare.parse::<IpAddr>() {
@@ -50,7 +50,7 @@ pub fn bearer(headers: &HeaderMap) -> Option<&str> {
     scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
 }
 
-/// Decodes `%XX`; what is not UTF-8 afterwards is replaced.
+/// Decodes `%XX` escapes, replacing invalid UTF-8.
 pub fn percent_decoded(text: &str) -> Cow<'_, str> {
     if !text.contains('%') {
         return Cow::Borrowed(text);

@@ -1,4 +1,4 @@
-//! Old public items that the node no longer uses.
+//! Old names of public items, and items that the node no longer uses.
 
 use headwater_media::TrackName;
 
@@ -7,7 +7,7 @@ use crate::packager::playlist::Report;
 use crate::packager::snapshot::Snapshot;
 
 impl StreamRenditions {
-    /// Where every rendition but `name` is.
+    /// The rendition reports of every rendition except `name`.
     #[deprecated(note = "use `siblings`")]
     #[must_use]
     pub fn reports_without(&self, name: &TrackName) -> Vec<Report> {
@@ -16,7 +16,7 @@ impl StreamRenditions {
 }
 
 impl Snapshot {
-    /// The next part of segment `msn`, or of the one after the newest; none where that is whole.
+    /// The index of the next part of segment `msn`; `None` if that segment is complete.
     #[deprecated(note = "`reload` without a part waits for the whole segment")]
     #[must_use]
     pub fn next_part(&self, msn: u64) -> Option<u64> {

@@ -1,5 +1,3 @@
-//! Makes further tracks of a broadcast's own, for outputs that cannot carry those.
-//!
-//! Not here: which output wants what (`http`), video (an issue of its own).
+//! Transcodes a broadcast's audio for outputs that cannot carry the published codec.
 
 pub mod audio;

@@ -1,34 +1,31 @@
-//! How many players follow a stream by its playlists, estimated from what they take: whoever
-//! follows a live stream takes one second of it a second.
-//!
-//! Not here: who they are (playlists' addresses bear no session, and many may share an address).
+//! Estimates the number of HLS viewers from the media time that playlists deliver: a live viewer
+//! consumes one second per second. URLs carry no session, and viewers may share an IP address.
 
 use std::time::Instant;
 
 use super::snapshot::Snapshot;
 
-/// Seconds that are remembered.
+/// Seconds of history kept.
 const MEMORY_S: u64 = 32;
-/// Seconds that are looked back on: several parts of the longest, and a few reloads of a player
-/// that asks once a target duration.
+/// Averaging window in seconds: covers several of the longest parts, and a few reloads of a player
+/// that polls once per target duration.
 const LOOK_BACK_S_MIN: u64 = 6;
 const LOOK_BACK_S_MAX: u64 = MEMORY_S - 2;
-/// What is assumed while the target duration is not known, in seconds.
+/// Target duration assumed until the real one is known, in seconds.
 const TARGET_GUESS_S: u32 = 2;
-/// One request counts for so many target durations at most: a player that was away that long
-/// starts anew.
+/// Maximum weight of one request, in target durations: a player that is further behind restarts.
 const TARGETS_MAX: i64 = 3;
 
-/// What the players of one stream took lately.
+/// The media time recently served to one stream's players.
 #[derive(Debug)]
 pub struct Audience {
     began: Instant,
-    /// Second since `began`, and media time taken in it in microseconds.
+    /// Ring of (second since `began`, microseconds of media served in it).
     seconds: [(u64, i64); MEMORY_S as usize],
 }
 
 impl Audience {
-    /// Nobody yet.
+    /// An estimate with no viewers.
     #[must_use]
     pub fn new(now: Instant) -> Self {
         Self { began: now, seconds: [(0, 0); MEMORY_S as usize] }
@@ -38,7 +35,7 @@ impl Audience {
         now.saturating_duration_since(self.began).as_secs()
     }
 
-    /// Somebody took `micros` of media time.
+    /// Records that `micros` of media time were served.
     pub fn note(&mut self, now: Instant, micros: i64) {
         let second = self.second(now);
         let at = usize::try_from(second % MEMORY_S).unwrap_or(0);
@@ -50,13 +47,13 @@ impl Audience {
         }
     }
 
-    /// Players that follow the stream, whose target duration is `target_s`.
+    /// The estimated number of viewers. `target_s` is the stream's target duration.
     #[must_use]
     pub fn viewers(&self, now: Instant, target_s: Option<u32>) -> usize {
         let target = u64::from(target_s.unwrap_or(TARGET_GUESS_S));
         let span = (target * 3).clamp(LOOK_BACK_S_MIN, LOOK_BACK_S_MAX);
         let second = self.second(now);
-        // Whole seconds for the count; the one that runs shows whoever has just come.
+        // Average over whole seconds; the current second only reveals a first viewer early.
         let taken = |from: u64, to: u64| -> i64 {
             let within = |(at, _): &&(u64, i64)| (from..to).contains(at);
             self.seconds.iter().filter(within).fold(0, |sum, (_, m)| sum.saturating_add(*m))
@@ -67,9 +64,9 @@ impl Audience {
     }
 }
 
-/// The media time, in microseconds, by which a playlist is ahead of what its reader has: of what
-/// was asked for with `_HLS_msn` and `_HLS_part` on. Who asks for nothing in particular reads the
-/// playlist about once a target duration.
+/// The media time in microseconds that a playlist adds for its client: everything from `_HLS_msn`
+/// and `_HLS_part` onward. A client without directives is assumed to reload once per target
+/// duration.
 #[must_use]
 pub fn taken_micros(snapshot: &Snapshot, msn: Option<u64>, part: Option<u64>) -> i64 {
     let target_s = snapshot.target_duration_s.unwrap_or(TARGET_GUESS_S);
@@ -94,7 +91,7 @@ mod tests {
 
     use super::*;
 
-    /// `players` take a part of `part_ms` each time one is born, for `seconds`.
+    /// Simulates `players` that each fetch every part of `part_ms`, for `seconds`.
     fn follow(audience: &mut Audience, began: Instant, players: u32, part_ms: u64, seconds: u64) {
         for part in 0..seconds * 1_000 / part_ms {
             let now = began + Duration::from_millis(part * part_ms + 3);

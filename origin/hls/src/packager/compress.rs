@@ -1,6 +1,4 @@
-//! Playlists compressed for HTTP: each encoding at most once for each playlist.
-//!
-//! Not here: which encoding a client gets (`http::hls`).
+//! Compresses playlists for HTTP, at most once per playlist and encoding.
 
 use std::io::Write as _;
 use std::sync::{Arc, OnceLock};
@@ -11,7 +9,7 @@ use parking_lot::Mutex;
 /// A content coding.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Encoding {
-    /// None.
+    /// Uncompressed.
     Identity,
     /// RFC 1952.
     Gzip,
@@ -31,14 +29,14 @@ impl Encoding {
     }
 }
 
-/// Playlists are a few KiB of repeating text that lives for one part: level 2 takes a third of level 5's time,
-/// and an eighth more bytes.
+/// A playlist is a few KiB of repetitive text and lives for one part. Level 2 takes a third of
+/// level 5's time for an eighth more bytes.
 const BROTLI_QUALITY: i32 = 2;
 const GZIP_LEVEL: u32 = 1;
-/// 64 KiB, more than any playlist; the window is memory while encoding.
+/// 64 KiB, larger than any playlist. The encoder allocates the whole window.
 const BROTLI_WINDOW_BITS: i32 = 16;
 
-/// A text with its compressed forms, made when first asked for and then shared.
+/// A text and its compressed forms, each computed on first use and then shared.
 #[derive(Debug, Default)]
 pub(super) struct Compressed {
     plain: OnceLock<Option<Bytes>>,
@@ -47,8 +45,8 @@ pub(super) struct Compressed {
 }
 
 impl Compressed {
-    /// The text in `encoding`, with the encoding it really has: compression that fails or gains
-    /// nothing gives way to the plain text. None where `make` gives none; `make` is called once.
+    /// Returns the text and its actual encoding, which is identity if compression fails. `make` is
+    /// called once; if it returns `None`, so does this.
     pub(super) fn get(
         &self,
         encoding: Encoding,
@@ -68,12 +66,12 @@ impl Compressed {
     }
 }
 
-/// The text that was asked for last: whoever gets the same, gets the same compressed bytes.
+/// Caches the compressed forms of the most recent text.
 #[derive(Debug, Default)]
 pub(super) struct Latest(Mutex<Option<Arc<(Bytes, Compressed)>>>);
 
 impl Latest {
-    /// `text` in `encoding`, with the encoding it really has.
+    /// Returns `text` compressed, and its actual encoding.
     pub(super) fn get(&self, text: String, encoding: Encoding) -> (Bytes, Encoding) {
         let shared = {
             let mut latest = self.0.lock();

@@ -1,11 +1,9 @@
 //! The packager: turns the tracks of a broadcast into LL-HLS renditions.
 //!
-//! `parts` cuts groups into parts, `window` keeps segments, `snapshot` answers what is there,
-//! `playlist` and `multivariant` write it down: all pure functions of the frames. `rendition` and
-//! `stream` drive them, one task a track, started with the stream so that the first viewer finds
-//! a history.
-//!
-//! Not here: HTTP (`http::hls`), the boxes of a fragment (`headwater_media::fmp4`).
+//! `parts` cuts groups into parts, `window` retains segments, `snapshot` answers lookups, and
+//! `playlist` and `multivariant` render text: all pure functions of the frames. `rendition` and
+//! `stream` drive them with one task per track, started with the stream so that the first viewer
+//! finds a full playlist.
 
 mod audience;
 mod compress;

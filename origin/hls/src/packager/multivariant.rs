@@ -1,8 +1,7 @@
-//! Writes the multivariant playlist: one variant for each size of the picture and audio codec.
+//! Renders the multivariant playlist: one variant per video resolution and audio codec.
 //!
-//! A player takes the first variant that it can play, so AAC, which every player has, comes
-//! before Opus. It changes from one variant to another as its link allows: so further cameras, which
-//! show something else, are not listed. Not here: which renditions exist and when they are ready (`stream`).
+//! Players pick the first variant they support, so AAC precedes Opus. They switch variants by
+//! bandwidth, so additional cameras, which show other content, are not listed.
 
 use std::fmt::Write as _;
 
@@ -11,16 +10,16 @@ use headwater_media::{Broadcast, Codec, Language, Track, TrackName};
 
 use super::snapshot::Snapshot;
 
-/// `[hls] audio`: in which codecs a stream's sound is offered, whatever it was published in.
+/// `[hls] audio`: the codecs in which audio is offered, regardless of the published codec.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum AudioChoice {
-    /// Opus alone: the better codec at low rates; not every player has it.
+    /// Opus only: better at low bitrates, but not supported by every player.
     Opus,
-    /// AAC alone, which every player has.
+    /// AAC only, which every player supports.
     #[default]
     Aac,
-    /// Each video rendition once with AAC and once with Opus. Players that cannot switch codecs, such as
-    /// Chromium's own, do not play that.
+    /// Each video rendition once with AAC and once with Opus. Fails in players that cannot switch
+    /// codecs, such as Chromium's native player.
     Both,
 }
 
@@ -36,18 +35,18 @@ impl AudioChoice {
     }
 }
 
-/// A rendition as the multivariant playlist sees it.
+/// A rendition's attributes in the multivariant playlist.
 #[derive(Clone, Debug)]
 pub struct Entry {
-    /// Its name.
+    /// The track name.
     pub name: TrackName,
-    /// Its codec.
+    /// The codec.
     pub codec: Codec,
-    /// `BANDWIDTH`, bits a second.
+    /// `BANDWIDTH`, in bits per second.
     pub peak: u64,
-    /// `AVERAGE-BANDWIDTH`, bits a second.
+    /// `AVERAGE-BANDWIDTH`, in bits per second.
     pub average: u64,
-    /// Frames a second.
+    /// Frames per second.
     pub frame_rate: Option<f64>,
     /// The language of audio.
     pub language: Option<Language>,
@@ -55,14 +54,13 @@ pub struct Entry {
     pub range: VideoRange,
 }
 
-/// What a video rendition is taken for before it has been measured, bits a second.
+/// Bitrate assumed for video until it is measured, in bits per second.
 const VIDEO_FLOOR: u64 = 100_000;
 /// The same for audio.
 const AUDIO_FLOOR: u64 = 16_000;
 
 impl Entry {
-    /// The rendition `name` as `snapshot` shows it; none before its first group, and none where
-    /// HLS cannot carry its codec.
+    /// Describes a rendition. `None` before its first group, or if HLS cannot carry its codec.
     #[must_use]
     pub fn of(name: &TrackName, snapshot: &Snapshot) -> Option<Self> {
         if snapshot.unsupported.is_some() || !snapshot.is_ready() {
@@ -85,7 +83,7 @@ impl Entry {
         })
     }
 
-    /// With what `broadcast` says of its track, or of the one that its audio is made of.
+    /// Adds the labels of the entry's track, or of the source track of transcoded audio.
     #[must_use]
     pub fn labelled(self, broadcast: &Broadcast) -> Self {
         let track = broadcast.track(&self.name);
@@ -100,18 +98,17 @@ impl Entry {
     }
 }
 
-/// The multivariant playlist of `entries`; none where nothing is left to list.
+/// Renders the multivariant playlist; `None` if there is nothing to list.
 #[must_use]
 pub fn render(entries: &[Entry], audio: AudioChoice) -> Option<String> {
     let (sound, pictures): (Vec<&Entry>, Vec<&Entry>) = entries.iter().partition(|e| e.is_audio());
     let chosen: Vec<&Entry> = sound.iter().copied().filter(|e| audio.lists(&e.codec)).collect();
-    // Where the codec asked for is not there (nothing transcodes), the sound that is there is
-    // better than none.
+    // If the configured codec is unavailable (no transcode), list the audio that exists.
     let sound = if chosen.is_empty() { sound } else { chosen };
     let groups = groups(&sound);
     let mut out = String::from("#EXTM3U\n#EXT-X-VERSION:9\n");
     if pictures.is_empty() {
-        // Players change between variants as the line allows: another language is no variant.
+        // Players switch variants by bandwidth, so other languages must not be variants.
         for entry in groups.iter().filter_map(|(_, members)| members.first()) {
             variant(&mut out, entry, None, None);
         }
@@ -124,8 +121,8 @@ pub fn render(entries: &[Entry], audio: AudioChoice) -> Option<String> {
     }
     let shown = pictures.first().map(|main| main.name.source_name());
     let sizes = || pictures.iter().filter(|entry| Some(entry.name.source_name()) == shown);
-    // It is the most that a variant has, so that all sizes can say the same: hls.js goes up to none that has
-    // less than the one it plays, be it by a frame that was dropped while it was measured.
+    // All variants declare the highest frame rate. hls.js never switches up to a lower frame rate,
+    // even if the difference is one frame dropped during measurement.
     let rate = sizes().filter_map(|entry| entry.frame_rate).reduce(f64::max);
     for entry in sizes() {
         if groups.is_empty() {
@@ -140,13 +137,14 @@ pub fn render(entries: &[Entry], audio: AudioChoice) -> Option<String> {
 
 type Group<'a> = (&'static str, Vec<&'a Entry>);
 
-/// Audio renditions by codec, AAC first. All groups have the same members (RFC 8216 §4.3.4.1.1): Opus, which
-/// fewer players know, is left out where a language is there as AAC alone.
+/// Groups audio renditions by codec, AAC first. All groups must have the same members (RFC 8216
+/// §4.3.4.1.1), so Opus, which fewer players support, is omitted if a language exists only as AAC.
 fn groups<'a>(sound: &[&'a Entry]) -> Vec<Group<'a>> {
     let of = |codec: &'static str| {
         let mut members: Vec<&Entry> = Vec::new();
         for entry in sound.iter().copied().filter(|entry| entry.codec.name() == codec) {
-            // A publisher who came back in another codec brings what was made of its sound until then.
+            // After a publisher changes codec, the source and an earlier transcode share a codec.
+            // Prefer the source, which has the shorter name.
             match members.iter_mut().find(|known| heard_as(known, codec) == heard_as(entry, codec))
             {
                 Some(known) if known.name.as_str().len() > entry.name.as_str().len() => {
@@ -164,7 +162,7 @@ fn groups<'a>(sound: &[&'a Entry]) -> Vec<Group<'a>> {
     listed.into_iter().flatten().filter(|(_, members)| !members.is_empty()).collect()
 }
 
-/// The name of what is heard, whatever codec it is in.
+/// The track name without its codec suffix.
 fn heard_as<'a>(entry: &'a Entry, codec: &str) -> &'a str {
     let full = entry.name.as_str();
     full.strip_suffix(codec).and_then(|it| it.strip_suffix('-')).unwrap_or(full)
@@ -172,7 +170,7 @@ fn heard_as<'a>(entry: &'a Entry, codec: &str) -> &'a str {
 
 fn media(out: &mut String, group: &str, entry: &Entry, default: bool) {
     let yes = if default { "YES" } else { "NO" };
-    // The same sound has the same name in each group (RFC 8216 §4.3.4.1.1): it is there once a codec.
+    // The same content has the same `NAME` in every group (RFC 8216 §4.3.4.1.1).
     let name = heard_as(entry, group);
     let _ = write!(
         out,
@@ -210,7 +208,7 @@ fn variant(out: &mut String, entry: &Entry, rate: Option<f64>, group: Option<&Gr
             let _ = write!(out, ",FRAME-RATE={rate:.3}");
         }
     }
-    // Without it Apple's players take a picture for standard range, and refuse it.
+    // Without it, Apple's players assume SDR and reject HDR video.
     if let Some(range) = entry.range.hls_name() {
         let _ = write!(out, ",VIDEO-RANGE={range}");
     }
@@ -240,7 +238,7 @@ mod tests {
         assert_eq!(addresses, ["-/video/index.m3u8", "-/video-360p/index.m3u8"], "{text}");
     }
 
-    /// The sound that is listed by codec, each as it is called and named.
+    /// The `GROUP-ID` and `NAME` of each audio rendition listed for `tracks`.
     fn sound(tracks: &[&str]) -> Vec<String> {
         let codec = |name: &str| if name.ends_with("aac") { aac() } else { opus() };
         let mut entries: Vec<_> = tracks.iter().map(|name| entry(name, codec(name))).collect();
@@ -270,7 +268,7 @@ mod tests {
     #[test]
     fn both_codecs_are_listed_where_both_have_every_language_and_else_aac() {
         assert_eq!(sound(&["audio", "audio-aac"]), ["aac audio", "opus audio"]);
-        // Opus of the publisher, and what was made of the AAC that he sent before.
+        // The publisher's Opus, and the transcode of the AAC that it sent earlier.
         assert_eq!(sound(&["audio", "audio-aac", "audio-opus"]), ["aac audio", "opus audio"]);
         let both = ["aac audio", "opus audio", "opus audio-2"];
         assert_eq!(

@@ -1,8 +1,6 @@
-//! Cuts a track's groups into parts. A pure function of the frames: where parts end follows from
-//! the frames' durations and the track's [`PartPlan`](headwater_media::PartPlan) alone, never from
-//! when they came, so every node makes the same parts of the same bytes.
-//!
-//! Not here: what a playlist lists (`window`).
+//! Cuts a track's groups into parts. Boundaries depend only on frame durations and the track's
+//! [`PartPlan`](headwater_media::PartPlan), never on arrival times, so all nodes produce identical
+//! parts.
 
 use headwater_media::fmp4::{Fmp4Error, fragment};
 pub use headwater_media::handover::frames_in_parts;
@@ -10,18 +8,18 @@ use headwater_media::{Frame, GroupHeader, GroupSeq, Item, MediaDuration, PartCou
 
 use super::rope::Rope;
 
-/// `mfhd` sequence numbers leave this many bits for a part's index in its group. A group with
-/// more parts shares its last number, which no reader minds: parts are told apart by name.
+/// Bits of the `mfhd` sequence number that hold the part index. Further parts reuse the last
+/// number, which is harmless: players identify parts by URL.
 const SEQUENCE_PART_BITS: u32 = 10;
 
 /// A part: a CMAF chunk of one or more whole frames.
 #[derive(Clone, Debug)]
 pub struct Part {
-    /// Its place in the group, from 0.
+    /// Index within the group, from 0.
     pub index: u32,
-    /// Its length on the decoding timeline.
+    /// Duration on the decode timeline.
     pub duration: MediaDuration,
-    /// How many frames it holds.
+    /// Number of frames.
     pub frames: u32,
     /// How long after its decoding time the first frame is shown.
     pub lead: MediaDuration,
@@ -31,25 +29,25 @@ pub struct Part {
     pub data: Rope,
 }
 
-/// What the cutter found, in order.
+/// An event from the [`Cutter`].
 #[derive(Debug)]
 pub enum Cut {
     /// A segment begins.
     Begin(GroupHeader),
-    /// The next part of it is complete.
+    /// The segment's next part is complete.
     Part(Part),
-    /// It is complete and this long, from its first frame's `dts` to its last frame's end.
+    /// The segment is complete, with its duration from the first frame's `dts` to the last frame's
+    /// end.
     End(MediaDuration),
-    /// It breaks off here, although it has more frames elsewhere.
+    /// The segment is truncated: its frames on this node differ from those on others.
     Torn,
-    /// The frames of what should be the next part cannot be written; they are left out.
+    /// The next part cannot be muxed; its frames are dropped.
     Broken(Fmp4Error),
     /// The track has ended.
     TrackEnd,
 }
 
-/// The `mfhd` sequence number of a part: a function of its name, rising within a group and from
-/// group to group (modulo 2^32).
+/// The `mfhd` sequence number of a part. Increases within and across groups (modulo 2^32).
 #[must_use]
 pub fn sequence_number(group: GroupSeq, part: u32) -> u32 {
     let part = part.min((1 << SEQUENCE_PART_BITS) - 1);
@@ -67,14 +65,14 @@ pub struct Cutter {
 struct Open {
     header: GroupHeader,
     next_part: u32,
-    /// Frames in parts.
+    /// Number of frames already emitted in parts.
     cut: u32,
     pending: Vec<Frame>,
     count: PartCount,
 }
 
 impl Cutter {
-    /// Takes what a cursor met and tells what follows from it.
+    /// Processes the track's next item and emits the resulting events.
     pub fn push(&mut self, item: &Item, mut emit: impl FnMut(Cut)) {
         match item {
             Item::Group { group, .. } => {
@@ -90,8 +88,8 @@ impl Cutter {
             }
             Item::GroupEnd(group) => {
                 if let Some(mut open) = self.open.take() {
-                    // What is pending may be a part's beginning only; or a part has gone out that
-                    // has more frames than the group turned out to have.
+                    // Truncated if the pending frames may be only the start of a part, or if an
+                    // emitted part has frames beyond the group's final length.
                     let frames = group.final_len().unwrap_or(u32::MAX);
                     if group.is_incomplete() || !open.keep(frames) {
                         return emit(Cut::Torn);
@@ -107,8 +105,7 @@ impl Cutter {
 
 impl Open {
     fn append(&mut self, frame: &Frame, emit: &mut impl FnMut(Cut)) {
-        // A jump of the timeline begins a part. The publisher keeps to that; a fragment could
-        // not be written otherwise.
+        // A timeline jump starts a new part, because a fragment's frames must be contiguous.
         let ends = self.count.add(&self.header.config.parts, frame);
         if ends.before {
             self.cut(emit);
@@ -120,7 +117,8 @@ impl Open {
         }
     }
 
-    /// Leaves out what came beyond the group's first `frames`. False if that is in a part already.
+    /// Drops pending frames beyond the group's first `frames`. Returns false if some were already
+    /// emitted.
     fn keep(&mut self, frames: u32) -> bool {
         let Some(rest) = frames.checked_sub(self.cut) else { return false };
         self.pending.truncate(usize::try_from(rest).unwrap_or(usize::MAX));

@@ -1,60 +1,58 @@
-//! Writes a media playlist (RFC 8216bis, low-latency profile). A pure function of a snapshot,
-//! and of where the other renditions are.
-//!
-//! Not here: compression, waiting (`rendition`), the multivariant playlist (`multivariant`).
+//! Renders a media playlist (RFC 8216bis, low-latency profile) from a snapshot and the positions of
+//! the other renditions.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
 
 use super::snapshot::{Segment, Snapshot};
 
-/// With this every playlist begins.
+/// The first line of every playlist.
 pub const FIRST_LINE: &str = "#EXTM3U\n";
-/// `PART-HOLD-BACK` in parts: the least that RFC 8216bis recommends.
+/// `PART-HOLD-BACK` in parts: the minimum that RFC 8216bis recommends.
 const HOLD_BACK_PARTS: i64 = 3;
-/// Parts are as long as whole frames make them: so much shorter at most than those of other renditions.
+/// Maximum difference between the part targets of renditions, caused by rounding to whole frames.
 const PART_STEP_MICROS: i64 = 50_000;
 
-/// How far behind the newest part players begin, where the longest part is so long. `EXT-X-SERVER-CONTROL` is the
-/// same in all playlists of a stream (RFC 8216bis, 6.2.4), so the parts' small differences are rounded away.
+/// `PART-HOLD-BACK` for the longest `part_target` of a stream. Rounded up, because
+/// `EXT-X-SERVER-CONTROL` must be identical in all its playlists (RFC 8216bis, 6.2.4).
 #[must_use]
 pub fn hold_back_micros(part_target: i64) -> i64 {
     let steps = (part_target + PART_STEP_MICROS - 1) / PART_STEP_MICROS;
     HOLD_BACK_PARTS * steps * PART_STEP_MICROS
 }
-/// `CAN-SKIP-UNTIL` in target durations: the least that RFC 8216bis allows.
+/// `CAN-SKIP-UNTIL` in target durations: the minimum that RFC 8216bis allows.
 const SKIP_UNTIL_TARGETS: i64 = 6;
-/// Parts are listed for segments that reach into this many target durations before the end.
+/// Parts are listed for segments within this many target durations of the live edge.
 const PARTS_LISTED_TARGETS: i64 = 3;
 
-/// Where another rendition is: `EXT-X-RENDITION-REPORT`.
+/// The position of another rendition: `EXT-X-RENDITION-REPORT`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
-    /// Its name.
+    /// The rendition's name.
     pub rendition: String,
     /// Its newest segment.
     pub last_msn: u64,
-    /// The newest part of that; none where the segment has none.
+    /// The newest part of that segment, if it has any.
     pub last_part: Option<u64>,
 }
 
-/// What a playlist says of the stream's other renditions.
+/// What a playlist needs to know about the stream's other renditions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Siblings {
-    /// Where each of them is.
+    /// Their positions.
     pub reports: Vec<Report>,
-    /// The longest part target of all, in microseconds.
+    /// The longest part target of all renditions, in microseconds.
     pub part_target_micros: i64,
 }
 
-/// How many segments a delta update of `snapshot` leaves out; none where it would leave out none.
+/// The number of segments that a delta update skips; `None` instead of zero.
 #[must_use]
 pub fn skippable(snapshot: &Snapshot) -> Option<usize> {
-    // What has ended is given whole (RFC 8216bis, 6.2.5.1).
+    // An ended playlist is always sent in full (RFC 8216bis, 6.2.5.1).
     let offers = snapshot.offers_delta && !snapshot.ended;
     let target = snapshot.target_duration_s.filter(|_| offers)?;
     let until = i64::from(target) * SKIP_UNTIL_TARGETS * 1_000_000;
-    // What is not whole yet may not count (RFC 8216bis, 4.4.3.8).
+    // Only complete segments count (RFC 8216bis, 4.4.3.8).
     let whole = || snapshot.listed().iter().filter(|segment| snapshot.lists_whole(segment));
     let mut left: i64 = whole().map(|segment| segment.micros()).sum();
     let mut skipped = 0usize;
@@ -74,14 +72,14 @@ impl From<Vec<Report>> for Siblings {
     }
 }
 
-/// The playlist of a rendition whose parts are the longest; with `skip`, a delta update that leaves out so many
-/// segments. None while the snapshot is not ready.
+/// Renders a media playlist, or a delta update that omits `skip` segments. The hold-back is based
+/// on this rendition's part target. `None` until the snapshot is ready.
 #[must_use]
 pub fn render(snapshot: &Snapshot, skip: Option<usize>, reports: &[Report]) -> Option<String> {
     render_among(snapshot, skip, &reports.to_vec().into())
 }
 
-/// The playlist of a rendition among its siblings; see [`render`].
+/// Like [`render`], with the hold-back based on the longest part target of all renditions.
 #[must_use]
 pub fn render_among(
     snapshot: &Snapshot,
@@ -101,7 +99,7 @@ pub fn render_among(
         from_end -= segment.micros();
         let with_parts = from_end < PARTS_LISTED_TARGETS * target * 1_000_000;
         if skip.is_none_or(|skipped| at >= skipped) {
-            // Shaka (5.3) takes no init section from what was skipped.
+            // Shaka 5.3 does not carry the init section over from skipped segments.
             let with_map = skip == Some(at);
             write_segment(&mut out, segment, before, (with_map, with_parts));
             if snapshot.lists_whole(segment) {
@@ -134,8 +132,8 @@ pub fn render_among(
 }
 
 fn header(out: &mut String, snapshot: &Snapshot, target: i64, siblings: &Siblings) {
-    // In whole milliseconds, so that sound which goes on at another clock rate keeps it: Apple's players stop
-    // for good when it changes.
+    // Rounded up to milliseconds, so that it survives a change of audio clock rate: Apple's players
+    // stop permanently when it changes.
     let part_target = snapshot.part_target_micros().max(0).unsigned_abs().div_ceil(1_000);
     let part_target = i64::try_from(part_target * 1_000).unwrap_or(i64::MAX);
     line(out, format_args!("{FIRST_LINE}#EXT-X-VERSION:9\n#EXT-X-TARGETDURATION:{target}"));
@@ -143,7 +141,7 @@ fn header(out: &mut String, snapshot: &Snapshot, target: i64, siblings: &Sibling
     if snapshot.offers_delta {
         let _ = write!(out, ",CAN-SKIP-UNTIL={}", Seconds(target * SKIP_UNTIL_TARGETS * 1_000_000));
     }
-    // A microsecond over, since clients compute three parts in floating point.
+    // Add a microsecond, because clients compute three part targets in floating point.
     let longest = part_target.max(siblings.part_target_micros);
     let hold_back = Seconds(hold_back_micros(longest) + 1);
     line(out, format_args!(",PART-HOLD-BACK={hold_back}"));
@@ -167,7 +165,7 @@ fn write_segment(
         return;
     }
     if let Some(before) = before {
-        // As many tags as the number rose by, so that players that count them agree with it.
+        // One tag per increment, so that players that count tags get the same number.
         for _ in before.discontinuity.0..segment.discontinuity.0 {
             line(out, format_args!("#EXT-X-DISCONTINUITY"));
         }
@@ -182,7 +180,7 @@ fn write_segment(
         let longest = config.parts.target(config.rate).micros();
         for part in &segment.parts {
             let independent = if part.independent { ",INDEPENDENT=YES" } else { "" };
-            // One whose picture fills a pause is longer; Apple's players refuse a playlist that says so.
+            // A part whose frame fills a pause exceeds the target, which Apple's players reject.
             let (duration, index) = (Seconds(part.duration.micros().min(longest)), part.index);
             line(
                 out,
@@ -195,7 +193,7 @@ fn write_segment(
     }
 }
 
-/// What a segment has once it is listed as a whole.
+/// Writes the tags of a complete segment.
 fn write_whole(out: &mut String, segment: &Segment) {
     if segment.is_gap() {
         line(out, format_args!("#EXT-X-GAP"));
@@ -204,12 +202,12 @@ fn write_whole(out: &mut String, segment: &Segment) {
 }
 
 fn line(out: &mut String, text: std::fmt::Arguments<'_>) {
-    // Writing to a string does not fail.
+    // Writing to a `String` cannot fail.
     let _ = out.write_fmt(text);
     out.push('\n');
 }
 
-/// Microseconds written as decimal seconds.
+/// Microseconds, displayed as decimal seconds.
 struct Seconds(i64);
 
 impl std::fmt::Display for Seconds {

@@ -1,36 +1,33 @@
-//! Bit rates and the frame rate of a rendition, measured, for the multivariant playlist.
-//!
-//! Not here: how they are written down (`multivariant`).
+//! Measures a rendition's bitrate and frame rate for the multivariant playlist.
 
 use super::snapshot::{Segment, SegmentState};
 
-/// Before a segment is complete, its parts so far stand for it, times this: a group begins with
-/// its keyframe, which makes that an upper estimate, but the picture may still be about to move.
+/// Factor on the bitrate of the first, incomplete segment. Its keyframe already inflates the
+/// estimate, but motion may increase later.
 const ESTIMATE_FACTOR: f64 = 1.5;
-/// What is declared lies this much above what was measured: `BANDWIDTH` is a promise about
-/// segments to come.
+/// Factor on the measured peak: `BANDWIDTH` must also cover future segments.
 const PEAK_HEADROOM: f64 = 1.1;
-/// Shorter stretches say nothing about a bit rate.
+/// Shorter segments give no meaningful bitrate.
 const MEASURE_MICROS_MIN: i64 = 500_000;
 
-/// After so long a new stretch begins, and the one before the last is forgotten: a stream changes in the course
-/// of a day. Peaks are remembered for longer: a picture that stands still for minutes moves again.
+/// Length of a measurement period; the last two are kept, because streams change over a day. Peaks
+/// are kept longer, because video may be static for minutes.
 const STRETCH_MICROS: i64 = 60_000_000;
 const PEAK_STRETCH_MICROS: i64 = 3_600_000_000;
 
 /// Measured rates of one rendition.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Rates {
-    /// The newest stretch, and the one before.
+    /// The current period and the previous one.
     stretches: [Stretch; 2],
-    /// The same of peaks, and how long the newest is.
+    /// Peak bitrates of the current and the previous peak period.
     peaks: [f64; 2],
     peak_micros: i64,
     estimate: f64,
     frame_rate: Option<f64>,
 }
 
-/// Some segments in a row.
+/// Totals over consecutive segments.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct Stretch {
     bytes: u64,
@@ -38,7 +35,7 @@ struct Stretch {
 }
 
 impl Rates {
-    /// Counts a complete segment in.
+    /// Records a complete segment.
     pub fn complete(&mut self, segment: &Segment) {
         let SegmentState::Complete(duration) = segment.state else { return };
         let (bytes, micros) = (segment.bytes(), duration.micros());
@@ -69,7 +66,7 @@ impl Rates {
         }
     }
 
-    /// Looks at the first segment while it grows.
+    /// Updates the initial estimate from a segment that is still open.
     pub fn growing(&mut self, segment: &Segment) {
         let micros = segment.micros();
         if self.highest() == 0.0 && micros > 0 {
@@ -81,14 +78,15 @@ impl Rates {
         self.peaks[0].max(self.peaks[1])
     }
 
-    /// `BANDWIDTH`: the highest bit rate of a segment in the last hour or two, in bits a second; never below `floor`.
+    /// `BANDWIDTH`: the highest segment bitrate of the last one to two hours, in bits per second,
+    /// and at least `floor`.
     #[must_use]
     pub fn peak(&self, floor: u64) -> u64 {
         let peak = if self.highest() > 0.0 { self.highest() } else { self.estimate };
         ((peak * PEAK_HEADROOM).ceil() as u64).max(floor)
     }
 
-    /// `AVERAGE-BANDWIDTH`, in bits a second.
+    /// `AVERAGE-BANDWIDTH`, in bits per second.
     #[must_use]
     pub fn average(&self, floor: u64) -> u64 {
         let [newest, before] = self.stretches;
@@ -99,7 +97,7 @@ impl Rates {
         (average.ceil() as u64).max(if measured { 1 } else { floor })
     }
 
-    /// Frames a second of the newest complete segment.
+    /// The frame rate of the newest complete segment.
     #[must_use]
     pub fn frame_rate(&self) -> Option<f64> {
         self.frame_rate

@@ -1,7 +1,4 @@
-//! Drives one rendition: reads its track, publishes a version for every change, lets requests
-//! wait for one. Driver: awaits, and reads the clock for metrics.
-//!
-//! Not here: what follows from a frame (`parts`, `window`).
+//! Drives one rendition: reads its track and publishes a new version on every change.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::sync::Arc;
@@ -21,23 +18,23 @@ use super::playlist::{self, Siblings};
 use super::snapshot::Snapshot;
 use super::window::{Window, WindowOptions};
 
-/// How long the tracks of a broadcast that has ended are given to end too.
+/// Time that tracks get to finish after their broadcast has ended.
 const END_GRACE: Duration = Duration::from_secs(1);
 
-/// A segment's `EXTINF` waits for the next one's first part, which takes one part duration to come, and for so
-/// many in all where none does.
+/// Maximum time, in part targets, that a segment's `EXTINF` waits for the next segment's first
+/// part. That part normally takes one.
 const CLOSES_AFTER_PARTS: u32 = 2;
 
-/// Which form of a playlist.
+/// Full playlist or delta update.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Flavour {
-    /// All that is listed.
+    /// Every listed segment.
     Full,
-    /// `_HLS_skip`: without the segments that a client already knows, where it is worth it.
+    /// `_HLS_skip`: omits old segments, if there are any to skip.
     Delta,
 }
 
-/// A rendition at one moment, with its playlist: rendered once, shared by all who ask.
+/// A snapshot of a rendition with its playlist, rendered once and shared by all requests.
 #[derive(Debug, Default)]
 pub struct Version {
     snapshot: Snapshot,
@@ -52,20 +49,20 @@ impl Version {
         Self { snapshot, born, full: Compressed::default(), delta: Compressed::default() }
     }
 
-    /// What is there.
+    /// The rendition's segments and parts.
     #[must_use]
     pub fn snapshot(&self) -> &Snapshot {
         &self.snapshot
     }
 
-    /// When it was published; none before the first.
+    /// When it was published; `None` for the initial, empty version.
     #[must_use]
     pub fn born(&self) -> Option<Instant> {
         self.born
     }
 
-    /// The playlist, with the encoding it really has. `siblings` is asked by the first caller
-    /// alone. None while there is nothing to list.
+    /// Returns the playlist and its actual encoding; `None` while there is nothing to list.
+    /// `siblings` is called only by the caller that renders it.
     pub fn playlist<S: Into<Siblings>>(
         &self,
         flavour: Flavour,
@@ -81,7 +78,7 @@ impl Version {
     }
 }
 
-/// One rendition of a stream. Shared by its task, which writes, and by requests.
+/// One rendition of a stream. Written by its task, read by requests.
 #[derive(Debug)]
 pub struct Rendition {
     name: TrackName,
@@ -96,13 +93,13 @@ impl Rendition {
         Self { name, kind, current, changes: watch::channel(0).0 }
     }
 
-    /// Its name, the track's.
+    /// The track's name.
     #[must_use]
     pub fn name(&self) -> &TrackName {
         &self.name
     }
 
-    /// Pictures or sound.
+    /// Audio or video.
     #[must_use]
     pub fn kind(&self) -> MediaKind {
         self.kind
@@ -120,7 +117,7 @@ impl Rendition {
         self.changes.subscribe()
     }
 
-    /// Where it is, for the playlists of the other renditions; none where it has nothing to play.
+    /// Its rendition report for the other playlists; `None` while it has nothing to play.
     #[must_use]
     pub fn report(&self) -> Option<playlist::Report> {
         let version = self.current.load();
@@ -129,7 +126,7 @@ impl Rendition {
         Some(playlist::Report { rendition: self.name.to_string(), last_msn, last_part })
     }
 
-    /// Its newest segment; none where it has nothing to play.
+    /// The sequence number of its newest segment; `None` while it has nothing to play.
     #[must_use]
     pub fn last_msn(&self) -> Option<u64> {
         let version = self.current.load();
@@ -141,13 +138,13 @@ impl Rendition {
         self.wake();
     }
 
-    /// Has all who wait for a version look again.
+    /// Wakes all requests that wait for a new version.
     pub(super) fn wake(&self) {
         self.changes.send_modify(|version| *version += 1);
     }
 
-    /// Runs until the broadcast has ended. A track that ends before it does (an audio bridge
-    /// that nobody listened to) may come back under the same name; the rendition goes on then.
+    /// Runs until the broadcast ends. A track that ends earlier, such as an idle audio bridge, may
+    /// return under the same name and continues the rendition.
     pub(super) async fn run(self: Arc<Self>, broadcast: Broadcast, options: WindowOptions) {
         let window = Window::new(options);
         let mut driver =
@@ -164,7 +161,7 @@ impl Rendition {
                         None => Start::Oldest,
                     };
                     driver.follow(&track, start, &broadcast).await;
-                    // A track that ends without a group must not be read again and again.
+                    // Avoid rereading a track that ended without any group.
                     driver.last.get_or_insert_default();
                 }
                 None if ended => break,
@@ -186,7 +183,7 @@ struct Driver {
     window: Window,
     /// The newest group that was read.
     last: Option<GroupSeq>,
-    /// When the newest segment is listed as whole without the next one's first part.
+    /// Deadline for listing the newest segment's `EXTINF` without the next segment's first part.
     closes_at: Option<WakeAt>,
     dropped: u64,
 }
@@ -198,7 +195,7 @@ impl Driver {
         let (mut cursor, mut parts) = (track.read(start), track.parts());
         let mut changes = broadcast.watch();
         loop {
-            // Before the look, so that a part which is complete after it wakes the task.
+            // Before draining, so that a part completed afterwards wakes the task.
             parts.mark_unchanged();
             let over = self.drain(&mut cursor, &mut cutter);
             self.look_back(track);
@@ -219,7 +216,7 @@ impl Driver {
                 }
             } else {
                 tokio::select! {
-                    // The track, which is held, has the sender.
+                    // The channel cannot close: `track` holds the sender.
                     _ = parts.changed() => {}
                     _ = changes.changed() => {}
                     () = closes => self.close(),
@@ -228,7 +225,7 @@ impl Driver {
         }
     }
 
-    /// Takes all that is there, and publishes what came of it; says whether the track has ended.
+    /// Processes all available items and publishes the result. Returns whether the track has ended.
     fn drain(&mut self, cursor: &mut Cursor, cutter: &mut Cutter) -> bool {
         let woken = Instant::now();
         let (mut changed, mut parts, mut over) = (false, 0u32, false);
@@ -269,7 +266,7 @@ impl Driver {
         over
     }
 
-    /// Lists the newest segment as whole, if that waits for the next one's first part.
+    /// Lists the newest segment's deferred `EXTINF`, if any.
     fn close(&mut self) {
         if self.closes_at.take().is_some() {
             self.window.close();
@@ -277,7 +274,7 @@ impl Driver {
         }
     }
 
-    /// A segment that is listed as complete may have turned out to have fewer frames elsewhere.
+    /// Turns a complete segment into a gap if its group was shortened afterwards.
     fn look_back(&mut self, track: &Track) {
         let Some((seq, frames)) = track.shortened() else { return };
         if self.window.shorten(seq, frames) {

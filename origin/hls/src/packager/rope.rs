@@ -1,6 +1,4 @@
-//! Bytes in several shared pieces with one length: a part, a segment, an init section.
-//!
-//! Not here: what the bytes mean.
+//! A byte sequence of shared pieces, used for parts, segments and init sections.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -15,25 +13,25 @@ pub struct Rope {
 }
 
 impl Rope {
-    /// All of `pieces`, in order. Empty pieces are left out.
+    /// Joins `pieces` in order, skipping empty ones.
     pub fn new(pieces: impl IntoIterator<Item = Bytes>) -> Self {
         let pieces: Arc<[Bytes]> = pieces.into_iter().filter(|piece| !piece.is_empty()).collect();
         let len = pieces.iter().map(|piece| piece.len() as u64).sum();
         Self { pieces, len }
     }
 
-    /// The ropes one after the other.
+    /// Concatenates ropes.
     pub fn concat<'a>(ropes: impl IntoIterator<Item = &'a Rope>) -> Self {
         Self::new(ropes.into_iter().flat_map(|rope| rope.pieces.iter().cloned()))
     }
 
-    /// Bytes in all.
+    /// Total length in bytes.
     #[must_use]
     pub fn len(&self) -> u64 {
         self.len
     }
 
-    /// Whether there is no byte.
+    /// Whether the length is zero.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len == 0
@@ -45,7 +43,7 @@ impl Rope {
         &self.pieces
     }
 
-    /// The part of it within `range`, clipped to what is there; shares the bytes.
+    /// The bytes in `range`, clamped to the length. Does not copy.
     #[must_use]
     pub fn slice(&self, range: Range<u64>) -> Self {
         let mut at = 0u64;
@@ -59,7 +57,7 @@ impl Rope {
         Self::new(self.pieces.iter().filter_map(within).collect::<Vec<_>>())
     }
 
-    /// In one piece: a copy, unless there is only one piece.
+    /// The content as one buffer. Copies if there are several pieces.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         match &*self.pieces {

@@ -1,7 +1,5 @@
-//! What is known of a rendition at one moment, immutable: segments, parts, what a request for
-//! one of them gets, and whether a blocking playlist request may be answered.
-//!
-//! Not here: how it came about (`window`), how it is written down (`playlist`).
+//! An immutable view of a rendition. Resolves segment and part requests, and decides when a
+//! blocking playlist reload can be answered.
 
 use std::sync::Arc;
 
@@ -13,37 +11,38 @@ use super::parts::Part;
 use super::rates::Rates;
 use super::rope::Rope;
 
-/// An init section with its number.
+/// An init section and its version.
 #[derive(Debug)]
 pub struct Init {
     /// The `n` of `init-{n}.mp4`.
     pub version: ConfigVersion,
     /// `ftyp` and `moov`.
     pub data: Rope,
-    /// What it was made of.
+    /// The configuration that it describes.
     pub config: Arc<TrackConfig>,
 }
 
-/// How far a segment has come.
+/// The state of a segment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SegmentState {
-    /// Its group goes on.
+    /// Its group is still being written.
     Open,
-    /// It is complete and this long.
+    /// Complete, with its duration.
     Complete(MediaDuration),
-    /// Its number was passed over: nobody has its bytes, `EXT-X-GAP`. The length is what the
-    /// groups around it leave.
+    /// A sequence number without media: `EXT-X-GAP`. The duration is its share of the time between
+    /// the neighbouring groups.
     Gap(MediaDuration),
 }
 
 /// A segment: one group.
 #[derive(Clone, Debug)]
 pub struct Segment {
-    /// Its number, the group's.
+    /// Media sequence number, equal to the group's.
     pub seq: GroupSeq,
     /// The group's discontinuity number.
     pub discontinuity: DiscontinuitySeq,
-    /// Wall-clock time at which its first frame is decoded; until it has one, at which that is shown.
+    /// Wall-clock decode time of the first frame; its presentation time until the first part
+    /// exists.
     pub wall: WallTime,
     /// How many frames the owner expects it to have.
     pub expected_frames: Option<u32>,
@@ -56,7 +55,7 @@ pub struct Segment {
 }
 
 impl Segment {
-    /// Its length so far, in microseconds.
+    /// Its duration so far, in microseconds.
     #[must_use]
     pub fn micros(&self) -> i64 {
         match self.state {
@@ -65,19 +64,19 @@ impl Segment {
         }
     }
 
-    /// Whether it still grows.
+    /// Whether it is still growing.
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.state == SegmentState::Open
     }
 
-    /// Whether nobody has its bytes.
+    /// Whether it is a gap.
     #[must_use]
     pub fn is_gap(&self) -> bool {
         matches!(self.state, SegmentState::Gap(_))
     }
 
-    /// Its bytes so far.
+    /// Its size so far, in bytes.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.parts.iter().map(|part| part.data.len()).sum()
@@ -89,25 +88,25 @@ impl Segment {
         self.parts.iter().map(|part| part.frames).sum()
     }
 
-    /// How many parts it has, as names count.
+    /// The number of parts, which is also the next part's index.
     #[must_use]
     pub fn part_count(&self) -> u64 {
         self.parts.len() as u64
     }
 }
 
-/// What a request for media gets.
+/// The result of looking up media.
 #[derive(Clone, Debug)]
 pub enum Find<T> {
-    /// This.
+    /// The media exists.
     Found(T),
-    /// It does not exist yet but is to come: ask again at the next change.
+    /// It is expected: retry after the next change.
     Wait,
-    /// It is not there, and will not be.
+    /// It does not exist and is not expected.
     Gone,
 }
 
-/// A part found, under the name that it was born with (which names its `ETag`).
+/// A part with its canonical numbers, from which its `ETag` is derived.
 #[derive(Clone, Debug)]
 pub struct FoundPart {
     /// Its group.
@@ -118,23 +117,23 @@ pub struct FoundPart {
     pub data: Rope,
 }
 
-/// What a blocking playlist request gets.
+/// How to answer a blocking playlist reload.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Reload {
-    /// The playlist as it is.
+    /// Send the current playlist.
     Now,
-    /// The next one, perhaps.
+    /// Wait for a later version.
     Wait,
-    /// 400: nobody can know of that segment or part yet.
+    /// 400: the segment or part is too far ahead of the live edge.
     TooFar {
         /// The last segment of the playlist.
         last: u64,
     },
 }
 
-/// How many segments beyond the playlist's last one a request may name (RFC 8216bis, 6.2.5.2).
+/// Maximum number of segments that a request may be ahead of the playlist (RFC 8216bis, 6.2.5.2).
 const ADVANCE_SEGMENTS_MAX: u64 = 2;
-/// How much media time beyond the playlist's last part a request may name (the Advance Part Limit).
+/// Maximum media time that a request may be ahead of the last part (the Advance Part Limit).
 const ADVANCE_PARTS_MICROS: i64 = 3_000_000;
 
 /// A rendition at one moment.
@@ -142,47 +141,47 @@ const ADVANCE_PARTS_MICROS: i64 = 3_000_000;
 pub struct Snapshot {
     /// Every segment that can be fetched, oldest first; only the last may be open.
     pub segments: Vec<Arc<Segment>>,
-    /// The first of them that the playlist lists.
+    /// Index of the first segment that the playlist lists.
     pub listed_from: usize,
-    /// `EXT-X-TARGETDURATION`; a playlist needs it.
+    /// `EXT-X-TARGETDURATION`; no playlist is rendered without it.
     pub target_duration_s: Option<u32>,
-    /// The broadcast is over: no segment will follow.
+    /// The broadcast has ended: no segment will follow.
     pub ended: bool,
-    /// The newest segment with media is whole, but the playlist gives its `EXTINF` only with the next one's
-    /// first part: players take a segment with `EXTINF` for complete, and may never ask for a part that came
-    /// together with it.
+    /// The newest segment with media is complete, but its `EXTINF` is deferred until the next
+    /// segment's first part. Players may never request a part that first appears together with its
+    /// segment's `EXTINF`.
     pub closing: bool,
-    /// The longest playlist is made of so many segments that delta updates are worth offering.
+    /// The playlist is long enough for delta updates to be useful.
     pub offers_delta: bool,
-    /// Bit rates for the multivariant playlist.
+    /// Bitrates for the multivariant playlist.
     pub rates: Rates,
-    /// The configuration, also of a codec that HLS cannot carry.
+    /// The newest track configuration, even if HLS cannot carry its codec.
     pub config: Option<Arc<TrackConfig>>,
-    /// Why the newest group is not carried.
+    /// Why HLS cannot carry the newest group, if so.
     pub unsupported: Option<String>,
 }
 
 impl Snapshot {
-    /// The segments of the playlist; the last may be open, and then may have no part yet.
+    /// The listed segments. The last may be open and have no parts yet.
     #[must_use]
     pub fn listed(&self) -> &[Arc<Segment>] {
         self.segments.get(self.listed_from..).unwrap_or(&[])
     }
 
-    /// Whether each listed segment can be decoded by itself. By what is listed alone: nodes that have
-    /// followed the stream for longer say no other.
+    /// Whether every listed segment is independently decodable. Ignores unlisted segments, so that
+    /// nodes agree regardless of when they joined the stream.
     #[must_use]
     pub fn all_independent(&self) -> bool {
         let mut firsts = self.listed().iter().filter_map(|segment| segment.parts.first());
         firsts.all(|part| part.independent)
     }
 
-    /// Where the newest segment with anything to list is.
+    /// Index of the newest segment that has anything to list.
     fn newest_listed(&self) -> Option<usize> {
         self.segments.iter().rposition(|segment| !segment.is_open() || !segment.parts.is_empty())
     }
 
-    /// Whether the playlist lists a segment as a whole, with its `EXTINF`.
+    /// Whether the playlist lists `segment` as complete, with its `EXTINF`.
     #[must_use]
     pub fn lists_whole(&self, segment: &Segment) -> bool {
         let closing = || self.newest_listed().and_then(|at| self.segments.get(at));
@@ -191,7 +190,7 @@ impl Snapshot {
         segment.is_gap() || !segment.is_open() && !is_closing()
     }
 
-    /// Whether there is anything to list, and all that the playlist must say is known.
+    /// Whether a playlist can be rendered: there is media, and the target duration is known.
     #[must_use]
     pub fn is_ready(&self) -> bool {
         self.target_duration_s.is_some()
@@ -200,13 +199,13 @@ impl Snapshot {
             })
     }
 
-    /// Whether a whole segment is listed, with its media.
+    /// Whether the playlist lists a complete segment that is not a gap.
     #[must_use]
     pub fn has_whole_segment(&self) -> bool {
         self.listed().iter().any(|segment| !segment.is_gap() && self.lists_whole(segment))
     }
 
-    /// The segment numbered `seq`, while it is kept.
+    /// The segment numbered `seq`, if it is still retained.
     #[must_use]
     pub fn find(&self, seq: u64) -> Option<&Arc<Segment>> {
         self.at(seq).and_then(|at| self.segments.get(at))
@@ -216,7 +215,7 @@ impl Snapshot {
         self.segments.binary_search_by_key(&GroupSeq(seq), |segment| segment.seq).ok()
     }
 
-    /// What the listed parts are planned for, in microseconds, rounded up: `PART-TARGET`.
+    /// `PART-TARGET` of the listed segments, in microseconds, rounded up.
     #[must_use]
     pub fn part_target_micros(&self) -> i64 {
         let of = |segment: &Arc<Segment>| {
@@ -227,7 +226,7 @@ impl Snapshot {
         self.listed().iter().map(of).max().unwrap_or(0)
     }
 
-    /// The init section that the next part needs, where that is another one than the newest listed segment's.
+    /// The init section of the next part, if it differs from the newest listed segment's.
     #[must_use]
     pub fn next_init(&self) -> Option<ConfigVersion> {
         let (last, before) = self.segments.split_last()?;
@@ -236,8 +235,8 @@ impl Snapshot {
         Some(last.init.version).filter(|version| begins && known.is_some_and(|it| it != *version))
     }
 
-    /// Name of the part that comes next: `EXT-X-PRELOAD-HINT`. Where the owner expects no further
-    /// frame in the open group, the next group's first part.
+    /// Segment and index of the next part, for `EXT-X-PRELOAD-HINT`. If the owner expects no more
+    /// frames in the open group, this is the next group's first part.
     #[must_use]
     pub fn hint(&self) -> Option<(u64, u64)> {
         let last = self.segments.last().filter(|_| !self.ended)?;
@@ -249,8 +248,7 @@ impl Snapshot {
         }
     }
 
-    /// Name of the newest part: `LAST-MSN` and `LAST-PART`. A complete segment without parts (a
-    /// gap) has no last part.
+    /// `LAST-MSN` and `LAST-PART`. A gap has no last part.
     #[must_use]
     pub fn last_part(&self) -> Option<(u64, Option<u64>)> {
         let has_something =
@@ -265,10 +263,10 @@ impl Snapshot {
         Some(if last.is_open() { last.seq.0.saturating_sub(1) } else { last.seq.0 })
     }
 
-    /// Whether part `part` of segment `msn` (or all of the segment), or anything after it, is in
-    /// the playlist (RFC 8216bis, 6.2.5.2).
+    /// Whether the playlist contains `part` of segment `msn` (without `part`, the complete segment)
+    /// or anything later (RFC 8216bis, 6.2.5.2).
     ///
-    /// A part beyond a complete segment's last stands for the first part of the next segment.
+    /// An index beyond a complete segment's last part means the next segment's first part.
     #[must_use]
     pub fn reload(&self, msn: u64, part: Option<u64>) -> Reload {
         if self.ended {
@@ -286,8 +284,7 @@ impl Snapshot {
             return if there && self.is_ready() { Reload::Now } else { Reload::Wait };
         };
         let known = self.find(msn).map_or(0, |segment| segment.part_count());
-        // The limit guards the live edge; of an older segment any part beyond the last stands for
-        // the next segment's first.
+        // The limit applies at the live edge only.
         let at_edge = msn >= newest.seq.0;
         if at_edge && part > known.saturating_add(self.advance_parts()) {
             return Reload::TooFar { last };
@@ -312,9 +309,9 @@ impl Snapshot {
         u64::try_from((ADVANCE_PARTS_MICROS + target - 1) / target).unwrap_or(3).max(3)
     }
 
-    /// Part `index` of segment `seq`. The name after a complete segment's last part is another
-    /// name of the next segment's first part where the two follow each other without a break, so
-    /// that a part once hinted always comes.
+    /// Looks up part `index` of segment `seq`. The index after a complete segment's last part is an
+    /// alias of the next segment's first part if the two are contiguous, so that a preload hint
+    /// always resolves.
     #[must_use]
     pub fn part(&self, seq: u64, index: u64) -> Find<FoundPart> {
         let Some(at) = self.at(seq) else { return self.not_begun(seq, index) };
@@ -339,19 +336,19 @@ impl Snapshot {
         }
     }
 
-    /// A part of a segment that is not kept: it may be the next segment's first.
+    /// Looks up a part of an unknown segment, which may be the next one.
     fn not_begun(&self, seq: u64, index: u64) -> Find<FoundPart> {
         let is_next = self.segments.last().is_some_and(|last| last.seq.0 + 1 == seq);
         self.ahead(is_next, index, 0)
     }
 
-    /// A part after the next one: another node, from whose playlist it is known, may be that far ahead.
+    /// Waits for parts slightly ahead of `next`: the player may know them from another node.
     fn ahead(&self, will_come: bool, index: u64, next: u64) -> Find<FoundPart> {
         let near = (next..next + self.advance_parts()).contains(&index);
         if will_come && near && !self.ended { Find::Wait } else { Find::Gone }
     }
 
-    /// All of segment `seq`.
+    /// Looks up the complete segment `seq`.
     #[must_use]
     pub fn segment(&self, seq: u64) -> Find<Rope> {
         match self.find(seq) {
@@ -366,7 +363,7 @@ impl Snapshot {
         }
     }
 
-    /// Init section `version`, while a segment that needs it is kept.
+    /// Init section `version`, while a retained segment uses it.
     #[must_use]
     pub fn init(&self, version: u32) -> Option<Rope> {
         let wanted = |segment: &&Arc<Segment>| segment.init.version.0 == version;

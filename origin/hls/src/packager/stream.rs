@@ -1,7 +1,5 @@
-//! The renditions of every stream: starts a task for each track, keeps what has ended long enough
-//! for viewers to play it out. Driver: awaits and spawns.
-//!
-//! Not here: one rendition (`rendition`), HTTP (`http::hls`).
+//! The renditions of every stream. Starts a task per track, and retains ended streams until viewers
+//! have played them out.
 #![allow(clippy::disallowed_methods, reason = "driver: notes when a stream came")]
 
 use std::collections::HashMap;
@@ -25,23 +23,23 @@ use super::rendition::Rendition;
 use super::snapshot::Snapshot;
 use super::window::WindowOptions;
 
-/// A rendition so many segments behind another is not live.
+/// A rendition this many segments behind another is left out of rendition reports.
 const STALE_SEGMENTS: u64 = 4;
-/// A layer that is so many segments behind the others has stopped.
+/// A video layer this many segments behind the others has stopped.
 const STOPPED_SEGMENTS: u64 = 3;
-/// Sound that is missing from so many pictures has stopped. Encoders that send it in bursts do so every
-/// second or two.
+/// Audio has stalled after this much video without it. Bursty encoders send audio every one to two
+/// seconds.
 const MUTE_MICROS: i64 = 5_000_000;
-/// Pictures that are missing from so much sound have stopped. A slide show has few.
+/// Video has stalled after this much audio without it. Long, because slide shows have few frames.
 const DARK_MICROS: i64 = 10_000_000;
 
 /// How streams are packaged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PackagerOptions {
-    /// What a rendition lists and keeps.
+    /// Playlist length and retention per rendition.
     pub window: WindowOptions,
-    /// `[hls] ended_linger` (60 s): how long the playlists and media of a stream that has ended
-    /// stay, so that its viewers see the end. Longer keeps memory in use.
+    /// `[hls] ended_linger` (60 s): how long an ended stream's playlists and media remain
+    /// available, so that viewers see the end. Longer values use more memory.
     pub ended_linger: Duration,
 }
 
@@ -58,31 +56,31 @@ pub struct StreamRenditions {
     since: tokio::time::Instant,
     list: ArcSwap<Vec<Arc<Rendition>>>,
     changes: watch::Sender<u64>,
-    /// Of pictures, and of sound.
+    /// Video, then audio.
     audience: Mutex<[Option<Audience>; 2]>,
     multivariant: Latest,
-    /// The longest part target of all renditions that there were, in microseconds.
+    /// The longest part target of any rendition so far, in microseconds.
     part_target: AtomicI64,
-    /// The second of its life in which its sound was last asked for.
+    /// The second of `age` in which audio was last requested, plus one.
     heard: AtomicU64,
-    /// Those of the last broadcast before, while they linger.
+    /// The previous broadcast's renditions, while they linger.
     before: ArcSwapOption<Self>,
 }
 
 impl StreamRenditions {
-    /// The broadcast they are made of.
+    /// The broadcast being packaged.
     #[must_use]
     pub fn broadcast(&self) -> &Broadcast {
         &self.broadcast
     }
 
-    /// How long they have been made here: less than what they hold where another node had them before.
+    /// Time since packaging started on this node. A pulled stream can hold more media than that.
     #[must_use]
     pub fn age(&self) -> Duration {
         self.since.elapsed()
     }
 
-    /// Notes that its sound is played; true once a second.
+    /// Records a request for audio. Returns true for the first one in each second.
     #[must_use]
     pub fn is_heard_again(&self) -> bool {
         let now = self.age().as_secs() + 1;
@@ -95,7 +93,7 @@ impl StreamRenditions {
         self.list.load_full()
     }
 
-    /// The length of the longest playlist, and that of its longest segment on top.
+    /// The duration of the longest playlist plus that of its longest segment.
     fn listed(&self) -> Duration {
         let length = |rendition: &Arc<Rendition>| {
             let version = rendition.version();
@@ -112,16 +110,16 @@ impl StreamRenditions {
         self.list.load().iter().find(|rendition| rendition.name().as_str() == name).cloned()
     }
 
-    /// The rendition of that name in the broadcast before this one, if it `has` what is wanted: players
-    /// that are behind have yet to play it. Its numbers are not given again.
+    /// The previous broadcast's rendition of that name, if it `has` the media that a lagging player
+    /// needs. Sequence numbers are never reused, so this is unambiguous.
     #[must_use]
     pub fn before(&self, name: &str, has: impl Fn(&Snapshot) -> bool) -> Option<Arc<Rendition>> {
         let rendition = self.before.load().as_ref()?.get(name)?;
         has(rendition.version().snapshot()).then_some(rendition)
     }
 
-    /// Keeps the broadcast before at hand, and none before that: each costs as much memory as a live one.
-    /// One that never had media is passed over.
+    /// Retains only one previous broadcast, since each uses as much memory as a live one. A
+    /// broadcast that never had media is skipped.
     fn succeed(&self, last: Arc<Self>) {
         let older = last.before.swap(None);
         let has_media = last.list().iter().any(|rendition| rendition.last_msn().is_some());
@@ -134,15 +132,15 @@ impl StreamRenditions {
         self.changes.subscribe()
     }
 
-    /// Notes that a player took `micros` of media time of a rendition of that kind.
+    /// Records that `micros` of media time of this `kind` were served, for the viewer estimate.
     pub fn note_taken(&self, kind: MediaKind, now: Instant, micros: i64) {
         let [pictures, sound] = &mut *self.audience.lock();
         let audience = if kind == MediaKind::Video { pictures } else { sound };
         audience.get_or_insert_with(|| Audience::new(now)).note(now, micros);
     }
 
-    /// Players that follow it by its playlists. Most follow two, of pictures and of sound; some
-    /// only one of them.
+    /// The estimated number of viewers: the larger of the audio and video estimates, since most
+    /// players load both playlists and some only one.
     #[must_use]
     pub fn viewers(&self, now: Instant) -> usize {
         let list = self.list.load();
@@ -151,53 +149,53 @@ impl StreamRenditions {
         audiences.iter().flatten().map(|one| one.viewers(now, target)).max().unwrap_or(0)
     }
 
-    /// Its multivariant playlist, which is `text`, in `encoding`, with the encoding it really has.
+    /// Compresses the multivariant playlist `text`, with caching. Also returns the actual encoding.
     #[must_use]
     pub fn multivariant(&self, text: String, encoding: Encoding) -> (Bytes, Encoding) {
         self.multivariant.get(text, encoding)
     }
 
-    /// What the playlist of `name` says of the other renditions.
+    /// What the playlist of `name` needs to know about the other renditions.
     #[must_use]
     pub fn siblings(&self, name: &TrackName) -> Siblings {
         let list = self.list.load();
         let parts = list.iter().map(|one| one.version().snapshot().part_target_micros()).max();
-        // It stays when a rendition goes that had the longest.
+        // Never decreases, even if the rendition with the longest parts is removed.
         let before = self.part_target.fetch_max(parts.unwrap_or(0), Ordering::Relaxed);
         let part_target_micros = before.max(parts.unwrap_or(0));
         let others = list.iter().filter(|other| other.name() != name);
         let reports: Vec<_> = others.filter_map(|other| other.report()).collect();
-        // One that was made on demand and let go says where it was, not where it is.
+        // An idle transcoded rendition would report a stale position.
         let edge = reports.iter().map(|report| report.last_msn).max().unwrap_or(0);
         let is_live = |report: &Report| report.last_msn + STALE_SEGMENTS > edge;
         Siblings { reports: reports.into_iter().filter(is_live).collect(), part_target_micros }
     }
 
-    /// Whether the pictures have gone on for a while without any sound, though there was some: a
-    /// publisher may let it go without a word, and take it up again. Sound that is made on demand stands
-    /// still while nobody listens, but then that of which it is made goes on.
+    /// Whether audio has stopped while video continues. Publishers may pause audio without
+    /// signalling it. An idle transcode does not count, because its source track continues.
     #[must_use]
     pub fn is_mute(&self) -> bool {
         self.goes_on_without(MediaKind::Audio, MUTE_MICROS)
     }
 
-    /// Whether the sound has gone on for a while without any picture, though there was one: a camera whose
-    /// cable is out, or a page that has let it go.
+    /// Whether video has stopped while audio continues, as with an unplugged camera or a page that
+    /// released it.
     #[must_use]
     pub fn is_dark(&self) -> bool {
         self.goes_on_without(MediaKind::Video, DARK_MICROS)
     }
 
-    /// Whether there was something of a kind, and something of the other has come for `most` since.
+    /// Whether media of kind `missing` existed, and `most` microseconds of the other kind have
+    /// arrived since.
     fn goes_on_without(&self, missing: MediaKind, most: i64) -> bool {
         let tracks = self.broadcast.tracks();
         let last = tracks.iter().filter(|track| track.kind() == missing);
         let last = last.filter_map(|track| track.newest());
         let Some(last) = last.max_by_key(|group| group.end().micros()) else { return false };
         let until = last.end().micros();
-        // What came itself counts, not the time in which the publisher was away.
+        // Count received media only, not the time that the publisher was disconnected.
         let came_since = |track: &Track| {
-            // This is asked with every request for a playlist.
+            // Fast path: this runs on every playlist request.
             if track.newest().is_none_or(|group| group.end().micros() - until < most) {
                 return 0;
             }
@@ -205,8 +203,9 @@ impl StreamRenditions {
             let ends = window.iter().rev().map(|group| (group, group.end().micros()));
             let later = ends.take_while(|(_, end)| *end > until);
             let here = later.map(|(group, end)| end - group.header().start.micros().max(until));
-            // A node that has just begun to take the stream got the last group that there was of the one,
-            // however old, and the newest ones alone of the other. The same publisher sent those between.
+            // A node that just started pulling has the stalled kind's last group, however old, but
+            // only the newest groups of the other kind. Without a discontinuity, the groups between
+            // them existed and count too.
             let before = window
                 .first()
                 .map(|group| group.header())
@@ -217,8 +216,8 @@ impl StreamRenditions {
         tracks.iter().any(|track| track.kind() != missing && came_since(track) >= most)
     }
 
-    /// Whether a rendition goes on as the stream does: a layer that its publisher has let go stays where
-    /// it was, and so does sound.
+    /// Whether a rendition advances with its stream. False for stalled audio or video, and for a
+    /// layer that the publisher has dropped.
     #[must_use]
     pub fn keeps_up(&self, rendition: &Rendition) -> bool {
         if rendition.kind() != MediaKind::Video {
@@ -237,7 +236,8 @@ impl StreamRenditions {
         })
     }
 
-    /// What a publisher brings no more goes after `linger`: he may come back with other sizes each time.
+    /// Runs a task per track. A rendition is removed `linger` after its track, because a publisher
+    /// may reconnect with different layers each time.
     async fn run(self: Arc<Self>, options: WindowOptions, linger: Duration) {
         let mut tasks = JoinSet::new();
         let mut running = HashMap::new();
@@ -295,7 +295,7 @@ impl StreamRenditions {
     }
 }
 
-/// Packages every stream of the node. Cheap to clone; all clones are one.
+/// Packages every stream of the node. Clones are cheap and share their state.
 #[derive(Clone, Debug)]
 pub struct Packager {
     shared: Arc<Shared>,
@@ -317,9 +317,9 @@ impl Packager {
         Self { shared: Arc::new(Shared { options, streams, writing: Mutex::new(()) }) }
     }
 
-    /// Packages `broadcast` from now on, if that has not begun yet; to be called on a tokio runtime.
-    /// It takes the place of an earlier broadcast of the same name that has ended, whose media stays for
-    /// those who play it still.
+    /// Starts packaging `broadcast`, unless its stream is already being packaged. Must be called on
+    /// a tokio runtime. Replaces an ended broadcast of the same name, whose media remains available
+    /// to lagging players.
     pub fn attach(&self, broadcast: &Broadcast) -> Arc<StreamRenditions> {
         let stream = Arc::new(StreamRenditions {
             broadcast: broadcast.clone(),
@@ -353,7 +353,8 @@ impl Packager {
             let over = Arc::downgrade(&running);
             let linger = shared.options.ended_linger;
             running.run(shared.options.window, linger).await;
-            // What is listed stays for as long as it takes to play (RFC 8216bis §6.2.2).
+            // Listed media must remain available for as long as it takes to play (RFC 8216bis,
+            // 6.2.2).
             let listed = over.upgrade().map_or(Duration::ZERO, |stream| stream.listed());
             tokio::time::sleep(linger.max(listed)).await;
             shared.forget(&over);
@@ -366,7 +367,7 @@ impl Packager {
         let mut changes = streams.watch();
         loop {
             for broadcast in streams.list() {
-                // A name has one broadcast at a time: one that goes on is the one known.
+                // A name has one broadcast at a time, so a live entry is this broadcast.
                 let live = |stream: Arc<StreamRenditions>| {
                     stream.broadcast.state() != BroadcastState::Ended
                 };
@@ -383,7 +384,7 @@ impl Packager {
         }
     }
 
-    /// Has all who wait for something of a stream look again.
+    /// Wakes every waiting request.
     pub fn wake(&self) {
         for stream in self.list() {
             stream.changes.send_modify(|version| *version += 1);
@@ -391,13 +392,13 @@ impl Packager {
         }
     }
 
-    /// The renditions of a stream that is live or has ended a moment ago.
+    /// The renditions of a stream that is live or ended recently.
     #[must_use]
     pub fn get(&self, name: &StreamName) -> Option<Arc<StreamRenditions>> {
         self.shared.streams.load().get(name).cloned()
     }
 
-    /// The renditions of all such streams.
+    /// The renditions of all live and recently ended streams.
     #[must_use]
     pub fn list(&self) -> Vec<Arc<StreamRenditions>> {
         self.shared.streams.load().values().cloned().collect()
@@ -405,7 +406,8 @@ impl Packager {
 }
 
 impl Shared {
-    /// A stream has lingered for long enough; it may have gone already, for later ones of its name.
+    /// Removes an ended broadcast after its linger time, unless later ones have already displaced
+    /// it.
     fn forget(&self, over: &Weak<StreamRenditions>) {
         let Some(over) = over.upgrade() else { return };
         let name = over.broadcast.name();

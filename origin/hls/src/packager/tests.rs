@@ -1,4 +1,4 @@
-//! The packager's rules, one by one, over made-up frames.
+//! Tests of the packager with synthetic frames.
 
 pub(crate) mod rig;
 
@@ -12,7 +12,7 @@ use super::playlist::{render, skippable};
 use super::snapshot::{Find, Reload, Snapshot};
 use super::window::WindowOptions;
 
-/// 24, 25, 29.97, 30, 50, 59.94 and 60 frames a second, in ticks of 90 kHz.
+/// Frame durations at 90 kHz for 24, 25, 29.97, 30, 50, 59.94 and 60 fps.
 const CADENCES: [(u32, u32); 7] =
     [(3_750, 1), (3_600, 1), (3_003, 1), (3_000, 1), (1_800, 1), (3_003, 2), (1_500, 1)];
 
@@ -136,7 +136,7 @@ fn two_packagers_fed_at_different_pace_make_the_same_bytes_and_playlists() {
         rig.end_group();
         texts.push(render(&quick.drain(), None, &[]));
     }
-    // The slow one reads all of it at once, from the start.
+    // The slow reader processes everything at once, from the start.
     let slow = rig.reader().drain();
     let quick = quick.drain();
     assert_eq!(text(&slow), text(&quick));
@@ -187,7 +187,7 @@ fn the_hint_is_the_next_groups_first_part_when_the_owner_expects_no_further_fram
         rig.frame();
     }
     assert_eq!(rig.now().hint(), Some((1, 0)));
-    // The group turns out longer: its own next part is hinted again.
+    // The group is longer than expected, so the hint returns to it.
     for _ in 0..6 {
         rig.frame();
     }
@@ -350,8 +350,8 @@ fn segments_stay_as_long_as_the_rfc_asks_and_then_go() {
     for _ in 0..12 {
         rig.group_of_seconds(2);
     }
-    // Segment 0 left the playlist (20 s long) when segment 10 was complete, at 22 s: it stays
-    // until 22 + 2 + 20 = 44 s.
+    // Segment 0 left the 20 s playlist at 22 s, when segment 10 was complete. It is retained until
+    // 22 + 2 + 20 = 44 s.
     for seq in 12..40u64 {
         rig.group_of_seconds(2);
         let snapshot = rig.end_group();
@@ -526,7 +526,7 @@ fn a_delta_update_leaves_out_what_a_full_playlist_repeats() {
         let (full, delta) = (text(&snapshot), render(&snapshot, Some(skip), &[]).unwrap());
         let tag = format!("#EXT-X-SKIP:SKIPPED-SEGMENTS={skip}");
         assert_eq!(lines(&delta, "#EXT-X-SKIP"), [tag]);
-        // The full playlist's tail, after as many segments, is the delta's, with the init section in use.
+        // The delta is the full playlist's tail, preceded by the current init section.
         let last_skipped = snapshot.listed()[skip - 1].seq;
         let (_, tail) = full.split_once(&format!("\n{last_skipped}.m4s\n")).unwrap();
         let map = "#EXT-X-MAP:URI=\"init-0.mp4\"\n";
@@ -587,7 +587,7 @@ fn a_segment_whose_rest_does_not_come_becomes_a_gap_and_its_parts_go() {
 
 #[test]
 fn a_group_whose_end_was_agreed_later_is_the_same_segment_wherever_no_more_of_it_was_served() {
-    // Parts of six frames; all have agreed on what is in whole parts at the furthest of them.
+    // Parts have six frames. The nodes have agreed to end the group after 12 frames.
     let of = |frames: u32| {
         let mut rig = Rig::video(Cadence::Steady(3_000, 1));
         rig.begin();

@@ -1,8 +1,5 @@
-//! Keeps a rendition's segments: which are listed, which may still be fetched, where numbers are
-//! missing. A pure function of what the cutter found: media time alone tells when a segment goes,
-//! so every node lists the same.
-//!
-//! Not here: parts (`parts`), text (`playlist`), waiting (`rendition`).
+//! A rendition's sliding window: which segments are listed, which are retained, and which are gaps.
+//! Driven by media time alone, so every node lists the same segments.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -17,17 +14,15 @@ use super::rates::Rates;
 use super::rope::Rope;
 use super::snapshot::{Init, Segment, SegmentState, Snapshot};
 
-/// How much a rendition lists and keeps.
+/// Playlist length and retention of a rendition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WindowOptions {
-    /// `[hls] segments` (10): whole segments that a playlist lists, not counting gaps among them.
-    /// More lets viewers seek back further and costs memory; three target durations are listed in
-    /// any case.
+    /// `[hls] segments` (10): complete segments in a playlist, not counting gaps. More lets viewers
+    /// seek further back and uses more memory. At least three target durations are always listed.
     pub segments: usize,
-    /// `[limits] hls_track_bytes` (128 MiB): bytes of media that a rendition keeps at most. The
-    /// oldest segments go first, before their time where need be, down to the newest whole
-    /// segment and the open one; a segment's own size is bounded by `publisher_bitrate` times
-    /// `max_group`.
+    /// `[limits] hls_track_bytes` (128 MiB): maximum media bytes retained per rendition. The oldest
+    /// segments are evicted early, down to the newest complete segment and the open one. A
+    /// segment's size is limited by `publisher_bitrate` times `max_group`.
     pub track_bytes: u64,
 }
 
@@ -37,29 +32,27 @@ impl Default for WindowOptions {
     }
 }
 
-/// Segments that a playlist lists at most, whatever their length: a publisher whose every frame
-/// is a keyframe gets a shorter playlist, not an endless one.
+/// Maximum number of listed segments. Bounds the playlist of an all-keyframe stream.
 pub const LISTED_SEGMENTS_MAX: usize = 512;
-/// Delta updates are offered where a playlist of full segments reaches beyond the six target
-/// durations that a delta update must keep.
+/// Minimum playlist length for delta updates, which must keep six target durations.
 const DELTA_SEGMENTS_MIN: usize = 8;
-/// Numbers in a row that are listed as gaps at most. A new owner that could not ask the old one
-/// skips the numbers that were reserved for it, 16 at most and a few.
+/// Maximum number of consecutive gaps. A new owner that could not reach the old one skips the
+/// sequence numbers reserved for it: at most slightly more than 16.
 const GAPS_MAX: u64 = 32;
 /// A playlist lists at least this many target durations (RFC 8216bis, 6.2.2).
 const TARGET_DURATIONS_MIN: i64 = 3;
 
-/// What may be fetched of one rendition, and what is listed.
+/// The retained and listed segments of one rendition.
 #[derive(Debug)]
 pub struct Window {
     options: WindowOptions,
     segments: VecDeque<Kept>,
-    /// How many of `segments`, from the oldest, are no longer listed.
+    /// Number of leading `segments` that are no longer listed.
     unlisted: usize,
     target_duration_s: Option<u32>,
-    /// Media time that has gone by, in microseconds.
+    /// Elapsed media time, in microseconds.
     clock: i64,
-    /// Length of the longest playlist so far, in microseconds.
+    /// Duration of the longest playlist so far, in microseconds.
     longest: i64,
     bytes: u64,
     ended: bool,
@@ -68,18 +61,18 @@ pub struct Window {
     rates: Rates,
     config: Option<Arc<TrackConfig>>,
     unsupported: Option<String>,
-    /// Dropped before their time for `track_bytes`.
+    /// Segments evicted early because of `track_bytes`.
     dropped_early: u64,
 }
 
 #[derive(Debug)]
 struct Kept {
     segment: Arc<Segment>,
-    /// Where it begins on the track's timeline, if it is on one.
+    /// Start on the track's timeline, if known.
     start_ticks: Option<i64>,
-    /// Wall-clock time by the group's header.
+    /// Wall-clock time from the group's header.
     wall: WallTime,
-    /// When it may go, on the window's clock; known once it is no longer listed.
+    /// Expiry on the window's clock; set when the segment leaves the playlist.
     expires: Option<i64>,
 }
 
@@ -104,8 +97,8 @@ impl Window {
         }
     }
 
-    /// Takes what the cutter found. The end of a track is not the end of the rendition: that is
-    /// [`Self::end`].
+    /// Applies an event from the cutter. The end of a track does not end the rendition;
+    /// [`Self::end`] does.
     pub fn push(&mut self, cut: Cut) {
         match cut {
             Cut::Begin(header) => self.begin(&header),
@@ -116,30 +109,30 @@ impl Window {
         }
     }
 
-    /// The broadcast is over. An open segment ends with what it has.
+    /// Ends the rendition. An open segment is completed with the parts that it has.
     pub fn end(&mut self) {
         self.close_open();
         (self.ended, self.closing) = (true, false);
     }
 
-    /// The newest segment is whole, and only the next one's first part is missing for the playlist to say so.
+    /// Whether the newest segment's `EXTINF` is deferred; see [`Snapshot::closing`].
     #[must_use]
     pub fn is_closing(&self) -> bool {
         self.closing
     }
 
-    /// That part has not come in time: the playlist says so without it.
+    /// Lists the deferred `EXTINF` without waiting for the next segment's first part.
     pub fn close(&mut self) {
         self.closing = false;
     }
 
-    /// Segments that went before their time, for `track_bytes`.
+    /// The number of segments evicted early because of `track_bytes`.
     #[must_use]
     pub fn dropped_early(&self) -> u64 {
         self.dropped_early
     }
 
-    /// The rendition as it is now.
+    /// The current state of the rendition.
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         Snapshot {
@@ -188,7 +181,7 @@ impl Window {
         });
     }
 
-    /// The init section of `config`: the one in use, if it is the same.
+    /// The init section for `config`, reusing the current one if the version matches.
     fn init(&self, config: &Arc<TrackConfig>) -> Result<Arc<Init>, String> {
         if let Some(last) = self.segments.back()
             && last.segment.init.version == config.version
@@ -200,8 +193,8 @@ impl Window {
         Ok(Arc::new(Init { version: config.version, data: Rope::from(data), config }))
     }
 
-    /// Lists the numbers between the last segment and `header`'s as gaps, or begins the playlist
-    /// anew where there are too many of them.
+    /// Lists the sequence numbers between the last segment and `header` as gaps, or restarts the
+    /// playlist if there are too many.
     fn fill_gap(&mut self, header: &GroupHeader) {
         let Some(kept) = self.segments.back() else { return };
         let last = Arc::clone(&kept.segment);
@@ -245,9 +238,9 @@ impl Window {
         self.trim();
     }
 
-    /// What each of the `missing` segments before `header` lasts: an even share of the time
-    /// between its neighbours where that makes sense, else the target duration. Neighbours on one
-    /// timeline are compared by it, others by the wall clock.
+    /// The duration of each of the `missing` segments before `header`: an equal share of the time
+    /// between their neighbours if plausible, else the target duration. Uses the media timeline if
+    /// both neighbours share one, else the wall clock.
     fn gap_length(&self, header: &GroupHeader, missing: u64) -> MediaDuration {
         let rate = header.start.rate();
         let target = i64::from(self.target_duration_s.unwrap_or(1)) * i64::from(rate.hz());
@@ -265,8 +258,8 @@ impl Window {
             );
             let same = on_timeline.is_some();
             let share = between.checked_div(i64::try_from(missing).ok()?)?;
-            // Neighbours that touch: other tracks alone have something under these numbers. Where two nodes'
-            // clocks are compared, they may even overlap.
+            // The neighbours are contiguous if only other tracks used these numbers. Wall clocks of
+            // different nodes may even make them overlap.
             let touch = if same { share == 0 } else { share <= 0 };
             let share = if touch { i64::from(rate.hz()) / 1_000 } else { share };
             (share > 0 && share <= target + rounding).then_some(share)
@@ -286,7 +279,8 @@ impl Window {
         self.closing = false;
         let segment = Arc::make_mut(&mut kept.segment);
         if segment.parts.is_empty() {
-            // When its first frame is decoded: that is as far apart as the segments are long.
+            // Use the decode time, so that consecutive dates differ by exactly the segment
+            // duration.
             segment.wall = segment.wall.plus_micros(-part.lead.micros());
         }
         segment.parts.push(part);
@@ -299,7 +293,7 @@ impl Window {
             return;
         };
         if kept.segment.parts.is_empty() {
-            // A group without a frame: its number will be a gap.
+            // An empty group: its number becomes a gap.
             self.segments.pop_back();
             return;
         }
@@ -312,7 +306,7 @@ impl Window {
         self.longest = self.longest.max(listed);
     }
 
-    /// The open segment's rest does not come: it becomes a gap.
+    /// Turns the truncated open segment into a gap.
     fn tear(&mut self) {
         let Some(kept) = self.segments.back().filter(|kept| kept.segment.is_open()) else {
             return;
@@ -324,8 +318,8 @@ impl Window {
         self.hollow(self.segments.len() - 1);
     }
 
-    /// A group has turned out to have only `frames` frames. If its segment was complete with more, it
-    /// becomes a gap; says whether it did.
+    /// Turns segment `seq` into a gap if it was completed with more than the group's final
+    /// `frames`. Returns whether it did.
     pub fn shorten(&mut self, seq: GroupSeq, frames: u32) -> bool {
         let at = self.segments.iter().rposition(|kept| {
             let has = kept.segment.parts.iter().map(|part| u64::from(part.frames)).sum::<u64>();
@@ -334,7 +328,8 @@ impl Window {
         at.inspect(|at| self.hollow(*at)).is_some()
     }
 
-    /// Makes a segment a gap: its parts go, since on other nodes its number names other bytes.
+    /// Turns a segment into a gap and drops its parts, whose URLs have other content on other
+    /// nodes.
     fn hollow(&mut self, at: usize) {
         let Some(kept) = self.segments.get_mut(at) else { return };
         self.bytes = self.bytes.saturating_sub(kept.segment.bytes());
@@ -348,7 +343,7 @@ impl Window {
         self.trim();
     }
 
-    /// Ends a segment whose group broke off.
+    /// Completes a segment whose group was interrupted.
     fn close_open(&mut self) {
         let Some(open) = self.segments.back().filter(|kept| kept.segment.is_open()) else {
             return;
@@ -357,7 +352,7 @@ impl Window {
         self.complete(micros);
     }
 
-    /// Takes segments off the list, and lets go of those whose time has come.
+    /// Unlists surplus segments and evicts expired ones.
     fn trim(&mut self) {
         while self.lists_too_much() {
             self.unlist_oldest();
@@ -373,8 +368,8 @@ impl Window {
         }
     }
 
-    /// Whether the oldest segment is to go off the list. Numbers that nobody has are listed beside
-    /// the segments that can be played, not instead of them, and not before the first of these.
+    /// Whether to unlist the oldest segment. Gaps do not count towards the limit, and a full
+    /// playlist does not start with one.
     fn lists_too_much(&self) -> bool {
         let listed = self.segments.range(self.unlisted..).map(|kept| &*kept.segment);
         let Some(oldest) = listed.clone().next() else { return false };
@@ -390,8 +385,8 @@ impl Window {
         long_enough && (real > room || (real == room && oldest.is_gap()))
     }
 
-    /// RFC 8216bis, 6.2.2: a segment stays for its own length and that of the longest playlist
-    /// that listed it.
+    /// An unlisted segment is retained for its own duration plus that of the longest playlist (RFC
+    /// 8216bis, 6.2.2).
     fn unlist_oldest(&mut self) {
         let (clock, longest) = (self.clock, self.longest);
         if let Some(kept) = self.segments.get_mut(self.unlisted) {
@@ -413,7 +408,7 @@ impl Kept {
         self.segment.micros()
     }
 
-    /// Where it ends, if that is on the timeline of the group of `header`.
+    /// The segment's end, if it is on the same timeline as `header`.
     fn end_ticks(&self, header: &GroupHeader) -> Option<i64> {
         let (SegmentState::Complete(length) | SegmentState::Gap(length)) = self.segment.state
         else {

@@ -1,6 +1,4 @@
-//! Counts the players that follow a stream by its playlists. Driver: reads the clock.
-//!
-//! Not here: the arithmetic (`packager::audience`).
+//! Feeds and reads the viewer estimate of `packager::audience` with the current time.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::time::Instant;
@@ -10,7 +8,7 @@ use headwater_media::StreamName;
 use crate::packager::snapshot::Snapshot;
 use crate::packager::{Packager, Rendition, StreamRenditions, taken_micros};
 
-/// Notes that so many players were given a playlist of those who asked for this.
+/// Records that `players` received `snapshot` in response to a request for `(msn, part)`.
 pub(super) fn note(
     stream: &StreamRenditions,
     rendition: &Rendition,
@@ -23,13 +21,13 @@ pub(super) fn note(
     stream.note_taken(rendition.kind(), Instant::now(), micros.saturating_mul(players));
 }
 
-/// Players that follow a stream by HLS now, as far as this node sees them.
+/// The estimated number of HLS viewers of a stream on this node.
 #[must_use]
 pub fn viewers(packager: &Packager, stream: &StreamName) -> usize {
     packager.get(stream).map_or(0, |stream| stream.viewers(Instant::now()))
 }
 
-/// Players that follow any stream by HLS.
+/// The estimated number of HLS viewers of all streams on this node.
 #[must_use]
 pub fn viewers_in_all(packager: &Packager) -> usize {
     let now = Instant::now();

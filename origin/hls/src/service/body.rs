@@ -9,7 +9,7 @@ use http_body::{Body, Frame, SizeHint};
 
 use crate::packager::Rope;
 
-/// The body of every answer under `/hls/`: a rope that is sent piece by piece, never copied.
+/// The body of every response under `/hls/`: a rope, sent piece by piece without copying.
 #[derive(Debug, Default)]
 pub struct HlsBody {
     rope: Rope,
@@ -18,13 +18,13 @@ pub struct HlsBody {
 }
 
 impl HlsBody {
-    /// All of `rope`.
+    /// A body that sends `rope`.
     #[must_use]
     pub fn new(rope: Rope) -> Self {
         Self { left: rope.len(), rope, next: 0 }
     }
 
-    /// All of it, whatever was read as a body already.
+    /// The entire content, regardless of how much has been polled.
     pub fn rope(&self) -> &Rope {
         &self.rope
     }

@@ -1,10 +1,8 @@
-//! Requests that wait for the same rendition's next version, and are answered in one burst: an
-//! answer is rendered once and sent to one connection after the other. Driver: awaits, reads the
-//! clock.
+//! Per-rendition queues of blocking requests, answered in batches: each response is rendered once
+//! and written to one connection after another.
 //!
-//! A task that woke for itself and rendered its own answer would take three times as long as the
-//! send, and whoever has been answered asks again in the midst of it.
-//! Not here: which requests (`park`), the send (`direct::seat`), other waits (`wait`).
+//! Waking a task per request to render its own response costs three times as much as the write, and
+//! follow-up requests would compete with the rest of the batch.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::collections::HashMap;
@@ -27,13 +25,12 @@ use crate::packager::{Encoding, Flavour, Rendition, StreamRenditions, Version};
 use crate::service::Seat;
 use crate::service::http1::whole;
 
-/// How long a burst may hold its thread before others have their turn: what has been answered asks
-/// again, and hearing that would make the last ones wait twice as long. Far below the delay that
-/// SRT and RTMP publishers' frames can bear.
+/// Maximum time a batch runs without yielding. Yielding lets follow-up requests in, which would
+/// double the latency of the last responses. Far below the delay that SRT and RTMP ingest tolerate.
 const HOLD: Duration = Duration::from_millis(20);
-/// Answers between two looks at the clock.
+/// Responses between two clock reads.
 const ANSWERS_A_LOOK: usize = 32;
-/// Those who have left are looked for when the list has grown by so many.
+/// Queue growth after which departed waiters are pruned.
 const PRUNE: usize = 1_024;
 
 /// What a request waits for.
@@ -41,7 +38,7 @@ const PRUNE: usize = 1_024;
 pub(super) enum Want {
     /// A blocking playlist reload.
     Playlist { msn: u64, part: Option<u64>, skip: bool, encoding: Encoding },
-    /// A part that has been hinted.
+    /// A part from a preload hint.
     Part { msn: u64, part: u64 },
 }
 
@@ -57,18 +54,18 @@ impl Waiter {
     }
 }
 
-/// Those who wait for one rendition.
+/// The requests that wait for one rendition.
 struct Crowd {
     stream: Arc<StreamRenditions>,
     rendition: Arc<Rendition>,
     waiters: Vec<Waiter>,
-    /// How many there were when those who had left were last looked for.
+    /// Length of `waiters` after the last pruning.
     pruned: usize,
 }
 
-/// All crowds of a node. `[limits] hls_waiting` bounds them together.
+/// All wait queues of a node. `[limits] hls_waiting` limits their total length.
 pub(super) struct Crowds {
-    /// By the rendition's address, which the crowd keeps from being given to another.
+    /// Keyed by the rendition's address, which is not reused while the queue holds its `Arc`.
     crowds: Mutex<HashMap<usize, Crowd>>,
     waiting: Arc<Waiting>,
     meter: Arc<Meter>,
@@ -79,7 +76,7 @@ impl Crowds {
         Arc::new(Self { crowds: Mutex::default(), waiting, meter })
     }
 
-    /// Lets somebody wait, if there is something to wait for, and room.
+    /// Queues a request. Returns false if there is nothing to wait for or no free slot.
     pub(super) fn join(
         self: &Arc<Self>,
         stream: &Arc<StreamRenditions>,
@@ -87,13 +84,13 @@ impl Crowds {
         want: Want,
         seat: &Arc<Seat>,
     ) -> bool {
-        // Most parts are there already; the lock is everybody's.
+        // Most requested parts exist already: check before taking the lock.
         if !waits(rendition.version().snapshot(), want) {
             return false;
         }
         let key = Arc::as_ptr(rendition).addr();
-        // A version that comes after this look finds the waiter: the crowd takes its list under
-        // the same lock.
+        // A version published after the check below cannot miss this waiter: the queue's task takes
+        // the waiters under the same lock.
         let mut crowds = self.crowds.lock();
         let changes = (!crowds.contains_key(&key)).then(|| rendition.changes());
         if self.waiting.is_closed() || !waits(rendition.version().snapshot(), want) {
@@ -116,10 +113,10 @@ impl Crowds {
         true
     }
 
-    /// Answers a crowd with every version, for as long as there is one.
+    /// Answers a queue on every new version, until the queue is empty.
     async fn attend(self: Arc<Self>, key: usize, mut changes: watch::Receiver<u64>) {
         loop {
-            // The rendition is in the crowd, and the sender in the rendition: no end but ours.
+            // The channel cannot close: the queue holds the rendition, which holds the sender.
             let _ = tokio::time::timeout(LOOK_AGAIN, changes.changed()).await;
             let mut burst = {
                 let mut crowds = self.crowds.lock();
@@ -142,7 +139,7 @@ impl Crowds {
     }
 }
 
-/// Whether there is something to wait for.
+/// Whether a request for `want` must wait.
 fn waits(snapshot: &Snapshot, want: Want) -> bool {
     if !snapshot.is_ready() || snapshot.unsupported.is_some() {
         return false;
@@ -153,17 +150,17 @@ fn waits(snapshot: &Snapshot, want: Want) -> bool {
     }
 }
 
-/// What all who want the same get.
+/// The outcome shared by all identical requests in a batch.
 enum Answer {
-    /// Nothing yet.
+    /// Keep waiting.
     Wait,
-    /// What the ordinary way has for them.
+    /// Fall back to `HlsService::reply`.
     Ordinary,
-    /// This, with a body of so many bytes. So many have got it.
+    /// A serialized response, its body length, and the number of clients it was sent to.
     Whole { text: Bytes, body: u64, given: u64 },
 }
 
-/// One version, on its way to all who wait for it.
+/// One version of a rendition, being sent to the requests that wait for it.
 struct Burst {
     stream: Arc<StreamRenditions>,
     rendition: Arc<Rendition>,
@@ -171,7 +168,7 @@ struct Burst {
     waiters: Vec<Waiter>,
     answers: Vec<Answer>,
     by_want: HashMap<Want, usize>,
-    /// Those who go on waiting.
+    /// Requests that keep waiting.
     left: Vec<Waiter>,
 }
 
@@ -188,8 +185,8 @@ impl Burst {
         }
     }
 
-    /// Answers all who can be answered; where nobody waits any more (`closed`), they have the
-    /// ordinary answer to that.
+    /// Answers every request that this version satisfies. During shutdown (`closed`), the others
+    /// fall back to the regular handler.
     async fn run(&mut self, closed: bool) {
         let mut begun = Instant::now();
         let (mut now, mut last) = (begun, None);
@@ -202,7 +199,7 @@ impl Burst {
                     begun = now;
                 }
             }
-            // Nearly all want the same.
+            // Nearly all requests are identical, so skip the map lookup for repeats.
             let at = match last {
                 Some((want, at)) if want == waiter.want => at,
                 _ => self.find(waiter.want),
@@ -219,7 +216,7 @@ impl Burst {
         }
     }
 
-    /// The place of the answer to those who want this.
+    /// The index in `answers` for `want`, rendering the response on first use.
     fn find(&mut self, want: Want) -> usize {
         if let Some(at) = self.by_want.get(&want) {
             return *at;
@@ -234,7 +231,7 @@ impl Burst {
     fn answer(&self, want: Want) -> Answer {
         let snapshot = self.version.snapshot();
         if waits(snapshot, want) {
-            // Who waits for a playlist that has stopped is told so the ordinary way.
+            // The regular handler produces the error for a rendition that has stopped.
             let comes = matches!(want, Want::Part { .. }) || goes_on(&self.stream, &self.rendition);
             return if comes { Answer::Wait } else { Answer::Ordinary };
         }

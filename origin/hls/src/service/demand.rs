@@ -1,10 +1,8 @@
-//! What requests want that may not be here yet.
-//!
-//! Not here: who gets or makes it (`transcode`, `streams`).
+//! The interface through which requests trigger remote pulls and audio transcoding.
 
 use headwater_media::{Broadcast, StreamName};
 
-/// A codec for sound that can be made on demand.
+/// An audio codec that can be transcoded to on demand.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum AudioCodec {
     /// AAC-LC.
@@ -22,28 +20,28 @@ impl AudioCodec {
     }
 }
 
-/// Told what requests want that may not be here yet: a stream of another node, and a stream's sound
-/// in some codec, so that it can be made while someone listens.
+/// Supplies what requests need on demand: streams from other nodes, and transcoded audio.
 pub trait Demand: Send + Sync {
-    /// Somebody wants `stream`, which is not packaged here: gives it, where it can be had.
+    /// Returns the broadcast of a stream that is not packaged on this node, if it is available.
     fn find(&self, stream: &StreamName) -> Option<Broadcast>;
 
-    /// Whether `stream` is published at another node: where it is over here, its next broadcast is on its
-    /// way.
+    /// Whether `stream` is published on another node. If it has ended here, its next broadcast is
+    /// about to arrive.
     fn is_coming(&self, stream: &StreamName) -> bool;
 
-    /// Somebody listens to `stream` in `codec`, or (`made`) to the very track that is made in it, which goes on
-    /// for him though the publisher sends that codec himself by now. Returns whether a track in that codec is there or
-    /// about to come (`audio-aac`, `audio-opus`, or the source's own). Called often: must be quick.
+    /// Signals that a player needs `stream`'s audio in `codec`. `made` means that it requested the
+    /// transcoded track by name, which then continues even if the publisher now sends that codec.
+    ///
+    /// Returns whether such a track (`audio-aac`, `audio-opus` or the source) exists or is about
+    /// to. Called often: must be fast.
     fn want(&self, stream: &StreamName, codec: AudioCodec, made: bool) -> bool;
 
-    /// Somebody plays the stream's sound in one codec, and was told that there is this one: if it is made now, it
-    /// goes on.
+    /// Keeps a running transcode to `codec` alive, for a player that uses another codec but has
+    /// this one in its multivariant playlist.
     fn prolong(&self, stream: &StreamName, codec: AudioCodec);
 }
 
-/// Gets nothing and makes nothing: streams are those that are here, with their sound as it was
-/// published.
+/// Serves local streams only, with their audio as published.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoDemand;
 

@@ -19,7 +19,7 @@ pub fn write_head(out: &mut Vec<u8>, reply: &Reply, close: bool) {
     with_date(|date| write(out, reply.status(), reply.fields(), date, close));
 }
 
-/// An answer as it is sent to many, head and body in one piece. None of them is the last.
+/// Serializes head and body into one buffer, to be sent on many keep-alive connections.
 pub fn whole(reply: &Reply) -> Bytes {
     let mut out = Vec::new();
     write_head(&mut out, reply, false);
@@ -29,7 +29,7 @@ pub fn whole(reply: &Reply) -> Bytes {
     out.into()
 }
 
-/// Shows `take` the time as `Date` writes it.
+/// Calls `take` with the current `Date` header value.
 fn with_date<R>(take: impl FnOnce(&str) -> R) -> R {
     let now = SystemTime::now();
     let second = now.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
@@ -42,8 +42,7 @@ fn with_date<R>(take: impl FnOnce(&str) -> R) -> R {
     })
 }
 
-/// Writes the head of an answer to `out`: its own fields, `Date`, and `Connection: close` where the
-/// connection ends with it.
+/// Writes a response head to `out`: its headers, `Date`, and `Connection: close` if `close`.
 fn write<'a>(
     out: &mut Vec<u8>,
     status: StatusCode,

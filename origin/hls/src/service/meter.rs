@@ -1,7 +1,4 @@
-//! Counts the answers under `/hls/`. Each counter is looked up in the recorder once, with the first
-//! answer of its kind, and not for every request.
-//!
-//! Not here: the requests that wait (`wait`).
+//! Response metrics for `/hls/`. Each counter is looked up in the recorder once, on first use.
 
 use std::sync::OnceLock;
 
@@ -10,7 +7,7 @@ use metrics::Counter;
 
 use super::path::Route;
 
-/// The statuses given here.
+/// The status codes that this service returns.
 const STATUSES: [u16; 11] = [200, 204, 206, 304, 400, 401, 403, 404, 405, 416, 503];
 
 /// The counters of all routes.
@@ -25,12 +22,12 @@ struct OfRoute {
 }
 
 impl Meter {
-    /// Counts an answer with a body of so many bytes.
+    /// Counts a response with a body of `bytes`.
     pub(super) fn count(&self, route: Route, status: StatusCode, bytes: u64) {
         self.count_many(route, status, bytes, 1);
     }
 
-    /// Counts an answer that so many got.
+    /// Counts a response that was sent to `many` clients.
     pub(super) fn count_many(&self, route: Route, status: StatusCode, bytes: u64, many: u64) {
         let Some(of) = self.0.get(route as usize) else { return };
         let known = STATUSES.iter().position(|known| *known == status.as_u16());
@@ -41,7 +38,6 @@ impl Meter {
         self.count_more(route, bytes.saturating_mul(many));
     }
 
-    /// Counts further bytes of an answer.
     pub(super) fn count_more(&self, route: Route, bytes: u64) {
         let Some(of) = self.0.get(route as usize) else { return };
         let sent = || metrics::counter!("headwater_hls_sent_bytes_total", "route" => route.name());

@@ -1,7 +1,6 @@
 //! LL-HLS over HTTP (RFC 8216bis): playlists, init sections, segments and parts.
 //!
-//! One service function without a router in front of it, since thousands of requests wait here at
-//! a time. Not here: what a playlist says (`packager`), connections (the node's server).
+//! There is no router in front of the service, because thousands of requests wait in it at a time.
 
 mod audience;
 mod body;
@@ -30,7 +29,7 @@ pub use reply::Reply;
 pub use seat::Seat;
 pub use serve::{HlsOptions, HlsService};
 
-/// A path and a query as a stranger sends them, for fuzzing.
+/// Parses an untrusted path and query, for fuzzing.
 #[doc(hidden)]
 pub fn fuzz_target(path: &str, query: &str) {
     let _ = path::Target::parse(path).is_ok();

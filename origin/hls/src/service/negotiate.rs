@@ -1,15 +1,13 @@
 //! `Accept-Encoding`, `Range` and conditional requests (RFC 9110).
-//!
-//! Not here: compressing (`packager`), sending (`reply`).
 
 use std::ops::Range;
 
 use crate::packager::Encoding;
 
-/// Entries of a header that are read; a client that sends more is not worth following.
+/// Maximum number of list entries read from a header.
 const ENTRIES_MAX: usize = 32;
 
-/// The best encoding that the client accepts (RFC 9110, 12.5.3). Ties go to the smaller text.
+/// The best encoding that the client accepts (RFC 9110, 12.5.3). Ties go to the better compression.
 pub(super) fn encoding(accept: &str) -> Encoding {
     let weights: Vec<(&str, u16)> = accept.split(',').take(ENTRIES_MAX).map(weight).collect();
     let of = |name: &str| {
@@ -39,10 +37,10 @@ fn weight(entry: &str) -> (&str, u16) {
     (name.trim(), (quality.clamp(0.0, 1.0) * 1_000.0) as u16)
 }
 
-/// What a `Range` header asks of `len` bytes.
+/// The result of applying a `Range` header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Ranged {
-    /// All of it: no range, several, or one that is not understood (RFC 9110, 14.2).
+    /// The entire body: no range, several ranges, or a malformed one (RFC 9110, 14.2).
     Whole,
     /// 206.
     Partial(Range<u64>),
@@ -50,7 +48,7 @@ pub(super) enum Ranged {
     Unsatisfiable,
 }
 
-/// Reads a `Range` header.
+/// Applies a `Range` header to a body of `len` bytes.
 pub(super) fn range(header: &str, len: u64) -> Ranged {
     let Some(spec) = header.trim().strip_prefix("bytes=") else { return Ranged::Whole };
     let Some((first, last)) = spec.split_once('-').filter(|_| !spec.contains(',')) else {
@@ -61,7 +59,7 @@ pub(super) fn range(header: &str, len: u64) -> Ranged {
     if !digits(first) || !digits(last) || (first.is_empty() && last.is_empty()) {
         return Ranged::Whole;
     }
-    // A number beyond 64 bits is beyond every length.
+    // A number that overflows 64 bits exceeds any length.
     let number = |text: &str| text.parse::<u64>().unwrap_or(u64::MAX);
     if first.is_empty() {
         let count = number(last).min(len);

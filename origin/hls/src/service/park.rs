@@ -22,9 +22,9 @@ use super::wait::Unanswered;
 use crate::service::Seat;
 
 impl HlsService {
-    /// Lets a request wait in `seat` with others who wait for the same, so long at most. None where
-    /// [`Self::reply`] is to be asked: because there is nothing to wait for, or it is not a usual
-    /// request.
+    /// Queues a blocking playlist or part request, to be answered through `seat` in a batch, and
+    /// returns its timeout. Returns `None` if the request need not wait or is unusual (conditional,
+    /// ranged, invalid): call [`Self::reply`] then.
     pub fn park(&self, request: &Request<()>, peer: IpAddr, seat: &Arc<Seat>) -> Option<Duration> {
         let headers = request.headers();
         let conditions = [RANGE, IF_RANGE, IF_NONE_MATCH];
@@ -49,7 +49,7 @@ impl HlsService {
             }
         };
         let token = bearer(headers).or(query.token.as_deref());
-        // An open node lets everybody play, from wherever.
+        // An open node lets any client play, so skip the header inspection.
         let nearness = match self.access.is_open() {
             true => Nearness::Proxied,
             false => headwater_access::request::nearness(headers, request.uri(), &self.access),
@@ -57,7 +57,7 @@ impl HlsService {
         self.allow(Caller { peer, token, nearness }, &target.stream).ok()?;
         let stream = self.stream(&target).ok()?;
         let rendition = match want {
-            // What is made on demand is asked for, and waited for elsewhere.
+            // This signals demand; waiting for a transcode to start is left to `reply`.
             Want::Playlist { .. } => self.rendition(&stream, rendition).now_or_never()?.ok()?,
             Want::Part { .. } => stream.get(rendition)?,
         };
@@ -66,7 +66,7 @@ impl HlsService {
         waits.then(|| Duration::from_secs(u64::from(targets.saturating_mul(BLOCKED_TARGETS))))
     }
 
-    /// The answer to one that has waited in vain.
+    /// The response to a queued request that timed out.
     pub fn late(&self) -> Reply {
         unanswered(Unanswered::TimedOut).into_reply()
     }

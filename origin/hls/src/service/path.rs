@@ -1,6 +1,4 @@
-//! Reads what a request under `/hls/` asks for: the path's grammar and the `_HLS_` directives.
-//!
-//! Not here: whether it exists (`serve`).
+//! Parses the path and the `_HLS_` directives of a request under `/hls/`.
 
 use headwater_access::request::percent_decoded;
 use headwater_media::StreamName;
@@ -12,7 +10,7 @@ pub(super) struct Target {
     pub(super) resource: Resource,
 }
 
-/// What of the stream.
+/// The requested resource within a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Resource {
     /// `index.m3u8`
@@ -40,7 +38,7 @@ impl Resource {
     }
 }
 
-/// A kind of resource, as metrics tell them apart.
+/// The kind of a resource, as a metric label.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Route {
     Multivariant,
@@ -48,15 +46,15 @@ pub(super) enum Route {
     Init,
     Segment,
     Part,
-    /// A path that leads nowhere.
+    /// A path that matches no route.
     Unknown,
 }
 
 impl Route {
-    /// How many there are.
+    /// Number of variants.
     pub(super) const COUNT: usize = 6;
 
-    /// Its label in metrics.
+    /// The value of the `route` label.
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Multivariant => "multivariant",
@@ -69,28 +67,28 @@ impl Route {
     }
 }
 
-/// Why a path leads nowhere.
+/// Why a path was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum PathError {
-    /// 400: the stream's name is not one.
+    /// 400: invalid stream name.
     Name(String),
     /// 404: no such route.
     Unknown,
 }
 
-/// The longest path worth reading: eight segments of a name of 64 characters, a rendition and a
-/// file, all of it escaped.
+/// Enough for a stream name of eight 64-character segments, a rendition and a file name, all
+/// percent-encoded.
 const PATH_BYTES_MAX: usize = 2_048;
 
 impl Target {
-    /// Reads a path that begins with `/hls/`.
+    /// Parses a path that begins with `/hls/`.
     pub(super) fn parse(path: &str) -> Result<Self, PathError> {
         let rest = path.strip_prefix("/hls/").ok_or(PathError::Unknown)?;
         if rest.len() > PATH_BYTES_MAX {
             let why = format!("a path under /hls/ has at most {PATH_BYTES_MAX} characters");
             return Err(PathError::Name(why));
         }
-        // Clients may escape what they need not (RFC 3986 §2.4).
+        // Clients may percent-encode unreserved characters (RFC 3986 §2.4).
         let rest = &*percent_decoded(rest);
         let (name, resource) = match rest.split_once("/-/") {
             Some((name, inner)) => (name, Resource::parse(inner).ok_or(PathError::Unknown)?),
@@ -123,8 +121,7 @@ impl Resource {
     }
 }
 
-/// A decimal number in its one canonical form, so that a resource has one name and caches keep
-/// it once.
+/// Parses a decimal number in canonical form only, so that each resource has one cache key.
 fn number(text: &str) -> Option<u64> {
     let canonical = text == "0" || !text.starts_with('0');
     (canonical && !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit()))
@@ -142,19 +139,16 @@ pub(super) struct Query {
 }
 
 impl Query {
-    /// Reads a query; names that mean nothing here are passed over.
-    ///
-    /// The error says what to write instead.
+    /// Parses a query string, ignoring unknown parameters. The error is a message for the client.
     pub(super) fn parse(query: &str) -> Result<Self, String> {
         let mut read = Self::default();
         for pair in query.split('&') {
-            // Clients may escape what they need not here, too.
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             let (name, value) = (&*percent_decoded(name), &*percent_decoded(value));
             match name {
                 "_HLS_msn" => directive(&mut read.msn, name, value)?,
                 "_HLS_part" => directive(&mut read.part, name, value)?,
-                // `v2` asks for more than is offered here: it means what YES means.
+                // `v2` also allows skipping date ranges, which are never listed: treat it as `YES`.
                 "_HLS_skip" => read.skip = matches!(value, "YES" | "v2"),
                 "token" => read.token = Some(value.to_owned()),
                 _ => {}

@@ -1,6 +1,4 @@
-//! What requests under `/hls/` are refused with.
-//!
-//! Not here: when they are (`serve`), how a refusal is written (`reply`).
+//! The error responses under `/hls/`.
 
 use std::sync::Arc;
 
@@ -49,7 +47,7 @@ pub(super) fn not_in_hls(why: &str) -> Failure {
     Failure::new(StatusCode::NOT_FOUND, "codec-not-in-hls", "Codec not in HLS", why)
 }
 
-/// Why a multivariant playlist would be empty.
+/// The error for a multivariant playlist that would be empty.
 pub(super) fn nothing_to_list(list: &[Arc<Rendition>], broadcast: &Broadcast) -> Failure {
     if let Some(why) = broadcast.left_out().filter(|_| list.is_empty()) {
         let why = format!("the stream is published in codecs that are not carried: {why}");
@@ -62,7 +60,7 @@ pub(super) fn nothing_to_list(list: &[Arc<Rendition>], broadcast: &Broadcast) ->
     }
 }
 
-/// The stream's next broadcast has begun at another node.
+/// The stream's next broadcast has started on another node but has not arrived here.
 pub(super) fn on_its_way() -> Failure {
     let detail = "the stream is published at another node, and is not here yet; try again";
     let title = "Media not ready";

@@ -1,6 +1,4 @@
-//! Which of a stream's renditions players can have: whether the list of them is whole, and which go on.
-//!
-//! Not here: waiting for them, and what is answered (`serve`).
+//! Decides when a stream's renditions are ready to be listed, and which of them are still active.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,12 +11,11 @@ use super::reply::Failure;
 use crate::packager::snapshot::Snapshot;
 use crate::packager::{Rendition, StreamRenditions};
 
-/// A running stretch of media, come in as long a time, after which a track that has been announced but
-/// never came is no longer waited for. A node that takes the stream from another gets much of it at
-/// once, the sound before the larger pictures.
+/// After this much media and as much elapsed time, stop waiting for a track that was announced but
+/// never arrived. Both are needed: a pulled stream arrives with a backlog, audio before video.
 const SETTLED_MICROS: i64 = 3_000_000;
 const SETTLED: Duration = Duration::from_micros(SETTLED_MICROS.unsigned_abs());
-/// Whether waiting longer would not make the multivariant playlist any better.
+/// Whether waiting longer would not improve the multivariant playlist.
 pub(super) fn settled(
     list: &[Arc<Rendition>],
     wanted: &[AudioCodec],
@@ -32,7 +29,7 @@ pub(super) fn settled(
     let old = versions.iter().any(|version| {
         let snapshot = version.snapshot();
         let micros: i64 = snapshot.segments.iter().map(|segment| segment.micros()).sum();
-        // The end of its first segment makes it ready, and the others a moment later.
+        // A rendition becomes ready when its first segment ends; the others follow shortly.
         let long = snapshot.segments.len() > 1 && micros >= SETTLED_MICROS;
         let runs = snapshot.is_ready() && long && stream.age() >= SETTLED;
         snapshot.ended || runs
@@ -47,8 +44,8 @@ pub(super) fn settled(
     ((all_ready && has_begun(stream)) || old) && wanted.iter().all(has)
 }
 
-/// Whether players can begin, or never will: they need a whole segment of the video, or of the audio where there
-/// is no video to play, and look for it again after a second only.
+/// Whether players can start, or never will. They need one complete video segment (audio, if there
+/// is no playable video), and retry only after a second.
 fn has_begun(stream: &StreamRenditions) -> bool {
     let list = stream.list();
     let plays = |one: &&Arc<Rendition>| {
@@ -63,17 +60,18 @@ fn has_begun(stream: &StreamRenditions) -> bool {
     })
 }
 
-/// Whether a rendition goes on as long as its stream does. One whose track the publisher that
-/// returned does not bring has stopped for good: a player that begins with it never plays, and one
-/// that plays it waits for ever. So it is with a layer that a browser has let go, and with sound that no
-/// longer comes.
+/// Whether a rendition is still being produced, or ended together with its stream.
+///
+/// It stops early if a reconnected publisher omits its track, a browser drops a simulcast layer, or
+/// the audio ceases. Players would stall on such a rendition forever.
 pub(super) fn goes_on(stream: &StreamRenditions, rendition: &Rendition) -> bool {
     let broadcast = stream.broadcast();
     broadcast.state() == BroadcastState::Ended
         || (broadcast.track(rendition.name()).is_some() && stream.keeps_up(rendition))
 }
 
-/// The rendition, unless it has stopped: its player shall begin anew at once, with what is left.
+/// Returns the rendition unless it has stopped, in which case the error makes its player restart
+/// with the remaining ones.
 pub(super) fn live(
     stream: &StreamRenditions,
     there: Arc<Rendition>,
@@ -81,7 +79,7 @@ pub(super) fn live(
     if goes_on(stream, &there) { Ok(there) } else { Err(stopped()) }
 }
 
-/// The answer to who asks for a rendition that has stopped.
+/// The error for a rendition that has stopped.
 pub(super) fn stopped() -> Failure {
     let why = "the stream goes on without this rendition: load its multivariant playlist again";
     let title = "Rendition not found";

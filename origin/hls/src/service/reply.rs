@@ -1,6 +1,4 @@
-//! Answers: media with ranges and conditions, playlists with encodings, problems.
-//!
-//! Not here: what is asked for (`path`), finding it (`serve`).
+//! Builds responses: media (with ranges and conditional requests), playlists and problems.
 
 use std::sync::OnceLock;
 
@@ -21,22 +19,21 @@ use super::negotiate::{self, Ranged};
 use crate::packager::snapshot::Snapshot;
 use crate::packager::{Encoding, Rope};
 
-/// Methods of every route.
+/// The methods that every route allows.
 const METHODS: HeaderValue = HeaderValue::from_static("GET, HEAD, OPTIONS");
-/// Names are never given to other bytes, so a cache may keep media for as long as it likes; an
-/// hour is past the time in which any player asks for a live segment again.
+/// A media URL never changes its content. No player requests a live segment after an hour.
 const CACHE_MEDIA: HeaderValue = HeaderValue::from_static("public, max-age=3600, immutable");
-/// The newest playlist is asked for: yesterday's answer is of no use.
+/// For non-blocking playlist requests, which must return the newest version.
 const CACHE_LIVE: HeaderValue = HeaderValue::from_static("public, max-age=0, must-revalidate");
-/// How long a shared cache may keep the answer to a blocking request, in target durations: RFC
-/// 8216bis (appendix B) recommends six.
+/// Shared-cache lifetime of a response to a blocking request, in target durations. RFC 8216bis
+/// (appendix B) recommends six.
 const SHARED_TARGETS: u32 = 6;
 const CACHE_NEVER: HeaderValue = HeaderValue::from_static("no-store");
-/// The one origin whose pages play with cookies (`[hls] allow_origin`). One for the process: many answers are made
-/// once for all viewers.
+/// The only origin whose pages may play, with cookies (`[hls] allow_origin`). Process-wide, because
+/// many responses are rendered once for all viewers.
 static ALLOWED_ORIGIN: OnceLock<HeaderValue> = OnceLock::new();
 
-/// An error answer, `application/problem+json` (RFC 9457).
+/// An error response, `application/problem+json` (RFC 9457).
 #[derive(Debug)]
 pub(super) struct Failure {
     pub(super) status: StatusCode,
@@ -86,21 +83,21 @@ impl Failure {
     }
 }
 
-/// Fields of the longest answers: room for them is made once.
+/// Header count of the largest response, to allocate once.
 const FIELDS: usize = 12;
 
-/// An answer, before it is one of some version of HTTP. Nobody looks a field up, so a list does: a
-/// map is too large for what allocators are quick at.
+/// A response, independent of the HTTP version. Headers are a list: they are never looked up, and a
+/// `HeaderMap` is too large for the allocator's fast path.
 #[derive(Debug)]
 pub struct Reply {
     status: StatusCode,
-    /// No name comes twice.
+    /// Names are unique.
     fields: Vec<(HeaderName, HeaderValue)>,
     body: HlsBody,
 }
 
 impl Reply {
-    /// An answer with the fields that all have.
+    /// A response with the headers common to all.
     fn plain(status: StatusCode, rope: Rope) -> Self {
         let mut fields = Vec::with_capacity(FIELDS);
         if status != StatusCode::NOT_MODIFIED && status != StatusCode::NO_CONTENT {
@@ -114,14 +111,15 @@ impl Reply {
         } else {
             fields.push((ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*")));
         }
-        // By `Age`, hls.js sees how old a playlist from a cache is.
+        // hls.js reads `Age` to see how old a cached playlist is.
         let exposed =
             HeaderValue::from_static("Age, Content-Length, Content-Range, Date, ETag, Retry-After");
         fields.push((ACCESS_CONTROL_EXPOSE_HEADERS, exposed));
         Self { status, fields, body: HlsBody::new(rope) }
     }
 
-    /// Lets pages of this origin alone play, with cookies. Holds for all answers from now on; the first call counts.
+    /// Restricts CORS to `origin` and allows cookies, for all later responses of the process. Only
+    /// the first call has an effect.
     pub fn allow_origin(origin: HeaderValue) {
         ALLOWED_ORIGIN.get_or_init(|| origin);
     }
@@ -131,31 +129,31 @@ impl Reply {
         self.fields.push((name, value));
     }
 
-    /// Its status.
+    /// The status code.
     #[must_use]
     pub fn status(&self) -> StatusCode {
         self.status
     }
 
-    /// Its fields.
+    /// The headers.
     pub fn fields(&self) -> impl Iterator<Item = (&HeaderName, &HeaderValue)> {
         self.fields.iter().map(|(name, value)| (name, value))
     }
 
-    /// Its body.
+    /// The body.
     #[must_use]
     pub fn body(&self) -> &HlsBody {
         &self.body
     }
 
-    /// An answer that says `text`.
+    /// A 200 response with the body `text`, for tests.
     #[doc(hidden)]
     #[must_use]
     pub fn saying(text: impl Into<Bytes>) -> Self {
         Self::plain(StatusCode::OK, Rope::from(text.into()))
     }
 
-    /// The same as a response of the HTTP library.
+    /// Converts to an [`http::Response`].
     #[must_use]
     pub fn into_response(self) -> Response<HlsBody> {
         let mut response = Response::new(self.body);
@@ -165,13 +163,13 @@ impl Reply {
     }
 }
 
-/// The answer to `OPTIONS`.
+/// The response to `OPTIONS`.
 pub(super) fn preflight() -> Reply {
     let mut reply = Reply::plain(StatusCode::NO_CONTENT, Rope::default());
     reply.with(ALLOW, METHODS);
     reply.with(ACCESS_CONTROL_ALLOW_METHODS, METHODS);
-    // Players may send what they like. `*` does not cover the first, and is a name like any other to older
-    // browsers and for requests with cookies.
+    // Allow any header. `*` does not cover `Authorization`, and is taken literally by older
+    // browsers and on requests with cookies.
     let allowed = HeaderValue::from_static(
         "Authorization, Content-Type, If-None-Match, Range, CMCD-Object, CMCD-Request, CMCD-Session, \
          CMCD-Status, *",
@@ -186,9 +184,8 @@ pub(super) fn without_body(reply: Reply) -> Reply {
     Reply { body: HlsBody::default(), ..reply }
 }
 
-/// A playlist. `shared_seconds` is how long a shared cache may keep the answer to a blocking
-/// request, whose URL will not be asked for by players that are further on. Browsers' own caches
-/// never keep it.
+/// A playlist response. `shared_seconds` is the shared-cache lifetime for a blocking request, whose
+/// URL is not requested again once players advance. Browser caches never reuse a playlist.
 pub(super) fn playlist(text: Bytes, encoding: Encoding, shared_seconds: Option<u32>) -> Reply {
     let mut reply = Reply::plain(StatusCode::OK, Rope::from(text));
     let mpegurl = HeaderValue::from_static("application/vnd.apple.mpegurl");
@@ -204,10 +201,10 @@ pub(super) fn playlist(text: Bytes, encoding: Encoding, shared_seconds: Option<u
     reply
 }
 
-/// The playlist as the answer to a blocking request.
+/// The response to a blocking playlist reload.
 pub(super) fn blocking(text: Bytes, encoding: Encoding, snapshot: &Snapshot) -> Reply {
-    // What ends a stream must not be kept under the numbers of the next one. But a cache that may not keep it
-    // at all lets all who wait for it through one after the other.
+    // An ended playlist must not stay cached under the next broadcast's sequence numbers. It still
+    // gets one second, because caches forward requests for an uncacheable URL one at a time.
     let kept = |target: u32| if snapshot.ended { 1 } else { target.saturating_mul(SHARED_TARGETS) };
     playlist(text, encoding, snapshot.target_duration_s.map(kept))
 }
@@ -217,7 +214,7 @@ pub(super) fn accepted(headers: &HeaderMap) -> Encoding {
     negotiate::encoding(text(headers, &http::header::ACCEPT_ENCODING).unwrap_or(""))
 }
 
-/// Media bytes: whole, a range, or not at all where the client has them.
+/// A media response: 200, 206, 304 or 416, depending on the request's headers.
 pub(super) fn media(rope: &Rope, name: &str, kind: MediaKind, request: &HeaderMap) -> Reply {
     let etag = format!("\"{name}-{:x}\"", rope.len());
     let mut reply = if text(request, &IF_NONE_MATCH).is_some_and(|h| negotiate::matches(h, &etag)) {

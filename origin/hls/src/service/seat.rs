@@ -1,10 +1,8 @@
-//! A connection's seat among those who wait for the same thing: whoever has the answer sends it
-//! from there, to one seat after the other, and wakes no connection for it.
+//! A connection's write half, shared with the wait queue so that a batch can write responses
+//! without waking each connection's task.
 //!
-//! A burst to thousands is a send each that way, and nothing in between. The connection's own task
-//! notices with its next request that it has been answered. It is woken where there is something
-//! left for it to do: an answer that the socket did not take whole, a request that was sent ahead,
-//! or an answer that is not the usual one.
+//! The task notices the completed response when its next request arrives. It is woken only after a
+//! partial write, for a pipelined request, or to fall back to the regular handler.
 //! Not here: who waits for what (`hls::crowd`), reading (`connection`).
 
 use std::io;
@@ -16,18 +14,18 @@ use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedWriteHalf;
 
-/// A connection's writing end, with what it waits for.
+/// A connection's write half and the state of its waiting request.
 pub struct Seat {
     write: OwnedWriteHalf,
     state: Mutex<State>,
 }
 
-/// Something that is held for as long as somebody waits.
+/// A guard that is dropped when the wait ends.
 pub type Hold = Box<dyn Send>;
 
 struct State {
     standing: Standing,
-    /// Counts the waits: an answer to an earlier one is nobody's.
+    /// Identifies the current wait, so that a response to an earlier one is ignored.
     ticket: u64,
     /// Wakes the connection's task.
     waker: Option<Waker>,
@@ -36,42 +34,42 @@ struct State {
 enum Standing {
     Free,
     Waits {
-        /// A request was sent ahead: its turn comes with the answer.
+        /// A pipelined request follows, so the task must be woken after the response.
         ahead: bool,
         _hold: Hold,
     },
     Told(Told),
 }
 
-/// What has become of a wait.
+/// How a wait ended.
 #[derive(Debug)]
 pub enum Told {
-    /// The whole answer was sent, at this moment.
+    /// The entire response was written, at this time.
     Answered(Instant),
-    /// So many of its bytes were.
+    /// The response and the number of its bytes that were written.
     Begun(Bytes, usize),
-    /// Nothing was: the request is to be answered in the ordinary way.
+    /// Nothing was written: the connection must call the regular handler.
     Ordinary,
 }
 
 impl Seat {
-    /// The seat of a connection.
+    /// Wraps a connection's write half.
     pub fn new(write: OwnedWriteHalf) -> Self {
         let state = State { standing: Standing::Free, ticket: 0, waker: None };
         Self { write, state: Mutex::new(state) }
     }
 
-    /// The connection.
+    /// The underlying socket.
     pub fn stream(&self) -> &TcpStream {
         self.write.as_ref()
     }
 
-    /// The writing end again.
+    /// Returns the write half.
     pub fn into_write(self) -> OwnedWriteHalf {
         self.write
     }
 
-    /// Says who is to be woken.
+    /// Registers the waker of the connection's task.
     pub fn wakes(&self, waker: &Waker) {
         let mut state = self.state.lock();
         if state.waker.as_ref().is_none_or(|known| !known.will_wake(waker)) {
@@ -79,7 +77,7 @@ impl Seat {
         }
     }
 
-    /// Begins to wait, with `hold` held meanwhile; gives the ticket by which to answer.
+    /// Starts a wait, keeping `hold` until it ends. Returns the ticket that identifies it.
     pub fn take(&self, hold: Hold) -> u64 {
         let mut state = self.state.lock();
         state.ticket += 1;
@@ -87,21 +85,21 @@ impl Seat {
         state.ticket
     }
 
-    /// Whether a ticket's wait is still on.
+    /// Whether the wait with this ticket is still pending.
     pub fn waits(&self, ticket: u64) -> bool {
         let state = self.state.lock();
         state.ticket == ticket && matches!(state.standing, Standing::Waits { .. })
     }
 
-    /// Sends the answer to whoever waits with this ticket; false where nobody does any more.
+    /// Writes the response for this ticket. Returns false if that wait has already ended.
     pub fn give(&self, ticket: u64, answer: &Bytes, now: Instant) -> bool {
-        // Held while it is sent: the connection may give up, but not in the midst of it.
+        // Keep the lock while writing, so that the connection cannot cancel in mid-write.
         let mut state = self.state.lock();
         let Standing::Waits { ahead, .. } = state.standing else { return false };
         if state.ticket != ticket {
             return false;
         }
-        // A socket that has failed fails again, for the connection to see.
+        // Ignore errors: the connection's task gets the same error when it writes the rest.
         let sent = self.write.try_write(answer).unwrap_or_default();
         let whole = sent == answer.len();
         let told = if whole { Told::Answered(now) } else { Told::Begun(answer.clone(), sent) };
@@ -112,7 +110,7 @@ impl Seat {
         true
     }
 
-    /// Has the connection answer in the ordinary way.
+    /// Ends the wait without a response; the connection calls the regular handler.
     pub fn release(&self, ticket: u64) {
         let mut state = self.state.lock();
         if state.ticket == ticket && matches!(state.standing, Standing::Waits { .. }) {
@@ -121,7 +119,7 @@ impl Seat {
         }
     }
 
-    /// What has become of the wait; none while it goes on.
+    /// Takes the outcome of the wait; `None` while it is pending.
     pub fn look(&self) -> Option<Told> {
         let mut state = self.state.lock();
         match std::mem::replace(&mut state.standing, Standing::Free) {
@@ -134,7 +132,7 @@ impl Seat {
         }
     }
 
-    /// A request was sent ahead; false where the wait is over.
+    /// Records that a pipelined request has arrived. Returns false if the wait has ended.
     pub fn is_ahead(&self) -> bool {
         match &mut self.state.lock().standing {
             Standing::Waits { ahead, .. } => {
@@ -145,7 +143,7 @@ impl Seat {
         }
     }
 
-    /// Gives up waiting, unless the wait is over.
+    /// Cancels the wait. Returns its outcome if it had already ended.
     pub fn leave(&self) -> Option<Told> {
         let mut state = self.state.lock();
         match std::mem::replace(&mut state.standing, Standing::Free) {
@@ -154,7 +152,7 @@ impl Seat {
         }
     }
 
-    /// Sends what the socket takes now.
+    /// Writes as much as the socket accepts without blocking.
     pub fn try_write(&self, pieces: &[io::IoSlice<'_>]) -> io::Result<usize> {
         match pieces {
             [one] => self.write.try_write(one),

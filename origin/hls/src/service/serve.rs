@@ -1,6 +1,5 @@
-//! Answers requests under `/hls/`. Driver: awaits what is to come.
-//!
-//! Not here: the path's grammar (`path`), headers (`reply`), waiting as such (`wait`).
+//! [`HlsService`]: handles requests under `/hls/`, waiting for media where the protocol requires
+//! it.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -29,15 +28,15 @@ use crate::packager::multivariant::{self, AudioChoice, Entry};
 use crate::packager::snapshot::{Find, Reload, Snapshot};
 use crate::packager::{Flavour, Packager, Rendition, StreamRenditions};
 
-/// How `/hls/` behaves.
+/// Settings of the HLS service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HlsOptions {
     /// `[hls] audio` (aac): the codecs in which audio is listed.
     pub audio: AudioChoice,
-    /// `[limits] hls_waiting` (100,000): requests that may wait at a time for a playlist or a
-    /// part; each costs some 5 KiB over HTTP/1.1. Further ones get 503.
+    /// `[limits] hls_waiting` (100,000): maximum number of requests waiting for a playlist or part.
+    /// Each costs about 5 KiB over HTTP/1.1. Further requests get 503.
     pub waiting: usize,
-    /// How long a request waits for a stream that has just begun (3 s).
+    /// Maximum time a request waits for a stream that has just started (3 s).
     pub ready_timeout: Duration,
 }
 
@@ -51,29 +50,30 @@ impl Default for HlsOptions {
     }
 }
 
-/// What other nodes have of a stream is here so soon after it was asked for, or not at all: a player may know
-/// another node that has it.
+/// Maximum wait for media that other nodes already have. Short, because the player may be able to
+/// fail over to one of them.
 const COMES_WITHIN: Duration = Duration::from_millis(700);
 
-/// Segments that another node may be ahead: two new owners in a row leave out so many numbers at most.
+/// Maximum number of segments that another node may be ahead: the sequence numbers skipped by two
+/// owner changes in a row.
 const LEAP_MAX: u64 = 34;
-/// Between two looks whether a stream's next broadcast has come.
+/// Polling interval while waiting for a stream's next broadcast.
 const LOOK: Duration = Duration::from_millis(50);
-/// Blocking requests are given up after this many target durations (the contract).
+/// Timeout of blocking requests, in target durations.
 pub(super) const BLOCKED_TARGETS: u32 = 3;
-/// What is assumed while the target duration is not known, in seconds.
+/// Target duration assumed until the real one is known, in seconds.
 pub(super) const TARGET_GUESS_S: u32 = 2;
 
-/// What of a request its answer depends on, besides the target.
+/// The parts of a request, besides its target, that affect the response.
 #[derive(Clone, Copy)]
 struct Asked<'a> {
     uri: &'a Uri,
     headers: &'a HeaderMap,
-    /// The answer's body is wanted, not its head alone: whoever asks may be a player.
+    /// False for `HEAD`, which does not count towards viewers.
     body: bool,
 }
 
-/// Serves `/hls/`. Cheap to clone; all clones are one.
+/// Serves `/hls/`. Clones are cheap and share their state.
 #[derive(Clone)]
 pub struct HlsService {
     packager: Packager,
@@ -105,18 +105,18 @@ impl HlsService {
         &self.packager
     }
 
-    /// The node shuts down: whoever waits is sent to another node, and nobody waits any more.
+    /// Starts shutdown: requests that wait, or would have to, get 503 so that players fail over.
     pub fn close(&self) {
         self.waiting.close();
         self.packager.wake();
     }
 
-    /// Answers one request, whose path begins with `/hls/`. Dropping the future gives up waiting.
+    /// Handles a request whose path begins with `/hls/`. Dropping the future cancels any wait.
     pub async fn handle<B>(&self, request: &Request<B>, peer: IpAddr) -> Response<HlsBody> {
         self.reply(request, peer).await.into_response()
     }
 
-    /// The same, before it is a response of the HTTP library.
+    /// Like [`Self::handle`], without converting to an [`http::Response`].
     pub async fn reply<B>(&self, request: &Request<B>, peer: IpAddr) -> Reply {
         let target = Target::parse(request.uri().path());
         let route = target.as_ref().map_or(Route::Unknown, |target| target.resource.route());
@@ -125,7 +125,7 @@ impl HlsService {
             Method::OPTIONS => reply::preflight(),
             Method::GET => self.get(target, Asked { uri, headers, body: true }, peer).await,
             Method::HEAD => {
-                // Ranges are for GET alone (RFC 9110, 14.2).
+                // Ranges apply to GET only (RFC 9110, 14.2).
                 let mut headers = headers.clone();
                 headers.remove(RANGE);
                 let asked = Asked { uri, headers: &headers, body: false };
@@ -173,8 +173,8 @@ impl HlsService {
         })
     }
 
-    /// The stream, taken from its owner where that is another node. One that has ended here may have
-    /// begun anew there.
+    /// Finds the stream, pulling it if another node owns it. A stream that has ended here may have
+    /// restarted there.
     pub(super) fn stream(&self, target: &Target) -> Result<Arc<StreamRenditions>, Failure> {
         let known = self.packager.get(&target.stream);
         if let Some(known) = &known
@@ -189,9 +189,9 @@ impl HlsService {
         })
     }
 
-    /// The stream for a player that begins. One that is over here, and whose next broadcast is on its way
-    /// from another node, is waited for: who watches the old one sees it to its end, who begins would
-    /// stay with it.
+    /// Finds the stream for a starting player. If it has ended here and its next broadcast is
+    /// arriving from another node, waits for that one: a new player would otherwise be stuck on the
+    /// old broadcast.
     async fn newest(&self, target: &Target) -> Result<Arc<StreamRenditions>, Failure> {
         let mut left = self.options.ready_timeout;
         loop {
@@ -261,7 +261,7 @@ impl HlsService {
         let watch = vec![stream.changes()];
         let waited = until(&self.waiting, watch, |changes| {
             let list = stream.list();
-            // The first receiver watches the list; one follows for each rendition in it.
+            // The first receiver watches the list; the others watch one rendition each.
             for rendition in list.iter().skip(changes.len() - 1) {
                 changes.push(rendition.changes());
             }
@@ -288,7 +288,8 @@ impl HlsService {
         Ok(reply::playlist(text, encoding, None))
     }
 
-    /// The audio codecs to be listed that are, or are about to be, there.
+    /// Signals demand for the configured audio codecs, and returns those that exist or are about
+    /// to.
     fn wanted(&self, stream: &StreamRenditions) -> Vec<AudioCodec> {
         let tracks = stream.broadcast().tracks();
         if !tracks.iter().any(|track| track.kind() == MediaKind::Audio) || stream.is_mute() {
@@ -307,8 +308,8 @@ impl HlsService {
         }
     }
 
-    /// The rendition of that name; one that is made on demand is asked for and waited for, and so
-    /// is one whose track has only just been announced.
+    /// Finds a rendition by name. Starts its transcode if needed, and waits for that or for a track
+    /// that was only just announced.
     pub(super) async fn rendition(
         &self,
         stream: &StreamRenditions,
@@ -326,8 +327,8 @@ impl HlsService {
         let want = |codec| self.demand.want(broadcast.name(), codec, is_made(codec));
         let made = codec.is_some_and(want);
         if codec.is_some() && stream.is_heard_again() {
-            // Apple's players give low latency up when a rendition that the multivariant playlist lists is no
-            // longer reported.
+            // Apple's players leave low-latency mode when a rendition in the multivariant playlist
+            // is no longer reported.
             self.listed().iter().for_each(|codec| self.demand.prolong(broadcast.name(), *codec));
         }
         let tracks = broadcast.tracks();
@@ -339,7 +340,7 @@ impl HlsService {
         let look = |changes: &mut Vec<_>| match stream.get(name) {
             Some(there) if !is_behind(stream, &there) => Look::Done(there),
             Some(there) => {
-                // The first receiver watches the list; this one the rendition itself.
+                // The first receiver watches the list; the second watches the rendition.
                 if changes.len() == 1 {
                     changes.push(there.changes());
                 }
@@ -375,7 +376,7 @@ impl HlsService {
                 }
                 Some(Reload::TooFar { last }) => Look::Done(Err(too_far(last))),
                 Some(Reload::Wait) => match &snapshot.unsupported {
-                    // The next publisher's codec: what is waited for will not come.
+                    // A new publisher switched to an unsupported codec: the part will never exist.
                     Some(why) => Look::Done(Err(not_in_hls(why))),
                     None if !goes_on(stream, rendition) => Look::Done(Err(stopped())),
                     None => Look::Wait(self.patience(snapshot)),
@@ -409,7 +410,8 @@ impl HlsService {
         })
     }
 
-    /// Where media is: in the stream, or in the last broadcast before it, if only that `has` it.
+    /// The rendition to serve media from: the current broadcast's, or the previous broadcast's if
+    /// only that one `has` the media.
     async fn holder(
         &self,
         stream: &StreamRenditions,
@@ -431,8 +433,8 @@ impl HlsService {
         }
     }
 
-    /// Whether media may be missing here that other nodes have: a stream that was just taken from one comes
-    /// with its past, and a player may have read of that elsewhere.
+    /// Whether a newly pulled stream may still be receiving its backlog, which a player can know
+    /// about from another node's playlist.
     fn fills(&self, stream: &StreamRenditions) -> bool {
         let broadcast = stream.broadcast();
         let is_elsewhere = || match broadcast.state() {
@@ -443,14 +445,15 @@ impl HlsService {
         stream.age() < COMES_WITHIN && is_elsewhere()
     }
 
-    /// Whether this node may only be behind with segment `msn`, after the `last` that it has: players come from
-    /// others that have it, and a new owner leaves numbers out.
+    /// Whether `msn` may exist on other nodes although `last` is the newest segment here. Players
+    /// move between nodes, and a new owner skips sequence numbers.
     fn may_lag(&self, stream: &StreamRenditions, last: u64, msn: Option<u64>) -> bool {
         let near = msn.is_some_and(|msn| (last..=last.saturating_add(LEAP_MAX)).contains(&msn));
         near && self.demand.is_coming(stream.broadcast().name())
     }
 
-    /// Waits for media that is to come; `what` names it, and `group` is its group's number.
+    /// Finds media, waiting if it is expected. `what` names it in errors; `group` is its sequence
+    /// number.
     async fn media<T>(
         &self,
         stream: &StreamRenditions,
@@ -460,7 +463,7 @@ impl HlsService {
     ) -> Result<T, Failure> {
         let gone = || Err(media_not_found(what));
         let mut may_come = false;
-        // Groups come in order.
+        // Groups arrive in order.
         let is_past = |it: &Snapshot| it.segments.first().is_some_and(|first| group < first.seq.0);
         let is_ahead = |it: &Snapshot| {
             it.segments.last().is_some_and(|last| {
@@ -498,7 +501,7 @@ impl HlsService {
     }
 }
 
-/// One that was torn may come again whole, where a stream is taken from another node anew.
+/// Gaps do not count: a truncated segment may arrive complete when the stream is pulled again.
 fn has_whole(snapshot: &Snapshot, msn: u64) -> bool {
     snapshot.find(msn).is_some_and(|segment| !segment.is_open() && !segment.is_gap())
 }
@@ -509,8 +512,8 @@ fn codec_of(rendition: &Rendition) -> Option<AudioCodec> {
     [AudioCodec::Aac, AudioCodec::Opus].into_iter().find(|known| known.name() == codec.name())
 }
 
-/// Whether a rendition that is made on demand has yet to come up to the others: what it lists from
-/// before it was last let go is no longer live.
+/// Whether a transcoded rendition has yet to catch up with the others. After a restart it still
+/// lists stale segments from its previous run.
 fn is_behind(stream: &StreamRenditions, rendition: &Rendition) -> bool {
     if codec_named(rendition.name().as_str()).is_none() {
         return false;
@@ -521,7 +524,7 @@ fn is_behind(stream: &StreamRenditions, rendition: &Rendition) -> bool {
     edge.is_some_and(|edge| rendition.last_msn().is_none_or(|own| own + 1 < edge))
 }
 
-/// The codec of a rendition that is made on demand, by its name.
+/// The codec of a transcoded rendition, from its name.
 fn codec_named(name: &str) -> Option<AudioCodec> {
     let suffix = name.strip_prefix("audio-")?;
     [AudioCodec::Aac, AudioCodec::Opus].into_iter().find(|known| known.name() == suffix)

@@ -96,7 +96,7 @@ impl Server {
         Answer { status: head.status.as_u16(), headers: head.headers, body }
     }
 
-    /// A request that runs by itself; it has begun to wait when this returns.
+    /// Spawns a request and lets it run until it waits.
     async fn begin(&self, path: &str) -> tokio::task::JoinHandle<Answer> {
         let server = Self { service: self.service.clone(), broadcast: self.broadcast.clone() };
         let path = path.to_owned();
@@ -107,7 +107,7 @@ impl Server {
         task
     }
 
-    /// Waits until the packager has seen all that was written.
+    /// Lets the packager process everything written so far.
     async fn settle(&self) {
         for _ in 0..20 {
             tokio::task::yield_now().await;
@@ -141,7 +141,7 @@ impl Demand for Bridge {
     }
 }
 
-/// Three whole segments, and two parts of the fourth.
+/// A stream with three complete segments and two parts of the fourth.
 async fn running() -> (Server, Rig) {
     let server = Server::new();
     let mut rig = server.video();
@@ -348,7 +348,7 @@ async fn no_more_requests_wait_than_may() {
     assert_eq!((third.status, &*third.slug()), (503, "too-many-waiting"));
     second.abort();
     assert!(second.await.is_err());
-    // A client that went away leaves its place.
+    // A disconnected client frees its slot.
     let fourth = server.begin(path).await;
     assert_eq!(server.get("/hls/a/-/video/index.m3u8").await.status, 200, "this one needs none");
     rig.group_of_seconds(2);
@@ -453,7 +453,7 @@ async fn the_multivariant_playlist_offers_each_audio_codec_aac_first() {
         assert!(line.contains("RESOLUTION=1280x720,FRAME-RATE=30.000"), "{line}");
     }
     assert_eq!([lines[5], lines[7]], ["-/video/index.m3u8"; 2]);
-    // 60 frames and 100 frames of 50 bytes in 2 s, and boxes.
+    // 60 video and 100 audio frames of 50 bytes in 2 s, plus box overhead.
     let bandwidth = |line: &str| -> u64 {
         line.split("BANDWIDTH=").nth(1).unwrap().split(',').next().unwrap().parse().unwrap()
     };

@@ -1,7 +1,4 @@
-//! Requests that wait for what does not exist yet: bounded in number and in time. Driver: awaits
-//! and reads the clock.
-//!
-//! Not here: what they wait for (`serve`).
+//! Lets requests wait for media, with a limit on their number and a timeout.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::sync::Arc;
@@ -12,11 +9,11 @@ use metrics::Gauge;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// Counts the requests that wait.
+/// Counts and limits the waiting requests.
 pub(super) struct Waiting {
     now: AtomicUsize,
     limit: usize,
-    /// The node shuts down.
+    /// Set at shutdown.
     closed: AtomicBool,
     gauge: Gauge,
 }
@@ -28,12 +25,12 @@ impl Waiting {
         Arc::new(Self { now, limit, closed, gauge })
     }
 
-    /// Nobody waits any more from the next change on: see that there is one.
+    /// Ends all waits at their next wake-up, which the caller must trigger.
     pub(super) fn close(&self) {
         self.closed.store(true, Ordering::Release);
     }
 
-    /// Whether the node shuts down.
+    /// Whether the node is shutting down.
     pub(super) fn is_closed(&self) -> bool {
         self.closed.load(Ordering::Acquire)
     }
@@ -48,7 +45,7 @@ impl Waiting {
     }
 }
 
-/// A place among those who wait; free again when dropped, also by a client that went away.
+/// One waiting request's slot. Freed on drop, including when the client disconnects.
 pub(super) struct Place(Arc<Waiting>);
 
 impl Drop for Place {
@@ -58,29 +55,27 @@ impl Drop for Place {
     }
 }
 
-/// How often those who wait look again although nothing has changed: what they wait for may have stopped.
+/// Interval at which waiters re-check without a change, to notice that a rendition has stopped.
 pub(super) const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
-/// What one look found.
+/// The result of checking whether a request can be answered.
 pub(super) enum Look<T> {
-    /// The answer.
     Done(T),
-    /// Not yet; wait so long in all.
+    /// Not ready; the total timeout, counted from the start of the wait.
     Wait(Duration),
 }
 
-/// How a wait ended without an answer.
+/// Why a wait failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Unanswered {
     /// `[limits] hls_waiting` is reached.
     Full,
-    /// It took too long.
     TimedOut,
-    /// The node shuts down.
+    /// The node is shutting down.
     Draining,
 }
 
-/// Looks at once, after every change and each second, until there is an answer or the time is up.
+/// Calls `look` immediately, after every change and once per second, until it is done or times out.
 pub(super) async fn until<T>(
     waiting: &Arc<Waiting>,
     mut changes: Vec<watch::Receiver<u64>>,
@@ -112,9 +107,9 @@ pub(super) async fn until<T>(
     }
 }
 
-/// Waits until one of them changes.
+/// Waits until any receiver changes.
 async fn any(changes: &mut [watch::Receiver<u64>]) {
-    // A sender that is gone is a change too. Nearly all wait for one thing, thousands at a time.
+    // A dropped sender counts as a change. The single receiver is the hot path: avoid boxing.
     if let [one] = changes {
         let _ = one.changed().await;
         return;
@@ -123,7 +118,7 @@ async fn any(changes: &mut [watch::Receiver<u64>]) {
     let _ = futures_util::future::select_all(changed).await;
 }
 
-/// Waits for a while; false, and at once, if too many wait already.
+/// Sleeps in a waiting slot. Returns false immediately if no slot is free.
 pub(super) async fn pause(waiting: &Arc<Waiting>, time: Duration) -> bool {
     let Some(_place) = waiting.enter() else { return false };
     tokio::time::sleep(time).await;

@@ -1,6 +1,4 @@
-//! Audio codecs behind one interface: packets to planes of samples at 48 kHz, and back.
-//!
-//! Not here: times (`converter`).
+//! A common interface to the audio codecs: packets to planar samples at 48 kHz, and back.
 
 use headwater_live::streams::TRANSCODED_TRACKS;
 use headwater_media::codec::aac::AacConfig;
@@ -19,18 +17,18 @@ use symphonia_core::packet::PacketRef;
 use symphonia_core::units::{Duration, Timestamp};
 use thiserror::Error;
 
-/// All sound here has this rate.
+/// Sample rate of all decoded audio.
 pub(super) const RATE: u32 = 48_000;
-/// Samples a channel in the longest Opus packet (120 ms, RFC 6716 §3.2.5).
+/// Samples per channel in the longest Opus packet (120 ms, RFC 6716 §3.2.5).
 const OPUS_PACKET_SAMPLES_MAX: usize = 5_760;
-/// Bytes of an Opus packet that we make: 1275 a frame is the codec's own limit.
+/// Maximum size of an encoded Opus packet: the codec's limit for one frame.
 const OPUS_PACKET_BYTES_MAX: usize = 1_275;
-/// The resampler's step at the source's rate: short, since it waits for a whole one.
+/// Resampler chunk size at the source rate. Small, because a chunk adds its length in latency.
 const RESAMPLE_STEP: usize = 256;
-/// More channels than 7.1 are refused.
+/// Channels beyond 7.1 are ignored.
 const CHANNELS_MAX: usize = 8;
 
-/// What a bridge makes.
+/// The output codec of a bridge.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum AudioTarget {
     /// For WebRTC.
@@ -40,10 +38,10 @@ pub enum AudioTarget {
 }
 
 impl AudioTarget {
-    /// All.
+    /// Every variant.
     pub const ALL: [Self; 2] = [Self::Opus, Self::Aac];
 
-    /// Whether `codec` is this already.
+    /// Whether `codec` is this codec.
     #[must_use]
     pub fn is(self, codec: &Codec) -> bool {
         matches!((self, codec), (Self::Opus, Codec::Opus(_)) | (Self::Aac, Codec::Aac(_)))
@@ -64,7 +62,7 @@ impl AudioTarget {
         }
     }
 
-    /// The name of the track that a bridge makes: `audio-opus` or `audio-aac`.
+    /// The name of the transcoded track: `audio-opus` or `audio-aac`.
     #[must_use]
     pub fn track_name(self) -> TrackName {
         let [opus, aac] = TRANSCODED_TRACKS;
@@ -76,7 +74,7 @@ impl AudioTarget {
     }
 }
 
-/// A packet or a plane that a codec does not take.
+/// A decoder, encoder or resampler error.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub(super) enum CodecFailure {
@@ -94,7 +92,7 @@ pub(super) enum CodecFailure {
     NotAudio(&'static str),
 }
 
-/// Planes of samples, one a channel, of equal length.
+/// Planar samples: one vector per channel, all of equal length.
 pub(super) type Planes = Vec<Vec<f32>>;
 
 enum AnyDecoder {
@@ -107,11 +105,11 @@ enum AnyDecoder {
         asc: Vec<u8>,
     },
     MpegAudio(Box<MpaDecoder>),
-    /// With its sample rate, which its packets' headers alone say.
+    /// With the sample rate, which only the frame headers carry.
     Ac3(Box<dyn oxideav_core::Decoder>, u32),
 }
 
-/// Packets of one configuration to at most two planes at [`RATE`].
+/// Decodes packets of one configuration to mono or stereo at [`RATE`].
 pub(super) struct Decoder {
     inner: AnyDecoder,
     pub(super) channels: usize,
@@ -130,7 +128,7 @@ impl Decoder {
             Codec::Aac(config) => {
                 let asc = config.asc.to_vec();
                 let decoder = Box::new(aac_decoder(&asc)?);
-                // Parametric stereo makes two channels of one.
+                // Parametric stereo decodes one channel to two.
                 let stereo = config.channels != 1 || config.object_type == 29;
                 (AnyDecoder::Aac { decoder, asc }, if stereo { 2 } else { 1 })
             }
@@ -152,7 +150,8 @@ impl Decoder {
         Ok(Self { inner, channels: usize::from(header.channels), resampler: None })
     }
 
-    /// For AC-3 or E-AC-3 with this header; more than two channels are mixed as the stream says.
+    /// For AC-3 or E-AC-3 with this header. Surround is downmixed with the stream's own
+    /// coefficients.
     pub(super) fn ac3(header: &Ac3Header) -> Result<Self, CodecFailure> {
         let mut parameters = CodecParameters::audio(CodecId::new("ac3"));
         let channels = if header.mono { 1 } else { 2 };
@@ -162,18 +161,18 @@ impl Decoder {
         Ok(Self { inner, channels: channels.into(), resampler: None })
     }
 
-    /// Samples at [`RATE`] by which what comes out is later than what went in.
+    /// The resampler's delay, in samples at [`RATE`].
     pub(super) fn delay(&self) -> usize {
         self.resampler.as_ref().map_or(0, |resampler| resampler.fft.output_delay())
     }
 
-    /// Forgets what the resampler holds: the sound begins anew elsewhere.
+    /// Discards the resampler's state after a timeline jump.
     pub(super) fn restart(&mut self) {
         self.resampler = None;
     }
 
-    /// Decodes a packet and appends its samples to `planes`; gives how many samples a channel it
-    /// held, and at which rate.
+    /// Decodes a packet and appends its samples to `planes`. Returns the packet's samples per
+    /// channel and sample rate, before resampling.
     pub(super) fn decode(
         &mut self,
         packet: &[u8],
@@ -197,7 +196,7 @@ impl Decoder {
                     Ok(())
                 });
                 if let Err(error) = result {
-                    // A decoder that failed stays failed: the next packet gets a fresh one.
+                    // The decoder does not recover from errors, so replace it.
                     **decoder = aac_decoder(asc)?;
                     return Err(error.into());
                 }
@@ -263,9 +262,8 @@ fn opus_channels(channels: usize) -> (opus::Channels, usize) {
     if channels == 1 { (opus::Channels::Mono, 1) } else { (opus::Channels::Stereo, 2) }
 }
 
-/// Folds any number of channels into `to`'s one or two, by the weights of ITU-R BS.775-3 (Annex 4) and 3 dB
-/// less. What is too loud then is cut off: dividing by the number of channels would make speech, which is in
-/// the centre alone, hard to hear.
+/// Downmixes to mono or stereo with the weights of ITU-R BS.775-3 (Annex 4) minus 3 dB, and clips.
+/// Dividing by the channel count instead would make centre-only speech too quiet.
 fn fold(from: &[&[f32]], to: &mut Planes) {
     let from = from.get(..from.len().min(CHANNELS_MAX)).unwrap_or(from);
     let samples = from.first().map_or(0, |plane| plane.len());
@@ -286,8 +284,8 @@ fn fold(from: &[&[f32]], to: &mut Planes) {
     }
 }
 
-/// How much of a channel goes to an output. Channels come as front left and right, centre, subwoofer (of
-/// six and more), and what is behind and beside, left before right.
+/// The gain from an input channel to an output channel. Input order: front left, front right,
+/// centre, LFE (with six or more channels), then surround pairs, left first.
 fn weight(inputs: usize, input: usize, outputs: usize, output: usize) -> f32 {
     const FRONT: f32 = std::f32::consts::FRAC_1_SQRT_2;
     const OTHER: f32 = 0.5;
@@ -299,7 +297,7 @@ fn weight(inputs: usize, input: usize, outputs: usize, output: usize) -> f32 {
         (1, _) => 1.0,
         (2, _) => on_side(input, 1.0),
         (_, 0 | 1) => on_side(input, FRONT),
-        // The centre; behind, where there is one alone.
+        // Front centre, or a single rear centre.
         (_, 2) | (4, 3) | (7, 6) => OTHER,
         (5, 3 | 4) => on_side(input - 3, OTHER),
         (_, 3) => 0.0,
@@ -307,7 +305,7 @@ fn weight(inputs: usize, input: usize, outputs: usize, output: usize) -> f32 {
     }
 }
 
-/// Another sample rate to [`RATE`].
+/// Resamples to [`RATE`].
 struct RateChange {
     from: u32,
     fft: Fft<f32>,
@@ -357,7 +355,7 @@ enum AnyEncoder {
     Aac { encoder: Box<syom::Encoder> },
 }
 
-/// Planes at [`RATE`] to packets.
+/// Encodes planar samples at [`RATE`].
 pub(super) struct Encoder {
     inner: AnyEncoder,
     channels: usize,
@@ -389,7 +387,7 @@ impl Encoder {
         Ok(Self { inner, channels })
     }
 
-    /// Samples a packet.
+    /// Samples per packet and channel.
     pub(super) fn frame_samples(&self) -> usize {
         match self.inner {
             AnyEncoder::Opus { .. } => 960,
@@ -397,7 +395,7 @@ impl Encoder {
         }
     }
 
-    /// Samples by which what is decoded comes later than what was encoded.
+    /// The encoder's delay, in samples.
     pub(super) fn delay(&self) -> usize {
         match self.inner {
             AnyEncoder::Opus { delay, .. } => delay,
@@ -406,12 +404,12 @@ impl Encoder {
         }
     }
 
-    /// The headers of what is made.
+    /// The output's codec configuration.
     pub(super) fn codec(&self) -> Result<Codec, headwater_media::codec::CodecError> {
         match &self.inner {
             AnyEncoder::Opus { .. } => Ok(Codec::Opus(OpusConfig {
                 channels: if self.channels == 1 { 1 } else { 2 },
-                // The packets' times account for the delay; nothing is to be skipped.
+                // The timestamps already compensate for the delay.
                 pre_skip: 0,
                 input_sample_rate: RATE,
             })),
@@ -419,7 +417,7 @@ impl Encoder {
         }
     }
 
-    /// Encodes exactly [`Self::frame_samples`] a plane. `None` while the encoder fills up.
+    /// Encodes exactly [`Self::frame_samples`] per channel. `None` while the encoder is priming.
     pub(super) fn encode(&mut self, planes: &[Vec<f32>]) -> Result<Option<Vec<u8>>, CodecFailure> {
         match &mut self.inner {
             AnyEncoder::Opus { encoder, .. } => {
@@ -446,7 +444,7 @@ impl Encoder {
     }
 }
 
-/// Within what encoders take: finite and in -1 to 1.
+/// Makes a sample finite and within -1 to 1, as the encoders require.
 fn tame(sample: f32) -> f32 {
     if sample.is_finite() { sample.clamp(-1.0, 1.0) } else { 0.0 }
 }

@@ -1,8 +1,6 @@
-//! One bridge's conversion: a track's items in, the same groups in another codec out.
-//!
-//! Keeps the sound where it was on the timeline: encoder and resampler delays are taken off the
-//! times, short gaps are filled with silence, long ones begin anew. Not here: who wants it
-//! (`super`), samples (`codecs`).
+//! Converts one track to another codec, keeping its groups and timeline: codec delays are
+//! subtracted from timestamps, short gaps are filled with silence, and long ones restart the
+//! timeline.
 
 use std::sync::Arc;
 
@@ -19,20 +17,19 @@ use thiserror::Error;
 use super::AudioOptions;
 use super::codecs::{AudioTarget, CodecFailure, Decoder, Encoder, Planes, RATE};
 
-/// Up to this, missing sound becomes silence and surplus sound is dropped, so that the rest stays
-/// where it belongs; beyond it the sound begins anew.
+/// Largest gap filled with silence, or overlap dropped. Larger jumps restart the timeline.
 const MENDED_SAMPLES_MAX: i64 = RATE as i64;
-/// Stamps may be this far off the samples' count before it is a gap: half of lip sync's 20 ms.
+/// Tolerated deviation of timestamps from the sample count: half of the 20 ms lip-sync budget.
 const SLACK_SAMPLES: i64 = RATE as i64 / 100;
-/// From here on sound is stretched by little, so that a clock that runs otherwise than the count of samples never
-/// makes a gap: a browser's does, by some seconds a day.
+/// Deviation at which audio is stretched slightly, so that clock drift never causes a gap. Browsers
+/// drift by a few seconds per day.
 const DRIFT_SAMPLES: i64 = SLACK_SAMPLES / 2;
-/// What changes by more from one frame to the next is no drift.
+/// A larger change between two frames is a jump, not drift.
 const DRIFT_STEP_SAMPLES: u64 = 96;
-/// By a hundredth at most, which nobody hears.
+/// Stretch by at most 1 %, which is inaudible.
 const STRETCH_PART: i64 = 100;
 
-/// Why some sound was lost; the bridge goes on.
+/// Why some audio was lost. The bridge continues.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub(super) enum BridgeError {
@@ -49,11 +46,11 @@ pub(super) struct Converter {
     writer: MadeWriter,
     options: AudioOptions,
     chain: Option<Chain>,
-    /// The source's newest group, whose counterpart has not begun.
+    /// The newest source group whose output group has not started yet.
     next: Option<GroupHeader>,
 }
 
-/// The codecs for one configuration of the source, and where on the timeline they are.
+/// The decoder and encoder for one source configuration, and their timeline positions.
 struct Chain {
     version: ConfigVersion,
     discontinuity: DiscontinuitySeq,
@@ -62,15 +59,15 @@ struct Chain {
     config: Arc<TrackConfig>,
     planes: Planes,
     place: Option<Place>,
-    /// How far the last frame's time was off the samples' count.
+    /// Deviation of the last frame's timestamp from the sample count.
     off: i64,
-    /// Decoded samples to drop, since the source's times say that there are too many.
+    /// Decoded samples still to drop, because source timestamps overlapped.
     surplus: usize,
-    /// Where the next packet made belongs, at [`RATE`].
+    /// Timestamp of the next output packet, at [`RATE`].
     out: i64,
 }
 
-/// Where the decoder is on the timeline: samples that followed a position without a gap.
+/// The decoder's position: a start time and the contiguous samples decoded since.
 #[derive(Clone, Copy)]
 struct Place {
     /// At [`RATE`].
@@ -90,7 +87,7 @@ impl Converter {
         Self { target, writer, options, chain: None, next: None }
     }
 
-    /// Takes the source's next item.
+    /// Processes the source's next item.
     pub(super) fn take(&mut self, item: Item) -> Result<(), BridgeError> {
         match item {
             Item::Group { group, .. } => {
@@ -100,8 +97,7 @@ impl Converter {
                         && chain.discontinuity == header.discontinuity
                 });
                 if !same {
-                    // What comes next is not of the open group, however little it overlaps: there
-                    // may be a hole in between.
+                    // End the open group now: a gap may precede the new configuration or timeline.
                     self.writer.end_group();
                     self.chain = None;
                     self.chain = Some(self.build(header)?);
@@ -129,7 +125,7 @@ impl Converter {
         let frame = u32::try_from(encoder.frame_samples()).unwrap_or(960);
         let parts = PartPlan::for_cadence(frame, 1, ClockRate::OPUS, self.options.part_target);
         let config = Arc::new(TrackConfig {
-            // What is made depends on the source's headers alone, and so does its version.
+            // The output configuration depends only on the source's, so it shares the version.
             version: header.config.version,
             codec: encoder.codec()?,
             rate: ClockRate::OPUS,
@@ -168,7 +164,7 @@ impl Converter {
         }
     }
 
-    /// Appends a packet at `at`, in its group.
+    /// Appends a packet with timestamp `at`, starting a new group if one is due.
     fn write(&mut self, at: i64, packet: Vec<u8>, source: &Frame) -> Result<(), BridgeError> {
         let Some(chain) = self.chain.as_ref().filter(|_| !self.writer.must_wait()) else {
             return Ok(());
@@ -201,8 +197,7 @@ impl Converter {
         Ok(())
     }
 
-    /// The source has cut: where what was made reaches the boundary already, the group is
-    /// complete and ends at once.
+    /// Ends the output group immediately if it already reaches the source's new group boundary.
     fn end_reached_group(&mut self) {
         let (Some(chain), Some(next)) = (&self.chain, &self.next) else { return };
         let half = i64::try_from(chain.encoder.frame_samples() / 2).unwrap_or(0);
@@ -214,8 +209,8 @@ impl Converter {
 }
 
 impl Chain {
-    /// Decodes a frame and puts its sound where its time says: after silence where some is
-    /// missing, without what is too much, or at a new beginning where it is far off.
+    /// Decodes a frame and aligns it with its timestamp: inserts silence for a gap, drops an
+    /// overlap, or restarts after a large jump.
     fn decode(&mut self, frame: &Frame) -> Result<(), BridgeError> {
         let pts = frame.pts.to_rate(ClockRate::OPUS).ticks();
         let gap = self.place.map(|place| pts.saturating_sub(place.next()));
@@ -253,7 +248,7 @@ impl Chain {
         if begins {
             let delay = self.encoder.delay() + self.decoder.delay();
             let start = pts - i64::try_from(delay).unwrap_or(0);
-            // Times never go back, whatever the source does.
+            // Output timestamps never decrease.
             self.out = start.max(self.out);
         }
         let place = self.place.filter(|place| place.rate == rate);
@@ -270,8 +265,8 @@ impl Chain {
     }
 }
 
-/// Makes what follows the first `from` samples longer by up to `wish`, or shorter where that is negative. Gives by
-/// how many samples.
+/// Stretches the samples from index `from` on by up to `wish` samples (negative shrinks). Returns
+/// the change applied.
 fn stretch(planes: &mut Planes, from: usize, wish: i64) -> i64 {
     let length = planes.first().map_or(0, Vec::len).saturating_sub(from);
     let most = i64::try_from(length).unwrap_or(0) / STRETCH_PART;

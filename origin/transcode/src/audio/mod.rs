@@ -1,9 +1,7 @@
-//! The audio bridge: Opus of AAC for WebRTC, AAC of Opus for players that know no Opus.
+//! Audio bridges: on-demand transcodes from AAC to Opus for WebRTC, and from Opus to AAC for HLS.
 //!
-//! A bridge lives while somebody listens and for a while after, and its product is one more
-//! audio track of the broadcast, cut into the same groups. Not here: the conversion itself
-//! (`converter`), the codecs (`codecs`), what becomes of the product when the stream's owner changes
-//! (`streams`).
+//! A bridge adds an audio track with the same groups to the broadcast. It runs while it has
+//! listeners and lingers afterwards.
 
 mod codecs;
 mod converter;
@@ -25,21 +23,21 @@ pub use self::codecs::AudioTarget;
 use self::converter::Converter;
 pub use self::recode::aac_recoder;
 
-/// Groups before the newest that a new bridge makes first.
+/// Number of groups before the newest at which a new bridge starts.
 const GROUPS_BACK: usize = 3;
-/// Between two looks whether the node knows again what became of its streams.
+/// Polling interval while writing is paused until the node confirms that it owns the stream.
 const PAUSED_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Settings of the bridge.
+/// Settings of the audio bridges.
 #[derive(Clone, Debug)]
 pub struct AudioOptions {
-    /// How long a bridge lives on after its last listener (30 s).
+    /// How long a bridge keeps running after its last listener leaves (30 s).
     pub linger: Duration,
-    /// Part duration aimed at, as for all tracks.
+    /// Target part duration, the same as for other tracks.
     pub part_target: Duration,
-    /// Bits a second of what is made, in either codec (128 kb/s).
+    /// Output bitrate for either codec (128 kb/s).
     pub bitrate_bps: u32,
-    /// Bridges at once (`[limits] audio_bridges`, 256): each costs about a hundredth of a core.
+    /// `[limits] audio_bridges` (256): maximum concurrent bridges. Each uses about 1 % of a core.
     pub bridges_max: usize,
 }
 
@@ -65,29 +63,28 @@ struct Shared {
     options: AudioOptions,
     made_here: MadeHere,
     running: Mutex<Running>,
-    /// Somebody was refused a bridge since the last one began.
+    /// A bridge was refused because of `bridges_max` since the last one started.
     full: AtomicBool,
-    /// And one because its stream had no room for a further track.
+    /// A bridge was refused because its track could not be added, since the last one started.
     no_room: AtomicBool,
 }
 
-/// Where the tracks go that are made of a broadcast that is published on this node; none for others.
-/// The owner of a stream alone transcodes it, so that all nodes serve the same bytes; the others take
-/// its further tracks from there.
+/// Returns the destination for a broadcast's transcoded tracks, or `None` if another node owns it.
+/// Only the owner transcodes, so that all nodes serve identical bytes.
 pub type MadeHere = Arc<dyn Fn(&Broadcast) -> Option<MadeTracks> + Send + Sync>;
 
-/// The bridges that run.
+/// The running bridges.
 type Running = HashMap<(StreamName, AudioTarget), Arc<Lease>>;
 
-/// Who still wants a bridge.
+/// Tracks the demand for one bridge.
 struct Lease {
     made: MadeTracks,
     listeners: AtomicUsize,
-    /// Microseconds of wall-clock time.
+    /// Wall-clock time in microseconds.
     last_wanted: AtomicI64,
 }
 
-/// Keeps a bridge alive while a listener holds it.
+/// Keeps a bridge running until dropped.
 pub struct Listening {
     clock: Clock,
     lease: Arc<Lease>,
@@ -109,7 +106,7 @@ fn speaks(track: &Track, target: AudioTarget) -> bool {
 }
 
 impl AudioBridges {
-    /// No bridges yet.
+    /// Creates a set with no running bridges.
     #[must_use]
     pub fn new(clock: Clock, options: AudioOptions, made_here: MadeHere) -> Self {
         let running = Mutex::default();
@@ -117,8 +114,8 @@ impl AudioBridges {
         Self { shared: Arc::new(Shared { clock, options, made_here, running, full, no_room }) }
     }
 
-    /// Whether the stream's owner is another node, which makes further tracks of its audio: owners
-    /// do that for nodes that take a stream from them.
+    /// Whether another node owns the stream and can supply transcoded audio, which owners do for
+    /// the nodes that pull from them.
     #[must_use]
     pub fn comes_from_elsewhere(&self, broadcast: &Broadcast) -> bool {
         let config = source(broadcast).and_then(|track| track.config());
@@ -126,14 +123,14 @@ impl AudioBridges {
             && config.is_some_and(|config| AudioTarget::can_read(&config.codec))
     }
 
-    /// Whether the broadcast's own audio is `target` already.
+    /// Whether the published audio is already in `target`.
     #[must_use]
     pub fn is_source(&self, broadcast: &Broadcast, target: AudioTarget) -> bool {
         source(broadcast).is_some_and(|track| speaks(&track, target))
     }
 
-    /// Has a bridge that runs go on, as `target` is listed to somebody who plays the source. Not where others wait
-    /// for a place.
+    /// Keeps a running bridge alive for a player that uses the source but was offered `target`.
+    /// Does nothing while other bridges are being refused for lack of slots.
     pub fn prolong(&self, broadcast: &Broadcast, target: AudioTarget) {
         if self.is_source(broadcast, target) {
             return;
@@ -147,16 +144,16 @@ impl AudioBridges {
         }
     }
 
-    /// Says that `broadcast`'s audio is wanted as `target` from now on: begins a bridge where the
-    /// source is of another codec. `None` where it needs none, or none can be had.
+    /// Registers a listener for `broadcast`'s audio in `target`, starting a bridge if needed.
+    /// `None` if no bridge is needed or none can be started.
     #[must_use]
     pub fn listen(&self, broadcast: &Broadcast, target: AudioTarget) -> Option<Listening> {
         let made = (self.shared.made_here)(broadcast)?;
         let key = (broadcast.name().clone(), target);
         let now = self.shared.clock.now().micros();
         let mut running = self.shared.running.lock();
-        // One of before the stream went elsewhere and came back is about to end. One that runs goes
-        // on, whatever the next publisher's codec is: its listeners know no other track.
+        // A bridge from an earlier ownership of the stream is about to end, so ignore it. A current
+        // one continues whatever codec a new publisher sends: its listeners know no other track.
         if let Some(lease) = running.get(&key).filter(|lease| lease.made.is(&made)) {
             lease.last_wanted.store(now, Ordering::Relaxed);
             lease.listeners.fetch_add(1, Ordering::Relaxed);
@@ -169,7 +166,7 @@ impl AudioBridges {
         }
         if running.len() >= self.shared.options.bridges_max {
             metrics::counter!("headwater_audio_bridges_refused_total").increment(1);
-            // It is asked for again and again.
+            // Log once: callers retry constantly.
             if !self.shared.full.swap(true, Ordering::Relaxed) {
                 tracing::warn!(stream = %broadcast.name(), limit = running.len(),
                     "no audio bridge: `[limits] audio_bridges` is reached, and some viewers hear nothing");
@@ -196,8 +193,8 @@ impl AudioBridges {
         Some(Listening { clock: self.shared.clock, lease })
     }
 
-    /// The broadcast's audio as `target`: its own track or a bridge's, once that has begun; waits
-    /// up to `timeout`. The second value keeps a bridge alive.
+    /// Returns the broadcast's audio track in `target`, waiting up to `timeout` for a bridge to
+    /// start. The second value keeps that bridge running.
     pub async fn track(
         &self,
         broadcast: &Broadcast,
@@ -221,7 +218,7 @@ impl AudioBridges {
     }
 }
 
-/// Waits for a track of that name; nothing when the broadcast ends first.
+/// Waits for the track `name`; `None` if the broadcast ends first.
 async fn appears(broadcast: &Broadcast, name: &TrackName) -> Option<Track> {
     let mut changes = broadcast.watch();
     loop {
@@ -234,7 +231,7 @@ async fn appears(broadcast: &Broadcast, name: &TrackName) -> Option<Track> {
     }
 }
 
-/// Drives one bridge until nobody wants it or the source ends.
+/// Runs one bridge until it is idle or its source ends.
 async fn run(
     shared: Arc<Shared>,
     key: (StreamName, AudioTarget),
@@ -247,7 +244,7 @@ async fn run(
     drive(&place, &source, &mut converter).await;
 }
 
-/// A bridge's place among those that run, given back also by one that panics.
+/// A bridge's entry in [`Running`]. Removed on drop, including on panic.
 struct Place {
     shared: Arc<Shared>,
     key: (StreamName, AudioTarget),
@@ -267,8 +264,8 @@ impl Place {
         Self { shared, key, broadcast, lease }
     }
 
-    /// Takes the bridge off the list when nobody has wanted it for long enough; true also when it
-    /// was taken off already.
+    /// Unregisters the bridge if it has been idle for `linger`. Also returns true if it was already
+    /// unregistered.
     fn let_go_if_idle(&self) -> bool {
         let mut running = self.shared.running.lock();
         if !running.get(&self.key).is_some_and(|current| Arc::ptr_eq(current, &self.lease)) {
@@ -285,8 +282,8 @@ impl Place {
         true
     }
 
-    /// Under the lock that `listen` adds tracks with, and only once: the name may be another
-    /// bridge's by now.
+    /// Closes the track under the lock that `listen` opens it with, and only once: a later bridge
+    /// may own the name by now.
     fn let_go(&self, running: &mut Running) {
         if running.get(&self.key).is_some_and(|current| Arc::ptr_eq(current, &self.lease)) {
             running.remove(&self.key);
@@ -303,8 +300,8 @@ impl Drop for Place {
     }
 }
 
-/// As much of the past as a player may start from, as far as it is to be made here; more would hold
-/// up the present.
+/// Starts far enough back for a player to begin, skipping groups that the writer does not need. A
+/// longer backlog would delay the live edge.
 fn beginning(source: &Track, writer: &MadeWriter) -> Start {
     let window = source.window();
     let Some(newest) = window.last() else { return Start::Oldest };
@@ -324,7 +321,7 @@ async fn drive(place: &Place, source: &Track, converter: &mut Converter) {
     loop {
         let item = tokio::select! {
             item = cursor.next() => item,
-            // The end of the broadcast, where the source track stays as it is.
+            // A broadcast can end without its source track changing.
             changed = watch.changed() => {
                 if !changed || place.broadcast.state() == BroadcastState::Ended { return }
                 label();
@@ -346,13 +343,13 @@ async fn drive(place: &Place, source: &Track, converter: &mut Converter) {
         if boundary && place.let_go_if_idle() {
             return;
         }
-        // A window's backlog is a burst of work: let others in between.
+        // Yield while working through a backlog.
         tokio::task::consume_budget().await;
     }
 }
 
-/// Goes on to make what a stream's owner made before it came to this node, for whoever hears it: a
-/// bridge ends by itself when nobody does.
+/// Resumes the previous owner's transcodes when a stream moves to this node, for their existing
+/// listeners. Unused bridges end by themselves.
 pub async fn go_on(streams: Streams, bridges: AudioBridges) {
     let mut changes = streams.watch();
     while changes.changed().await.is_ok() {

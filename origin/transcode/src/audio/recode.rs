@@ -1,6 +1,5 @@
-//! Makes AAC of what publishers send in codecs that no output carries.
-//!
-//! Times are the publisher's. Not here: bridges between the codecs of outputs (`converter`).
+//! Transcodes MPEG audio and AC-3, which no output carries, to AAC at ingest. Keeps the publisher's
+//! timestamps.
 
 use bytes::Bytes;
 use headwater_live::recode::{RecodeError, Recoder, SourceHeader};
@@ -9,8 +8,8 @@ use headwater_media::{ClockRate, Codec, MediaTime};
 use super::AudioOptions;
 use super::codecs::{AudioTarget, Decoder, Encoder, Planes, RATE};
 
-/// What a time stamp may be off the samples' count before the rest begins anew: multiplexers round, and some cut
-/// PES at other places than frames.
+/// Maximum deviation of a timestamp from the sample count before resynchronising. Muxers round, and
+/// some do not align PES packets with frames.
 const SLACK_TICKS: i64 = RATE as i64 / 25;
 
 /// One track's decoder and encoder.
@@ -18,10 +17,10 @@ struct AacRecoder {
     decoder: Decoder,
     encoder: Encoder,
     planes: Planes,
-    /// Where the next packet belongs, and where the next one made does, at [`RATE`].
+    /// Expected timestamp of the next input packet, at [`RATE`]; `out` is that of the next output.
     next: Option<i64>,
     out: i64,
-    /// Where the decoder last began anew, at [`RATE`], and the samples that it has decoded since.
+    /// Timestamp of the last decoder restart, at [`RATE`], and the samples decoded since.
     since: Option<(i64, u64)>,
 }
 
@@ -61,7 +60,7 @@ impl Recoder for AacRecoder {
             let delay = self.encoder.delay() + self.decoder.delay();
             self.out = at - i64::try_from(delay).unwrap_or(0);
         }
-        // Counted from the last restart: at 44.1 kHz no packet is whole ticks long.
+        // Count from the last restart: at 44.1 kHz a packet is not a whole number of ticks.
         self.since = match (next, self.since) {
             (Some(_), Some((start, before))) => Some((start, before + samples as u64)),
             _ => Some((at, samples as u64)),

@@ -12,7 +12,7 @@ use headwater_media::{
 use super::codecs::{Decoder, Encoder, RATE};
 use super::*;
 
-/// A click: silence with a short tone burst in each second, by which delay can be measured.
+/// Silence with one short tone burst per second, for measuring delay.
 fn click_track(samples: usize) -> Vec<f32> {
     (0..samples)
         .map(|n| {
@@ -35,7 +35,7 @@ struct Source {
     size: usize,
     delay: i64,
     discontinuity: DiscontinuitySeq,
-    /// By how many millionths its times run faster than its samples.
+    /// Clock drift of the timestamps against the sample count, in ppm.
     drift: i64,
 }
 
@@ -60,7 +60,7 @@ fn source(codec: AudioTarget, seconds: usize) -> Source {
     Source { broadcast, writer, config, packets, size, delay, discontinuity, drift: 0 }
 }
 
-/// A second of room before the first sample.
+/// One second of headroom before the first sample.
 const BASE: i64 = 48_000;
 
 impl Source {
@@ -114,7 +114,7 @@ impl Source {
     }
 }
 
-/// Decodes a whole track; gives the position of its first sample and the left plane.
+/// Decodes a whole track. Returns the position of its first sample, and the left channel.
 fn decode(track: &Track) -> (i64, Vec<f32>) {
     let mut decoder = Decoder::new(&track.config().unwrap().codec).unwrap();
     let mut planes = vec![Vec::new(); decoder.channels];
@@ -129,7 +129,7 @@ fn decode(track: &Track) -> (i64, Vec<f32>) {
     (first.unwrap(), planes.swap_remove(0))
 }
 
-/// Says of the source's broadcast that it is published here.
+/// Marks the source's broadcast as published on this node.
 fn published(source: &Source) -> MadeHere {
     let clock = (Clock::start(), Arc::new(Pulse::new(Duration::from_secs(1))));
     let made = MadeTracks::new(source.broadcast.clone(), clock, Vec::new());
@@ -192,7 +192,7 @@ async fn the_bridge_cuts_its_groups_where_the_source_did_under_the_same_numbers(
 #[tokio::test]
 async fn lost_packets_become_silence_and_what_follows_stays_in_place() {
     let mut source = source(AudioTarget::Opus, 6);
-    // The first burst and more: 600 ms.
+    // Lose 600 ms, including the first burst.
     source.write(5..35);
     let (track, _listening) = bridged(&source, AudioTarget::Aac).await;
     let (first, samples) = decode(&track);
@@ -258,7 +258,7 @@ async fn a_bridge_ends_after_its_last_listener_and_can_begin_again() {
         drop(wanted);
         let name = AudioTarget::Aac.track_name();
         let mut watch = source.broadcast.watch();
-        // Idleness is looked at where a group begins. What was made once is not made again.
+        // Idleness is checked at group boundaries. Old groups are not transcoded again.
         let next = source.packets.len() + 50 * round;
         source.begin_group(1_000 + round as u64, next);
         (next..next + 50).for_each(|packet| source.append(packet));
@@ -281,7 +281,7 @@ async fn what_another_node_publishes_is_not_transcoded_here_but_taken_from_there
     assert!(here.listen(&broadcast, target).is_none());
     assert!(here.comes_from_elsewhere(&broadcast));
     assert!(broadcast.track(&target.track_name()).is_none(), "nothing was begun");
-    // Another node's bridge stands for the hop that brings the track.
+    // A second set of bridges stands in for the owner and the link from it.
     let owner = AudioBridges::new(Clock::start(), AudioOptions::default(), published(&opus));
     let waiting = here.track(&broadcast, target, Duration::from_secs(5));
     let (found, _made) = tokio::join!(waiting, async { owner.listen(&broadcast, target) });
@@ -291,9 +291,9 @@ async fn what_another_node_publishes_is_not_transcoded_here_but_taken_from_there
 #[tokio::test]
 async fn a_clock_that_drifts_makes_no_gap_and_the_sound_stays_in_place() {
     let mut source = source(AudioTarget::Opus, 12);
-    // 24 ms in all, as in some minutes with a real one.
+    // 24 ms in total, which a real clock drifts in a few minutes.
     source.drift = 2_000;
-    // A tone without a pause: silence in it is a gap.
+    // A continuous tone, so any silence is a gap.
     let mut encoder = Encoder::new(AudioTarget::Opus, 2, 128_000).unwrap();
     let tone: Vec<f32> = (0..12 * RATE).map(|n| (n as f32 * TAU / 48.0).sin() * 0.8).collect();
     let blocks = tone.chunks_exact(source.size);

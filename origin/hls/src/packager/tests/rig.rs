@@ -1,6 +1,4 @@
-//! A track with made-up frames and a packager that reads it.
-//!
-//! Not here: what is asserted of them (the tests that use it).
+//! Test fixture: a track of synthetic frames and a packager that reads it.
 
 use std::time::Duration;
 
@@ -22,12 +20,12 @@ use crate::packager::parts::Cutter;
 use crate::packager::snapshot::Snapshot;
 use crate::packager::window::{Window, WindowOptions};
 
-/// How long frames are, in ticks.
+/// Frame durations, in ticks.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Cadence {
-    /// Each this many, as a ratio.
+    /// Constant, as numerator and denominator.
     Steady(u32, u32),
-    /// Between 15 and 60 frames a second.
+    /// Between 15 and 60 fps.
     Variable,
 }
 
@@ -137,7 +135,7 @@ impl Rig {
         Self::new(&broadcast(), "audio", opus(), Cadence::Steady(960, 1), options)
     }
 
-    /// A further track of `broadcast`, at 30 frames a second or 20 ms of sound a frame.
+    /// Adds a track to `broadcast`: 30 fps video or 20 ms audio frames.
     pub(crate) fn on(broadcast: &Broadcast, name: &str, codec: Codec) -> Self {
         let cadence = match codec.kind() {
             MediaKind::Video => Cadence::Steady(3_000, 1),
@@ -220,7 +218,7 @@ impl Rig {
         self.writer.as_mut().unwrap().begin_group(header).unwrap();
     }
 
-    /// Goes on in another codec, as another publisher would.
+    /// Switches codec, as a new publisher would.
     pub(crate) fn republish(mut self, codec: Codec) -> Self {
         self.end_group();
         self.codec = codec;
@@ -229,13 +227,13 @@ impl Rig {
         self
     }
 
-    /// Leaves out so many group numbers, and the time of two seconds for each.
+    /// Skips `count` group numbers and two seconds for each.
     pub(crate) fn skip_groups(&mut self, count: u64) {
         self.next_group += count;
         self.ticks += i64::from(self.rate.hz()) * 2 * i64::try_from(count).unwrap();
     }
 
-    /// Lets so much of the track's time go by without a frame.
+    /// Advances the timeline without a frame.
     pub(crate) fn skip_ticks(&mut self, ticks: i64) {
         self.ticks += ticks;
     }
@@ -252,7 +250,7 @@ impl Rig {
         let dts = MediaTime::new(self.ticks, self.rate);
         let keyframe =
             self.codec.kind() == MediaKind::Audio || (self.in_group == 0 && self.independent);
-        // Video is shown a frame after it is decoded, as publishers' frames are placed.
+        // Video is presented one frame after it is decoded, as after ingest.
         let lead = match self.codec.kind() {
             MediaKind::Video => self.plan.frame_ticks.into(),
             MediaKind::Audio => 0,
@@ -271,7 +269,7 @@ impl Rig {
         self.now()
     }
 
-    /// Begins a group and fills it with about so many seconds, whole frames.
+    /// Begins a group and fills it with about `seconds` of frames.
     pub(crate) fn group_of_seconds(&mut self, seconds: i64) {
         self.begin();
         let until = self.ticks + seconds * i64::from(self.rate.hz());
@@ -280,7 +278,7 @@ impl Rig {
         }
     }
 
-    /// Ends the group, and no other comes in time: its segment is listed as a whole.
+    /// Ends the group and lists its segment as complete, as if the next group were late.
     pub(crate) fn end_group(&mut self) -> Snapshot {
         self.writer.as_mut().unwrap().end_group();
         self.now();
@@ -288,18 +286,18 @@ impl Rig {
         self.now()
     }
 
-    /// Ends the group as it was agreed elsewhere, after `frames` frames.
+    /// Ends the group after `frames` frames, as agreed with other nodes.
     pub(crate) fn end_group_at(&mut self, frames: u32) -> Snapshot {
         self.writer.as_mut().unwrap().end_group_at(frames);
         self.now()
     }
 
-    /// A group that has ended turns out to have only `frames` frames elsewhere.
+    /// Shortens an ended group to `frames` frames.
     pub(crate) fn shorten_group(&mut self, seq: u64, frames: u32) {
         assert!(self.writer.as_mut().unwrap().shorten_group(GroupSeq(seq), frames));
     }
 
-    /// Frames of the open group that are in whole parts.
+    /// The number of the open group's frames that are in complete parts.
     pub(crate) fn frames_in_parts(&self) -> u32 {
         frames_in_parts(self.writer.as_ref().unwrap().current().unwrap())
     }

@@ -1,6 +1,4 @@
-//! Sound in codecs that the publisher does not send, made while somebody plays it.
-//!
-//! Not here: how it is made (`transcode::audio`).
+//! Audio that is transcoded on demand.
 
 use super::*;
 
@@ -23,7 +21,7 @@ async fn audio_that_is_made_on_demand_is_asked_for_and_waited_for() {
     let text = waiting.await.unwrap().text().to_owned();
     assert!(text.contains("-/audio-aac/index.m3u8") && text.contains("-/audio/index.m3u8"));
     assert_eq!(playlist.await.unwrap().status, 200);
-    // Who plays the publisher's own sound keeps the other codec there, which his multivariant playlist lists.
+    // Playing the source audio keeps the other listed codec's transcode alive.
     server.settle().await;
     let began = std::time::Instant::now();
     bridge.wanted.lock().unwrap().clear();

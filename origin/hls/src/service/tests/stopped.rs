@@ -1,6 +1,4 @@
-//! What comes of renditions that stop: with their stream, or while it goes on without them.
-//!
-//! Not here: streams that run (the tests beside this).
+//! Renditions that stop, with their stream or before it.
 
 use std::time::Instant;
 
@@ -52,14 +50,14 @@ async fn the_end_of_the_broadcast_answers_all_who_wait_and_is_seen_for_a_while()
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    // Who is at the playlist's beginning can play it to its end.
+    // A player at the start of the playlist must be able to play to its end.
     let ended = Instant::now();
     tokio::time::timeout(Duration::from_secs(60), gone).await.expect("it goes after the linger");
     assert!(ended.elapsed() >= Duration::from_secs(4), "{:?}", ended.elapsed());
     assert_eq!(server.get("/hls/a/-/video/3.m4s").await.slug(), "stream-not-found");
 }
 
-/// On threads of its own: one that never yields would not let a time-out fire.
+/// Multi-threaded, so that the timeout fires even if a task never yields.
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
 async fn a_player_that_starts_when_the_stream_has_ended_or_is_about_to_gets_its_playlist() {
     let (server, mut rig) = running().await;
@@ -76,7 +74,7 @@ async fn a_player_that_starts_when_the_stream_has_ended_or_is_about_to_gets_its_
     while !server.get(video).await.text().ends_with("#EXT-X-ENDLIST\n") {
         tokio::task::yield_now().await;
     }
-    // At once, and once its last part, of 200 ms, is past.
+    // Immediately, and after the last 200 ms part has elapsed.
     for passes_ms in [0, 250] {
         tokio::time::sleep(Duration::from_millis(passes_ms)).await;
         server.get("/hls/a/index.m3u8").await;
@@ -132,7 +130,7 @@ async fn a_rendition_that_the_publisher_no_longer_brings_is_not_offered_any_more
         }
     };
     tokio::time::timeout(Duration::from_secs(10), gone).await.expect("it goes after the linger");
-    // It comes back with the next publisher.
+    // The next publisher sends the track again.
     let mut again = Rig::on(&server.broadcast, "audio", aac());
     again.skip_groups(4);
     again.group_of_seconds(2);
@@ -157,7 +155,7 @@ async fn sound_that_stops_while_the_pictures_go_on_is_not_offered_until_it_comes
     }
     let answer = server.get(&format!("{playlist}?_HLS_msn=3&_HLS_part=0")).await;
     assert_eq!((answer.status, &*answer.slug()), (404, "rendition-not-found"), "at once");
-    // The same track goes on.
+    // The same track resumes.
     audio.skip_groups(3);
     audio.group_of_seconds(2);
     server.settle().await;
@@ -230,7 +228,7 @@ async fn sound_that_had_stopped_long_before_a_node_took_the_stream_is_not_offere
     assert!(text.contains("-/video/") && !text.contains("-/audio/"), "{text}");
 }
 
-/// A server of a stream that is over.
+/// A server whose stream has ended.
 async fn over(options: HlsOptions, demand: Arc<dyn Demand>) -> Server {
     let server = Server::with(options, demand);
     let mut rig = server.video();
@@ -246,7 +244,7 @@ async fn media_of_a_stream_that_is_over_stays_for_a_while_though_the_next_one_ha
     let server = over(HlsOptions::default(), Arc::new(NoDemand)).await;
     let media = ["0.m4s", "0.1.m4s", "init-0.mp4"].map(|file| format!("/hls/a/-/video/{file}"));
     let mut last = None;
-    // One that had no media does not count.
+    // A broadcast without media does not displace the previous one.
     for next_group in [1, 1, 2] {
         let next = broadcast();
         server.service.packager().attach(&next);

@@ -1,6 +1,4 @@
-//! A stream that was just taken from another node.
-//!
-//! Not here: one that is over here, and has begun anew there (`stopped`).
+//! Streams that were just pulled from another node.
 
 use super::*;
 

@@ -1,6 +1,4 @@
-//! Requests that wait with others and are answered in one burst.
-//!
-//! Not here: the connections that make them (`direct`).
+//! Blocking requests that are queued and answered in batches.
 
 use std::sync::Arc;
 
@@ -10,7 +8,7 @@ use tokio::net::{TcpListener, TcpStream};
 use super::*;
 use crate::service::Seat;
 
-/// A client's end of a connection, and the server's.
+/// The client and server ends of a new connection.
 async fn connected() -> (TcpStream, Arc<Seat>, impl Sized) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
@@ -19,7 +17,7 @@ async fn connected() -> (TcpStream, Arc<Seat>, impl Sized) {
 }
 
 impl Server {
-    /// Lets a request wait, if it may.
+    /// Tries to queue a request.
     fn park(&self, path: &str, seat: &Arc<Seat>) -> Option<Duration> {
         let request = Request::builder().uri(path).body(()).unwrap();
         self.service.park(&request, LOOPBACK, seat)
