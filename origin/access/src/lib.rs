@@ -61,14 +61,14 @@ pub enum Nearness {
 pub enum Denied {
     /// An admin request that is not direct and local. Denied on open nodes too.
     #[error(
-        "only callers of the node's own machine may change it or its cluster: run the command there, and \
-         reach it by 127.0.0.1 if it listens at every address"
+        "only clients on the node's own machine may change the node or its cluster: run the command \
+         there, and connect to 127.0.0.1 if the node listens on all addresses"
     )]
     NotOperator,
     /// The address is not loopback and the node is not open.
     #[error(
-        "{peer} may not {verb} here: this node serves its own machine only, which reaches it by 127.0.0.1; \
-         set `[auth] open = true` to let everybody in"
+        "{peer} may not {verb} here: this node serves only its own machine (via 127.0.0.1); \
+         set `[auth] open = true` to allow remote clients"
     )]
     NotOpen {
         /// The caller's address.
@@ -78,8 +78,8 @@ pub enum Denied {
     },
     /// A local proxy forwarded the request, and the node is not open.
     #[error(
-        "somebody behind a proxy may not {verb} here: this node serves callers of \
-         its own machine only; set `[auth] open = true` to let everybody in"
+        "a client behind a proxy may not {verb} here: this node serves only its own machine; set \
+         `[auth] open = true` to allow remote clients"
     )]
     Proxied {
         /// The action, as worded in the message.
@@ -87,8 +87,8 @@ pub enum Denied {
     },
     /// The request's `Host` is not a name of this machine, and the node is not open.
     #[error(
-        "a request for another host's name may not {verb} here: this node answers to \
-         localhost, its machine's own name and loopback addresses only; set `[auth] open = true` to let everybody in"
+        "a request for another host name may not {verb} here: this node accepts only localhost, its \
+         machine's own name and loopback addresses; set `[auth] open = true` to allow any name"
     )]
     ForeignHost {
         /// The action, as worded in the message.
@@ -96,8 +96,8 @@ pub enum Denied {
     },
     /// Another site's page tried to read the API, and the node is not open.
     #[error(
-        "a page of another site may publish and play, but not look in here; set `[auth] open = true` to \
-         let everybody in"
+        "a page from another site may publish and play, but not read status here; set \
+         `[auth] open = true` to allow it"
     )]
     ForeignPage,
 }
@@ -171,7 +171,7 @@ impl Access {
         let verb = match action {
             Action::Publish => "publish",
             Action::Play => "play",
-            Action::Look => "look in",
+            Action::Look => "read status",
             Action::Admin => {
                 // Opening a node to viewers must not give them control of its cluster.
                 let near = caller.nearness == Nearness::Direct;
@@ -199,7 +199,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_loopback_is_let_in_unless_the_node_is_open() {
+    fn only_loopback_is_allowed_unless_the_node_is_open() {
         let allowed = |open: bool, peer: &str| {
             let peer = peer.parse().unwrap();
             Access::new(open).check(Caller::direct(peer, None), Action::Play, None).is_ok()
@@ -207,27 +207,27 @@ mod tests {
         for loopback in ["127.0.0.1", "127.8.9.1", "::1", "::ffff:127.0.0.1"] {
             assert!(allowed(false, loopback), "{loopback}");
         }
-        for elsewhere in ["10.0.0.1", "192.0.2.1", "::", "2001:db8::1", "::ffff:10.0.0.1"] {
-            assert!(!allowed(false, elsewhere), "{elsewhere}");
-            assert!(allowed(true, elsewhere), "{elsewhere}");
+        for remote in ["10.0.0.1", "192.0.2.1", "::", "2001:db8::1", "::ffff:10.0.0.1"] {
+            assert!(!allowed(false, remote), "{remote}");
+            assert!(allowed(true, remote), "{remote}");
         }
     }
 
     #[test]
-    fn the_one_address_that_a_node_listens_at_is_its_machines_own() {
+    fn a_specific_listen_address_counts_as_local() {
         let check = |listens: &str, peer: &str| {
             let access = Access::new(false).at(listens.parse().unwrap());
             access.check(Caller::direct(peer.parse().unwrap(), None), Action::Admin, None).is_ok()
         };
         assert!(check("10.0.0.1", "10.0.0.1") && check("10.0.0.1", "::ffff:10.0.0.1"));
         assert!(check("10.0.0.1", "127.0.0.1") && !check("10.0.0.1", "10.0.0.2"));
-        for everywhere in ["0.0.0.0", "::"] {
-            assert!(!check(everywhere, "10.0.0.1") && !check(everywhere, everywhere));
+        for wildcard in ["0.0.0.0", "::"] {
+            assert!(!check(wildcard, "10.0.0.1") && !check(wildcard, wildcard));
         }
     }
 
     #[test]
-    fn loopback_says_nothing_of_callers_behind_a_proxy_or_under_a_foreign_name() {
+    fn loopback_is_not_trusted_for_proxied_or_foreign_requests() {
         for nearness in [Nearness::Proxied, Nearness::ForeignHost, Nearness::ForeignPage] {
             let caller = Caller { peer: "::1".parse().unwrap(), token: None, nearness };
             let check = |open| Access::new(open).check(caller, Action::Look, None);
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_from_elsewhere_changes_a_node_however_open_it_is() {
+    fn remote_callers_cannot_administer_an_open_node() {
         let check = |peer: &str, nearness| {
             let caller = Caller { peer: peer.parse().unwrap(), token: None, nearness };
             Access::new(true).check(caller, Action::Admin, None)

@@ -17,18 +17,20 @@ pub fn nearness(headers: &HeaderMap, uri: &Uri, access: &Access) -> Nearness {
     let host = headers.get(HOST).and_then(|value| value.to_str().ok());
     let authority = uri.authority().map(Authority::as_str).or(host);
     match authority.map(str::parse::<Authority>) {
-        Some(Ok(authority)) if !of_this_machine(authority.host(), access) => Nearness::ForeignHost,
-        _ if headers.get(ORIGIN).is_some_and(|it| !is_near(it, access)) => Nearness::ForeignPage,
+        Some(Ok(authority)) if !is_local_host(authority.host(), access) => Nearness::ForeignHost,
+        _ if headers.get(ORIGIN).is_some_and(|it| !is_local_origin(it, access)) => {
+            Nearness::ForeignPage
+        }
         _ => Nearness::Direct,
     }
 }
 
 /// Whether `origin` is a page on this machine. Any page open in a local browser can send requests.
-fn is_near(origin: &HeaderValue, access: &Access) -> bool {
+fn is_local_origin(origin: &HeaderValue, access: &Access) -> bool {
     let origin = origin.to_str().ok().and_then(|text| text.parse::<Uri>().ok());
     // Sandboxed pages send `null`.
     let page = origin.as_ref().filter(|origin| origin.scheme().is_some());
-    page.and_then(Uri::host).is_some_and(|host| of_this_machine(host, access))
+    page.and_then(Uri::host).is_some_and(|host| is_local_host(host, access))
 }
 
 /// Headers that reveal a proxy.
@@ -36,7 +38,7 @@ const FORWARDED: [&str; 6] =
     ["forwarded", "x-forwarded-for", "x-forwarded-host", "x-forwarded-proto", "x-real-ip", "via"];
 
 /// Whether `host` can only refer to this machine.
-fn of_this_machine(host: &str, access: &Access) -> bool {
+fn is_local_host(host: &str, access: &Access) -> bool {
     let bare = host.trim_start_matches('[').trim_end_matches(']');
     match bare.parse::<IpAddr>() {
         Ok(address) => access.is_own(address),
@@ -82,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_by_a_proxy_or_for_another_host_is_not_near() {
+    fn proxy_host_and_origin_headers_classify_a_request() {
         let of = |uri: &str, name: &'static str, value: &'static str| {
             let mut parts = parts(uri);
             parts.headers.insert(name, http::HeaderValue::from_static(value));
@@ -108,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_may_call_itself_by_the_address_that_it_is_called_at() {
+    fn the_listen_address_is_a_local_host_and_origin() {
         let access = Access::new(false).at(IpAddr::from([10, 0, 0, 1]));
         let of = |host: &'static str, origin: &'static str| {
             let mut parts = parts("/");

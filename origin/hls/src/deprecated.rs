@@ -1,12 +1,63 @@
 //! Old names of public items, and items that the node no longer uses.
 
-use headwater_media::TrackName;
+use std::sync::Arc;
+use std::time::Instant;
 
-use crate::packager::StreamRenditions;
+use headwater_media::{MediaKind, TrackName};
+
 use crate::packager::playlist::Report;
 use crate::packager::snapshot::Snapshot;
+use crate::packager::{Rendition, StreamRenditions, Version};
+
+pub(crate) mod packager {
+    #[deprecated(note = "use `served_micros`")]
+    pub use crate::packager::served_micros as taken_micros;
+}
+
+impl Version {
+    /// See [`Self::published_at`].
+    #[must_use]
+    #[deprecated(note = "use `published_at`")]
+    pub fn born(&self) -> Option<Instant> {
+        self.published_at()
+    }
+}
 
 impl StreamRenditions {
+    /// See [`Self::previous`].
+    #[must_use]
+    #[deprecated(note = "use `previous`")]
+    pub fn before(&self, name: &str, has: impl Fn(&Snapshot) -> bool) -> Option<Arc<Rendition>> {
+        self.previous(name, has)
+    }
+
+    /// See [`Self::video_stalled`].
+    #[must_use]
+    #[deprecated(note = "use `video_stalled`")]
+    pub fn is_dark(&self) -> bool {
+        self.video_stalled()
+    }
+
+    /// See [`Self::note_audio_request`].
+    #[must_use]
+    #[deprecated(note = "use `note_audio_request`")]
+    pub fn is_heard_again(&self) -> bool {
+        self.note_audio_request()
+    }
+
+    /// See [`Self::audio_stalled`].
+    #[must_use]
+    #[deprecated(note = "use `audio_stalled`")]
+    pub fn is_mute(&self) -> bool {
+        self.audio_stalled()
+    }
+
+    /// See [`Self::note_served`].
+    #[deprecated(note = "use `note_served`")]
+    pub fn note_taken(&self, kind: MediaKind, now: Instant, micros: i64) {
+        self.note_served(kind, now, micros);
+    }
+
     /// The rendition reports of every rendition except `name`.
     #[deprecated(note = "use `siblings`")]
     #[must_use]

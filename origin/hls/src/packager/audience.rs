@@ -6,13 +6,13 @@ use std::time::Instant;
 use super::snapshot::Snapshot;
 
 /// Seconds of history kept.
-const MEMORY_S: u64 = 32;
+const HISTORY_S: u64 = 32;
 /// Averaging window in seconds: covers several of the longest parts, and a few reloads of a player
 /// that polls once per target duration.
-const LOOK_BACK_S_MIN: u64 = 6;
-const LOOK_BACK_S_MAX: u64 = MEMORY_S - 2;
+const WINDOW_S_MIN: u64 = 6;
+const WINDOW_S_MAX: u64 = HISTORY_S - 2;
 /// Target duration assumed until the real one is known, in seconds.
-const TARGET_GUESS_S: u32 = 2;
+const DEFAULT_TARGET_S: u32 = 2;
 /// Maximum weight of one request, in target durations: a player that is further behind restarts.
 const TARGETS_MAX: i64 = 3;
 
@@ -21,14 +21,14 @@ const TARGETS_MAX: i64 = 3;
 pub struct Audience {
     began: Instant,
     /// Ring of (second since `began`, microseconds of media served in it).
-    seconds: [(u64, i64); MEMORY_S as usize],
+    seconds: [(u64, i64); HISTORY_S as usize],
 }
 
 impl Audience {
     /// An estimate with no viewers.
     #[must_use]
     pub fn new(now: Instant) -> Self {
-        Self { began: now, seconds: [(0, 0); MEMORY_S as usize] }
+        Self { began: now, seconds: [(0, 0); HISTORY_S as usize] }
     }
 
     fn second(&self, now: Instant) -> u64 {
@@ -38,7 +38,7 @@ impl Audience {
     /// Records that `micros` of media time were served.
     pub fn note(&mut self, now: Instant, micros: i64) {
         let second = self.second(now);
-        let at = usize::try_from(second % MEMORY_S).unwrap_or(0);
+        let at = usize::try_from(second % HISTORY_S).unwrap_or(0);
         if let Some(slot) = self.seconds.get_mut(at) {
             if slot.0 != second {
                 *slot = (second, 0);
@@ -50,17 +50,17 @@ impl Audience {
     /// The estimated number of viewers. `target_s` is the stream's target duration.
     #[must_use]
     pub fn viewers(&self, now: Instant, target_s: Option<u32>) -> usize {
-        let target = u64::from(target_s.unwrap_or(TARGET_GUESS_S));
-        let span = (target * 3).clamp(LOOK_BACK_S_MIN, LOOK_BACK_S_MAX);
+        let target = u64::from(target_s.unwrap_or(DEFAULT_TARGET_S));
+        let span = (target * 3).clamp(WINDOW_S_MIN, WINDOW_S_MAX);
         let second = self.second(now);
         // Average over whole seconds; the current second only reveals a first viewer early.
-        let taken = |from: u64, to: u64| -> i64 {
+        let served = |from: u64, to: u64| -> i64 {
             let within = |(at, _): &&(u64, i64)| (from..to).contains(at);
             self.seconds.iter().filter(within).fold(0, |sum, (_, m)| sum.saturating_add(*m))
         };
-        let whole = taken(second.saturating_sub(span), second);
+        let whole = served(second.saturating_sub(span), second);
         let rounded = (whole as f64 / (span as f64 * 1e6)).round() as usize;
-        rounded.max(usize::from(taken(second.saturating_sub(span), second + 1) > 0))
+        rounded.max(usize::from(served(second.saturating_sub(span), second + 1) > 0))
     }
 }
 
@@ -68,8 +68,8 @@ impl Audience {
 /// and `_HLS_part` onward. A client without directives is assumed to reload once per target
 /// duration.
 #[must_use]
-pub fn taken_micros(snapshot: &Snapshot, msn: Option<u64>, part: Option<u64>) -> i64 {
-    let target_s = snapshot.target_duration_s.unwrap_or(TARGET_GUESS_S);
+pub fn served_micros(snapshot: &Snapshot, msn: Option<u64>, part: Option<u64>) -> i64 {
+    let target_s = snapshot.target_duration_s.unwrap_or(DEFAULT_TARGET_S);
     let target = i64::from(target_s).saturating_mul(1_000_000);
     let Some(msn) = msn else { return target };
     let newer = snapshot.segments.iter().rev().take_while(|segment| segment.seq.0 >= msn);
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn players_are_counted_once_each_however_often_they_ask() {
+    fn each_player_counts_once_at_any_request_rate() {
         let began = Instant::now();
         for (players, part_ms) in [(1, 200), (7, 200), (7, 1_000), (3, 100), (500, 2_000)] {
             let mut audience = Audience::new(began);
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn one_who_has_just_come_is_seen_at_once() {
+    fn a_first_viewer_is_counted_immediately() {
         let began = Instant::now();
         let mut audience = Audience::new(began);
         audience.note(began + Duration::from_millis(10), 200_000);

@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_text_is_compressed_once_and_another_takes_its_place() {
+    fn a_text_is_compressed_once_until_another_replaces_it() {
         let latest = Latest::default();
         let get = |text: &str| latest.get(text.to_owned(), Encoding::Gzip);
         let (long, other) = ("a".repeat(1_000), "b".repeat(1_000));

@@ -13,13 +13,14 @@ pub mod playlist;
 mod rates;
 mod rendition;
 mod rope;
+mod segment;
 pub mod snapshot;
 mod stream;
 #[cfg(test)]
 pub(crate) mod tests;
 pub mod window;
 
-pub use audience::{Audience, taken_micros};
+pub use audience::{Audience, served_micros};
 pub use compress::Encoding;
 pub use multivariant::AudioChoice;
 pub use rates::Rates;
@@ -27,3 +28,6 @@ pub use rendition::{Flavour, Rendition, Version};
 pub use rope::Rope;
 pub use stream::{Packager, PackagerOptions, StreamRenditions};
 pub use window::WindowOptions;
+
+#[doc(hidden)]
+pub use crate::deprecated::packager::*;

@@ -4,6 +4,7 @@
 //! bandwidth, so additional cameras, which show other content, are not listed.
 
 use std::fmt::Write as _;
+use std::ops::Deref;
 
 use headwater_media::codec::VideoRange;
 use headwater_media::{Broadcast, Codec, Language, Track, TrackName};
@@ -48,10 +49,16 @@ pub struct Entry {
     pub average: u64,
     /// Frames per second.
     pub frame_rate: Option<f64>,
-    /// The language of audio.
-    pub language: Option<Language>,
-    /// The dynamic range of video.
-    pub range: VideoRange,
+}
+
+/// An [`Entry`] with the attributes that come from its track's labels.
+#[derive(Clone, Debug)]
+pub(crate) struct Labelled {
+    entry: Entry,
+    /// `LANGUAGE`, for audio.
+    language: Option<Language>,
+    /// `VIDEO-RANGE`.
+    range: VideoRange,
 }
 
 /// Bitrate assumed for video until it is measured, in bits per second.
@@ -77,37 +84,51 @@ impl Entry {
             peak: snapshot.rates.peak(floor),
             average: snapshot.rates.average(floor),
             frame_rate: snapshot.rates.frame_rate().or(declared).or(Some(planned)),
-            language: None,
-            range: codec.range(),
             codec,
         })
     }
+}
 
+impl Labelled {
     /// Adds the labels of the entry's track, or of the source track of transcoded audio.
-    #[must_use]
-    pub fn labelled(self, broadcast: &Broadcast) -> Self {
-        let track = broadcast.track(&self.name);
-        let source = TrackName::parse(heard_as(&self, self.codec.name())).ok();
+    pub(crate) fn new(entry: Entry, broadcast: &Broadcast) -> Self {
+        let track = broadcast.track(&entry.name);
+        let source = TrackName::parse(base_name(&entry, entry.codec.name())).ok();
         let source = source.and_then(|name| broadcast.track(&name));
         let language = [&track, &source].into_iter().flatten().find_map(Track::language);
-        Self { language, range: track.map_or(self.range, |track| track.range()), ..self }
+        let range = track.map_or_else(|| entry.codec.range(), |track| track.range());
+        Self { entry, language, range }
     }
 
-    fn is_audio(&self) -> bool {
-        self.codec.audio().is_some()
+    fn without_labels(entry: Entry) -> Self {
+        Self { language: None, range: entry.codec.range(), entry }
+    }
+}
+
+impl Deref for Labelled {
+    type Target = Entry;
+
+    fn deref(&self) -> &Entry {
+        &self.entry
     }
 }
 
 /// Renders the multivariant playlist; `None` if there is nothing to list.
 #[must_use]
 pub fn render(entries: &[Entry], audio: AudioChoice) -> Option<String> {
-    let (sound, pictures): (Vec<&Entry>, Vec<&Entry>) = entries.iter().partition(|e| e.is_audio());
-    let chosen: Vec<&Entry> = sound.iter().copied().filter(|e| audio.lists(&e.codec)).collect();
+    let entries: Vec<_> = entries.iter().cloned().map(Labelled::without_labels).collect();
+    render_labelled(&entries, audio)
+}
+
+/// Like [`render`], with languages and video ranges from the tracks' labels.
+pub(crate) fn render_labelled(entries: &[Labelled], choice: AudioChoice) -> Option<String> {
+    let (audio, video): (Vec<_>, Vec<_>) = entries.iter().partition(|e| e.codec.audio().is_some());
+    let chosen: Vec<_> = audio.iter().copied().filter(|e| choice.lists(&e.codec)).collect();
     // If the configured codec is unavailable (no transcode), list the audio that exists.
-    let sound = if chosen.is_empty() { sound } else { chosen };
-    let groups = groups(&sound);
+    let audio = if chosen.is_empty() { audio } else { chosen };
+    let groups = groups(&audio);
     let mut out = String::from("#EXTM3U\n#EXT-X-VERSION:9\n");
-    if pictures.is_empty() {
+    if video.is_empty() {
         // Players switch variants by bandwidth, so other languages must not be variants.
         for entry in groups.iter().filter_map(|(_, members)| members.first()) {
             variant(&mut out, entry, None, None);
@@ -119,12 +140,12 @@ pub fn render(entries: &[Entry], audio: AudioChoice) -> Option<String> {
             media(&mut out, group, entry, at == 0);
         }
     }
-    let shown = pictures.first().map(|main| main.name.source_name());
-    let sizes = || pictures.iter().filter(|entry| Some(entry.name.source_name()) == shown);
+    let main_camera = video.first().map(|main| main.name.source_name());
+    let layers = || video.iter().filter(|entry| Some(entry.name.source_name()) == main_camera);
     // All variants declare the highest frame rate. hls.js never switches up to a lower frame rate,
     // even if the difference is one frame dropped during measurement.
-    let rate = sizes().filter_map(|entry| entry.frame_rate).reduce(f64::max);
-    for entry in sizes() {
+    let rate = layers().filter_map(|entry| entry.frame_rate).reduce(f64::max);
+    for entry in layers() {
         if groups.is_empty() {
             variant(&mut out, entry, rate, None);
         }
@@ -135,17 +156,19 @@ pub fn render(entries: &[Entry], audio: AudioChoice) -> Option<String> {
     Some(out)
 }
 
-type Group<'a> = (&'static str, Vec<&'a Entry>);
+type Group<'a> = (&'static str, Vec<&'a Labelled>);
 
 /// Groups audio renditions by codec, AAC first. All groups must have the same members (RFC 8216
 /// §4.3.4.1.1), so Opus, which fewer players support, is omitted if a language exists only as AAC.
-fn groups<'a>(sound: &[&'a Entry]) -> Vec<Group<'a>> {
+fn groups<'a>(audio: &[&'a Labelled]) -> Vec<Group<'a>> {
     let of = |codec: &'static str| {
-        let mut members: Vec<&Entry> = Vec::new();
-        for entry in sound.iter().copied().filter(|entry| entry.codec.name() == codec) {
+        let mut members: Vec<&Labelled> = Vec::new();
+        for entry in audio.iter().copied().filter(|entry| entry.codec.name() == codec) {
             // After a publisher changes codec, the source and an earlier transcode share a codec.
             // Prefer the source, which has the shorter name.
-            match members.iter_mut().find(|known| heard_as(known, codec) == heard_as(entry, codec))
+            match members
+                .iter_mut()
+                .find(|known| base_name(known, codec) == base_name(entry, codec))
             {
                 Some(known) if known.name.as_str().len() > entry.name.as_str().len() => {
                     *known = entry
@@ -163,15 +186,15 @@ fn groups<'a>(sound: &[&'a Entry]) -> Vec<Group<'a>> {
 }
 
 /// The track name without its codec suffix.
-fn heard_as<'a>(entry: &'a Entry, codec: &str) -> &'a str {
+fn base_name<'a>(entry: &'a Entry, codec: &str) -> &'a str {
     let full = entry.name.as_str();
     full.strip_suffix(codec).and_then(|it| it.strip_suffix('-')).unwrap_or(full)
 }
 
-fn media(out: &mut String, group: &str, entry: &Entry, default: bool) {
+fn media(out: &mut String, group: &str, entry: &Labelled, default: bool) {
     let yes = if default { "YES" } else { "NO" };
     // The same content has the same `NAME` in every group (RFC 8216 §4.3.4.1.1).
-    let name = heard_as(entry, group);
+    let name = base_name(entry, group);
     let _ = write!(
         out,
         "#EXT-X-MEDIA:TYPE=AUDIO,GROUP-ID=\"{group}\",NAME=\"{name}\",DEFAULT={yes},AUTOSELECT=YES"
@@ -185,15 +208,15 @@ fn media(out: &mut String, group: &str, entry: &Entry, default: bool) {
     let _ = writeln!(out, ",URI=\"-/{}/index.m3u8\"", entry.name);
 }
 
-fn variant(out: &mut String, entry: &Entry, rate: Option<f64>, group: Option<&Group<'_>>) {
+fn variant(out: &mut String, entry: &Labelled, rate: Option<f64>, group: Option<&Group<'_>>) {
     let members = || group.iter().flat_map(|(_, members)| members);
     let peak = entry.peak + members().map(|member| member.peak).max().unwrap_or(0);
     let average = entry.average + members().map(|member| member.average).max().unwrap_or(0);
     let mut codecs = entry.codec.codecs_string();
-    let mut sound: Vec<String> = members().map(|member| member.codec.codecs_string()).collect();
-    sound.sort();
-    sound.dedup();
-    for codec in sound {
+    let mut audio: Vec<String> = members().map(|member| member.codec.codecs_string()).collect();
+    audio.sort();
+    audio.dedup();
+    for codec in audio {
         codecs.push(',');
         codecs.push_str(&codec);
     }
@@ -225,12 +248,11 @@ mod tests {
 
     fn entry(name: &str, codec: Codec) -> Entry {
         let name = TrackName::parse(name).unwrap();
-        let (frame_rate, range) = (Some(30.0), codec.range());
-        Entry { name, codec, peak: 1_000, average: 900, frame_rate, language: None, range }
+        Entry { name, codec, peak: 1_000, average: 900, frame_rate: Some(30.0) }
     }
 
     #[test]
-    fn players_change_between_the_sizes_of_one_camera_alone() {
+    fn only_the_main_cameras_layers_are_variants() {
         let videos = ["video", "video-360p", "video-2", "video-2-360p"].map(|it| entry(it, vp9()));
         let entries: Vec<_> = videos.into_iter().chain([entry("audio", opus())]).collect();
         let text = render(&entries, AudioChoice::Both).unwrap();
@@ -239,7 +261,7 @@ mod tests {
     }
 
     /// The `GROUP-ID` and `NAME` of each audio rendition listed for `tracks`.
-    fn sound(tracks: &[&str]) -> Vec<String> {
+    fn audio(tracks: &[&str]) -> Vec<String> {
         let codec = |name: &str| if name.ends_with("aac") { aac() } else { opus() };
         let mut entries: Vec<_> = tracks.iter().map(|name| entry(name, codec(name))).collect();
         entries.push(entry("video", vp9()));
@@ -255,10 +277,11 @@ mod tests {
     }
 
     #[test]
-    fn audio_has_the_language_of_the_track_that_it_is_made_of() {
-        let english = entry("audio-aac", aac());
-        let english = Entry { language: Language::parse("eng"), ..english };
-        let text = render(&[english, entry("video", vp9())], AudioChoice::Aac).unwrap();
+    fn audio_renditions_list_their_language() {
+        let mut entries =
+            [entry("audio-aac", aac()), entry("video", vp9())].map(Labelled::without_labels);
+        entries[0].language = Language::parse("eng");
+        let text = render_labelled(&entries, AudioChoice::Aac).unwrap();
         assert!(
             text.contains("NAME=\"audio\",DEFAULT=YES,AUTOSELECT=YES,LANGUAGE=\"en\""),
             "{text}"
@@ -267,16 +290,16 @@ mod tests {
 
     #[test]
     fn both_codecs_are_listed_where_both_have_every_language_and_else_aac() {
-        assert_eq!(sound(&["audio", "audio-aac"]), ["aac audio", "opus audio"]);
+        assert_eq!(audio(&["audio", "audio-aac"]), ["aac audio", "opus audio"]);
         // The publisher's Opus, and the transcode of the AAC that it sent earlier.
-        assert_eq!(sound(&["audio", "audio-aac", "audio-opus"]), ["aac audio", "opus audio"]);
+        assert_eq!(audio(&["audio", "audio-aac", "audio-opus"]), ["aac audio", "opus audio"]);
         let both = ["aac audio", "opus audio", "opus audio-2"];
         assert_eq!(
-            sound(&["audio", "audio-2", "audio-aac"]),
+            audio(&["audio", "audio-2", "audio-aac"]),
             both,
-            "players without Opus hear something"
+            "players without Opus still get audio"
         );
         let languages = ["aac audio", "aac audio-2"];
-        assert_eq!(sound(&["audio-aac", "audio-2-aac", "audio-opus"]), languages);
+        assert_eq!(audio(&["audio-aac", "audio-2-aac", "audio-opus"]), languages);
     }
 }

@@ -21,8 +21,6 @@ pub struct Part {
     pub duration: MediaDuration,
     /// Number of frames.
     pub frames: u32,
-    /// How long after its decoding time the first frame is shown.
-    pub lead: MediaDuration,
     /// Whether it begins with a keyframe: `INDEPENDENT=YES`.
     pub independent: bool,
     /// `moof` and `mdat`.
@@ -131,17 +129,16 @@ impl Open {
         self.cut = self.cut.saturating_add(frames);
         let config = &self.header.config;
         let sequence = sequence_number(self.header.seq, self.next_part);
-        let made = fragment(sequence, &self.pending, config);
+        let muxed = fragment(sequence, &self.pending, config);
         let ticks = self.pending.iter().map(|frame| frame.duration.ticks().max(0)).sum();
-        match made {
-            Ok(made) => {
+        match muxed {
+            Ok(muxed) => {
                 emit(Cut::Part(Part {
                     index: self.next_part,
                     duration: MediaDuration::new(ticks, config.rate),
                     frames,
-                    lead: first.pts.since(first.dts),
                     independent: first.keyframe,
-                    data: Rope::new(made.chunks().cloned()),
+                    data: Rope::new(muxed.chunks().cloned()),
                 }));
                 self.next_part += 1;
             }

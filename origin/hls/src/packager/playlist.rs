@@ -76,12 +76,12 @@ impl From<Vec<Report>> for Siblings {
 /// on this rendition's part target. `None` until the snapshot is ready.
 #[must_use]
 pub fn render(snapshot: &Snapshot, skip: Option<usize>, reports: &[Report]) -> Option<String> {
-    render_among(snapshot, skip, &reports.to_vec().into())
+    render_with_siblings(snapshot, skip, &reports.to_vec().into())
 }
 
 /// Like [`render`], with the hold-back based on the longest part target of all renditions.
 #[must_use]
-pub fn render_among(
+pub fn render_with_siblings(
     snapshot: &Snapshot,
     skip: Option<usize>,
     siblings: &Siblings,
@@ -94,19 +94,19 @@ pub fn render_among(
         line(&mut out, format_args!("#EXT-X-SKIP:SKIPPED-SEGMENTS={skipped}"));
     }
     let mut from_end: i64 = listed.iter().map(|segment| segment.micros()).sum();
-    let mut before: Option<&Arc<Segment>> = None;
+    let mut previous: Option<&Arc<Segment>> = None;
     for (at, segment) in listed.iter().enumerate() {
         from_end -= segment.micros();
         let with_parts = from_end < PARTS_LISTED_TARGETS * target * 1_000_000;
         if skip.is_none_or(|skipped| at >= skipped) {
             // Shaka 5.3 does not carry the init section over from skipped segments.
             let with_map = skip == Some(at);
-            write_segment(&mut out, segment, before, (with_map, with_parts));
+            write_segment(&mut out, segment, previous, (with_map, with_parts));
             if snapshot.lists_whole(segment) {
-                write_whole(&mut out, segment);
+                write_extinf(&mut out, segment);
             }
         }
-        before = Some(segment);
+        previous = Some(segment);
     }
     if snapshot.ended {
         line(&mut out, format_args!("#EXT-X-ENDLIST"));
@@ -158,19 +158,19 @@ fn header(out: &mut String, snapshot: &Snapshot, target: i64, siblings: &Sibling
 fn write_segment(
     out: &mut String,
     segment: &Segment,
-    before: Option<&Arc<Segment>>,
+    previous: Option<&Arc<Segment>>,
     (with_map, with_parts): (bool, bool),
 ) {
     if segment.is_open() && segment.parts.is_empty() {
         return;
     }
-    if let Some(before) = before {
+    if let Some(previous) = previous {
         // One tag per increment, so that players that count tags get the same number.
-        for _ in before.discontinuity.0..segment.discontinuity.0 {
+        for _ in previous.discontinuity.0..segment.discontinuity.0 {
             line(out, format_args!("#EXT-X-DISCONTINUITY"));
         }
     }
-    if with_map || before.is_none_or(|before| before.init.version != segment.init.version) {
+    if with_map || previous.is_none_or(|previous| previous.init.version != segment.init.version) {
         line(out, format_args!("#EXT-X-MAP:URI=\"init-{}.mp4\"", segment.init.version));
     }
     let wall = segment.wall.to_rfc3339_micros();
@@ -194,7 +194,7 @@ fn write_segment(
 }
 
 /// Writes the tags of a complete segment.
-fn write_whole(out: &mut String, segment: &Segment) {
+fn write_extinf(out: &mut String, segment: &Segment) {
     if segment.is_gap() {
         line(out, format_args!("#EXT-X-GAP"));
     }

@@ -1,6 +1,6 @@
 //! Measures a rendition's bitrate and frame rate for the multivariant playlist.
 
-use super::snapshot::{Segment, SegmentState};
+use super::segment::{Segment, SegmentState};
 
 /// Factor on the bitrate of the first, incomplete segment. Its keyframe already inflates the
 /// estimate, but motion may increase later.
@@ -12,14 +12,14 @@ const MEASURE_MICROS_MIN: i64 = 500_000;
 
 /// Length of a measurement period; the last two are kept, because streams change over a day. Peaks
 /// are kept longer, because video may be static for minutes.
-const STRETCH_MICROS: i64 = 60_000_000;
-const PEAK_STRETCH_MICROS: i64 = 3_600_000_000;
+const PERIOD_MICROS: i64 = 60_000_000;
+const PEAK_PERIOD_MICROS: i64 = 3_600_000_000;
 
 /// Measured rates of one rendition.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Rates {
     /// The current period and the previous one.
-    stretches: [Stretch; 2],
+    periods: [Period; 2],
     /// Peak bitrates of the current and the previous peak period.
     peaks: [f64; 2],
     peak_micros: i64,
@@ -29,7 +29,7 @@ pub struct Rates {
 
 /// Totals over consecutive segments.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-struct Stretch {
+struct Period {
     bytes: u64,
     micros: i64,
 }
@@ -49,20 +49,20 @@ impl Rates {
     }
 
     fn count(&mut self, bytes: u64, micros: i64) {
-        if self.stretches[0].micros >= STRETCH_MICROS {
-            self.stretches = [Stretch::default(), self.stretches[0]];
+        if self.periods[0].micros >= PERIOD_MICROS {
+            self.periods = [Period::default(), self.periods[0]];
         }
-        let newest = &mut self.stretches[0];
+        let newest = &mut self.periods[0];
         newest.bytes = newest.bytes.saturating_add(bytes);
         newest.micros = newest.micros.saturating_add(micros);
-        if self.peak_micros >= PEAK_STRETCH_MICROS {
+        if self.peak_micros >= PEAK_PERIOD_MICROS {
             (self.peaks, self.peak_micros) = ([0.0, self.peaks[0]], 0);
         }
         self.peak_micros = self.peak_micros.saturating_add(micros);
         if micros >= MEASURE_MICROS_MIN {
-            self.peaks[0] = self.peaks[0].max(bits_a_second(bytes, micros));
+            self.peaks[0] = self.peaks[0].max(bitrate(bytes, micros));
         } else if self.highest() == 0.0 {
-            self.estimate = bits_a_second(bytes, micros);
+            self.estimate = bitrate(bytes, micros);
         }
     }
 
@@ -70,7 +70,7 @@ impl Rates {
     pub fn growing(&mut self, segment: &Segment) {
         let micros = segment.micros();
         if self.highest() == 0.0 && micros > 0 {
-            self.estimate = bits_a_second(segment.bytes(), micros) * ESTIMATE_FACTOR;
+            self.estimate = bitrate(segment.bytes(), micros) * ESTIMATE_FACTOR;
         }
     }
 
@@ -89,11 +89,11 @@ impl Rates {
     /// `AVERAGE-BANDWIDTH`, in bits per second.
     #[must_use]
     pub fn average(&self, floor: u64) -> u64 {
-        let [newest, before] = self.stretches;
+        let [newest, before] = self.periods;
         let (bytes, micros) =
             (newest.bytes.saturating_add(before.bytes), newest.micros + before.micros);
         let measured = micros > 0;
-        let average = if measured { bits_a_second(bytes, micros) } else { self.estimate };
+        let average = if measured { bitrate(bytes, micros) } else { self.estimate };
         (average.ceil() as u64).max(if measured { 1 } else { floor })
     }
 
@@ -104,7 +104,7 @@ impl Rates {
     }
 }
 
-fn bits_a_second(bytes: u64, micros: i64) -> f64 {
+fn bitrate(bytes: u64, micros: i64) -> f64 {
     bytes as f64 * 8.0 / (micros as f64 / 1e6)
 }
 
@@ -113,11 +113,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_stream_was_hours_ago_is_forgotten() {
+    fn old_measurements_expire() {
         let mut rates = Rates::default();
-        let mut send = |minutes: u32, bits_a_second: u64| {
+        let mut send = |minutes: u32, bitrate: u64| {
             for _ in 0..minutes * 30 {
-                rates.count(bits_a_second / 4, 2_000_000);
+                rates.count(bitrate / 4, 2_000_000);
             }
             (rates.average(0), rates.peak(0) / 10)
         };
@@ -125,7 +125,7 @@ mod tests {
         let (average, peak) = send(1, 4_000_000);
         assert!((1_000_000..4_000_000).contains(&average) && peak == 440_000, "{average}");
         assert_eq!(send(2, 4_000_000), (4_000_000, 440_000));
-        assert_eq!(send(3, 400_000), (400_000, 440_000), "it may move again");
+        assert_eq!(send(3, 400_000), (400_000, 440_000), "the peak is kept for an hour");
         assert_eq!(send(180, 400_000), (400_000, 44_000));
     }
 }

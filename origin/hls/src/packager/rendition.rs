@@ -14,7 +14,7 @@ use tokio::time::Instant as WakeAt;
 
 use super::compress::{Compressed, Encoding};
 use super::parts::{Cut, Cutter};
-use super::playlist::{self, Siblings};
+use super::playlist::{self, Report, Siblings};
 use super::snapshot::Snapshot;
 use super::window::{Window, WindowOptions};
 
@@ -38,15 +38,15 @@ pub enum Flavour {
 #[derive(Debug, Default)]
 pub struct Version {
     snapshot: Snapshot,
-    born: Option<Instant>,
+    published_at: Option<Instant>,
     full: Compressed,
     delta: Compressed,
 }
 
 impl Version {
     fn new(snapshot: Snapshot) -> Self {
-        let born = Some(Instant::now());
-        Self { snapshot, born, full: Compressed::default(), delta: Compressed::default() }
+        let published_at = Some(Instant::now());
+        Self { snapshot, published_at, full: Compressed::default(), delta: Compressed::default() }
     }
 
     /// The rendition's segments and parts.
@@ -57,24 +57,34 @@ impl Version {
 
     /// When it was published; `None` for the initial, empty version.
     #[must_use]
-    pub fn born(&self) -> Option<Instant> {
-        self.born
+    pub fn published_at(&self) -> Option<Instant> {
+        self.published_at
     }
 
-    /// Returns the playlist and its actual encoding; `None` while there is nothing to list.
-    /// `siblings` is called only by the caller that renders it.
-    pub fn playlist<S: Into<Siblings>>(
+    /// Returns the playlist and its actual encoding; `None` while there is nothing to list. Only
+    /// the first caller renders it and calls `reports`.
+    pub fn playlist(
         &self,
         flavour: Flavour,
         encoding: Encoding,
-        siblings: impl FnOnce() -> S,
+        reports: impl FnOnce() -> Vec<Report>,
+    ) -> Option<(Bytes, Encoding)> {
+        self.playlist_with_siblings(flavour, encoding, || reports().into())
+    }
+
+    /// Like [`Self::playlist`], with the hold-back based on all renditions of the stream.
+    pub fn playlist_with_siblings(
+        &self,
+        flavour: Flavour,
+        encoding: Encoding,
+        siblings: impl FnOnce() -> Siblings,
     ) -> Option<(Bytes, Encoding)> {
         let skip = match flavour {
             Flavour::Full => None,
             Flavour::Delta => playlist::skippable(&self.snapshot),
         };
         let text = if skip.is_some() { &self.delta } else { &self.full };
-        text.get(encoding, || playlist::render_among(&self.snapshot, skip, &siblings().into()))
+        text.get(encoding, || playlist::render_with_siblings(&self.snapshot, skip, &siblings()))
     }
 }
 
@@ -119,11 +129,11 @@ impl Rendition {
 
     /// Its rendition report for the other playlists; `None` while it has nothing to play.
     #[must_use]
-    pub fn report(&self) -> Option<playlist::Report> {
+    pub fn report(&self) -> Option<Report> {
         let version = self.current.load();
         let (last_msn, last_part) =
             version.snapshot.is_ready().then(|| version.snapshot.last_part()).flatten()?;
-        Some(playlist::Report { rendition: self.name.to_string(), last_msn, last_part })
+        Some(Report { rendition: self.name.to_string(), last_msn, last_part })
     }
 
     /// The sequence number of its newest segment; `None` while it has nothing to play.
@@ -197,9 +207,9 @@ impl Driver {
         loop {
             // Before draining, so that a part completed afterwards wakes the task.
             parts.mark_unchanged();
-            let over = self.drain(&mut cursor, &mut cutter);
-            self.look_back(track);
-            if over {
+            let ended = self.drain(&mut cursor, &mut cutter);
+            self.apply_shortening(track);
+            if ended {
                 self.close();
                 return;
             }
@@ -228,21 +238,22 @@ impl Driver {
     /// Processes all available items and publishes the result. Returns whether the track has ended.
     fn drain(&mut self, cursor: &mut Cursor, cutter: &mut Cutter) -> bool {
         let woken = Instant::now();
-        let (mut changed, mut parts, mut over) = (false, 0u32, false);
+        let (mut changed, mut parts, mut ended) = (false, 0u32, false);
         while let Some(item) = cursor.try_next() {
             if let Item::Group { group, .. } = &item {
                 self.last = Some(group.seq());
             }
             let window = &mut self.window;
             let name = &self.rendition.name;
+            window.observe(&item);
             cutter.push(&item, |cut| {
                 match &cut {
                     Cut::Part(_) => parts += 1,
                     Cut::Broken(error) => {
                         metrics::counter!("headwater_hls_parts_unwritable_total").increment(1);
-                        tracing::warn!(rendition = %name, %error, "a part cannot be written");
+                        tracing::warn!(rendition = %name, %error, "dropped a part that cannot be muxed");
                     }
-                    Cut::TrackEnd => over = true,
+                    Cut::TrackEnd => ended = true,
                     Cut::Torn => {
                         metrics::counter!("headwater_hls_segments_torn_total").increment(1);
                     }
@@ -251,7 +262,7 @@ impl Driver {
                 changed = true;
                 window.push(cut);
             });
-            if over {
+            if ended {
                 break;
             }
         }
@@ -263,7 +274,7 @@ impl Driver {
             let due = || WakeAt::from_std(woken) + wait;
             self.closes_at = self.window.is_closing().then(|| self.closes_at.unwrap_or_else(due));
         }
-        over
+        ended
     }
 
     /// Lists the newest segment's deferred `EXTINF`, if any.
@@ -275,7 +286,7 @@ impl Driver {
     }
 
     /// Turns a complete segment into a gap if its group was shortened afterwards.
-    fn look_back(&mut self, track: &Track) {
+    fn apply_shortening(&mut self, track: &Track) {
         let Some((seq, frames)) = track.shortened() else { return };
         if self.window.shorten(seq, frames) {
             metrics::counter!("headwater_hls_segments_torn_total").increment(1);
@@ -306,7 +317,7 @@ mod tests {
     use crate::packager::tests::rig::{self, Rig};
 
     #[tokio::test]
-    async fn a_whole_segment_whose_last_part_nobody_else_got_is_a_gap_once_that_is_known() {
+    async fn a_complete_segment_becomes_a_gap_when_its_group_is_shortened() {
         let broadcast = rig::broadcast();
         let mut rig = Rig::on(&broadcast, "video", rig::vp9());
         let rendition = Arc::new(Rendition::new(TrackName::video(), MediaKind::Video));

@@ -51,7 +51,7 @@ impl Rope {
             let (start, end) = (at, at + piece.len() as u64);
             at = end;
             let (from, to) = (range.start.clamp(start, end), range.end.clamp(start, end));
-            let offset = |place: u64| usize::try_from(place - start).unwrap_or(piece.len());
+            let offset = |position: u64| usize::try_from(position - start).unwrap_or(piece.len());
             (from < to).then(|| piece.slice(offset(from)..offset(to)))
         };
         Self::new(self.pieces.iter().filter_map(within).collect::<Vec<_>>())

@@ -1,6 +1,6 @@
 //! The renditions of every stream. Starts a task per track, and retains ended streams until viewers
 //! have played them out.
-#![allow(clippy::disallowed_methods, reason = "driver: notes when a stream came")]
+#![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use bytes::Bytes;
+use dashmap::{DashMap, Entry};
 use headwater_live::streams::Streams;
 use headwater_media::{Broadcast, BroadcastState, MediaKind, StreamName, Track, TrackName};
 use parking_lot::Mutex;
@@ -29,9 +30,9 @@ const STALE_SEGMENTS: u64 = 4;
 const STOPPED_SEGMENTS: u64 = 3;
 /// Audio has stalled after this much video without it. Bursty encoders send audio every one to two
 /// seconds.
-const MUTE_MICROS: i64 = 5_000_000;
+const AUDIO_STALL_MICROS: i64 = 5_000_000;
 /// Video has stalled after this much audio without it. Long, because slide shows have few frames.
-const DARK_MICROS: i64 = 10_000_000;
+const VIDEO_STALL_MICROS: i64 = 10_000_000;
 
 /// How streams are packaged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,9 +63,9 @@ pub struct StreamRenditions {
     /// The longest part target of any rendition so far, in microseconds.
     part_target: AtomicI64,
     /// The second of `age` in which audio was last requested, plus one.
-    heard: AtomicU64,
+    audio_requested: AtomicU64,
     /// The previous broadcast's renditions, while they linger.
-    before: ArcSwapOption<Self>,
+    previous: ArcSwapOption<Self>,
 }
 
 impl StreamRenditions {
@@ -82,9 +83,9 @@ impl StreamRenditions {
 
     /// Records a request for audio. Returns true for the first one in each second.
     #[must_use]
-    pub fn is_heard_again(&self) -> bool {
+    pub fn note_audio_request(&self) -> bool {
         let now = self.age().as_secs() + 1;
-        self.heard.swap(now, Ordering::Relaxed) != now
+        self.audio_requested.swap(now, Ordering::Relaxed) != now
     }
 
     /// The renditions, in the order of their tracks.
@@ -94,7 +95,7 @@ impl StreamRenditions {
     }
 
     /// The duration of the longest playlist plus that of its longest segment.
-    fn listed(&self) -> Duration {
+    fn playout_time(&self) -> Duration {
         let length = |rendition: &Arc<Rendition>| {
             let version = rendition.version();
             let segments = version.snapshot().listed().iter().map(|segment| segment.micros());
@@ -113,17 +114,17 @@ impl StreamRenditions {
     /// The previous broadcast's rendition of that name, if it `has` the media that a lagging player
     /// needs. Sequence numbers are never reused, so this is unambiguous.
     #[must_use]
-    pub fn before(&self, name: &str, has: impl Fn(&Snapshot) -> bool) -> Option<Arc<Rendition>> {
-        let rendition = self.before.load().as_ref()?.get(name)?;
+    pub fn previous(&self, name: &str, has: impl Fn(&Snapshot) -> bool) -> Option<Arc<Rendition>> {
+        let rendition = self.previous.load().as_ref()?.get(name)?;
         has(rendition.version().snapshot()).then_some(rendition)
     }
 
     /// Retains only one previous broadcast, since each uses as much memory as a live one. A
     /// broadcast that never had media is skipped.
-    fn succeed(&self, last: Arc<Self>) {
-        let older = last.before.swap(None);
+    fn set_previous(&self, last: Arc<Self>) {
+        let older = last.previous.swap(None);
         let has_media = last.list().iter().any(|rendition| rendition.last_msn().is_some());
-        self.before.store(if has_media { Some(last) } else { older });
+        self.previous.store(if has_media { Some(last) } else { older });
     }
 
     /// A watch that changes when a rendition is added.
@@ -133,9 +134,9 @@ impl StreamRenditions {
     }
 
     /// Records that `micros` of media time of this `kind` were served, for the viewer estimate.
-    pub fn note_taken(&self, kind: MediaKind, now: Instant, micros: i64) {
-        let [pictures, sound] = &mut *self.audience.lock();
-        let audience = if kind == MediaKind::Video { pictures } else { sound };
+    pub fn note_served(&self, kind: MediaKind, now: Instant, micros: i64) {
+        let [video, audio] = &mut *self.audience.lock();
+        let audience = if kind == MediaKind::Video { video } else { audio };
         audience.get_or_insert_with(|| Audience::new(now)).note(now, micros);
     }
 
@@ -174,29 +175,29 @@ impl StreamRenditions {
     /// Whether audio has stopped while video continues. Publishers may pause audio without
     /// signalling it. An idle transcode does not count, because its source track continues.
     #[must_use]
-    pub fn is_mute(&self) -> bool {
-        self.goes_on_without(MediaKind::Audio, MUTE_MICROS)
+    pub fn audio_stalled(&self) -> bool {
+        self.continues_without(MediaKind::Audio, AUDIO_STALL_MICROS)
     }
 
     /// Whether video has stopped while audio continues, as with an unplugged camera or a page that
     /// released it.
     #[must_use]
-    pub fn is_dark(&self) -> bool {
-        self.goes_on_without(MediaKind::Video, DARK_MICROS)
+    pub fn video_stalled(&self) -> bool {
+        self.continues_without(MediaKind::Video, VIDEO_STALL_MICROS)
     }
 
-    /// Whether media of kind `missing` existed, and `most` microseconds of the other kind have
+    /// Whether media of kind `missing` existed, and `threshold` microseconds of the other kind have
     /// arrived since.
-    fn goes_on_without(&self, missing: MediaKind, most: i64) -> bool {
+    fn continues_without(&self, missing: MediaKind, threshold: i64) -> bool {
         let tracks = self.broadcast.tracks();
         let last = tracks.iter().filter(|track| track.kind() == missing);
         let last = last.filter_map(|track| track.newest());
         let Some(last) = last.max_by_key(|group| group.end().micros()) else { return false };
         let until = last.end().micros();
         // Count received media only, not the time that the publisher was disconnected.
-        let came_since = |track: &Track| {
+        let received_since = |track: &Track| {
             // Fast path: this runs on every playlist request.
-            if track.newest().is_none_or(|group| group.end().micros() - until < most) {
+            if track.newest().is_none_or(|group| group.end().micros() - until < threshold) {
                 return 0;
             }
             let window = track.window();
@@ -213,7 +214,7 @@ impl StreamRenditions {
             let missed = before.map_or(0, |first| (first.start.micros() - until).max(0));
             here.sum::<i64>() + missed
         };
-        tracks.iter().any(|track| track.kind() != missing && came_since(track) >= most)
+        tracks.iter().any(|track| track.kind() != missing && received_since(track) >= threshold)
     }
 
     /// Whether a rendition advances with its stream. False for stalled audio or video, and for a
@@ -221,19 +222,17 @@ impl StreamRenditions {
     #[must_use]
     pub fn keeps_up(&self, rendition: &Rendition) -> bool {
         if rendition.kind() != MediaKind::Video {
-            return !self.is_mute();
+            return !self.audio_stalled();
         }
-        if self.is_dark() {
+        if self.video_stalled() {
             return false;
         }
         let list = self.list.load();
         let is_other = |one: &&Arc<Rendition>| {
             one.kind() == MediaKind::Video && !std::ptr::eq(Arc::as_ptr(one), rendition)
         };
-        let front = list.iter().filter(is_other).filter_map(|other| other.last_msn()).max();
-        front.is_none_or(|front| {
-            rendition.last_msn().is_none_or(|own| own + STOPPED_SEGMENTS > front)
-        })
+        let edge = list.iter().filter(is_other).filter_map(|other| other.last_msn()).max();
+        edge.is_none_or(|edge| rendition.last_msn().is_none_or(|own| own + STOPPED_SEGMENTS > edge))
     }
 
     /// Runs a task per track. A rendition is removed `linger` after its track, because a publisher
@@ -304,17 +303,14 @@ pub struct Packager {
 #[derive(Debug)]
 struct Shared {
     options: PackagerOptions,
-    /// Read by every request without a lock; written when a stream starts or goes.
-    streams: ArcSwap<HashMap<StreamName, Arc<StreamRenditions>>>,
-    writing: Mutex<()>,
+    streams: DashMap<StreamName, Arc<StreamRenditions>>,
 }
 
 impl Packager {
     /// A packager without streams.
     #[must_use]
     pub fn new(options: PackagerOptions) -> Self {
-        let streams = ArcSwap::from_pointee(HashMap::new());
-        Self { shared: Arc::new(Shared { options, streams, writing: Mutex::new(()) }) }
+        Self { shared: Arc::new(Shared { options, streams: DashMap::new() }) }
     }
 
     /// Starts packaging `broadcast`, unless its stream is already being packaged. Must be called on
@@ -329,35 +325,32 @@ impl Packager {
             audience: Mutex::default(),
             multivariant: Latest::default(),
             part_target: AtomicI64::new(0),
-            heard: AtomicU64::new(0),
-            before: ArcSwapOption::empty(),
+            audio_requested: AtomicU64::new(0),
+            previous: ArcSwapOption::empty(),
         });
-        let name = broadcast.name();
-        let mut standing = None;
-        self.shared.update(|streams| {
-            let goes_on = |known: &&Arc<StreamRenditions>| {
-                known.broadcast.is(broadcast) || known.broadcast.state() != BroadcastState::Ended
-            };
-            standing = streams.get(name).filter(goes_on).cloned();
-            if standing.is_none()
-                && let Some(last) = streams.insert(name.clone(), Arc::clone(&stream))
-            {
-                stream.succeed(last);
+        match self.shared.streams.entry(broadcast.name().clone()) {
+            Entry::Occupied(mut entry) => {
+                let current = &entry.get().broadcast;
+                if current.is(broadcast) || current.state() != BroadcastState::Ended {
+                    return Arc::clone(entry.get());
+                }
+                // Under the entry's lock, so that no request misses the previous broadcast.
+                stream.set_previous(entry.insert(Arc::clone(&stream)));
             }
-        });
-        if let Some(standing) = standing {
-            return standing;
+            Entry::Vacant(entry) => {
+                entry.insert(Arc::clone(&stream));
+            }
         }
         let (shared, running) = (Arc::clone(&self.shared), Arc::clone(&stream));
         tokio::spawn(async move {
-            let over = Arc::downgrade(&running);
+            let ended = Arc::downgrade(&running);
             let linger = shared.options.ended_linger;
             running.run(shared.options.window, linger).await;
             // Listed media must remain available for as long as it takes to play (RFC 8216bis,
             // 6.2.2).
-            let listed = over.upgrade().map_or(Duration::ZERO, |stream| stream.listed());
+            let listed = ended.upgrade().map_or(Duration::ZERO, |stream| stream.playout_time());
             tokio::time::sleep(linger.max(listed)).await;
-            shared.forget(&over);
+            shared.forget(&ended);
         });
         stream
     }
@@ -395,36 +388,28 @@ impl Packager {
     /// The renditions of a stream that is live or ended recently.
     #[must_use]
     pub fn get(&self, name: &StreamName) -> Option<Arc<StreamRenditions>> {
-        self.shared.streams.load().get(name).cloned()
+        self.shared.streams.get(name).map(|entry| Arc::clone(entry.value()))
     }
 
     /// The renditions of all live and recently ended streams.
     #[must_use]
     pub fn list(&self) -> Vec<Arc<StreamRenditions>> {
-        self.shared.streams.load().values().cloned().collect()
+        self.shared.streams.iter().map(|entry| Arc::clone(entry.value())).collect()
     }
 }
 
 impl Shared {
     /// Removes an ended broadcast after its linger time, unless later ones have already displaced
     /// it.
-    fn forget(&self, over: &Weak<StreamRenditions>) {
-        let Some(over) = over.upgrade() else { return };
-        let name = over.broadcast.name();
-        self.update(|streams| {
-            let Some(current) = streams.get(name) else { return };
-            if Arc::ptr_eq(current, &over) {
-                streams.remove(name);
-            } else if current.before.load().as_ref().is_some_and(|it| Arc::ptr_eq(it, &over)) {
-                current.before.store(None);
-            }
-        });
-    }
-
-    fn update(&self, change: impl FnOnce(&mut HashMap<StreamName, Arc<StreamRenditions>>)) {
-        let _one_at_a_time = self.writing.lock();
-        let mut streams = HashMap::clone(&self.streams.load());
-        change(&mut streams);
-        self.streams.store(Arc::new(streams));
+    fn forget(&self, ended: &Weak<StreamRenditions>) {
+        let Some(ended) = ended.upgrade() else { return };
+        let name = ended.broadcast.name().clone();
+        let Entry::Occupied(entry) = self.streams.entry(name) else { return };
+        let current = entry.get();
+        if Arc::ptr_eq(current, &ended) {
+            entry.remove();
+        } else if current.previous.load().as_ref().is_some_and(|it| Arc::ptr_eq(it, &ended)) {
+            current.previous.store(None);
+        }
     }
 }

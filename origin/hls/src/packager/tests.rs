@@ -61,7 +61,7 @@ fn every_part_but_a_groups_last_fills_the_target_at_every_frame_rate() {
         let target = seconds(value(lines(&text, "#EXT-X-PART-INF")[0], "PART-TARGET"));
         assert!((0.15..=0.2).contains(&target), "{num}/{den}: {target}");
         let hold_back = value(lines(&text, "#EXT-X-SERVER-CONTROL")[0], "PART-HOLD-BACK");
-        assert_eq!(hold_back, "0.600001", "{num}/{den}: as sound has it");
+        assert_eq!(hold_back, "0.600001", "{num}/{den}: the same as for audio");
         let parts = parts_by_segment(&text);
         assert!(parts.len() >= 3, "{num}/{den}");
         for durations in parts.values() {
@@ -94,7 +94,7 @@ fn parts_of_a_variable_frame_rate_never_exceed_the_target() {
 }
 
 #[test]
-fn a_part_is_there_as_soon_as_its_last_frame_is() {
+fn a_part_is_available_as_soon_as_its_last_frame_is() {
     let mut rig = Rig::video(Cadence::Steady(3_000, 1));
     rig.begin();
     for frames in 1..=12u64 {
@@ -203,7 +203,7 @@ fn a_hinted_part_that_the_group_did_not_have_is_the_next_groups_first() {
     }
     assert_eq!(rig.now().hint(), Some((0, 2)));
     assert!(matches!(rig.now().part(0, 2), Find::Wait));
-    assert!(matches!(rig.end_group().part(0, 2), Find::Wait), "still to come");
+    assert!(matches!(rig.end_group().part(0, 2), Find::Wait), "still expected");
     rig.begin();
     for _ in 0..5 {
         assert!(matches!(rig.frame().part(0, 2), Find::Wait));
@@ -211,12 +211,12 @@ fn a_hinted_part_that_the_group_did_not_have_is_the_next_groups_first() {
     let snapshot = rig.frame();
     assert_eq!(part_bytes(&snapshot, 0, 2), part_bytes(&snapshot, 1, 0));
     assert!(part_bytes(&snapshot, 0, 2).is_some());
-    assert!(!text(&snapshot).contains("0.2.m4s"), "never listed under its first name");
-    assert!(matches!(snapshot.part(0, 3), Find::Gone), "no further name");
+    assert!(!text(&snapshot).contains("0.2.m4s"), "the alias is never listed");
+    assert!(matches!(snapshot.part(0, 3), Find::Gone), "only one alias");
 }
 
 #[test]
-fn a_hinted_part_is_gone_when_another_publisher_comes_in_its_place() {
+fn a_hinted_part_is_gone_after_a_publisher_change() {
     let mut rig = Rig::video(Cadence::Steady(3_000, 1));
     rig.begin();
     for _ in 0..12 {
@@ -229,7 +229,7 @@ fn a_hinted_part_is_gone_when_another_publisher_comes_in_its_place() {
 }
 
 #[test]
-fn a_short_last_part_is_born_when_its_group_ends() {
+fn a_short_last_part_is_published_when_its_group_ends() {
     let mut rig = Rig::video(Cadence::Steady(3_000, 1));
     rig.begin();
     for _ in 0..8 {
@@ -257,7 +257,7 @@ fn a_blocking_request_is_answered_by_the_part_it_names_or_anything_later() {
     assert_eq!(snapshot.reload(1, Some(0)), Reload::Wait);
     let snapshot = rig.end_group();
     assert_eq!(snapshot.reload(0, None), Reload::Now);
-    assert_eq!(snapshot.reload(0, Some(2)), Reload::Wait, "it stands for part 0 of segment 1");
+    assert_eq!(snapshot.reload(0, Some(2)), Reload::Wait, "it means part 0 of segment 1");
     rig.begin();
     for _ in 0..6 {
         rig.frame();
@@ -279,8 +279,8 @@ fn a_segments_duration_is_listed_with_the_next_ones_first_part() {
         assert!(text.contains("URI=\"0.9.m4s\"") && !text.contains("#EXTINF"), "{text}");
         assert!(text.contains("TYPE=PART,URI=\"1.0.m4s\""), "{text}");
         assert_eq!(snapshot.reload(0, Some(9)), Reload::Now);
-        assert_eq!(snapshot.reload(0, None), Reload::Wait, "not whole in the playlist");
-        assert!(matches!(snapshot.segment(0), Find::Found(_)), "who asks for it has it");
+        assert_eq!(snapshot.reload(0, None), Reload::Wait, "its EXTINF is deferred");
+        assert!(matches!(snapshot.segment(0), Find::Found(_)), "it can be fetched");
     }
     let snapshot = rig.frame();
     let text = text(&snapshot);
@@ -290,7 +290,7 @@ fn a_segments_duration_is_listed_with_the_next_ones_first_part() {
 }
 
 #[test]
-fn the_next_parts_init_section_is_hinted_where_it_is_another() {
+fn a_changed_init_section_is_hinted() {
     let mut rig = Rig::video(Cadence::Steady(3_000, 1));
     rig.group_of_seconds(2);
     rig.config_version = 1;
@@ -315,7 +315,7 @@ fn requests_too_far_ahead_are_refused_at_once() {
     assert_eq!(snapshot.reload(3, Some(15)), Reload::Wait, "three seconds of parts");
     assert_eq!(snapshot.reload(3, Some(16)), Reload::TooFar { last: 2 });
     assert_eq!(snapshot.reload(2, Some(u64::MAX)), Reload::TooFar { last: 2 });
-    assert_eq!(snapshot.reload(1, Some(50)), Reload::Now, "stands for the next one's first part");
+    assert_eq!(snapshot.reload(1, Some(50)), Reload::Now, "means the next segment's first part");
 }
 
 #[test]
@@ -345,7 +345,7 @@ fn short_segments_still_list_three_target_durations() {
 }
 
 #[test]
-fn segments_stay_as_long_as_the_rfc_asks_and_then_go() {
+fn segments_are_retained_as_long_as_the_rfc_requires() {
     let mut rig = Rig::video(Cadence::Steady(3_000, 1));
     for _ in 0..12 {
         rig.group_of_seconds(2);
@@ -364,7 +364,7 @@ fn segments_stay_as_long_as_the_rfc_asks_and_then_go() {
 }
 
 #[test]
-fn a_rendition_keeps_no_more_bytes_than_it_may() {
+fn a_rendition_stays_within_its_byte_limit() {
     let options = WindowOptions { track_bytes: 100_000, ..WindowOptions::default() };
     let mut rig = Rig::with(Cadence::Steady(3_000, 1), options);
     rig.frame_bytes = 1_000;
@@ -395,7 +395,7 @@ fn missing_numbers_are_listed_as_gaps() {
 }
 
 #[test]
-fn a_gap_is_as_long_as_the_time_that_is_missing_where_that_rounds_to_the_target_duration() {
+fn a_gap_lasts_the_missing_time_if_that_rounds_to_the_target_duration() {
     for (more, expected) in [(36_000, "2.400000"), (60_000, "2.000000")] {
         let mut rig = Rig::video(Cadence::Steady(3_000, 1));
         rig.group_of_seconds(2);
@@ -410,7 +410,7 @@ fn a_gap_is_as_long_as_the_time_that_is_missing_where_that_rounds_to_the_target_
 }
 
 #[test]
-fn numbers_that_a_new_owner_skips_share_the_time_that_really_went_by() {
+fn numbers_skipped_by_a_new_owner_share_the_elapsed_time() {
     let mut rig = Rig::video(Cadence::Steady(3_000, 1));
     rig.group_of_seconds(2);
     rig.end_group();
@@ -425,7 +425,7 @@ fn numbers_that_a_new_owner_skips_share_the_time_that_really_went_by() {
 }
 
 #[test]
-fn numbers_that_a_new_owner_skips_push_nothing_off_the_list_that_can_be_played() {
+fn gaps_do_not_displace_playable_segments() {
     let mut rig = Rig::video(Cadence::Steady(3_000, 1));
     for _ in 0..12 {
         rig.group_of_seconds(2);
@@ -445,7 +445,7 @@ fn numbers_that_a_new_owner_skips_push_nothing_off_the_list_that_can_be_played()
 }
 
 #[test]
-fn a_gap_longer_than_the_list_begins_the_list_anew() {
+fn a_long_gap_restarts_the_playlist() {
     let mut rig = Rig::video(Cadence::Steady(3_000, 1));
     rig.group_of_seconds(2);
     rig.skip_groups(1_000_000);
@@ -454,7 +454,7 @@ fn a_gap_longer_than_the_list_begins_the_list_anew() {
     let text = text(&snapshot);
     assert_eq!(lines(&text, "#EXT-X-MEDIA-SEQUENCE"), ["#EXT-X-MEDIA-SEQUENCE:1000001"]);
     assert_eq!(lines(&text, "#EXT-X-GAP").len(), 0);
-    assert!(matches!(snapshot.segment(0), Find::Found(_)), "what was listed stays for its time");
+    assert!(matches!(snapshot.segment(0), Find::Found(_)), "unlisted segments are retained");
 }
 
 #[test]
@@ -570,7 +570,7 @@ fn audio_is_packaged_like_video() {
 }
 
 #[test]
-fn a_segment_whose_rest_does_not_come_becomes_a_gap_and_its_parts_go() {
+fn a_truncated_segment_becomes_a_gap_and_loses_its_parts() {
     let mut rig = Rig::video(Cadence::Steady(3_000, 1));
     rig.group_of_seconds(2);
     rig.begin();
@@ -579,14 +579,14 @@ fn a_segment_whose_rest_does_not_come_becomes_a_gap_and_its_parts_go() {
     }
     let snapshot = rig.abort_group();
     assert!(matches!(snapshot.segment(1), Find::Gone));
-    assert!(part_bytes(&snapshot, 1, 0).is_none(), "what it had may be another part elsewhere");
+    assert!(part_bytes(&snapshot, 1, 0).is_none(), "other nodes may have different content");
     rig.group_of_seconds(2);
     let text = text(&rig.end_group());
     assert!(text.contains("#EXT-X-GAP\n#EXTINF:0.200000,\n1.m4s\n"), "{text}");
 }
 
 #[test]
-fn a_group_whose_end_was_agreed_later_is_the_same_segment_wherever_no_more_of_it_was_served() {
+fn a_shortened_group_yields_the_same_segment_unless_a_later_part_was_served() {
     // Parts have six frames. The nodes have agreed to end the group after 12 frames.
     let of = |frames: u32| {
         let mut rig = Rig::video(Cadence::Steady(3_000, 1));

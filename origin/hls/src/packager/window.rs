@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use headwater_media::fmp4::init_section;
 use headwater_media::{
-    ClockRate, GroupHeader, GroupSeq, MediaDuration, MediaTime, TrackConfig, WallTime,
+    ClockRate, GroupHeader, GroupSeq, Item, MediaDuration, MediaTime, TrackConfig, WallTime,
 };
 
 use super::parts::{Cut, Part};
@@ -46,7 +46,7 @@ const TARGET_DURATIONS_MIN: i64 = 3;
 #[derive(Debug)]
 pub struct Window {
     options: WindowOptions,
-    segments: VecDeque<Kept>,
+    segments: VecDeque<Retained>,
     /// Number of leading `segments` that are no longer listed.
     unlisted: usize,
     target_duration_s: Option<u32>,
@@ -58,6 +58,8 @@ pub struct Window {
     ended: bool,
     /// See [`Snapshot::closing`].
     closing: bool,
+    /// `pts - dts` of the newest group's first frame, in microseconds.
+    composition_offset: Option<i64>,
     rates: Rates,
     config: Option<Arc<TrackConfig>>,
     unsupported: Option<String>,
@@ -66,7 +68,7 @@ pub struct Window {
 }
 
 #[derive(Debug)]
-struct Kept {
+struct Retained {
     segment: Arc<Segment>,
     /// Start on the track's timeline, if known.
     start_ticks: Option<i64>,
@@ -90,6 +92,7 @@ impl Window {
             bytes: 0,
             ended: false,
             closing: false,
+            composition_offset: None,
             rates: Rates::default(),
             config: None,
             unsupported: None,
@@ -104,8 +107,19 @@ impl Window {
             Cut::Begin(header) => self.begin(&header),
             Cut::Part(part) => self.part(part),
             Cut::End(duration) => self.complete(duration),
-            Cut::Torn => self.tear(),
+            Cut::Torn => self.truncate_open(),
             Cut::Broken(_) | Cut::TrackEnd => {}
+        }
+    }
+
+    /// Inspects an item before the cutter gets it, to date each segment by its first frame's decode
+    /// time. Without this, segments are dated by presentation time.
+    pub fn observe(&mut self, item: &Item) {
+        if self.composition_offset.is_none()
+            && let Item::Frame(at) = item
+            && let (Some(frame), Some(config)) = (at.frame(), &self.config)
+        {
+            self.composition_offset = Some(config.shown_from(frame).since(frame.dts).micros());
         }
     }
 
@@ -136,7 +150,7 @@ impl Window {
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         Snapshot {
-            segments: self.segments.iter().map(|kept| Arc::clone(&kept.segment)).collect(),
+            segments: self.segments.iter().map(|retained| Arc::clone(&retained.segment)).collect(),
             listed_from: self.unlisted,
             target_duration_s: self.target_duration_s,
             ended: self.ended,
@@ -151,6 +165,7 @@ impl Window {
     fn begin(&mut self, header: &GroupHeader) {
         self.close_open();
         self.config = Some(Arc::clone(&header.config));
+        self.composition_offset = None;
         self.target_duration_s = self.target_duration_s.or(header.target_duration_s);
         let init = match self.init(&header.config) {
             Ok(init) => init,
@@ -160,12 +175,12 @@ impl Window {
             }
         };
         self.unsupported = None;
-        let last = self.segments.back().map(|kept| kept.segment.seq);
+        let last = self.segments.back().map(|retained| retained.segment.seq);
         if last.is_some_and(|last| last >= header.seq) {
             return;
         }
         self.fill_gap(header);
-        self.segments.push_back(Kept {
+        self.segments.push_back(Retained {
             segment: Arc::new(Segment {
                 seq: header.seq,
                 discontinuity: header.discontinuity,
@@ -196,8 +211,8 @@ impl Window {
     /// Lists the sequence numbers between the last segment and `header` as gaps, or restarts the
     /// playlist if there are too many.
     fn fill_gap(&mut self, header: &GroupHeader) {
-        let Some(kept) = self.segments.back() else { return };
-        let last = Arc::clone(&kept.segment);
+        let Some(retained) = self.segments.back() else { return };
+        let last = Arc::clone(&retained.segment);
         let missing = header.seq.0 - last.seq.0 - 1;
         let jump = header.discontinuity.0.abs_diff(last.discontinuity.0);
         if missing > GAPS_MAX || jump > GAPS_MAX {
@@ -228,7 +243,7 @@ impl Window {
                 parts: Vec::new(),
             };
             self.clock = self.clock.saturating_add(each.micros());
-            self.segments.push_back(Kept {
+            self.segments.push_back(Retained {
                 segment: Arc::new(segment),
                 start_ticks,
                 wall,
@@ -260,8 +275,8 @@ impl Window {
             let share = between.checked_div(i64::try_from(missing).ok()?)?;
             // The neighbours are contiguous if only other tracks used these numbers. Wall clocks of
             // different nodes may even make them overlap.
-            let touch = if same { share == 0 } else { share <= 0 };
-            let share = if touch { i64::from(rate.hz()) / 1_000 } else { share };
+            let contiguous = if same { share == 0 } else { share <= 0 };
+            let share = if contiguous { i64::from(rate.hz()) / 1_000 } else { share };
             (share > 0 && share <= target + rounding).then_some(share)
         });
         MediaDuration::new(share.unwrap_or(target), rate)
@@ -271,17 +286,18 @@ impl Window {
         if self.unsupported.is_some() {
             return;
         }
-        let Some(kept) = self.segments.back_mut().filter(|kept| kept.segment.is_open()) else {
+        let Some(retained) = self.segments.back_mut().filter(|retained| retained.segment.is_open())
+        else {
             return;
         };
         self.clock = self.clock.saturating_add(part.duration.micros().max(0));
         self.bytes = self.bytes.saturating_add(part.data.len());
         self.closing = false;
-        let segment = Arc::make_mut(&mut kept.segment);
+        let segment = Arc::make_mut(&mut retained.segment);
         if segment.parts.is_empty() {
             // Use the decode time, so that consecutive dates differ by exactly the segment
             // duration.
-            segment.wall = segment.wall.plus_micros(-part.lead.micros());
+            segment.wall = segment.wall.plus_micros(-self.composition_offset.unwrap_or(0));
         }
         segment.parts.push(part);
         self.rates.growing(segment);
@@ -289,51 +305,53 @@ impl Window {
     }
 
     fn complete(&mut self, duration: MediaDuration) {
-        let Some(kept) = self.segments.back_mut().filter(|kept| kept.segment.is_open()) else {
+        let Some(retained) = self.segments.back_mut().filter(|retained| retained.segment.is_open())
+        else {
             return;
         };
-        if kept.segment.parts.is_empty() {
+        if retained.segment.parts.is_empty() {
             // An empty group: its number becomes a gap.
             self.segments.pop_back();
             return;
         }
-        let segment = Arc::make_mut(&mut kept.segment);
+        let segment = Arc::make_mut(&mut retained.segment);
         segment.state = SegmentState::Complete(duration);
         self.closing = true;
         self.rates.complete(segment);
         self.trim();
-        let listed: i64 = self.segments.iter().skip(self.unlisted).map(Kept::micros).sum();
+        let listed: i64 = self.segments.iter().skip(self.unlisted).map(Retained::micros).sum();
         self.longest = self.longest.max(listed);
     }
 
     /// Turns the truncated open segment into a gap.
-    fn tear(&mut self) {
-        let Some(kept) = self.segments.back().filter(|kept| kept.segment.is_open()) else {
+    fn truncate_open(&mut self) {
+        let Some(retained) = self.segments.back().filter(|retained| retained.segment.is_open())
+        else {
             return;
         };
-        if kept.segment.parts.is_empty() {
+        if retained.segment.parts.is_empty() {
             self.segments.pop_back();
             return;
         }
-        self.hollow(self.segments.len() - 1);
+        self.replace_with_gap(self.segments.len() - 1);
     }
 
     /// Turns segment `seq` into a gap if it was completed with more than the group's final
     /// `frames`. Returns whether it did.
     pub fn shorten(&mut self, seq: GroupSeq, frames: u32) -> bool {
-        let at = self.segments.iter().rposition(|kept| {
-            let has = kept.segment.parts.iter().map(|part| u64::from(part.frames)).sum::<u64>();
-            kept.segment.seq == seq && !kept.segment.is_open() && has > u64::from(frames)
+        let at = self.segments.iter().rposition(|retained| {
+            let has = retained.segment.parts.iter().map(|part| u64::from(part.frames)).sum::<u64>();
+            retained.segment.seq == seq && !retained.segment.is_open() && has > u64::from(frames)
         });
-        at.inspect(|at| self.hollow(*at)).is_some()
+        at.inspect(|at| self.replace_with_gap(*at)).is_some()
     }
 
     /// Turns a segment into a gap and drops its parts, whose URLs have other content on other
     /// nodes.
-    fn hollow(&mut self, at: usize) {
-        let Some(kept) = self.segments.get_mut(at) else { return };
-        self.bytes = self.bytes.saturating_sub(kept.segment.bytes());
-        let segment = Arc::make_mut(&mut kept.segment);
+    fn replace_with_gap(&mut self, at: usize) {
+        let Some(retained) = self.segments.get_mut(at) else { return };
+        self.bytes = self.bytes.saturating_sub(retained.segment.bytes());
+        let segment = Arc::make_mut(&mut retained.segment);
         let length = match segment.state {
             SegmentState::Complete(length) => length,
             _ => MediaDuration::new(segment.micros(), ClockRate::MICROS),
@@ -345,7 +363,7 @@ impl Window {
 
     /// Completes a segment whose group was interrupted.
     fn close_open(&mut self) {
-        let Some(open) = self.segments.back().filter(|kept| kept.segment.is_open()) else {
+        let Some(open) = self.segments.back().filter(|retained| retained.segment.is_open()) else {
             return;
         };
         let micros = MediaDuration::new(open.segment.micros(), ClockRate::MICROS);
@@ -371,7 +389,7 @@ impl Window {
     /// Whether to unlist the oldest segment. Gaps do not count towards the limit, and a full
     /// playlist does not start with one.
     fn lists_too_much(&self) -> bool {
-        let listed = self.segments.range(self.unlisted..).map(|kept| &*kept.segment);
+        let listed = self.segments.range(self.unlisted..).map(|retained| &*retained.segment);
         let Some(oldest) = listed.clone().next() else { return false };
         let whole = listed.clone().filter(|segment| !segment.is_open()).count();
         if whole > LISTED_SEGMENTS_MAX {
@@ -381,16 +399,17 @@ impl Window {
         let rest = listed.clone().skip(1).filter(|segment| !segment.is_gap());
         let long_enough = rest.map(Segment::micros).sum::<i64>() >= TARGET_DURATIONS_MIN * target;
         let real = listed.filter(|segment| !segment.is_open() && !segment.is_gap()).count();
-        let room = self.options.segments.clamp(1, LISTED_SEGMENTS_MAX);
-        long_enough && (real > room || (real == room && oldest.is_gap()))
+        let limit = self.options.segments.clamp(1, LISTED_SEGMENTS_MAX);
+        long_enough && (real > limit || (real == limit && oldest.is_gap()))
     }
 
     /// An unlisted segment is retained for its own duration plus that of the longest playlist (RFC
     /// 8216bis, 6.2.2).
     fn unlist_oldest(&mut self) {
         let (clock, longest) = (self.clock, self.longest);
-        if let Some(kept) = self.segments.get_mut(self.unlisted) {
-            kept.expires = Some(clock.saturating_add(longest).saturating_add(kept.micros()));
+        if let Some(retained) = self.segments.get_mut(self.unlisted) {
+            retained.expires =
+                Some(clock.saturating_add(longest).saturating_add(retained.micros()));
             self.unlisted += 1;
         }
     }
@@ -403,7 +422,7 @@ impl Window {
     }
 }
 
-impl Kept {
+impl Retained {
     fn micros(&self) -> i64 {
         self.segment.micros()
     }

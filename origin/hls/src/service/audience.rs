@@ -6,19 +6,19 @@ use std::time::Instant;
 use headwater_media::StreamName;
 
 use crate::packager::snapshot::Snapshot;
-use crate::packager::{Packager, Rendition, StreamRenditions, taken_micros};
+use crate::packager::{Packager, Rendition, StreamRenditions, served_micros};
 
 /// Records that `players` received `snapshot` in response to a request for `(msn, part)`.
-pub(super) fn note(
+pub(super) fn record(
     stream: &StreamRenditions,
     rendition: &Rendition,
     (msn, part): (Option<u64>, Option<u64>),
     snapshot: &Snapshot,
     players: u64,
 ) {
-    let micros = taken_micros(snapshot, msn, part);
+    let micros = served_micros(snapshot, msn, part);
     let players = i64::try_from(players).unwrap_or(i64::MAX);
-    stream.note_taken(rendition.kind(), Instant::now(), micros.saturating_mul(players));
+    stream.note_served(rendition.kind(), Instant::now(), micros.saturating_mul(players));
 }
 
 /// The estimated number of HLS viewers of a stream on this node.

@@ -29,8 +29,8 @@ pub fn whole(reply: &Reply) -> Bytes {
     out.into()
 }
 
-/// Calls `take` with the current `Date` header value.
-fn with_date<R>(take: impl FnOnce(&str) -> R) -> R {
+/// Calls `f` with the current `Date` header value.
+fn with_date<R>(f: impl FnOnce(&str) -> R) -> R {
     let now = SystemTime::now();
     let second = now.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
     DATE.with_borrow_mut(|(written, text)| {
@@ -38,7 +38,7 @@ fn with_date<R>(take: impl FnOnce(&str) -> R) -> R {
             *written = second;
             *text = httpdate::fmt_http_date(now);
         }
-        take(text)
+        f(text)
     })
 }
 
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answers_head_has_its_fields_a_date_and_says_when_it_is_the_last() {
+    fn a_response_head_has_its_headers_a_date_and_connection_close_on_request() {
         let length = HeaderValue::from(7);
         let text = |close| {
             let (mut out, fields) = (Vec::new(), [(&CONTENT_LENGTH, &length)]);

@@ -4,16 +4,14 @@
 
 mod audience;
 mod body;
-mod crowd;
+mod counters;
 mod demand;
+mod errors;
 #[doc(hidden)]
 pub mod http1;
-mod meter;
 mod negotiate;
-mod park;
 mod path;
-mod refusals;
-mod renditions;
+mod readiness;
 mod reply;
 #[doc(hidden)]
 pub mod seat;
@@ -21,6 +19,7 @@ mod serve;
 #[cfg(test)]
 mod tests;
 mod wait;
+mod wait_queue;
 
 pub use audience::{viewers, viewers_in_all};
 pub use body::HlsBody;

@@ -165,7 +165,7 @@ fn directive(slot: &mut Option<u64>, name: &str, value: &str) -> Result<(), Stri
         format!("{name} must be a decimal number of at most 64 bits, not {shown:?}")
     })?;
     match slot.replace(number) {
-        Some(_) => Err(format!("{name} may be given once only")),
+        Some(_) => Err(format!("{name} may appear only once")),
         None => Ok(()),
     }
 }
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn escaped_names_mean_what_they_escape() {
+    fn percent_encoded_names_are_decoded() {
         let of = |path: &str| Target::parse(path).map(|t| t.stream.to_string());
         assert_eq!(of("/hls/%61uction%2Flot%2d7/index.m3u8"), Ok("auction/lot-7".to_owned()));
         for bad in ["/hls/a%/index.m3u8", "/hls/a%2/index.m3u8", "/hls/%ff/index.m3u8"] {
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_that_lead_nowhere_are_refused() {
+    fn invalid_paths_are_rejected() {
         for path in [
             "",
             "/",

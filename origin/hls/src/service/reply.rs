@@ -35,7 +35,7 @@ static ALLOWED_ORIGIN: OnceLock<HeaderValue> = OnceLock::new();
 
 /// An error response, `application/problem+json` (RFC 9457).
 #[derive(Debug)]
-pub(super) struct Failure {
+pub(super) struct Problem {
     pub(super) status: StatusCode,
     pub(super) slug: &'static str,
     pub(super) title: &'static str,
@@ -44,7 +44,7 @@ pub(super) struct Failure {
     pub(super) retry_after: Option<u32>,
 }
 
-impl Failure {
+impl Problem {
     pub(super) fn new(
         status: StatusCode,
         slug: &'static str,
@@ -125,7 +125,10 @@ impl Reply {
     }
 
     fn with(&mut self, name: HeaderName, value: HeaderValue) {
-        debug_assert!(self.fields.iter().all(|(known, _)| *known != name), "{name} comes twice");
+        debug_assert!(
+            self.fields.iter().all(|(known, _)| *known != name),
+            "duplicate header {name}"
+        );
         self.fields.push((name, value));
     }
 
@@ -250,8 +253,8 @@ fn ranged(rope: &Rope, etag: &str, request: &HeaderMap) -> Reply {
         }
         Some(Ranged::Unsatisfiable) => {
             let (status, title) = (StatusCode::RANGE_NOT_SATISFIABLE, "Range not satisfiable");
-            let detail = format!("there are {len} bytes, and the range begins after them");
-            let refused = Failure::new(status, "range-not-satisfiable", title, detail);
+            let detail = format!("the range starts beyond the end of the {len} bytes");
+            let refused = Problem::new(status, "range-not-satisfiable", title, detail);
             (refused.into_reply(), format!("bytes */{len}"))
         }
     };

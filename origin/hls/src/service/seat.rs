@@ -3,7 +3,7 @@
 //!
 //! The task notices the completed response when its next request arrives. It is woken only after a
 //! partial write, for a pipelined request, or to fall back to the regular handler.
-//! Not here: who waits for what (`hls::crowd`), reading (`connection`).
+//! Not here: who waits for what (`hls::queue`), reading (`connection`).
 
 use std::io;
 use std::task::Waker;
@@ -24,21 +24,21 @@ pub struct Seat {
 pub type Hold = Box<dyn Send>;
 
 struct State {
-    standing: Standing,
+    status: Status,
     /// Identifies the current wait, so that a response to an earlier one is ignored.
     ticket: u64,
     /// Wakes the connection's task.
     waker: Option<Waker>,
 }
 
-enum Standing {
-    Free,
-    Waits {
+enum Status {
+    Idle,
+    Waiting {
         /// A pipelined request follows, so the task must be woken after the response.
-        ahead: bool,
+        pipelined: bool,
         _hold: Hold,
     },
-    Told(Told),
+    Done(Told),
 }
 
 /// How a wait ended.
@@ -55,7 +55,7 @@ pub enum Told {
 impl Seat {
     /// Wraps a connection's write half.
     pub fn new(write: OwnedWriteHalf) -> Self {
-        let state = State { standing: Standing::Free, ticket: 0, waker: None };
+        let state = State { status: Status::Idle, ticket: 0, waker: None };
         Self { write, state: Mutex::new(state) }
     }
 
@@ -81,30 +81,30 @@ impl Seat {
     pub fn take(&self, hold: Hold) -> u64 {
         let mut state = self.state.lock();
         state.ticket += 1;
-        state.standing = Standing::Waits { ahead: false, _hold: hold };
+        state.status = Status::Waiting { pipelined: false, _hold: hold };
         state.ticket
     }
 
     /// Whether the wait with this ticket is still pending.
     pub fn waits(&self, ticket: u64) -> bool {
         let state = self.state.lock();
-        state.ticket == ticket && matches!(state.standing, Standing::Waits { .. })
+        state.ticket == ticket && matches!(state.status, Status::Waiting { .. })
     }
 
     /// Writes the response for this ticket. Returns false if that wait has already ended.
     pub fn give(&self, ticket: u64, answer: &Bytes, now: Instant) -> bool {
         // Keep the lock while writing, so that the connection cannot cancel in mid-write.
         let mut state = self.state.lock();
-        let Standing::Waits { ahead, .. } = state.standing else { return false };
+        let Status::Waiting { pipelined, .. } = state.status else { return false };
         if state.ticket != ticket {
             return false;
         }
         // Ignore errors: the connection's task gets the same error when it writes the rest.
         let sent = self.write.try_write(answer).unwrap_or_default();
         let whole = sent == answer.len();
-        let told = if whole { Told::Answered(now) } else { Told::Begun(answer.clone(), sent) };
-        state.standing = Standing::Told(told);
-        if ahead || !whole {
+        let outcome = if whole { Told::Answered(now) } else { Told::Begun(answer.clone(), sent) };
+        state.status = Status::Done(outcome);
+        if pipelined || !whole {
             wake(&state);
         }
         true
@@ -113,8 +113,8 @@ impl Seat {
     /// Ends the wait without a response; the connection calls the regular handler.
     pub fn release(&self, ticket: u64) {
         let mut state = self.state.lock();
-        if state.ticket == ticket && matches!(state.standing, Standing::Waits { .. }) {
-            state.standing = Standing::Told(Told::Ordinary);
+        if state.ticket == ticket && matches!(state.status, Status::Waiting { .. }) {
+            state.status = Status::Done(Told::Ordinary);
             wake(&state);
         }
     }
@@ -122,11 +122,11 @@ impl Seat {
     /// Takes the outcome of the wait; `None` while it is pending.
     pub fn look(&self) -> Option<Told> {
         let mut state = self.state.lock();
-        match std::mem::replace(&mut state.standing, Standing::Free) {
-            Standing::Told(told) => Some(told),
-            Standing::Free => Some(Told::Ordinary),
-            waits @ Standing::Waits { .. } => {
-                state.standing = waits;
+        match std::mem::replace(&mut state.status, Status::Idle) {
+            Status::Done(outcome) => Some(outcome),
+            Status::Idle => Some(Told::Ordinary),
+            waits @ Status::Waiting { .. } => {
+                state.status = waits;
                 None
             }
         }
@@ -134,21 +134,21 @@ impl Seat {
 
     /// Records that a pipelined request has arrived. Returns false if the wait has ended.
     pub fn is_ahead(&self) -> bool {
-        match &mut self.state.lock().standing {
-            Standing::Waits { ahead, .. } => {
-                *ahead = true;
+        match &mut self.state.lock().status {
+            Status::Waiting { pipelined, .. } => {
+                *pipelined = true;
                 true
             }
-            Standing::Free | Standing::Told(_) => false,
+            Status::Idle | Status::Done(_) => false,
         }
     }
 
     /// Cancels the wait. Returns its outcome if it had already ended.
     pub fn leave(&self) -> Option<Told> {
         let mut state = self.state.lock();
-        match std::mem::replace(&mut state.standing, Standing::Free) {
-            Standing::Told(told) => Some(told),
-            Standing::Free | Standing::Waits { .. } => None,
+        match std::mem::replace(&mut state.status, Status::Idle) {
+            Status::Done(outcome) => Some(outcome),
+            Status::Idle | Status::Waiting { .. } => None,
         }
     }
 

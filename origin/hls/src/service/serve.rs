@@ -5,26 +5,28 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use headwater_access::request::bearer;
-use headwater_access::{Access, Action, Caller};
+use headwater_access::{Access, Action, Caller, Nearness};
 use headwater_media::{BroadcastState, MediaKind, StreamName};
-use http::header::RANGE;
+use http::header::{IF_NONE_MATCH, IF_RANGE, RANGE};
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 
 use super::audience;
 use super::body::HlsBody;
-use super::crowd::Crowds;
+use super::counters::Counters;
 use super::demand::{AudioCodec, Demand};
-use super::meter::Meter;
-use super::path::{PathError, Query, Resource, Route, Target};
-use super::refusals::{
-    bad_path, bad_request, media_not_found, not_in_hls, nothing_to_list, on_its_way,
-    stream_not_found, too_far, unanswered,
+use super::errors::{
+    bad_path, bad_request, media_not_found, not_in_hls, nothing_to_list, stream_not_found,
+    stream_pending, too_far, wait_failed,
 };
-use super::renditions::{existing, goes_on, live, settled, stopped};
-use super::reply::{self, Failure, Reply};
-use super::wait::{Look, Unanswered, Waiting, pause, until};
-use crate::packager::multivariant::{self, AudioChoice, Entry};
+use super::path::{PathError, Query, Resource, Route, Target};
+use super::readiness::{is_active, is_settled, require_active, require_rendition, stopped};
+use super::reply::{self, Problem, Reply};
+use super::seat::Seat;
+use super::wait::{Check, WaitError, WaitSlots, sleep_in_slot, wait_until};
+use super::wait_queue::{WaitQueues, Want};
+use crate::packager::multivariant::{self, AudioChoice, Entry, Labelled};
 use crate::packager::snapshot::{Find, Reload, Snapshot};
 use crate::packager::{Flavour, Packager, Rendition, StreamRenditions};
 
@@ -52,21 +54,21 @@ impl Default for HlsOptions {
 
 /// Maximum wait for media that other nodes already have. Short, because the player may be able to
 /// fail over to one of them.
-const COMES_WITHIN: Duration = Duration::from_millis(700);
+const REMOTE_MEDIA_TIMEOUT: Duration = Duration::from_millis(700);
 
 /// Maximum number of segments that another node may be ahead: the sequence numbers skipped by two
 /// owner changes in a row.
-const LEAP_MAX: u64 = 34;
+const SEGMENTS_AHEAD_MAX: u64 = 34;
 /// Polling interval while waiting for a stream's next broadcast.
-const LOOK: Duration = Duration::from_millis(50);
+const BROADCAST_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Timeout of blocking requests, in target durations.
-pub(super) const BLOCKED_TARGETS: u32 = 3;
+const BLOCKING_TIMEOUT_TARGETS: u32 = 3;
 /// Target duration assumed until the real one is known, in seconds.
-pub(super) const TARGET_GUESS_S: u32 = 2;
+const DEFAULT_TARGET_S: u32 = 2;
 
 /// The parts of a request, besides its target, that affect the response.
 #[derive(Clone, Copy)]
-struct Asked<'a> {
+struct RequestParts<'a> {
     uri: &'a Uri,
     headers: &'a HeaderMap,
     /// False for `HEAD`, which does not count towards viewers.
@@ -77,12 +79,12 @@ struct Asked<'a> {
 #[derive(Clone)]
 pub struct HlsService {
     packager: Packager,
-    pub(super) access: Access,
+    access: Access,
     demand: Arc<dyn Demand>,
     options: HlsOptions,
-    pub(super) waiting: Arc<Waiting>,
-    pub(super) meter: Arc<Meter>,
-    pub(super) crowds: Arc<Crowds>,
+    waiting: Arc<WaitSlots>,
+    counters: Arc<Counters>,
+    queues: Arc<WaitQueues>,
 }
 
 impl HlsService {
@@ -94,9 +96,9 @@ impl HlsService {
         demand: Arc<dyn Demand>,
         options: HlsOptions,
     ) -> Self {
-        let (waiting, meter) = (Waiting::new(options.waiting), Arc::<Meter>::default());
-        let crowds = Crowds::new(Arc::clone(&waiting), Arc::clone(&meter));
-        Self { packager, access, demand, options, waiting, meter, crowds }
+        let (waiting, counters) = (WaitSlots::new(options.waiting), Arc::<Counters>::default());
+        let queues = WaitQueues::new(Arc::clone(&waiting), Arc::clone(&counters));
+        Self { packager, access, demand, options, waiting, counters, queues }
     }
 
     /// The streams that it serves.
@@ -123,15 +125,15 @@ impl HlsService {
         let (uri, headers) = (request.uri(), request.headers());
         let reply = match *request.method() {
             Method::OPTIONS => reply::preflight(),
-            Method::GET => self.get(target, Asked { uri, headers, body: true }, peer).await,
+            Method::GET => self.get(target, RequestParts { uri, headers, body: true }, peer).await,
             Method::HEAD => {
                 // Ranges apply to GET only (RFC 9110, 14.2).
                 let mut headers = headers.clone();
                 headers.remove(RANGE);
-                let asked = Asked { uri, headers: &headers, body: false };
-                reply::without_body(self.get(target, asked, peer).await)
+                let parts = RequestParts { uri, headers: &headers, body: false };
+                reply::without_body(self.get(target, parts, peer).await)
             }
-            _ => Failure::new(
+            _ => Problem::new(
                 StatusCode::METHOD_NOT_ALLOWED,
                 "method-not-allowed",
                 "Method not allowed",
@@ -139,43 +141,94 @@ impl HlsService {
             )
             .into_reply(),
         };
-        self.meter.count(route, reply.status(), reply.body().rope().len());
+        self.counters.count(route, reply.status(), reply.body().rope().len());
         reply
+    }
+
+    /// Queues a blocking playlist or part request, to be answered through `seat` in a batch, and
+    /// returns its timeout. Returns `None` if the request need not wait or is unusual (conditional,
+    /// ranged, invalid): call [`Self::reply`] then.
+    pub fn park(&self, request: &Request<()>, peer: IpAddr, seat: &Arc<Seat>) -> Option<Duration> {
+        let headers = request.headers();
+        let conditions = [RANGE, IF_RANGE, IF_NONE_MATCH];
+        if request.method() != Method::GET
+            || conditions.iter().any(|name| headers.contains_key(name))
+        {
+            return None;
+        }
+        let target = Target::parse(request.uri().path()).ok()?;
+        let query = Query::parse(request.uri().query().unwrap_or("")).ok()?;
+        let (rendition, want) = match &target.resource {
+            Resource::Playlist { rendition } => {
+                let encoding = reply::accepted(headers);
+                let (msn, part, skip) = (query.msn?, Some(query.part?), query.skip);
+                (rendition, Want::Playlist { msn, part, skip, encoding })
+            }
+            Resource::Part { rendition, msn, part } => {
+                (rendition, Want::Part { msn: *msn, part: *part })
+            }
+            Resource::Multivariant | Resource::Init { .. } | Resource::Segment { .. } => {
+                return None;
+            }
+        };
+        let token = bearer(headers).or(query.token.as_deref());
+        // An open node lets any client play, so skip the header inspection.
+        let nearness = match self.access.is_open() {
+            true => Nearness::Proxied,
+            false => headwater_access::request::nearness(headers, request.uri(), &self.access),
+        };
+        self.authorize(Caller { peer, token, nearness }, &target.stream).ok()?;
+        let stream = self.stream(&target).ok()?;
+        let rendition = match want {
+            // This signals demand; waiting for a transcode to start is left to `reply`.
+            Want::Playlist { .. } => self.rendition(&stream, rendition).now_or_never()?.ok()?,
+            Want::Part { .. } => stream.get(rendition)?,
+        };
+        let targets = rendition.version().snapshot().target_duration_s.unwrap_or(DEFAULT_TARGET_S);
+        let waits = self.queues.enqueue(&stream, &rendition, want, seat);
+        waits.then(|| {
+            Duration::from_secs(u64::from(targets.saturating_mul(BLOCKING_TIMEOUT_TARGETS)))
+        })
+    }
+
+    /// The response to a queued request that timed out.
+    pub fn late(&self) -> Reply {
+        wait_failed(WaitError::TimedOut).into_reply()
     }
 
     async fn get(
         &self,
         target: Result<Target, PathError>,
-        asked: Asked<'_>,
+        parts: RequestParts<'_>,
         peer: IpAddr,
     ) -> Reply {
-        let Asked { uri, headers, .. } = asked;
+        let RequestParts { uri, headers, .. } = parts;
         let answer = async {
             let target = target.map_err(bad_path)?;
             let query = Query::parse(uri.query().unwrap_or(""));
             let token = bearer(headers)
                 .or_else(|| query.as_ref().ok().and_then(|query| query.token.as_deref()));
             let nearness = headwater_access::request::nearness(headers, uri, &self.access);
-            self.allow(Caller { peer, token, nearness }, &target.stream)?;
+            self.authorize(Caller { peer, token, nearness }, &target.stream)?;
             let query = query.map_err(|why| bad_request("invalid-directive", why))?;
-            self.answer(&target, &query, asked).await
+            self.answer(&target, &query, parts).await
         };
-        answer.await.unwrap_or_else(Failure::into_reply)
+        answer.await.unwrap_or_else(Problem::into_reply)
     }
 
-    pub(super) fn allow(&self, caller: Caller<'_>, name: &StreamName) -> Result<(), Failure> {
+    fn authorize(&self, caller: Caller<'_>, name: &StreamName) -> Result<(), Problem> {
         self.access.check(caller, Action::Play, Some(name)).map_err(|why| {
             let status = match caller.token {
                 Some(_) => StatusCode::FORBIDDEN,
                 None => StatusCode::UNAUTHORIZED,
             };
-            Failure::new(status, "not-allowed", "Not allowed", why.to_string())
+            Problem::new(status, "not-allowed", "Not allowed", why.to_string())
         })
     }
 
     /// Finds the stream, pulling it if another node owns it. A stream that has ended here may have
     /// restarted there.
-    pub(super) fn stream(&self, target: &Target) -> Result<Arc<StreamRenditions>, Failure> {
+    fn stream(&self, target: &Target) -> Result<Arc<StreamRenditions>, Problem> {
         let known = self.packager.get(&target.stream);
         if let Some(known) = &known
             && known.broadcast().state() != BroadcastState::Ended
@@ -184,26 +237,29 @@ impl HlsService {
         }
         let found = self.demand.find(&target.stream).map(|found| self.packager.attach(&found));
         found.or(known).ok_or_else(|| {
-            let comes = self.demand.is_coming(&target.stream);
-            if comes { on_its_way() } else { stream_not_found(target) }
+            let pending = self.demand.is_coming(&target.stream);
+            if pending { stream_pending() } else { stream_not_found(target) }
         })
     }
 
     /// Finds the stream for a starting player. If it has ended here and its next broadcast is
     /// arriving from another node, waits for that one: a new player would otherwise be stuck on the
     /// old broadcast.
-    async fn newest(&self, target: &Target) -> Result<Arc<StreamRenditions>, Failure> {
+    async fn newest_stream(&self, target: &Target) -> Result<Arc<StreamRenditions>, Problem> {
         let mut left = self.options.ready_timeout;
         loop {
             let stream = self.stream(target)?;
-            let is_over = stream.broadcast().state() == BroadcastState::Ended;
-            if !is_over || !self.demand.is_coming(&target.stream) {
+            let has_ended = stream.broadcast().state() == BroadcastState::Ended;
+            if !has_ended || !self.demand.is_coming(&target.stream) {
                 return Ok(stream);
             }
-            if left.is_zero() || self.waiting.is_closed() || !pause(&self.waiting, LOOK).await {
-                return Err(on_its_way());
+            if left.is_zero()
+                || self.waiting.is_closed()
+                || !sleep_in_slot(&self.waiting, BROADCAST_POLL_INTERVAL).await
+            {
+                return Err(stream_pending());
             }
-            left = left.saturating_sub(LOOK);
+            left = left.saturating_sub(BROADCAST_POLL_INTERVAL);
         }
     }
 
@@ -211,39 +267,44 @@ impl HlsService {
         &self,
         target: &Target,
         query: &Query,
-        asked: Asked<'_>,
-    ) -> Result<Reply, Failure> {
-        let headers = asked.headers;
+        parts: RequestParts<'_>,
+    ) -> Result<Reply, Problem> {
+        let headers = parts.headers;
         let stream = match target.resource {
-            Resource::Multivariant => self.newest(target).await?,
+            Resource::Multivariant => self.newest_stream(target).await?,
             _ => self.stream(target)?,
         };
         match &target.resource {
             Resource::Multivariant => self.multivariant(&stream, headers).await,
             Resource::Playlist { .. } if query.part.is_some() && query.msn.is_none() => {
-                let why = "_HLS_part needs _HLS_msn: give the number of the part's segment too";
+                let why = "_HLS_part needs _HLS_msn: add the part's media sequence number";
                 Err(bad_request("invalid-directive", why))
             }
             Resource::Playlist { rendition } => {
                 let rendition = self.rendition(&stream, rendition).await?;
-                self.playlist(&stream, &rendition, query, asked).await
+                self.playlist(&stream, &rendition, query, parts).await
             }
             Resource::Init { rendition, version } => {
                 let found = |snapshot: &Snapshot| snapshot.init(*version);
-                let holder = self.holder(&stream, rendition, |it| found(it).is_some()).await?;
+                let source =
+                    self.media_source(&stream, rendition, |it| found(it).is_some()).await?;
                 let find = |it: &Snapshot| found(it).map_or(Find::Gone, Find::Found);
                 let rope =
-                    self.media(&stream, &holder, ("init section", (*version).into()), find).await?;
-                Ok(reply::media(&rope, &format!("i{version}"), holder.kind(), headers))
+                    self.media(&stream, &source, ("init section", (*version).into()), find).await?;
+                Ok(reply::media(&rope, &format!("i{version}"), source.kind(), headers))
             }
             Resource::Segment { rendition, msn } => {
-                let rendition = self.holder(&stream, rendition, |it| has_whole(it, *msn)).await?;
+                let rendition = self
+                    .media_source(&stream, rendition, |it| has_complete_segment(it, *msn))
+                    .await?;
                 let find = |it: &Snapshot| it.segment(*msn);
                 let rope = self.media(&stream, &rendition, ("segment", *msn), find).await?;
                 Ok(reply::media(&rope, &msn.to_string(), rendition.kind(), headers))
             }
             Resource::Part { rendition, msn, part } => {
-                let rendition = self.holder(&stream, rendition, |it| has_whole(it, *msn)).await?;
+                let rendition = self
+                    .media_source(&stream, rendition, |it| has_complete_segment(it, *msn))
+                    .await?;
                 let find = |it: &Snapshot| it.part(*msn, *part);
                 let found = self.media(&stream, &rendition, ("part", *msn), find).await?;
                 let name = format!("{}.{}", found.seq, found.index);
@@ -256,33 +317,33 @@ impl HlsService {
         &self,
         stream: &StreamRenditions,
         headers: &HeaderMap,
-    ) -> Result<Reply, Failure> {
+    ) -> Result<Reply, Problem> {
         let wanted = self.wanted(stream);
         let watch = vec![stream.changes()];
-        let waited = until(&self.waiting, watch, |changes| {
+        let waited = wait_until(&self.waiting, watch, |changes| {
             let list = stream.list();
             // The first receiver watches the list; the others watch one rendition each.
             for rendition in list.iter().skip(changes.len() - 1) {
                 changes.push(rendition.changes());
             }
-            if settled(&list, &wanted, stream) {
-                Look::Done(())
+            if is_settled(&list, &wanted, stream) {
+                Check::Done(())
             } else {
-                Look::Wait(self.options.ready_timeout)
+                Check::Wait(self.options.ready_timeout)
             }
         });
         match waited.await {
-            Ok(()) | Err(Unanswered::TimedOut) => {}
-            Err(why) => return Err(unanswered(why)),
+            Ok(()) | Err(WaitError::TimedOut) => {}
+            Err(why) => return Err(wait_failed(why)),
         }
         let list = stream.list();
         let entry = |rendition: &Arc<Rendition>| {
             let entry = || Entry::of(rendition.name(), rendition.version().snapshot());
-            let entry = goes_on(stream, rendition).then(entry).flatten();
-            entry.map(|entry| entry.labelled(stream.broadcast()))
+            let entry = is_active(stream, rendition).then(entry).flatten();
+            entry.map(|entry| Labelled::new(entry, stream.broadcast()))
         };
-        let entries: Vec<Entry> = list.iter().filter_map(entry).collect();
-        let text = multivariant::render(&entries, self.options.audio)
+        let entries: Vec<Labelled> = list.iter().filter_map(entry).collect();
+        let text = multivariant::render_labelled(&entries, self.options.audio)
             .ok_or_else(|| nothing_to_list(&list, stream.broadcast()))?;
         let (text, encoding) = stream.multivariant(text, reply::accepted(headers));
         Ok(reply::playlist(text, encoding, None))
@@ -292,15 +353,15 @@ impl HlsService {
     /// to.
     fn wanted(&self, stream: &StreamRenditions) -> Vec<AudioCodec> {
         let tracks = stream.broadcast().tracks();
-        if !tracks.iter().any(|track| track.kind() == MediaKind::Audio) || stream.is_mute() {
+        if !tracks.iter().any(|track| track.kind() == MediaKind::Audio) || stream.audio_stalled() {
             return Vec::new();
         }
         let name = stream.broadcast().name();
-        let listed = self.listed().iter().copied();
-        listed.filter(|codec| self.demand.want(name, *codec, false)).collect()
+        let listed_codecs = self.listed_codecs().iter().copied();
+        listed_codecs.filter(|codec| self.demand.want(name, *codec, false)).collect()
     }
 
-    fn listed(&self) -> &'static [AudioCodec] {
+    fn listed_codecs(&self) -> &'static [AudioCodec] {
         match self.options.audio {
             AudioChoice::Aac => &[AudioCodec::Aac],
             AudioChoice::Opus => &[AudioCodec::Opus],
@@ -310,50 +371,52 @@ impl HlsService {
 
     /// Finds a rendition by name. Starts its transcode if needed, and waits for that or for a track
     /// that was only just announced.
-    pub(super) async fn rendition(
+    async fn rendition(
         &self,
         stream: &StreamRenditions,
         name: &str,
-    ) -> Result<Arc<Rendition>, Failure> {
+    ) -> Result<Arc<Rendition>, Problem> {
         let codec = match stream.get(name) {
-            Some(there) if there.kind() == MediaKind::Video || stream.is_mute() => {
-                return live(stream, there);
+            Some(rendition) if rendition.kind() == MediaKind::Video || stream.audio_stalled() => {
+                return require_active(stream, rendition);
             }
-            Some(there) => codec_of(&there).or(codec_named(name)),
+            Some(rendition) => codec_of(&rendition).or(codec_named(name)),
             None => codec_named(name),
         };
         let broadcast = stream.broadcast();
-        let is_made = |codec: AudioCodec| name.ends_with(&format!("-{}", codec.name()));
-        let want = |codec| self.demand.want(broadcast.name(), codec, is_made(codec));
-        let made = codec.is_some_and(want);
-        if codec.is_some() && stream.is_heard_again() {
+        let is_transcoded = |codec: AudioCodec| name.ends_with(&format!("-{}", codec.name()));
+        let want = |codec| self.demand.want(broadcast.name(), codec, is_transcoded(codec));
+        let on_demand = codec.is_some_and(want);
+        if codec.is_some() && stream.note_audio_request() {
             // Apple's players leave low-latency mode when a rendition in the multivariant playlist
             // is no longer reported.
-            self.listed().iter().for_each(|codec| self.demand.prolong(broadcast.name(), *codec));
+            self.listed_codecs()
+                .iter()
+                .for_each(|codec| self.demand.prolong(broadcast.name(), *codec));
         }
         let tracks = broadcast.tracks();
         let announced =
             tracks.is_empty() || tracks.iter().any(|track| track.name().as_str() == name);
-        if !made && !announced {
-            return existing(stream, name).and_then(|there| live(stream, there));
+        if !on_demand && !announced {
+            return require_rendition(stream, name)
+                .and_then(|rendition| require_active(stream, rendition));
         }
-        let look = |changes: &mut Vec<_>| match stream.get(name) {
-            Some(there) if !is_behind(stream, &there) => Look::Done(there),
-            Some(there) => {
+        let check = |changes: &mut Vec<_>| match stream.get(name) {
+            Some(rendition) if !is_behind(stream, &rendition) => Check::Done(rendition),
+            Some(rendition) => {
                 // The first receiver watches the list; the second watches the rendition.
                 if changes.len() == 1 {
-                    changes.push(there.changes());
+                    changes.push(rendition.changes());
                 }
-                Look::Wait(self.options.ready_timeout)
+                Check::Wait(self.options.ready_timeout)
             }
-            None => Look::Wait(self.options.ready_timeout),
+            None => Check::Wait(self.options.ready_timeout),
         };
-        match until(&self.waiting, vec![stream.changes()], look).await {
-            Ok(there) => Ok(there),
-            Err(Unanswered::TimedOut) => {
-                existing(stream, name).and_then(|there| live(stream, there))
-            }
-            Err(why) => Err(unanswered(why)),
+        match wait_until(&self.waiting, vec![stream.changes()], check).await {
+            Ok(rendition) => Ok(rendition),
+            Err(WaitError::TimedOut) => require_rendition(stream, name)
+                .and_then(|rendition| require_active(stream, rendition)),
+            Err(why) => Err(wait_failed(why)),
         }
     }
 
@@ -362,47 +425,47 @@ impl HlsService {
         stream: &StreamRenditions,
         rendition: &Rendition,
         query: &Query,
-        asked: Asked<'_>,
-    ) -> Result<Reply, Failure> {
+        parts: RequestParts<'_>,
+    ) -> Result<Reply, Problem> {
         let mut ahead = None;
-        let look = |_: &mut Vec<_>| {
+        let check = |_: &mut Vec<_>| {
             ahead = None;
             let version = rendition.version();
             let snapshot = version.snapshot();
             match query.msn.map(|msn| snapshot.reload(msn, query.part)) {
                 Some(Reload::TooFar { last }) if self.may_lag(stream, last, query.msn) => {
                     ahead = Some(last);
-                    Look::Wait(COMES_WITHIN)
+                    Check::Wait(REMOTE_MEDIA_TIMEOUT)
                 }
-                Some(Reload::TooFar { last }) => Look::Done(Err(too_far(last))),
+                Some(Reload::TooFar { last }) => Check::Done(Err(too_far(last))),
                 Some(Reload::Wait) => match &snapshot.unsupported {
                     // A new publisher switched to an unsupported codec: the part will never exist.
-                    Some(why) => Look::Done(Err(not_in_hls(why))),
-                    None if !goes_on(stream, rendition) => Look::Done(Err(stopped())),
-                    None => Look::Wait(self.patience(snapshot)),
+                    Some(why) => Check::Done(Err(not_in_hls(why))),
+                    None if !is_active(stream, rendition) => Check::Done(Err(stopped())),
+                    None => Check::Wait(self.blocking_timeout(snapshot)),
                 },
-                None | Some(Reload::Now) if snapshot.is_ready() => Look::Done(Ok(version)),
+                None | Some(Reload::Now) if snapshot.is_ready() => Check::Done(Ok(version)),
                 None | Some(Reload::Now) => match (&snapshot.unsupported, snapshot.ended) {
-                    (Some(why), _) => Look::Done(Err(not_in_hls(why))),
-                    (None, true) => Look::Done(Err(media_not_found("rendition has no media: it"))),
-                    (None, false) => Look::Wait(self.options.ready_timeout),
+                    (Some(why), _) => Check::Done(Err(not_in_hls(why))),
+                    (None, true) => Check::Done(Err(media_not_found("rendition's media"))),
+                    (None, false) => Check::Wait(self.options.ready_timeout),
                 },
             }
         };
-        let version = until(&self.waiting, vec![rendition.changes()], look).await.unwrap_or_else(
-            |why| match (why, ahead) {
-                (Unanswered::TimedOut, Some(last)) => Err(too_far(last)),
-                (why, _) => Err(unanswered(why)),
-            },
-        )?;
+        let version = wait_until(&self.waiting, vec![rendition.changes()], check)
+            .await
+            .unwrap_or_else(|why| match (why, ahead) {
+                (WaitError::TimedOut, Some(last)) => Err(too_far(last)),
+                (why, _) => Err(wait_failed(why)),
+            })?;
         let flavour = if query.skip { Flavour::Delta } else { Flavour::Full };
         let siblings = || stream.siblings(rendition.name());
         let (text, encoding) = version
-            .playlist(flavour, reply::accepted(asked.headers), siblings)
-            .ok_or_else(|| unanswered(Unanswered::TimedOut))?;
-        if asked.body {
-            let asked_for = (query.msn, query.part);
-            audience::note(stream, rendition, asked_for, version.snapshot(), 1);
+            .playlist_with_siblings(flavour, reply::accepted(parts.headers), siblings)
+            .ok_or_else(|| wait_failed(WaitError::TimedOut))?;
+        if parts.body {
+            let directives = (query.msn, query.part);
+            audience::record(stream, rendition, directives, version.snapshot(), 1);
         }
         Ok(match query.msn {
             Some(_) => reply::blocking(text, encoding, version.snapshot()),
@@ -412,43 +475,44 @@ impl HlsService {
 
     /// The rendition to serve media from: the current broadcast's, or the previous broadcast's if
     /// only that one `has` the media.
-    async fn holder(
+    async fn media_source(
         &self,
         stream: &StreamRenditions,
         name: &str,
         has: impl Fn(&Snapshot) -> bool,
-    ) -> Result<Arc<Rendition>, Failure> {
-        let here = stream.get(name);
-        if let Some(here) = here.as_ref().filter(|it| has(it.version().snapshot())) {
-            return Ok(Arc::clone(here));
+    ) -> Result<Arc<Rendition>, Problem> {
+        let current = stream.get(name);
+        if let Some(current) = current.as_ref().filter(|it| has(it.version().snapshot())) {
+            return Ok(Arc::clone(current));
         }
-        match stream.before(name, has).or(here) {
-            Some(holder) => Ok(holder),
-            None if self.fills(stream) => {
-                let comes = self.rendition(stream, name);
-                let come = tokio::time::timeout(COMES_WITHIN, comes).await;
-                come.unwrap_or_else(|_| existing(stream, name))
+        match stream.previous(name, has).or(current) {
+            Some(source) => Ok(source),
+            None if self.is_backfilling(stream) => {
+                let pending = self.rendition(stream, name);
+                let found = tokio::time::timeout(REMOTE_MEDIA_TIMEOUT, pending).await;
+                found.unwrap_or_else(|_| require_rendition(stream, name))
             }
-            None => existing(stream, name),
+            None => require_rendition(stream, name),
         }
     }
 
     /// Whether a newly pulled stream may still be receiving its backlog, which a player can know
     /// about from another node's playlist.
-    fn fills(&self, stream: &StreamRenditions) -> bool {
+    fn is_backfilling(&self, stream: &StreamRenditions) -> bool {
         let broadcast = stream.broadcast();
-        let is_elsewhere = || match broadcast.state() {
+        let is_remote = || match broadcast.state() {
             BroadcastState::Live => self.demand.is_coming(broadcast.name()),
             BroadcastState::Waiting => true,
             BroadcastState::Ended => false,
         };
-        stream.age() < COMES_WITHIN && is_elsewhere()
+        stream.age() < REMOTE_MEDIA_TIMEOUT && is_remote()
     }
 
     /// Whether `msn` may exist on other nodes although `last` is the newest segment here. Players
     /// move between nodes, and a new owner skips sequence numbers.
     fn may_lag(&self, stream: &StreamRenditions, last: u64, msn: Option<u64>) -> bool {
-        let near = msn.is_some_and(|msn| (last..=last.saturating_add(LEAP_MAX)).contains(&msn));
+        let near =
+            msn.is_some_and(|msn| (last..=last.saturating_add(SEGMENTS_AHEAD_MAX)).contains(&msn));
         near && self.demand.is_coming(stream.broadcast().name())
     }
 
@@ -460,9 +524,9 @@ impl HlsService {
         rendition: &Rendition,
         (what, group): (&str, u64),
         find: impl Fn(&Snapshot) -> Find<T>,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, Problem> {
         let gone = || Err(media_not_found(what));
-        let mut may_come = false;
+        let mut expected = false;
         // Groups arrive in order.
         let is_past = |it: &Snapshot| it.segments.first().is_some_and(|first| group < first.seq.0);
         let is_ahead = |it: &Snapshot| {
@@ -470,31 +534,31 @@ impl HlsService {
                 group > last.seq.0 && self.may_lag(stream, last.seq.0, Some(group))
             })
         };
-        let look = |_: &mut Vec<_>| {
+        let check = |_: &mut Vec<_>| {
             let version = rendition.version();
             let found = find(version.snapshot());
-            may_come = matches!(found, Find::Wait);
+            expected = matches!(found, Find::Wait);
             match found {
-                Find::Found(found) => Look::Done(Ok(found)),
-                Find::Wait => Look::Wait(self.patience(version.snapshot())),
-                Find::Gone if !is_past(version.snapshot()) && self.fills(stream) => {
-                    Look::Wait(COMES_WITHIN)
+                Find::Found(found) => Check::Done(Ok(found)),
+                Find::Wait => Check::Wait(self.blocking_timeout(version.snapshot())),
+                Find::Gone if !is_past(version.snapshot()) && self.is_backfilling(stream) => {
+                    Check::Wait(REMOTE_MEDIA_TIMEOUT)
                 }
-                Find::Gone if is_ahead(version.snapshot()) => Look::Wait(COMES_WITHIN),
-                Find::Gone => Look::Done(gone()),
+                Find::Gone if is_ahead(version.snapshot()) => Check::Wait(REMOTE_MEDIA_TIMEOUT),
+                Find::Gone => Check::Done(gone()),
             }
         };
-        match until(&self.waiting, vec![rendition.changes()], look).await {
+        match wait_until(&self.waiting, vec![rendition.changes()], check).await {
             Ok(answer) => answer,
-            Err(Unanswered::TimedOut) if !may_come => gone(),
-            Err(why) => Err(unanswered(why)),
+            Err(WaitError::TimedOut) if !expected => gone(),
+            Err(why) => Err(wait_failed(why)),
         }
     }
 
-    fn patience(&self, snapshot: &Snapshot) -> Duration {
+    fn blocking_timeout(&self, snapshot: &Snapshot) -> Duration {
         if snapshot.is_ready() {
-            let target = snapshot.target_duration_s.unwrap_or(TARGET_GUESS_S);
-            Duration::from_secs(u64::from(target.saturating_mul(BLOCKED_TARGETS)))
+            let target = snapshot.target_duration_s.unwrap_or(DEFAULT_TARGET_S);
+            Duration::from_secs(u64::from(target.saturating_mul(BLOCKING_TIMEOUT_TARGETS)))
         } else {
             self.options.ready_timeout
         }
@@ -502,7 +566,7 @@ impl HlsService {
 }
 
 /// Gaps do not count: a truncated segment may arrive complete when the stream is pulled again.
-fn has_whole(snapshot: &Snapshot, msn: u64) -> bool {
+fn has_complete_segment(snapshot: &Snapshot, msn: u64) -> bool {
     snapshot.find(msn).is_some_and(|segment| !segment.is_open() && !segment.is_gap())
 }
 

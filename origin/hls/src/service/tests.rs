@@ -1,11 +1,11 @@
 //! Requests against a packager in the same process.
 #![allow(clippy::disallowed_methods, reason = "tests read the clock")]
 
-mod demanded;
-mod partless;
+mod batches;
+mod on_demand_audio;
+mod pulled;
+mod segment_reload;
 mod stopped;
-mod taken;
-mod together;
 
 use std::collections::HashSet;
 use std::io::Read as _;
@@ -22,7 +22,6 @@ use http::{HeaderMap, HeaderName, Method, Request, StatusCode};
 use http_body_util::BodyExt as _;
 
 use super::*;
-use crate::packager::playlist::Siblings;
 use crate::packager::tests::rig::{Rig, aac, broadcast, opus, vp8, vp9};
 use crate::packager::{AudioChoice, Packager, PackagerOptions};
 
@@ -33,13 +32,13 @@ struct Server {
     broadcast: Broadcast,
 }
 
-struct Answer {
+struct Received {
     status: u16,
     headers: HeaderMap,
     body: Vec<u8>,
 }
 
-impl Answer {
+impl Received {
     fn header(&self, name: HeaderName) -> &str {
         self.headers.get(&name).map_or("", |value| value.to_str().unwrap())
     }
@@ -77,15 +76,15 @@ impl Server {
         Rig::on(&self.broadcast, "video", vp9())
     }
 
-    async fn get(&self, path: &str) -> Answer {
+    async fn get(&self, path: &str) -> Received {
         self.get_with(path, &[]).await
     }
 
-    async fn get_with(&self, path: &str, headers: &[(HeaderName, &str)]) -> Answer {
+    async fn get_with(&self, path: &str, headers: &[(HeaderName, &str)]) -> Received {
         self.send(Method::GET, path, headers).await
     }
 
-    async fn send(&self, method: Method, path: &str, headers: &[(HeaderName, &str)]) -> Answer {
+    async fn send(&self, method: Method, path: &str, headers: &[(HeaderName, &str)]) -> Received {
         let mut request = Request::builder().method(method).uri(path);
         for (name, value) in headers {
             request = request.header(name, *value);
@@ -93,11 +92,11 @@ impl Server {
         let request = request.body(()).unwrap();
         let (head, body) = self.service.handle(&request, LOOPBACK).await.into_parts();
         let body = body.collect().await.unwrap().to_bytes().to_vec();
-        Answer { status: head.status.as_u16(), headers: head.headers, body }
+        Received { status: head.status.as_u16(), headers: head.headers, body }
     }
 
     /// Spawns a request and lets it run until it waits.
-    async fn begin(&self, path: &str) -> tokio::task::JoinHandle<Answer> {
+    async fn begin(&self, path: &str) -> tokio::task::JoinHandle<Received> {
         let server = Self { service: self.service.clone(), broadcast: self.broadcast.clone() };
         let path = path.to_owned();
         let task = tokio::spawn(async move { server.get(&path).await });
@@ -116,12 +115,12 @@ impl Server {
 }
 
 #[derive(Default)]
-struct Bridge {
+struct FakeDemand {
     wanted: Mutex<HashSet<AudioCodec>>,
     next: Mutex<Option<Broadcast>>,
 }
 
-impl Demand for Bridge {
+impl Demand for FakeDemand {
     fn find(&self, _: &headwater_media::StreamName) -> Option<Broadcast> {
         self.next.lock().unwrap().clone()
     }
@@ -193,7 +192,7 @@ async fn every_route_answers_with_its_type_and_its_cache_rule() {
 }
 
 #[tokio::test]
-async fn what_is_not_there_is_a_problem_that_says_so() {
+async fn bad_requests_get_their_problem_type_immediately() {
     let (server, _rig) = running().await;
     for (path, status, slug) in [
         ("/hls/b/index.m3u8", 404, "stream-not-found"),
@@ -220,7 +219,7 @@ async fn what_is_not_there_is_a_problem_that_says_so() {
 }
 
 #[tokio::test]
-async fn other_methods_are_refused_and_options_open_the_door_to_browsers() {
+async fn other_methods_get_405_and_options_answers_cors_preflights() {
     let (server, _rig) = running().await;
     let answer = server.send(Method::POST, "/hls/a/index.m3u8", &[]).await;
     assert_eq!((answer.status, &*answer.slug()), (405, "method-not-allowed"));
@@ -233,7 +232,7 @@ async fn other_methods_are_refused_and_options_open_the_door_to_browsers() {
 }
 
 #[tokio::test]
-async fn every_request_passes_the_seam_of_access() {
+async fn every_request_is_access_checked() {
     let (server, _rig) = running().await;
     let far = "192.0.2.1".parse().unwrap();
     for path in ["/hls/a/index.m3u8", "/hls/a/-/video/index.m3u8", "/hls/a/-/video/0.m4s"] {
@@ -259,7 +258,7 @@ async fn a_blocking_reload_is_answered_by_the_part_it_waits_for() {
 }
 
 #[tokio::test]
-async fn a_hinted_part_and_a_growing_segment_come_when_they_are_there() {
+async fn a_hinted_part_and_an_open_segment_are_sent_when_complete() {
     let (server, mut rig) = running().await;
     let part = server.begin("/hls/a/-/video/3.2.m4s").await;
     let segment = server.begin("/hls/a/-/video/3.m4s").await;
@@ -280,7 +279,7 @@ async fn a_hinted_part_and_a_growing_segment_come_when_they_are_there() {
 }
 
 #[tokio::test]
-async fn a_part_hinted_in_vain_comes_as_the_next_groups_first() {
+async fn a_hint_beyond_the_groups_end_resolves_to_the_next_groups_first_part() {
     let (server, mut rig) = running().await;
     let part = server.begin("/hls/a/-/video/3.2.m4s").await;
     rig.end_group();
@@ -295,7 +294,7 @@ async fn a_part_hinted_in_vain_comes_as_the_next_groups_first() {
 }
 
 #[tokio::test]
-async fn a_request_that_waits_in_vain_gets_503_after_three_target_durations() {
+async fn a_blocking_request_times_out_with_503_after_three_target_durations() {
     let server = Server::new();
     let mut rig = server.video();
     rig.target_duration_s = Some(1);
@@ -335,7 +334,7 @@ async fn a_stream_that_has_just_begun_is_waited_for() {
 }
 
 #[tokio::test]
-async fn no_more_requests_wait_than_may() {
+async fn waiting_requests_are_limited() {
     let options = HlsOptions { waiting: 2, ..HlsOptions::default() };
     let server = Server::with(options, Arc::new(NoDemand));
     let mut rig = server.video();
@@ -350,7 +349,7 @@ async fn no_more_requests_wait_than_may() {
     assert!(second.await.is_err());
     // A disconnected client frees its slot.
     let fourth = server.begin(path).await;
-    assert_eq!(server.get("/hls/a/-/video/index.m3u8").await.status, 200, "this one needs none");
+    assert_eq!(server.get("/hls/a/-/video/index.m3u8").await.status, 200, "needs no slot");
     rig.group_of_seconds(2);
     rig.group_of_seconds(1);
     assert_eq!(first.await.unwrap().status, 200);
@@ -358,7 +357,7 @@ async fn no_more_requests_wait_than_may() {
 }
 
 #[tokio::test]
-async fn all_encodings_carry_the_same_text_and_are_made_once() {
+async fn all_encodings_carry_the_same_text_and_are_compressed_once() {
     let (server, _rig) = running().await;
     for path in ["/hls/a/-/video/index.m3u8", "/hls/a/index.m3u8"] {
         let plain = server.get(path).await;
@@ -385,7 +384,7 @@ async fn all_encodings_carry_the_same_text_and_are_made_once() {
     };
     let version = rendition.version();
     let flavour = crate::packager::Flavour::Full;
-    let again = || version.playlist(flavour, crate::packager::Encoding::Brotli, Siblings::default);
+    let again = || version.playlist(flavour, crate::packager::Encoding::Brotli, Vec::new);
     let (first, second) = (again().unwrap().0, again().unwrap().0);
     assert_eq!(first.as_ptr(), second.as_ptr(), "the same bytes for all");
 }
@@ -412,7 +411,7 @@ async fn media_answers_ranges_and_conditions() {
 }
 
 #[tokio::test]
-async fn a_range_is_for_get_alone() {
+async fn head_ignores_ranges() {
     let (server, _rig) = running().await;
     let path = "/hls/a/-/video/0.0.m4s";
     let whole = server.get(path).await;
@@ -504,7 +503,7 @@ async fn a_codec_that_hls_cannot_carry_is_left_out_and_named_if_nothing_remains(
 }
 
 #[tokio::test]
-async fn who_follows_nothing_but_the_sound_is_a_viewer_and_who_follows_both_is_one() {
+async fn a_player_counts_as_one_viewer_with_audio_only_or_both_playlists() {
     let (server, _rig) = running().await;
     Rig::on(&server.broadcast, "audio", opus()).group_of_seconds(2);
     server.settle().await;
@@ -517,7 +516,7 @@ async fn who_follows_nothing_but_the_sound_is_a_viewer_and_who_follows_both_is_o
 }
 
 #[tokio::test]
-async fn who_asks_for_heads_alone_is_no_viewer() {
+async fn head_requests_do_not_count_as_viewers() {
     let (server, _rig) = running().await;
     let name = headwater_media::StreamName::parse("a").unwrap();
     let path = "/hls/a/-/video/index.m3u8?_HLS_msn=0&_HLS_part=0";

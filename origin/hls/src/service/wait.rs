@@ -10,19 +10,19 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// Counts and limits the waiting requests.
-pub(super) struct Waiting {
-    now: AtomicUsize,
+pub(super) struct WaitSlots {
+    count: AtomicUsize,
     limit: usize,
     /// Set at shutdown.
     closed: AtomicBool,
     gauge: Gauge,
 }
 
-impl Waiting {
+impl WaitSlots {
     pub(super) fn new(limit: usize) -> Arc<Self> {
         let gauge = metrics::gauge!("headwater_hls_waiting_requests");
-        let (now, closed) = (AtomicUsize::new(0), AtomicBool::new(false));
-        Arc::new(Self { now, limit, closed, gauge })
+        let (count, closed) = (AtomicUsize::new(0), AtomicBool::new(false));
+        Arc::new(Self { count, limit, closed, gauge })
     }
 
     /// Ends all waits at their next wake-up, which the caller must trigger.
@@ -35,31 +35,31 @@ impl Waiting {
         self.closed.load(Ordering::Acquire)
     }
 
-    pub(super) fn enter(self: &Arc<Self>) -> Option<Place> {
-        if self.now.fetch_add(1, Ordering::Relaxed) >= self.limit {
-            self.now.fetch_sub(1, Ordering::Relaxed);
+    pub(super) fn try_acquire(self: &Arc<Self>) -> Option<Slot> {
+        if self.count.fetch_add(1, Ordering::Relaxed) >= self.limit {
+            self.count.fetch_sub(1, Ordering::Relaxed);
             return None;
         }
         self.gauge.increment(1.0);
-        Some(Place(Arc::clone(self)))
+        Some(Slot(Arc::clone(self)))
     }
 }
 
 /// One waiting request's slot. Freed on drop, including when the client disconnects.
-pub(super) struct Place(Arc<Waiting>);
+pub(super) struct Slot(Arc<WaitSlots>);
 
-impl Drop for Place {
+impl Drop for Slot {
     fn drop(&mut self) {
-        self.0.now.fetch_sub(1, Ordering::Relaxed);
+        self.0.count.fetch_sub(1, Ordering::Relaxed);
         self.0.gauge.decrement(1.0);
     }
 }
 
 /// Interval at which waiters re-check without a change, to notice that a rendition has stopped.
-pub(super) const LOOK_AGAIN: Duration = Duration::from_secs(1);
+pub(super) const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The result of checking whether a request can be answered.
-pub(super) enum Look<T> {
+pub(super) enum Check<T> {
     Done(T),
     /// Not ready; the total timeout, counted from the start of the wait.
     Wait(Duration),
@@ -67,7 +67,7 @@ pub(super) enum Look<T> {
 
 /// Why a wait failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Unanswered {
+pub(super) enum WaitError {
     /// `[limits] hls_waiting` is reached.
     Full,
     TimedOut,
@@ -75,34 +75,34 @@ pub(super) enum Unanswered {
     Draining,
 }
 
-/// Calls `look` immediately, after every change and once per second, until it is done or times out.
-pub(super) async fn until<T>(
-    waiting: &Arc<Waiting>,
+/// Calls `check` immediately, on every change and once per second, until it is done or times out.
+pub(super) async fn wait_until<T>(
+    waiting: &Arc<WaitSlots>,
     mut changes: Vec<watch::Receiver<u64>>,
-    mut look: impl FnMut(&mut Vec<watch::Receiver<u64>>) -> Look<T>,
-) -> Result<T, Unanswered> {
-    let begun = Instant::now();
-    let mut place = None;
+    mut check: impl FnMut(&mut Vec<watch::Receiver<u64>>) -> Check<T>,
+) -> Result<T, WaitError> {
+    let started = Instant::now();
+    let mut slot = None;
     loop {
         changes.iter_mut().for_each(watch::Receiver::mark_unchanged);
-        let limit = match look(&mut changes) {
-            Look::Done(answer) => return Ok(answer),
-            Look::Wait(limit) => limit,
+        let limit = match check(&mut changes) {
+            Check::Done(answer) => return Ok(answer),
+            Check::Wait(limit) => limit,
         };
         if waiting.is_closed() {
-            return Err(Unanswered::Draining);
+            return Err(WaitError::Draining);
         }
-        if place.is_none() {
-            place = waiting.enter();
-            if place.is_none() {
+        if slot.is_none() {
+            slot = waiting.try_acquire();
+            if slot.is_none() {
                 metrics::counter!("headwater_hls_waiting_refused_total").increment(1);
-                return Err(Unanswered::Full);
+                return Err(WaitError::Full);
             }
         }
-        let end = begun + limit;
-        let again = end.min(Instant::now() + LOOK_AGAIN);
+        let end = started + limit;
+        let again = end.min(Instant::now() + RECHECK_INTERVAL);
         if tokio::time::timeout_at(again, any(&mut changes)).await.is_err() && again == end {
-            return Err(Unanswered::TimedOut);
+            return Err(WaitError::TimedOut);
         }
     }
 }
@@ -119,8 +119,8 @@ async fn any(changes: &mut [watch::Receiver<u64>]) {
 }
 
 /// Sleeps in a waiting slot. Returns false immediately if no slot is free.
-pub(super) async fn pause(waiting: &Arc<Waiting>, time: Duration) -> bool {
-    let Some(_place) = waiting.enter() else { return false };
+pub(super) async fn sleep_in_slot(waiting: &Arc<WaitSlots>, time: Duration) -> bool {
+    let Some(_slot) = waiting.try_acquire() else { return false };
     tokio::time::sleep(time).await;
     true
 }

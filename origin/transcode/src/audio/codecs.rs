@@ -88,7 +88,7 @@ pub(super) enum CodecFailure {
     Ac3(#[from] oxideav_core::Error),
     #[error("resampling: {0}")]
     Resample(String),
-    #[error("{0} cannot be decoded here")]
+    #[error("no decoder for {0}")]
     NotAudio(&'static str),
 }
 
@@ -113,7 +113,7 @@ enum AnyDecoder {
 pub(super) struct Decoder {
     inner: AnyDecoder,
     pub(super) channels: usize,
-    resampler: Option<RateChange>,
+    resampler: Option<RateConverter>,
 }
 
 impl Decoder {
@@ -192,7 +192,7 @@ impl Decoder {
                 let (mut rate, mut decoded) = (RATE, vec![Vec::new(); channels]);
                 let result = decoder.decode_au(packet, |frame| {
                     rate = frame.sample_rate;
-                    fold(frame.planar, &mut decoded);
+                    downmix(frame.planar, &mut decoded);
                     Ok(())
                 });
                 if let Err(error) = result {
@@ -227,7 +227,7 @@ impl Decoder {
                 if let GenericAudioBufferRef::F32(buffer) = decoder.decode_ref(&packet)? {
                     rate = buffer.spec().rate();
                     let sources: Vec<&[f32]> = buffer.iter_planes().collect();
-                    fold(&sources, &mut decoded);
+                    downmix(&sources, &mut decoded);
                 }
                 let samples = decoded.first().map_or(0, Vec::len);
                 self.resample(rate, decoded, planes)?;
@@ -244,7 +244,7 @@ impl Decoder {
             return Ok(());
         }
         if self.resampler.as_ref().is_none_or(|resampler| resampler.from != rate) {
-            self.resampler = Some(RateChange::new(rate, self.channels)?);
+            self.resampler = Some(RateConverter::new(rate, self.channels)?);
         }
         match &mut self.resampler {
             Some(resampler) => resampler.run(from, to),
@@ -264,7 +264,7 @@ fn opus_channels(channels: usize) -> (opus::Channels, usize) {
 
 /// Downmixes to mono or stereo with the weights of ITU-R BS.775-3 (Annex 4) minus 3 dB, and clips.
 /// Dividing by the channel count instead would make centre-only speech too quiet.
-fn fold(from: &[&[f32]], to: &mut Planes) {
+fn downmix(from: &[&[f32]], to: &mut Planes) {
     let from = from.get(..from.len().min(CHANNELS_MAX)).unwrap_or(from);
     let samples = from.first().map_or(0, |plane| plane.len());
     let outputs = to.len();
@@ -306,13 +306,13 @@ fn weight(inputs: usize, input: usize, outputs: usize, output: usize) -> f32 {
 }
 
 /// Resamples to [`RATE`].
-struct RateChange {
+struct RateConverter {
     from: u32,
     fft: Fft<f32>,
     waiting: Planes,
 }
 
-impl RateChange {
+impl RateConverter {
     fn new(from: u32, channels: usize) -> Result<Self, CodecFailure> {
         let fft = Fft::new(from as usize, RATE as usize, RESAMPLE_STEP, channels, FixedSync::Input)
             .map_err(|error| CodecFailure::Resample(error.to_string()))?;
@@ -329,12 +329,12 @@ impl RateChange {
             if self.waiting.first().is_none_or(|plane| plane.len() < step) {
                 return Ok(());
             }
-            let mut made: Planes = vec![vec![0.0; self.fft.output_frames_next()]; to.len()];
+            let mut resampled: Planes = vec![vec![0.0; self.fft.output_frames_next()]; to.len()];
             let (frames_in, frames_out) = (step, self.fft.output_frames_next());
             let channels = to.len();
             let input = SequentialSliceOfVecs::new(&self.waiting, channels, frames_in)
                 .map_err(|error| failed(error.to_string()))?;
-            let mut output = SequentialSliceOfVecs::new_mut(&mut made, channels, frames_out)
+            let mut output = SequentialSliceOfVecs::new_mut(&mut resampled, channels, frames_out)
                 .map_err(|error| failed(error.to_string()))?;
             let (used, out) = self
                 .fft
@@ -343,7 +343,7 @@ impl RateChange {
             for plane in &mut self.waiting {
                 plane.drain(..used.min(plane.len()));
             }
-            for (plane, samples) in to.iter_mut().zip(&made) {
+            for (plane, samples) in to.iter_mut().zip(&resampled) {
                 plane.extend(samples.iter().take(out));
             }
         }
@@ -425,14 +425,16 @@ impl Encoder {
                 let mut interleaved = Vec::with_capacity(samples * planes.len());
                 for n in 0..samples {
                     let at = planes.iter().map(|plane| plane.get(n).copied().unwrap_or(0.0));
-                    interleaved.extend(at.map(tame));
+                    interleaved.extend(at.map(sanitize));
                 }
                 Ok(Some(encoder.encode_vec_float(&interleaved, OPUS_PACKET_BYTES_MAX)?))
             }
             AnyEncoder::Aac { encoder } => {
-                let tamed: Planes =
-                    planes.iter().map(|plane| plane.iter().copied().map(tame).collect()).collect();
-                let views: Vec<&[f32]> = tamed.iter().map(Vec::as_slice).collect();
+                let sanitized: Planes = planes
+                    .iter()
+                    .map(|plane| plane.iter().copied().map(sanitize).collect())
+                    .collect();
+                let views: Vec<&[f32]> = sanitized.iter().map(Vec::as_slice).collect();
                 let mut packet = None;
                 encoder.feed(&views, |frame| {
                     packet = Some(frame.au.to_vec());
@@ -445,6 +447,6 @@ impl Encoder {
 }
 
 /// Makes a sample finite and within -1 to 1, as the encoders require.
-fn tame(sample: f32) -> f32 {
+fn sanitize(sample: f32) -> f32 {
     if sample.is_finite() { sample.clamp(-1.0, 1.0) } else { 0.0 }
 }

@@ -7,10 +7,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use headwater_live::streams::MadeWriter;
 use headwater_media::codec::CodecError;
-use headwater_media::GroupHeader;
 use headwater_media::{
-    ClockRate, ConfigVersion, DiscontinuitySeq, Frame, Item, MediaDuration, MediaTime, PartPlan,
-    TrackConfig,
+    ClockRate, ConfigVersion, DiscontinuitySeq, Frame, GroupHeader, Item, MediaDuration, MediaTime,
+    PartPlan, TrackConfig,
 };
 use thiserror::Error;
 
@@ -18,7 +17,7 @@ use super::AudioOptions;
 use super::codecs::{AudioTarget, CodecFailure, Decoder, Encoder, Planes, RATE};
 
 /// Largest gap filled with silence, or overlap dropped. Larger jumps restart the timeline.
-const MENDED_SAMPLES_MAX: i64 = RATE as i64;
+const GAP_SAMPLES_MAX: i64 = RATE as i64;
 /// Tolerated deviation of timestamps from the sample count: half of the 20 ms lip-sync budget.
 const SLACK_SAMPLES: i64 = RATE as i64 / 100;
 /// Deviation at which audio is stretched slightly, so that clock drift never causes a gap. Browsers
@@ -27,7 +26,7 @@ const DRIFT_SAMPLES: i64 = SLACK_SAMPLES / 2;
 /// A larger change between two frames is a jump, not drift.
 const DRIFT_STEP_SAMPLES: u64 = 96;
 /// Stretch by at most 1 %, which is inaudible.
-const STRETCH_PART: i64 = 100;
+const STRETCH_DIVISOR: i64 = 100;
 
 /// Why some audio was lost. The bridge continues.
 #[derive(Debug, Error)]
@@ -58,9 +57,9 @@ struct Chain {
     encoder: Encoder,
     config: Arc<TrackConfig>,
     planes: Planes,
-    place: Option<Place>,
+    position: Option<Position>,
     /// Deviation of the last frame's timestamp from the sample count.
-    off: i64,
+    offset: i64,
     /// Decoded samples still to drop, because source timestamps overlapped.
     surplus: usize,
     /// Timestamp of the next output packet, at [`RATE`].
@@ -69,14 +68,14 @@ struct Chain {
 
 /// The decoder's position: a start time and the contiguous samples decoded since.
 #[derive(Clone, Copy)]
-struct Place {
+struct Position {
     /// At [`RATE`].
     from: i64,
     samples: i64,
     rate: u32,
 }
 
-impl Place {
+impl Position {
     fn next(self) -> i64 {
         self.from + self.samples * i64::from(RATE) / i64::from(self.rate.max(1))
     }
@@ -88,7 +87,7 @@ impl Converter {
     }
 
     /// Processes the source's next item.
-    pub(super) fn take(&mut self, item: Item) -> Result<(), BridgeError> {
+    pub(super) fn push(&mut self, item: Item) -> Result<(), BridgeError> {
         match item {
             Item::Group { group, .. } => {
                 let header = group.header();
@@ -138,8 +137,8 @@ impl Converter {
             encoder,
             config,
             planes: vec![Vec::new(); channels],
-            place: None,
-            off: 0,
+            position: None,
+            offset: 0,
             surplus: 0,
             out: 0,
         })
@@ -202,7 +201,7 @@ impl Converter {
         let (Some(chain), Some(next)) = (&self.chain, &self.next) else { return };
         let half = i64::try_from(chain.encoder.frame_samples() / 2).unwrap_or(0);
         let boundary = next.start.to_rate(ClockRate::OPUS).ticks();
-        if chain.place.is_some() && chain.out + half >= boundary {
+        if chain.position.is_some() && chain.out + half >= boundary {
             self.writer.end_group();
         }
     }
@@ -213,8 +212,8 @@ impl Chain {
     /// overlap, or restarts after a large jump.
     fn decode(&mut self, frame: &Frame) -> Result<(), BridgeError> {
         let pts = frame.pts.to_rate(ClockRate::OPUS).ticks();
-        let gap = self.place.map(|place| pts.saturating_sub(place.next()));
-        let before = std::mem::replace(&mut self.off, gap.unwrap_or(0));
+        let gap = self.position.map(|position| pts.saturating_sub(position.next()));
+        let before = std::mem::replace(&mut self.offset, gap.unwrap_or(0));
         let drifts = |gap: i64| {
             gap.abs_diff(before) <= DRIFT_STEP_SAMPLES
                 && (DRIFT_SAMPLES..=2 * SLACK_SAMPLES).contains(&gap.abs())
@@ -223,7 +222,7 @@ impl Chain {
         let decoded = self.planes.first().map_or(0, Vec::len);
         let begins = match gap {
             Some(gap) if gap.abs() <= SLACK_SAMPLES || drift.is_some() => false,
-            Some(gap) if gap.abs() <= MENDED_SAMPLES_MAX => {
+            Some(gap) if gap.abs() <= GAP_SAMPLES_MAX => {
                 if gap > 0 {
                     for plane in &mut self.planes {
                         plane.resize(plane.len() + usize::try_from(gap).unwrap_or(0), 0.0);
@@ -231,15 +230,17 @@ impl Chain {
                 } else {
                     self.surplus += usize::try_from(-gap).unwrap_or(0);
                 }
-                self.place = self.place.map(|place| Place { from: place.from + gap, ..place });
-                self.off = 0;
+                self.position = self
+                    .position
+                    .map(|position| Position { from: position.from + gap, ..position });
+                self.offset = 0;
                 false
             }
             _ => {
                 self.planes.iter_mut().for_each(Vec::clear);
                 self.decoder.restart();
                 self.surplus = 0;
-                self.place = None;
+                self.position = None;
                 true
             }
         };
@@ -251,11 +252,14 @@ impl Chain {
             // Output timestamps never decrease.
             self.out = start.max(self.out);
         }
-        let place = self.place.filter(|place| place.rate == rate);
-        let place = place.unwrap_or(Place { from: pts, samples: 0, rate });
+        let position = self.position.filter(|position| position.rate == rate);
+        let position = position.unwrap_or(Position { from: pts, samples: 0, rate });
         let stretched = drift.map_or(0, |drift| stretch(&mut self.planes, decoded, drift));
-        self.place =
-            Some(Place { from: place.from + stretched, samples: place.samples + samples, ..place });
+        self.position = Some(Position {
+            from: position.from + stretched,
+            samples: position.samples + samples,
+            ..position
+        });
         let dropped = self.surplus.min(self.planes.first().map_or(0, Vec::len));
         for plane in &mut self.planes {
             plane.drain(..dropped.min(plane.len()));
@@ -265,19 +269,19 @@ impl Chain {
     }
 }
 
-/// Stretches the samples from index `from` on by up to `wish` samples (negative shrinks). Returns
+/// Stretches the samples from index `from` on by up to `delta` samples (negative shrinks). Returns
 /// the change applied.
-fn stretch(planes: &mut Planes, from: usize, wish: i64) -> i64 {
+fn stretch(planes: &mut Planes, from: usize, delta: i64) -> i64 {
     let length = planes.first().map_or(0, Vec::len).saturating_sub(from);
-    let most = i64::try_from(length).unwrap_or(0) / STRETCH_PART;
-    let by = wish.clamp(-most, most);
+    let most = i64::try_from(length).unwrap_or(0) / STRETCH_DIVISOR;
+    let by = delta.clamp(-most, most);
     let Ok(wanted) = usize::try_from(i64::try_from(length).unwrap_or(0) + by) else { return 0 };
     for plane in planes {
         let old = plane.split_off(from.min(plane.len()));
         let step = old.len().saturating_sub(1) as f32 / wanted.saturating_sub(1).max(1) as f32;
         let at = |n: usize| {
-            let place = n as f32 * step;
-            let (left, rest) = (place as usize, place.fract());
+            let position = n as f32 * step;
+            let (left, rest) = (position as usize, position.fract());
             let sample = |n: usize| old.get(n).or(old.last()).copied().unwrap_or(0.0);
             sample(left) * (1.0 - rest) + sample(left + 1) * rest
         };
@@ -291,11 +295,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sound_is_stretched_by_a_hundredth_at_most_and_keeps_its_ends() {
+    fn stretching_is_limited_to_one_percent_and_keeps_the_endpoints() {
         let ramp: Vec<f32> = (0..1_000).map(|n| n as f32).collect();
-        for (wish, by) in [(500, 9), (-500, -9), (3, 3), (0, 0)] {
+        for (delta, by) in [(500, 9), (-500, -9), (3, 3), (0, 0)] {
             let mut planes = vec![ramp.clone(); 2];
-            assert_eq!(stretch(&mut planes, 100, wish), by);
+            assert_eq!(stretch(&mut planes, 100, delta), by);
             let plane = &planes[1];
             assert_eq!(plane.len() as i64, 1_000 + by);
             assert_eq!((plane[99], plane[100]), (99.0, 100.0));

@@ -22,6 +22,8 @@ use parking_lot::Mutex;
 pub use self::codecs::AudioTarget;
 use self::converter::Converter;
 pub use self::recode::aac_recoder;
+#[doc(hidden)]
+pub use crate::deprecated::audio::*;
 
 /// Number of groups before the newest at which a new bridge starts.
 const GROUPS_BACK: usize = 3;
@@ -61,24 +63,24 @@ pub struct AudioBridges {
 struct Shared {
     clock: Clock,
     options: AudioOptions,
-    made_here: MadeHere,
+    owned_tracks: OwnedTracks,
     running: Mutex<Running>,
     /// A bridge was refused because of `bridges_max` since the last one started.
     full: AtomicBool,
     /// A bridge was refused because its track could not be added, since the last one started.
-    no_room: AtomicBool,
+    track_refused: AtomicBool,
 }
 
 /// Returns the destination for a broadcast's transcoded tracks, or `None` if another node owns it.
 /// Only the owner transcodes, so that all nodes serve identical bytes.
-pub type MadeHere = Arc<dyn Fn(&Broadcast) -> Option<MadeTracks> + Send + Sync>;
+pub type OwnedTracks = Arc<dyn Fn(&Broadcast) -> Option<MadeTracks> + Send + Sync>;
 
 /// The running bridges.
 type Running = HashMap<(StreamName, AudioTarget), Arc<Lease>>;
 
 /// Tracks the demand for one bridge.
 struct Lease {
-    made: MadeTracks,
+    tracks: MadeTracks,
     listeners: AtomicUsize,
     /// Wall-clock time in microseconds.
     last_wanted: AtomicI64,
@@ -101,32 +103,34 @@ fn source(broadcast: &Broadcast) -> Option<Track> {
     broadcast.track(&TrackName::audio())
 }
 
-fn speaks(track: &Track, target: AudioTarget) -> bool {
+fn has_codec(track: &Track, target: AudioTarget) -> bool {
     track.config().is_some_and(|config| target.is(&config.codec))
 }
 
 impl AudioBridges {
     /// Creates a set with no running bridges.
     #[must_use]
-    pub fn new(clock: Clock, options: AudioOptions, made_here: MadeHere) -> Self {
+    pub fn new(clock: Clock, options: AudioOptions, owned_tracks: OwnedTracks) -> Self {
         let running = Mutex::default();
-        let (full, no_room) = Default::default();
-        Self { shared: Arc::new(Shared { clock, options, made_here, running, full, no_room }) }
+        let (full, track_refused) = Default::default();
+        Self {
+            shared: Arc::new(Shared { clock, options, owned_tracks, running, full, track_refused }),
+        }
     }
 
     /// Whether another node owns the stream and can supply transcoded audio, which owners do for
     /// the nodes that pull from them.
     #[must_use]
-    pub fn comes_from_elsewhere(&self, broadcast: &Broadcast) -> bool {
+    pub fn is_transcoded_remotely(&self, broadcast: &Broadcast) -> bool {
         let config = source(broadcast).and_then(|track| track.config());
-        (self.shared.made_here)(broadcast).is_none()
+        (self.shared.owned_tracks)(broadcast).is_none()
             && config.is_some_and(|config| AudioTarget::can_read(&config.codec))
     }
 
     /// Whether the published audio is already in `target`.
     #[must_use]
     pub fn is_source(&self, broadcast: &Broadcast, target: AudioTarget) -> bool {
-        source(broadcast).is_some_and(|track| speaks(&track, target))
+        source(broadcast).is_some_and(|track| has_codec(&track, target))
     }
 
     /// Keeps a running bridge alive for a player that uses the source but was offered `target`.
@@ -148,13 +152,13 @@ impl AudioBridges {
     /// `None` if no bridge is needed or none can be started.
     #[must_use]
     pub fn listen(&self, broadcast: &Broadcast, target: AudioTarget) -> Option<Listening> {
-        let made = (self.shared.made_here)(broadcast)?;
+        let tracks = (self.shared.owned_tracks)(broadcast)?;
         let key = (broadcast.name().clone(), target);
         let now = self.shared.clock.now().micros();
         let mut running = self.shared.running.lock();
         // A bridge from an earlier ownership of the stream is about to end, so ignore it. A current
         // one continues whatever codec a new publisher sends: its listeners know no other track.
-        if let Some(lease) = running.get(&key).filter(|lease| lease.made.is(&made)) {
+        if let Some(lease) = running.get(&key).filter(|lease| lease.tracks.is(&tracks)) {
             lease.last_wanted.store(now, Ordering::Relaxed);
             lease.listeners.fetch_add(1, Ordering::Relaxed);
             return Some(Listening { clock: self.shared.clock, lease: Arc::clone(lease) });
@@ -169,24 +173,24 @@ impl AudioBridges {
             // Log once: callers retry constantly.
             if !self.shared.full.swap(true, Ordering::Relaxed) {
                 tracing::warn!(stream = %broadcast.name(), limit = running.len(),
-                    "no audio bridge: `[limits] audio_bridges` is reached, and some viewers hear nothing");
+                    "no audio bridge: `[limits] audio_bridges` is reached, and some viewers get no audio");
             }
             return None;
         }
-        let writer = match made.open(&target.track_name()) {
+        let writer = match tracks.open(&target.track_name()) {
             Ok(writer) => writer,
             Err(error) => {
-                if !self.shared.no_room.swap(true, Ordering::Relaxed) {
-                    tracing::warn!(stream = %broadcast.name(), %error, "no audio bridge");
+                if !self.shared.track_refused.swap(true, Ordering::Relaxed) {
+                    tracing::warn!(stream = %broadcast.name(), %error, "no audio bridge: cannot add its track");
                 }
                 return None;
             }
         };
         let (listeners, last_wanted) = (AtomicUsize::new(1), AtomicI64::new(now));
-        let lease = Arc::new(Lease { made, listeners, last_wanted });
+        let lease = Arc::new(Lease { tracks, listeners, last_wanted });
         running.insert(key.clone(), Arc::clone(&lease));
         self.shared.full.store(false, Ordering::Relaxed);
-        self.shared.no_room.store(false, Ordering::Relaxed);
+        self.shared.track_refused.store(false, Ordering::Relaxed);
         let converter = Converter::new(target, writer, self.shared.options.clone());
         let shared = Arc::clone(&self.shared);
         tokio::spawn(run(shared, key, broadcast.clone(), source, converter, Arc::clone(&lease)));
@@ -202,15 +206,15 @@ impl AudioBridges {
         timeout: Duration,
     ) -> Option<(Track, Option<Listening>)> {
         let source = source(broadcast)?;
-        if speaks(&source, target) {
+        if has_codec(&source, target) {
             return Some((source, None));
         }
         let listening = self.listen(broadcast, target);
-        if listening.is_none() && !self.comes_from_elsewhere(broadcast) {
+        if listening.is_none() && !self.is_transcoded_remotely(broadcast) {
             return None;
         }
         let begun = async {
-            let track = appears(broadcast, &target.track_name()).await?;
+            let track = wait_for_track(broadcast, &target.track_name()).await?;
             track.ready().await.then_some(track)
         };
         let track = tokio::time::timeout(timeout, begun).await.ok()??;
@@ -219,7 +223,7 @@ impl AudioBridges {
 }
 
 /// Waits for the track `name`; `None` if the broadcast ends first.
-async fn appears(broadcast: &Broadcast, name: &TrackName) -> Option<Track> {
+async fn wait_for_track(broadcast: &Broadcast, name: &TrackName) -> Option<Track> {
     let mut changes = broadcast.watch();
     loop {
         if let Some(track) = broadcast.track(name) {
@@ -240,33 +244,33 @@ async fn run(
     mut converter: Converter,
     lease: Arc<Lease>,
 ) {
-    let place = Place::take(shared, key, broadcast, lease);
-    drive(&place, &source, &mut converter).await;
+    let registration = Registration::new(shared, key, broadcast, lease);
+    drive(&registration, &source, &mut converter).await;
 }
 
 /// A bridge's entry in [`Running`]. Removed on drop, including on panic.
-struct Place {
+struct Registration {
     shared: Arc<Shared>,
     key: (StreamName, AudioTarget),
     broadcast: Broadcast,
     lease: Arc<Lease>,
 }
 
-impl Place {
-    fn take(
+impl Registration {
+    fn new(
         shared: Arc<Shared>,
         key: (StreamName, AudioTarget),
         broadcast: Broadcast,
         lease: Arc<Lease>,
     ) -> Self {
         metrics::gauge!("headwater_audio_bridges").increment(1.0);
-        tracing::info!(stream = %key.0, codec = key.1.as_str(), "audio bridge begins");
+        tracing::info!(stream = %key.0, codec = key.1.as_str(), "audio bridge started");
         Self { shared, key, broadcast, lease }
     }
 
     /// Unregisters the bridge if it has been idle for `linger`. Also returns true if it was already
     /// unregistered.
-    fn let_go_if_idle(&self) -> bool {
+    fn unregister_if_idle(&self) -> bool {
         let mut running = self.shared.running.lock();
         if !running.get(&self.key).is_some_and(|current| Arc::ptr_eq(current, &self.lease)) {
             return true;
@@ -278,31 +282,31 @@ impl Place {
         if self.lease.listeners.load(Ordering::Relaxed) > 0 || idle <= linger {
             return false;
         }
-        self.let_go(&mut running);
+        self.unregister(&mut running);
         true
     }
 
     /// Closes the track under the lock that `listen` opens it with, and only once: a later bridge
     /// may own the name by now.
-    fn let_go(&self, running: &mut Running) {
+    fn unregister(&self, running: &mut Running) {
         if running.get(&self.key).is_some_and(|current| Arc::ptr_eq(current, &self.lease)) {
             running.remove(&self.key);
-            self.lease.made.close(&self.key.1.track_name());
+            self.lease.tracks.close(&self.key.1.track_name());
         }
     }
 }
 
-impl Drop for Place {
+impl Drop for Registration {
     fn drop(&mut self) {
-        self.let_go(&mut self.shared.running.lock());
+        self.unregister(&mut self.shared.running.lock());
         metrics::gauge!("headwater_audio_bridges").decrement(1.0);
-        tracing::info!(stream = %self.key.0, codec = self.key.1.as_str(), "audio bridge ends");
+        tracing::info!(stream = %self.key.0, codec = self.key.1.as_str(), "audio bridge stopped");
     }
 }
 
 /// Starts far enough back for a player to begin, skipping groups that the writer does not need. A
 /// longer backlog would delay the live edge.
-fn beginning(source: &Track, writer: &MadeWriter) -> Start {
+fn start_position(source: &Track, writer: &MadeWriter) -> Start {
     let window = source.window();
     let Some(newest) = window.last() else { return Start::Oldest };
     let recent = window.iter().skip(window.len().saturating_sub(1 + GROUPS_BACK));
@@ -310,12 +314,12 @@ fn beginning(source: &Track, writer: &MadeWriter) -> Start {
     Start::At(first.map_or(newest.seq().next(), |header| header.seq), 0)
 }
 
-async fn drive(place: &Place, source: &Track, converter: &mut Converter) {
-    let mut cursor = source.read(beginning(source, converter.writer()));
-    let mut watch = place.broadcast.watch();
+async fn drive(registration: &Registration, source: &Track, converter: &mut Converter) {
+    let mut cursor = source.read(start_position(source, converter.writer()));
+    let mut watch = registration.broadcast.watch();
     let label = || {
         let labels = Labels::clone(&source.labels());
-        place.broadcast.label_track(&place.key.1.track_name(), labels);
+        registration.broadcast.label_track(&registration.key.1.track_name(), labels);
     };
     label();
     loop {
@@ -323,7 +327,7 @@ async fn drive(place: &Place, source: &Track, converter: &mut Converter) {
             item = cursor.next() => item,
             // A broadcast can end without its source track changing.
             changed = watch.changed() => {
-                if !changed || place.broadcast.state() == BroadcastState::Ended { return }
+                if !changed || registration.broadcast.state() == BroadcastState::Ended { return }
                 label();
                 continue
 
@@ -336,11 +340,11 @@ async fn drive(place: &Place, source: &Track, converter: &mut Converter) {
         if matches!(item, Item::End) || converter.writer().is_over() {
             return;
         }
-        if let Err(error) = converter.take(item) {
+        if let Err(error) = converter.push(item) {
             metrics::counter!("headwater_audio_bridge_errors_total").increment(1);
-            tracing::debug!(stream = %place.key.0, %error, "the bridge lost some audio");
+            tracing::debug!(stream = %registration.key.0, %error, "the audio bridge dropped some audio");
         }
-        if boundary && place.let_go_if_idle() {
+        if boundary && registration.unregister_if_idle() {
             return;
         }
         // Yield while working through a backlog.
@@ -350,13 +354,13 @@ async fn drive(place: &Place, source: &Track, converter: &mut Converter) {
 
 /// Resumes the previous owner's transcodes when a stream moves to this node, for their existing
 /// listeners. Unused bridges end by themselves.
-pub async fn go_on(streams: Streams, bridges: AudioBridges) {
+pub async fn resume_bridges(streams: Streams, bridges: AudioBridges) {
     let mut changes = streams.watch();
     while changes.changed().await.is_ok() {
-        for (broadcast, made, name) in streams.left_to_make() {
+        for (broadcast, tracks, name) in streams.left_to_make() {
             let target = AudioTarget::ALL.into_iter().find(|target| target.track_name() == name);
             if target.and_then(|target| bridges.listen(&broadcast, target)).is_none() {
-                made.close(&name);
+                tracks.close(&name);
             }
         }
     }

@@ -69,15 +69,15 @@ impl Recoder for AacRecoder {
             let ticks = samples * u64::from(RATE) / u64::from(rate.max(1));
             start.saturating_add_unsigned(ticks)
         });
-        let mut made = Vec::new();
+        let mut packets = Vec::new();
         let size = self.encoder.frame_samples();
         while self.planes.first().is_some_and(|plane| plane.len() >= size) {
             let block: Planes =
                 self.planes.iter_mut().map(|plane| plane.drain(..size).collect()).collect();
             let time = MediaTime::new(self.out, ClockRate::OPUS);
             self.out += i64::try_from(size).unwrap_or(0);
-            made.extend(self.encoder.encode(&block)?.map(|packet| (time, packet.into())));
+            packets.extend(self.encoder.encode(&block)?.map(|packet| (time, packet.into())));
         }
-        Ok(made)
+        Ok(packets)
     }
 }

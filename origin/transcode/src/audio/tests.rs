@@ -2,11 +2,10 @@ use std::f32::consts::TAU;
 
 use bytes::Bytes;
 use headwater_live::ownership::Pulse;
-use headwater_media::GroupHeader;
 use headwater_media::limits::BusLimits;
 use headwater_media::{
-    ClockRate, ConfigVersion, DiscontinuitySeq, Epoch, Frame, GroupSeq, MediaDuration, MediaKind,
-    MediaTime, PartPlan, TrackConfig, TrackWriter, WallTime,
+    ClockRate, ConfigVersion, DiscontinuitySeq, Epoch, Frame, GroupHeader, GroupSeq, MediaDuration,
+    MediaKind, MediaTime, PartPlan, TrackConfig, TrackWriter, WallTime,
 };
 
 use super::codecs::{Decoder, Encoder, RATE};
@@ -44,8 +43,8 @@ fn source(codec: AudioTarget, seconds: usize) -> Source {
     let writer = broadcast.add_track(TrackName::audio(), MediaKind::Audio).unwrap();
     let mut encoder = Encoder::new(codec, 2, 128_000).unwrap();
     let size = encoder.frame_samples();
-    let sound = click_track(seconds * RATE as usize);
-    let packets = sound
+    let clicks = click_track(seconds * RATE as usize);
+    let packets = clicks
         .chunks_exact(size)
         .filter_map(|block| encoder.encode(&[block.to_vec(), block.to_vec()]).unwrap())
         .collect();
@@ -130,11 +129,11 @@ fn decode(track: &Track) -> (i64, Vec<f32>) {
 }
 
 /// Marks the source's broadcast as published on this node.
-fn published(source: &Source) -> MadeHere {
+fn published(source: &Source) -> OwnedTracks {
     let clock = (Clock::start(), Arc::new(Pulse::new(Duration::from_secs(1))));
-    let made = MadeTracks::new(source.broadcast.clone(), clock, Vec::new());
-    made.begin(Epoch(1));
-    Arc::new(move |_| Some(made.clone()))
+    let output = MadeTracks::new(source.broadcast.clone(), clock, Vec::new());
+    output.begin(Epoch(1));
+    Arc::new(move |_| Some(output.clone()))
 }
 
 async fn bridged(source: &Source, target: AudioTarget) -> (Track, Option<Listening>) {
@@ -153,19 +152,19 @@ async fn bridged(source: &Source, target: AudioTarget) -> (Track, Option<Listeni
 }
 
 #[tokio::test]
-async fn the_sound_stays_within_five_milliseconds_of_where_it_was() {
+async fn transcoding_shifts_audio_by_at_most_five_milliseconds() {
     for (from, to) in [(AudioTarget::Aac, AudioTarget::Opus), (AudioTarget::Opus, AudioTarget::Aac)]
     {
         let mut source = source(from, 6);
         source.write(0..0);
         let (track, _listening) = bridged(&source, to).await;
         let (first, samples) = decode(&track);
-        let heard = first + onset(&samples).unwrap() as i64;
+        let actual = first + onset(&samples).unwrap() as i64;
         let wanted = BASE + 12_000;
         assert!(
-            (heard - wanted).abs() <= 240,
+            (actual - wanted).abs() <= 240,
             "{from:?} to {to:?}: {} samples off",
-            heard - wanted
+            actual - wanted
         );
     }
 }
@@ -176,34 +175,34 @@ async fn the_bridge_cuts_its_groups_where_the_source_did_under_the_same_numbers(
     source.write(0..0);
     let (track, _listening) = bridged(&source, AudioTarget::Aac).await;
     let from = source.broadcast.track(&TrackName::audio()).unwrap().window();
-    let made = track.window();
-    assert_eq!(made.len(), from.len());
-    for (made, from) in made.iter().zip(from.iter()) {
-        assert_eq!(made.seq(), from.seq());
-        let apart = made.header().start.since(from.header().start).micros();
+    let output = track.window();
+    assert_eq!(output.len(), from.len());
+    for (output, from) in output.iter().zip(from.iter()) {
+        assert_eq!(output.seq(), from.seq());
+        let apart = output.header().start.since(from.header().start).micros();
         assert!(apart.abs() <= 22_000, "{apart} µs apart");
-        let wall = made.header().wall.micros_since(from.header().wall);
+        let wall = output.header().wall.micros_since(from.header().wall);
         assert!((wall - apart).abs() <= 1);
-        assert_eq!(made.header().target_duration_s, Some(2));
-        assert_eq!(made.header().config.version, ConfigVersion(3));
+        assert_eq!(output.header().target_duration_s, Some(2));
+        assert_eq!(output.header().config.version, ConfigVersion(3));
     }
 }
 
 #[tokio::test]
-async fn lost_packets_become_silence_and_what_follows_stays_in_place() {
+async fn lost_packets_become_silence_and_later_audio_stays_in_sync() {
     let mut source = source(AudioTarget::Opus, 6);
     // Lose 600 ms, including the first burst.
     source.write(5..35);
     let (track, _listening) = bridged(&source, AudioTarget::Aac).await;
     let (first, samples) = decode(&track);
     let second = (BASE + 48_000 - first) as usize;
-    let heard = second + onset(&samples[second..]).unwrap();
+    let actual = second + onset(&samples[second..]).unwrap();
     let wanted = second + 12_000;
-    assert!(heard.abs_diff(wanted) <= 240, "{heard} for {wanted}");
+    assert!(actual.abs_diff(wanted) <= 240, "{actual} for {wanted}");
 }
 
 #[tokio::test]
-async fn no_group_that_is_made_has_a_hole_of_the_source_in_it() {
+async fn no_output_group_spans_a_source_discontinuity() {
     for lost in [35, 150] {
         let mut source = source(AudioTarget::Opus, 6);
         source.begin_group(0, 0);
@@ -212,10 +211,10 @@ async fn no_group_that_is_made_has_a_hole_of_the_source_in_it() {
         source.begin_group(1, 25 + lost);
         (25 + lost..75 + lost).for_each(|packet| source.append(packet));
         let (track, _listening) = bridged(&source, AudioTarget::Aac).await;
-        let made = track.window();
-        let of = made.iter().map(|group| group.header().discontinuity.0).collect::<Vec<_>>();
+        let output = track.window();
+        let of = output.iter().map(|group| group.header().discontinuity.0).collect::<Vec<_>>();
         assert_eq!(of, [0, 1], "{lost}");
-        let length = made[0].end().since(made[0].header().start).micros();
+        let length = output[0].end().since(output[0].header().start).micros();
         assert!((400_000..=520_000).contains(&length), "{lost}: {length}");
     }
 }
@@ -233,7 +232,7 @@ async fn garbage_packets_do_not_stop_the_bridge() {
 }
 
 #[tokio::test]
-async fn no_bridge_is_made_where_none_is_needed() {
+async fn no_bridge_starts_for_the_source_codec() {
     let mut source = source(AudioTarget::Opus, 1);
     source.write(0..0);
     let bridges = AudioBridges::new(Clock::start(), AudioOptions::default(), published(&source));
@@ -273,23 +272,23 @@ async fn a_bridge_ends_after_its_last_listener_and_can_begin_again() {
 }
 
 #[tokio::test]
-async fn what_another_node_publishes_is_not_transcoded_here_but_taken_from_there() {
+async fn only_the_owner_transcodes() {
     let mut opus = source(AudioTarget::Opus, 1);
     opus.write(0..0);
     let here = AudioBridges::new(Clock::start(), AudioOptions::default(), Arc::new(|_| None));
     let (broadcast, target) = (opus.broadcast.clone(), AudioTarget::Aac);
     assert!(here.listen(&broadcast, target).is_none());
-    assert!(here.comes_from_elsewhere(&broadcast));
-    assert!(broadcast.track(&target.track_name()).is_none(), "nothing was begun");
+    assert!(here.is_transcoded_remotely(&broadcast));
+    assert!(broadcast.track(&target.track_name()).is_none(), "no bridge was started");
     // A second set of bridges stands in for the owner and the link from it.
     let owner = AudioBridges::new(Clock::start(), AudioOptions::default(), published(&opus));
     let waiting = here.track(&broadcast, target, Duration::from_secs(5));
-    let (found, _made) = tokio::join!(waiting, async { owner.listen(&broadcast, target) });
+    let (found, _listening) = tokio::join!(waiting, async { owner.listen(&broadcast, target) });
     assert_eq!(*found.unwrap().0.name(), target.track_name());
 }
 
 #[tokio::test]
-async fn a_clock_that_drifts_makes_no_gap_and_the_sound_stays_in_place() {
+async fn clock_drift_causes_no_gap_and_audio_stays_in_sync() {
     let mut source = source(AudioTarget::Opus, 12);
     // 24 ms in total, which a real clock drifts in a few minutes.
     source.drift = 2_000;
@@ -304,8 +303,8 @@ async fn a_clock_that_drifts_makes_no_gap_and_the_sound_stays_in_place() {
     let (track, _listening) = bridged(&source, AudioTarget::Aac).await;
     let (_, samples) = decode(&track);
     let half = RATE as usize / 2;
-    let heard = &samples[half..samples.len() - half];
-    let quietest = heard.chunks(96).map(|part| part.iter().fold(0.0_f32, |a, b| a.max(b.abs())));
+    let actual = &samples[half..samples.len() - half];
+    let quietest = actual.chunks(96).map(|part| part.iter().fold(0.0_f32, |a, b| a.max(b.abs())));
     let quietest = quietest.fold(f32::MAX, f32::min);
     assert!(quietest > 0.5, "it falls to {quietest}");
     let last = source.at(source.packets.len() - 1);

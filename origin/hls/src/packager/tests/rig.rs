@@ -50,6 +50,7 @@ impl Reader {
     pub(crate) fn drain(&mut self) -> Snapshot {
         while let Some(item) = self.cursor.try_next() {
             let mut over = false;
+            self.window.observe(&item);
             self.cutter.push(&item, |cut| {
                 over |= matches!(cut, crate::packager::parts::Cut::TrackEnd);
                 self.window.push(cut);

@@ -5,7 +5,7 @@ use std::time::Instant;
 use super::*;
 
 #[tokio::test]
-async fn who_waits_for_a_codec_that_hls_cannot_carry_is_told_at_once() {
+async fn a_switch_to_an_unsupported_codec_fails_waiting_requests() {
     let (server, rig) = running().await;
     let waiting = server.begin("/hls/a/-/video/index.m3u8?_HLS_msn=3&_HLS_part=2").await;
     rig.republish(vp8()).group_of_seconds(2);
@@ -15,7 +15,7 @@ async fn who_waits_for_a_codec_that_hls_cannot_carry_is_told_at_once() {
 }
 
 #[tokio::test]
-async fn a_node_that_shuts_down_sends_all_who_wait_elsewhere_and_lets_nobody_wait() {
+async fn shutdown_fails_current_and_new_waits_with_503() {
     let (server, mut rig) = running().await;
     let next = "/hls/a/-/video/index.m3u8?_HLS_msn=3&_HLS_part=2";
     let waiting = [server.begin(next).await, server.begin("/hls/a/-/video/3.2.m4s").await];
@@ -26,14 +26,14 @@ async fn a_node_that_shuts_down_sends_all_who_wait_elsewhere_and_lets_nobody_wai
         assert_eq!(answer.header(RETRY_AFTER), "1");
     }
     assert_eq!(server.get(next).await.status, 503);
-    assert_eq!(server.get("/hls/a/-/video/3.1.m4s").await.status, 200, "what is here is given");
+    assert_eq!(server.get("/hls/a/-/video/3.1.m4s").await.status, 200, "existing media is served");
     rig.group_of_seconds(2);
     server.settle().await;
     assert_eq!(server.get(next).await.status, 200);
 }
 
 #[tokio::test]
-async fn the_end_of_the_broadcast_answers_all_who_wait_and_is_seen_for_a_while() {
+async fn an_ended_broadcast_answers_waiting_requests_and_lingers() {
     let (server, mut rig) = running().await;
     let waiting = server.begin("/hls/a/-/video/index.m3u8?_HLS_msn=4&_HLS_part=0").await;
     let part = server.begin("/hls/a/-/video/3.2.m4s").await;
@@ -52,7 +52,9 @@ async fn the_end_of_the_broadcast_answers_all_who_wait_and_is_seen_for_a_while()
     };
     // A player at the start of the playlist must be able to play to its end.
     let ended = Instant::now();
-    tokio::time::timeout(Duration::from_secs(60), gone).await.expect("it goes after the linger");
+    tokio::time::timeout(Duration::from_secs(60), gone)
+        .await
+        .expect("removed after the linger time");
     assert!(ended.elapsed() >= Duration::from_secs(4), "{:?}", ended.elapsed());
     assert_eq!(server.get("/hls/a/-/video/3.m4s").await.slug(), "stream-not-found");
 }
@@ -84,14 +86,14 @@ async fn a_player_that_starts_when_the_stream_has_ended_or_is_about_to_gets_its_
 }
 
 #[tokio::test]
-async fn a_track_that_comes_back_goes_on_in_the_same_rendition() {
+async fn a_returning_track_continues_its_rendition() {
     let server = Server::new();
     let mut audio = Rig::on(&server.broadcast, "audio-aac", aac());
     audio.group_of_seconds(2);
     audio.finish();
     server.settle().await;
     let text = server.get("/hls/a/-/audio-aac/index.m3u8").await.text().to_owned();
-    assert!(!text.contains("ENDLIST"), "the broadcast goes on: {text}");
+    assert!(!text.contains("ENDLIST"), "the broadcast continues: {text}");
     server.broadcast.remove_track(&headwater_media::TrackName::parse("audio-aac").unwrap());
     let mut again = Rig::on(&server.broadcast, "audio-aac", aac());
     again.skip_groups(3);
@@ -104,7 +106,7 @@ async fn a_track_that_comes_back_goes_on_in_the_same_rendition() {
 }
 
 #[tokio::test]
-async fn a_rendition_that_the_publisher_no_longer_brings_is_not_offered_any_more() {
+async fn the_rendition_of_a_removed_track_is_unlisted() {
     let (server, mut video) = running().await;
     let mut audio = Rig::on(&server.broadcast, "audio", aac());
     for _ in 0..3 {
@@ -129,7 +131,9 @@ async fn a_rendition_that_the_publisher_no_longer_brings_is_not_offered_any_more
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(10), gone).await.expect("it goes after the linger");
+    tokio::time::timeout(Duration::from_secs(10), gone)
+        .await
+        .expect("removed after the linger time");
     // The next publisher sends the track again.
     let mut again = Rig::on(&server.broadcast, "audio", aac());
     again.skip_groups(4);
@@ -140,7 +144,7 @@ async fn a_rendition_that_the_publisher_no_longer_brings_is_not_offered_any_more
 }
 
 #[tokio::test]
-async fn sound_that_stops_while_the_pictures_go_on_is_not_offered_until_it_comes_again() {
+async fn stalled_audio_is_unlisted_until_it_resumes() {
     let (server, mut video) = running().await;
     let mut audio = Rig::on(&server.broadcast, "audio", aac());
     for _ in 0..3 {
@@ -164,7 +168,7 @@ async fn sound_that_stops_while_the_pictures_go_on_is_not_offered_until_it_comes
 }
 
 #[tokio::test]
-async fn who_waits_for_sound_that_stops_is_told_so() {
+async fn requests_waiting_for_stalled_audio_get_404() {
     let (server, mut video) = running().await;
     let mut audio = Rig::on(&server.broadcast, "audio", aac());
     (0..3).for_each(|_| audio.group_of_seconds(2));
@@ -180,7 +184,7 @@ async fn who_waits_for_sound_that_stops_is_told_so() {
 }
 
 #[tokio::test]
-async fn pictures_that_stop_while_the_sound_goes_on_are_not_offered_until_they_come_again() {
+async fn stalled_video_is_unlisted_until_it_resumes() {
     let (server, mut video) = running().await;
     let mut audio = Rig::on(&server.broadcast, "audio", aac());
     for _ in 0..7 {
@@ -203,7 +207,7 @@ async fn pictures_that_stop_while_the_sound_goes_on_are_not_offered_until_they_c
 }
 
 #[tokio::test]
-async fn sound_that_comes_after_the_pictures_of_a_publisher_who_was_away_stays_offered() {
+async fn audio_stays_listed_when_video_resumes_first_after_a_reconnect() {
     let (server, mut video) = running().await;
     let mut audio = Rig::on(&server.broadcast, "audio", aac());
     for _ in 0..3 {
@@ -216,7 +220,7 @@ async fn sound_that_comes_after_the_pictures_of_a_publisher_who_was_away_stays_o
 }
 
 #[tokio::test]
-async fn sound_that_had_stopped_long_before_a_node_took_the_stream_is_not_offered() {
+async fn audio_that_stalled_before_the_stream_was_pulled_is_unlisted() {
     let server = Server::new();
     let mut audio = Rig::on(&server.broadcast, "audio", aac());
     audio.group_of_seconds(2);
@@ -229,7 +233,7 @@ async fn sound_that_had_stopped_long_before_a_node_took_the_stream_is_not_offere
 }
 
 /// A server whose stream has ended.
-async fn over(options: HlsOptions, demand: Arc<dyn Demand>) -> Server {
+async fn ended_server(options: HlsOptions, demand: Arc<dyn Demand>) -> Server {
     let server = Server::with(options, demand);
     let mut rig = server.video();
     rig.group_of_seconds(2);
@@ -240,8 +244,8 @@ async fn over(options: HlsOptions, demand: Arc<dyn Demand>) -> Server {
 }
 
 #[tokio::test]
-async fn media_of_a_stream_that_is_over_stays_for_a_while_though_the_next_one_has_begun() {
-    let server = over(HlsOptions::default(), Arc::new(NoDemand)).await;
+async fn media_of_the_previous_broadcast_lingers_after_the_next_starts() {
+    let server = ended_server(HlsOptions::default(), Arc::new(NoDemand)).await;
     let media = ["0.m4s", "0.1.m4s", "init-0.mp4"].map(|file| format!("/hls/a/-/video/{file}"));
     let mut last = None;
     // A broadcast without media does not displace the previous one.
@@ -264,22 +268,24 @@ async fn media_of_a_stream_that_is_over_stays_for_a_while_though_the_next_one_ha
     }
     let segment = |n: u32| format!("/hls/a/-/video/{n}.m4s");
     assert_eq!(server.get(&segment(2)).await.status, 200);
-    assert_eq!(server.get(&segment(1)).await.status, 200, "the one before the last");
+    assert_eq!(server.get(&segment(1)).await.status, 200, "from the previous broadcast");
     let gone = async {
         while server.get(&segment(1)).await.status == 200 {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(10), gone).await.expect("it goes after the linger");
+    tokio::time::timeout(Duration::from_secs(10), gone)
+        .await
+        .expect("removed after the linger time");
 }
 
 #[tokio::test]
-async fn a_segment_that_broke_off_with_the_last_broadcast_is_given_whole_by_the_next() {
+async fn a_truncated_segment_is_served_complete_from_the_next_broadcast() {
     let server = Server::with(HlsOptions::default(), Arc::new(NoDemand));
-    let mut torn = server.video();
-    torn.group_of_seconds(2);
-    torn.group_of_seconds(2);
-    torn.abort_group();
+    let mut truncated = server.video();
+    truncated.group_of_seconds(2);
+    truncated.group_of_seconds(2);
+    truncated.abort_group();
     server.broadcast.set_state(BroadcastState::Ended);
     server.settle().await;
     let next = broadcast();
@@ -291,22 +297,22 @@ async fn a_segment_that_broke_off_with_the_last_broadcast_is_given_whole_by_the_
     whole.end_group();
     server.settle().await;
     assert_eq!(segment().await, 200);
-    assert_eq!(server.get("/hls/a/-/video/0.m4s").await.status, 200, "what only the last had");
+    assert_eq!(server.get("/hls/a/-/video/0.m4s").await.status, 200, "from the previous broadcast");
 }
 
 #[tokio::test]
-async fn nobody_begins_with_a_stream_that_is_over_when_the_next_one_is_on_its_way() {
-    let bridge = Arc::new(Bridge::default());
+async fn new_players_wait_for_a_pending_broadcast_instead_of_an_ended_one() {
+    let bridge = Arc::new(FakeDemand::default());
     let short = HlsOptions { ready_timeout: Duration::from_millis(50), ..HlsOptions::default() };
     let demand = || Arc::clone(&bridge) as Arc<dyn Demand>;
     for (demand, status) in [(demand(), 503), (Arc::new(NoDemand), 200)] {
-        let server = over(short, demand).await;
+        let server = ended_server(short, demand).await;
         assert_eq!(server.get("/hls/a/index.m3u8").await.status, status);
         let playlist = server.get("/hls/a/-/video/index.m3u8").await;
-        assert_eq!(playlist.status, 200, "who watches it sees its end");
+        assert_eq!(playlist.status, 200, "existing viewers see the end");
     }
     let options = HlsOptions { audio: AudioChoice::Aac, ..HlsOptions::default() };
-    let server = over(options, demand()).await;
+    let server = ended_server(options, demand()).await;
     let waiting = server.begin("/hls/a/index.m3u8").await;
     assert!(!waiting.is_finished());
     let next = broadcast();

@@ -12,40 +12,35 @@ const STATUSES: [u16; 11] = [200, 204, 206, 304, 400, 401, 403, 404, 405, 416, 5
 
 /// The counters of all routes.
 #[derive(Default)]
-pub(super) struct Meter([OfRoute; Route::COUNT]);
+pub(super) struct Counters([RouteCounters; Route::COUNT]);
 
 #[derive(Default)]
-struct OfRoute {
+struct RouteCounters {
     /// In the order of [`STATUSES`].
-    answers: [OnceLock<Counter>; STATUSES.len()],
+    responses: [OnceLock<Counter>; STATUSES.len()],
     bytes: OnceLock<Counter>,
 }
 
-impl Meter {
+impl Counters {
     /// Counts a response with a body of `bytes`.
     pub(super) fn count(&self, route: Route, status: StatusCode, bytes: u64) {
         self.count_many(route, status, bytes, 1);
     }
 
-    /// Counts a response that was sent to `many` clients.
-    pub(super) fn count_many(&self, route: Route, status: StatusCode, bytes: u64, many: u64) {
-        let Some(of) = self.0.get(route as usize) else { return };
+    /// Counts a response that was sent to `clients` clients.
+    pub(super) fn count_many(&self, route: Route, status: StatusCode, bytes: u64, clients: u64) {
+        let Some(counters) = self.0.get(route as usize) else { return };
         let known = STATUSES.iter().position(|known| *known == status.as_u16());
-        match known.and_then(|at| of.answers.get(at)) {
-            Some(counter) => counter.get_or_init(|| answers(route, status)).increment(many),
-            None => answers(route, status).increment(many),
+        match known.and_then(|at| counters.responses.get(at)) {
+            Some(counter) => counter.get_or_init(|| responses(route, status)).increment(clients),
+            None => responses(route, status).increment(clients),
         }
-        self.count_more(route, bytes.saturating_mul(many));
-    }
-
-    pub(super) fn count_more(&self, route: Route, bytes: u64) {
-        let Some(of) = self.0.get(route as usize) else { return };
         let sent = || metrics::counter!("headwater_hls_sent_bytes_total", "route" => route.name());
-        of.bytes.get_or_init(sent).increment(bytes);
+        counters.bytes.get_or_init(sent).increment(bytes.saturating_mul(clients));
     }
 }
 
-fn answers(route: Route, status: StatusCode) -> Counter {
+fn responses(route: Route, status: StatusCode) -> Counter {
     let status = status.as_u16().to_string();
     metrics::counter!("headwater_hls_requests_total", "route" => route.name(), "status" => status)
 }

@@ -10,28 +10,28 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use dashmap::{DashMap, Entry};
 use http::StatusCode;
-use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::audience;
-use super::meter::Meter;
+use super::counters::Counters;
+use super::http1::whole;
 use super::path::Route;
-use super::renditions::goes_on;
+use super::readiness::is_active;
 use super::reply::{self, Reply};
-use super::wait::{LOOK_AGAIN, Waiting};
+use super::seat::Seat;
+use super::wait::{RECHECK_INTERVAL, WaitSlots};
 use crate::packager::snapshot::{Find, Reload, Snapshot};
 use crate::packager::{Encoding, Flavour, Rendition, StreamRenditions, Version};
-use crate::service::Seat;
-use crate::service::http1::whole;
 
 /// Maximum time a batch runs without yielding. Yielding lets follow-up requests in, which would
 /// double the latency of the last responses. Far below the delay that SRT and RTMP ingest tolerate.
-const HOLD: Duration = Duration::from_millis(20);
+const YIELD_AFTER: Duration = Duration::from_millis(20);
 /// Responses between two clock reads.
-const ANSWERS_A_LOOK: usize = 32;
+const CLOCK_READ_INTERVAL: usize = 32;
 /// Queue growth after which departed waiters are pruned.
-const PRUNE: usize = 1_024;
+const PRUNE_GROWTH: usize = 1_024;
 
 /// What a request waits for.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -49,13 +49,13 @@ struct Waiter {
 }
 
 impl Waiter {
-    fn is_there(&self) -> bool {
+    fn is_pending(&self) -> bool {
         self.seat.upgrade().is_some_and(|seat| seat.waits(self.ticket))
     }
 }
 
 /// The requests that wait for one rendition.
-struct Crowd {
+struct WaitQueue {
     stream: Arc<StreamRenditions>,
     rendition: Arc<Rendition>,
     waiters: Vec<Waiter>,
@@ -64,20 +64,20 @@ struct Crowd {
 }
 
 /// All wait queues of a node. `[limits] hls_waiting` limits their total length.
-pub(super) struct Crowds {
+pub(super) struct WaitQueues {
     /// Keyed by the rendition's address, which is not reused while the queue holds its `Arc`.
-    crowds: Mutex<HashMap<usize, Crowd>>,
-    waiting: Arc<Waiting>,
-    meter: Arc<Meter>,
+    queues: DashMap<usize, WaitQueue>,
+    waiting: Arc<WaitSlots>,
+    counters: Arc<Counters>,
 }
 
-impl Crowds {
-    pub(super) fn new(waiting: Arc<Waiting>, meter: Arc<Meter>) -> Arc<Self> {
-        Arc::new(Self { crowds: Mutex::default(), waiting, meter })
+impl WaitQueues {
+    pub(super) fn new(waiting: Arc<WaitSlots>, counters: Arc<Counters>) -> Arc<Self> {
+        Arc::new(Self { queues: DashMap::new(), waiting, counters })
     }
 
     /// Queues a request. Returns false if there is nothing to wait for or no free slot.
-    pub(super) fn join(
+    pub(super) fn enqueue(
         self: &Arc<Self>,
         stream: &Arc<StreamRenditions>,
         rendition: &Arc<Rendition>,
@@ -85,62 +85,65 @@ impl Crowds {
         seat: &Arc<Seat>,
     ) -> bool {
         // Most requested parts exist already: check before taking the lock.
-        if !waits(rendition.version().snapshot(), want) {
+        if !must_wait(rendition.version().snapshot(), want) {
             return false;
         }
         let key = Arc::as_ptr(rendition).addr();
         // A version published after the check below cannot miss this waiter: the queue's task takes
         // the waiters under the same lock.
-        let mut crowds = self.crowds.lock();
-        let changes = (!crowds.contains_key(&key)).then(|| rendition.changes());
-        if self.waiting.is_closed() || !waits(rendition.version().snapshot(), want) {
+        let entry = self.queues.entry(key);
+        let changes = matches!(entry, Entry::Vacant(_)).then(|| rendition.changes());
+        if self.waiting.is_closed() || !must_wait(rendition.version().snapshot(), want) {
             return false;
         }
-        let Some(place) = self.waiting.enter() else { return false };
+        let Some(slot) = self.waiting.try_acquire() else { return false };
         if let Some(changes) = changes {
-            tokio::spawn(Arc::clone(self).attend(key, changes));
+            tokio::spawn(Arc::clone(self).run_queue(key, changes));
         }
-        let crowd = crowds.entry(key).or_insert_with(|| {
+        let mut queue = entry.or_insert_with(|| {
             let (stream, rendition) = (Arc::clone(stream), Arc::clone(rendition));
-            Crowd { stream, rendition, waiters: Vec::new(), pruned: 0 }
+            WaitQueue { stream, rendition, waiters: Vec::new(), pruned: 0 }
         });
-        let ticket = seat.take(Box::new(place));
-        crowd.waiters.push(Waiter { want, seat: Arc::downgrade(seat), ticket });
-        if crowd.waiters.len() > 2 * crowd.pruned + PRUNE {
-            crowd.waiters.retain(Waiter::is_there);
-            crowd.pruned = crowd.waiters.len();
+        let ticket = seat.take(Box::new(slot));
+        queue.waiters.push(Waiter { want, seat: Arc::downgrade(seat), ticket });
+        if queue.waiters.len() > 2 * queue.pruned + PRUNE_GROWTH {
+            queue.waiters.retain(Waiter::is_pending);
+            queue.pruned = queue.waiters.len();
         }
         true
     }
 
     /// Answers a queue on every new version, until the queue is empty.
-    async fn attend(self: Arc<Self>, key: usize, mut changes: watch::Receiver<u64>) {
+    async fn run_queue(self: Arc<Self>, key: usize, mut changes: watch::Receiver<u64>) {
         loop {
             // The channel cannot close: the queue holds the rendition, which holds the sender.
-            let _ = tokio::time::timeout(LOOK_AGAIN, changes.changed()).await;
-            let mut burst = {
-                let mut crowds = self.crowds.lock();
-                let Some(crowd) = crowds.get_mut(&key) else { return };
-                crowd.waiters.retain(|waiter| waiter.seat.strong_count() > 0);
-                if crowd.waiters.is_empty() {
-                    crowds.remove(&key);
-                    return;
-                }
-                crowd.pruned = crowd.waiters.len();
-                let waiters = std::mem::take(&mut crowd.waiters);
-                Burst::new(crowd, waiters)
-            };
-            burst.run(self.waiting.is_closed()).await;
-            burst.count(&self.meter);
-            if let Some(crowd) = self.crowds.lock().get_mut(&key) {
-                crowd.waiters.append(&mut burst.left);
+            let _ = tokio::time::timeout(RECHECK_INTERVAL, changes.changed()).await;
+            let Some(mut batch) = self.next_batch(key) else { return };
+            batch.run(self.waiting.is_closed()).await;
+            batch.count(&self.counters);
+            if let Some(mut queue) = self.queues.get_mut(&key) {
+                queue.waiters.append(&mut batch.still_waiting);
             }
         }
+    }
+
+    /// Takes a queue's waiters, or removes the queue if it has none.
+    fn next_batch(&self, key: usize) -> Option<Batch> {
+        let Entry::Occupied(mut entry) = self.queues.entry(key) else { return None };
+        let queue = entry.get_mut();
+        queue.waiters.retain(|waiter| waiter.seat.strong_count() > 0);
+        if queue.waiters.is_empty() {
+            entry.remove();
+            return None;
+        }
+        queue.pruned = queue.waiters.len();
+        let waiters = std::mem::take(&mut queue.waiters);
+        Some(Batch::new(queue, waiters))
     }
 }
 
 /// Whether a request for `want` must wait.
-fn waits(snapshot: &Snapshot, want: Want) -> bool {
+fn must_wait(snapshot: &Snapshot, want: Want) -> bool {
     if !snapshot.is_ready() || snapshot.unsupported.is_some() {
         return false;
     }
@@ -151,89 +154,90 @@ fn waits(snapshot: &Snapshot, want: Want) -> bool {
 }
 
 /// The outcome shared by all identical requests in a batch.
-enum Answer {
+enum Outcome {
     /// Keep waiting.
     Wait,
     /// Fall back to `HlsService::reply`.
-    Ordinary,
+    Fallback,
     /// A serialized response, its body length, and the number of clients it was sent to.
-    Whole { text: Bytes, body: u64, given: u64 },
+    Response { text: Bytes, body: u64, sent: u64 },
 }
 
 /// One version of a rendition, being sent to the requests that wait for it.
-struct Burst {
+struct Batch {
     stream: Arc<StreamRenditions>,
     rendition: Arc<Rendition>,
     version: Arc<Version>,
     waiters: Vec<Waiter>,
-    answers: Vec<Answer>,
+    outcomes: Vec<Outcome>,
     by_want: HashMap<Want, usize>,
     /// Requests that keep waiting.
-    left: Vec<Waiter>,
+    still_waiting: Vec<Waiter>,
 }
 
-impl Burst {
-    fn new(crowd: &Crowd, waiters: Vec<Waiter>) -> Self {
+impl Batch {
+    fn new(queue: &WaitQueue, waiters: Vec<Waiter>) -> Self {
         Self {
-            stream: Arc::clone(&crowd.stream),
-            rendition: Arc::clone(&crowd.rendition),
-            version: crowd.rendition.version(),
+            stream: Arc::clone(&queue.stream),
+            rendition: Arc::clone(&queue.rendition),
+            version: queue.rendition.version(),
             waiters,
-            answers: Vec::new(),
+            outcomes: Vec::new(),
             by_want: HashMap::new(),
-            left: Vec::new(),
+            still_waiting: Vec::new(),
         }
     }
 
     /// Answers every request that this version satisfies. During shutdown (`closed`), the others
     /// fall back to the regular handler.
     async fn run(&mut self, closed: bool) {
-        let mut begun = Instant::now();
-        let (mut now, mut last) = (begun, None);
+        let mut started = Instant::now();
+        let (mut now, mut last) = (started, None);
         for (count, waiter) in std::mem::take(&mut self.waiters).into_iter().enumerate() {
-            if count % ANSWERS_A_LOOK == ANSWERS_A_LOOK - 1 {
+            if count % CLOCK_READ_INTERVAL == CLOCK_READ_INTERVAL - 1 {
                 now = Instant::now();
-                if now.saturating_duration_since(begun) > HOLD {
+                if now.saturating_duration_since(started) > YIELD_AFTER {
                     tokio::task::yield_now().await;
                     now = Instant::now();
-                    begun = now;
+                    started = now;
                 }
             }
             // Nearly all requests are identical, so skip the map lookup for repeats.
             let at = match last {
                 Some((want, at)) if want == waiter.want => at,
-                _ => self.find(waiter.want),
+                _ => self.outcome_index(waiter.want),
             };
             last = Some((waiter.want, at));
             let Some(seat) = waiter.seat.upgrade() else { continue };
-            match self.answers.get_mut(at) {
-                Some(Answer::Whole { text, given, .. }) => {
-                    *given += u64::from(seat.give(waiter.ticket, text, now));
+            match self.outcomes.get_mut(at) {
+                Some(Outcome::Response { text, sent, .. }) => {
+                    *sent += u64::from(seat.give(waiter.ticket, text, now));
                 }
-                Some(Answer::Wait) if !closed => self.left.push(waiter),
-                Some(Answer::Wait | Answer::Ordinary) | None => seat.release(waiter.ticket),
+                Some(Outcome::Wait) if !closed => self.still_waiting.push(waiter),
+                Some(Outcome::Wait | Outcome::Fallback) | None => seat.release(waiter.ticket),
             }
         }
     }
 
-    /// The index in `answers` for `want`, rendering the response on first use.
-    fn find(&mut self, want: Want) -> usize {
+    /// The index in `outcomes` for `want`, rendering the response on first use.
+    fn outcome_index(&mut self, want: Want) -> usize {
         if let Some(at) = self.by_want.get(&want) {
             return *at;
         }
-        let answer = self.answer(want);
-        self.answers.push(answer);
-        let at = self.answers.len() - 1;
+        let outcome = self.render(want);
+        self.outcomes.push(outcome);
+        let at = self.outcomes.len() - 1;
         self.by_want.insert(want, at);
         at
     }
 
-    fn answer(&self, want: Want) -> Answer {
+    fn render(&self, want: Want) -> Outcome {
         let snapshot = self.version.snapshot();
-        if waits(snapshot, want) {
+        if must_wait(snapshot, want) {
             // The regular handler produces the error for a rendition that has stopped.
-            let comes = matches!(want, Want::Part { .. }) || goes_on(&self.stream, &self.rendition);
-            return if comes { Answer::Wait } else { Answer::Ordinary };
+            let expected =
+                matches!(want, Want::Part { .. }) || is_active(&self.stream, &self.rendition);
+            return if expected { Outcome::Wait } else { Outcome::Fallback };
         }
         let reply = match want {
             Want::Playlist { msn, part, skip, encoding } => match snapshot.reload(msn, part) {
@@ -259,30 +263,32 @@ impl Burst {
         match reply {
             Some(reply) => {
                 let (text, body) = (whole(&reply), reply.body().rope().len());
-                Answer::Whole { text, body, given: 0 }
+                Outcome::Response { text, body, sent: 0 }
             }
-            None => Answer::Ordinary,
+            None => Outcome::Fallback,
         }
     }
 
     fn playlist(&self, flavour: Flavour, encoding: Encoding) -> Option<Reply> {
         let siblings = || self.stream.siblings(self.rendition.name());
-        let (text, encoding) = self.version.playlist(flavour, encoding, siblings)?;
+        let (text, encoding) = self.version.playlist_with_siblings(flavour, encoding, siblings)?;
         Some(reply::blocking(text, encoding, self.version.snapshot()))
     }
 
-    fn count(&self, meter: &Meter) {
+    fn count(&self, counters: &Counters) {
         for (want, at) in &self.by_want {
-            let Some(Answer::Whole { body, given, .. }) = self.answers.get(*at) else { continue };
+            let Some(Outcome::Response { body, sent, .. }) = self.outcomes.get(*at) else {
+                continue;
+            };
             let route = match want {
                 Want::Playlist { msn, part, .. } => {
                     let (asked, snapshot) = ((Some(*msn), *part), self.version.snapshot());
-                    audience::note(&self.stream, &self.rendition, asked, snapshot, *given);
+                    audience::record(&self.stream, &self.rendition, asked, snapshot, *sent);
                     Route::Playlist
                 }
                 Want::Part { .. } => Route::Part,
             };
-            meter.count_many(route, StatusCode::OK, *body, *given);
+            counters.count_many(route, StatusCode::OK, *body, *sent);
         }
     }
 }

@@ -27,7 +27,7 @@ impl Server {
 async fn read_answer(client: &mut TcpStream) -> (String, Vec<u8>) {
     let mut all = Vec::new();
     loop {
-        assert!(client.read_buf(&mut all).await.unwrap() > 0, "the answer ends too soon");
+        assert!(client.read_buf(&mut all).await.unwrap() > 0, "the response is truncated");
         let Some(at) = all.windows(4).position(|window| window == b"\r\n\r\n") else { continue };
         let head = String::from_utf8(all[..at].to_vec()).unwrap();
         let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
@@ -38,7 +38,7 @@ async fn read_answer(client: &mut TcpStream) -> (String, Vec<u8>) {
 }
 
 #[tokio::test]
-async fn what_is_sent_to_all_who_wait_is_what_each_would_have_got() {
+async fn batched_responses_equal_regular_ones() {
     let (server, mut rig) = running().await;
     let playlist = "/hls/a/-/video/index.m3u8?_HLS_msn=3&_HLS_part=2";
     let delta = "/hls/a/-/video/index.m3u8?_HLS_msn=3&_HLS_part=2&_HLS_skip=YES";
@@ -56,10 +56,10 @@ async fn what_is_sent_to_all_who_wait_is_what_each_would_have_got() {
     let (_, _client, _seat, _read) = waiting.pop().unwrap();
     for (path, mut client, _seat, _read) in waiting {
         let (head, body) = read_answer(&mut client).await;
-        let ordinary = server.get(path).await;
-        assert!(body == ordinary.body, "{path}");
+        let regular = server.get(path).await;
+        assert!(body == regular.body, "{path}");
         assert!(head.starts_with("HTTP/1.1 200 OK\r\n"), "{head}");
-        for (name, value) in &ordinary.headers {
+        for (name, value) in &regular.headers {
             let line = format!("{name}: {}", value.to_str().unwrap());
             assert!(head.lines().any(|known| known == line), "{path}: {line} is not in {head}");
         }
@@ -67,7 +67,7 @@ async fn what_is_sent_to_all_who_wait_is_what_each_would_have_got() {
 }
 
 #[tokio::test]
-async fn what_is_there_already_or_is_asked_for_otherwise_does_not_wait_with_others() {
+async fn only_blocking_part_and_playlist_requests_are_queued() {
     let (server, _rig) = running().await;
     let (_client, seat, _read) = connected().await;
     for path in [
@@ -84,13 +84,13 @@ async fn what_is_there_already_or_is_asked_for_otherwise_does_not_wait_with_othe
 }
 
 #[tokio::test]
-async fn a_node_that_shuts_down_has_all_who_wait_together_answered_in_the_ordinary_way() {
+async fn shutdown_releases_queued_requests_to_the_regular_handler() {
     let (server, _rig) = running().await;
     let next = "/hls/a/-/video/index.m3u8?_HLS_msn=3&_HLS_part=2";
     let (_client, seat, _read) = connected().await;
     assert!(server.park(next, &seat).is_some());
     server.service.close();
     server.settle().await;
-    assert!(seat.look().is_some(), "it waits no more");
-    assert!(server.park(next, &seat).is_none(), "nobody waits any more");
+    assert!(seat.look().is_some(), "the wait has ended");
+    assert!(server.park(next, &seat).is_none(), "no new waits are accepted");
 }

@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn who_names_no_part_is_answered_with_the_whole_segment() {
+async fn a_reload_without_a_part_waits_for_the_complete_segment() {
     let (server, mut video) = running().await;
     let path = "/hls/a/-/video/index.m3u8?_HLS_msn=3";
     let waiting = server.begin(path).await;
@@ -16,5 +16,5 @@ async fn who_names_no_part_is_answered_with_the_whole_segment() {
     assert!(answer.text().contains("\n3.m4s\n"), "{}", answer.text());
     assert_eq!(answer.header(CACHE_CONTROL), "public, max-age=0, s-maxage=12");
     let whole = server.get("/hls/a/-/video/index.m3u8?_HLS_msn=2").await;
-    assert_eq!(whole.status, 200, "what is whole is there");
+    assert_eq!(whole.status, 200, "a complete segment needs no wait");
 }

@@ -7,7 +7,7 @@ use headwater_media::{BroadcastState, MediaKind};
 use http::StatusCode;
 
 use super::demand::AudioCodec;
-use super::reply::Failure;
+use super::reply::Problem;
 use crate::packager::snapshot::Snapshot;
 use crate::packager::{Rendition, StreamRenditions};
 
@@ -16,7 +16,7 @@ use crate::packager::{Rendition, StreamRenditions};
 const SETTLED_MICROS: i64 = 3_000_000;
 const SETTLED: Duration = Duration::from_micros(SETTLED_MICROS.unsigned_abs());
 /// Whether waiting longer would not improve the multivariant playlist.
-pub(super) fn settled(
+pub(super) fn is_settled(
     list: &[Arc<Rendition>],
     wanted: &[AudioCodec],
     stream: &StreamRenditions,
@@ -41,15 +41,15 @@ pub(super) fn settled(
             snapshot.is_ready() && snapshot.config.as_ref().is_some_and(|c| named(&c.codec))
         })
     };
-    ((all_ready && has_begun(stream)) || old) && wanted.iter().all(has)
+    ((all_ready && players_can_start(stream)) || old) && wanted.iter().all(has)
 }
 
 /// Whether players can start, or never will. They need one complete video segment (audio, if there
 /// is no playable video), and retry only after a second.
-fn has_begun(stream: &StreamRenditions) -> bool {
+fn players_can_start(stream: &StreamRenditions) -> bool {
     let list = stream.list();
     let plays = |one: &&Arc<Rendition>| {
-        one.version().snapshot().unsupported.is_none() && goes_on(stream, one)
+        one.version().snapshot().unsupported.is_none() && is_active(stream, one)
     };
     let mut playable = list.iter().filter(plays);
     let video = playable.clone().find(|one| one.kind() == MediaKind::Video);
@@ -64,7 +64,7 @@ fn has_begun(stream: &StreamRenditions) -> bool {
 ///
 /// It stops early if a reconnected publisher omits its track, a browser drops a simulcast layer, or
 /// the audio ceases. Players would stall on such a rendition forever.
-pub(super) fn goes_on(stream: &StreamRenditions, rendition: &Rendition) -> bool {
+pub(super) fn is_active(stream: &StreamRenditions, rendition: &Rendition) -> bool {
     let broadcast = stream.broadcast();
     broadcast.state() == BroadcastState::Ended
         || (broadcast.track(rendition.name()).is_some() && stream.keeps_up(rendition))
@@ -72,24 +72,27 @@ pub(super) fn goes_on(stream: &StreamRenditions, rendition: &Rendition) -> bool 
 
 /// Returns the rendition unless it has stopped, in which case the error makes its player restart
 /// with the remaining ones.
-pub(super) fn live(
+pub(super) fn require_active(
     stream: &StreamRenditions,
-    there: Arc<Rendition>,
-) -> Result<Arc<Rendition>, Failure> {
-    if goes_on(stream, &there) { Ok(there) } else { Err(stopped()) }
+    rendition: Arc<Rendition>,
+) -> Result<Arc<Rendition>, Problem> {
+    if is_active(stream, &rendition) { Ok(rendition) } else { Err(stopped()) }
 }
 
 /// The error for a rendition that has stopped.
-pub(super) fn stopped() -> Failure {
-    let why = "the stream goes on without this rendition: load its multivariant playlist again";
+pub(super) fn stopped() -> Problem {
+    let why = "this rendition has stopped: reload the multivariant playlist";
     let title = "Rendition not found";
-    Failure::new(StatusCode::NOT_FOUND, "rendition-not-found", title, why)
+    Problem::new(StatusCode::NOT_FOUND, "rendition-not-found", title, why)
 }
 
-pub(super) fn existing(stream: &StreamRenditions, name: &str) -> Result<Arc<Rendition>, Failure> {
+pub(super) fn require_rendition(
+    stream: &StreamRenditions,
+    name: &str,
+) -> Result<Arc<Rendition>, Problem> {
     stream.get(name).ok_or_else(|| {
         let names: Vec<_> = stream.list().iter().map(|other| other.name().to_string()).collect();
         let detail = format!("the stream has no such rendition; it has: {}", names.join(", "));
-        Failure::new(StatusCode::NOT_FOUND, "rendition-not-found", "Rendition not found", detail)
+        Problem::new(StatusCode::NOT_FOUND, "rendition-not-found", "Rendition not found", detail)
     })
 }

@@ -3,8 +3,8 @@
 use super::*;
 
 #[tokio::test]
-async fn audio_that_is_made_on_demand_is_asked_for_and_waited_for() {
-    let bridge = Arc::new(Bridge::default());
+async fn requests_start_a_transcode_and_wait_for_it() {
+    let bridge = Arc::new(FakeDemand::default());
     let options = HlsOptions { audio: AudioChoice::Both, ..HlsOptions::default() };
     let server = Server::with(options, Arc::clone(&bridge) as Arc<dyn Demand>);
     let mut audio = Rig::on(&server.broadcast, "audio", opus());
@@ -26,7 +26,7 @@ async fn audio_that_is_made_on_demand_is_asked_for_and_waited_for() {
     let began = std::time::Instant::now();
     bridge.wanted.lock().unwrap().clear();
     while !bridge.wanted.lock().unwrap().contains(&AudioCodec::Aac) {
-        assert!(began.elapsed().as_secs() < 10, "it is let go");
+        assert!(began.elapsed().as_secs() < 10, "the transcode was not kept alive");
         assert_eq!(server.get("/hls/a/-/audio/index.m3u8").await.status, 200);
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }

@@ -4,7 +4,7 @@ use super::*;
 
 #[tokio::test]
 async fn media_that_a_player_knows_of_from_another_node_is_waited_for() {
-    let server = Server::with(HlsOptions::default(), Arc::new(Bridge::default()));
+    let server = Server::with(HlsOptions::default(), Arc::new(FakeDemand::default()));
     let mut waiting = Vec::new();
     for path in ["1.m4s", "1.0.m4s", "init-0.mp4"] {
         waiting.push(server.begin(&format!("/hls/a/-/video/{path}")).await);
@@ -22,8 +22,8 @@ async fn media_that_a_player_knows_of_from_another_node_is_waited_for() {
 }
 
 #[tokio::test]
-async fn media_from_before_a_stream_was_taken_is_not_waited_for() {
-    let server = Server::with(HlsOptions::default(), Arc::new(Bridge::default()));
+async fn media_older_than_the_pulled_backlog_gets_404_immediately() {
+    let server = Server::with(HlsOptions::default(), Arc::new(FakeDemand::default()));
     let mut video = server.video();
     video.skip_groups(7);
     video.group_of_seconds(1);
@@ -34,8 +34,8 @@ async fn media_from_before_a_stream_was_taken_is_not_waited_for() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn media_that_does_not_come_with_a_stream_is_not_found() {
-    let server = Server::with(HlsOptions::default(), Arc::new(Bridge::default()));
+async fn media_that_never_arrives_gets_404() {
+    let server = Server::with(HlsOptions::default(), Arc::new(FakeDemand::default()));
     let mut video = server.video();
     video.group_of_seconds(1);
     for path in ["9.m4s", "init-7.mp4"] {

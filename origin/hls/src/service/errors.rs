@@ -1,0 +1,91 @@
+//! The error responses under `/hls/`.
+
+use std::sync::Arc;
+
+use headwater_media::Broadcast;
+use http::StatusCode;
+
+use super::path::{PathError, Target};
+use super::reply::Problem;
+use super::wait::WaitError;
+use crate::packager::Rendition;
+
+pub(super) fn bad_path(error: PathError) -> Problem {
+    match error {
+        PathError::Name(why) => bad_request("invalid-stream-name", why),
+        PathError::Unknown => Problem::new(
+            StatusCode::NOT_FOUND,
+            "not-found",
+            "Not found",
+            "unknown path: start from the playlist at /hls/{stream}/index.m3u8",
+        ),
+    }
+}
+
+pub(super) fn bad_request(slug: &'static str, why: impl Into<String>) -> Problem {
+    Problem::new(StatusCode::BAD_REQUEST, slug, "Bad request", why)
+}
+
+pub(super) fn too_far(last: u64) -> Problem {
+    let why =
+        format!("the request is too far ahead: the playlist's last complete segment is {last}");
+    bad_request("too-far-ahead", why)
+}
+
+pub(super) fn stream_not_found(target: &Target) -> Problem {
+    let why = format!("stream {} is not live here; publish it or check the name", target.stream);
+    Problem::new(StatusCode::NOT_FOUND, "stream-not-found", "Stream not found", why).retry_after(2)
+}
+
+pub(super) fn media_not_found(what: &str) -> Problem {
+    let why = format!("the {what} has expired or never existed; reload the playlist");
+    Problem::new(StatusCode::NOT_FOUND, "media-not-found", "Media not found", why)
+}
+
+pub(super) fn not_in_hls(why: &str) -> Problem {
+    let why = format!("HLS cannot carry this rendition: {why}; or play it by WHEP");
+    Problem::new(StatusCode::NOT_FOUND, "codec-not-in-hls", "Codec not in HLS", why)
+}
+
+/// The error for a multivariant playlist that would be empty.
+pub(super) fn nothing_to_list(list: &[Arc<Rendition>], broadcast: &Broadcast) -> Problem {
+    if let Some(why) = broadcast.left_out().filter(|_| list.is_empty()) {
+        let why = format!("the stream is published in codecs that are not carried: {why}");
+        return Problem::new(StatusCode::NOT_FOUND, "codec-not-carried", "Codec not carried", why);
+    }
+    let unsupported = list.iter().find_map(|r| r.version().snapshot().unsupported.clone());
+    match unsupported {
+        Some(why) => not_in_hls(&why),
+        None => wait_failed(WaitError::TimedOut),
+    }
+}
+
+/// The stream's next broadcast has started on another node but has not arrived here.
+pub(super) fn stream_pending() -> Problem {
+    let detail = "the stream is published on another node and is not here yet; try again";
+    let title = "Media not ready";
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "media-not-ready", title, detail).retry_after(1)
+}
+
+pub(super) fn wait_failed(why: WaitError) -> Problem {
+    let (slug, title, detail) = match why {
+        WaitError::Full => (
+            "too-many-waiting",
+            "Too many requests are waiting",
+            "[limits] hls_waiting is reached; try again, or use another node",
+        ),
+        WaitError::TimedOut => (
+            "media-not-ready",
+            "Media not ready",
+            "timed out waiting for media: the publisher sends nothing, no keyframes, or unsupported \
+             codecs (see the warning in `headwater streams NAME`), or its first segment has not \
+             ended, which takes one keyframe interval ([media] max_group at most); try again",
+        ),
+        WaitError::Draining => (
+            "shutting-down",
+            "Shutting down",
+            "this node is shutting down; play the stream from another node",
+        ),
+    };
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, slug, title, detail).retry_after(1)
+}
