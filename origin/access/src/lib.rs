@@ -1,8 +1,7 @@
-//! The one seam through which every publish, play and admin entry passes.
+//! The access check for every publish, play and API request.
 //!
-//! It allows all from the node's own machine, and from elsewhere only with `[auth] open = true`; changes of
-//! the node and its cluster never from elsewhere.
-//! Not here: sessions and their limits (`sessions`), how a protocol carries a token.
+//! Local clients are allowed; remote clients need `[auth] open = true`, and can never administer
+//! the node or its cluster.
 
 pub mod request;
 
@@ -11,102 +10,99 @@ use std::net::IpAddr;
 use headwater_media::StreamName;
 use thiserror::Error;
 
-/// What somebody wants to do.
+/// What a caller wants to do.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Action {
     /// Send media under a stream's name.
     Publish,
     /// Receive a stream's media or playlists.
     Play,
-    /// See by the API how the node does.
+    /// Read the node's status through the API.
     Look,
-    /// Change the node or its cluster, end sessions of others.
+    /// Change the node or its cluster, or end other clients' sessions.
     Admin,
 }
 
-/// Who asks.
+/// The client that makes a request.
 #[derive(Clone, Copy, Debug)]
 pub struct Caller<'a> {
-    /// From where.
+    /// The connection's source address.
     pub peer: IpAddr,
-    /// The token that was shown.
+    /// The token that it presented, if any.
     pub token: Option<&'a str>,
-    /// What an address of loopback says about the caller.
+    /// Whether `peer` can be trusted to identify the request's real source.
     pub nearness: Nearness,
 }
 
 impl<'a> Caller<'a> {
-    /// One who speaks to us without anybody between.
+    /// A caller that is connected directly, without a proxy or browser.
     #[must_use]
     pub fn direct(peer: IpAddr, token: Option<&'a str>) -> Self {
         Self { peer, token, nearness: Nearness::Direct }
     }
 }
 
-/// Whether a caller is where its address says.
+/// How a request relates to the connection that carried it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Nearness {
-    /// It is.
+    /// The peer itself makes the request.
     Direct,
-    /// A proxy speaks for somebody who may be anywhere.
+    /// A proxy forwards it for a client that may be anywhere.
     Proxied,
-    /// A browser of this machine that a page from elsewhere has led here under its own name (DNS
-    /// rebinding).
+    /// Its `Host` is not a name of this machine, as in a DNS rebinding attack on a local browser.
     ForeignHost,
-    /// A page of another site asks, in a browser of this machine. Such pages may publish and play, as CORS
-    /// tells them.
+    /// Its `Origin` is another site's page. Such pages may publish and play, as CORS announces.
     ForeignPage,
 }
 
-/// Why it is not allowed.
+/// Why a request was denied.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Denied {
-    /// An operator's request from elsewhere, whether the node is open or not.
+    /// An admin request that is not direct and local. Denied on open nodes too.
     #[error(
-        "only callers of the node's own machine may change it or its cluster: run the command there, and \
-         reach it by 127.0.0.1 if it listens at every address"
+        "only clients on the node's own machine may change the node or its cluster: run the command \
+         there, and connect to 127.0.0.1 if the node listens on all addresses"
     )]
     NotOperator,
     /// The address is not loopback and the node is not open.
     #[error(
-        "{peer} may not {verb} here: this node serves its own machine only, which reaches it by 127.0.0.1; \
-         set `[auth] open = true` to let everybody in"
+        "{peer} may not {verb} here: this node serves only its own machine (via 127.0.0.1); \
+         set `[auth] open = true` to allow remote clients"
     )]
     NotOpen {
-        /// Whose request it was.
+        /// The caller's address.
         peer: IpAddr,
-        /// `publish`, `play` or `look in`.
+        /// The action, as worded in the message.
         verb: &'static str,
     },
-    /// A proxy on this machine asks for somebody else, and the node is not open.
+    /// A local proxy forwarded the request, and the node is not open.
     #[error(
-        "somebody behind a proxy may not {verb} here: this node serves callers of \
-         its own machine only; set `[auth] open = true` to let everybody in"
+        "a client behind a proxy may not {verb} here: this node serves only its own machine; set \
+         `[auth] open = true` to allow remote clients"
     )]
     Proxied {
-        /// `publish`, `play` or `look in`.
+        /// The action, as worded in the message.
         verb: &'static str,
     },
-    /// The request names this node by a name that is not its machine's own, and the node is not
-    /// open.
+    /// The request's `Host` is not a name of this machine, and the node is not open.
     #[error(
-        "a request for another host's name may not {verb} here: this node answers to \
-         localhost, its machine's own name and loopback addresses only; set `[auth] open = true` to let everybody in"
+        "a request for another host name may not {verb} here: this node accepts only localhost, its \
+         machine's own name and loopback addresses; set `[auth] open = true` to allow any name"
     )]
     ForeignHost {
-        /// `publish`, `play` or `look in`.
+        /// The action, as worded in the message.
         verb: &'static str,
     },
-    /// A page of another site asks for what is the operator's to see, and the node is not open.
+    /// Another site's page tried to read the API, and the node is not open.
     #[error(
-        "a page of another site may publish and play, but not look in here; set `[auth] open = true` to \
-         let everybody in"
+        "a page from another site may publish and play, but not read status here; set \
+         `[auth] open = true` to allow it"
     )]
     ForeignPage,
 }
 
-/// Decides who may do what.
+/// The node's access policy.
 #[derive(Clone, Debug)]
 pub struct Access {
     open: bool,
@@ -115,49 +111,48 @@ pub struct Access {
 }
 
 impl Access {
-    /// `open`: `[auth] open`, whether addresses other than loopback are let in.
+    /// Creates a policy. `open` is `[auth] open`: whether remote clients are allowed.
     #[must_use]
     pub fn new(open: bool) -> Self {
         Self { open, own: None, name: None }
     }
 
-    /// Takes the address that the node listens at for its machine's own, as loopback addresses are: whoever
-    /// calls from there is on this machine. Not so for a node that listens at all of them: in some containers
-    /// every caller seems to come from the container itself.
+    /// Treats the node's listen address as local, like loopback. Wildcard addresses are ignored: in
+    /// some containers every caller appears to connect from the container's own address.
     #[must_use]
     pub fn at(self, listens: IpAddr) -> Self {
         let own = Some(listens.to_canonical()).filter(|ip| !ip.is_unspecified());
         Self { own, ..self }
     }
 
-    /// Takes `host` for a name that only this machine has, as `localhost` is.
+    /// Treats `host` as a name of this machine, like `localhost`.
     #[must_use]
     pub fn named(self, host: String) -> Self {
         Self { name: Some(host).filter(|host| !host.is_empty()), ..self }
     }
 
-    /// Whether only this machine can be meant by the name. Not so for others without a dot: whoever runs the
-    /// network says what they mean.
+    /// Whether `host` can only refer to this machine. Other dotless names do not qualify, because
+    /// the network's operator controls how they resolve.
     #[must_use]
     pub fn is_own_name(&self, host: &str) -> bool {
         let host = host.trim_end_matches('.').to_ascii_lowercase();
         let own = self.name.as_deref().is_some_and(|name| {
-            // Of `box.example.org` also `box`.
+            // `box.example.org` also matches `box`.
             let short = name.split('.').next().unwrap_or(name);
             host.eq_ignore_ascii_case(name) || host.eq_ignore_ascii_case(short)
         });
         own || host == "localhost" || host.ends_with(".localhost")
     }
 
-    /// Whether only this machine has the address.
+    /// Whether `address` belongs to this machine.
     #[must_use]
     pub fn is_own(&self, address: IpAddr) -> bool {
-        // An IPv4 peer of a dual-stack socket comes as ::ffff:127.0.0.1.
+        // An IPv4 peer of a dual-stack socket appears as ::ffff:127.0.0.1.
         let address = address.to_canonical();
         address.is_loopback() || self.own == Some(address)
     }
 
-    /// Whether everybody is let in.
+    /// Whether remote clients are allowed.
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.open
@@ -166,7 +161,7 @@ impl Access {
     /// Whether `caller` may take `action` on `stream`.
     ///
     /// # Errors
-    /// Says what to do about it.
+    /// The reason for the denial, with its remedy.
     pub fn check(
         &self,
         caller: Caller<'_>,
@@ -176,9 +171,9 @@ impl Access {
         let verb = match action {
             Action::Publish => "publish",
             Action::Play => "play",
-            Action::Look => "look in",
+            Action::Look => "read status",
             Action::Admin => {
-                // Whoever may watch an open node must not get its cluster with it.
+                // Opening a node to viewers must not give them control of its cluster.
                 let near = caller.nearness == Nearness::Direct;
                 let local = near && self.is_own(caller.peer);
                 return if local { Ok(()) } else { Err(Denied::NotOperator) };
@@ -204,7 +199,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_loopback_is_let_in_unless_the_node_is_open() {
+    fn only_loopback_is_allowed_unless_the_node_is_open() {
         let allowed = |open: bool, peer: &str| {
             let peer = peer.parse().unwrap();
             Access::new(open).check(Caller::direct(peer, None), Action::Play, None).is_ok()
@@ -212,27 +207,27 @@ mod tests {
         for loopback in ["127.0.0.1", "127.8.9.1", "::1", "::ffff:127.0.0.1"] {
             assert!(allowed(false, loopback), "{loopback}");
         }
-        for elsewhere in ["10.0.0.1", "192.0.2.1", "::", "2001:db8::1", "::ffff:10.0.0.1"] {
-            assert!(!allowed(false, elsewhere), "{elsewhere}");
-            assert!(allowed(true, elsewhere), "{elsewhere}");
+        for remote in ["10.0.0.1", "192.0.2.1", "::", "2001:db8::1", "::ffff:10.0.0.1"] {
+            assert!(!allowed(false, remote), "{remote}");
+            assert!(allowed(true, remote), "{remote}");
         }
     }
 
     #[test]
-    fn the_one_address_that_a_node_listens_at_is_its_machines_own() {
+    fn a_specific_listen_address_counts_as_local() {
         let check = |listens: &str, peer: &str| {
             let access = Access::new(false).at(listens.parse().unwrap());
             access.check(Caller::direct(peer.parse().unwrap(), None), Action::Admin, None).is_ok()
         };
         assert!(check("10.0.0.1", "10.0.0.1") && check("10.0.0.1", "::ffff:10.0.0.1"));
         assert!(check("10.0.0.1", "127.0.0.1") && !check("10.0.0.1", "10.0.0.2"));
-        for everywhere in ["0.0.0.0", "::"] {
-            assert!(!check(everywhere, "10.0.0.1") && !check(everywhere, everywhere));
+        for wildcard in ["0.0.0.0", "::"] {
+            assert!(!check(wildcard, "10.0.0.1") && !check(wildcard, wildcard));
         }
     }
 
     #[test]
-    fn loopback_says_nothing_of_callers_behind_a_proxy_or_under_a_foreign_name() {
+    fn loopback_is_not_trusted_for_proxied_or_foreign_requests() {
         for nearness in [Nearness::Proxied, Nearness::ForeignHost, Nearness::ForeignPage] {
             let caller = Caller { peer: "::1".parse().unwrap(), token: None, nearness };
             let check = |open| Access::new(open).check(caller, Action::Look, None);
@@ -251,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_from_elsewhere_changes_a_node_however_open_it_is() {
+    fn remote_callers_cannot_administer_an_open_node() {
         let check = |peer: &str, nearness| {
             let caller = Caller { peer: peer.parse().unwrap(), token: None, nearness };
             Access::new(true).check(caller, Action::Admin, None)

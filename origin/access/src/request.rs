@@ -1,4 +1,4 @@
-//! Reads from an HTTP request what the access check needs.
+//! Extracts what the access check needs from an HTTP request.
 
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -9,7 +9,7 @@ use http::{HeaderMap, Uri};
 
 use crate::{Access, Nearness};
 
-/// Whether a request comes from where its connection does; `access` knows the machine's own addresses.
+/// Classifies a request by its proxy, `Host` and `Origin` headers.
 pub fn nearness(headers: &HeaderMap, uri: &Uri, access: &Access) -> Nearness {
     if FORWARDED.iter().any(|name| headers.contains_key(*name)) {
         return Nearness::Proxied;
@@ -17,26 +17,28 @@ pub fn nearness(headers: &HeaderMap, uri: &Uri, access: &Access) -> Nearness {
     let host = headers.get(HOST).and_then(|value| value.to_str().ok());
     let authority = uri.authority().map(Authority::as_str).or(host);
     match authority.map(str::parse::<Authority>) {
-        Some(Ok(authority)) if !of_this_machine(authority.host(), access) => Nearness::ForeignHost,
-        _ if headers.get(ORIGIN).is_some_and(|it| !is_near(it, access)) => Nearness::ForeignPage,
+        Some(Ok(authority)) if !is_local_host(authority.host(), access) => Nearness::ForeignHost,
+        _ if headers.get(ORIGIN).is_some_and(|it| !is_local_origin(it, access)) => {
+            Nearness::ForeignPage
+        }
         _ => Nearness::Direct,
     }
 }
 
-/// Whether a browser asks for a page of this machine. Any page that its user opens can ask.
-fn is_near(origin: &HeaderValue, access: &Access) -> bool {
+/// Whether `origin` is a page on this machine. Any page open in a local browser can send requests.
+fn is_local_origin(origin: &HeaderValue, access: &Access) -> bool {
     let origin = origin.to_str().ok().and_then(|text| text.parse::<Uri>().ok());
-    // Sandboxed pages are of nowhere: `null`.
+    // Sandboxed pages send `null`.
     let page = origin.as_ref().filter(|origin| origin.scheme().is_some());
-    page.and_then(Uri::host).is_some_and(|host| of_this_machine(host, access))
+    page.and_then(Uri::host).is_some_and(|host| is_local_host(host, access))
 }
 
-/// Headers by which proxies say for whom they speak.
+/// Headers that reveal a proxy.
 const FORWARDED: [&str; 6] =
     ["forwarded", "x-forwarded-for", "x-forwarded-host", "x-forwarded-proto", "x-real-ip", "via"];
 
-/// Whether only this machine can be meant by `host`.
-fn of_this_machine(host: &str, access: &Access) -> bool {
+/// Whether `host` can only refer to this machine.
+fn is_local_host(host: &str, access: &Access) -> bool {
     let bare = host.trim_start_matches('[').trim_end_matches(']');
     match bare.parse::<IpAddr>() {
         Ok(address) => access.is_own(address),
@@ -50,7 +52,7 @@ pub fn bearer(headers: &HeaderMap) -> Option<&str> {
     scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
 }
 
-/// Decodes `%XX`; what is not UTF-8 afterwards is replaced.
+/// Decodes `%XX` escapes, replacing invalid UTF-8.
 pub fn percent_decoded(text: &str) -> Cow<'_, str> {
     if !text.contains('%') {
         return Cow::Borrowed(text);
@@ -82,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_by_a_proxy_or_for_another_host_is_not_near() {
+    fn proxy_host_and_origin_headers_classify_a_request() {
         let of = |uri: &str, name: &'static str, value: &'static str| {
             let mut parts = parts(uri);
             parts.headers.insert(name, http::HeaderValue::from_static(value));
@@ -108,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_may_call_itself_by_the_address_that_it_is_called_at() {
+    fn the_listen_address_is_a_local_host_and_origin() {
         let access = Access::new(false).at(IpAddr::from([10, 0, 0, 1]));
         let of = |host: &'static str, origin: &'static str| {
             let mut parts = parts("/");

@@ -1,47 +1,44 @@
-//! How many players follow a stream by its playlists, estimated from what they take: whoever
-//! follows a live stream takes one second of it a second.
-//!
-//! Not here: who they are (playlists' addresses bear no session, and many may share an address).
+//! Estimates the number of HLS viewers from the media time that playlists deliver: a live viewer
+//! consumes one second per second. URLs carry no session, and viewers may share an IP address.
 
 use std::time::Instant;
 
 use super::snapshot::Snapshot;
 
-/// Seconds that are remembered.
-const MEMORY_S: u64 = 32;
-/// Seconds that are looked back on: several parts of the longest, and a few reloads of a player
-/// that asks once a target duration.
-const LOOK_BACK_S_MIN: u64 = 6;
-const LOOK_BACK_S_MAX: u64 = MEMORY_S - 2;
-/// What is assumed while the target duration is not known, in seconds.
-const TARGET_GUESS_S: u32 = 2;
-/// One request counts for so many target durations at most: a player that was away that long
-/// starts anew.
+/// Seconds of history kept.
+const HISTORY_S: u64 = 32;
+/// Averaging window in seconds: covers several of the longest parts, and a few reloads of a player
+/// that polls once per target duration.
+const WINDOW_S_MIN: u64 = 6;
+const WINDOW_S_MAX: u64 = HISTORY_S - 2;
+/// Target duration assumed until the real one is known, in seconds.
+const DEFAULT_TARGET_S: u32 = 2;
+/// Maximum weight of one request, in target durations: a player that is further behind restarts.
 const TARGETS_MAX: i64 = 3;
 
-/// What the players of one stream took lately.
+/// The media time recently served to one stream's players.
 #[derive(Debug)]
 pub struct Audience {
     began: Instant,
-    /// Second since `began`, and media time taken in it in microseconds.
-    seconds: [(u64, i64); MEMORY_S as usize],
+    /// Ring of (second since `began`, microseconds of media served in it).
+    seconds: [(u64, i64); HISTORY_S as usize],
 }
 
 impl Audience {
-    /// Nobody yet.
+    /// An estimate with no viewers.
     #[must_use]
     pub fn new(now: Instant) -> Self {
-        Self { began: now, seconds: [(0, 0); MEMORY_S as usize] }
+        Self { began: now, seconds: [(0, 0); HISTORY_S as usize] }
     }
 
     fn second(&self, now: Instant) -> u64 {
         now.saturating_duration_since(self.began).as_secs()
     }
 
-    /// Somebody took `micros` of media time.
+    /// Records that `micros` of media time were served.
     pub fn note(&mut self, now: Instant, micros: i64) {
         let second = self.second(now);
-        let at = usize::try_from(second % MEMORY_S).unwrap_or(0);
+        let at = usize::try_from(second % HISTORY_S).unwrap_or(0);
         if let Some(slot) = self.seconds.get_mut(at) {
             if slot.0 != second {
                 *slot = (second, 0);
@@ -50,29 +47,29 @@ impl Audience {
         }
     }
 
-    /// Players that follow the stream, whose target duration is `target_s`.
+    /// The estimated number of viewers. `target_s` is the stream's target duration.
     #[must_use]
     pub fn viewers(&self, now: Instant, target_s: Option<u32>) -> usize {
-        let target = u64::from(target_s.unwrap_or(TARGET_GUESS_S));
-        let span = (target * 3).clamp(LOOK_BACK_S_MIN, LOOK_BACK_S_MAX);
+        let target = u64::from(target_s.unwrap_or(DEFAULT_TARGET_S));
+        let span = (target * 3).clamp(WINDOW_S_MIN, WINDOW_S_MAX);
         let second = self.second(now);
-        // Whole seconds for the count; the one that runs shows whoever has just come.
-        let taken = |from: u64, to: u64| -> i64 {
+        // Average over whole seconds; the current second only reveals a first viewer early.
+        let served = |from: u64, to: u64| -> i64 {
             let within = |(at, _): &&(u64, i64)| (from..to).contains(at);
             self.seconds.iter().filter(within).fold(0, |sum, (_, m)| sum.saturating_add(*m))
         };
-        let whole = taken(second.saturating_sub(span), second);
+        let whole = served(second.saturating_sub(span), second);
         let rounded = (whole as f64 / (span as f64 * 1e6)).round() as usize;
-        rounded.max(usize::from(taken(second.saturating_sub(span), second + 1) > 0))
+        rounded.max(usize::from(served(second.saturating_sub(span), second + 1) > 0))
     }
 }
 
-/// The media time, in microseconds, by which a playlist is ahead of what its reader has: of what
-/// was asked for with `_HLS_msn` and `_HLS_part` on. Who asks for nothing in particular reads the
-/// playlist about once a target duration.
+/// The media time in microseconds that a playlist adds for its client: everything from `_HLS_msn`
+/// and `_HLS_part` onward. A client without directives is assumed to reload once per target
+/// duration.
 #[must_use]
-pub fn taken_micros(snapshot: &Snapshot, msn: Option<u64>, part: Option<u64>) -> i64 {
-    let target_s = snapshot.target_duration_s.unwrap_or(TARGET_GUESS_S);
+pub fn served_micros(snapshot: &Snapshot, msn: Option<u64>, part: Option<u64>) -> i64 {
+    let target_s = snapshot.target_duration_s.unwrap_or(DEFAULT_TARGET_S);
     let target = i64::from(target_s).saturating_mul(1_000_000);
     let Some(msn) = msn else { return target };
     let newer = snapshot.segments.iter().rev().take_while(|segment| segment.seq.0 >= msn);
@@ -94,7 +91,7 @@ mod tests {
 
     use super::*;
 
-    /// `players` take a part of `part_ms` each time one is born, for `seconds`.
+    /// Simulates `players` that each fetch every part of `part_ms`, for `seconds`.
     fn follow(audience: &mut Audience, began: Instant, players: u32, part_ms: u64, seconds: u64) {
         for part in 0..seconds * 1_000 / part_ms {
             let now = began + Duration::from_millis(part * part_ms + 3);
@@ -105,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn players_are_counted_once_each_however_often_they_ask() {
+    fn each_player_counts_once_at_any_request_rate() {
         let began = Instant::now();
         for (players, part_ms) in [(1, 200), (7, 200), (7, 1_000), (3, 100), (500, 2_000)] {
             let mut audience = Audience::new(began);
@@ -118,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn one_who_has_just_come_is_seen_at_once() {
+    fn a_first_viewer_is_counted_immediately() {
         let began = Instant::now();
         let mut audience = Audience::new(began);
         audience.note(began + Duration::from_millis(10), 200_000);

@@ -1,7 +1,4 @@
-//! Drives one rendition: reads its track, publishes a version for every change, lets requests
-//! wait for one. Driver: awaits, and reads the clock for metrics.
-//!
-//! Not here: what follows from a frame (`parts`, `window`).
+//! Drives one rendition: reads its track and publishes a new version on every change.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::sync::Arc;
@@ -17,71 +14,81 @@ use tokio::time::Instant as WakeAt;
 
 use super::compress::{Compressed, Encoding};
 use super::parts::{Cut, Cutter};
-use super::playlist::{self, Siblings};
+use super::playlist::{self, Report, Siblings};
 use super::snapshot::Snapshot;
 use super::window::{Window, WindowOptions};
 
-/// How long the tracks of a broadcast that has ended are given to end too.
+/// Time that tracks get to finish after their broadcast has ended.
 const END_GRACE: Duration = Duration::from_secs(1);
 
-/// A segment's `EXTINF` waits for the next one's first part, which takes one part duration to come, and for so
-/// many in all where none does.
+/// Maximum time, in part targets, that a segment's `EXTINF` waits for the next segment's first
+/// part. That part normally takes one.
 const CLOSES_AFTER_PARTS: u32 = 2;
 
-/// Which form of a playlist.
+/// Full playlist or delta update.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Flavour {
-    /// All that is listed.
+    /// Every listed segment.
     Full,
-    /// `_HLS_skip`: without the segments that a client already knows, where it is worth it.
+    /// `_HLS_skip`: omits old segments, if there are any to skip.
     Delta,
 }
 
-/// A rendition at one moment, with its playlist: rendered once, shared by all who ask.
+/// A snapshot of a rendition with its playlist, rendered once and shared by all requests.
 #[derive(Debug, Default)]
 pub struct Version {
     snapshot: Snapshot,
-    born: Option<Instant>,
+    published_at: Option<Instant>,
     full: Compressed,
     delta: Compressed,
 }
 
 impl Version {
     fn new(snapshot: Snapshot) -> Self {
-        let born = Some(Instant::now());
-        Self { snapshot, born, full: Compressed::default(), delta: Compressed::default() }
+        let published_at = Some(Instant::now());
+        Self { snapshot, published_at, full: Compressed::default(), delta: Compressed::default() }
     }
 
-    /// What is there.
+    /// The rendition's segments and parts.
     #[must_use]
     pub fn snapshot(&self) -> &Snapshot {
         &self.snapshot
     }
 
-    /// When it was published; none before the first.
+    /// When it was published; `None` for the initial, empty version.
     #[must_use]
-    pub fn born(&self) -> Option<Instant> {
-        self.born
+    pub fn published_at(&self) -> Option<Instant> {
+        self.published_at
     }
 
-    /// The playlist, with the encoding it really has. `siblings` is asked by the first caller
-    /// alone. None while there is nothing to list.
-    pub fn playlist<S: Into<Siblings>>(
+    /// Returns the playlist and its actual encoding; `None` while there is nothing to list. Only
+    /// the first caller renders it and calls `reports`.
+    pub fn playlist(
         &self,
         flavour: Flavour,
         encoding: Encoding,
-        siblings: impl FnOnce() -> S,
+        reports: impl FnOnce() -> Vec<Report>,
+    ) -> Option<(Bytes, Encoding)> {
+        self.playlist_with_siblings(flavour, encoding, || reports().into())
+    }
+
+    /// Like [`Self::playlist`], with the hold-back based on all renditions of the stream.
+    pub fn playlist_with_siblings(
+        &self,
+        flavour: Flavour,
+        encoding: Encoding,
+        siblings: impl FnOnce() -> Siblings,
     ) -> Option<(Bytes, Encoding)> {
         let skip = match flavour {
             Flavour::Full => None,
             Flavour::Delta => playlist::skippable(&self.snapshot),
         };
         let text = if skip.is_some() { &self.delta } else { &self.full };
-        text.get(encoding, || playlist::render_among(&self.snapshot, skip, &siblings().into()))
+        text.get(encoding, || playlist::render_with_siblings(&self.snapshot, skip, &siblings()))
     }
 }
 
-/// One rendition of a stream. Shared by its task, which writes, and by requests.
+/// One rendition of a stream. Written by its task, read by requests.
 #[derive(Debug)]
 pub struct Rendition {
     name: TrackName,
@@ -96,13 +103,13 @@ impl Rendition {
         Self { name, kind, current, changes: watch::channel(0).0 }
     }
 
-    /// Its name, the track's.
+    /// The track's name.
     #[must_use]
     pub fn name(&self) -> &TrackName {
         &self.name
     }
 
-    /// Pictures or sound.
+    /// Audio or video.
     #[must_use]
     pub fn kind(&self) -> MediaKind {
         self.kind
@@ -120,16 +127,16 @@ impl Rendition {
         self.changes.subscribe()
     }
 
-    /// Where it is, for the playlists of the other renditions; none where it has nothing to play.
+    /// Its rendition report for the other playlists; `None` while it has nothing to play.
     #[must_use]
-    pub fn report(&self) -> Option<playlist::Report> {
+    pub fn report(&self) -> Option<Report> {
         let version = self.current.load();
         let (last_msn, last_part) =
             version.snapshot.is_ready().then(|| version.snapshot.last_part()).flatten()?;
-        Some(playlist::Report { rendition: self.name.to_string(), last_msn, last_part })
+        Some(Report { rendition: self.name.to_string(), last_msn, last_part })
     }
 
-    /// Its newest segment; none where it has nothing to play.
+    /// The sequence number of its newest segment; `None` while it has nothing to play.
     #[must_use]
     pub fn last_msn(&self) -> Option<u64> {
         let version = self.current.load();
@@ -141,13 +148,13 @@ impl Rendition {
         self.wake();
     }
 
-    /// Has all who wait for a version look again.
+    /// Wakes all requests that wait for a new version.
     pub(super) fn wake(&self) {
         self.changes.send_modify(|version| *version += 1);
     }
 
-    /// Runs until the broadcast has ended. A track that ends before it does (an audio bridge
-    /// that nobody listened to) may come back under the same name; the rendition goes on then.
+    /// Runs until the broadcast ends. A track that ends earlier, such as an idle audio bridge, may
+    /// return under the same name and continues the rendition.
     pub(super) async fn run(self: Arc<Self>, broadcast: Broadcast, options: WindowOptions) {
         let window = Window::new(options);
         let mut driver =
@@ -164,7 +171,7 @@ impl Rendition {
                         None => Start::Oldest,
                     };
                     driver.follow(&track, start, &broadcast).await;
-                    // A track that ends without a group must not be read again and again.
+                    // Avoid rereading a track that ended without any group.
                     driver.last.get_or_insert_default();
                 }
                 None if ended => break,
@@ -186,7 +193,7 @@ struct Driver {
     window: Window,
     /// The newest group that was read.
     last: Option<GroupSeq>,
-    /// When the newest segment is listed as whole without the next one's first part.
+    /// Deadline for listing the newest segment's `EXTINF` without the next segment's first part.
     closes_at: Option<WakeAt>,
     dropped: u64,
 }
@@ -198,11 +205,11 @@ impl Driver {
         let (mut cursor, mut parts) = (track.read(start), track.parts());
         let mut changes = broadcast.watch();
         loop {
-            // Before the look, so that a part which is complete after it wakes the task.
+            // Before draining, so that a part completed afterwards wakes the task.
             parts.mark_unchanged();
-            let over = self.drain(&mut cursor, &mut cutter);
-            self.look_back(track);
-            if over {
+            let ended = self.drain(&mut cursor, &mut cutter);
+            self.apply_shortening(track);
+            if ended {
                 self.close();
                 return;
             }
@@ -219,7 +226,7 @@ impl Driver {
                 }
             } else {
                 tokio::select! {
-                    // The track, which is held, has the sender.
+                    // The channel cannot close: `track` holds the sender.
                     _ = parts.changed() => {}
                     _ = changes.changed() => {}
                     () = closes => self.close(),
@@ -228,24 +235,25 @@ impl Driver {
         }
     }
 
-    /// Takes all that is there, and publishes what came of it; says whether the track has ended.
+    /// Processes all available items and publishes the result. Returns whether the track has ended.
     fn drain(&mut self, cursor: &mut Cursor, cutter: &mut Cutter) -> bool {
         let woken = Instant::now();
-        let (mut changed, mut parts, mut over) = (false, 0u32, false);
+        let (mut changed, mut parts, mut ended) = (false, 0u32, false);
         while let Some(item) = cursor.try_next() {
             if let Item::Group { group, .. } = &item {
                 self.last = Some(group.seq());
             }
             let window = &mut self.window;
             let name = &self.rendition.name;
+            window.observe(&item);
             cutter.push(&item, |cut| {
                 match &cut {
                     Cut::Part(_) => parts += 1,
                     Cut::Broken(error) => {
                         metrics::counter!("headwater_hls_parts_unwritable_total").increment(1);
-                        tracing::warn!(rendition = %name, %error, "a part cannot be written");
+                        tracing::warn!(rendition = %name, %error, "dropped a part that cannot be muxed");
                     }
-                    Cut::TrackEnd => over = true,
+                    Cut::TrackEnd => ended = true,
                     Cut::Torn => {
                         metrics::counter!("headwater_hls_segments_torn_total").increment(1);
                     }
@@ -254,7 +262,7 @@ impl Driver {
                 changed = true;
                 window.push(cut);
             });
-            if over {
+            if ended {
                 break;
             }
         }
@@ -266,10 +274,10 @@ impl Driver {
             let due = || WakeAt::from_std(woken) + wait;
             self.closes_at = self.window.is_closing().then(|| self.closes_at.unwrap_or_else(due));
         }
-        over
+        ended
     }
 
-    /// Lists the newest segment as whole, if that waits for the next one's first part.
+    /// Lists the newest segment's deferred `EXTINF`, if any.
     fn close(&mut self) {
         if self.closes_at.take().is_some() {
             self.window.close();
@@ -277,8 +285,8 @@ impl Driver {
         }
     }
 
-    /// A segment that is listed as complete may have turned out to have fewer frames elsewhere.
-    fn look_back(&mut self, track: &Track) {
+    /// Turns a complete segment into a gap if its group was shortened afterwards.
+    fn apply_shortening(&mut self, track: &Track) {
         let Some((seq, frames)) = track.shortened() else { return };
         if self.window.shorten(seq, frames) {
             metrics::counter!("headwater_hls_segments_torn_total").increment(1);
@@ -309,7 +317,7 @@ mod tests {
     use crate::packager::tests::rig::{self, Rig};
 
     #[tokio::test]
-    async fn a_whole_segment_whose_last_part_nobody_else_got_is_a_gap_once_that_is_known() {
+    async fn a_complete_segment_becomes_a_gap_when_its_group_is_shortened() {
         let broadcast = rig::broadcast();
         let mut rig = Rig::on(&broadcast, "video", rig::vp9());
         let rendition = Arc::new(Rendition::new(TrackName::video(), MediaKind::Video));

@@ -1,15 +1,12 @@
-//! Keeps a rendition's segments: which are listed, which may still be fetched, where numbers are
-//! missing. A pure function of what the cutter found: media time alone tells when a segment goes,
-//! so every node lists the same.
-//!
-//! Not here: parts (`parts`), text (`playlist`), waiting (`rendition`).
+//! A rendition's sliding window: which segments are listed, which are retained, and which are gaps.
+//! Driven by media time alone, so every node lists the same segments.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use headwater_media::fmp4::init_section;
 use headwater_media::{
-    ClockRate, GroupHeader, GroupSeq, MediaDuration, MediaTime, TrackConfig, WallTime,
+    ClockRate, GroupHeader, GroupSeq, Item, MediaDuration, MediaTime, TrackConfig, WallTime,
 };
 
 use super::parts::{Cut, Part};
@@ -17,17 +14,15 @@ use super::rates::Rates;
 use super::rope::Rope;
 use super::snapshot::{Init, Segment, SegmentState, Snapshot};
 
-/// How much a rendition lists and keeps.
+/// Playlist length and retention of a rendition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WindowOptions {
-    /// `[hls] segments` (10): whole segments that a playlist lists, not counting gaps among them.
-    /// More lets viewers seek back further and costs memory; three target durations are listed in
-    /// any case.
+    /// `[hls] segments` (10): complete segments in a playlist, not counting gaps. More lets viewers
+    /// seek further back and uses more memory. At least three target durations are always listed.
     pub segments: usize,
-    /// `[limits] hls_track_bytes` (128 MiB): bytes of media that a rendition keeps at most. The
-    /// oldest segments go first, before their time where need be, down to the newest whole
-    /// segment and the open one; a segment's own size is bounded by `publisher_bitrate` times
-    /// `max_group`.
+    /// `[limits] hls_track_bytes` (128 MiB): maximum media bytes retained per rendition. The oldest
+    /// segments are evicted early, down to the newest complete segment and the open one. A
+    /// segment's size is limited by `publisher_bitrate` times `max_group`.
     pub track_bytes: u64,
 }
 
@@ -37,49 +32,49 @@ impl Default for WindowOptions {
     }
 }
 
-/// Segments that a playlist lists at most, whatever their length: a publisher whose every frame
-/// is a keyframe gets a shorter playlist, not an endless one.
+/// Maximum number of listed segments. Bounds the playlist of an all-keyframe stream.
 pub const LISTED_SEGMENTS_MAX: usize = 512;
-/// Delta updates are offered where a playlist of full segments reaches beyond the six target
-/// durations that a delta update must keep.
+/// Minimum playlist length for delta updates, which must keep six target durations.
 const DELTA_SEGMENTS_MIN: usize = 8;
-/// Numbers in a row that are listed as gaps at most. A new owner that could not ask the old one
-/// skips the numbers that were reserved for it, 16 at most and a few.
+/// Maximum number of consecutive gaps. A new owner that could not reach the old one skips the
+/// sequence numbers reserved for it: at most slightly more than 16.
 const GAPS_MAX: u64 = 32;
 /// A playlist lists at least this many target durations (RFC 8216bis, 6.2.2).
 const TARGET_DURATIONS_MIN: i64 = 3;
 
-/// What may be fetched of one rendition, and what is listed.
+/// The retained and listed segments of one rendition.
 #[derive(Debug)]
 pub struct Window {
     options: WindowOptions,
-    segments: VecDeque<Kept>,
-    /// How many of `segments`, from the oldest, are no longer listed.
+    segments: VecDeque<Retained>,
+    /// Number of leading `segments` that are no longer listed.
     unlisted: usize,
     target_duration_s: Option<u32>,
-    /// Media time that has gone by, in microseconds.
+    /// Elapsed media time, in microseconds.
     clock: i64,
-    /// Length of the longest playlist so far, in microseconds.
+    /// Duration of the longest playlist so far, in microseconds.
     longest: i64,
     bytes: u64,
     ended: bool,
     /// See [`Snapshot::closing`].
     closing: bool,
+    /// `pts - dts` of the newest group's first frame, in microseconds.
+    composition_offset: Option<i64>,
     rates: Rates,
     config: Option<Arc<TrackConfig>>,
     unsupported: Option<String>,
-    /// Dropped before their time for `track_bytes`.
+    /// Segments evicted early because of `track_bytes`.
     dropped_early: u64,
 }
 
 #[derive(Debug)]
-struct Kept {
+struct Retained {
     segment: Arc<Segment>,
-    /// Where it begins on the track's timeline, if it is on one.
+    /// Start on the track's timeline, if known.
     start_ticks: Option<i64>,
-    /// Wall-clock time by the group's header.
+    /// Wall-clock time from the group's header.
     wall: WallTime,
-    /// When it may go, on the window's clock; known once it is no longer listed.
+    /// Expiry on the window's clock; set when the segment leaves the playlist.
     expires: Option<i64>,
 }
 
@@ -97,6 +92,7 @@ impl Window {
             bytes: 0,
             ended: false,
             closing: false,
+            composition_offset: None,
             rates: Rates::default(),
             config: None,
             unsupported: None,
@@ -104,46 +100,57 @@ impl Window {
         }
     }
 
-    /// Takes what the cutter found. The end of a track is not the end of the rendition: that is
-    /// [`Self::end`].
+    /// Applies an event from the cutter. The end of a track does not end the rendition;
+    /// [`Self::end`] does.
     pub fn push(&mut self, cut: Cut) {
         match cut {
             Cut::Begin(header) => self.begin(&header),
             Cut::Part(part) => self.part(part),
             Cut::End(duration) => self.complete(duration),
-            Cut::Torn => self.tear(),
+            Cut::Torn => self.truncate_open(),
             Cut::Broken(_) | Cut::TrackEnd => {}
         }
     }
 
-    /// The broadcast is over. An open segment ends with what it has.
+    /// Inspects an item before the cutter gets it, to date each segment by its first frame's decode
+    /// time. Without this, segments are dated by presentation time.
+    pub fn observe(&mut self, item: &Item) {
+        if self.composition_offset.is_none()
+            && let Item::Frame(at) = item
+            && let (Some(frame), Some(config)) = (at.frame(), &self.config)
+        {
+            self.composition_offset = Some(config.shown_from(frame).since(frame.dts).micros());
+        }
+    }
+
+    /// Ends the rendition. An open segment is completed with the parts that it has.
     pub fn end(&mut self) {
         self.close_open();
         (self.ended, self.closing) = (true, false);
     }
 
-    /// The newest segment is whole, and only the next one's first part is missing for the playlist to say so.
+    /// Whether the newest segment's `EXTINF` is deferred; see [`Snapshot::closing`].
     #[must_use]
     pub fn is_closing(&self) -> bool {
         self.closing
     }
 
-    /// That part has not come in time: the playlist says so without it.
+    /// Lists the deferred `EXTINF` without waiting for the next segment's first part.
     pub fn close(&mut self) {
         self.closing = false;
     }
 
-    /// Segments that went before their time, for `track_bytes`.
+    /// The number of segments evicted early because of `track_bytes`.
     #[must_use]
     pub fn dropped_early(&self) -> u64 {
         self.dropped_early
     }
 
-    /// The rendition as it is now.
+    /// The current state of the rendition.
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         Snapshot {
-            segments: self.segments.iter().map(|kept| Arc::clone(&kept.segment)).collect(),
+            segments: self.segments.iter().map(|retained| Arc::clone(&retained.segment)).collect(),
             listed_from: self.unlisted,
             target_duration_s: self.target_duration_s,
             ended: self.ended,
@@ -158,6 +165,7 @@ impl Window {
     fn begin(&mut self, header: &GroupHeader) {
         self.close_open();
         self.config = Some(Arc::clone(&header.config));
+        self.composition_offset = None;
         self.target_duration_s = self.target_duration_s.or(header.target_duration_s);
         let init = match self.init(&header.config) {
             Ok(init) => init,
@@ -167,12 +175,12 @@ impl Window {
             }
         };
         self.unsupported = None;
-        let last = self.segments.back().map(|kept| kept.segment.seq);
+        let last = self.segments.back().map(|retained| retained.segment.seq);
         if last.is_some_and(|last| last >= header.seq) {
             return;
         }
         self.fill_gap(header);
-        self.segments.push_back(Kept {
+        self.segments.push_back(Retained {
             segment: Arc::new(Segment {
                 seq: header.seq,
                 discontinuity: header.discontinuity,
@@ -188,7 +196,7 @@ impl Window {
         });
     }
 
-    /// The init section of `config`: the one in use, if it is the same.
+    /// The init section for `config`, reusing the current one if the version matches.
     fn init(&self, config: &Arc<TrackConfig>) -> Result<Arc<Init>, String> {
         if let Some(last) = self.segments.back()
             && last.segment.init.version == config.version
@@ -200,11 +208,11 @@ impl Window {
         Ok(Arc::new(Init { version: config.version, data: Rope::from(data), config }))
     }
 
-    /// Lists the numbers between the last segment and `header`'s as gaps, or begins the playlist
-    /// anew where there are too many of them.
+    /// Lists the sequence numbers between the last segment and `header` as gaps, or restarts the
+    /// playlist if there are too many.
     fn fill_gap(&mut self, header: &GroupHeader) {
-        let Some(kept) = self.segments.back() else { return };
-        let last = Arc::clone(&kept.segment);
+        let Some(retained) = self.segments.back() else { return };
+        let last = Arc::clone(&retained.segment);
         let missing = header.seq.0 - last.seq.0 - 1;
         let jump = header.discontinuity.0.abs_diff(last.discontinuity.0);
         if missing > GAPS_MAX || jump > GAPS_MAX {
@@ -235,7 +243,7 @@ impl Window {
                 parts: Vec::new(),
             };
             self.clock = self.clock.saturating_add(each.micros());
-            self.segments.push_back(Kept {
+            self.segments.push_back(Retained {
                 segment: Arc::new(segment),
                 start_ticks,
                 wall,
@@ -245,9 +253,9 @@ impl Window {
         self.trim();
     }
 
-    /// What each of the `missing` segments before `header` lasts: an even share of the time
-    /// between its neighbours where that makes sense, else the target duration. Neighbours on one
-    /// timeline are compared by it, others by the wall clock.
+    /// The duration of each of the `missing` segments before `header`: an equal share of the time
+    /// between their neighbours if plausible, else the target duration. Uses the media timeline if
+    /// both neighbours share one, else the wall clock.
     fn gap_length(&self, header: &GroupHeader, missing: u64) -> MediaDuration {
         let rate = header.start.rate();
         let target = i64::from(self.target_duration_s.unwrap_or(1)) * i64::from(rate.hz());
@@ -265,10 +273,10 @@ impl Window {
             );
             let same = on_timeline.is_some();
             let share = between.checked_div(i64::try_from(missing).ok()?)?;
-            // Neighbours that touch: other tracks alone have something under these numbers. Where two nodes'
-            // clocks are compared, they may even overlap.
-            let touch = if same { share == 0 } else { share <= 0 };
-            let share = if touch { i64::from(rate.hz()) / 1_000 } else { share };
+            // The neighbours are contiguous if only other tracks used these numbers. Wall clocks of
+            // different nodes may even make them overlap.
+            let contiguous = if same { share == 0 } else { share <= 0 };
+            let share = if contiguous { i64::from(rate.hz()) / 1_000 } else { share };
             (share > 0 && share <= target + rounding).then_some(share)
         });
         MediaDuration::new(share.unwrap_or(target), rate)
@@ -278,16 +286,18 @@ impl Window {
         if self.unsupported.is_some() {
             return;
         }
-        let Some(kept) = self.segments.back_mut().filter(|kept| kept.segment.is_open()) else {
+        let Some(retained) = self.segments.back_mut().filter(|retained| retained.segment.is_open())
+        else {
             return;
         };
         self.clock = self.clock.saturating_add(part.duration.micros().max(0));
         self.bytes = self.bytes.saturating_add(part.data.len());
         self.closing = false;
-        let segment = Arc::make_mut(&mut kept.segment);
+        let segment = Arc::make_mut(&mut retained.segment);
         if segment.parts.is_empty() {
-            // When its first frame is decoded: that is as far apart as the segments are long.
-            segment.wall = segment.wall.plus_micros(-part.lead.micros());
+            // Use the decode time, so that consecutive dates differ by exactly the segment
+            // duration.
+            segment.wall = segment.wall.plus_micros(-self.composition_offset.unwrap_or(0));
         }
         segment.parts.push(part);
         self.rates.growing(segment);
@@ -295,50 +305,53 @@ impl Window {
     }
 
     fn complete(&mut self, duration: MediaDuration) {
-        let Some(kept) = self.segments.back_mut().filter(|kept| kept.segment.is_open()) else {
+        let Some(retained) = self.segments.back_mut().filter(|retained| retained.segment.is_open())
+        else {
             return;
         };
-        if kept.segment.parts.is_empty() {
-            // A group without a frame: its number will be a gap.
+        if retained.segment.parts.is_empty() {
+            // An empty group: its number becomes a gap.
             self.segments.pop_back();
             return;
         }
-        let segment = Arc::make_mut(&mut kept.segment);
+        let segment = Arc::make_mut(&mut retained.segment);
         segment.state = SegmentState::Complete(duration);
         self.closing = true;
         self.rates.complete(segment);
         self.trim();
-        let listed: i64 = self.segments.iter().skip(self.unlisted).map(Kept::micros).sum();
+        let listed: i64 = self.segments.iter().skip(self.unlisted).map(Retained::micros).sum();
         self.longest = self.longest.max(listed);
     }
 
-    /// The open segment's rest does not come: it becomes a gap.
-    fn tear(&mut self) {
-        let Some(kept) = self.segments.back().filter(|kept| kept.segment.is_open()) else {
+    /// Turns the truncated open segment into a gap.
+    fn truncate_open(&mut self) {
+        let Some(retained) = self.segments.back().filter(|retained| retained.segment.is_open())
+        else {
             return;
         };
-        if kept.segment.parts.is_empty() {
+        if retained.segment.parts.is_empty() {
             self.segments.pop_back();
             return;
         }
-        self.hollow(self.segments.len() - 1);
+        self.replace_with_gap(self.segments.len() - 1);
     }
 
-    /// A group has turned out to have only `frames` frames. If its segment was complete with more, it
-    /// becomes a gap; says whether it did.
+    /// Turns segment `seq` into a gap if it was completed with more than the group's final
+    /// `frames`. Returns whether it did.
     pub fn shorten(&mut self, seq: GroupSeq, frames: u32) -> bool {
-        let at = self.segments.iter().rposition(|kept| {
-            let has = kept.segment.parts.iter().map(|part| u64::from(part.frames)).sum::<u64>();
-            kept.segment.seq == seq && !kept.segment.is_open() && has > u64::from(frames)
+        let at = self.segments.iter().rposition(|retained| {
+            let has = retained.segment.parts.iter().map(|part| u64::from(part.frames)).sum::<u64>();
+            retained.segment.seq == seq && !retained.segment.is_open() && has > u64::from(frames)
         });
-        at.inspect(|at| self.hollow(*at)).is_some()
+        at.inspect(|at| self.replace_with_gap(*at)).is_some()
     }
 
-    /// Makes a segment a gap: its parts go, since on other nodes its number names other bytes.
-    fn hollow(&mut self, at: usize) {
-        let Some(kept) = self.segments.get_mut(at) else { return };
-        self.bytes = self.bytes.saturating_sub(kept.segment.bytes());
-        let segment = Arc::make_mut(&mut kept.segment);
+    /// Turns a segment into a gap and drops its parts, whose URLs have other content on other
+    /// nodes.
+    fn replace_with_gap(&mut self, at: usize) {
+        let Some(retained) = self.segments.get_mut(at) else { return };
+        self.bytes = self.bytes.saturating_sub(retained.segment.bytes());
+        let segment = Arc::make_mut(&mut retained.segment);
         let length = match segment.state {
             SegmentState::Complete(length) => length,
             _ => MediaDuration::new(segment.micros(), ClockRate::MICROS),
@@ -348,16 +361,16 @@ impl Window {
         self.trim();
     }
 
-    /// Ends a segment whose group broke off.
+    /// Completes a segment whose group was interrupted.
     fn close_open(&mut self) {
-        let Some(open) = self.segments.back().filter(|kept| kept.segment.is_open()) else {
+        let Some(open) = self.segments.back().filter(|retained| retained.segment.is_open()) else {
             return;
         };
         let micros = MediaDuration::new(open.segment.micros(), ClockRate::MICROS);
         self.complete(micros);
     }
 
-    /// Takes segments off the list, and lets go of those whose time has come.
+    /// Unlists surplus segments and evicts expired ones.
     fn trim(&mut self) {
         while self.lists_too_much() {
             self.unlist_oldest();
@@ -373,10 +386,10 @@ impl Window {
         }
     }
 
-    /// Whether the oldest segment is to go off the list. Numbers that nobody has are listed beside
-    /// the segments that can be played, not instead of them, and not before the first of these.
+    /// Whether to unlist the oldest segment. Gaps do not count towards the limit, and a full
+    /// playlist does not start with one.
     fn lists_too_much(&self) -> bool {
-        let listed = self.segments.range(self.unlisted..).map(|kept| &*kept.segment);
+        let listed = self.segments.range(self.unlisted..).map(|retained| &*retained.segment);
         let Some(oldest) = listed.clone().next() else { return false };
         let whole = listed.clone().filter(|segment| !segment.is_open()).count();
         if whole > LISTED_SEGMENTS_MAX {
@@ -386,16 +399,17 @@ impl Window {
         let rest = listed.clone().skip(1).filter(|segment| !segment.is_gap());
         let long_enough = rest.map(Segment::micros).sum::<i64>() >= TARGET_DURATIONS_MIN * target;
         let real = listed.filter(|segment| !segment.is_open() && !segment.is_gap()).count();
-        let room = self.options.segments.clamp(1, LISTED_SEGMENTS_MAX);
-        long_enough && (real > room || (real == room && oldest.is_gap()))
+        let limit = self.options.segments.clamp(1, LISTED_SEGMENTS_MAX);
+        long_enough && (real > limit || (real == limit && oldest.is_gap()))
     }
 
-    /// RFC 8216bis, 6.2.2: a segment stays for its own length and that of the longest playlist
-    /// that listed it.
+    /// An unlisted segment is retained for its own duration plus that of the longest playlist (RFC
+    /// 8216bis, 6.2.2).
     fn unlist_oldest(&mut self) {
         let (clock, longest) = (self.clock, self.longest);
-        if let Some(kept) = self.segments.get_mut(self.unlisted) {
-            kept.expires = Some(clock.saturating_add(longest).saturating_add(kept.micros()));
+        if let Some(retained) = self.segments.get_mut(self.unlisted) {
+            retained.expires =
+                Some(clock.saturating_add(longest).saturating_add(retained.micros()));
             self.unlisted += 1;
         }
     }
@@ -408,12 +422,12 @@ impl Window {
     }
 }
 
-impl Kept {
+impl Retained {
     fn micros(&self) -> i64 {
         self.segment.micros()
     }
 
-    /// Where it ends, if that is on the timeline of the group of `header`.
+    /// The segment's end, if it is on the same timeline as `header`.
     fn end_ticks(&self, header: &GroupHeader) -> Option<i64> {
         let (SegmentState::Complete(length) | SegmentState::Gap(length)) = self.segment.state
         else {

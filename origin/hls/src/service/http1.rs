@@ -19,7 +19,7 @@ pub fn write_head(out: &mut Vec<u8>, reply: &Reply, close: bool) {
     with_date(|date| write(out, reply.status(), reply.fields(), date, close));
 }
 
-/// An answer as it is sent to many, head and body in one piece. None of them is the last.
+/// Serializes head and body into one buffer, to be sent on many keep-alive connections.
 pub fn whole(reply: &Reply) -> Bytes {
     let mut out = Vec::new();
     write_head(&mut out, reply, false);
@@ -29,8 +29,8 @@ pub fn whole(reply: &Reply) -> Bytes {
     out.into()
 }
 
-/// Shows `take` the time as `Date` writes it.
-fn with_date<R>(take: impl FnOnce(&str) -> R) -> R {
+/// Calls `f` with the current `Date` header value.
+fn with_date<R>(f: impl FnOnce(&str) -> R) -> R {
     let now = SystemTime::now();
     let second = now.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
     DATE.with_borrow_mut(|(written, text)| {
@@ -38,12 +38,11 @@ fn with_date<R>(take: impl FnOnce(&str) -> R) -> R {
             *written = second;
             *text = httpdate::fmt_http_date(now);
         }
-        take(text)
+        f(text)
     })
 }
 
-/// Writes the head of an answer to `out`: its own fields, `Date`, and `Connection: close` where the
-/// connection ends with it.
+/// Writes a response head to `out`: its headers, `Date`, and `Connection: close` if `close`.
 fn write<'a>(
     out: &mut Vec<u8>,
     status: StatusCode,
@@ -80,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answers_head_has_its_fields_a_date_and_says_when_it_is_the_last() {
+    fn a_response_head_has_its_headers_a_date_and_connection_close_on_request() {
         let length = HeaderValue::from(7);
         let text = |close| {
             let (mut out, fields) = (Vec::new(), [(&CONTENT_LENGTH, &length)]);

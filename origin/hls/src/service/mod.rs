@@ -1,20 +1,17 @@
 //! LL-HLS over HTTP (RFC 8216bis): playlists, init sections, segments and parts.
 //!
-//! One service function without a router in front of it, since thousands of requests wait here at
-//! a time. Not here: what a playlist says (`packager`), connections (the node's server).
+//! There is no router in front of the service, because thousands of requests wait in it at a time.
 
 mod audience;
 mod body;
-mod crowd;
+mod counters;
 mod demand;
+mod errors;
 #[doc(hidden)]
 pub mod http1;
-mod meter;
 mod negotiate;
-mod park;
 mod path;
-mod refusals;
-mod renditions;
+mod readiness;
 mod reply;
 #[doc(hidden)]
 pub mod seat;
@@ -22,6 +19,7 @@ mod serve;
 #[cfg(test)]
 mod tests;
 mod wait;
+mod wait_queue;
 
 pub use audience::{viewers, viewers_in_all};
 pub use body::HlsBody;
@@ -30,7 +28,7 @@ pub use reply::Reply;
 pub use seat::Seat;
 pub use serve::{HlsOptions, HlsService};
 
-/// A path and a query as a stranger sends them, for fuzzing.
+/// Parses an untrusted path and query, for fuzzing.
 #[doc(hidden)]
 pub fn fuzz_target(path: &str, query: &str) {
     let _ = path::Target::parse(path).is_ok();

@@ -1,9 +1,7 @@
-//! The audio bridge: Opus of AAC for WebRTC, AAC of Opus for players that know no Opus.
+//! Audio bridges: on-demand transcodes from AAC to Opus for WebRTC, and from Opus to AAC for HLS.
 //!
-//! A bridge lives while somebody listens and for a while after, and its product is one more
-//! audio track of the broadcast, cut into the same groups. Not here: the conversion itself
-//! (`converter`), the codecs (`codecs`), what becomes of the product when the stream's owner changes
-//! (`streams`).
+//! A bridge adds an audio track with the same groups to the broadcast. It runs while it has
+//! listeners and lingers afterwards.
 
 mod codecs;
 mod converter;
@@ -24,22 +22,24 @@ use parking_lot::Mutex;
 pub use self::codecs::AudioTarget;
 use self::converter::Converter;
 pub use self::recode::aac_recoder;
+#[doc(hidden)]
+pub use crate::deprecated::audio::*;
 
-/// Groups before the newest that a new bridge makes first.
+/// Number of groups before the newest at which a new bridge starts.
 const GROUPS_BACK: usize = 3;
-/// Between two looks whether the node knows again what became of its streams.
+/// Polling interval while writing is paused until the node confirms that it owns the stream.
 const PAUSED_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Settings of the bridge.
+/// Settings of the audio bridges.
 #[derive(Clone, Debug)]
 pub struct AudioOptions {
-    /// How long a bridge lives on after its last listener (30 s).
+    /// How long a bridge keeps running after its last listener leaves (30 s).
     pub linger: Duration,
-    /// Part duration aimed at, as for all tracks.
+    /// Target part duration, the same as for other tracks.
     pub part_target: Duration,
-    /// Bits a second of what is made, in either codec (128 kb/s).
+    /// Output bitrate for either codec (128 kb/s).
     pub bitrate_bps: u32,
-    /// Bridges at once (`[limits] audio_bridges`, 256): each costs about a hundredth of a core.
+    /// `[limits] audio_bridges` (256): maximum concurrent bridges. Each uses about 1 % of a core.
     pub bridges_max: usize,
 }
 
@@ -63,31 +63,30 @@ pub struct AudioBridges {
 struct Shared {
     clock: Clock,
     options: AudioOptions,
-    made_here: MadeHere,
+    owned_tracks: OwnedTracks,
     running: Mutex<Running>,
-    /// Somebody was refused a bridge since the last one began.
+    /// A bridge was refused because of `bridges_max` since the last one started.
     full: AtomicBool,
-    /// And one because its stream had no room for a further track.
-    no_room: AtomicBool,
+    /// A bridge was refused because its track could not be added, since the last one started.
+    track_refused: AtomicBool,
 }
 
-/// Where the tracks go that are made of a broadcast that is published on this node; none for others.
-/// The owner of a stream alone transcodes it, so that all nodes serve the same bytes; the others take
-/// its further tracks from there.
-pub type MadeHere = Arc<dyn Fn(&Broadcast) -> Option<MadeTracks> + Send + Sync>;
+/// Returns the destination for a broadcast's transcoded tracks, or `None` if another node owns it.
+/// Only the owner transcodes, so that all nodes serve identical bytes.
+pub type OwnedTracks = Arc<dyn Fn(&Broadcast) -> Option<MadeTracks> + Send + Sync>;
 
-/// The bridges that run.
+/// The running bridges.
 type Running = HashMap<(StreamName, AudioTarget), Arc<Lease>>;
 
-/// Who still wants a bridge.
+/// Tracks the demand for one bridge.
 struct Lease {
-    made: MadeTracks,
+    tracks: MadeTracks,
     listeners: AtomicUsize,
-    /// Microseconds of wall-clock time.
+    /// Wall-clock time in microseconds.
     last_wanted: AtomicI64,
 }
 
-/// Keeps a bridge alive while a listener holds it.
+/// Keeps a bridge running until dropped.
 pub struct Listening {
     clock: Clock,
     lease: Arc<Lease>,
@@ -104,36 +103,38 @@ fn source(broadcast: &Broadcast) -> Option<Track> {
     broadcast.track(&TrackName::audio())
 }
 
-fn speaks(track: &Track, target: AudioTarget) -> bool {
+fn has_codec(track: &Track, target: AudioTarget) -> bool {
     track.config().is_some_and(|config| target.is(&config.codec))
 }
 
 impl AudioBridges {
-    /// No bridges yet.
+    /// Creates a set with no running bridges.
     #[must_use]
-    pub fn new(clock: Clock, options: AudioOptions, made_here: MadeHere) -> Self {
+    pub fn new(clock: Clock, options: AudioOptions, owned_tracks: OwnedTracks) -> Self {
         let running = Mutex::default();
-        let (full, no_room) = Default::default();
-        Self { shared: Arc::new(Shared { clock, options, made_here, running, full, no_room }) }
+        let (full, track_refused) = Default::default();
+        Self {
+            shared: Arc::new(Shared { clock, options, owned_tracks, running, full, track_refused }),
+        }
     }
 
-    /// Whether the stream's owner is another node, which makes further tracks of its audio: owners
-    /// do that for nodes that take a stream from them.
+    /// Whether another node owns the stream and can supply transcoded audio, which owners do for
+    /// the nodes that pull from them.
     #[must_use]
-    pub fn comes_from_elsewhere(&self, broadcast: &Broadcast) -> bool {
+    pub fn is_transcoded_remotely(&self, broadcast: &Broadcast) -> bool {
         let config = source(broadcast).and_then(|track| track.config());
-        (self.shared.made_here)(broadcast).is_none()
+        (self.shared.owned_tracks)(broadcast).is_none()
             && config.is_some_and(|config| AudioTarget::can_read(&config.codec))
     }
 
-    /// Whether the broadcast's own audio is `target` already.
+    /// Whether the published audio is already in `target`.
     #[must_use]
     pub fn is_source(&self, broadcast: &Broadcast, target: AudioTarget) -> bool {
-        source(broadcast).is_some_and(|track| speaks(&track, target))
+        source(broadcast).is_some_and(|track| has_codec(&track, target))
     }
 
-    /// Has a bridge that runs go on, as `target` is listed to somebody who plays the source. Not where others wait
-    /// for a place.
+    /// Keeps a running bridge alive for a player that uses the source but was offered `target`.
+    /// Does nothing while other bridges are being refused for lack of slots.
     pub fn prolong(&self, broadcast: &Broadcast, target: AudioTarget) {
         if self.is_source(broadcast, target) {
             return;
@@ -147,17 +148,17 @@ impl AudioBridges {
         }
     }
 
-    /// Says that `broadcast`'s audio is wanted as `target` from now on: begins a bridge where the
-    /// source is of another codec. `None` where it needs none, or none can be had.
+    /// Registers a listener for `broadcast`'s audio in `target`, starting a bridge if needed.
+    /// `None` if no bridge is needed or none can be started.
     #[must_use]
     pub fn listen(&self, broadcast: &Broadcast, target: AudioTarget) -> Option<Listening> {
-        let made = (self.shared.made_here)(broadcast)?;
+        let tracks = (self.shared.owned_tracks)(broadcast)?;
         let key = (broadcast.name().clone(), target);
         let now = self.shared.clock.now().micros();
         let mut running = self.shared.running.lock();
-        // One of before the stream went elsewhere and came back is about to end. One that runs goes
-        // on, whatever the next publisher's codec is: its listeners know no other track.
-        if let Some(lease) = running.get(&key).filter(|lease| lease.made.is(&made)) {
+        // A bridge from an earlier ownership of the stream is about to end, so ignore it. A current
+        // one continues whatever codec a new publisher sends: its listeners know no other track.
+        if let Some(lease) = running.get(&key).filter(|lease| lease.tracks.is(&tracks)) {
             lease.last_wanted.store(now, Ordering::Relaxed);
             lease.listeners.fetch_add(1, Ordering::Relaxed);
             return Some(Listening { clock: self.shared.clock, lease: Arc::clone(lease) });
@@ -169,35 +170,35 @@ impl AudioBridges {
         }
         if running.len() >= self.shared.options.bridges_max {
             metrics::counter!("headwater_audio_bridges_refused_total").increment(1);
-            // It is asked for again and again.
+            // Log once: callers retry constantly.
             if !self.shared.full.swap(true, Ordering::Relaxed) {
                 tracing::warn!(stream = %broadcast.name(), limit = running.len(),
-                    "no audio bridge: `[limits] audio_bridges` is reached, and some viewers hear nothing");
+                    "no audio bridge: `[limits] audio_bridges` is reached, and some viewers get no audio");
             }
             return None;
         }
-        let writer = match made.open(&target.track_name()) {
+        let writer = match tracks.open(&target.track_name()) {
             Ok(writer) => writer,
             Err(error) => {
-                if !self.shared.no_room.swap(true, Ordering::Relaxed) {
-                    tracing::warn!(stream = %broadcast.name(), %error, "no audio bridge");
+                if !self.shared.track_refused.swap(true, Ordering::Relaxed) {
+                    tracing::warn!(stream = %broadcast.name(), %error, "no audio bridge: cannot add its track");
                 }
                 return None;
             }
         };
         let (listeners, last_wanted) = (AtomicUsize::new(1), AtomicI64::new(now));
-        let lease = Arc::new(Lease { made, listeners, last_wanted });
+        let lease = Arc::new(Lease { tracks, listeners, last_wanted });
         running.insert(key.clone(), Arc::clone(&lease));
         self.shared.full.store(false, Ordering::Relaxed);
-        self.shared.no_room.store(false, Ordering::Relaxed);
+        self.shared.track_refused.store(false, Ordering::Relaxed);
         let converter = Converter::new(target, writer, self.shared.options.clone());
         let shared = Arc::clone(&self.shared);
         tokio::spawn(run(shared, key, broadcast.clone(), source, converter, Arc::clone(&lease)));
         Some(Listening { clock: self.shared.clock, lease })
     }
 
-    /// The broadcast's audio as `target`: its own track or a bridge's, once that has begun; waits
-    /// up to `timeout`. The second value keeps a bridge alive.
+    /// Returns the broadcast's audio track in `target`, waiting up to `timeout` for a bridge to
+    /// start. The second value keeps that bridge running.
     pub async fn track(
         &self,
         broadcast: &Broadcast,
@@ -205,15 +206,15 @@ impl AudioBridges {
         timeout: Duration,
     ) -> Option<(Track, Option<Listening>)> {
         let source = source(broadcast)?;
-        if speaks(&source, target) {
+        if has_codec(&source, target) {
             return Some((source, None));
         }
         let listening = self.listen(broadcast, target);
-        if listening.is_none() && !self.comes_from_elsewhere(broadcast) {
+        if listening.is_none() && !self.is_transcoded_remotely(broadcast) {
             return None;
         }
         let begun = async {
-            let track = appears(broadcast, &target.track_name()).await?;
+            let track = wait_for_track(broadcast, &target.track_name()).await?;
             track.ready().await.then_some(track)
         };
         let track = tokio::time::timeout(timeout, begun).await.ok()??;
@@ -221,8 +222,8 @@ impl AudioBridges {
     }
 }
 
-/// Waits for a track of that name; nothing when the broadcast ends first.
-async fn appears(broadcast: &Broadcast, name: &TrackName) -> Option<Track> {
+/// Waits for the track `name`; `None` if the broadcast ends first.
+async fn wait_for_track(broadcast: &Broadcast, name: &TrackName) -> Option<Track> {
     let mut changes = broadcast.watch();
     loop {
         if let Some(track) = broadcast.track(name) {
@@ -234,7 +235,7 @@ async fn appears(broadcast: &Broadcast, name: &TrackName) -> Option<Track> {
     }
 }
 
-/// Drives one bridge until nobody wants it or the source ends.
+/// Runs one bridge until it is idle or its source ends.
 async fn run(
     shared: Arc<Shared>,
     key: (StreamName, AudioTarget),
@@ -243,33 +244,33 @@ async fn run(
     mut converter: Converter,
     lease: Arc<Lease>,
 ) {
-    let place = Place::take(shared, key, broadcast, lease);
-    drive(&place, &source, &mut converter).await;
+    let registration = Registration::new(shared, key, broadcast, lease);
+    drive(&registration, &source, &mut converter).await;
 }
 
-/// A bridge's place among those that run, given back also by one that panics.
-struct Place {
+/// A bridge's entry in [`Running`]. Removed on drop, including on panic.
+struct Registration {
     shared: Arc<Shared>,
     key: (StreamName, AudioTarget),
     broadcast: Broadcast,
     lease: Arc<Lease>,
 }
 
-impl Place {
-    fn take(
+impl Registration {
+    fn new(
         shared: Arc<Shared>,
         key: (StreamName, AudioTarget),
         broadcast: Broadcast,
         lease: Arc<Lease>,
     ) -> Self {
         metrics::gauge!("headwater_audio_bridges").increment(1.0);
-        tracing::info!(stream = %key.0, codec = key.1.as_str(), "audio bridge begins");
+        tracing::info!(stream = %key.0, codec = key.1.as_str(), "audio bridge started");
         Self { shared, key, broadcast, lease }
     }
 
-    /// Takes the bridge off the list when nobody has wanted it for long enough; true also when it
-    /// was taken off already.
-    fn let_go_if_idle(&self) -> bool {
+    /// Unregisters the bridge if it has been idle for `linger`. Also returns true if it was already
+    /// unregistered.
+    fn unregister_if_idle(&self) -> bool {
         let mut running = self.shared.running.lock();
         if !running.get(&self.key).is_some_and(|current| Arc::ptr_eq(current, &self.lease)) {
             return true;
@@ -281,31 +282,31 @@ impl Place {
         if self.lease.listeners.load(Ordering::Relaxed) > 0 || idle <= linger {
             return false;
         }
-        self.let_go(&mut running);
+        self.unregister(&mut running);
         true
     }
 
-    /// Under the lock that `listen` adds tracks with, and only once: the name may be another
-    /// bridge's by now.
-    fn let_go(&self, running: &mut Running) {
+    /// Closes the track under the lock that `listen` opens it with, and only once: a later bridge
+    /// may own the name by now.
+    fn unregister(&self, running: &mut Running) {
         if running.get(&self.key).is_some_and(|current| Arc::ptr_eq(current, &self.lease)) {
             running.remove(&self.key);
-            self.lease.made.close(&self.key.1.track_name());
+            self.lease.tracks.close(&self.key.1.track_name());
         }
     }
 }
 
-impl Drop for Place {
+impl Drop for Registration {
     fn drop(&mut self) {
-        self.let_go(&mut self.shared.running.lock());
+        self.unregister(&mut self.shared.running.lock());
         metrics::gauge!("headwater_audio_bridges").decrement(1.0);
-        tracing::info!(stream = %self.key.0, codec = self.key.1.as_str(), "audio bridge ends");
+        tracing::info!(stream = %self.key.0, codec = self.key.1.as_str(), "audio bridge stopped");
     }
 }
 
-/// As much of the past as a player may start from, as far as it is to be made here; more would hold
-/// up the present.
-fn beginning(source: &Track, writer: &MadeWriter) -> Start {
+/// Starts far enough back for a player to begin, skipping groups that the writer does not need. A
+/// longer backlog would delay the live edge.
+fn start_position(source: &Track, writer: &MadeWriter) -> Start {
     let window = source.window();
     let Some(newest) = window.last() else { return Start::Oldest };
     let recent = window.iter().skip(window.len().saturating_sub(1 + GROUPS_BACK));
@@ -313,20 +314,20 @@ fn beginning(source: &Track, writer: &MadeWriter) -> Start {
     Start::At(first.map_or(newest.seq().next(), |header| header.seq), 0)
 }
 
-async fn drive(place: &Place, source: &Track, converter: &mut Converter) {
-    let mut cursor = source.read(beginning(source, converter.writer()));
-    let mut watch = place.broadcast.watch();
+async fn drive(registration: &Registration, source: &Track, converter: &mut Converter) {
+    let mut cursor = source.read(start_position(source, converter.writer()));
+    let mut watch = registration.broadcast.watch();
     let label = || {
         let labels = Labels::clone(&source.labels());
-        place.broadcast.label_track(&place.key.1.track_name(), labels);
+        registration.broadcast.label_track(&registration.key.1.track_name(), labels);
     };
     label();
     loop {
         let item = tokio::select! {
             item = cursor.next() => item,
-            // The end of the broadcast, where the source track stays as it is.
+            // A broadcast can end without its source track changing.
             changed = watch.changed() => {
-                if !changed || place.broadcast.state() == BroadcastState::Ended { return }
+                if !changed || registration.broadcast.state() == BroadcastState::Ended { return }
                 label();
                 continue
 
@@ -339,27 +340,27 @@ async fn drive(place: &Place, source: &Track, converter: &mut Converter) {
         if matches!(item, Item::End) || converter.writer().is_over() {
             return;
         }
-        if let Err(error) = converter.take(item) {
+        if let Err(error) = converter.push(item) {
             metrics::counter!("headwater_audio_bridge_errors_total").increment(1);
-            tracing::debug!(stream = %place.key.0, %error, "the bridge lost some audio");
+            tracing::debug!(stream = %registration.key.0, %error, "the audio bridge dropped some audio");
         }
-        if boundary && place.let_go_if_idle() {
+        if boundary && registration.unregister_if_idle() {
             return;
         }
-        // A window's backlog is a burst of work: let others in between.
+        // Yield while working through a backlog.
         tokio::task::consume_budget().await;
     }
 }
 
-/// Goes on to make what a stream's owner made before it came to this node, for whoever hears it: a
-/// bridge ends by itself when nobody does.
-pub async fn go_on(streams: Streams, bridges: AudioBridges) {
+/// Resumes the previous owner's transcodes when a stream moves to this node, for their existing
+/// listeners. Unused bridges end by themselves.
+pub async fn resume_bridges(streams: Streams, bridges: AudioBridges) {
     let mut changes = streams.watch();
     while changes.changed().await.is_ok() {
-        for (broadcast, made, name) in streams.left_to_make() {
+        for (broadcast, tracks, name) in streams.left_to_make() {
             let target = AudioTarget::ALL.into_iter().find(|target| target.track_name() == name);
             if target.and_then(|target| bridges.listen(&broadcast, target)).is_none() {
-                made.close(&name);
+                tracks.close(&name);
             }
         }
     }

@@ -1,12 +1,10 @@
-//! Sound in codecs that the publisher does not send, made while somebody plays it.
-//!
-//! Not here: how it is made (`transcode::audio`).
+//! Audio that is transcoded on demand.
 
 use super::*;
 
 #[tokio::test]
-async fn audio_that_is_made_on_demand_is_asked_for_and_waited_for() {
-    let bridge = Arc::new(Bridge::default());
+async fn requests_start_a_transcode_and_wait_for_it() {
+    let bridge = Arc::new(FakeDemand::default());
     let options = HlsOptions { audio: AudioChoice::Both, ..HlsOptions::default() };
     let server = Server::with(options, Arc::clone(&bridge) as Arc<dyn Demand>);
     let mut audio = Rig::on(&server.broadcast, "audio", opus());
@@ -23,12 +21,12 @@ async fn audio_that_is_made_on_demand_is_asked_for_and_waited_for() {
     let text = waiting.await.unwrap().text().to_owned();
     assert!(text.contains("-/audio-aac/index.m3u8") && text.contains("-/audio/index.m3u8"));
     assert_eq!(playlist.await.unwrap().status, 200);
-    // Who plays the publisher's own sound keeps the other codec there, which his multivariant playlist lists.
+    // Playing the source audio keeps the other listed codec's transcode alive.
     server.settle().await;
     let began = std::time::Instant::now();
     bridge.wanted.lock().unwrap().clear();
     while !bridge.wanted.lock().unwrap().contains(&AudioCodec::Aac) {
-        assert!(began.elapsed().as_secs() < 10, "it is let go");
+        assert!(began.elapsed().as_secs() < 10, "the transcode was not kept alive");
         assert_eq!(server.get("/hls/a/-/audio/index.m3u8").await.status, 200);
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
