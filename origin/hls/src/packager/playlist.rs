@@ -115,8 +115,8 @@ pub fn render_with_siblings(
     if let Some(version) = snapshot.next_init() {
         line(&mut out, format_args!("#EXT-X-PRELOAD-HINT:TYPE=MAP,URI=\"init-{version}.mp4\""));
     }
-    if let Some((msn, part)) = snapshot.hint() {
-        line(&mut out, format_args!("#EXT-X-PRELOAD-HINT:TYPE=PART,URI=\"{msn}.{part}.m4s\""));
+    if let Some(((msn, part), newest)) = snapshot.hint().zip(listed.last()) {
+        write_part_hint(&mut out, msn, part, newest);
     }
     for report in &siblings.reports {
         let Report { rendition, last_msn, last_part } = report;
@@ -191,6 +191,19 @@ fn write_segment(
             );
         }
     }
+}
+
+/// Hints the next part, with the duration of a full part of the `newest` segment.
+///
+/// `DURATION` is not a standard attribute here; other clients must ignore it (RFC 8216bis, 6.3.1).
+/// Without it Shaka (5.3) assumes the `PART-TARGET` of another rendition, fails to recognize a
+/// segment's first part once it is listed, and appends it twice. Near the live edge, Chromium then
+/// skips to the next keyframe.
+fn write_part_hint(out: &mut String, msn: u64, part: u64, newest: &Segment) {
+    let config = &newest.init.config;
+    let duration = Seconds(config.parts.target(config.rate).micros());
+    let uri = format_args!("URI=\"{msn}.{part}.m4s\"");
+    line(out, format_args!("#EXT-X-PRELOAD-HINT:TYPE=PART,{uri},DURATION={duration}"));
 }
 
 /// Writes the tags of a complete segment.

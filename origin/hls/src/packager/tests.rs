@@ -174,8 +174,23 @@ fn the_hint_is_the_next_part_of_the_group() {
     }
     let snapshot = rig.now();
     assert_eq!(snapshot.hint(), Some((0, 2)));
-    let hints = "#EXT-X-PRELOAD-HINT:TYPE=PART,URI=\"0.2.m4s\"";
+    let hints = "#EXT-X-PRELOAD-HINT:TYPE=PART,URI=\"0.2.m4s\",DURATION=0.200000";
     assert_eq!(lines(&text(&snapshot), "#EXT-X-PRELOAD-HINT"), [hints]);
+}
+
+#[test]
+fn the_hint_has_the_duration_of_the_next_segments_first_part() {
+    // Shaka recognizes a part that it has already appended if the durations differ by 2 ms at most.
+    for (num, den) in CADENCES {
+        let mut rig = Rig::video(Cadence::Steady(num, den));
+        rig.group_of_seconds(2);
+        let before = text(&rig.end_group());
+        let hint = lines(&before, "#EXT-X-PRELOAD-HINT")[0];
+        assert_eq!(value(hint, "URI"), "1.0.m4s");
+        rig.group_of_seconds(2);
+        let listed = parts_by_segment(&text(&rig.now()))[&1][0];
+        assert!((seconds(value(hint, "DURATION")) - listed).abs() < 0.002, "{hint}: {listed}");
+    }
 }
 
 #[test]
