@@ -42,7 +42,7 @@ pub mod transcode {
 
 pub(crate) mod http {
     #[deprecated(note = "use `headwater_hls::service`")]
-    pub use headwater_hls::service::{self as hls, Seat};
+    pub use headwater_hls::service::{self as hls, SharedWriter as Seat};
 
     pub(crate) mod api {
         #[deprecated(note = "use `ArrivalView`")]

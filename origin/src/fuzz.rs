@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 use headwater_hls::service::fuzz_target;
 use headwater_rtmp::session::{Event, Session, SessionLimits};
-use headwater_rtmp::tracks::Tracks;
+use headwater_rtmp::tracks::Demuxer;
 
 const LIMITS: SessionLimits =
     SessionLimits { message_bytes: 64 << 10, buffered_bytes: 96 << 10, chunk_streams: 16 };
@@ -28,7 +28,7 @@ pub fn srt_port(bytes: &[u8]) {
 
 /// The bytes that an RTMP client sends after its handshake, including media tags.
 pub fn rtmp_session(bytes: &[u8]) {
-    let (mut session, mut tracks) = (Session::new(LIMITS, 1), Tracks::default());
+    let (mut session, mut tracks) = (Session::new(LIMITS, 1), Demuxer::default());
     let mut input = BytesMut::zeroed(HANDSHAKE_BYTES);
     if let Some(version) = input.first_mut() {
         *version = 3;

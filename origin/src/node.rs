@@ -177,7 +177,7 @@ impl Node {
         background.spawn(sweep(Arc::clone(&app)));
         background.spawn(Clustered::run(app.cluster.clone(), app.streams.clone(), news));
         background.spawn(Arc::clone(&bridge).run());
-        background.spawn(audio::go_on(app.streams.clone(), app.bridges.clone()));
+        background.spawn(audio::resume_bridges(app.streams.clone(), app.bridges.clone()));
         if let Some(http) = http {
             let packager = app.packager.clone();
             let following = packager.clone();

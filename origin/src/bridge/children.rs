@@ -10,7 +10,7 @@ use headwater_media::{Broadcast, BroadcastState, Epoch, StreamName};
 use headwater_relay::hop::{Found, Hold, Hop, Source};
 use headwater_relay::parent::{Refusal, Terms};
 use headwater_relay::pulls::{Pull, Pulls, UNWATCHED, WATCHED};
-use headwater_relay::route::{Route, Standing};
+use headwater_relay::route::{Route, StreamPath};
 use headwater_relay::wire::{Announced, Load, RefusalCode, StartAt};
 use headwater_transcode::audio::{AudioBridges, AudioTarget};
 use tokio::sync::watch;
@@ -53,7 +53,7 @@ struct SubscriptionTask {
     pulls: Pulls,
     audio_bridges: AudioBridges,
     broadcast: Broadcast,
-    standing: watch::Sender<Standing>,
+    path: watch::Sender<StreamPath>,
     pull: Option<Pull>,
     priority: watch::Receiver<u8>,
 }
@@ -74,11 +74,11 @@ impl SubscriptionTask {
                         AudioTarget::ALL.map(|to| self.audio_bridges.listen(&self.broadcast, to));
                     transcodes.extend(started.into_iter().flatten());
                 }
-                self.announce(Standing { epoch, route: Route::owner() });
+                self.announce(StreamPath { epoch, route: Route::owner() });
             } else if let Some(pull) = self.pull() {
-                let mut standing = pull.standing();
-                let now = standing.borrow_and_update().clone();
-                changes = Some(standing);
+                let mut path = pull.path();
+                let now = path.borrow_and_update().clone();
+                changes = Some(path);
                 self.announce(now);
             }
             tokio::select! {
@@ -106,19 +106,19 @@ impl SubscriptionTask {
         self.pull.as_ref().inspect(|pull| pull.prefer(priority))
     }
 
-    fn announce(&self, now: Standing) {
-        self.standing.send_if_modified(|standing| {
-            let changed = *standing != now;
-            *standing = now;
+    fn announce(&self, now: StreamPath) {
+        self.path.send_if_modified(|path| {
+            let changed = *path != now;
+            *path = now;
             changed
         });
     }
 }
 
 /// Waits for a change; never completes without an open receiver.
-async fn changed(standing: &mut Option<watch::Receiver<Standing>>) {
-    let changed = match standing {
-        Some(standing) => standing.changed().await.is_ok(),
+async fn changed(path: &mut Option<watch::Receiver<StreamPath>>) {
+    let changed = match path {
+        Some(path) => path.changed().await.is_ok(),
         None => false,
     };
     if !changed {
@@ -130,24 +130,24 @@ impl Bridge {
     fn hold(
         &self,
         broadcast: Broadcast,
-        standing: Standing,
+        path: StreamPath,
         pull: Option<Pull>,
         priority: u8,
     ) -> Found {
-        let (sender, standing) = watch::channel(standing);
+        let (sender, path) = watch::channel(path);
         let (priority, wanted) = watch::channel(priority);
         let task = SubscriptionTask {
             streams: self.streams.clone(),
             pulls: self.pulls.clone(),
             audio_bridges: self.audio_bridges.clone(),
             broadcast: broadcast.clone(),
-            standing: sender,
+            path: sender,
             pull,
             priority: wanted,
         };
         let task = tokio::spawn(task.run());
         let subscription = Subscription { task: task.abort_handle(), priority };
-        Found { broadcast, standing, hold: Some(Arc::new(subscription)) }
+        Found { broadcast, standing: path, hold: Some(Arc::new(subscription)) }
     }
 
     /// Updates the load and the stream list that children see.
@@ -193,7 +193,7 @@ impl Source for Bridge {
         if let Some((broadcast, epoch)) = self.streams.owned(stream) {
             return Ok(self.hold(
                 broadcast,
-                Standing { epoch, route: Route::owner() },
+                StreamPath { epoch, route: Route::owner() },
                 None,
                 child_priority(terms),
             ));
@@ -226,17 +226,17 @@ impl Source for Bridge {
             // A publisher has started here meanwhile, so the pull is not needed.
             return Ok(self.hold(
                 broadcast,
-                Standing { epoch, route: Route::owner() },
+                StreamPath { epoch, route: Route::owner() },
                 None,
                 child_priority(terms),
             ));
         }
-        let (broadcast, standing) = (pull.broadcast(), pull.standing().borrow().clone());
+        let (broadcast, path) = (pull.broadcast(), pull.path().borrow().clone());
         if broadcast.state() == BroadcastState::Ended {
             // The owner's current broadcast has not arrived yet.
             return Err(Refusal { epoch, ..Refusal::new(RefusalCode::EpochTooOld) });
         }
-        Ok(self.hold(broadcast, standing, Some(pull), child_priority(terms)))
+        Ok(self.hold(broadcast, path, Some(pull), child_priority(terms)))
     }
 
     fn announced(&self) -> Option<watch::Receiver<Arc<Vec<Announced>>>> {

@@ -154,7 +154,7 @@ impl Bridge {
         if tree_policy::read(view).is_some() {
             return;
         }
-        let command = tree_policy::agree(view, self.overrides.over(TreeOptions::default()));
+        let command = tree_policy::set_options(view, self.overrides.over(TreeOptions::default()));
         if let Err(error) = self.cluster.propose(command).await {
             tracing::debug!(%error, "cannot set the tree options yet");
         }

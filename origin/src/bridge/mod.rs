@@ -37,7 +37,6 @@ use self::hops::Hops;
 use self::receive_stats::{ReceiveStatsCache, StatsByNode};
 use self::tree::Tree;
 pub(crate) use self::tree::nodes_of;
-pub(crate) use self::tree_policy as agreed;
 pub use self::tree_policy::TreeOverrides;
 #[doc(hidden)]
 pub use crate::deprecated::bridge::*;
@@ -139,7 +138,11 @@ impl Bridge {
     }
 
     /// How `nodes` receive `stream`, as each of them reports it.
-    pub(crate) async fn arrivals(&self, stream: &StreamName, nodes: Vec<NodeId>) -> StatsByNode {
+    pub(crate) async fn receive_stats(
+        &self,
+        stream: &StreamName,
+        nodes: Vec<NodeId>,
+    ) -> StatsByNode {
         self.receive_stats.get(&self.cluster, stream, nodes).await
     }
 

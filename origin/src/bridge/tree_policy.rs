@@ -96,7 +96,7 @@ pub(crate) fn links(view: &View) -> Links {
 }
 
 /// A command that sets the tree options, refused if the policy has changed since `view`.
-pub(crate) fn agree(view: &View, options: Options) -> Command {
+pub(crate) fn set_options(view: &View, options: Options) -> Command {
     let Options { gateways, max_children } = options;
     let tree = serde_json::json!({ "gateways": gateways, "max_children": max_children });
     put(view, TREE, tree)
@@ -154,14 +154,14 @@ mod tests {
         let before = View::from(directory.directory());
         assert_eq!(read(&before), None);
         let first = Options { gateways: 1, max_children: 8 };
-        assert_eq!(directory.apply(1, &agree(&before, first)), Answer::Done);
+        assert_eq!(directory.apply(1, &set_options(&before, first)), Answer::Done);
         // Another leader proposes from a stale view.
-        let late = directory.apply(2, &agree(&before, Options::default()));
+        let late = directory.apply(2, &set_options(&before, Options::default()));
         assert_eq!(late, Answer::Refused(Refusal::OtherVersion { current: 1 }));
         let view = View::from(directory.directory());
         assert_eq!(read(&view), Some(first));
         let next = Options { gateways: 3, ..first };
-        assert_eq!(directory.apply(3, &agree(&view, next)), Answer::Done);
+        assert_eq!(directory.apply(3, &set_options(&view, next)), Answer::Done);
         assert_eq!(read(&directory.directory().into()), Some(next));
     }
 
@@ -169,7 +169,7 @@ mod tests {
     fn setting_links_omits_unknown_nodes_and_keeps_the_options() {
         let mut directory = Directory::default();
         assert_eq!(directory.apply(1, &relay(1)), Answer::Done);
-        let options = agree(&directory.directory().into(), Options::default());
+        let options = set_options(&directory.directory().into(), Options::default());
         assert_eq!(directory.apply(2, &options), Answer::Done);
         let view = View::from(directory.directory());
         assert_eq!(links(&view), Links::default());
@@ -209,7 +209,7 @@ mod tests {
             assert_eq!(directory.apply(1, &put), Answer::Done);
             let view = View::from(directory.directory());
             assert_eq!(read(&view), None);
-            assert_eq!(directory.apply(2, &agree(&view, Options::default())), Answer::Done);
+            assert_eq!(directory.apply(2, &set_options(&view, Options::default())), Answer::Done);
             let view = View::from(directory.directory());
             assert_eq!(read(&view), Some(Options::default()));
             assert_eq!(super::policy(&view).get("record"), kept);

@@ -41,7 +41,7 @@ impl Demand for HlsAudio {
         let listens = || self.bridges.listen(&broadcast, target).is_some();
         (transcoded && listens())
             || self.bridges.is_source(&broadcast, target)
-            || self.bridges.comes_from_elsewhere(&broadcast)
+            || self.bridges.is_transcoded_remotely(&broadcast)
             || listens()
     }
 }

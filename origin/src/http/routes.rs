@@ -12,7 +12,7 @@ use axum::routing::get;
 use axum::{Extension, Router};
 use headwater_access::Action;
 use headwater_hls::service as hls;
-use headwater_hls::service::{HlsService, Reply, Seat};
+use headwater_hls::service::{HlsService, Reply, SharedWriter};
 use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CACHE_CONTROL, CONTENT_TYPE, HeaderValue, SERVER};
 use http::request::Parts;
 use http::{HeaderMap, Method, Request, StatusCode, Uri};
@@ -69,12 +69,17 @@ impl Service for Routes {
         self.hls.reply(request, peer.ip()).await
     }
 
-    fn park(&self, request: &Request<()>, peer: SocketAddr, seat: &Arc<Seat>) -> Option<Duration> {
-        self.hls.park(request, peer.ip(), seat)
+    fn park(
+        &self,
+        request: &Request<()>,
+        peer: SocketAddr,
+        writer: &Arc<SharedWriter>,
+    ) -> Option<Duration> {
+        self.hls.enqueue(request, peer.ip(), writer)
     }
 
     fn late(&self) -> Reply {
-        self.hls.late()
+        self.hls.timeout_reply()
     }
 
     async fn call(self: Arc<Self>, request: Request<Incoming>) -> Response {

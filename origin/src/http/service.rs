@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::body::Body;
-use headwater_hls::service::{Reply, Seat};
+use headwater_hls::service::{Reply, SharedWriter};
 use headwater_live::slots::Idle;
 use http::{Request, Response};
 use hyper::body::Incoming;
@@ -54,10 +54,15 @@ pub trait Service: Send + Sync + 'static {
     fn answer(&self, request: &Request<()>, peer: SocketAddr)
     -> impl Future<Output = Reply> + Send;
 
-    /// Queues the request in `seat` for a response shared with other waiting requests, and returns
+    /// Queues the request in `writer` for a response shared with other waiting requests, and returns
     /// its timeout. `None` if [`Self::answer`] should handle it.
-    fn park(&self, request: &Request<()>, peer: SocketAddr, seat: &Arc<Seat>) -> Option<Duration> {
-        let _ = (request, peer, seat);
+    fn park(
+        &self,
+        request: &Request<()>,
+        peer: SocketAddr,
+        writer: &Arc<SharedWriter>,
+    ) -> Option<Duration> {
+        let _ = (request, peer, writer);
         None
     }
 

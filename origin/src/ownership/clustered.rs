@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use headwater_cluster::claim::Wish;
+use headwater_cluster::claim::ClaimRequest;
 use headwater_cluster::cluster::{self, Cluster};
 use headwater_cluster::command::{
     Answer, Command, Extension, Grant, NodeState, Refusal, Role, StaleStream, Stop,
@@ -261,7 +261,7 @@ impl Ownership for Clustered {
         let record = view.stream(&ask.stream).filter(|record| continues_numbering(record, &view));
         let first_group = record.map_or(ask.floor, |record| self.first_after(record));
         drop(view);
-        let mut request = Wish {
+        let mut request = ClaimRequest {
             stream: ask.stream.clone(),
             node: self.cluster.node(),
             incarnation: self.cluster.incarnation(),

@@ -50,7 +50,7 @@ pub(super) fn not_in_hls(why: &str) -> Problem {
 /// The error for a multivariant playlist that would be empty.
 pub(super) fn nothing_to_list(list: &[Arc<Rendition>], broadcast: &Broadcast) -> Problem {
     if let Some(why) = broadcast.left_out().filter(|_| list.is_empty()) {
-        let why = format!("the stream is published in codecs that are not carried: {why}");
+        let why = format!("the stream uses only unsupported codecs: {why}");
         return Problem::new(StatusCode::NOT_FOUND, "codec-not-carried", "Codec not carried", why);
     }
     let unsupported = list.iter().find_map(|r| r.version().snapshot().unsupported.clone());
@@ -62,7 +62,8 @@ pub(super) fn nothing_to_list(list: &[Arc<Rendition>], broadcast: &Broadcast) ->
 
 /// The stream's next broadcast has started on another node but has not arrived here.
 pub(super) fn stream_pending() -> Problem {
-    let detail = "the stream is published on another node and is not here yet; try again";
+    let detail =
+        "the stream is published on another node and has not reached this one yet; try again";
     let title = "Media not ready";
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "media-not-ready", title, detail).retry_after(1)
 }

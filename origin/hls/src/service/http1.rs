@@ -20,7 +20,7 @@ pub fn write_head(out: &mut Vec<u8>, reply: &Reply, close: bool) {
 }
 
 /// Serializes head and body into one buffer, to be sent on many keep-alive connections.
-pub fn whole(reply: &Reply) -> Bytes {
+pub fn serialize(reply: &Reply) -> Bytes {
     let mut out = Vec::new();
     write_head(&mut out, reply, false);
     for piece in reply.body().rope().pieces() {

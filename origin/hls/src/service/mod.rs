@@ -13,9 +13,9 @@ mod negotiate;
 mod path;
 mod readiness;
 mod reply;
-#[doc(hidden)]
-pub mod seat;
 mod serve;
+#[doc(hidden)]
+pub mod shared_writer;
 #[cfg(test)]
 mod tests;
 mod wait;
@@ -25,8 +25,8 @@ pub use audience::{viewers, viewers_in_all};
 pub use body::HlsBody;
 pub use demand::{AudioCodec, Demand, NoDemand};
 pub use reply::Reply;
-pub use seat::Seat;
 pub use serve::{HlsOptions, HlsService};
+pub use shared_writer::SharedWriter;
 
 /// Parses an untrusted path and query, for fuzzing.
 #[doc(hidden)]

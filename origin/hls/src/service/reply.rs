@@ -152,7 +152,7 @@ impl Reply {
     /// A 200 response with the body `text`, for tests.
     #[doc(hidden)]
     #[must_use]
-    pub fn saying(text: impl Into<Bytes>) -> Self {
+    pub fn with_body(text: impl Into<Bytes>) -> Self {
         Self::plain(StatusCode::OK, Rope::from(text.into()))
     }
 

@@ -23,7 +23,7 @@ use super::errors::{
 use super::path::{PathError, Query, Resource, Route, Target};
 use super::readiness::{is_active, is_settled, require_active, require_rendition, stopped};
 use super::reply::{self, Problem, Reply};
-use super::seat::Seat;
+use super::shared_writer::SharedWriter;
 use super::wait::{Check, WaitError, WaitSlots, sleep_in_slot, wait_until};
 use super::wait_queue::{WaitQueues, Want};
 use crate::packager::multivariant::{self, AudioChoice, Entry, Labelled};
@@ -145,10 +145,15 @@ impl HlsService {
         reply
     }
 
-    /// Queues a blocking playlist or part request, to be answered through `seat` in a batch, and
+    /// Queues a blocking playlist or part request, to be answered through `writer` in a batch, and
     /// returns its timeout. Returns `None` if the request need not wait or is unusual (conditional,
     /// ranged, invalid): call [`Self::reply`] then.
-    pub fn park(&self, request: &Request<()>, peer: IpAddr, seat: &Arc<Seat>) -> Option<Duration> {
+    pub fn enqueue(
+        &self,
+        request: &Request<()>,
+        peer: IpAddr,
+        writer: &Arc<SharedWriter>,
+    ) -> Option<Duration> {
         let headers = request.headers();
         let conditions = [RANGE, IF_RANGE, IF_NONE_MATCH];
         if request.method() != Method::GET
@@ -185,14 +190,14 @@ impl HlsService {
             Want::Part { .. } => stream.get(rendition)?,
         };
         let targets = rendition.version().snapshot().target_duration_s.unwrap_or(DEFAULT_TARGET_S);
-        let waits = self.queues.enqueue(&stream, &rendition, want, seat);
+        let waits = self.queues.enqueue(&stream, &rendition, want, writer);
         waits.then(|| {
             Duration::from_secs(u64::from(targets.saturating_mul(BLOCKING_TIMEOUT_TARGETS)))
         })
     }
 
     /// The response to a queued request that timed out.
-    pub fn late(&self) -> Reply {
+    pub fn timeout_reply(&self) -> Reply {
         wait_failed(WaitError::TimedOut).into_reply()
     }
 

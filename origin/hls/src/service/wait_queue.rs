@@ -16,11 +16,11 @@ use tokio::sync::watch;
 
 use super::audience;
 use super::counters::Counters;
-use super::http1::whole;
+use super::http1::serialize;
 use super::path::Route;
 use super::readiness::is_active;
 use super::reply::{self, Reply};
-use super::seat::Seat;
+use super::shared_writer::SharedWriter;
 use super::wait::{RECHECK_INTERVAL, WaitSlots};
 use crate::packager::snapshot::{Find, Reload, Snapshot};
 use crate::packager::{Encoding, Flavour, Rendition, StreamRenditions, Version};
@@ -44,13 +44,13 @@ pub(super) enum Want {
 
 struct Waiter {
     want: Want,
-    seat: Weak<Seat>,
+    writer: Weak<SharedWriter>,
     ticket: u64,
 }
 
 impl Waiter {
     fn is_pending(&self) -> bool {
-        self.seat.upgrade().is_some_and(|seat| seat.waits(self.ticket))
+        self.writer.upgrade().is_some_and(|writer| writer.is_waiting(self.ticket))
     }
 }
 
@@ -82,7 +82,7 @@ impl WaitQueues {
         stream: &Arc<StreamRenditions>,
         rendition: &Arc<Rendition>,
         want: Want,
-        seat: &Arc<Seat>,
+        writer: &Arc<SharedWriter>,
     ) -> bool {
         // Most requested parts exist already: check before taking the lock.
         if !must_wait(rendition.version().snapshot(), want) {
@@ -104,8 +104,8 @@ impl WaitQueues {
             let (stream, rendition) = (Arc::clone(stream), Arc::clone(rendition));
             WaitQueue { stream, rendition, waiters: Vec::new(), pruned: 0 }
         });
-        let ticket = seat.take(Box::new(slot));
-        queue.waiters.push(Waiter { want, seat: Arc::downgrade(seat), ticket });
+        let ticket = writer.begin_wait(Box::new(slot));
+        queue.waiters.push(Waiter { want, writer: Arc::downgrade(writer), ticket });
         if queue.waiters.len() > 2 * queue.pruned + PRUNE_GROWTH {
             queue.waiters.retain(Waiter::is_pending);
             queue.pruned = queue.waiters.len();
@@ -131,7 +131,7 @@ impl WaitQueues {
     fn next_batch(&self, key: usize) -> Option<Batch> {
         let Entry::Occupied(mut entry) = self.queues.entry(key) else { return None };
         let queue = entry.get_mut();
-        queue.waiters.retain(|waiter| waiter.seat.strong_count() > 0);
+        queue.waiters.retain(|waiter| waiter.writer.strong_count() > 0);
         if queue.waiters.is_empty() {
             entry.remove();
             return None;
@@ -208,13 +208,13 @@ impl Batch {
                 _ => self.outcome_index(waiter.want),
             };
             last = Some((waiter.want, at));
-            let Some(seat) = waiter.seat.upgrade() else { continue };
+            let Some(writer) = waiter.writer.upgrade() else { continue };
             match self.outcomes.get_mut(at) {
                 Some(Outcome::Response { text, sent, .. }) => {
-                    *sent += u64::from(seat.give(waiter.ticket, text, now));
+                    *sent += u64::from(writer.send(waiter.ticket, text, now));
                 }
                 Some(Outcome::Wait) if !closed => self.still_waiting.push(waiter),
-                Some(Outcome::Wait | Outcome::Fallback) | None => seat.release(waiter.ticket),
+                Some(Outcome::Wait | Outcome::Fallback) | None => writer.fall_back(waiter.ticket),
             }
         }
     }
@@ -262,7 +262,7 @@ impl Batch {
         };
         match reply {
             Some(reply) => {
-                let (text, body) = (whole(&reply), reply.body().rope().len());
+                let (text, body) = (serialize(&reply), reply.body().rope().len());
                 Outcome::Response { text, body, sent: 0 }
             }
             None => Outcome::Fallback,

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use super::cluster::{check_proposal, proposal_problem};
 use super::{Operator, Reader, invalid, json};
-use crate::bridge::{HopReport, TreeWish, agreed, nodes_of};
+use crate::bridge::{HopReport, TreeOverrides, nodes_of, tree_policy};
 use crate::http::params::{self, PathParam};
 use crate::http::{Problem, errors};
 
@@ -189,7 +189,7 @@ pub(super) async fn tree(
     if params::query(&parts, "coming").as_deref() == Some("all") {
         let others = tree.nodes.iter().filter(|node| node.id != tree.this && node.state != "down");
         let others = others.map(|node| NodeId(node.id)).collect();
-        let arrivals = app.bridge.arrivals(&name, others).await;
+        let arrivals = app.bridge.receive_stats(&name, others).await;
         for node in &mut tree.nodes {
             node.coming = arrivals.get(&NodeId(node.id)).map(ArrivalView::from);
         }
@@ -221,7 +221,7 @@ pub(super) async fn set(
     app.cluster.linearizable().await.map_err(|error| proposal_problem(&error))?;
     let view = app.cluster.view().borrow().clone();
     let (before, _) = app.bridge.tree_options(&view);
-    let options = TreeWish { gateways, max_children }.over(before);
+    let options = TreeOverrides { gateways, max_children }.over(before);
     for (key, number, allowed) in
         [("gateways", options.gateways, GATEWAYS), ("max_children", options.max_children, CHILDREN)]
     {
@@ -230,7 +230,7 @@ pub(super) async fn set(
             return Err(invalid(detail));
         }
     }
-    check_proposal(app.cluster.propose(agreed::agree(&view, options)).await)?;
+    check_proposal(app.cluster.propose(tree_policy::set_options(&view, options)).await)?;
     let Options { gateways, max_children } = options;
     tracing::info!(peer = %peer, gateways, max_children, "changed the tree settings by API request");
     Ok(StatusCode::NO_CONTENT.into_response())
@@ -239,7 +239,7 @@ pub(super) async fn set(
 fn describe(view: &View, name: &StreamName, options: Options, this: NodeId) -> Option<TreeView> {
     let record = view.stream(name)?;
     let owner = record.owner()?.node;
-    let topology = Topology::with_links(&nodes_of(view), options, &agreed::links(view));
+    let topology = Topology::with_links(&nodes_of(view), options, &tree_policy::links(view));
     let plan = topology.plan(name, owner.0);
     let mut nodes = Vec::new();
     // Depth first, so each node follows its parent.

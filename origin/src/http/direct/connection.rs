@@ -12,7 +12,7 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use headwater_hls::service::Reply;
 use headwater_hls::service::http1::write_head;
-use headwater_hls::service::seat::{Seat, Told};
+use headwater_hls::service::shared_writer::{SharedWriter, WaitOutcome};
 use http::Request;
 use socket2::SockRef;
 use tokio::io::{AsyncRead as _, ReadBuf};
@@ -53,9 +53,9 @@ pub(in crate::http) async fn serve<S: Service>(
     let sleep = pin!(tokio::time::sleep_until(head_deadline));
     let timer = Timer::new(sleep);
     let (read, write) = stream.into_split();
-    let (seat, unread) = (Arc::new(Seat::new(write)), Vec::new());
+    let (writer, unread) = (Arc::new(SharedWriter::new(write)), Vec::new());
     let mut connection =
-        Connection { read, seat, unread, timer, head_deadline, server, has_request: false };
+        Connection { read, writer, unread, timer, head_deadline, server, has_request: false };
     let cause = loop {
         match connection.serve_one(peer).await {
             Ok(Outcome::Answered) => {}
@@ -66,7 +66,7 @@ pub(in crate::http) async fn serve<S: Service>(
     };
     if matches!(cause, CloseCause::Normal) {
         // Fails only if the client is already gone.
-        let _ = SockRef::from(connection.seat.stream()).shutdown(Shutdown::Write);
+        let _ = SockRef::from(connection.writer.stream()).shutdown(Shutdown::Write);
     }
     Ended::Closed(cause)
 }
@@ -83,16 +83,16 @@ enum SharedWait {
     /// The response was sent in full.
     Answered,
     /// The response, and how many of its bytes were sent.
-    Begun(Bytes, usize),
+    Partial(Bytes, usize),
     /// The request needs its own response.
-    Ordinary,
+    Fallback,
     Late,
     Gone,
 }
 
 struct Connection<'a, S> {
     read: OwnedReadHalf,
-    seat: Arc<Seat>,
+    writer: Arc<SharedWriter>,
     /// Bytes read but not consumed: a partial head, or pipelined requests.
     unread: Vec<u8>,
     timer: Timer<'a>,
@@ -127,14 +127,14 @@ impl<S: Service> Connection<'_, S> {
         if !close {
             match self.wait_shared(&request, peer, &mut late).await {
                 SharedWait::Answered => return Ok(Outcome::Answered),
-                SharedWait::Begun(answer, sent) => {
+                SharedWait::Partial(answer, sent) => {
                     let rest = answer.get(sent..).unwrap_or_default();
                     self.send_all(Outgoing::new(rest, &[])).await?;
                     self.answered_at(Instant::now());
                     return Ok(Outcome::Answered);
                 }
                 SharedWait::Gone => return Ok(Outcome::Closed),
-                SharedWait::Ordinary | SharedWait::Late => {}
+                SharedWait::Fallback | SharedWait::Late => {}
             }
         }
         let service = self.server.service;
@@ -173,11 +173,11 @@ impl<S: Service> Connection<'_, S> {
             let until = match until {
                 Some(until) => until,
                 None => {
-                    self.seat.wakes(context.waker());
-                    let queued = self.server.service.park(request, peer, &self.seat);
-                    let Some(timeout) = queued else { return Poll::Ready(SharedWait::Ordinary) };
+                    self.writer.set_waker(context.waker());
+                    let queued = self.server.service.park(request, peer, &self.writer);
+                    let Some(timeout) = queued else { return Poll::Ready(SharedWait::Fallback) };
                     if !self.unread.is_empty() {
-                        self.seat.is_ahead();
+                        self.writer.note_pipelined();
                     }
                     *until.insert(Instant::now() + timeout)
                 }
@@ -194,7 +194,7 @@ impl<S: Service> Connection<'_, S> {
         late: &mut Option<Reply>,
     ) -> Poll<SharedWait> {
         loop {
-            if let Some(outcome) = self.seat.look() {
+            if let Some(outcome) = self.writer.take_outcome() {
                 return Poll::Ready(self.on_shared(outcome));
             }
             // Buffer pipelined requests, up to a limit.
@@ -205,46 +205,46 @@ impl<S: Service> Connection<'_, S> {
                 Poll::Pending => break,
                 Poll::Ready(Ok(0) | Err(_)) => {
                     // The client may have received its response before closing.
-                    self.seat.leave();
+                    self.writer.cancel();
                     return Poll::Ready(SharedWait::Gone);
                 }
                 Poll::Ready(Ok(_)) => {
-                    self.seat.is_ahead();
+                    self.writer.note_pipelined();
                 }
             }
         }
         if self.server.shutdown.has_begun() {
             // Respond individually, with `Connection: close`.
-            let outcome = self.seat.leave().unwrap_or(Told::Ordinary);
+            let outcome = self.writer.cancel().unwrap_or(WaitOutcome::Fallback);
             return Poll::Ready(self.on_shared(outcome));
         }
         ready!(self.timer.poll(context, until));
-        if let Some(outcome) = self.seat.leave() {
+        if let Some(outcome) = self.writer.cancel() {
             return Poll::Ready(self.on_shared(outcome));
         }
         *late = Some(self.server.service.late());
         Poll::Ready(SharedWait::Late)
     }
 
-    fn on_shared(&mut self, outcome: Told) -> SharedWait {
+    fn on_shared(&mut self, outcome: WaitOutcome) -> SharedWait {
         match outcome {
-            Told::Answered(at) => {
+            WaitOutcome::Sent(at) => {
                 self.answered_at(Instant::from_std(at));
                 SharedWait::Answered
             }
-            Told::Begun(answer, sent) => SharedWait::Begun(answer, sent),
-            Told::Ordinary => SharedWait::Ordinary,
+            WaitOutcome::Partial(answer, sent) => SharedWait::Partial(answer, sent),
+            WaitOutcome::Fallback => SharedWait::Fallback,
         }
     }
 
     /// Hands the connection over to hyper.
     async fn into_hyper(self, unread: Bytes) -> Ended {
-        let (read, mut seat) = (self.read, self.seat);
+        let (read, mut writer) = (self.read, self.writer);
         // A task with a stale ticket may briefly hold a reference.
         let write = loop {
-            match Arc::try_unwrap(seat) {
-                Ok(seat) => break seat.into_write(),
-                Err(shared) => seat = shared,
+            match Arc::try_unwrap(writer) {
+                Ok(writer) => break writer.into_write(),
+                Err(shared) => writer = shared,
             }
             tokio::task::yield_now().await;
         };
@@ -289,7 +289,7 @@ impl<S: Service> Connection<'_, S> {
     fn has_more(&mut self) -> io::Result<bool> {
         if self.unread.is_empty() {
             let mut buffer = [0; READ_BYTES];
-            match (&*SockRef::from(self.seat.stream())).read(&mut buffer) {
+            match (&*SockRef::from(self.writer.stream())).read(&mut buffer) {
                 Ok(count) => self.unread.extend(buffer.iter().take(count)),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(error) => return Err(error),
@@ -337,7 +337,7 @@ impl<S: Service> Connection<'_, S> {
         let (mut until, mut last) = (None, None);
         std::future::poll_fn(|context| {
             while !out.is_done() {
-                match out.with(|pieces| self.seat.try_write(pieces)) {
+                match out.with(|pieces| self.writer.try_write(pieces)) {
                     Ok(0) => {
                         return Poll::Ready(Err(io::Error::from(io::ErrorKind::WriteZero).into()));
                     }
@@ -346,7 +346,7 @@ impl<S: Service> Connection<'_, S> {
                         until = None;
                     }
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                        if let Poll::Ready(ready) = self.seat.stream().poll_write_ready(context) {
+                        if let Poll::Ready(ready) = self.writer.stream().poll_write_ready(context) {
                             ready?;
                             continue;
                         }

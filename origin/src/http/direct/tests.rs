@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use axum::body::Body;
 use bytes::Bytes;
-use headwater_hls::service::http1::whole;
-use headwater_hls::service::{Reply, Seat};
+use headwater_hls::service::http1::serialize;
+use headwater_hls::service::{Reply, SharedWriter};
 use http::{Request, Response};
 use http_body_util::{BodyExt as _, Empty};
 use hyper::body::Incoming;
@@ -33,7 +33,7 @@ struct Echo {
     open: watch::Sender<bool>,
     waiting: AtomicUsize,
     /// Requests waiting for a shared response.
-    queued: Mutex<Vec<(Arc<Seat>, u64)>>,
+    queued: Mutex<Vec<(Arc<SharedWriter>, u64)>>,
     timeout: Duration,
 }
 
@@ -66,19 +66,24 @@ impl Service for Echo {
         } else if path == "/hls/big" {
             body = vec![b'a'; BIG_BYTES].into();
         }
-        Reply::saying(body)
+        Reply::with_body(body)
     }
 
-    fn park(&self, request: &Request<()>, _: SocketAddr, seat: &Arc<Seat>) -> Option<Duration> {
+    fn park(
+        &self,
+        request: &Request<()>,
+        _: SocketAddr,
+        writer: &Arc<SharedWriter>,
+    ) -> Option<Duration> {
         request.uri().path().starts_with("/hls/queued").then(|| {
-            let ticket = seat.take(Box::new(()));
-            self.queued.lock().push((Arc::clone(seat), ticket));
+            let ticket = writer.begin_wait(Box::new(()));
+            self.queued.lock().push((Arc::clone(writer), ticket));
             self.timeout
         })
     }
 
     fn late(&self) -> Reply {
-        Reply::saying("late")
+        Reply::with_body("late")
     }
 
     async fn call(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
@@ -147,7 +152,7 @@ impl Running {
     }
 
     /// Waits until `count` requests are queued, and takes them.
-    async fn queued(&self, count: usize) -> Vec<(Arc<Seat>, u64)> {
+    async fn queued(&self, count: usize) -> Vec<(Arc<SharedWriter>, u64)> {
         let begun = Instant::now();
         while self.echo.queued.lock().len() < count {
             assert!(begun.elapsed() < TIMEOUT, "expected {count} queued requests");
@@ -158,13 +163,15 @@ impl Running {
 
     /// Sends `text` to all queued requests; returns how many accepted it.
     async fn give(&self, count: usize, text: &Bytes) -> usize {
-        let given = |(seat, ticket): &(Arc<Seat>, u64)| seat.give(*ticket, text, Instant::now());
+        let given = |(writer, ticket): &(Arc<SharedWriter>, u64)| {
+            writer.send(*ticket, text, Instant::now())
+        };
         self.queued(count).await.iter().filter(|queued| given(queued)).count()
     }
 }
 
 fn response(text: &'static str) -> Bytes {
-    whole(&Reply::saying(text))
+    serialize(&Reply::with_body(text))
 }
 
 #[tokio::test]
@@ -176,10 +183,10 @@ async fn each_queued_request_gets_its_shared_response() {
         read_to(&mut client, text).await;
         client.write_all(get("/hls/queued").as_bytes()).await.unwrap();
     }
-    let (seat, ticket) = running.queued(1).await.remove(0);
-    seat.release(ticket);
+    let (writer, ticket) = running.queued(1).await.remove(0);
+    writer.fall_back(ticket);
     read_to(&mut client, "/hls/queued").await;
-    assert!(!seat.give(ticket, &response("stale"), Instant::now()), "the ticket is stale");
+    assert!(!writer.send(ticket, &response("stale"), Instant::now()), "the ticket is stale");
 }
 
 #[tokio::test]
@@ -201,7 +208,7 @@ async fn a_pipelined_request_is_served_after_the_queued_one() {
 async fn the_connection_finishes_a_partly_written_shared_response() {
     let running = Running::with_long_timeouts();
     let mut client = running.client(&get("/hls/queued")).await;
-    let big = whole(&Reply::saying(vec![b'b'; BIG_BYTES]));
+    let big = serialize(&Reply::with_body(vec![b'b'; BIG_BYTES]));
     assert_eq!(running.give(1, &big).await, 1);
     let mut got = vec![0; big.len()];
     client.read_exact(&mut got).await.unwrap();

@@ -6,21 +6,21 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
-use crate::service::Seat;
+use crate::service::SharedWriter;
 
 /// The client and server ends of a new connection.
-async fn connected() -> (TcpStream, Arc<Seat>, impl Sized) {
+async fn connected() -> (TcpStream, Arc<SharedWriter>, impl Sized) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
     let (read, write) = listener.accept().await.unwrap().0.into_split();
-    (client, Arc::new(Seat::new(write)), read)
+    (client, Arc::new(SharedWriter::new(write)), read)
 }
 
 impl Server {
     /// Tries to queue a request.
-    fn park(&self, path: &str, seat: &Arc<Seat>) -> Option<Duration> {
+    fn enqueue(&self, path: &str, writer: &Arc<SharedWriter>) -> Option<Duration> {
         let request = Request::builder().uri(path).body(()).unwrap();
-        self.service.park(&request, LOOPBACK, seat)
+        self.service.enqueue(&request, LOOPBACK, writer)
     }
 }
 
@@ -46,15 +46,15 @@ async fn batched_responses_equal_regular_ones() {
         ("/hls/a/-/video/3.2.m4s", "/hls/a/-/video/index.m3u8?_HLS_msn=4&_HLS_part=0");
     let mut waiting = Vec::new();
     for path in [playlist, playlist, delta, part, later] {
-        let (client, seat, read) = connected().await;
-        assert!(server.park(path, &seat).is_some(), "{path}");
-        waiting.push((path, client, seat, read));
+        let (client, writer, read) = connected().await;
+        assert!(server.enqueue(path, &writer).is_some(), "{path}");
+        waiting.push((path, client, writer, read));
     }
     for _ in 0..6 {
         rig.frame();
     }
-    let (_, _client, _seat, _read) = waiting.pop().unwrap();
-    for (path, mut client, _seat, _read) in waiting {
+    let (_, _client, _writer, _read) = waiting.pop().unwrap();
+    for (path, mut client, _writer, _read) in waiting {
         let (head, body) = read_answer(&mut client).await;
         let regular = server.get(path).await;
         assert!(body == regular.body, "{path}");
@@ -69,7 +69,7 @@ async fn batched_responses_equal_regular_ones() {
 #[tokio::test]
 async fn only_blocking_part_and_playlist_requests_are_queued() {
     let (server, _rig) = running().await;
-    let (_client, seat, _read) = connected().await;
+    let (_client, writer, _read) = connected().await;
     for path in [
         "/hls/a/-/video/index.m3u8",
         "/hls/a/-/video/index.m3u8?_HLS_msn=3&_HLS_part=1",
@@ -79,7 +79,7 @@ async fn only_blocking_part_and_playlist_requests_are_queued() {
         "/hls/a/index.m3u8",
         "/hls/b/-/video/index.m3u8?_HLS_msn=3&_HLS_part=2",
     ] {
-        assert!(server.park(path, &seat).is_none(), "{path}");
+        assert!(server.enqueue(path, &writer).is_none(), "{path}");
     }
 }
 
@@ -87,10 +87,10 @@ async fn only_blocking_part_and_playlist_requests_are_queued() {
 async fn shutdown_releases_queued_requests_to_the_regular_handler() {
     let (server, _rig) = running().await;
     let next = "/hls/a/-/video/index.m3u8?_HLS_msn=3&_HLS_part=2";
-    let (_client, seat, _read) = connected().await;
-    assert!(server.park(next, &seat).is_some());
+    let (_client, writer, _read) = connected().await;
+    assert!(server.enqueue(next, &writer).is_some());
     server.service.close();
     server.settle().await;
-    assert!(seat.look().is_some(), "the wait has ended");
-    assert!(server.park(next, &seat).is_none(), "no new waits are accepted");
+    assert!(writer.take_outcome().is_some(), "the wait has ended");
+    assert!(server.enqueue(next, &writer).is_none(), "no new waits are accepted");
 }

@@ -1,10 +1,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use headwater_media::Group;
 use headwater_media::codec::h264::H264Config;
 use headwater_media::codec::opus::OpusConfig;
 use headwater_media::codec::{FrameRate, Resolution};
-use headwater_media::Group;
 use headwater_media::limits::BusLimits;
 use headwater_media::{ClockRate, DiscontinuitySeq, GroupSeq, StreamName, Track};
 

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use headwater_media::codec::{Resolution, opus};
 use headwater_media::Group;
+use headwater_media::codec::{Resolution, opus};
 use headwater_media::{
     ClockRate, Codec, ConfigVersion, Frame, GroupSeq, MediaDuration, MediaKind, MediaTime,
     PartPlan, TrackConfig, TrackName, TrackWriter, WallTime,

@@ -213,7 +213,11 @@ async fn a_publisher_ends_where_a_later_owner_began_that_is_gone_itself() {
     bed.streams.over(&bed.name, Epoch(2), &[cut]);
     assert_eq!(publisher.reason(), Some(EndReason::Fenced));
     let group = broadcast.track(&name).unwrap().newest().unwrap();
-    assert_eq!((group.final_len(), group.is_incomplete()), (Some(1), false), "as all others have it");
+    assert_eq!(
+        (group.final_len(), group.is_incomplete()),
+        (Some(1), false),
+        "as all others have it"
+    );
 }
 
 #[tokio::test]

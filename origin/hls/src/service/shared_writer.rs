@@ -3,7 +3,6 @@
 //!
 //! The task notices the completed response when its next request arrives. It is woken only after a
 //! partial write, for a pipelined request, or to fall back to the regular handler.
-//! Not here: who waits for what (`hls::queue`), reading (`connection`).
 
 use std::io;
 use std::task::Waker;
@@ -15,13 +14,13 @@ use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedWriteHalf;
 
 /// A connection's write half and the state of its waiting request.
-pub struct Seat {
+pub struct SharedWriter {
     write: OwnedWriteHalf,
     state: Mutex<State>,
 }
 
 /// A guard that is dropped when the wait ends.
-pub type Hold = Box<dyn Send>;
+pub type WaitGuard = Box<dyn Send>;
 
 struct State {
     status: Status,
@@ -36,23 +35,23 @@ enum Status {
     Waiting {
         /// A pipelined request follows, so the task must be woken after the response.
         pipelined: bool,
-        _hold: Hold,
+        _guard: WaitGuard,
     },
-    Done(Told),
+    Done(WaitOutcome),
 }
 
 /// How a wait ended.
 #[derive(Debug)]
-pub enum Told {
+pub enum WaitOutcome {
     /// The entire response was written, at this time.
-    Answered(Instant),
+    Sent(Instant),
     /// The response and the number of its bytes that were written.
-    Begun(Bytes, usize),
+    Partial(Bytes, usize),
     /// Nothing was written: the connection must call the regular handler.
-    Ordinary,
+    Fallback,
 }
 
-impl Seat {
+impl SharedWriter {
     /// Wraps a connection's write half.
     pub fn new(write: OwnedWriteHalf) -> Self {
         let state = State { status: Status::Idle, ticket: 0, waker: None };
@@ -70,29 +69,29 @@ impl Seat {
     }
 
     /// Registers the waker of the connection's task.
-    pub fn wakes(&self, waker: &Waker) {
+    pub fn set_waker(&self, waker: &Waker) {
         let mut state = self.state.lock();
         if state.waker.as_ref().is_none_or(|known| !known.will_wake(waker)) {
             state.waker = Some(waker.clone());
         }
     }
 
-    /// Starts a wait, keeping `hold` until it ends. Returns the ticket that identifies it.
-    pub fn take(&self, hold: Hold) -> u64 {
+    /// Starts a wait, keeping `guard` until it ends. Returns the ticket that identifies it.
+    pub fn begin_wait(&self, guard: WaitGuard) -> u64 {
         let mut state = self.state.lock();
         state.ticket += 1;
-        state.status = Status::Waiting { pipelined: false, _hold: hold };
+        state.status = Status::Waiting { pipelined: false, _guard: guard };
         state.ticket
     }
 
     /// Whether the wait with this ticket is still pending.
-    pub fn waits(&self, ticket: u64) -> bool {
+    pub fn is_waiting(&self, ticket: u64) -> bool {
         let state = self.state.lock();
         state.ticket == ticket && matches!(state.status, Status::Waiting { .. })
     }
 
     /// Writes the response for this ticket. Returns false if that wait has already ended.
-    pub fn give(&self, ticket: u64, answer: &Bytes, now: Instant) -> bool {
+    pub fn send(&self, ticket: u64, response: &Bytes, now: Instant) -> bool {
         // Keep the lock while writing, so that the connection cannot cancel in mid-write.
         let mut state = self.state.lock();
         let Status::Waiting { pipelined, .. } = state.status else { return false };
@@ -100,31 +99,35 @@ impl Seat {
             return false;
         }
         // Ignore errors: the connection's task gets the same error when it writes the rest.
-        let sent = self.write.try_write(answer).unwrap_or_default();
-        let whole = sent == answer.len();
-        let outcome = if whole { Told::Answered(now) } else { Told::Begun(answer.clone(), sent) };
+        let sent = self.write.try_write(response).unwrap_or_default();
+        let complete = sent == response.len();
+        let outcome = if complete {
+            WaitOutcome::Sent(now)
+        } else {
+            WaitOutcome::Partial(response.clone(), sent)
+        };
         state.status = Status::Done(outcome);
-        if pipelined || !whole {
+        if pipelined || !complete {
             wake(&state);
         }
         true
     }
 
     /// Ends the wait without a response; the connection calls the regular handler.
-    pub fn release(&self, ticket: u64) {
+    pub fn fall_back(&self, ticket: u64) {
         let mut state = self.state.lock();
         if state.ticket == ticket && matches!(state.status, Status::Waiting { .. }) {
-            state.status = Status::Done(Told::Ordinary);
+            state.status = Status::Done(WaitOutcome::Fallback);
             wake(&state);
         }
     }
 
     /// Takes the outcome of the wait; `None` while it is pending.
-    pub fn look(&self) -> Option<Told> {
+    pub fn take_outcome(&self) -> Option<WaitOutcome> {
         let mut state = self.state.lock();
         match std::mem::replace(&mut state.status, Status::Idle) {
             Status::Done(outcome) => Some(outcome),
-            Status::Idle => Some(Told::Ordinary),
+            Status::Idle => Some(WaitOutcome::Fallback),
             waits @ Status::Waiting { .. } => {
                 state.status = waits;
                 None
@@ -133,7 +136,7 @@ impl Seat {
     }
 
     /// Records that a pipelined request has arrived. Returns false if the wait has ended.
-    pub fn is_ahead(&self) -> bool {
+    pub fn note_pipelined(&self) -> bool {
         match &mut self.state.lock().status {
             Status::Waiting { pipelined, .. } => {
                 *pipelined = true;
@@ -144,7 +147,7 @@ impl Seat {
     }
 
     /// Cancels the wait. Returns its outcome if it had already ended.
-    pub fn leave(&self) -> Option<Told> {
+    pub fn cancel(&self) -> Option<WaitOutcome> {
         let mut state = self.state.lock();
         match std::mem::replace(&mut state.status, Status::Idle) {
             Status::Done(outcome) => Some(outcome),
