@@ -8,7 +8,7 @@ use super::Options;
 use super::links::{Link, table};
 use super::overload::Overload;
 use super::pulls::Switches;
-pub use super::sample::Sample;
+use super::sample::Sample;
 use crate::histogram::Percentiles;
 use crate::report::html::page;
 use crate::report::plot::{Line, Plot};

@@ -200,7 +200,7 @@ async fn a_pipelined_request_is_served_after_the_queued_one() {
     client.write_all(get("/hls/queued").as_bytes()).await.unwrap();
     let queued = running.queued(1).await;
     client.write_all(get("/hls/last").as_bytes()).await.unwrap();
-    assert!(queued[0].0.give(queued[0].1, &response("second"), Instant::now()));
+    assert!(queued[0].0.send(queued[0].1, &response("second"), Instant::now()));
     read_to(&mut client, "/hls/last").await;
 }
 
@@ -225,11 +225,11 @@ async fn a_queued_request_ends_on_timeout_or_disconnect() {
     let queued = running.queued(1).await;
     drop(client);
     let begun = Instant::now();
-    while queued[0].0.waits(queued[0].1) {
+    while queued[0].0.is_waiting(queued[0].1) {
         assert!(begun.elapsed() < TIMEOUT, "the disconnect was not noticed");
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    assert!(!queued[0].0.give(queued[0].1, &response("unread"), Instant::now()));
+    assert!(!queued[0].0.send(queued[0].1, &response("unread"), Instant::now()));
 }
 
 #[tokio::test]
