@@ -1,14 +1,12 @@
-//! The node's clock (driver): wall-clock time that never steps.
-//!
-//! Not here: media time. Cores are given a `WallTime` and never ask for one.
+//! The node's monotonic wall clock. Pure cores take a `WallTime` as an argument instead.
 #![allow(clippy::disallowed_methods, reason = "driver: the one place that reads the clock")]
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use headwater_media::WallTime;
 
-/// Wall-clock time anchored to the system's clock once, then advanced by the monotonic clock, so
-/// that a step of the system's clock tears no timeline.
+/// Wall-clock time, read from the system clock once and then advanced by the monotonic clock, so
+/// that a step of the system clock does not break any timeline.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     instant: Instant,
@@ -16,19 +14,19 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// Anchors to the system's clock as it stands.
+    /// Starts at the current system time.
     #[must_use]
     pub fn start() -> Self {
         Self { instant: Instant::now(), wall: system() }
     }
 
-    /// By how many microseconds the system's clock has been set since.
+    /// How far the system clock has moved away from this one, in microseconds.
     #[must_use]
     pub fn off_by(&self) -> i64 {
         system().micros_since(self.now())
     }
 
-    /// The time.
+    /// The current time.
     #[must_use]
     pub fn now(&self) -> WallTime {
         self.at(Instant::now())

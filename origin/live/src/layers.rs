@@ -1,24 +1,21 @@
-//! A picture's encodings (simulcast layers): how large they are, which of them go on, and when a viewer goes
-//! over to a larger one.
-//!
-//! Not here: which one a viewer is sent (`http::webrtc`, `ingest::srt`).
+//! Helpers for choosing a simulcast layer: resolution, liveness, and when to switch up.
 
 use std::time::{Duration, Instant};
 
 use headwater_media::codec::Resolution;
 use headwater_media::{Track, WallTime};
 
-/// A track whose newest frame is so much older than another one's has stopped: browsers let the largest
-/// layer go when their uplink shrinks. Still screens come once a second.
+/// A track that lags another by this much has stopped: browsers stop their largest layer when the
+/// uplink shrinks. A static screen share still sends one frame per second.
 const BEHIND_MICROS: i64 = 2_000_000;
 
-/// How long a larger layer must have gone on before it is shown. Doubled so many times at most.
+/// How long a larger layer must be stable before switching to it. Doubles with each fallback.
 pub const STEADY: Duration = Duration::from_secs(1);
 const FALLS_MAX: u32 = 6;
-/// After so long without a fall it is as at first.
+/// Time without a fallback after which the delay returns to [`STEADY`].
 pub const FORGIVEN: Duration = Duration::from_secs(600);
 
-/// Whether a track goes on as the others of its kind do.
+/// Whether a track keeps up with the other tracks of its kind.
 #[must_use]
 pub fn keeps_up(track: &Track, tracks: &[Track]) -> bool {
     let others = tracks.iter().filter(|other| other.kind() == track.kind());
@@ -28,7 +25,7 @@ pub fn keeps_up(track: &Track, tracks: &[Track]) -> bool {
     })
 }
 
-/// Whether a track has come about as far as another one, of whatever kind.
+/// Whether a track keeps up with another track of any kind.
 #[must_use]
 pub fn is_beside(track: &Track, other: &Track) -> bool {
     let both = newest(track).zip(newest(other));
@@ -43,34 +40,34 @@ pub fn newest(track: &Track) -> Option<WallTime> {
     Some(last.map_or(group.header().wall, |frame| frame.capture))
 }
 
-/// Of a track's pictures; nothing for sound.
+/// Pixels per frame; 0 for audio.
 #[must_use]
 pub fn pixels(track: &Track) -> u64 {
     let Resolution { width, height } = resolution(track);
     u64::from(width) * u64::from(height)
 }
 
-/// The size of a track's pictures; nothing for sound, and while it is not known.
+/// The video resolution; 0×0 for audio, and while it is unknown.
 #[must_use]
 pub fn resolution(track: &Track) -> Resolution {
     let known = track.config().and_then(|config| config.codec.resolution());
     known.unwrap_or(Resolution { width: 0, height: 0 })
 }
 
-/// Keeps a session from following a layer that comes and goes.
+/// Hysteresis that keeps a viewer from following an unstable layer up and down.
 #[derive(Debug, Default)]
 pub struct Climb {
-    /// Since when there is a larger layer than the one that is shown.
+    /// Since when a layer larger than the current one has been available.
     since: Option<Instant>,
-    /// How often a larger one had to be left, and when last.
+    /// Number of fallbacks to a smaller layer, and the time of the last one.
     falls: u32,
     fell: Option<Instant>,
 }
 
 impl Climb {
-    /// Whether to go from one layer to another now: at once where the one shown has stopped or is larger
-    /// than it should be; to a larger one when that has gone on for a while, which grows each time that
-    /// one had to be left.
+    /// Whether to switch layers now. Switching down, or away from a stopped layer, is immediate.
+    /// Switching up waits until the larger layer has been stable for a time that grows with each
+    /// fallback.
     pub fn goes(&mut self, from: &Track, to: &Track, stopped: bool, now: Instant) -> bool {
         if stopped || pixels(to) <= pixels(from) {
             self.since = None;
@@ -91,7 +88,7 @@ impl Climb {
         steady
     }
 
-    /// The layer that is shown is the right one.
+    /// Cancels a pending switch: the current layer is the right one.
     pub fn rests(&mut self) {
         self.since = None;
     }

@@ -1,4 +1,4 @@
-//! Listeners that take IPv4 and IPv6.
+//! Dual-stack (IPv4 and IPv6) listening sockets.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
@@ -8,7 +8,7 @@ use socket2::{Domain, Socket, Type};
 /// Connections that wait to be accepted.
 const BACKLOG: i32 = 1_024;
 
-/// `address` as this system can have it: `[::]` is `0.0.0.0` where there is no IPv6.
+/// Returns `address`, with `[::]` replaced by `0.0.0.0` on a system without IPv6.
 pub fn available(address: SocketAddr) -> SocketAddr {
     let has_ipv6 = || UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).is_ok();
     if address.ip() == IpAddr::V6(Ipv6Addr::UNSPECIFIED) && !has_ipv6() {
@@ -17,7 +17,7 @@ pub fn available(address: SocketAddr) -> SocketAddr {
     address
 }
 
-/// A socket to bind to `address`. On `[::]` it takes IPv4 too, whatever the system's default.
+/// A socket to bind to `address`. On `[::]` it accepts IPv4 too, whatever the system's default.
 pub fn socket(address: SocketAddr, kind: Type) -> io::Result<Socket> {
     let socket = Socket::new(Domain::for_address(address), kind, None)?;
     if address.is_ipv6() {
@@ -36,7 +36,7 @@ pub fn tcp(address: SocketAddr) -> io::Result<tokio::net::TcpListener> {
     tokio::net::TcpListener::from_std(socket.into())
 }
 
-/// A caller's address: IPv4 where it came by IPv4, as sockets on `[::]` map it.
+/// Converts an IPv4-mapped peer address, as reported by sockets on `[::]`, to plain IPv4.
 pub fn unmapped(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(address.ip().to_canonical(), address.port())
 }

@@ -52,7 +52,7 @@ impl SourceHeader {
         }
     }
 
-    /// Whether one decoder can take both.
+    /// Whether the same decoder can decode both frames.
     #[must_use]
     pub fn is_like(&self, other: &Self) -> bool {
         match (self, other) {

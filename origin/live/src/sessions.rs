@@ -1,6 +1,4 @@
-//! The registry of the node's sessions: what `/api/v1/sessions` lists and `kick` ends.
-//!
-//! Not here: what a session does (its protocol's module), who may open one (`auth`).
+//! The registry of the node's sessions, which `/api/v1/sessions` lists and kicks.
 
 use std::collections::{HashMap, VecDeque, hash_map};
 use std::net::SocketAddr;
@@ -15,12 +13,12 @@ use tokio_util::sync::CancellationToken;
 use crate::clock::Clock;
 use crate::listen::unmapped;
 
-/// Which way the media goes.
+/// The direction of a session's media.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Role {
-    /// It sends.
+    /// Sends media to the node.
     Publisher,
-    /// It receives.
+    /// Receives media from the node.
     Viewer,
 }
 
@@ -38,17 +36,17 @@ impl Role {
 /// What is known of a session when it opens.
 #[derive(Clone, Debug)]
 pub struct SessionInfo {
-    /// Which way the media goes.
+    /// Publisher or viewer.
     pub role: Role,
     /// `whip`, `whep`, `srt`, `rtmp`, `demo`.
     pub protocol: &'static str,
-    /// On which stream.
+    /// The stream that is published or watched.
     pub stream: StreamName,
-    /// From where.
+    /// The client's address.
     pub peer: SocketAddr,
 }
 
-/// What a session has done so far; its driver counts, the API reads.
+/// A session's traffic counters, written by its driver and read by the API.
 #[derive(Debug, Default)]
 pub struct SessionCounters {
     /// Bytes received from the peer.
@@ -86,24 +84,24 @@ pub struct SessionSnapshot {
     pub frames_dropped: u64,
 }
 
-/// Why a session was ended that its client would have gone on with.
+/// Why the node ended a session.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Dismissal {
-    /// An operator has ended it.
+    /// An operator ended it.
     Kicked,
-    /// Another publisher takes its stream.
+    /// Another publisher took over its stream.
     Replaced,
 }
 
-/// `[limits] sessions` is reached.
+/// Why a session cannot be opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum OpenError {
-    /// The node has as many sessions as it may.
+    /// `[limits] sessions` is reached.
     #[error(
         "the node has {0} sessions, its limit (`[limits] sessions`): try another node, or later"
     )]
     Full(usize),
-    /// The system gave no randomness for an id.
+    /// The system's random number generator failed.
     #[error("no randomness for a session id")]
     NoRandomness,
 }
@@ -167,10 +165,10 @@ struct Entry {
     kicked: CancellationToken,
 }
 
-/// One of so many sessions is kept for publishers: on a node that is full of viewers who try again and again,
-/// one that lost its connection would not come back, and the show would end for all.
+/// One slot in this many is reserved for publishers. Otherwise retrying viewers could fill the node
+/// and lock out a reconnecting publisher, which ends the stream for all of them.
 const KEPT_FOR_PUBLISHERS: usize = 16;
-/// So many sessions that were sent away are remembered.
+/// Number of dismissals that are remembered.
 const DISMISSED_KEPT: usize = 256;
 
 impl Sessions {
@@ -180,7 +178,7 @@ impl Sessions {
         Self { shared: Arc::new(Shared { clock, limit, open: Mutex::default() }) }
     }
 
-    /// Lists a session, which is connected, until the handle is dropped.
+    /// Registers a connected session until the handle is dropped.
     ///
     /// # Errors
     /// The limit is reached.
@@ -188,7 +186,8 @@ impl Sessions {
         self.open_half(info).inspect(SessionHandle::connected)
     }
 
-    /// The same for a session that has yet to connect: a viewer counts as one from then on.
+    /// Registers a session that has yet to connect. It counts as a viewer only after
+    /// [`SessionHandle::connected`].
     ///
     /// # Errors
     /// The limit is reached.
@@ -232,7 +231,7 @@ impl Sessions {
         all
     }
 
-    /// Those of one stream, in no order.
+    /// The sessions of one stream, unordered.
     #[must_use]
     pub fn of(&self, stream: &StreamName) -> Vec<SessionSnapshot> {
         let open = self.shared.open.lock();
@@ -240,7 +239,7 @@ impl Sessions {
         own.map(|(id, entry)| entry.snapshot(*id)).collect()
     }
 
-    /// Asks a session to end. False when there is none of that id.
+    /// Asks a session to end. Returns false if the id is unknown.
     #[must_use]
     pub fn kick(&self, id: SessionId) -> bool {
         let mut open = self.shared.open.lock();
@@ -250,19 +249,19 @@ impl Sessions {
         true
     }
 
-    /// Notes that a publisher must give way to another.
+    /// Records that a publisher was replaced by another.
     pub fn replaced(&self, id: SessionId) {
         self.shared.open.lock().dismiss(id, Dismissal::Replaced);
     }
 
-    /// Whether the session was sent away of late, and why: its client asks before it begins anew.
+    /// Why the node recently ended this session, if it did. Clients check this before reconnecting.
     #[must_use]
     pub fn dismissed(&self, id: SessionId) -> Option<Dismissal> {
         let open = self.shared.open.lock();
         open.dismissed.iter().find(|(known, _)| *known == id).map(|(_, why)| *why)
     }
 
-    /// How many connected viewers a stream has now.
+    /// The number of connected viewers of a stream.
     #[must_use]
     pub fn viewers(&self, stream: &StreamName) -> usize {
         self.shared.open.lock().viewers.get(stream).copied().unwrap_or(0)
@@ -290,7 +289,7 @@ fn gauge(info: &SessionInfo) -> metrics::Gauge {
     metrics::gauge!("headwater_sessions", "role" => info.role.as_str(), "protocol" => info.protocol)
 }
 
-/// An open session; dropping it takes the session off the list.
+/// An open session. Dropping it removes the session from the registry.
 pub struct SessionHandle {
     registry: Sessions,
     id: SessionId,
@@ -312,7 +311,7 @@ impl SessionHandle {
         &self.info
     }
 
-    /// It has connected: a viewer counts from now on.
+    /// Marks the session as connected; a viewer is counted from now on.
     pub fn connected(&self) {
         self.registry.shared.open.lock().connect(self.id);
     }
@@ -323,7 +322,7 @@ impl SessionHandle {
         self.kicked.clone()
     }
 
-    /// Where the session's driver counts.
+    /// The counters that the session's driver updates.
     #[must_use]
     pub fn counters(&self) -> &Arc<SessionCounters> {
         &self.counters

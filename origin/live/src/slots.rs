@@ -1,8 +1,5 @@
-//! The places that a listener has for connections. When all are taken, a newcomer gets that of one which
-//! has lain idle for long, or whose network has many: whoever just opens connections must not keep
-//! everybody else out. A driver: reads the clock.
-//!
-//! Not here: accepting, and what a connection does.
+//! A listener's connection slots. When all are in use, a new connection evicts an idle one, so that
+//! a client cannot lock others out just by opening connections.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::collections::HashMap;
@@ -13,16 +10,16 @@ use std::time::{Duration, Instant};
 
 use tokio::task::{AbortHandle, Id};
 
-/// A network that has more than one in so many of all places has no right to those that lie idle.
+/// A network that uses more than 1/`FAIR_SHARE` of the slots gets only [`PAUSE`].
 const FAIR_SHARE: usize = 4;
-/// For so long a connection of such a network may be idle all the same: between two requests.
+/// Grace period for the idle connections of such a network: enough between two requests.
 const PAUSE: Duration = Duration::from_millis(500);
-/// So many that may go are remembered at a time, as looking at all places takes a while.
+/// Eviction candidates cached per scan, since scanning all slots is slow.
 const STALE_MAX: usize = 64;
-/// When to look again where nobody could be asked to go.
+/// Interval between scans that find no candidate.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
-/// A moment of this process, and its number: the others are counted from there, in milliseconds.
+/// Reference instant: times are stored as milliseconds from it, plus [`START_MS`].
 static START: LazyLock<Instant> = LazyLock::new(Instant::now);
 const START_MS: u64 = 1 << 40;
 /// Not idle.
@@ -34,29 +31,29 @@ fn millis(at: Instant) -> u64 {
     START_MS - before.min(START_MS) + whole(at.saturating_duration_since(*START))
 }
 
-/// Since when a connection does nothing: the connection says it, its listener looks at it.
+/// When a connection became idle. Written by the connection, read by its listener.
 #[derive(Clone, Debug)]
 pub struct Idle(Arc<AtomicU64>);
 
 impl Idle {
-    /// Of a connection that has just come.
+    /// For a connection that was just accepted.
     pub fn new() -> Self {
         Self(Arc::new(AtomicU64::new(millis(Instant::now()))))
     }
 
-    /// It has done nothing since then.
+    /// Marks the connection as idle since `at`.
     pub fn since(&self, at: Instant) {
         self.0.store(millis(at), Ordering::Relaxed);
     }
 
-    /// Something of the last answer has been sent just now: the client may be slow.
+    /// Restarts the idle time because part of a response was sent: the client may just be slow.
     pub fn moves(&self) {
         if self.0.load(Ordering::Relaxed) != BUSY {
             self.since(Instant::now());
         }
     }
 
-    /// It does something, and must not be ended.
+    /// Marks the connection as busy, which protects it from eviction.
     pub fn ends(&self) {
         self.0.store(BUSY, Ordering::Relaxed);
     }
@@ -86,20 +83,21 @@ struct Place {
     task: AbortHandle,
 }
 
-/// The places of one listener, which alone has them.
+/// The connection slots of one listener, owned by its accept task.
 pub struct Places {
     listener: &'static str,
     max: usize,
     patience: Duration,
     held: HashMap<Id, Place>,
     networks: HashMap<IpAddr, usize>,
-    /// Who may go, and since when each is idle; the last one first.
+    /// Eviction candidates with the start of their idle time; the longest idle is last.
     stale: Vec<(u64, Id)>,
     look_at: Instant,
 }
 
 impl Places {
-    /// So many; a connection keeps its own for so long while it is idle, however many others wait.
+    /// Creates `max` slots. `patience` is the grace period before an idle connection may be
+    /// evicted.
     pub fn new(listener: &'static str, max: usize, patience: Duration) -> Self {
         Self {
             listener,
@@ -112,8 +110,8 @@ impl Places {
         }
     }
 
-    /// Whether there is room for one more, `spare` places counted that others do not get. Ends idle connections
-    /// where there was none.
+    /// Whether one more connection fits, after evicting idle ones if necessary. `spare` is the
+    /// number of extra slots that this connection may use.
     pub fn has_room(&mut self, spare: usize) -> bool {
         while self.held.len() >= self.max + spare {
             let Some(id) = self.stalest(Instant::now()) else { return false };
@@ -127,14 +125,14 @@ impl Places {
         true
     }
 
-    /// Notes who has a place from now on.
+    /// Assigns a slot to a connection.
     pub fn take(&mut self, peer: SocketAddr, idle: Idle, task: AbortHandle) {
         let network = network(peer);
         *self.networks.entry(network).or_default() += 1;
         self.held.insert(task.id(), Place { idle, network, task });
     }
 
-    /// A connection's task is over.
+    /// Frees the slot of a connection whose task has ended.
     pub fn leave(&mut self, task: Id) {
         let Some(place) = self.held.remove(&task) else { return };
         if let Some(count) = self.networks.get_mut(&place.network) {
@@ -163,7 +161,7 @@ impl Places {
         }
     }
 
-    /// Since when the connection is idle, if that is long enough to give its place to another.
+    /// When the connection became idle, if its grace period is over.
     fn may_go(&self, place: &Place, now: Instant) -> Option<u64> {
         let since = place.idle.0.load(Ordering::Relaxed);
         let count = self.networks.get(&place.network).copied().unwrap_or_default();
@@ -173,7 +171,7 @@ impl Places {
         (since <= until).then_some(since)
     }
 
-    /// Finds those that may go.
+    /// Refills the eviction candidates.
     fn look(&mut self, now: Instant) {
         let all = self.held.iter();
         let stale = all.filter_map(|(id, place)| Some((self.may_go(place, now)?, *id)));
@@ -187,7 +185,7 @@ impl Places {
     }
 }
 
-/// Whose addresses may all be one caller's: an IPv4 address, or the first half of an IPv6 one.
+/// The network that one client may control: an IPv4 address, or an IPv6 /64.
 pub fn network(peer: SocketAddr) -> IpAddr {
     match peer.ip().to_canonical() {
         IpAddr::V6(address) => {
@@ -212,7 +210,7 @@ mod tests {
             Self { places: Places::new("test", max, patience), tasks: tokio::task::JoinSet::new() }
         }
 
-        /// Lets in a connection from there; none where there is no room.
+        /// Accepts a connection from `peer`, if there is room.
         fn knock(&mut self, peer: &str) -> Option<(Idle, Id)> {
             self.places.has_room(0).then(|| {
                 let task = self.tasks.spawn(std::future::pending());
@@ -249,7 +247,7 @@ mod tests {
             assert!(door.knock("10.0.1.1").is_some());
         }
         assert!(near.iter().all(|(_, id)| door.places.held.contains_key(id)));
-        // Now it has no more than its share.
+        // The network is now within its fair share.
         assert!(door.knock("10.0.1.2").is_none());
         assert_eq!(door.places.networks[&"2001:db8::".parse::<IpAddr>().unwrap()], 2);
     }

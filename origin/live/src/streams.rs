@@ -1,7 +1,4 @@
-//! The node's streams: who publishes what here, under the numbers that the cluster grants.
-//!
-//! Not here: media (`ingest`), permission (`auth`), sessions' bookkeeping (`sessions`), who owns a
-//! stream in the cluster (`ownership`).
+//! The registry of the node's streams: those published here and those pulled from other nodes.
 
 mod admission;
 mod entry;
@@ -45,24 +42,25 @@ pub enum Policy {
     Replace,
 }
 
-/// The directory's settings.
+/// Settings of the stream registry.
 #[derive(Clone, Debug)]
 pub struct StreamsOptions {
     /// A second publisher on a live name (`[ingest] policy`, reject).
     pub policy: Policy,
-    /// A publisher that has sent nothing for so long gives way to another one under either policy
-    /// (2 s): encoders that were killed come back before their old session times out.
+    /// A publisher that has been silent this long may be replaced under either policy (2 s): a
+    /// killed encoder reconnects before its old session times out.
     pub takeover_after: Duration,
-    /// How long a broadcast waits for its publisher's return (`[ingest] reconnect_window`, 10 s).
+    /// How long a broadcast waits for its publisher to reconnect (`[ingest] reconnect_window`, 10
+    /// s).
     pub reconnect_window: Duration,
-    /// Streams at once (`[limits] streams`, 1000).
+    /// Maximum number of streams published on this node (`[limits] streams`, 1000).
     pub streams_max: usize,
-    /// What publishers may do.
+    /// Limits and settings for publishers.
     pub ingest: IngestOptions,
-    /// After a pause longer than this the node asks the cluster what became of its streams before it
-    /// takes frames (300 ms): others may have held it for dead.
+    /// After a longer process pause, the node confirms its ownership with the cluster before it
+    /// accepts frames (300 ms): other nodes may have declared it dead.
     pub pause_max: Duration,
-    /// What tracks may keep.
+    /// Limits of the tracks' buffers.
     pub bus: BusLimits,
 }
 
@@ -80,12 +78,12 @@ impl Default for StreamsOptions {
     }
 }
 
-/// After so long without another publisher, what came of one that was stopped for it is played to its
-/// end: a claim is decided sooner.
+/// Time after which the open groups of a fenced publisher are ended if no successor has appeared. A
+/// claim is decided sooner than this.
 const SETTLED_MICROS: i64 = 1_000_000;
 
-/// A stream of which no frame ever came has nobody to wait for its publisher: its name and its place are
-/// free after so long, in which a publisher that tries again at once still finds it its own.
+/// Reconnect window of a stream that never had a frame. No viewer waits for it, so its name and
+/// slot are freed early; a publisher that retries at once still gets them.
 const BLANK_WAIT: Duration = Duration::from_secs(1);
 
 /// Why a stream cannot be published.
@@ -100,22 +98,22 @@ pub enum PublishError {
     /// `[limits] streams` is reached.
     #[error("the node has {0} streams, its limit (`[limits] streams`)")]
     TooManyStreams(usize),
-    /// The node takes no publishers any more.
+    /// The node no longer accepts publishers.
     #[error("the node is shutting down")]
     Draining,
-    /// The cluster does not give it.
+    /// The cluster refused the claim.
     #[error("{0}")]
     Claim(#[from] ClaimError),
 }
 
 impl PublishError {
-    /// Whether this node never takes publishers: another one must be asked.
+    /// Whether this node is a relay, which never accepts publishers.
     #[must_use]
     pub fn is_of_relay(&self) -> bool {
         matches!(self, Self::Claim(ClaimError::Relay(_)))
     }
 
-    /// Whether another publisher has the stream; otherwise it cannot be published here and now.
+    /// Whether the cause is that the stream already has a publisher.
     #[must_use]
     pub fn is_busy(&self) -> bool {
         matches!(self, Self::Busy(_) | Self::Claim(ClaimError::Busy { .. }))
@@ -125,17 +123,17 @@ impl PublishError {
 /// A stream as the API shows it.
 #[derive(Clone, Debug)]
 pub struct StreamSnapshot {
-    /// The live object.
+    /// Its tracks and state.
     pub broadcast: Broadcast,
     /// Its publisher's session, while it has one.
     pub publisher: Option<SessionId>,
     /// When it was first published.
     pub since: WallTime,
-    /// What an operator should know, a sentence each.
+    /// Warnings for the operator, one sentence each.
     pub warnings: Vec<String>,
 }
 
-/// All streams of the node. Cheap to clone; all clones are one.
+/// All streams of the node. Clones are cheap and share their state.
 #[derive(Clone)]
 pub struct Streams {
     shared: Arc<Shared>,

@@ -1,6 +1,4 @@
-//! Finds a track's cadence: the duration of a frame, from the header or from the first frames.
-//!
-//! Not here: what is done about frames that do not keep it (`timeline`).
+//! Determines a track's cadence (frame duration) from its headers or its first frames.
 
 use headwater_media::codec::FrameRate;
 use headwater_media::{ClockRate, Codec};
@@ -10,14 +8,14 @@ use headwater_media::{ClockRate, Codec};
 pub(super) struct Cadence {
     pub(super) num: u32,
     pub(super) den: u32,
-    /// Whether sources of this rate exist. An odd one was measured in a bad moment, or varies.
+    /// Whether this is a standard rate. Any other was measured badly, or varies.
     pub(super) known: bool,
 }
 
-/// A track whose groups run at a rate farther than this from its cadence has another one.
+/// Relative deviation of a group's frame duration above which the cadence has changed.
 const CHANGED: f64 = 0.06;
 
-/// Frame rates that sources really have; a measured one within 3 % of them is taken for them.
+/// Standard frame rates. A measured rate within 3 % of one is snapped to it.
 const KNOWN: [(u32, u32); 16] = [
     (24, 1),
     (25, 1),
@@ -37,20 +35,20 @@ const KNOWN: [(u32, u32); 16] = [
     (120, 1),
 ];
 
-/// Frames needed to measure where no header declares a rate: six intervals average out the
-/// rounding of millisecond time stamps and the jitter of cameras; a fifth of a second at 30 fps.
+/// Frames to measure if no header declares a rate. Six intervals (200 ms at 30 fps) average out
+/// millisecond rounding and camera jitter.
 const FRAMES_TO_MEASURE: usize = 7;
-/// Frames needed to see that a declared rate is the real one (headers lie about field rates).
+/// Frames needed to confirm a declared rate; headers may give the field rate instead.
 const FRAMES_TO_CONFIRM: usize = 3;
-/// Parts are filled at least so far by whole frames: 85 % is what a part must have (RFC 8216bis
-/// §4.4.4.9), and frames may be placed 8 % short.
+/// Minimum fill of a part with whole frames: a part needs 85 % (RFC 8216bis §4.4.4.9), and frames
+/// may be shortened by 8 %.
 const PART_FILL_PERCENT: u64 = 93;
-/// Slowest and fastest cadence believed, in frames a second.
+/// Range of plausible frame rates, in fps.
 const RATE_MIN: u32 = 1;
 const RATE_MAX: u32 = 240;
-/// Slowest cadence of a browser's, in frames a second.
+/// A browser's frame rate below this, in fps, indicates a static screen share.
 const MOVING_MIN: u32 = 4;
-/// Frames that are enough to correct a cadence if they came in less than half its time.
+/// Frames that suffice to correct a cadence if their rate is more than twice as high.
 const FRAMES_FAR_FASTER: u32 = 3;
 
 impl Cadence {
@@ -69,12 +67,12 @@ impl Cadence {
         Some(Self { num, den, known: true })
     }
 
-    /// Ticks a frame, rounded down.
+    /// Ticks per frame, rounded down.
     pub(super) fn ticks(self) -> i64 {
         i64::from(self.num / self.den)
     }
 
-    /// The cadence of an audio codec, exact.
+    /// The exact cadence of an audio codec.
     pub(super) fn of_audio(codec: &Codec, packet_samples: u32) -> Self {
         let samples = match codec {
             Codec::Aac(config) => u32::from(config.frame_samples),
@@ -83,8 +81,8 @@ impl Cadence {
         Self { num: samples.max(1), den: 1, known: true }
     }
 
-    /// The cadence of video from the decoding times of its first frames, in ticks of `clock`, or
-    /// none while there are too few of them. `patient`: whether more frames may be waited for.
+    /// The cadence of video from the DTS of its first frames, in ticks of `clock`. Returns `None`
+    /// if there are too few and `patient` allows waiting for more.
     pub(super) fn of_video(
         dts: &[i64],
         declared: Option<FrameRate>,
@@ -121,17 +119,16 @@ impl Cadence {
         Some(best.map_or(Self { num, den: 1, known: false }, |(_, cadence)| cadence))
     }
 
-    /// What a browser's pictures are taken for: slow ones are of a screen on which nothing moves yet. They
-    /// fill their pauses (`timeline`), and others may come at any time.
+    /// The cadence to assume for a browser. A very slow one is a static screen share that may start
+    /// moving at any time, so 30 fps is used; `timeline` stretches frames over the pauses.
     pub(super) fn once_it_moves(self, clock: ClockRate) -> Self {
         let is_slow = self.ticks() > i64::from(clock.hz() / MOVING_MIN);
         let thirty = || Self::of_rate(FrameRate { num: 30, den: 1 }, clock);
         is_slow.then(thirty).flatten().unwrap_or(self)
     }
 
-    /// The cadence at which frames of this one are placed in parts of `target_ticks`: this one, or
-    /// the next faster one that fills a part, where this would leave parts too short. What frames
-    /// then come late is made up by whole frames.
+    /// This cadence or, if it would leave parts of `target_ticks` too short, the next faster one
+    /// that fills them. The resulting lag is made up in whole frames.
     pub(super) fn filling(self, target_ticks: u32) -> Self {
         let (num, den) = (u64::from(self.num), u64::from(self.den));
         let target = u64::from(target_ticks);
@@ -144,9 +141,9 @@ impl Cadence {
         Self { num: target_ticks, den, ..self }
     }
 
-    /// Whether a fifth of these intervals are no longer than the cadence says. Then the source has
-    /// it, and is slower on the whole because it leaves out frames, as cameras do in the dark:
-    /// frames placed at its mean rate would run ahead of it.
+    /// Whether a fifth of the intervals still match this cadence. The source then only skips
+    /// frames, as cameras do in low light, and frames placed at its mean rate would run ahead of
+    /// it.
     pub(super) fn is_kept_at_times(self, mut intervals: Vec<i64>) -> bool {
         intervals.sort_unstable();
         let short = intervals.get(intervals.len() / 5);
@@ -154,7 +151,7 @@ impl Cadence {
         short.is_some_and(|ticks| *ticks as f64 <= own * (1.0 + CHANGED))
     }
 
-    /// The cadence of a group of `frames` frames over `ticks`, where that is not this one.
+    /// The cadence of a group of `frames` frames over `ticks`, if it differs from this one.
     pub(super) fn corrected(self, frames: u32, ticks: i64, clock: ClockRate) -> Option<Self> {
         if frames < FRAMES_FAR_FASTER || ticks <= 0 {
             return None;
@@ -179,8 +176,8 @@ fn is_near(value: f64, of: f64, tolerance: f64) -> bool {
     (value - of).abs() <= of * tolerance
 }
 
-/// The mean of the intervals that are within half of their median, so that one pause or burst at
-/// the start does not spoil the measure.
+/// The mean of the intervals within 50 % of their median, so that a pause or burst at the start
+/// does not skew the result.
 fn mean_interval(dts: &[i64]) -> Option<f64> {
     let pairs = dts.iter().zip(dts.iter().skip(1));
     let mut intervals: Vec<i64> =

@@ -1,9 +1,7 @@
-//! One stream's ingest: takes a publisher's frames, gives them final times, and cuts all tracks
-//! into groups at the same boundaries under the same numbers.
+//! The ingest state of one stream: its tracks, its sequence numbers and its publisher's session.
 //!
-//! Video leads: its keyframes begin groups, and the other tracks are cut where it was. A stream
-//! without video is led by its first audio track. Not here: the mapping of time stamps
-//! (`source_clock`), the times within a track (`timeline`), who may publish (`streams`).
+//! A frame passes through `source_clock` (timestamp mapping), `grouping` (group boundaries) and
+//! `timeline` (final times) onto the bus.
 
 mod absence;
 mod bitrate;
@@ -44,36 +42,36 @@ use self::track::{Mapped, SessionTrack, Slot};
 use super::policy::{IngestOptions, PushError, RawFrame, TrackId};
 use super::source_clock::{SourceClock, Verdict};
 
-/// The warning of an encoder that spreads its keyframes over many frames.
+/// Key of the intra refresh warning.
 const INTRA_REFRESH: &str = "intra_refresh";
-/// How long other tracks wait for the video that was announced: an encoder that is joined amid a group has its
-/// next keyframe after four seconds, maybe.
+/// How long other tracks wait for announced video. An encoder joined in mid-GOP may take four
+/// seconds to its next keyframe.
 const LEADER_WAIT_MICROS: i64 = 5_000_000;
-/// Frames kept while a track's cadence is measured or its leader awaited.
+/// Maximum frames queued per track while waiting for its cadence or its leader.
 const HELD_FRAMES_MAX: usize = 1_024;
-/// Their bytes, but for the last frame's: five seconds at 27 Mb/s.
+/// Maximum bytes in that queue, excluding the last frame: five seconds at 27 Mb/s.
 const HELD_BYTES_MAX: usize = 16 << 20;
-/// A cadence is taken as measured at the latest when this much time has passed.
+/// Maximum time to measure a cadence.
 const CADENCE_WAIT_MICROS: i64 = 500_000;
-/// A track that a new publisher has not brought after this time is over.
+/// A track ends if a new publisher has not announced it within this time.
 const ABANDONED_TRACK_MICROS: i64 = 5_000_000;
 
-/// A stream's numbers, tracks and, while there is one, its publisher's session.
+/// A stream's sequence numbers, its tracks and its publisher's session, if any.
 pub(crate) struct StreamCore {
     broadcast: Broadcast,
     options: IngestOptions,
     /// Wall-clock time of the broadcast timeline's zero.
     zero: Option<WallTime>,
-    /// How far the timeline runs behind our clock, since the last publisher's did.
+    /// How far the timeline runs behind our clock, as left by the last publisher.
     slew: i64,
     epoch: Epoch,
     numbers: Numbers,
     target: TargetDuration,
-    /// `PART-TARGET`s of the owner before.
+    /// The previous owner's `PART-TARGET`s.
     inherited_parts: Vec<PartTarget>,
     slots: Vec<Slot>,
     session: Option<Session>,
-    /// Boundaries that were made since the last publisher left.
+    /// Gap markers added since the last publisher left.
     marks: u32,
     warnings: BTreeMap<&'static str, String>,
 }
@@ -81,26 +79,27 @@ pub(crate) struct StreamCore {
 struct Session {
     id: SessionId,
     since: WallTime,
-    /// When its last frame came; at first, when it began.
+    /// Arrival of the last frame; initially the session's start.
     heard: WallTime,
     clock: SourceClock,
     tracks: Vec<SessionTrack>,
-    /// When its first picture came.
+    /// Arrival of the first video frame.
     pictures_since: Option<WallTime>,
-    /// Leads the cutting, once it has begun a group.
+    /// The track that decides group boundaries, once it has started a group.
     leader: Option<usize>,
-    /// Until its first group begins: where the publisher before it left off.
+    /// Where the previous publisher stopped; cleared by the first group.
     returns: Option<Return>,
-    /// Where the newest group began: the leader's, or that of a track that had to go on alone.
+    /// The newest boundary, set by the leader or by a track that continued without it.
     newest: Option<Boundary>,
-    /// How far the leader's last two boundaries are apart, in microseconds; at first, what is usual.
+    /// Distance between the leader's last two boundaries, in microseconds; initially
+    /// `keyframe_interval`.
     rhythm: i64,
     presence: Presence,
-    /// The publisher has come back after a hole, and neither has a group begun since nor has the
-    /// leader gone on in its open one.
+    /// The publisher has resumed after an outage, and since then no group has started and the
+    /// leader has not continued its open one.
     after_hole: bool,
     keyframes_on_request: bool,
-    /// Groups in a row that began as they should.
+    /// Consecutive groups that ended regularly.
     regular_groups: u32,
     bitrate: BitrateMeter,
     flow: Flow,
@@ -125,8 +124,8 @@ impl StreamCore {
         }
     }
 
-    /// Goes on where another node stopped: with its broadcast as this node has it, and the writers
-    /// of its tracks. A group that is still open has not got what was agreed of it, and is torn.
+    /// Continues another node's stream from the local copy of its broadcast and the writers of its
+    /// tracks. A group that is still open lacks agreed frames and is aborted.
     pub(crate) fn adopt(
         broadcast: Broadcast,
         options: IngestOptions,
@@ -142,7 +141,7 @@ impl StreamCore {
                 core.numbers.next_group = core.numbers.next_group.max(header.seq.next());
                 core.numbers.discontinuity = core.numbers.discontinuity.max(header.discontinuity);
             }
-            // The newest ones may be without frames, while the publisher was away.
+            // The newest groups may be empty gap markers.
             let window = writer.track().window();
             if let Some(group) = window.iter().rfind(|group| !group.is_empty()) {
                 core.inherit(Some(Heritage::of(group.header(), group.frame(0))));
@@ -152,7 +151,7 @@ impl StreamCore {
         core
     }
 
-    /// Goes on with what another node knows, where this one has nothing of the stream.
+    /// Adopts another node's timing of the stream, where this node has none.
     pub(crate) fn inherit(&mut self, heritage: Option<Heritage>) {
         let Some(Heritage { zero, target_duration_s, parts }) = heritage else { return };
         self.zero = self.zero.or(zero);
@@ -160,7 +159,7 @@ impl StreamCore {
         self.inherited_parts.extend(parts);
     }
 
-    /// Whether it goes on from another node's broadcast; to be asked before a session begins.
+    /// Whether it continues another node's broadcast. Valid only before the first session.
     pub(crate) fn is_inherited(&self) -> bool {
         self.zero.is_some()
     }
@@ -174,19 +173,19 @@ impl StreamCore {
         self.session.as_ref().map(|session| session.id)
     }
 
-    /// For how long the publisher has sent no frame on any track; zero without one.
+    /// Time since the publisher's last frame on any track; zero without a publisher.
     pub(crate) fn silent_for(&self, now: WallTime) -> Duration {
         let silent = self.session.as_ref().map_or(0, |session| now.micros_since(session.heard));
         Duration::from_micros(silent.max(0).unsigned_abs())
     }
 
-    /// What an operator or a viewer should know about this stream, a sentence each.
+    /// Warnings for operators and viewers, one sentence each.
     pub(crate) fn warnings(&self) -> Vec<String> {
         self.warnings.values().cloned().collect()
     }
 
     pub(crate) fn warn(&mut self, key: &'static str, text: String) {
-        // Intra refresh says why keyframes are missing.
+        // The intra refresh warning already explains missing keyframes.
         let of_keyframes = ["keyframe_interval", "no_keyframe"];
         if of_keyframes.contains(&key) && self.warnings.contains_key(INTRA_REFRESH) {
             return;
@@ -200,19 +199,18 @@ impl StreamCore {
         }
     }
 
-    /// Where the numbers have come to.
     pub(crate) fn numbers(&self) -> Numbers {
         self.numbers
     }
 
-    /// The directory has taken note of an extension.
+    /// Records an extension that the directory has confirmed.
     pub(crate) fn extended(&mut self, extension: &Extension) {
         if extension.epoch == self.epoch {
             self.numbers.extended(extension);
         }
     }
 
-    /// A publisher's session begins, in an epoch of its own and under the numbers it was granted.
+    /// Starts a publisher's session with the granted epoch and sequence numbers.
     pub(crate) fn begin(&mut self, id: SessionId, now: WallTime, grant: Grant) {
         if let Some(session) = &self.session {
             self.slew = session.clock.slew();
@@ -249,8 +247,7 @@ impl StreamCore {
         self.broadcast.set_state(BroadcastState::Live);
     }
 
-    /// The first frame of the publisher of `epoch` comes so much later than the publisher did: until then it is
-    /// not silent.
+    /// Postpones the time from which the publisher of `epoch` counts as silent.
     pub(crate) fn comes_late(&mut self, epoch: Epoch, by: Duration) {
         if self.is_current(epoch)
             && let Some(session) = &mut self.session
@@ -262,8 +259,8 @@ impl StreamCore {
         }
     }
 
-    /// The publisher of `epoch` adds nothing any more. Open groups stay as they are until
-    /// [`Self::end_groups`] or [`Self::cut`]; false if it had left already.
+    /// Stops accepting frames from the publisher of `epoch`; false if it had already stopped. Open
+    /// groups stay open until [`Self::end_groups`] or [`Self::cut`].
     pub(crate) fn halt(&mut self, epoch: Epoch) -> bool {
         if !self.is_current(epoch) {
             return false;
@@ -273,25 +270,25 @@ impl StreamCore {
         true
     }
 
-    /// Ends the open groups, so that all that came can be played.
+    /// Ends the open groups, so that all received frames can be played.
     pub(crate) fn end_groups(&mut self) {
         self.slots.iter_mut().for_each(|slot| slot.writer.end_group());
     }
 
-    /// Ends the open groups where the cluster has agreed that they end; see [`end_as_agreed`].
+    /// Ends the open groups at the cuts agreed by the cluster; see [`end_as_agreed`].
     pub(crate) fn cut(&mut self, cuts: &[Cut]) {
         for slot in &mut self.slots {
             end_as_agreed(&mut slot.writer, cuts);
         }
     }
 
-    /// Another node goes on with the broadcast: gives the writers of its tracks.
+    /// Returns the track writers, for another node to continue the broadcast.
     pub(crate) fn hand_over(&mut self) -> Vec<TrackWriter> {
         self.session = None;
         self.slots.drain(..).map(|slot| slot.writer).collect()
     }
 
-    /// The broadcast is over; gives the numbers that a later one of this name goes on from.
+    /// Ends the broadcast.
     pub(crate) fn end(&mut self) -> Numbers {
         self.session = None;
         for slot in self.slots.drain(..) {
@@ -301,7 +298,7 @@ impl StreamCore {
         self.numbers
     }
 
-    /// How far the media has come on any track, in microseconds.
+    /// The end of the media on any track, in microseconds.
     fn end_micros(&self) -> Option<i64> {
         self.slots.iter().filter_map(Slot::end_micros).max()
     }
@@ -310,7 +307,7 @@ impl StreamCore {
         if epoch == self.epoch { self.session.as_mut() } else { None }
     }
 
-    /// False when the epoch is over.
+    /// Whether the publisher of `epoch` is still active.
     pub(crate) fn is_current(&self, epoch: Epoch) -> bool {
         epoch == self.epoch && self.session.is_some()
     }
@@ -358,13 +355,13 @@ impl StreamCore {
         Ok(TrackId(session.tracks.len() - 1))
     }
 
-    /// How the stream comes from its publisher, while there is one.
+    /// Bytes and latency of the publisher's session, if there is one.
     pub(crate) fn coming(&self) -> Option<ReceiveStats> {
         let flow = &self.session.as_ref()?.flow;
         Some(ReceiveStats { parent: None, bytes: flow.bytes(), delay: flow.delay() })
     }
 
-    /// The track on the bus that the session's one feeds.
+    /// The bus track that a session track feeds.
     pub(crate) fn track(&self, id: TrackId) -> Option<Track> {
         let track = self.session.as_ref()?.tracks.get(id.0)?;
         self.slots.get(track.slot).map(|slot| slot.writer.track())
@@ -392,7 +389,7 @@ impl StreamCore {
         Ok(())
     }
 
-    /// Says what some output cannot carry of a track, once its frames have shown what it is.
+    /// Updates the warning about a track's codec, once its frames have been inspected.
     fn judge_codec(&mut self, n: usize) {
         let Some(track) = self.session.as_ref().and_then(|session| session.tracks.get(n)) else {
             return;
@@ -415,7 +412,7 @@ impl StreamCore {
         self.session(epoch).map_or(Ok(()), |session| session.bitrate.take(bytes, now, limit))
     }
 
-    /// Takes a frame; see [`super::Publisher::push`].
+    /// Adds a frame; see [`super::Publisher::push`].
     pub(crate) fn push(
         &mut self,
         epoch: Epoch,
@@ -428,7 +425,7 @@ impl StreamCore {
         let limit = self.broadcast.limits().frame_bytes;
         let bitrate = self.options.publisher_bitrate_bps;
         let session = self.session(epoch).ok_or(PushError::NoTrack)?;
-        // What comes first is decoded a little before it is shown.
+        // The first frame's DTS is slightly before its PTS.
         let floor = if session.returns.is_some() { floor + APART_MICROS } else { floor };
         let size = frame.payload.len();
         if size > limit {
@@ -440,7 +437,7 @@ impl StreamCore {
         let state = session.tracks.get_mut(n).ok_or(PushError::NoTrack)?;
         let rate = state.rate().ok_or(PushError::NotConfigured)?;
         let (pts, dts) = (frame.pts.micros(), frame.dts.micros());
-        // A presentation time far from the decoding time is nonsense of one of the two.
+        // A PTS far from the DTS means that one of them is invalid.
         let sane = (-1_000_000..=10_000_000).contains(&pts.saturating_sub(dts));
         let repeated = state.repeats(&frame.payload);
         let times = (if sane { pts } else { dts }, dts);
@@ -455,7 +452,7 @@ impl StreamCore {
         let ticks = |time: MediaTime| time.to_rate(rate).ticks().saturating_add(offset);
         let dts = ticks(frame.dts);
         if dts < i64::from(rate.hz() / 4) {
-            // Before the broadcast's zero (with a lead's room): nobody can have it.
+            // Before the broadcast's time zero, allowing for the timeline's DTS lead.
             dropped("before_start");
             return Ok(());
         }
@@ -472,7 +469,7 @@ impl StreamCore {
         Ok(())
     }
 
-    /// Holds the frame while its track's cadence is unknown, else sends it on.
+    /// Queues the frame until its track's cadence is known, then routes it.
     fn place(&mut self, n: usize, frame: Mapped, now: WallTime) {
         let Some(session) = self.session.as_mut() else { return };
         let is_browser = session.keyframes_on_request;
@@ -492,7 +489,7 @@ impl StreamCore {
                 self.route(n, frame);
             }
         } else {
-            // B-frames that come later than the first ones are seen at the next keyframe.
+            // B-frames that first appear in mid-stream take effect at the next keyframe.
             if frame.keyframe && track.decide_codec() {
                 self.judge_codec(n);
             }
@@ -500,7 +497,8 @@ impl StreamCore {
         }
     }
 
-    /// To the cutting of a leader or a follower.
+    /// Passes a frame to the leader's or the followers' rules, or queues it until there is a
+    /// leader.
     fn route(&mut self, n: usize, frame: Mapped) {
         let leads = self.leads(n, &frame);
         let Some(session) = self.session.as_mut() else { return };
@@ -514,11 +512,11 @@ impl StreamCore {
             let now = frame.now;
             track.hold(frame);
             let tired = track.has_held_for(LEADER_WAIT_MICROS, now);
-            // A stream without video is known as such once it has said so for a moment: the
-            // announcement of video may come with the next packet.
+            // Wait briefly before treating a stream as audio-only: the next packet may announce
+            // video.
             let settled = !has_video && track.held_micros() > CADENCE_WAIT_MICROS;
             if tired || settled {
-                // Another camera, or a smaller layer where a thin line never carries the first one.
+                // Another camera, or a smaller layer if a slow link never carries the first one.
                 let other = session.tracks.iter().position(SessionTrack::is_waiting_video);
                 if has_video && other.is_none() {
                     let text = "no keyframe of the video has come: audio goes on alone; set the \
@@ -530,8 +528,8 @@ impl StreamCore {
         }
     }
 
-    /// The first video has not come: another track leads. All that waited goes on in the order in which it came, so
-    /// that the others are cut where that one is.
+    /// Makes track `n` the leader because the first video track never started. Queued frames are
+    /// replayed in arrival order, so that all tracks get the same boundaries.
     fn lead_instead(&mut self, n: usize) {
         let Some(session) = self.session.as_mut() else { return };
         session.leader = Some(n);
@@ -540,12 +538,12 @@ impl StreamCore {
             if track.timeline.is_none() {
                 continue;
             }
-            // Others wait for the leader as they do else: a layer's keyframe may come a moment before the
+            // Followers wait for the leader as usual: a layer's keyframe may arrive just before the
             // leader's.
             let lag = if other == n { 0 } else { LAYER_WAIT_MICROS };
             let mut came = WallTime::default();
             for frame in std::mem::take(&mut track.held) {
-                // What was lost and sent again came late, but belongs before what waited for it.
+                // A retransmitted frame arrives late, but must stay ahead of its successors.
                 came = came.max(frame.now);
                 waiting.push((came.plus_micros(lag), other, frame));
             }
@@ -560,7 +558,7 @@ impl StreamCore {
         }
     }
 
-    /// Frames that waited for the leader go on, from where it began.
+    /// Processes the frames that were waiting for the leader.
     fn release_followers(&mut self) {
         let Some(session) = self.session.as_mut() else { return };
         let mut waiting = Vec::new();
@@ -576,7 +574,7 @@ impl StreamCore {
         }
     }
 
-    /// Tracks of an earlier publisher that this one has not brought are over.
+    /// Ends the tracks of an earlier publisher that this one has not announced.
     fn drop_abandoned_tracks(&mut self, now: WallTime) {
         let Some(session) = self.session.as_mut() else { return };
         let waited = now.micros_since(session.since);
@@ -598,7 +596,7 @@ impl StreamCore {
             self.broadcast.remove_track(&slot.name);
             slot.writer.finish();
         }
-        // Slots moved: point the session's tracks at their new places.
+        // Removal shifts the indices of the remaining tracks.
         for track in &mut session.tracks {
             let before = kept.iter().filter(|slot| **slot < track.slot).count();
             track.slot = before;
@@ -607,9 +605,9 @@ impl StreamCore {
     }
 }
 
-/// Ends a track's open group where the cluster has agreed that it ends. One that has fewer frames
-/// than that, or of which nothing was agreed, is torn. One that had ended already may have done so with
-/// frames that came to nobody else: they count no more.
+/// Ends a track's open group at the cut agreed by the cluster, or aborts it if it has fewer frames
+/// or no cut. A group that has already ended is shortened to its cut, since no other node has the
+/// extra frames.
 pub(crate) fn end_as_agreed(writer: &mut TrackWriter, cuts: &[Cut]) {
     let name = writer.track().name().clone();
     for cut in cuts.iter().filter(|cut| cut.track == name) {
@@ -623,7 +621,7 @@ pub(crate) fn end_as_agreed(writer: &mut TrackWriter, cuts: &[Cut]) {
     }
 }
 
-/// Whether players can go on from one codec to the other without a discontinuity.
+/// Whether players can switch between the codecs without a discontinuity.
 fn is_alike(one: &Codec, other: &Codec) -> bool {
     let of = |codec: &Codec| (codec.name(), codec.resolution(), codec.audio());
     of(one) == of(other)

@@ -1,21 +1,19 @@
-//! What a publisher sends while the node does not know whether the stream is still its own: after a
-//! pause it asks the cluster first, which takes milliseconds.
-//!
-//! Not here: whether it knows (`ownership::pulse`), frames of a stream that is still asked for (`whip`).
+//! Buffers a publisher's frames for the milliseconds in which the node, after a process pause,
+//! confirms that it still owns the stream.
 
 use headwater_media::{Codec, MediaKind, WallTime};
 
 use super::policy::{RawFrame, TrackId};
 
-/// Two seconds of 16 Mb/s: a longer pause costs a publisher its session in most protocols.
+/// Two seconds at 16 Mb/s. In most protocols a longer pause ends the session anyway.
 const HELD_BYTES_MAX: usize = 4 << 20;
-/// Frames of sound are small, and have a cost of their own.
+/// Audio frames are small, but each has a fixed overhead.
 const HELD_FRAMES_MAX: usize = 2_048;
 
-/// How long a keyframe is asked for.
+/// How long to keep requesting a keyframe after an overflow.
 const ASKED_FOR_MICROS: i64 = 10_000_000;
 
-/// What waits, in the order in which it came.
+/// A buffered call, replayed in order.
 #[derive(Debug)]
 pub(super) enum Step {
     Configure(TrackId, Codec),
@@ -27,7 +25,7 @@ pub(super) struct Held {
     steps: Vec<Step>,
     frames: usize,
     bytes: usize,
-    /// Pictures of which frames are missing until their next keyframe, and since when.
+    /// Video tracks that lost frames and wait for a keyframe, with the time of the loss.
     torn: Vec<(TrackId, WallTime)>,
     pictures: Vec<TrackId>,
 }
@@ -44,11 +42,11 @@ impl Held {
     }
 
     pub(super) fn configure(&mut self, track: TrackId, codec: Codec) {
-        // As many as frames at most: each comes with one.
+        // Bounded by the frame limit: each configuration arrives with a frame.
         self.steps.push(Step::Configure(track, codec));
     }
 
-    /// Keeps a frame; if it is too much, all are lost, and pictures go on with their next keyframes.
+    /// Buffers a frame. On overflow all frames are dropped, and video resumes at its next keyframe.
     pub(super) fn push(&mut self, track: TrackId, frame: RawFrame, now: WallTime) {
         self.frames += 1;
         self.bytes += frame.payload.len();
@@ -65,7 +63,7 @@ impl Held {
         let torn = self.pictures.iter().filter(|picture| came(picture));
         self.torn = torn.map(|picture| (*picture, now)).collect();
         (self.frames, self.bytes) = (0, 0);
-        // What was configured last holds on.
+        // Keep each track's latest configuration.
         let mut known = Vec::new();
         self.steps.reverse();
         self.steps.retain(|step| match step {
@@ -78,13 +76,13 @@ impl Held {
         self.steps.reverse();
     }
 
-    /// All that waits.
+    /// Empties the buffer.
     pub(super) fn take(&mut self) -> Vec<Step> {
         (self.frames, self.bytes) = (0, 0);
         std::mem::take(&mut self.steps)
     }
 
-    /// Whether a frame cannot be shown, as others before it were lost.
+    /// Whether a frame cannot be decoded because earlier ones were dropped.
     pub(super) fn is_incomplete(&mut self, track: TrackId, frame: &RawFrame) -> bool {
         if frame.keyframe && !self.torn.is_empty() {
             self.torn.retain(|(torn, _)| *torn != track);
@@ -92,8 +90,8 @@ impl Held {
         self.torn.iter().any(|(torn, _)| *torn == track)
     }
 
-    /// Whether a picture waits for a keyframe. One that has not come by now belongs to a picture that has
-    /// stopped.
+    /// Whether a video track waits for a keyframe. After [`ASKED_FOR_MICROS`] the track is assumed
+    /// to have stopped.
     pub(super) fn wants_keyframe(&self, now: WallTime) -> bool {
         self.torn.iter().any(|(_, since)| now.micros_since(*since) < ASKED_FOR_MICROS)
     }

@@ -1,7 +1,5 @@
-//! Publishers in: every protocol's sessions end in one [`Publisher`], which gives frames their
-//! final times and cuts them into groups.
-//!
-//! Not here: who owns a stream's name (`streams`), packaging (`packager`).
+//! Ingest: every protocol pushes frames into a [`Publisher`], which assigns their final timestamps
+//! and splits them into groups.
 
 mod cadence;
 mod core;

@@ -1,6 +1,4 @@
-//! What publishers may do and how they are told otherwise: options, errors, reasons.
-//!
-//! Not here: the mending itself (`timeline`, `core`).
+//! The options, frames and errors of the publishing interface.
 
 use std::time::Duration;
 
@@ -8,20 +6,20 @@ use bytes::Bytes;
 use headwater_media::{MediaTime, WallTime};
 use thiserror::Error;
 
-/// The policy for all publishers of a node.
+/// Settings for all publishers of a node.
 #[derive(Clone, Debug)]
 pub struct IngestOptions {
-    /// Part duration aimed at (`[hls] part_target`, 200 ms): shorter means less delay and more
-    /// requests.
+    /// Target duration of a part (`[hls] part_target`, 200 ms). Shorter parts mean lower latency
+    /// and more requests.
     pub part_target: Duration,
-    /// How often publishers that can be asked are asked for a keyframe, and the length of groups
-    /// of streams without video (`[ingest] keyframe_interval`, 2 s).
+    /// Interval of keyframe requests, for publishers that support them, and the group duration of
+    /// audio-only streams (`[ingest] keyframe_interval`, 2 s).
     pub keyframe_interval: Duration,
-    /// Longest group (`[media] max_group`, 10 s): where keyframes are farther apart, a group is
-    /// cut and continued.
+    /// Maximum group duration (`[media] max_group`, 10 s). If keyframes are farther apart, a group
+    /// starts without one.
     pub max_group: Duration,
-    /// Bits a second of one publisher, on average over some seconds (`[limits] publisher_bitrate`,
-    /// 100 Mb/s).
+    /// Maximum bitrate of one publisher, averaged over several seconds (`[limits]
+    /// publisher_bitrate`, 100 Mb/s).
     pub publisher_bitrate_bps: u64,
 }
 
@@ -36,22 +34,22 @@ impl Default for IngestOptions {
     }
 }
 
-/// Names a track in the calls of one [`super::Publisher`].
+/// Identifies a track of one [`super::Publisher`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TrackId(pub(super) usize);
 
 /// A frame as a protocol delivers it.
 #[derive(Clone, Debug)]
 pub struct RawFrame {
-    /// When it is shown, on the publisher's timeline, which all its tracks share.
+    /// Presentation time on the publisher's timeline, which all its tracks share.
     pub pts: MediaTime,
-    /// When it is decoded, on the same timeline.
+    /// Decode time on the same timeline.
     pub dts: MediaTime,
     /// Whether decoding can start here.
     pub keyframe: bool,
-    /// When it was captured, by this node's clock, where the protocol tells.
+    /// Capture time on this node's clock, if the protocol provides it.
     pub capture: Option<WallTime>,
-    /// The access unit in the bus's form (see [`headwater_media::Frame`]).
+    /// The access unit in the format of the bus (see [`headwater_media::Frame`]).
     pub payload: Bytes,
 }
 
@@ -62,7 +60,7 @@ pub enum EndReason {
     /// Another publisher took the stream over (`[ingest] policy = "replace"`).
     #[error("another publisher took over the stream")]
     Replaced,
-    /// The cluster has given the stream to another node while this one was out of touch.
+    /// The cluster gave the stream to another node while this one was unreachable.
     #[error("the cluster has given the stream to another publisher, at another node")]
     Fenced,
     /// An operator removed the node from its cluster.
@@ -71,16 +69,16 @@ pub enum EndReason {
     /// An operator ended it.
     #[error("an operator ended the session")]
     Kicked,
-    /// The node shuts down.
+    /// The node is shutting down.
     #[error("the node is shutting down")]
     Draining,
 }
 
-/// Why a frame was not taken.
+/// Why a frame was rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum PushError {
-    /// The session is over.
+    /// The session has ended.
     #[error("the session is over: {0}")]
     Ended(EndReason),
     /// The frame is over `[limits] frame_bytes`.
@@ -91,22 +89,22 @@ pub enum PushError {
         /// The limit in bytes.
         limit: usize,
     },
-    /// More than `[limits] publisher_bitrate`.
+    /// The publisher exceeds `[limits] publisher_bitrate`.
     #[error(
         "the publisher sends {bps} b/s, over the limit of {limit} (`[limits] publisher_bitrate`)"
     )]
     Bitrate {
-        /// Measured, in bits a second.
+        /// The measured bitrate in b/s.
         bps: u64,
-        /// The limit, in bits a second.
+        /// The limit in b/s.
         limit: u64,
     },
-    /// Time stamps jump so often that no timeline can be made of them.
+    /// Timestamps jump too often to build a timeline.
     #[error(
         "the publisher's time stamps jumped {0} times within a minute: no timeline can be made of them"
     )]
     TimestampsUnusable(u32),
-    /// The broadcast has as many tracks as it may (`[limits] tracks`).
+    /// The broadcast has reached `[limits] tracks`.
     #[error("the broadcast has {0} tracks, the limit (`[limits] tracks`)")]
     TooManyTracks(usize),
     /// No configuration is known for the track yet; the frame was dropped.
@@ -118,7 +116,7 @@ pub enum PushError {
 }
 
 impl PushError {
-    /// Whether the session must end; otherwise the frame alone is lost.
+    /// Whether the session must end; otherwise only this frame is lost.
     #[must_use]
     pub fn is_fatal(&self) -> bool {
         match self {

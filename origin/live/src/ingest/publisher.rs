@@ -1,6 +1,4 @@
-//! The one interface in which all ingest ends.
-//!
-//! Not here: the cutting and mending behind it (`core`).
+//! The interface through which every protocol publishes frames.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,15 +15,15 @@ use super::held::{Held, Step};
 use super::policy::{EndReason, PushError, RawFrame, TrackId};
 use crate::ownership::Pulse;
 
-/// How often a publisher is asked again for a keyframe that is due.
+/// Retry interval for a keyframe that is due.
 const KEYFRAME_RETRY_MICROS: i64 = 300_000;
-/// Viewers' wishes reach the publisher at most once a second.
+/// Minimum interval between keyframe requests on behalf of viewers.
 const KEYFRAME_WISHES_MICROS: i64 = 1_000_000;
 
-/// A publisher's right to a stream, and the way in for its frames. Dropping it is the publisher's
-/// leaving: the broadcast waits for its return for `reconnect_window`.
+/// The right to publish a stream, and the input for its frames. Once it is dropped, the broadcast
+/// waits `reconnect_window` for a new publisher.
 ///
-/// All times of one publisher are on one timeline, whatever its zero: audio and video compare.
+/// All tracks of a publisher must share one timeline; its origin does not matter.
 pub struct Publisher {
     core: Arc<Mutex<StreamCore>>,
     broadcast: Broadcast,
@@ -42,7 +40,7 @@ pub struct Publisher {
     asked_for_viewers: Option<WallTime>,
 }
 
-/// What the stream directory keeps of a publisher, to end it; its session follows it to that end.
+/// A handle that ends a publisher's session, and reports why it ended.
 #[derive(Clone)]
 pub struct PublisherControl {
     pub(crate) epoch: Epoch,
@@ -52,7 +50,7 @@ pub struct PublisherControl {
 }
 
 impl PublisherControl {
-    /// Ends the publisher's session, for the first reason given.
+    /// Ends the publisher's session. The first reason given is kept.
     pub fn end(&self, reason: EndReason) {
         self.reason.lock().get_or_insert(reason);
         self.ended.cancel();
@@ -113,16 +111,16 @@ impl Publisher {
         }
     }
 
-    /// Announces a track, as soon as it is known to come: audio waits for announced video. The
-    /// first of its kind is named `video` or `audio`, further ones `video-2` …
+    /// Announces a track. Call it as early as possible: audio waits for announced video. The first
+    /// track of a kind is named `video` or `audio`, later ones `video-2` and so on.
     ///
     /// # Errors
-    /// The session is over or the broadcast has all the tracks it may have.
+    /// The session has ended, or the broadcast has reached its track limit.
     pub fn add_track(&mut self, kind: MediaKind) -> Result<TrackId, PushError> {
         self.add(kind, None)
     }
 
-    /// Announces a further encoding of a picture, such as a simulcast layer: `video-360p`.
+    /// Announces another encoding of a video track, such as the simulcast layer `video-360p`.
     ///
     /// # Errors
     /// As [`Self::add_track`].
@@ -143,12 +141,12 @@ impl Publisher {
             self.wishes.extend(core.track(id).map(|track| track.keyframe_requests()));
         }
         drop(core);
-        // The publisher before may have said something else.
+        // Clear the labels of the previous publisher.
         self.label(id, Labels::default());
         Ok(id)
     }
 
-    /// Says what playlists tell of a track beside its codec.
+    /// Sets the labels that playlists show for a track.
     pub fn label(&self, track: TrackId, labels: Labels) {
         let track = self.core.lock().track(track);
         if let Some(track) = track {
@@ -156,11 +154,11 @@ impl Publisher {
         }
     }
 
-    /// Gives a track's codec headers, at first and whenever they change; they take effect with
-    /// the next keyframe.
+    /// Sets a track's codec configuration, initially and on every change. It takes effect at the
+    /// next keyframe.
     ///
     /// # Errors
-    /// The session is over, or there is no such track of the codec's kind.
+    /// The session has ended, or there is no such track of the codec's kind.
     pub fn configure(&mut self, track: TrackId, codec: Codec) -> Result<(), PushError> {
         self.alive()?;
         if has_interlaced_b_frames(&codec) {
@@ -175,8 +173,8 @@ impl Publisher {
         self.core.lock().configure(self.epoch, track, codec)
     }
 
-    /// Takes a frame that arrived at `now`; frames of a track come in decoding order. After a pause of the
-    /// node they wait until it knows that the stream is still its own.
+    /// Adds a frame that arrived at `now`. A track's frames must be in decode order. After a
+    /// process pause they are buffered until the node has confirmed its ownership.
     ///
     /// # Errors
     /// See [`PushError::is_fatal`] for those that must end the session.
@@ -189,8 +187,8 @@ impl Publisher {
         self.push_received(track, frame, now, now)
     }
 
-    /// Takes a frame that began to arrive at `came` and is complete `now`: the node may have paused between
-    /// the two.
+    /// Adds a frame that began to arrive at `came` and is complete at `now`. The process may have
+    /// paused in between.
     ///
     /// # Errors
     /// As [`Self::push`].
@@ -230,28 +228,28 @@ impl Publisher {
         self.core.lock().push(self.epoch, track, frame, now)
     }
 
-    /// Says that its protocol holds what comes back for so long, from the beginning on.
+    /// Declares how long the protocol buffers frames before delivering them, so that the publisher
+    /// does not count as silent before its first frame.
     pub fn comes_late(&self, by: Duration) {
         self.core.lock().comes_late(self.epoch, by);
     }
 
-    /// Counts bytes that came and made no frame towards the publisher's bit rate.
+    /// Counts received bytes that produced no frame towards the publisher's bitrate.
     ///
     /// # Errors
-    /// It is over the limit, which must end the session.
+    /// The bitrate limit is exceeded; the session must end.
     pub fn charge(&mut self, bytes: usize, now: WallTime) -> Result<(), PushError> {
         self.core.lock().charge(self.epoch, bytes, now)
     }
 
-    /// Says that this publisher makes keyframes when asked, so that [`Self::wants_keyframe`]
-    /// sets the length of its groups: it is known before the first has ended.
+    /// Declares that this publisher honours keyframe requests. [`Self::wants_keyframe`] then
+    /// determines the group duration, so it is known before the first group ends.
     pub fn set_keyframes_on_request(&mut self) {
         self.core.lock().set_keyframes_on_request(self.epoch);
     }
 
-    /// Whether to ask the publisher for a keyframe now: at the start, at `keyframe_interval`, and
-    /// when viewers wish for one, but for them once a second at most. Call it every 50 ms or so;
-    /// a true answer counts as asked.
+    /// Whether to request a keyframe now: at the start, every `keyframe_interval`, and for viewers
+    /// at most once per second. Call it about every 50 ms; `true` counts as a request sent.
     pub fn wants_keyframe(&mut self, now: WallTime) -> bool {
         let waited = |since: Option<WallTime>, micros: i64| {
             since.is_none_or(|since| now.micros_since(since) >= micros)
@@ -274,14 +272,13 @@ impl Publisher {
         wished || due
     }
 
-    /// Records something that the operator should know about this stream, under a key so that it
-    /// is said once: `text` says what is wrong and what to do.
+    /// Records a warning for the operator, once per `key`. `text` should give cause and remedy.
     pub fn warn(&self, key: &'static str, text: impl Into<String>) {
         self.core.lock().warn(key, text.into());
     }
 
-    /// Warns of something that the publisher sends and no output carries; viewers of a stream that has nothing else
-    /// are told too.
+    /// Warns about published media that no output carries. Viewers see the text too if the stream
+    /// has nothing else.
     pub fn leave_out(&mut self, key: &'static str, text: String) {
         self.left_out.insert(key, text.clone());
         let all: Vec<&str> = self.left_out.values().map(String::as_str).collect();
@@ -289,7 +286,7 @@ impl Publisher {
         self.warn(key, text);
     }
 
-    /// Warns that decoding can start at no further keyframe.
+    /// Warns that the encoder uses intra refresh, so there are no further keyframes to start at.
     pub fn warn_of_intra_refresh(&self) {
         let text = "the encoder spreads its keyframes over many frames (intra refresh), so that players can begin at \
                     the first one alone: turn intra refresh off and set the keyframe interval to 2 s (OBS: \
@@ -297,7 +294,7 @@ impl Publisher {
         self.warn("intra_refresh", text);
     }
 
-    /// Cancelled when the session must end: then close it and say [`Self::reason`] to the peer.
+    /// Cancelled when the session must end. Close it then, and send [`Self::reason`] to the peer.
     #[must_use]
     pub fn ended(&self) -> CancellationToken {
         self.control.ended.clone()
@@ -316,7 +313,7 @@ impl Publisher {
     }
 }
 
-/// Of these the core names the B-frames alone.
+/// The core's codec warning mentions only the B-frames of such a stream.
 fn has_interlaced_b_frames(codec: &Codec) -> bool {
     let Codec::H264(config) = codec else { return false };
     let sps = config.sps.first().and_then(|set| h264::Sps::parse(set).ok());

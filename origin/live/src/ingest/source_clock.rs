@@ -1,8 +1,7 @@
-//! Maps a publisher's time stamps onto the broadcast's timeline, and never trusts them.
+//! Maps a publisher's untrusted timestamps onto the broadcast's timeline.
 //!
-//! One policy for all protocols: duplicates are dropped, a stamp that is a little late, or the same again, is
-//! kept and mended, a jump is mapped anew so that the timeline goes on, and a publisher that keeps
-//! jumping is refused. Each is counted. Not here: what a frame's duration becomes (`timeline`).
+//! For all protocols: duplicates are dropped, slightly late or equal timestamps are corrected, a
+//! jump is remapped so that the timeline continues, and a publisher that keeps jumping is refused.
 
 use std::collections::VecDeque;
 
@@ -10,61 +9,60 @@ use headwater_media::{MediaKind, WallTime};
 
 use super::policy::PushError;
 
-/// A stamp may run ahead of its arrival by this much more than its predecessor did before it is
-/// a jump: file-based publishers send bursts of a second or so.
+/// A timestamp that gains more than this on its arrival time is a jump. File-based publishers send
+/// bursts of about a second.
 const JUMP_AHEAD_MICROS: i64 = 2_000_000;
-/// Sound may be stamped as it is sent, and not by its samples: so much earlier than what came before.
+/// How far audio may go back if it is timestamped by send time instead of sample count.
 const SOUND_JITTER_MICROS: i64 = 100_000;
-/// Pictures of one time stamp are put so far apart: players drop one of two that are at the same place.
+/// Spacing of video frames with equal timestamps, since players would drop one of them.
 const TIE_MICROS: i64 = 1_000;
-/// A stamp that goes back by more than this is a jump, and not a late frame.
+/// A timestamp that goes back by more than this is a jump, not a late frame.
 const JUMP_BACK_MICROS: i64 = 500_000;
-/// A track whose stamp is within this of where another track's mapping puts it is back with that
-/// one, and keeps its lip sync.
+/// A track that another track's offset puts this close to its target adopts that offset, which
+/// preserves lip sync.
 const SAME_PLACE_MICROS: i64 = 500_000;
-/// So many frames it takes until what a track's frames were ahead by is forgotten: more than a stalled link
-/// brings at once.
+/// Decay time of a track's lead, in frames: more than a stalled link delivers in one burst.
 const EARLY_FRAMES: i64 = 3_000;
-/// Tracks of one clock are sent at most this far apart, and so jump within it.
+/// Maximum interleaving distance between tracks of one clock, and so between their jumps.
 const INTERLEAVE_MAX_MICROS: i64 = 10 * JUMP_AHEAD_MICROS;
-/// Jumps within a minute after which no timeline can be made.
+/// Jumps per minute above which the publisher is refused.
 const JUMPS_MAX: u32 = 20;
 const JUMPS_WINDOW_MICROS: i64 = 60_000_000;
-/// Stamps beyond this (126 years) are nonsense; WHIP's count from the Unix epoch.
+/// Timestamps beyond this (126 years) are invalid; WHIP's count from the Unix epoch.
 const STAMP_MAX_MICROS: i64 = 4_000_000_000_000_000;
-/// The first frame of a broadcast is put here, so that frames a little earlier have room.
+/// Position of a broadcast's first frame, which leaves room for slightly earlier ones.
 const HEAD_ROOM_MICROS: i64 = 1_000_000;
-/// The drift of the publisher's clock is taken every ten seconds …
+/// Interval at which the drift of the publisher's clock is measured.
 const DRIFT_WINDOW_MICROS: i64 = 10_000_000;
-/// … and followed by at most a thousandth, which no player notices.
+/// Maximum correction per interval: 0.1 %, which no player notices.
 const SLEW_STEP_MAX_MICROS: i64 = 10_000;
-/// Wall-clock times follow the drift in steps of this: players place segments by their dates, and move them where
-/// these differ by a millisecond from the sum of the durations. A busy machine's delays are no drift.
+/// Wall-clock times follow the drift in steps of this size. Players position segments by date, and
+/// move them if a date is a millisecond off the sum of durations. Scheduling delays stay below it.
 const DATE_STEP_MICROS: i64 = 60_000;
-/// Nothing arrives before it was captured: frames of a session's first ten seconds that are ahead of the
-/// clock by so much say that the first one was late, as after a burst of what had been kept for us. That is
-/// mended at once, and less than that gently.
+/// Frames cannot arrive before their capture. If they lead the clock by this much in a session's
+/// first ten seconds, the first frame was late (a burst of buffered data) and the mapping is
+/// corrected at once. Smaller errors are slewed.
 const BURST_MICROS: i64 = 1_000_000;
-/// How exactly, once there is a burst.
+/// The threshold for further corrections once a burst was detected.
 const BURST_STEP_MICROS: i64 = 100_000;
 
 /// What to do with a frame.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Verdict {
-    /// Take it, and add this many microseconds to its times.
+    /// Accept it, and add this many microseconds to its timestamps.
     Take(i64),
     /// Drop it; the reason is the metric's label.
     Drop(&'static str),
 }
 
-/// The mapping of one publisher's session.
+/// The timestamp mapping of one publisher session.
 #[derive(Debug)]
 pub(super) struct SourceClock {
     /// The wall-clock time of the broadcast's time zero.
     zero: WallTime,
     tracks: Vec<TrackClock>,
     jumps: VecDeque<WallTime>,
-    /// How often the publisher's clock has jumped; tracks that do so together count as one.
+    /// Number of jumps of the publisher's clock; tracks that jump together count once.
     jumped: u32,
     drift: Drift,
 }
@@ -73,21 +71,21 @@ pub(super) struct SourceClock {
 struct TrackClock {
     kind: Option<MediaKind>,
     offset: Option<i64>,
-    /// The newest stamp so far, and how many frames in a row have had it too.
+    /// The newest timestamp, and how many consecutive frames have repeated it.
     last: Option<Stamp>,
     ties: i64,
-    /// Its frames have had one stamp though they differ: they are stamped as they are sent.
+    /// Different frames had the same timestamp, so the track is timestamped by send time.
     is_uneven: bool,
-    /// By how much its frames' times are ahead of their arrival when nothing holds them up. Tracks may be
-    /// sent well apart.
+    /// How far its timestamps lead their arrival when nothing delays them. Per track, since tracks
+    /// may be sent far apart.
     early: i64,
-    /// The jump that made `offset`, and when this track made it.
+    /// The number of the jump that produced `offset`, and when this track made it.
     jump: u32,
     jumped_at: Option<WallTime>,
 }
 
 impl TrackClock {
-    /// Whether a frame of another track may be of the same clock as this one's last.
+    /// Whether a frame of another track may share this track's clock.
     fn is_beside(&self, stamp: Stamp) -> bool {
         self.last.is_some_and(|last| {
             let apart = stamp.dts - last.dts - stamp.arrival.micros_since(last.arrival);
@@ -103,8 +101,8 @@ struct Stamp {
     arrival: WallTime,
 }
 
-/// How far the publisher's clock has moved against ours: the least delay seen in a window, as
-/// against the first window's.
+/// Drift of the publisher's clock against ours: the minimum delay in a window, relative to that of
+/// the first window.
 #[derive(Debug)]
 struct Drift {
     window_start: Option<WallTime>,
@@ -113,20 +111,20 @@ struct Drift {
     /// The slew at the session's start.
     base: i64,
     slew: i64,
-    /// The slew as wall-clock times have it.
+    /// The slew that is applied to wall-clock times.
     told: i64,
     /// The session began with a burst.
     burst: bool,
 }
 
 impl SourceClock {
-    /// For a broadcast whose first frame ever arrives at `first_arrival`.
+    /// Time zero of a broadcast whose first frame arrives at `first_arrival`.
     pub(super) fn zero_for(first_arrival: WallTime) -> WallTime {
         first_arrival.plus_micros(-HEAD_ROOM_MICROS)
     }
 
-    /// The mapping of a session on the broadcast's timeline, which runs `slew` microseconds behind our clock since
-    /// an earlier publisher's did.
+    /// `slew` is how far, in microseconds, earlier publishers have left the timeline behind our
+    /// clock.
     pub(super) fn new(zero: WallTime, slew: i64) -> Self {
         let drift = Drift {
             window_start: None,
@@ -145,8 +143,8 @@ impl SourceClock {
         self.tracks.push(clock);
     }
 
-    /// Judges a frame of `track` with these times in microseconds, whose payload is that of the one before, or
-    /// another one (`repeated`). `floor`: the broadcast's timeline is taken up to here.
+    /// Maps a frame of `track`; times are in microseconds. `repeated`: its payload equals the
+    /// previous frame's. `floor`: the end of the media already on the timeline.
     pub(super) fn judge(
         &mut self,
         track: usize,
@@ -172,8 +170,8 @@ impl SourceClock {
                     return Ok(Verdict::Drop("duplicate"));
                 }
                 let ahead = step - now.micros_since(last.arrival);
-                // What was held up on its way comes all at once, maybe with gaps: it is still of a time that
-                // has come.
+                // After a stall, frames arrive in a burst and possibly with gaps, but not ahead of
+                // the clock.
                 let early = self.early(stamp, offset) - clock.early;
                 let jumps_ahead = [step, ahead, early].iter().all(|it| *it > JUMP_AHEAD_MICROS);
                 if step < -JUMP_BACK_MICROS || jumps_ahead {
@@ -202,7 +200,7 @@ impl SourceClock {
             clock.is_uneven |= tied;
             clock.ties = if tied && !sound { clock.ties + 1 } else { 0 };
             tie = clock.ties * TIE_MICROS;
-            // Sound that is a little late is followed by what goes on from the newest.
+            // After slightly late audio, keep comparing with the newest timestamp.
             let late = |last: &Stamp| (1..=SOUND_JITTER_MICROS).contains(&(last.dts - dts));
             let ahead =
                 clock.last.filter(|last| sound && clock.offset == Some(offset) && late(last));
@@ -217,13 +215,13 @@ impl SourceClock {
         Ok(Verdict::Take(offset + tie))
     }
 
-    /// By how much a frame's time is ahead of its arrival.
+    /// How far a frame's mapped time leads its arrival.
     fn early(&self, stamp: Stamp, offset: i64) -> i64 {
         stamp.dts + offset - (stamp.arrival.micros_since(self.zero) - self.drift.slew)
     }
 
-    /// The first track's first frame is put where its arrival says, after all that is taken; the
-    /// others share its mapping, so that lip sync is the publisher's.
+    /// The session's first frame is mapped by its arrival time, but after all existing media. Other
+    /// tracks share that offset, which preserves the publisher's lip sync.
     fn first_offset(&mut self, stamp: Stamp, floor: i64) -> i64 {
         // A track that begins far from the others has a timeline of its own.
         let mut beside = self.tracks.iter().filter(|track| track.is_beside(stamp));
@@ -231,7 +229,7 @@ impl SourceClock {
         shared.unwrap_or_else(|| {
             let arrival = stamp.arrival.micros_since(self.zero) - self.drift.slew;
             if self.tracks.iter().all(|track| track.last.is_none()) {
-                // The session before may have taken the timeline ahead of our clock.
+                // The previous session may have advanced the timeline beyond our clock.
                 self.drift.slew -= (floor - arrival).max(0);
                 self.drift.base = self.drift.slew;
             }
@@ -239,9 +237,8 @@ impl SourceClock {
         })
     }
 
-    /// Where another track has jumped to already, or else where the arrival says: by the clock of
-    /// the timeline, which a publisher of hours has moved away from ours, and never before what
-    /// is taken.
+    /// The offset of a track that has already made this jump. Otherwise maps by arrival time,
+    /// corrected for the accumulated drift, and never before `floor`.
     fn offset_after_jump(
         &mut self,
         track: usize,
@@ -254,7 +251,7 @@ impl SourceClock {
         let mine = self.tracks.get(track).map_or(0, |track| track.jump);
         let others = self.tracks.iter().enumerate().filter(|(n, _)| *n != track);
         let others = others.filter_map(|(_, other)| Some((other, other.offset?)));
-        // One that made this jump before us; its frames may be sent well before or after ours.
+        // A track that made this jump first; its frames may be sent well before or after ours.
         let first = others.clone().find(|(other, _)| {
             let recent = |at| stamp.arrival.micros_since(at) <= INTERLEAVE_MAX_MICROS;
             other.jump > mine && other.jumped_at.is_some_and(recent) && other.is_beside(stamp)
@@ -298,7 +295,7 @@ impl SourceClock {
 }
 
 impl Drift {
-    /// Says by how much the slew has changed.
+    /// Returns the change of the slew.
     fn observe(&mut self, now: WallTime, delay: i64) -> i64 {
         let before = self.slew;
         let most = if self.burst { BURST_STEP_MICROS } else { BURST_MICROS };
@@ -339,7 +336,7 @@ mod tests {
     }
 
     impl Bed {
-        /// Where on the broadcast's timeline the frame went, or why it was dropped.
+        /// The frame's position on the broadcast's timeline, or why it was dropped.
         fn at(&mut self, track: usize, stamp: i64) -> Result<Result<i64, &'static str>, PushError> {
             self.given(track, stamp, false)
         }
@@ -384,13 +381,13 @@ mod tests {
         }
     }
 
-    /// Sound is sent `sound_late` after the picture of its time. From the frame `from` on stamps
-    /// have jumped: those of all that is sent (`at_once`), or of all that was taken.
+    /// Audio is sent `sound_late` after the video of the same time. Timestamps jump at frame
+    /// `from`, by send time (`at_once`) or by capture time.
     fn apart(sound_late: i64, jump: i64, from: i64, at_once: bool) {
         let mut bed = bed();
         let mut places = [i64::MIN; 2];
         for n in 0..600i64 {
-            // Either is the first to jump, by whether `from` is even.
+            // The parity of `from` decides which track jumps first.
             for track in if n % 2 == 0 { [0, 1] } else { [1, 0] } {
                 let media = n * FRAME - if track == 1 { sound_late } else { 0 };
                 let jumped = |at: i64| if at >= from * FRAME { jump } else { 0 };
@@ -401,7 +398,7 @@ mod tests {
             }
             bed.floor = places[0].max(places[1]) + FRAME;
             let late = places[0] - places[1];
-            // Between the two jumps of what was taken at one moment neither knows of the other's.
+            // Lip sync is undefined while only one track has jumped.
             if !(200..400).contains(&n) {
                 assert!((late - sound_late).abs() < 1_000, "{late} for {sound_late}, {jump}");
             }
@@ -412,7 +409,7 @@ mod tests {
     #[test]
     fn lip_sync_outlives_a_jump_however_far_sound_and_picture_are_sent_apart() {
         for sound_late in [700_000, -700_000, 100_000, 3_000_000] {
-            // A small one must be larger than what the two are apart.
+            // A small jump must exceed the distance between the tracks.
             let small = if sound_late < 1_000_000 { 2_500_000 } else { 5_000_000 };
             for jump in [-90_000_000, small, 90_000_000, 95_443_717_688] {
                 for from in [300, 301] {
@@ -441,7 +438,7 @@ mod tests {
             bed.at(1, n * FRAME).unwrap().unwrap();
             bed.later(FRAME);
         }
-        // Of the pictures of eight seconds the encoder has kept the keyframes, and all of the sound.
+        // Of eight seconds, the encoder has kept the keyframes and all audio.
         bed.later(8_000_000);
         for n in 60..300 {
             let place = Ok(Ok(HEAD_ROOM_MICROS + n * FRAME));
@@ -507,7 +504,7 @@ mod tests {
         let mut stamp = 0i64;
         let mut last = bed.now;
         for _ in 0..60 * 30 * 10 {
-            // The publisher's clock is slow by a two-thousandth.
+            // The publisher's clock is 500 ppm slow.
             let at = bed.at(0, stamp).unwrap().unwrap();
             let wall = bed.clock.wall(at);
             assert!((0..3 * FRAME).contains(&wall.micros_since(last)));
@@ -525,7 +522,7 @@ mod tests {
         for n in 0..60 * 30 {
             let at = bed.at(0, n * FRAME).unwrap().unwrap();
             bed.floor = at + FRAME;
-            // Four seconds come at once.
+            // Four seconds arrive in one burst.
             if n >= 120 {
                 bed.later(FRAME);
             }
@@ -535,7 +532,7 @@ mod tests {
         }
     }
 
-    /// Twelve minutes of a publisher whose clock is fast (or slow) by a thousandth.
+    /// Twelve minutes of a publisher whose clock is slow by 1/`parts` (fast if negative).
     fn drifted(parts: i64) -> Bed {
         let mut bed = bed();
         for n in 0..60 * 30 * 12 {

@@ -1,32 +1,33 @@
-//! Makes final times of a publisher's: one track's place on the broadcast's timeline.
+//! Assigns the final DTS and duration to the frames of one track.
 //!
-//! Decoding times run at the track's cadence without a gap, and follow the publisher's clock in
-//! whole frames, so that parts are full to the tick; presentation times of video stay exact.
-//! Not here: groups (`core`), the cadence's measure (`cadence`).
+//! DTS advance at the track's cadence without gaps and follow the publisher's clock in whole
+//! frames, so that parts are exactly full. Video PTS are unchanged.
 
 use headwater_media::{ClockRate, MediaDuration, MediaKind, MediaTime, PartPlan};
 
 use super::cadence::Cadence;
 
-/// A lag of more than so many parts is a pause.
+/// A lag of more than this many parts is a pause.
 const PAUSE_PARTS: i64 = 3;
-/// A picture may last so long to fill the pause before it: a still screen is sent once a second. Segments
-/// of any `EXT-X-TARGETDURATION` have room for that; the first of a group has what its segment has.
+/// Maximum duration of a video frame that fills the pause before it; a static screen share sends
+/// one per second. This fits any `EXT-X-TARGETDURATION`. A group's first frame may last as long as
+/// its segment.
 const FILLED_MS: i64 = 1_400;
-/// A lag of more than this many seconds is worth a jump that browsers cannot decode over.
+/// A lag of more than this many seconds justifies a jump, although browsers then wait for a
+/// keyframe.
 const LONG_PAUSE_S: i64 = 3;
 
-/// Sound that is stamped as it is sent, and not by its samples, comes with uneven steps: each adds so much to
-/// its track's unrest, and an even one takes 1 away …
+/// Audio timestamped by send time has uneven steps. Each adds this to the track's jitter score; an
+/// even step subtracts 1.
 const UNEVEN: u8 = 4;
 const UNREST_MAX: u8 = 60;
-/// … and above this the mean of its stamps counts, and not each one: of so many frames.
+/// From this score on, the lag is averaged over [`MEAN_FRAMES`] frames.
 const RESTLESS: u8 = 12;
 const MEAN_FRAMES: i64 = 16;
-/// No stamp is off by more frames than this: that is a pause.
+/// A lag of more than this many frames is a pause, not jitter.
 const RESTLESS_FRAMES_MAX: i64 = 8;
 
-/// Where a frame ended up.
+/// A frame's final times.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Placed {
     pub(super) pts: MediaTime,
@@ -35,7 +36,7 @@ pub(super) struct Placed {
 }
 
 impl Placed {
-    /// Where the next frame goes, unless the timeline jumps.
+    /// The DTS of the next frame, unless the timeline jumps.
     pub(super) fn end(&self) -> MediaTime {
         self.dts.plus(self.duration)
     }
@@ -48,30 +49,30 @@ pub(super) struct Timeline {
     rate: ClockRate,
     cadence: Cadence,
     plan: PartPlan,
-    /// Where the next frame goes.
+    /// The DTS of the next frame.
     next_dts: Option<i64>,
-    /// Ticks in the open part: the same sum that the packager makes.
+    /// Ticks in the open part, summed as the packager does.
     part_ticks: i64,
-    /// How long the last frame stands.
+    /// The duration of the last frame.
     last_ticks: i64,
     /// Whether decoding can start at the next frame.
     independent: bool,
-    /// Whether a discontinuity is there.
+    /// Whether the next frame starts a discontinuity.
     breaks: bool,
-    /// A group begins with the next frame, which may last so many ticks.
+    /// Set if the next frame starts a group: its maximum duration in ticks.
     begins: Option<i64>,
-    /// Whether the last frame came after a pause.
+    /// Whether the last frame followed a pause.
     paused: bool,
-    /// When the last frame was decoded by the publisher's time.
+    /// The publisher's DTS of the last frame.
     last_given: Option<i64>,
-    /// Whether frames may be shown in another order than they are decoded in.
+    /// Whether presentation order may differ from decode order.
     reorders: bool,
-    /// What whole ticks have left of `cadence` so far, in `1 / den` ticks.
+    /// Accumulated rounding error of `cadence`, in `1 / den` ticks.
     remainder: u32,
-    /// How uneven sound has been stamped of late, and how far it has been behind on average, in ticks.
+    /// The jitter score of recent audio timestamps, and their mean lag in ticks.
     unrest: u8,
     mean_lag: i64,
-    /// How long the last two packets say that they are, in ticks.
+    /// The declared durations of the last two packets, in ticks.
     lengths: (i64, i64),
 }
 
@@ -98,19 +99,19 @@ impl Timeline {
         }
     }
 
-    /// Ticks a frame, rounded down.
+    /// Ticks per frame, rounded down.
     pub(super) fn frame_ticks(&self) -> i64 {
         self.cadence.ticks()
     }
 
-    /// Where the next frame goes, once there was one.
+    /// The DTS of the next frame; `None` before the first.
     pub(super) fn next_dts(&self) -> Option<MediaTime> {
         self.next_dts.map(|ticks| MediaTime::new(ticks, self.rate))
     }
 
-    /// A group begins with the next frame, and so does a part. `independent`: whether decoding can
-    /// start there; `breaks`: whether a discontinuity is there; `longest_micros`: what the group may last,
-    /// if it may begin before its first frame.
+    /// Starts a group and a part with the next frame. `independent`: decoding can start there.
+    /// `breaks`: it starts a discontinuity. `longest_micros`: the group's maximum duration, if it
+    /// may start before its first frame.
     pub(super) fn begin_group(
         &mut self,
         independent: bool,
@@ -127,8 +128,8 @@ impl Timeline {
         self.clone().place(pts, dts)
     }
 
-    /// Video's decoding times run one frame ahead of the publisher's, so that jitter never puts
-    /// a frame's decoding after its presentation.
+    /// Video DTS are one frame earlier than the publisher's, so that jitter never makes DTS exceed
+    /// PTS.
     fn lead(&self) -> i64 {
         match self.kind {
             MediaKind::Video => self.frame_ticks(),
@@ -136,13 +137,13 @@ impl Timeline {
         }
     }
 
-    /// Frames follow one another without a gap, so that durations add up to the time that passes: a
-    /// small lag goes into longer durations, and that of a picture after a pause into its own. Only
-    /// after a longer one, or without pictures, the timeline jumps, at a part's start.
+    /// Frames are contiguous, so that durations add up to elapsed time. A small lag lengthens
+    /// durations, and a video frame after a pause covers that pause. The timeline jumps only after
+    /// a longer pause or in audio, at the start of a part.
     ///
-    /// Browsers take a step of more than twice the last frame's duration for a discontinuity, and
-    /// drop what follows up to the next keyframe (Media Source Extensions, coded frame processing).
-    /// So where video goes on without one, it catches up in steps below that.
+    /// Browsers treat a step of more than twice the last frame's duration as a discontinuity and
+    /// drop frames up to the next keyframe (Media Source Extensions, coded frame processing).
+    /// Between keyframes, video therefore catches up in smaller steps.
     fn place_dts(&self, dts: i64) -> i64 {
         let wanted = dts.saturating_sub(self.lead());
         let Some(next) = self.next_dts else { return wanted };
@@ -153,7 +154,7 @@ impl Timeline {
         let part = i64::from(self.plan.target_ticks);
         let alone = self.kind == MediaKind::Audio && part < 2 * self.frame_ticks();
         if alone && self.part_ticks == 0 && self.unrest < RESTLESS && self.is_behind(lag) {
-            // Packets that fill a part each cannot last any longer.
+            // A packet that fills a whole part cannot be lengthened.
             return wanted;
         }
         if self.part_ticks != 0 || lag <= part || self.filling(dts).is_some() {
@@ -169,29 +170,28 @@ impl Timeline {
         }
     }
 
-    /// How long the next frame is to last if it fills the pause before it, in ticks: up to its own end, so
-    /// that it is shown all that time ([`shown_from`](headwater_media::TrackConfig::shown_from)).
+    /// The next frame's duration in ticks, if it fills the pause before it. It is then shown for
+    /// that whole time ([`shown_from`](headwater_media::TrackConfig::shown_from)).
     ///
-    /// Not where pictures are shown in another order than they come, unless decoding can start here: those to
-    /// come may belong before this one. And not at the start of a group that others have cut, unless the source
-    /// is slow: it would be too long when its next keyframe comes in time, and cut the others.
+    /// Reordered video fills only at a keyframe, since later frames may be presented earlier. The
+    /// first frame of a follower's group fills only if the source is slow: otherwise the group
+    /// would become too long and force a boundary on the other tracks.
     fn filling(&self, dts: i64) -> Option<i64> {
         let starts = self.begins.is_some() && self.independent;
         let orderly = self.kind == MediaKind::Video && (starts || !self.reorders);
         let fits = !self.breaks && (self.begins != Some(0) || self.paused);
         let step = self.pause_before(dts).filter(|_| orderly && fits)?;
-        // What the last frame came too late by is made good, unless that is so much that the two would
-        // change places.
+        // Also make up the last frame's lag, unless that would swap the two frames.
         let wanted = dts.saturating_sub(self.lead());
         let whole = wanted.saturating_sub(self.next_dts?).saturating_add(self.frame_ticks());
         let filling = if whole - step < self.frame_ticks() { whole } else { step };
         let filling =
             self.begins.filter(|longest| *longest > 0).map_or(filling, |it| filling.min(it));
-        // Where the timeline runs ahead of the publisher, there is less to fill, or nothing.
+        // If the timeline is ahead of the publisher, there is less to fill, or nothing.
         (filling > i64::from(self.plan.target_ticks)).then_some(filling)
     }
 
-    /// From the last frame to this one, if that is a pause which a picture can fill.
+    /// The step from the last frame, if it is a pause that a video frame can fill.
     fn pause_before(&self, dts: i64) -> Option<i64> {
         let step = dts.saturating_sub(self.last_given?);
         let usual = i64::from(self.plan.target_ticks).saturating_add(self.frame_ticks());
@@ -204,19 +204,19 @@ impl Timeline {
         lag > i64::from(self.rate.hz()).saturating_mul(LONG_PAUSE_S)
     }
 
-    /// Whether a frame comes after so long a pause that the timeline jumps to it in any case.
+    /// Whether the pause before a frame is long enough to force a jump.
     pub(super) fn jumps_to(&self, dts: i64) -> bool {
         let wanted = dts.saturating_sub(self.lead());
         self.next_dts.is_some_and(|next| self.is_long(wanted.saturating_sub(next)))
     }
 
-    /// Goes on at another cadence, from the next group's start.
+    /// Changes the cadence, from the start of the next group.
     pub(super) fn change_cadence(&mut self, cadence: Cadence, plan: PartPlan) {
         (self.cadence, self.plan, self.remainder) = (cadence, plan, 0);
     }
 
-    /// The next frame says its own length, in ticks. One longer than the parts are planned for is
-    /// placed as a shorter one that comes late, until there is a new plan.
+    /// Sets the next frame's declared duration in ticks. Until parts are replanned, a frame longer
+    /// than planned is treated as a shorter one that arrives late.
     pub(super) fn set_frame_ticks(&mut self, ticks: u32) {
         self.lengths = (self.lengths.1, ticks.into());
         let num = ticks.min(self.plan.frame_ticks).max(1);
@@ -225,19 +225,19 @@ impl Timeline {
         }
     }
 
-    /// Whether a lag is worth a whole frame.
+    /// Whether a lag amounts to a whole frame.
     fn is_behind(&self, lag: i64) -> bool {
         lag.saturating_mul(10) >= self.frame_ticks().saturating_mul(9)
     }
 
-    /// By how much a frame is behind: where sound is stamped unevenly, by the mean of its stamps, since what is
-    /// missing of it is filled with silence.
+    /// A frame's lag, averaged for audio with jittery timestamps: otherwise the jitter would leave
+    /// gaps that are filled with silence.
     fn even_lag(&mut self, dts: i64, lag: i64) -> i64 {
         let frame = self.frame_ticks().max(1);
         let Some(last) = self.last_given.filter(|_| self.kind == MediaKind::Audio) else {
             return lag;
         };
-        // One that is missing, or longer than planned, leaves a step of whole frames.
+        // A lost packet, or one longer than planned, leaves a step of whole frames.
         let (step, quarter) = (dts.saturating_sub(last), frame / 4);
         let is_told = step > 0 && step == self.lengths.0;
         if !is_told
@@ -257,8 +257,8 @@ impl Timeline {
         self.mean_lag
     }
 
-    /// Gives a frame its final times. `pts` and `dts` are in ticks of the track's rate on the
-    /// broadcast's timeline, as the publisher has them.
+    /// Assigns a frame's final times. `pts` and `dts` are the publisher's, mapped to the
+    /// broadcast's timeline, in ticks of the track's rate.
     pub(super) fn place(&mut self, pts: i64, dts: i64) -> Placed {
         self.reorders |= pts != dts;
         let filling = self.filling(dts);
@@ -269,7 +269,7 @@ impl Timeline {
         }
         let lag = self.even_lag(dts, wanted.saturating_sub(placed));
         let duration = filling.unwrap_or_else(|| self.duration(lag));
-        // What is made good now is not behind any more.
+        // Subtract the lag that this frame makes up.
         self.mean_lag = self.mean_lag.saturating_sub(duration.saturating_sub(self.frame_ticks()));
         self.next_dts = Some(placed.saturating_add(duration));
         (self.last_ticks, self.independent, self.breaks) = (duration, false, false);
@@ -290,7 +290,7 @@ impl Timeline {
         }
     }
 
-    /// Whether a frame may be longer: its part can still be at least 85 % full, with all that fits after it.
+    /// Whether a frame can be stretched while its part still ends up at least 85 % full.
     fn can_stretch(&self, frame: i64, room: i64) -> bool {
         let (frame, longer) = (frame.max(1), frame + frame * 8 / 100);
         let target = i64::from(self.plan.target_ticks);
@@ -298,8 +298,8 @@ impl Timeline {
         longer <= room && most.saturating_mul(100) >= target.saturating_mul(85)
     }
 
-    /// The cadence's duration, whole frames more where the publisher skipped some and the part
-    /// has room, a little less where we run ahead of it.
+    /// The cadence's duration, plus whole frames that the publisher skipped if the part has room,
+    /// or slightly less if the timeline is ahead of the publisher.
     fn duration(&mut self, lag: i64) -> i64 {
         let (num, den) = (self.cadence.num, self.cadence.den);
         let sum = num % den + self.remainder;
@@ -314,12 +314,12 @@ impl Timeline {
             frame * (1 + missing.min(fits))
         } else if self.kind == MediaKind::Audio && lag > frame / 2 && self.can_stretch(frame, room)
         {
-            // A slow sound card: no packet is missing.
+            // A slow audio clock, not a lost packet.
             frame + frame * 8 / 100
         } else if lag < -2 * frame {
             (frame / 2).max(1)
         } else if lag < -frame / 2 {
-            // A part of frames 8 % short is 92 % full: within the 85 % that a part must have.
+            // Frames shortened by 8 % fill 92 % of a part, above the required 85 %.
             (frame - frame * 8 / 100).max(1)
         } else {
             frame
@@ -339,7 +339,7 @@ mod tests {
         Timeline::new(kind, ClockRate::VIDEO, Cadence { num, den, known: true }, plan)
     }
 
-    /// Durations of the parts that the frames make, as shares of the target, but for the last.
+    /// Part durations as fractions of the target, without the last part.
     fn parts(timeline: &Timeline, frames: &[Placed]) -> Vec<f64> {
         let (mut sum, mut parts) = (0, Vec::new());
         for frame in frames {
@@ -448,7 +448,7 @@ mod tests {
         let mut timeline = sound();
         let mut part = 0;
         for n in 0..80_000i64 {
-            // By 500 millionths.
+            // 500 ppm slow.
             let stamp = n * 1_024 + n * 1_024 / 2_000;
             let length = timeline.place(stamp, stamp).duration.ticks();
             assert!((1_024..1_150).contains(&length), "{length} ticks at {n}");
@@ -463,7 +463,7 @@ mod tests {
 
     #[test]
     fn sound_that_is_stamped_as_it_is_sent_has_no_holes() {
-        // Some at once, a millisecond apart or with one stamp.
+        // Bursts of packets, a millisecond apart or with equal timestamps.
         for (burst, apart) in [(2, 48), (4, 48), (2, 0), (4, 0), (6, 0)] {
             let mut timeline = sound();
             for n in 0..3_000i64 {
@@ -483,7 +483,7 @@ mod tests {
     fn audio_is_shown_as_it_is_decoded() {
         let mut timeline = sound();
         for n in 0..1_000i64 {
-            // Millisecond stamps.
+            // Millisecond timestamps.
             let stamp = (n * 1_024 * 1_000 / 48_000) * 48;
             let frame = timeline.place(stamp, stamp);
             assert_eq!(frame.pts, frame.dts);

@@ -1,5 +1,5 @@
-//! Decides which publisher owns a stream, and under which numbers. A node fills the [`Ownership`]
-//! trait from its cluster; [`Standalone`] fills it for a program without one.
+//! Decides which publisher owns a stream, and its epoch and sequence numbers. A node implements
+//! [`Ownership`] with its cluster; [`Standalone`] implements it without one.
 
 mod pulse;
 mod standalone;
@@ -15,30 +15,30 @@ pub use self::pulse::Pulse;
 pub use self::standalone::Standalone;
 use crate::ingest::Heritage;
 
-/// A publisher's session wants a stream.
+/// A session's request to publish a stream.
 #[derive(Clone, Debug)]
 pub struct Ask {
     /// The stream.
     pub stream: StreamName,
     /// The session.
     pub session: SessionId,
-    /// Whether it may take the stream from a live publisher, wherever that is.
+    /// Whether it may replace a live publisher, on any node.
     pub takeover: bool,
-    /// A publisher that has sent nothing for so long gives way in any case.
+    /// A publisher that has been silent this long is replaced even without `takeover`.
     pub takeover_after: Duration,
-    /// The epoch in which this node has it still, without a publisher: the cluster may not know yet
-    /// that the last one has left.
+    /// The epoch in which this node still has the stream without a publisher. The cluster may not
+    /// know yet that the last publisher has left.
     pub left: Option<Epoch>,
-    /// Where the numbers begin if the cluster does not know the name.
+    /// The first group number, if the cluster does not know the name.
     pub floor: GroupSeq,
 }
 
-/// A stream was given.
+/// The result of a successful claim.
 #[derive(Clone, Debug)]
 pub struct Granted {
-    /// Under which numbers.
+    /// The granted epoch and sequence numbers.
     pub grant: Grant,
-    /// What another node knows of how it went on until now, where this one does not.
+    /// The stream's timing, obtained from another node if this one does not have it.
     #[doc(hidden)]
     pub heritage: Option<Heritage>,
 }
@@ -49,69 +49,69 @@ impl From<Grant> for Granted {
     }
 }
 
-/// Why a stream was not given.
+/// Why a claim was refused.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ClaimError {
-    /// It has a publisher, at that node.
+    /// The stream already has a publisher.
     #[error("stream {stream} already has a publisher, at node {node}")]
     Busy {
         /// The stream.
         stream: StreamName,
-        /// The owner, as people call it.
+        /// The name of the owning node.
         node: String,
     },
-    /// The nodes that are reachable are no majority.
+    /// No majority of the origins is reachable.
     #[error("no majority of the cluster's origins can be reached")]
     NoQuorum,
     /// The cluster is full.
     #[error("the cluster has as many streams as it may have ({0})")]
     TooManyStreams(u32),
-    /// This node is a relay. Comes with the origins' names and where publishers reach them.
+    /// This node is a relay. Contains the names and publishing addresses of the origins.
     #[error("this node is a relay, and relays take no publishers: publish at an origin ({0})")]
     Relay(String),
-    /// This node may not publish: it drains, is held for dead, or was removed.
+    /// This node is draining, was declared dead, or was removed.
     #[error("this node takes no publishers: {0}")]
     NotHere(String),
 }
 
-/// What an owner tells the cluster without waiting for the answer.
+/// An update that an owner sends to the cluster without waiting for a reply.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum News {
-    /// The publisher left; the broadcast waits for its return.
+    /// The publisher left; the broadcast waits for it to reconnect.
     Paused(Stop),
-    /// The broadcast is over.
+    /// The broadcast has ended.
     Released(Stop),
-    /// More group numbers are wanted.
+    /// Reserves more group numbers.
     Extend(Vec<Extension>),
 }
 
-/// The cluster's directory, as far as publishing goes.
+/// The part of the cluster's directory that publishing needs.
 #[async_trait]
 pub trait Ownership: Send + Sync {
-    /// Asks for a stream.
+    /// Claims a stream.
     ///
     /// # Errors
-    /// It is another's, or cannot be given now.
+    /// It has another publisher, or cannot be granted now.
     async fn claim(&self, ask: Ask) -> Result<Granted, ClaimError>;
 
-    /// Why nobody may publish at this node at all, if so.
+    /// The reason why this node never accepts publishers, if there is one.
     fn takes_nobody(&self) -> Option<ClaimError> {
         None
     }
 
-    /// Whether another node holds the stream, as far as this one knows.
+    /// Whether another node owns the stream, as far as this one knows.
     fn is_elsewhere(&self, stream: &StreamName) -> bool;
 
-    /// The session that publishes the stream at another node that lives, as far as this one knows.
+    /// The session that publishes the stream on another live node, as far as this one knows.
     fn publisher_elsewhere(&self, stream: &StreamName) -> Option<SessionId>;
 
-    /// Whether the stream is at a later epoch than that, as far as this node knows.
+    /// Whether the stream has an epoch later than `epoch`, as far as this node knows.
     fn is_over(&self, stream: &StreamName, epoch: Epoch) -> bool;
 
-    /// Passes news on, in the background. What cannot be told now is tried again; an epoch that is
-    /// over by then makes it void.
+    /// Sends an update in the background, with retries. It is ignored if its epoch has ended by
+    /// then.
     fn tell(&self, news: News);
 
-    /// Waits until the cluster knows all that it was told.
+    /// Waits until the cluster has applied all updates sent with [`Self::tell`].
     async fn told(&self);
 }

@@ -1,58 +1,56 @@
-//! Whether the node has looked of late whether its streams are still its own.
-//!
-//! A process that was stopped (SIGSTOP, a frozen machine) wakes with frames in its sockets and
-//! does not know what the cluster decided meanwhile. Not here: the looking (`bridge`).
+//! Detects process pauses (SIGSTOP, a frozen VM). After one, the sockets hold frames of streams
+//! that the cluster may have given to another node.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use headwater_media::WallTime;
 
-/// An interval has to be some time.
+/// Lower bound of [`Pulse::interval`].
 const INTERVAL_MIN: Duration = Duration::from_millis(5);
 
-/// When the node last knew that its streams were its own. Read for each frame, without a lock.
+/// When the node last confirmed that it owns its streams. Read for every frame, without a lock.
 #[derive(Debug)]
 pub struct Pulse {
-    /// After a pause longer than this no frame is taken before the node has asked the cluster.
+    /// After a longer pause, no frame is accepted until the node has checked with the cluster.
     pause_max_micros: i64,
     /// Microseconds of wall-clock time; the far future until the first beat.
     at: AtomicI64,
 }
 
 impl Pulse {
-    /// That of a node which the others hold for dead after `pause_max`. A stop that is shorter is
-    /// noticed when the view of the cluster comes, and what was begun meanwhile is torn.
+    /// For a node that its peers declare dead after `pause_max`. A takeover during a shorter pause
+    /// is noticed with the next cluster view, and groups started in the meantime are aborted.
     #[must_use]
     pub fn new(pause_max: Duration) -> Self {
         let pause_max_micros = i64::try_from(pause_max.as_micros()).unwrap_or(i64::MAX);
         Self { pause_max_micros, at: AtomicI64::new(i64::MAX) }
     }
 
-    /// How often it should beat, so that a pause is not mistaken.
+    /// How often to call [`Self::beat`] to avoid false alarms.
     #[must_use]
     pub fn interval(&self) -> Duration {
         Duration::from_micros(self.pause_max_micros.unsigned_abs() / 6).max(INTERVAL_MIN)
     }
 
-    /// How long it has not beaten.
+    /// Time since the last beat.
     #[must_use]
     pub fn silence(&self, now: WallTime) -> Duration {
         let micros = now.micros().saturating_sub(self.at.load(Ordering::Relaxed));
         Duration::from_micros(micros.max(0).unsigned_abs())
     }
 
-    /// The node knows now.
+    /// Records that ownership is confirmed as of `now`.
     pub fn beat(&self, now: WallTime) {
         self.at.store(now.micros(), Ordering::Relaxed);
     }
 
-    /// There is nobody to ask: the node is never late.
+    /// Disables detection until the next beat, for a node without peers.
     pub fn rest(&self) {
         self.at.store(i64::MAX, Ordering::Relaxed);
     }
 
-    /// Whether it must ask first.
+    /// Whether the node must confirm its ownership before it accepts frames.
     #[must_use]
     pub fn is_late(&self, now: WallTime) -> bool {
         now.micros().saturating_sub(self.at.load(Ordering::Relaxed)) > self.pause_max_micros

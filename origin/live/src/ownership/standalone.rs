@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 
 use super::{Ask, ClaimError, Granted, News, Ownership};
 
-/// Grants streams to the publishers of one process. It remembers the numbers of every name for as
-/// long as it lives, so it suits programs and tests that choose the names themselves.
+/// Grants streams to the publishers of one process. It never forgets a name, so it suits programs
+/// and tests that choose the names themselves.
 #[derive(Default)]
 pub struct Standalone {
     streams: Mutex<HashMap<StreamName, Record>>,

@@ -1,6 +1,4 @@
-//! One stream that this node publishes: how its publisher stops, and where its groups end then.
-//!
-//! Not here: the table of them (`super`), who decides that it stops (`elsewhere`).
+//! The state of one stream that is published on this node.
 
 use std::sync::Arc;
 
@@ -12,7 +10,7 @@ use super::MadeTracks;
 use crate::ingest::{EndReason, PublisherControl, StreamCore};
 use crate::streams::remote::tracks_of;
 
-/// A stream that is published here, or waits for its publisher.
+/// A stream that is published here, or waits for its publisher to reconnect.
 pub(super) struct Entry {
     pub(super) broadcast: Broadcast,
     pub(super) core: Arc<Mutex<StreamCore>>,
@@ -21,12 +19,12 @@ pub(super) struct Entry {
     pub(super) since: WallTime,
     /// When the last publisher left.
     pub(super) waiting_since: Option<WallTime>,
-    /// It left and its groups are open still: another node may have the stream, and the cluster then
-    /// says where they end.
+    /// The publisher has stopped but its groups are still open: if another node takes over, the
+    /// cluster decides where they end.
     is_unsettled: bool,
-    /// Another node had frames of it before.
+    /// The stream had frames on another node before.
     is_inherited: bool,
-    /// Shared with those who have asked the cluster for it and wait for the answer.
+    /// Cloned by each publisher whose claim for this stream is pending.
     asked_for: Arc<()>,
 }
 
@@ -48,17 +46,17 @@ impl Entry {
         }
     }
 
-    /// The stream goes on waiting for as long as this is kept.
+    /// Keeps the stream from expiring until the result is dropped.
     pub(super) fn await_answer(&self) -> Arc<()> {
         Arc::clone(&self.asked_for)
     }
 
-    /// Whether a publisher is back, and only the cluster's answer is missing.
+    /// Whether a publisher has reconnected and waits for the cluster's reply.
     pub(super) fn is_asked_for(&self) -> bool {
         Arc::strong_count(&self.asked_for) > 1
     }
 
-    /// Whether no frame of it has ever come, neither here nor at another node.
+    /// Whether the stream never had a frame, on any node.
     pub(super) fn is_blank(&self) -> bool {
         !self.is_inherited && self.broadcast.tracks().iter().all(|track| track.newest().is_none())
     }
@@ -68,7 +66,7 @@ impl Entry {
         self.waiting_since.map_or(0, |since| now.micros_since(since).max(0))
     }
 
-    /// The publisher of `epoch` adds nothing any more. Open groups end by [`Self::settle`].
+    /// Stops accepting frames from the publisher of `epoch`. [`Self::settle`] ends its open groups.
     pub(super) fn halt(&mut self, epoch: Epoch, now: WallTime) {
         let mut core = self.core.lock();
         if core.halt(epoch) {
@@ -79,14 +77,14 @@ impl Entry {
         self.waiting_since = Some(now);
     }
 
-    /// Ends the groups of a publisher that adds nothing any more: where the cluster has agreed that
-    /// they end if it has, else with what they have.
+    /// Ends the groups of a stopped publisher: at the cuts agreed by the cluster, or else after
+    /// their last frame.
     pub(super) fn settle(&mut self, agreed: Option<&[Cut]>) {
         let is_unsettled = std::mem::take(&mut self.is_unsettled);
         let mut core = self.core.lock();
         match agreed {
-            // The publisher may have left before the cluster's word came: its groups have ended, maybe
-            // with more than anybody else has.
+            // If the publisher left before the cluster decided, its groups have already ended,
+            // possibly with more frames than any other node has.
             Some(cuts) if is_unsettled || self.publisher.is_none() => {
                 core.cut(cuts);
                 self.made.cut(cuts);
@@ -113,7 +111,7 @@ impl Entry {
         }
     }
 
-    /// The numbers as they are when its publishing stops.
+    /// The sequence numbers at which publishing stops.
     pub(super) fn stop(&self, now: WallTime) -> Stop {
         let numbers = self.core.lock().numbers();
         Stop {
@@ -136,7 +134,7 @@ impl Entry {
         }
     }
 
-    /// The owner's word on how far it is: exact if it has stopped.
+    /// The stream's position on its owner; final if `fenced`.
     pub(super) fn progress(&self, fenced: bool) -> Progress {
         let numbers = self.core.lock().numbers();
         Progress {

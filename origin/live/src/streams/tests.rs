@@ -51,7 +51,7 @@ async fn a_publisher_that_fell_silent_gives_way_to_a_second_one() {
     assert_eq!(streams.may_publish(&name("a")), Ok(Standing::GivesWay));
     let next = streams.publish(&name("a"), &second).await.unwrap();
     assert_eq!(silent.reason(), Some(EndReason::Replaced));
-    // Its protocol holds back what it sends.
+    // Its protocol buffers frames before delivering them.
     next.comes_late(Duration::from_secs(60));
     tokio::time::sleep(takeover_after).await;
     assert_eq!(streams.may_publish(&name("a")), Err(PublishError::Busy(name("a"))));
@@ -141,7 +141,7 @@ async fn a_viewers_wish_for_a_keyframe_reaches_the_publisher_from_every_layer() 
         publisher.add_track(MediaKind::Video).unwrap();
     }
     let mut now = Clock::start().now();
-    // A publisher that has sent none is asked for a keyframe anyway, but not so soon again.
+    // The initial keyframe request is sent regardless, and not repeated at once.
     assert!(publisher.wants_keyframe(now));
     for layer in publisher.broadcast().clone().tracks().iter() {
         now = now.plus_micros(10_000_000);
@@ -153,7 +153,7 @@ async fn a_viewers_wish_for_a_keyframe_reaches_the_publisher_from_every_layer() 
     }
 }
 
-/// Sound enough for a group.
+/// Publishes enough audio for one group.
 fn play(publisher: &mut Publisher) {
     let track = publisher.add_track(MediaKind::Audio).unwrap();
     let config = OpusConfig { channels: 2, pre_skip: 0, input_sample_rate: 48_000 };
@@ -185,7 +185,7 @@ async fn a_stream_that_never_had_a_frame_does_not_wait_for_its_publisher() {
     assert!(streams.publish(&name("next"), &next).await.is_ok(), "there is room");
 }
 
-/// A publisher of 25 pictures a second, and its clock.
+/// A 25 fps publisher with a simulated clock.
 struct Camera {
     publisher: Publisher,
     track: TrackId,
@@ -230,7 +230,7 @@ async fn frames_that_come_while_a_node_asks_for_its_streams_wait_and_are_not_los
     camera.picture(80, 100);
     assert_eq!((newest().seq(), newest().len()), (group, before + 21));
 
-    // Too much to keep: the picture goes on whole, from a keyframe that is asked for.
+    // The buffer overflows: video resumes at a keyframe, which is requested.
     for n in 90..95 {
         camera.picture(n, 1 << 20);
     }

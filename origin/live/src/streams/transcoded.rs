@@ -1,9 +1,5 @@
-//! Tracks that a stream's owner makes of its others: sound in a further codec.
-//!
-//! Their writers stand here, between who makes the frames and the table of streams. So their groups
-//! end at one frame for all nodes when the owner changes, and the next owner goes on with the same
-//! tracks, as it does with those that were published. Not here: what is made (`transcode`), when an
-//! owner changes (`elsewhere`).
+//! The writers of a stream's transcoded audio tracks. The registry owns them, not the transcoder,
+//! so that on a change of owner they are cut and handed over like the published tracks.
 
 use std::sync::Arc;
 
@@ -22,7 +18,7 @@ use crate::ownership::Pulse;
 /// The names of the tracks that an owner transcodes from the published ones.
 pub const TRANSCODED_TRACKS: [&str; 2] = ["audio-opus", "audio-aac"];
 
-/// The tracks that are made here of one broadcast. Cheap to clone; all clones are one.
+/// The transcoded tracks of one broadcast. Clones are cheap and share their state.
 #[derive(Clone)]
 pub struct MadeTracks {
     shared: Arc<Shared>,
@@ -37,23 +33,23 @@ struct Shared {
 
 #[derive(Default)]
 struct State {
-    /// Since when this node has owned the stream: what came before was another's to make, who has
-    /// made it or not. None before the first publisher.
+    /// The first epoch in which this node owned the stream; earlier groups are never transcoded
+    /// here. `None` before the first publisher.
     since: Option<Epoch>,
     tracks: Vec<Made>,
-    /// Nothing is added: there is no publisher.
+    /// There is no publisher, so writes are ignored.
     is_halted: bool,
-    /// Another node makes them now.
+    /// The broadcast has ended or moved to another node.
     is_over: bool,
 }
 
 struct Made {
     name: TrackName,
-    /// None while nobody wants the track.
+    /// `None` while the track is closed.
     writer: Option<TrackWriter>,
-    /// Nothing is added any more to groups up to this one.
+    /// Groups up to and including this one accept no more frames.
     done: Option<GroupSeq>,
-    /// The owner before has made it, and nobody here has gone on with it yet.
+    /// Inherited from the previous owner, and not yet resumed here.
     is_left: bool,
 }
 
@@ -64,8 +60,8 @@ impl State {
 }
 
 impl MadeTracks {
-    /// For a broadcast that this node owns from now on. `writers` are of those that the owner before
-    /// has made; a group that is still open has not got what was agreed of it, and is torn.
+    /// For a broadcast that this node owns from now on. `writers` belong to the tracks that the
+    /// previous owner transcoded; a group that is still open lacks agreed frames and is aborted.
     #[doc(hidden)]
     pub fn new(
         broadcast: Broadcast,
@@ -83,13 +79,13 @@ impl MadeTracks {
         Self { shared: Arc::new(Shared { broadcast, clock, pulse, state }) }
     }
 
-    /// Whether both are handles on the same tracks.
+    /// Whether both handles refer to the same tracks.
     #[must_use]
     pub fn is(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.shared, &other.shared)
     }
 
-    /// A publisher begins in `epoch`.
+    /// A publisher starts in `epoch`.
     #[doc(hidden)]
     pub fn begin(&self, epoch: Epoch) {
         let mut state = self.shared.state.lock();
@@ -97,9 +93,8 @@ impl MadeTracks {
         state.is_halted = false;
     }
 
-    /// The publisher adds nothing any more, the next group being `next`: what was made so far is all
-    /// that will have been made of the groups before. Open ones stay as they are until
-    /// [`Self::end_groups`] or [`Self::cut`].
+    /// The publisher has stopped: groups before `next` accept no more frames. Open groups stay open
+    /// until [`Self::end_groups`] or [`Self::cut`].
     pub(super) fn halt(&self, next: GroupSeq) {
         let mut state = self.shared.state.lock();
         state.is_halted = true;
@@ -113,29 +108,29 @@ impl MadeTracks {
         self.shared.state.lock().writers().for_each(TrackWriter::end_group);
     }
 
-    /// Makes a boundary without a publisher.
+    /// Adds a gap marker to every track.
     pub(super) fn mark(&self, mark: Mark) -> Result<(), WriteError> {
         self.shared.state.lock().writers().try_for_each(|writer| begin_empty(writer, mark))
     }
 
-    /// Ends the open groups where the cluster has agreed that they end; see [`end_as_agreed`].
+    /// Ends the open groups at the cuts agreed by the cluster; see [`end_as_agreed`].
     pub(super) fn cut(&self, cuts: &[Cut]) {
         self.shared.state.lock().writers().for_each(|writer| end_as_agreed(writer, cuts));
     }
 
-    /// Another node goes on with the broadcast: gives the writers.
+    /// Returns the writers, for another node to continue the broadcast.
     pub(super) fn hand_over(&self) -> Vec<TrackWriter> {
         let mut state = self.shared.state.lock();
         state.is_over = true;
         state.tracks.drain(..).filter_map(|made| made.writer).collect()
     }
 
-    /// The broadcast is over.
+    /// Finishes all tracks.
     pub(super) fn end(&self) {
         self.hand_over().into_iter().for_each(TrackWriter::finish);
     }
 
-    /// Tracks that the owner before has made, and that nobody here has gone on with yet.
+    /// Tracks that the previous owner transcoded and that this node has not resumed yet.
     #[must_use]
     pub fn left(&self) -> Vec<TrackName> {
         let state = self.shared.state.lock();
@@ -143,10 +138,10 @@ impl MadeTracks {
         left.map(|made| made.name.clone()).collect()
     }
 
-    /// The way to write a track: the one that is there, or a new one.
+    /// Returns a writer for a track, which is created if necessary.
     ///
     /// # Errors
-    /// The broadcast has all the tracks it may have, or is over.
+    /// The broadcast has reached its track limit, or has ended.
     pub fn open(&self, name: &TrackName) -> Result<MadeWriter, AddTrackError> {
         let mut state = self.shared.state.lock();
         if state.is_over {
@@ -169,7 +164,7 @@ impl MadeTracks {
         Ok(MadeWriter { tracks: self.clone(), name: name.clone() })
     }
 
-    /// Takes a track off the broadcast's list. Under its name the numbers go on above it.
+    /// Removes a track from the broadcast. If it is reopened, it continues after its last group.
     pub fn close(&self, name: &TrackName) {
         let mut state = self.shared.state.lock();
         let Some(made) = state.tracks.iter_mut().find(|made| made.name == *name) else { return };
@@ -181,36 +176,36 @@ impl MadeTracks {
     }
 }
 
-/// Writes one of them. What may not be added any more is left out without an error.
+/// Writes one transcoded track. Writes that are no longer allowed are silently ignored.
 pub struct MadeWriter {
     tracks: MadeTracks,
     name: TrackName,
 }
 
 impl MadeWriter {
-    /// Does something with the track, and with the epoch from which on it is made here; there is none
-    /// while nothing may be added.
+    /// Calls `act` with the track and the first epoch transcoded here, which is `None` while writes
+    /// are ignored.
     fn with<T>(&self, act: impl FnOnce(&mut Made, Option<Epoch>) -> T) -> Option<T> {
         let mut state = self.tracks.shared.state.lock();
         let since = state.since.filter(|_| !state.is_halted);
         state.tracks.iter_mut().find(|made| made.name == self.name).map(|made| act(made, since))
     }
 
-    /// Whether another node makes the track now, or nobody.
+    /// Whether the track was closed or handed over to another node.
     #[must_use]
     pub fn is_over(&self) -> bool {
         self.with(|made, _| made.writer.is_none()).unwrap_or(true)
     }
 
-    /// Whether the node must find out first what became of its streams: what is made meanwhile is
-    /// lost.
+    /// Whether the node must first confirm its ownership after a pause. Frames transcoded in the
+    /// meantime are lost.
     #[must_use]
     pub fn must_wait(&self) -> bool {
         let shared = &self.tracks.shared;
         shared.pulse.is_late(shared.clock.now())
     }
 
-    /// Whether the counterpart of that group is to be made here.
+    /// Whether this source group should be transcoded here.
     #[must_use]
     pub fn wants(&self, source: &GroupHeader) -> bool {
         self.with(|made, since| made.wants(source, since)).unwrap_or(false)
@@ -224,7 +219,7 @@ impl MadeWriter {
         self.with(open).unwrap_or(false)
     }
 
-    /// Begins a group, if it is to be made here.
+    /// Begins a group, if [`Self::wants`] it.
     ///
     /// # Errors
     /// See [`TrackWriter::begin_group`].

@@ -1,8 +1,8 @@
-//! What playlists say while a publisher is away: gaps, one target duration each, and no discontinuity if the same
-//! comes back.
+//! Fills the time until a publisher reconnects with playlist gaps of one target duration each, so
+//! that it can resume without a discontinuity.
 //!
-//! A gap is a number that no group with frames has. Groups without frames mark where gaps end, so that every node
-//! lists the same ones at the same time.
+//! A gap is a group number without frames. Empty groups mark where gaps end, so that every node
+//! lists the same gaps at the same time.
 
 use headwater_media::bus::WriteError;
 use headwater_media::{
@@ -11,20 +11,21 @@ use headwater_media::{
 
 use super::{Numbers, StreamCore};
 
-/// Boundaries without a publisher, at most.
+/// Maximum gap markers per absence.
 const MARKS_MAX: u32 = 16;
-/// Numbers that an absence takes at most: a publisher that comes back at another node begins above them.
+/// Maximum group numbers used per absence. A publisher that reconnects to another node starts above
+/// them.
 pub const ABSENCE_GROUPS_MAX: u64 = MARKS_MAX as u64 + 1;
-/// A publisher's first frame comes at least so long after the last one of the publisher before.
+/// Minimum distance between the previous publisher's last frame and the next one's first.
 pub(super) const APART_MICROS: i64 = 100_000;
-/// An absence up to this is no gap of its own.
+/// A shorter absence is not listed as a gap.
 const GAP_MIN_MICROS: i64 = 40_000;
-/// Discontinuity numbers that a stream may be behind those which the cluster has granted.
+/// How far a stream's discontinuity number may lag behind the cluster's.
 const BEHIND_MAX: u64 = 16;
-/// Numbers that a returning publisher leaves out at most; a longer absence is a discontinuity.
+/// Maximum group numbers that a reconnecting publisher skips; a longer absence is a discontinuity.
 const SKIPPED_MAX: i64 = 4;
 
-/// A boundary without a publisher.
+/// A group boundary while there is no publisher.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Mark {
     seq: GroupSeq,
@@ -32,21 +33,21 @@ pub(crate) struct Mark {
     at: i64,
 }
 
-/// Where the publisher before left off.
+/// Where the previous publisher stopped.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Return {
     /// End of the media, or of the last whole gap after it.
     end: i64,
-    /// The newest number is a gap that ends where the publisher begins.
+    /// The newest group number is a gap that ends where the new publisher starts.
     in_gap: bool,
     /// The target duration in microseconds.
     target: i64,
-    /// The discontinuity that was granted, if there is to be one.
+    /// The granted discontinuity number, used if a discontinuity is needed.
     discontinuity: DiscontinuitySeq,
 }
 
 impl Return {
-    /// Takes the numbers that the time up to `at` needs, or begins a discontinuity.
+    /// Skips the group numbers that cover the time up to `at`, or starts a discontinuity.
     pub(super) fn bridge(self, numbers: &mut Numbers, at: i64, breaks: bool) {
         let hole = at - self.end;
         let whole = (hole + self.target - 1) / self.target;
@@ -55,8 +56,8 @@ impl Return {
             false if hole < GAP_MIN_MICROS => 0,
             false => whole,
         };
-        // Each claim of the stream raises the cluster's number. Ours follows before the two are too far apart for
-        // playlists, which have a tag for each.
+        // Every claim raises the cluster's number. Catch up before the difference gets too large,
+        // since playlists need one tag per step.
         let is_far = self.discontinuity.0.saturating_sub(numbers.discontinuity.0) >= BEHIND_MAX;
         if breaks || is_far || hole < 0 || skipped > SKIPPED_MAX {
             numbers.discontinuity = numbers.discontinuity.next().max(self.discontinuity);
@@ -69,14 +70,14 @@ impl Return {
 }
 
 impl StreamCore {
-    /// What a publisher that begins now has to go on from, if one was here before it.
+    /// Where a publisher that starts now resumes, if this node had one before.
     pub(super) fn returns(&self, discontinuity: DiscontinuitySeq) -> Option<Return> {
         let target = i64::from(self.target.settled_s()?) * 1_000_000;
         let end = self.end_micros().filter(|_| self.epoch.0 > 0)?;
         Some(Return { end, in_gap: self.marks > 0, target, discontinuity })
     }
 
-    /// The next boundary to be made without a publisher, once it is due: see [`begin_empty`].
+    /// The next gap marker, once it is due; see [`begin_empty`].
     pub(crate) fn next_mark(&mut self, now: WallTime) -> Option<Mark> {
         let target = i64::from(self.target.settled_s()?) * 1_000_000;
         let (zero, at) = (self.zero?, self.end_micros()?.saturating_add(target));
@@ -91,13 +92,13 @@ impl StreamCore {
         Some(Mark { seq: self.numbers.take_group(), at })
     }
 
-    /// Makes the boundary on all tracks that were published.
+    /// Adds the gap marker to all published tracks.
     pub(crate) fn mark(&mut self, mark: Mark) -> Result<(), WriteError> {
         self.slots.iter_mut().try_for_each(|slot| begin_empty(&mut slot.writer, mark))
     }
 }
 
-/// Adds a group without frames to a track that has some already.
+/// Adds an empty group to a track, unless it has no groups yet.
 pub(crate) fn begin_empty(writer: &mut TrackWriter, mark: Mark) -> Result<(), WriteError> {
     let Some(newest) = writer.track().newest() else { return Ok(()) };
     let last = newest.header();

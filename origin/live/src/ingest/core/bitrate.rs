@@ -1,17 +1,15 @@
-//! What a publisher may send (`[limits] publisher_bitrate`).
-//!
-//! Not here: what it is told to send (`sfu`).
+//! Enforces `[limits] publisher_bitrate`.
 
 use headwater_media::WallTime;
 
 use crate::ingest::policy::PushError;
 
-/// What has not been sent for so long may be made up for, as after a stall of the uplink.
+/// Bucket size, as time at the limit: lets a publisher catch up after an uplink stall.
 const CREDIT_MICROS: i64 = 10_000_000;
-/// A publisher begins with so much.
+/// Initial credit, as time at the limit.
 const FIRST_MICROS: i64 = 2_000_000;
 
-/// Credit in bits, that grows with time.
+/// A token bucket, in bits.
 #[derive(Default)]
 pub(super) struct BitrateMeter {
     credit: i64,
@@ -36,7 +34,7 @@ impl BitrateMeter {
         let credit = self.credit.saturating_add(bits_in(passed)).min(bits_in(CREDIT_MICROS));
         self.credit = credit.saturating_sub(bits);
         if self.credit < 0 {
-            // As much above the limit as is missing, over the first two seconds.
+            // Estimate the bitrate by spreading the deficit over two seconds.
             let over = self.credit.unsigned_abs() * 1_000_000 / FIRST_MICROS.unsigned_abs();
             return Err(PushError::Bitrate { bps: limit.saturating_add(over.max(1)), limit });
         }
@@ -50,7 +48,7 @@ mod tests {
 
     const LIMIT: u64 = 2_000_000;
 
-    /// Sends `bps` in steps of 40 ms; when it is refused.
+    /// Sends `bps` in steps of 40 ms; returns the first step that is refused.
     fn refused_after(meter: &mut BitrateMeter, from: i64, seconds: i64, bps: u64) -> Option<i64> {
         let bytes = usize::try_from(bps / 8 / 25).unwrap();
         (0..seconds * 25).find(|step| {
@@ -63,7 +61,7 @@ mod tests {
     fn a_publisher_may_make_up_for_a_stall_but_not_send_too_much_for_long() {
         let mut meter = BitrateMeter::default();
         assert_eq!(refused_after(&mut meter, 0, 60, 1_900_000), None);
-        // Five seconds at once, after five in which nothing came.
+        // A five-second stall, then its backlog at once.
         let backlog = 5 * 1_900_000 / 8;
         assert!(meter.take(backlog, WallTime(1_065_000_000), LIMIT).is_ok());
         assert_eq!(refused_after(&mut meter, 65, 60, 1_900_000), None);

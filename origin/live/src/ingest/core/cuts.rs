@@ -1,16 +1,13 @@
-//! The boundaries that a track's leader has made and the track itself has not come to yet.
-//!
-//! Not here: when the leader cuts, and what a group begins with (`group`).
+//! The queue of group boundaries that the leader has set and a follower has yet to reach.
 
 use std::collections::VecDeque;
 
 use headwater_media::{DiscontinuitySeq, GroupSeq};
 
-/// Tracks that are cut this close to each other, in microseconds, are cut at one boundary, and get
-/// one number. Groups are twice as long at least, but for one between a cut without a keyframe and
-/// the keyframe that comes just after it.
+/// Tracks that split within this many microseconds share one boundary and group number. Groups are
+/// at least twice as long, except between a forced boundary and a keyframe just after it.
 pub(super) const ONE_CUT_MICROS: i64 = 250_000;
-/// Boundaries kept for a track that is behind its leader; the oldest go first.
+/// Maximum boundaries queued for a lagging track; the oldest are dropped.
 const CUTS_MAX: usize = 16;
 
 /// A boundary between groups, for all tracks.
@@ -18,28 +15,27 @@ const CUTS_MAX: usize = 16;
 pub(super) struct Boundary {
     /// The number of the group that begins there.
     pub(super) seq: GroupSeq,
-    /// Where it begins, in microseconds of the timeline.
+    /// Its position on the timeline, in microseconds.
     pub(super) micros: i64,
-    /// The discontinuity that the group is of.
+    /// The group's discontinuity number.
     pub(super) discontinuity: DiscontinuitySeq,
 }
 
-/// What the frame is that may have come to a boundary.
+/// The kind of a follower's frame, which decides how near a boundary it must be.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Comer {
-    /// A simulcast layer's keyframe, made with the leader's but for a little.
+    /// A simulcast layer's keyframe, encoded at about the same time as the leader's.
     Keyframe,
-    /// Another frame of a layer, whose keyframe is still to come.
+    /// A layer's delta frame; its keyframe is still expected.
     Delta,
-    /// A frame of another camera, whose keyframes come at times of their own.
+    /// A frame of another camera, whose keyframes are independent of the leader's.
     Camera {
-        /// Whether it is one.
         keyframe: bool,
     },
-    /// Sound.
+    /// An audio frame.
     Sound {
-        /// Whether the group before has ended already, where it came to the boundary by its times
-        /// on the timeline: these may be a little ahead of the publisher's.
+        /// Whether the previous group has already ended because its final times, which may be
+        /// slightly ahead of the publisher's, reached the boundary.
         ended: bool,
         /// Half a frame, in microseconds.
         half: i64,
@@ -51,12 +47,12 @@ pub(super) enum Comer {
     },
 }
 
-/// One track's boundaries to come, oldest first.
+/// One track's pending boundaries, oldest first.
 #[derive(Default, Debug)]
 pub(super) struct Cuts(VecDeque<Boundary>);
 
 impl Cuts {
-    /// Adds one, or says anew where the last one is.
+    /// Adds a boundary, or moves the last one if it has the same number.
     pub(super) fn push(&mut self, cut: Boundary) {
         if let Some(last) = self.0.back_mut().filter(|last| last.seq == cut.seq) {
             *last = cut;
@@ -68,8 +64,8 @@ impl Cuts {
         self.0.push_back(cut);
     }
 
-    /// Whether there is one that a keyframe at `at` may begin with. One further ahead is of sound that did not
-    /// wait for its picture: the leader's keyframe moves it.
+    /// Whether a keyframe at `at` can start the next boundary's group. A boundary farther ahead was
+    /// set by audio running ahead of video, and the leader's keyframe will move it.
     pub(super) fn has_near(&self, at: i64) -> bool {
         self.0.front().is_some_and(|cut| at + ONE_CUT_MICROS >= cut.micros)
     }
@@ -83,14 +79,14 @@ impl Cuts {
         self.0.clear();
     }
 
-    /// Takes the next one, whether or not the track has come to it.
+    /// Takes the next boundary, even if the track has not reached it.
     pub(super) fn take(&mut self) -> Option<Boundary> {
         self.0.pop_front()
     }
 
-    /// Takes the one at which a frame at `at` begins a group. Where two are close together each
-    /// gets a frame, so that the track leaves no number out; of those clearly passed only the last
-    /// is taken.
+    /// Takes the boundary at which a frame at `at` starts a group. Boundaries close together each
+    /// get a frame, so that no group number is skipped; of those clearly passed, only the last is
+    /// used.
     pub(super) fn take_due(&mut self, at: i64, comer: Comer) -> Option<Boundary> {
         let (early, skips) = match comer {
             Comer::Keyframe => (ONE_CUT_MICROS, ONE_CUT_MICROS),
@@ -104,8 +100,8 @@ impl Cuts {
         while self.0.get(1).is_some_and(|next| at + skips >= next.micros) {
             self.0.pop_front();
         }
-        // A camera whose keyframe stays away goes on up to the boundary after this one, and no
-        // further: it would leave numbers out, or fall behind for good.
+        // A camera waits for its keyframe only up to the following boundary. Otherwise it would
+        // skip group numbers or fall behind permanently.
         let awaited = usize::from(comer == Comer::Camera { keyframe: false });
         self.0.get(awaited).filter(|cut| at + early >= cut.micros)?;
         self.0.pop_front()

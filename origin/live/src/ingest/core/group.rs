@@ -1,7 +1,7 @@
-//! When groups begin: the leader's rules, and how the other tracks follow.
+//! Splits all tracks into groups at the same boundaries, with the same numbers.
 //!
-//! Not here: when the leader's group ends (`ending`), how long any may be (`target`), how parts end (the
-//! track's plan).
+//! One track is the leader, normally the first video track: its keyframes start groups, and the
+//! followers split at its boundaries. The first audio track leads a stream without video.
 
 mod ending;
 mod target;
@@ -20,33 +20,32 @@ use super::track::{HEADERS_MIN_MICROS, Mapped, SessionTrack, Slot};
 use super::{Numbers, Session, StreamCore, dropped};
 use crate::ingest::TrackId;
 
-/// Keyframes closer than this stay inside their group: a stream of keyframes alone must not
-/// make thirty segments a second.
+/// Closer keyframes stay in one group: an intra-only stream must not produce thirty segments per
+/// second.
 const GROUP_MIN_MICROS: i64 = 500_000;
 const _: () = assert!(2 * ONE_CUT_MICROS <= GROUP_MIN_MICROS, "a cut is near one other at most");
-/// A layer's keyframe waits so long for the leader's, which is larger and may take longer to come.
+/// How long a layer's keyframe waits for the leader's, which is larger and may arrive later.
 pub(super) const LAYER_WAIT_MICROS: i64 = 200_000;
-/// A leading video that has brought nothing for so long gives the lead to another's next keyframe.
+/// A video leader that has been silent this long is replaced at another layer's next keyframe.
 const SILENT_MICROS: i64 = 500_000;
-/// What comes first after a hole waits so long for the leader's keyframe, which has to be asked for:
-/// no longer, since viewers by WebRTC do without sound meanwhile.
+/// How long frames wait after an outage for the leader's keyframe, which must be requested. Kept
+/// short because WebRTC viewers get no audio in the meantime.
 const AFTER_HOLE_WAIT_MICROS: i64 = 400_000;
 
-/// Pictures that come for so long without one have none to come soon. Sound goes on alone before that.
+/// Video without a keyframe for this long causes a warning. Audio continues alone before that.
 const NO_KEYFRAME_MICROS: i64 = 5_000_000;
-/// A segment that begins by more than this before its keyframe needs the next one sooner.
+/// A segment that starts more than this before its keyframe needs the next keyframe sooner.
 const EARLY_MICROS: i64 = 200_000;
-/// Sound may be so far ahead of its picture's keyframe when it begins a group by itself.
+/// How far a boundary set by audio may be ahead of the keyframe that joins it.
 const AHEAD_MICROS: i64 = 1_000_000;
-/// So many groups in a row that began with their keyframe show a rhythm that is right again.
+/// Consecutive regular groups after which the keyframe interval warning is cleared.
 const REGULAR_GROUPS: u32 = 5;
 
 fn micros(duration: std::time::Duration) -> i64 {
     i64::try_from(duration.as_micros()).unwrap_or(i64::MAX)
 }
 
-/// The `newest` boundary, if it is near `at` and a track whose newest group is `last` has not made
-/// it yet.
+/// The `newest` boundary, if it is near `at` and later than the track's `last` group.
 fn cut_near(newest: Option<Boundary>, last: Option<GroupSeq>, at: i64) -> Option<Boundary> {
     newest.filter(|cut| {
         last.is_none_or(|last| last < cut.seq) && (at - cut.micros).abs() <= ONE_CUT_MICROS
@@ -58,14 +57,14 @@ impl Session {
         self.tracks.iter().position(|track| track.kind == MediaKind::Video)
     }
 
-    /// The video that leads, once it has a group.
+    /// The leader, if it is a video track and has a group.
     fn leading_video(&self) -> Option<(usize, &SessionTrack)> {
         let leader = self.leader?;
         let track = self.tracks.get(leader)?;
         (track.kind == MediaKind::Video && track.begun).then_some((leader, track))
     }
 
-    /// Whether a video leads that goes on.
+    /// Whether the leader is a video track that is still sending.
     fn is_led(&self, now: WallTime) -> bool {
         let heard = self.leading_video().and_then(|(_, track)| track.heard);
         heard.is_some_and(|at| now.micros_since(at) <= SILENT_MICROS)
@@ -81,7 +80,7 @@ impl Session {
         self.tracks.iter().any(|track| track.kind == MediaKind::Audio && track.begun)
     }
 
-    /// Whether a track is another encoding of the picture that leads.
+    /// Whether a track is another encoding of the leader's video.
     fn is_layer(&self, n: usize, slots: &[Slot]) -> bool {
         let picture = |n: usize| {
             let track = self.tracks.get(n).filter(|track| track.kind == MediaKind::Video)?;
@@ -91,21 +90,21 @@ impl Session {
         leading.is_some() && leading == picture(n)
     }
 
-    /// The boundary that sound has made by itself, as pictures come late (a phone's thin line holds them back, and
-    /// not the sound): their keyframe begins the group of the same number, or each would leave the other's out.
+    /// The boundary that audio has set on its own because video is late, as on a phone's slow
+    /// uplink. The keyframe must use the same group number, or each track would skip the other's.
     fn cut_ahead(&self, last: Option<GroupSeq>, at: i64) -> Option<Boundary> {
         let newest = self.newest.filter(|_| !self.after_hole)?;
         let is_new = last.is_some_and(|last| last < newest.seq);
         (is_new && (0..=AHEAD_MICROS).contains(&(newest.micros - at))).then_some(newest)
     }
 
-    /// The boundary at which a track begins a group at `at` after its group `last`: the one which
-    /// is there already, or a new one. After a hole a discontinuity begins with it.
+    /// The boundary for a track that starts a group at `at` after its group `last`: a nearby
+    /// existing one, or a new one. After an outage it starts a discontinuity.
     fn boundary(&mut self, numbers: &mut Numbers, last: Option<GroupSeq>, at: i64) -> Boundary {
         let near = cut_near(self.newest, last, at);
         *self.newest.insert(near.unwrap_or_else(|| {
             let (returns, leader) = (self.returns.take(), self.leader);
-            // Layers change their size by themselves, and their playlists say so by a new init section alone.
+            // Layers change resolution on their own; their playlists only get a new init section.
             let matters = |n: usize, track: &SessionTrack| {
                 returns.is_some() || leader == Some(n) || track.kind == MediaKind::Audio
             };
@@ -125,9 +124,11 @@ impl Session {
 }
 
 impl StreamCore {
-    /// Whether a frame is the leader's, or begins to lead with it. The first video leads; while it is
-    /// silent, since the publisher has stopped that simulcast layer, another layer does, from its keyframe
-    /// on, and where sound leads since the first never came. Back again, that leads from where both have a keyframe.
+    /// Whether a frame belongs to the leader, or makes its track the leader.
+    ///
+    /// The first video track leads. Another layer takes over at a keyframe if the first is silent,
+    /// or if it never started and audio leads. The first takes over again when both have a
+    /// keyframe.
     pub(super) fn leads(&self, n: usize, frame: &Mapped) -> bool {
         let Some(session) = &self.session else { return false };
         if session.leader == Some(n) {
@@ -152,7 +153,7 @@ impl StreamCore {
         frame.keyframe && (silent || n < leader && just_cut().is_some())
     }
 
-    /// A frame of the track that leads, or may begin to.
+    /// Handles a frame of the leader, or of a track that is about to lead.
     pub(super) fn lead(&mut self, n: usize, frame: Mapped) {
         let Some(session) = self.session.as_mut() else { return };
         let Some(track) = session.tracks.get_mut(n) else { return };
@@ -172,7 +173,7 @@ impl StreamCore {
             return self.begin_leading(n, frame);
         }
         if track.missing_before(frame.dts) < HOLE_MICROS / 2 {
-            // It has all that the others lack: what was lost of it was sent again.
+            // Retransmission has recovered the leader's frames, so it had no outage.
             session.after_hole = false;
         }
         if track.codec_changed
@@ -186,7 +187,7 @@ impl StreamCore {
             Ending::Drop(reason) => return dropped(reason),
             Ending::No => {
                 if let Some(session) = self.session.as_mut() {
-                    // It goes on as if nothing had been.
+                    // The group continues across the outage.
                     session.after_hole = false;
                 }
                 return self.append(n, frame);
@@ -206,7 +207,7 @@ impl StreamCore {
         self.release_followers();
     }
 
-    /// `come`: whether one came in the end, `after` this many microseconds.
+    /// `come`: whether a keyframe did arrive, `after` this many microseconds.
     fn warn_of_rare_keyframes(&mut self, after: i64, come: bool) {
         let text = if come {
             format!(
@@ -226,7 +227,7 @@ impl StreamCore {
         self.warn("keyframe_interval", text);
     }
 
-    /// Says so where pictures come, but none that anything could begin with.
+    /// Warns if video arrives but its first keyframe does not.
     pub(super) fn judge_beginning(&mut self, epoch: Epoch, track: TrackId, now: WallTime) {
         let Some(session) = self.session(epoch).filter(|session| session.leader.is_none()) else {
             return;
@@ -243,7 +244,7 @@ impl StreamCore {
         }
     }
 
-    /// The warning about keyframes goes once they have come in time for a while.
+    /// Clears the keyframe interval warning after enough regular groups.
     fn judge_rhythm(&mut self, regular: bool) {
         let Some(session) = self.session.as_mut() else { return };
         session.regular_groups = if regular { session.regular_groups + 1 } else { 0 };
@@ -265,7 +266,7 @@ impl StreamCore {
         if on_request || (audio && !has_video) {
             self.target.settle(interval);
         } else if audio {
-            // Video is late, likely for a keyframe that is long in coming: so may the others be.
+            // Late video suggests a long keyframe interval, so allow for long groups.
             self.target.settle(micros(self.options.max_group));
         }
         if !audio {
@@ -287,8 +288,8 @@ impl StreamCore {
             let length = open.end().since(open.header().start).micros();
             track.lengths = [track.lengths[1], Some(open.len())];
             self.target.observe(length, others.unwrap_or(0), interval);
-            // By the publisher's own decoding times: the timeline only follows them, and those of
-            // presentation are out of order where a group was cut between B-frames.
+            // Use the publisher's DTS: the timeline only follows them, and PTS are out of order if
+            // a group was split between B-frames.
             let passed = (open.len(), frame.dts.saturating_sub(track.group_dts));
             if track.kind == MediaKind::Video {
                 track.correct_cadence(slot, passed, self.options.part_target);
@@ -315,8 +316,8 @@ impl StreamCore {
         self.cut_followers(n, cut);
     }
 
-    /// After a hole sound begins anew with the leader, as at the session's start: what came before
-    /// the leader's keyframe has no group that it could go into.
+    /// After an outage, audio restarts with the leader as at the start of a session: audio before
+    /// the leader's keyframe belongs to no group.
     fn restart_sound(&mut self, leader: usize) {
         let Some(session) = self.session.as_mut() else { return };
         let followers = session.tracks.iter_mut().enumerate().filter(|(n, _)| *n != leader);
@@ -329,9 +330,8 @@ impl StreamCore {
         }
     }
 
-    /// Tells the tracks that follow where the leader has cut, or one of them that goes on without
-    /// it (`by`). What of them reaches that far is complete, and ends at once; but a layer's group
-    /// goes on up to its own keyframe.
+    /// Passes a boundary set by track `by` to the followers. An audio group that already reaches it
+    /// ends at once; a layer's group continues up to its own keyframe.
     fn cut_followers(&mut self, by: usize, cut: Boundary) {
         let Some(session) = self.session.as_mut() else { return };
         let leader = session.leader;
@@ -345,7 +345,7 @@ impl StreamCore {
                 continue;
             };
             if slot.writer.track().newest().is_some_and(|newest| newest.seq() >= cut.seq) {
-                // It was cut here just before the leader.
+                // This track split here just before the leader.
                 track.cuts.clear();
                 continue;
             }
@@ -359,9 +359,9 @@ impl StreamCore {
         }
     }
 
-    /// A frame of a track that does not lead. Keyframes of simulcast layers are made at one moment, and those of
-    /// several cameras may be: one that comes before the leader's is held until that has cut, so that it
-    /// begins the group. So is what comes first after a hole.
+    /// Handles a follower's frame. Simulcast layers, and sometimes cameras, encode keyframes at the
+    /// same time, so one that arrives before the leader's is queued until the boundary is set. So
+    /// are the first frames after an outage.
     pub(super) fn follow(&mut self, n: usize, frame: Mapped) {
         let Some(session) = self.session.as_mut() else { return };
         let after_hole = session.after_hole;
@@ -370,7 +370,7 @@ impl StreamCore {
         let Some(track) = session.tracks.get(n) else { return };
         let is_video = track.kind == MediaKind::Video;
         let at = track.rate().map_or(0, |rate| MediaTime::new(frame.pts, rate).micros());
-        // Who makes keyframes on request is asked for those of all pictures at once.
+        // A keyframe request applies to all of the publisher's video tracks.
         let is_due = session.keyframes_on_request || session.is_cut_due(at);
         let is_awaited = is_layer || is_video && is_led && is_due;
         let Some(track) = session.tracks.get_mut(n) else { return };
@@ -387,7 +387,7 @@ impl StreamCore {
         let wait = match (after_hole, is_video) {
             (true, _) => AFTER_HOLE_WAIT_MICROS,
             (false, true) => LAYER_WAIT_MICROS,
-            // The leader has gone on without a keyframe.
+            // The leader has continued without a keyframe.
             (false, false) => 0,
         };
         if track.has_held_for(wait, now) {
@@ -397,7 +397,7 @@ impl StreamCore {
         }
     }
 
-    /// A frame of a track that does not lead, and need not wait for the leader.
+    /// Handles a follower's frame that need not wait for the leader.
     pub(super) fn follow_on(&mut self, n: usize, frame: Mapped) {
         let longest = self.target.longest_following(micros(self.options.max_group));
         let frames_max = self.broadcast.limits().group_frames;
@@ -407,7 +407,8 @@ impl StreamCore {
         let Some(track) = session.tracks.get_mut(n) else { return };
         track.read_length(&frame);
         let renewed = track.kind == MediaKind::Video && track.begun && track.codec_changed;
-        // Each group of another camera leaves one out of the leader's: a window may be dragged larger.
+        // Each extra group of another camera makes the leader skip a number, and resizing a shared
+        // window changes headers constantly.
         let apart = if is_layer { HEADERS_MIN_MICROS } else { GROUP_MIN_MICROS };
         if renewed && !(frame.keyframe && track.takes_headers(frame.dts, apart)) {
             return dropped("headers_change");
@@ -417,9 +418,9 @@ impl StreamCore {
         let half = MediaTime::new(timeline.frame_ticks() / 2, rate).micros();
         let at = MediaTime::new(frame.pts, rate).micros();
         let open = slot.writer.current().filter(|_| track.begun);
-        // Another camera has keyframes of its own, which its groups begin with while there is room.
+        // Another camera's groups start at its own keyframes, as long as the duration allows.
         let is_other = track.kind == MediaKind::Video && !is_layer;
-        // After a hole nothing goes on in a group from before it.
+        // A group never continues across an outage.
         let torn = track.kind == MediaKind::Video
             && open.is_some_and(|open| track.cuts.breaks(open.header().discontinuity, at + half));
         let comer = match track.kind {
@@ -430,8 +431,8 @@ impl StreamCore {
             MediaKind::Audio => Comer::Sound { ended: open.is_none(), half },
         };
         if session.after_hole {
-            // The leader has not come back: this track goes on alone. What it had still before it
-            // was cut before the hole.
+            // The leader has not resumed, so this track continues alone. Its pending boundaries
+            // date from before the outage.
             track.cuts.clear();
             let last = slot.writer.track().newest().map(|group| group.seq());
             let cut = session.boundary(&mut self.numbers, last, at);
@@ -441,19 +442,19 @@ impl StreamCore {
             self.begin_group(n, &frame, cut, None);
         } else if let Some(group) = open {
             let own = group.header().start.micros();
-            // Counted from where the leader has begun it, so that the two do not drift apart.
+            // Measure from the leader's start of the group, so that the tracks do not drift apart.
             let of_leader = session.newest.filter(|cut| cut.seq == group.seq() && !is_other);
             let start = of_leader.map_or(own, |cut| cut.micros.min(own));
             let end = timeline.try_place(frame.pts, frame.dts).end().micros();
             let long = end - start > longest;
-            // The first camera has stopped: this one's keyframes are all there is to begin with.
+            // The first camera has stopped, so only this one's keyframes can start groups.
             let alone = is_other && !is_led && frame.keyframe && end - own >= GROUP_MIN_MICROS;
             if long {
                 self.target.settle(longest);
             }
             if long || alone || renewed || group.len() >= frames_max {
-                // The leader has its boundary here too, or will have it with its next frame; or it
-                // has stalled: then this track goes on alone, and leaves the leader a gap.
+                // Either the leader splits here too, at the latest with its next frame, or it has
+                // stalled: this track then continues alone and the leader gets a gap.
                 let last = Some(group.seq());
                 let due = track.cuts.take();
                 let cut = due.unwrap_or_else(|| session.boundary(&mut self.numbers, last, at));
@@ -463,7 +464,7 @@ impl StreamCore {
                 }
             }
         } else {
-            // Before the leader's first group, or in a group that this track missed the start of.
+            // Before the leader's first group, or in a group whose start this track missed.
             let last = slot.writer.track().newest().map(|group| group.seq());
             let current = session
                 .newest
@@ -515,7 +516,7 @@ impl StreamCore {
         if track.kind == MediaKind::Video
             && let Some(open) = slot.writer.current().filter(|_| track.begun)
         {
-            // That of another camera may end between the leader's boundaries.
+            // Another camera's group may end between the leader's boundaries.
             self.target.see(open.end().since(open.header().start).micros());
         }
         match slot.writer.begin_group(header) {
@@ -555,9 +556,9 @@ impl StreamCore {
         }
     }
 
-    /// Whether the publisher should be asked for a keyframe now: none has come yet, or the leading group has
-    /// reached the interval. An encoder with a rhythm of its own is asked only if its segment began well
-    /// before its keyframe.
+    /// Whether to request a keyframe now: there has been none yet, or the leader's group has
+    /// reached the interval. An encoder with its own interval is asked only if its segment started
+    /// well before its keyframe.
     pub(crate) fn keyframe_due(&self, epoch: Epoch, now: WallTime) -> bool {
         let Some(session) = self.session.as_ref().filter(|_| self.is_current(epoch)) else {
             return false;
@@ -565,14 +566,14 @@ impl StreamCore {
         let interval = micros(self.options.keyframe_interval);
         let leading = session.leading_video().map(|(_, track)| track);
         let first = || session.first_video().and_then(|n| session.tracks.get(n));
-        // One that has stopped answers nothing.
+        // A stopped track would not respond.
         let goes_on = |track: &&SessionTrack| {
             track.heard.is_none_or(|at| now.micros_since(at) < interval.saturating_mul(2))
         };
         leading.or_else(first).filter(goes_on).is_some_and(|track| {
             let Some(last) = track.last_keyframe else { return true };
             let open = self.slots.get(track.slot).and_then(|slot| slot.writer.current());
-            // After a pause a segment begins where the last one ended, and is that much longer.
+            // After a pause, a segment starts where the last one ended and is that much longer.
             let earlier = open.and_then(|open| {
                 let first = open.frame(0)?;
                 let ahead = i64::from(open.header().config.parts.frame_ticks);

@@ -1,16 +1,14 @@
-//! What a stream's next owner must know of it where it has nothing of it itself.
-//!
-//! Not here: numbers, which the cluster agrees on (`numbers`), who is asked (`bridge::follow`).
+//! The timing that a stream's new owner inherits from the previous one.
 
 use headwater_media::{ClockRate, Frame, GroupHeader, MediaKind, WallTime};
 
-/// What the next owner of a stream must know of it to go on as the one before: playlists on other
-/// nodes list the segments of both, under one target duration and part target that never change.
+/// What a new owner needs to continue a stream. Playlists list the segments of both owners, and
+/// their target duration and part target must never change.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Heritage {
     /// Wall-clock time of the broadcast timeline's zero.
     pub(super) zero: Option<WallTime>,
-    /// `EXT-X-TARGETDURATION`, once it was settled.
+    /// `EXT-X-TARGETDURATION`, once it is fixed.
     pub(super) target_duration_s: Option<u32>,
     pub(super) parts: Vec<PartTarget>,
 }
@@ -25,7 +23,7 @@ pub(super) struct PartTarget {
 }
 
 impl Heritage {
-    /// By what a group's owner said of it and of its first frame.
+    /// Derives it from a group's header and first frame.
     pub fn of(header: &GroupHeader, first: Option<&Frame>) -> Self {
         let config = &header.config;
         let kind = config.codec.kind();
@@ -38,7 +36,7 @@ impl Heritage {
         Self { zero, target_duration_s: header.target_duration_s, parts: vec![parts] }
     }
 
-    /// With what another track tells besides.
+    /// Merges in what is known from another track.
     #[must_use]
     pub fn and(mut self, other: Self) -> Self {
         self.zero = self.zero.or(other.zero);
@@ -47,7 +45,7 @@ impl Heritage {
         self
     }
 
-    /// Whether the timeline's zero is known by it.
+    /// Whether it includes the timeline's zero.
     pub fn tells_time(&self) -> bool {
         self.zero.is_some()
     }

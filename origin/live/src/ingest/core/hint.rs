@@ -1,6 +1,4 @@
-//! What an operator should know about a publisher's codec.
-//!
-//! Not here: what the publisher does wrong as it goes (`group`).
+//! Warnings about codecs that some outputs or players do not support.
 
 use headwater_media::Codec;
 use headwater_media::codec::h264;
@@ -8,7 +6,7 @@ use headwater_media::codec::h264;
 /// `profile_idc` of H.264's High 10, High 4:2:2, High 4:4:4 Predictive and CAVLC 4:4:4 Intra.
 const MORE_COLOUR: [u8; 4] = [110, 122, 244, 44];
 
-/// What an operator should know about a codec that some output cannot carry.
+/// The warning for a codec, if it needs one.
 pub(super) fn hint(codec: &Codec) -> Option<&'static str> {
     match codec {
         Codec::H264(config) if MORE_COLOUR.contains(&config.profile) => Some(

@@ -1,32 +1,31 @@
-//! The numbers of a stream's name while this node publishes it: granted by the cluster's directory,
-//! counted up here.
-//!
-//! Not here: who grants them and keeps them while the stream is off (`ownership`).
+//! A stream's epoch, group and discontinuity numbers: granted by the cluster, incremented here.
 
 use headwater_media::handover::{Extension, Grant};
 use headwater_media::{DiscontinuitySeq, Epoch, GroupSeq, StreamName, WallTime};
 
-/// 2026-01-01T00:00:00Z, from which numbers of names that nothing is known of are counted.
+/// 2026-01-01T00:00:00Z, from which the first group number of an unknown name is counted.
 const NUMBERS_ZERO: WallTime = WallTime(1_767_225_600_000_000);
-/// No stream makes more than two groups a second for long (a group lasts half a second at least).
+/// A group lasts at least half a second, so no stream sustains more than two per second.
 const NUMBER_EVERY_MICROS: i64 = 500_000;
 
-/// Numbers reserved ahead of use at a time, and how few may be left before more are.
+/// Group numbers reserved at a time, and the remainder below which more are requested.
 const RESERVE: u64 = 16;
 const RESERVE_LEFT_MIN: u64 = 8;
 
-/// Where a name that the directory does not know begins at `now`. Caches may hold what an earlier
-/// cluster (or a node without its data folder) served under the name, so the numbers begin above
-/// all that it can have come to: two for each second since 2026. No name depends on the
-/// discontinuity's number, and players index small tables by it: that begins at 0.
+/// The first group number for a name that the directory does not know.
+///
+/// Caches may still hold segments from an earlier cluster, or from a node that lost its data
+/// directory, so numbering starts above anything those could have reached: two per second since
+/// 2026. The discontinuity number starts at 0: no URL contains it, and players index small tables
+/// by it.
 #[must_use]
 pub fn floor_of_unknown(now: WallTime) -> GroupSeq {
     let count = now.micros_since(NUMBERS_ZERO).max(0) / NUMBER_EVERY_MICROS;
-    // Players count with 32 bits.
+    // Players use 32-bit sequence numbers.
     GroupSeq(u64::from(u32::try_from(count).unwrap_or(u32::MAX / 2)))
 }
 
-/// Where a stream's numbering has come to. None of it ever goes back.
+/// A stream's current numbers. None of them ever decreases.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Numbers {
     pub(crate) epoch: Epoch,
@@ -35,13 +34,13 @@ pub(crate) struct Numbers {
     pub(crate) discontinuity: DiscontinuitySeq,
     /// The first number that the directory has not reserved yet.
     pub(crate) reserved_to: GroupSeq,
-    /// The discontinuity number that the directory knows of.
+    /// The discontinuity number recorded in the directory.
     known: DiscontinuitySeq,
 }
 
 impl Numbers {
-    /// Another publisher's session: the numbers that it was granted, and never lower ones than
-    /// were used here since it asked.
+    /// Starts a session at the granted numbers, or above them if more were used while the claim was
+    /// pending.
     pub(crate) fn begin_session(&mut self, grant: Grant) {
         self.epoch = grant.epoch;
         self.next_group = self.next_group.max(grant.first_group);
@@ -50,9 +49,8 @@ impl Numbers {
         self.known = grant.discontinuity;
     }
 
-    /// What the directory should take note of for `stream`, if anything: that few reserved numbers
-    /// are left, or that there was a discontinuity, so that the next owner does not give its number
-    /// again.
+    /// The update that the directory needs, if few reserved numbers remain or there was a
+    /// discontinuity whose number the next owner must not reuse.
     pub(crate) fn wish(&self, stream: &StreamName) -> Option<Extension> {
         let left = self.reserved_to.0.saturating_sub(self.next_group.0);
         (left < RESERVE_LEFT_MIN || self.discontinuity > self.known).then(|| Extension {
@@ -63,14 +61,14 @@ impl Numbers {
         })
     }
 
-    /// The directory has taken note of it.
+    /// Records an extension that the directory has confirmed.
     pub(crate) fn extended(&mut self, extension: &Extension) {
         self.reserved_to = self.reserved_to.max(extension.reserved_to);
         self.known = self.known.max(extension.discontinuity);
     }
 
-    /// Allots a group's number. One beyond what is reserved is given all the same, and counted:
-    /// the show goes on while there is no quorum to reserve more.
+    /// Allocates a group number. Numbers beyond the reservation are allowed, and counted, so that
+    /// the stream continues without a quorum.
     pub(crate) fn take_group(&mut self) -> GroupSeq {
         let seq = self.next_group;
         if seq >= self.reserved_to {

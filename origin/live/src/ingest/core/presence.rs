@@ -1,34 +1,33 @@
-//! Notices when a publisher was away: its times have a hole that no track fills.
+//! Detects an outage within a session: a span of time that no track has frames for.
 //!
-//! No segment's length tells of a hole between two groups, so players that add these up would look for
-//! the newest part where there is none. Not here: what follows from it (`group`).
+//! Segment durations do not show it, so without a discontinuity, players that sum them would look
+//! for the live edge in the wrong position.
 
 use headwater_media::WallTime;
 
-/// A hole is at least so long. Browsers' silent microphones send a packet every 400 ms.
+/// Minimum length of an outage. A browser's silent microphone sends a packet every 400 ms.
 pub(super) const HOLE_MICROS: i64 = 500_000;
-/// And longer than the steps before it by this much: a still screen may send a frame a second.
+/// An outage also exceeds recent steps by this factor: a static screen share may send 1 fps.
 const USUAL_STEPS: i64 = 3;
-/// So long nothing arrives meanwhile: else one track stands still, and the times of another, which
-/// are behind, only look like a hole.
+/// Nothing may arrive for at least this long. Otherwise one track has merely stalled while another,
+/// which lags, still sends.
 const SILENCE_MICROS: i64 = 400_000;
-/// Frames of the track that was ahead come within this time after the first one.
+/// After a silence, the track that was ahead resumes within this time of the first frame.
 const COMING_BACK_MICROS: i64 = 1_000_000;
 
-/// How far a session has come on any track.
+/// Follows a session's newest DTS on any track.
 #[derive(Default, Debug)]
 pub(super) struct Presence {
     newest: Option<i64>,
     heard: Option<WallTime>,
-    /// When something came again after a silence, and what was usual before it.
+    /// When frames resumed after a silence, and the usual step before it.
     back: Option<(WallTime, i64)>,
-    /// The longest of the last steps, which is forgotten by and by.
+    /// A decaying maximum of recent steps.
     usual: i64,
 }
 
 impl Presence {
-    /// Takes a frame that arrives `now`, by its decoding time in microseconds; whether there is a
-    /// hole before it.
+    /// Records a frame by its DTS in microseconds; returns whether an outage precedes it.
     pub(super) fn is_back(&mut self, at: i64, now: WallTime) -> bool {
         let heard = self.heard.replace(now);
         if heard.is_some_and(|heard| now.micros_since(heard) >= SILENCE_MICROS) {
@@ -55,8 +54,7 @@ impl Presence {
 mod tests {
     use super::*;
 
-    /// How many holes are seen, with steps of so many milliseconds from a frame's time to the next
-    /// and from its arrival to the next.
+    /// Counts the outages in a sequence of (DTS step, arrival step), in milliseconds.
     fn holes(steps: impl IntoIterator<Item = (i64, i64)>) -> usize {
         let mut presence = Presence::default();
         let (mut at, mut now) = (1_000_000, WallTime(1_000_000_000));
@@ -76,14 +74,14 @@ mod tests {
     fn a_source_that_was_away_is_seen_each_time() {
         let busy = [33; 30];
         assert_eq!(holes(in_time(&[&busy[..], &[3_000], &busy, &[700], &busy].concat())), 2);
-        // What comes first is of a track that is 800 ms behind.
+        // The first frame after the outage belongs to a track that lags by 800 ms.
         assert_eq!(holes([(33, 33), (33, 33), (400, 1_200), (800, 1), (33, 33)]), 1);
     }
 
     #[test]
     fn slow_sources_are_not_away() {
         assert_eq!(holes(in_time(&[1_000; 20])), 0);
-        // A silent microphone, of which a packet is lost now and then.
+        // A silent microphone with occasional packet loss.
         assert_eq!(holes(in_time(&[20, 20, 400, 400, 400, 800, 400, 20, 20, 400])), 0);
     }
 

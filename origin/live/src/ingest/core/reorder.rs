@@ -1,38 +1,37 @@
-//! Whether a publisher's video has B-frames, where its headers leave that open.
+//! Detects B-frames from timestamps, for video whose headers do not say.
 //!
-//! Many hardware encoders (NVENC, phones) write no `max_num_reorder_frames`. H.264 then lets a
-//! stream reorder as much as its level's buffer holds (§E.2.1), and most of these streams reorder
-//! nothing: the times tell. Not here: what follows from B-frames (`sfu`, the warnings of `core`).
+//! Many hardware encoders (NVENC, phones) omit `max_num_reorder_frames`. H.264 then allows as much
+//! reordering as the level's buffer holds (§E.2.1), but most of these streams use none.
 
 use headwater_media::Codec;
 
-/// A picture shown by this much later after its decoding than others waits for one that is decoded after it:
-/// more than rounding, less than a frame at 120 a second. In ticks of 90 kHz, 5 ms.
+/// A PTS-DTS offset that differs from the usual one by more than this indicates reordering: 5 ms at
+/// 90 kHz, more than rounding and less than a frame at 120 fps.
 const SHOWN_LATER_TICKS: u64 = 450;
-/// Presentation times that go back within a group, together with the decoding times, show
-/// reordering by a multiplexer that leaves decoding times out. One alone is a publisher's slip.
+/// Backward PTS steps per group that indicate reordering by a muxer that omits DTS. A single one is
+/// a glitch.
 const BACKWARD_MIN: u32 = 2;
-/// Of a stream's first pictures one that is shown later than others tells enough: viewers are about to be given
-/// the track. Later it takes [`LATER_MIN`] of them, each so near to the one before: one alone is a slip.
+/// Among the first frames a single reordered one is enough, since viewers are about to get the
+/// track. Later it takes [`LATER_MIN`], each within [`NEAR_PICTURES`] of the previous one.
 const FIRST_PICTURES: u32 = 30;
 const LATER_MIN: u32 = 3;
 const NEAR_PICTURES: u32 = 30;
 
-/// What the times of a track's frames have shown so far.
+/// The evidence of reordering in a track's timestamps.
 #[derive(Clone, Copy, Default, Debug)]
 pub(super) struct Reorder {
     last: Option<(i64, i64)>,
-    /// How much later than decoded the first picture is shown. Some multiplexers give all the same.
+    /// The first frame's PTS-DTS offset. Some muxers add the same offset to all frames.
     usual: Option<i64>,
     backward: u32,
-    /// Pictures so far, and those shown later than usual: how many, and the number of the last.
+    /// Frames so far; then the count of reordered frames and the index of the last one.
     pictures: u32,
     later: (u32, u32),
     seen: bool,
 }
 
 impl Reorder {
-    /// Takes a frame's times in ticks of 90 kHz, in decoding order.
+    /// Records a frame's times in 90 kHz ticks, in decode order.
     pub(super) fn observe(&mut self, pts: i64, dts: i64, keyframe: bool) {
         if keyframe {
             self.backward = 0;
@@ -42,7 +41,7 @@ impl Reorder {
             self.backward += 1;
         }
         let decoded_later = self.last.is_some_and(|(_, last)| dts > last);
-        // One that is shown before it is decoded is a slip of the multiplexer's.
+        // A PTS before the DTS is a muxer glitch.
         let later = pts.saturating_sub(dts).max(0);
         let usual = *self.usual.get_or_insert(later);
         let waits = later.abs_diff(usual) > SHOWN_LATER_TICKS || (goes_back && decoded_later);
@@ -51,7 +50,7 @@ impl Reorder {
         self.last = Some((pts, dts));
     }
 
-    /// Whether one more picture that waits for another shows that the stream reorders.
+    /// Counts a reordered frame; returns whether the evidence now suffices.
     fn counts(&mut self) -> bool {
         let (count, last) = self.later;
         let is_near = self.pictures.saturating_sub(last) <= NEAR_PICTURES;
@@ -59,8 +58,7 @@ impl Reorder {
         self.pictures <= FIRST_PICTURES || self.later.0 >= LATER_MIN
     }
 
-    /// The codec as its track has it: one whose headers leave reordering open reorders what was
-    /// seen to be.
+    /// The effective codec: if the headers do not say, it reorders only if reordering was observed.
     pub(super) fn decide(&self, said: &Codec) -> Codec {
         let mut codec = said.clone();
         if let Codec::H264(config) = &mut codec

@@ -35,7 +35,7 @@ fn opus() -> Codec {
     Codec::Opus(OpusConfig { channels: 2, pre_skip: 312, input_sample_rate: 48_000 })
 }
 
-/// A stream and the hand that feeds it, in a world whose clock we turn.
+/// A stream and its publisher, with a simulated clock.
 struct Bed {
     core: StreamCore,
     epoch: Epoch,
@@ -75,7 +75,7 @@ impl Bed {
         self.audio = audio.then(|| add(MediaKind::Audio, opus()));
     }
 
-    /// A smaller encoding of the picture.
+    /// Adds a smaller simulcast layer.
     fn layer(&mut self) -> TrackId {
         let layer = Some((self.video.unwrap(), Resolution { width: 640, height: 360 }));
         let track = self.core.add_track(self.epoch, MediaKind::Video, layer).unwrap();
@@ -98,8 +98,8 @@ impl Bed {
         self.core.push(self.epoch, self.audio.unwrap(), frame, self.now)
     }
 
-    /// `count` frames of 30 fps video with a keyframe every `gop`, and the sound between them,
-    /// from `from` frames on, in real time.
+    /// Publishes `count` frames of 30 fps video from frame `from`, with a keyframe every `gop` and
+    /// the matching audio, in real time.
     fn run(&mut self, from: i64, count: i64, gop: i64) {
         let mut sound = from * 5 / 3;
         for n in from..from + count {
@@ -178,7 +178,7 @@ fn a_regular_rhythm_is_announced_and_the_target_duration_settles_with_the_first_
 #[test]
 fn a_cadence_mistaken_at_the_start_is_corrected_with_the_next_group() {
     let mut bed = Bed::new(true, false);
-    // The camera starts in a burst, as under load: 7 frames in 120 ms. Then 30 a second.
+    // The camera starts with a burst, as under load: 7 frames in 120 ms, then 30 fps.
     for n in 0..7 {
         bed.now = bed.now.plus_micros(17_000);
         bed.video(n * 1_530, n == 0).unwrap();
@@ -233,7 +233,7 @@ fn cuts_of_the_scene_at_the_start_do_not_make_later_groups_too_long() {
     let groups = bed.groups("video");
     assert!(groups.iter().all(|group| group.header().independent), "no group was cut");
     assert_eq!(groups.last().unwrap().header().target_duration_s, Some(2));
-    // Groups of a second each keep their own target duration.
+    // Regular one-second groups get a target duration of one second.
     let mut bed = Bed::new(true, false);
     bed.run(0, 120, 30);
     assert_eq!(bed.groups("video").last().unwrap().header().target_duration_s, Some(1));
@@ -272,7 +272,7 @@ fn audio_goes_on_alone_when_the_announced_video_never_brings_a_keyframe() {
     assert!(bed.groups("audio").len() >= 3, "{:?}", bed.groups("audio"));
     assert!(bed.groups("video").is_empty());
     assert!(bed.core.warnings()[0].contains("no keyframe"));
-    // It comes after all, and leads from there.
+    // The video starts after all, and becomes the leader.
     bed.run(300, 130, 60);
     let (video, audio) = (bed.groups("video"), bed.groups("audio"));
     assert!(video.len() >= 2);
@@ -281,7 +281,7 @@ fn audio_goes_on_alone_when_the_announced_video_never_brings_a_keyframe() {
 
 #[test]
 fn pictures_alone_that_never_bring_a_keyframe_are_warned_of() {
-    // By SRT the headers come with the keyframes, by RTMP before them.
+    // SRT sends the headers with keyframes, RTMP before them.
     for has_headers in [false, true] {
         let mut bed = Bed::new(has_headers, false);
         if !has_headers {
@@ -324,7 +324,7 @@ fn video_that_stalls_leaves_a_gap_in_its_own_numbers_alone() {
 fn a_pause_within_a_group_makes_no_segment_longer_than_the_target_duration() {
     let mut bed = Bed::new(true, true);
     bed.run(0, 150, 60);
-    // Five seconds are lost on the way, the keyframe among them.
+    // Five seconds are lost, including a keyframe.
     bed.now = bed.now.plus_micros(5_000_000);
     for n in 300..450 {
         bed.now = bed.now.plus_micros(33_333);
@@ -455,7 +455,7 @@ fn a_new_publisher_without_audio_ends_the_audio_track() {
     assert_eq!(bed.groups("video").last().unwrap().header().epoch, bed.epoch);
 }
 
-/// H.264 Main, 640x360, without `max_num_reorder_frames`: so NVENC and phones write it.
+/// H.264 Main, 640x360, without `max_num_reorder_frames`, as written by NVENC and phones.
 fn h264_without_vui() -> Codec {
     let sps = Bytes::from_static(&[0x67, 0x4d, 0, 0x1e, 0xf4, 5, 1, 0x7f, 0xca, 0x80]);
     let pps = Bytes::from_static(&[0x68, 0xce, 0x3c, 0x80]);
@@ -464,8 +464,7 @@ fn h264_without_vui() -> Codec {
     Codec::H264(config)
 }
 
-/// A group of `count` frames from `from` on, with two B-frames between the others (I, P, B, B, P …):
-/// when they are shown and decoded.
+/// PTS and DTS of `count` frames from `from`, in the pattern I, P, B, B, P …
 fn b_frames(from: i64, count: i64) -> impl Iterator<Item = (i64, i64)> {
     (0..count).map(move |n| {
         let shown = match n % 3 {
@@ -478,8 +477,7 @@ fn b_frames(from: i64, count: i64) -> impl Iterator<Item = (i64, i64)> {
 }
 
 impl Bed {
-    /// Publishes frames shown and decoded at these times, in frames of 30 fps; the first is a
-    /// keyframe.
+    /// Publishes frames with these PTS and DTS, in frames at 30 fps; the first is a keyframe.
     fn reordered(&mut self, frames: impl Iterator<Item = (i64, i64)>) {
         for (n, (pts, dts)) in frames.enumerate() {
             self.now = self.now.plus_micros(33_333);
@@ -507,7 +505,7 @@ fn headers_that_leave_b_frames_open_are_read_by_the_frames_times() {
     bed.reordered((0..30).map(|n| (n, n)));
     assert_eq!(bed.reorder_frames(), 0, "the times are in order: WebRTC can carry it");
     assert_eq!(bed.core.warnings(), [""; 0]);
-    // B-frames after all: seen at the next keyframe.
+    // B-frames appear after all, and take effect at the next keyframe.
     bed.reordered(b_frames(30, 30));
     bed.reordered(b_frames(60, 30));
     assert_eq!(bed.reorder_frames(), 8);
@@ -523,7 +521,7 @@ fn headers_that_leave_b_frames_open_are_read_by_the_frames_times() {
 #[test]
 fn a_group_cut_between_b_frames_does_not_change_the_cadence() {
     let mut bed = Bed::new(true, false);
-    // Groups of a second settle the target duration; then come groups of two, which are cut.
+    // One-second groups fix the target duration; the two-second GOPs that follow are split.
     bed.run(0, 120, 30);
     bed.core.halt(bed.epoch);
     bed.core.end_groups();
@@ -541,7 +539,7 @@ fn a_group_cut_between_b_frames_does_not_change_the_cadence() {
     }
 }
 
-/// How full the parts of these groups are, in per cent of their target, but for each group's last.
+/// Part durations in percent of their target, without each group's last part.
 fn parts_filled(groups: &[Arc<Group>]) -> Vec<i64> {
     let mut filled = Vec::new();
     for group in groups {
@@ -568,7 +566,7 @@ fn a_camera_that_leaves_out_frames_keeps_its_cadence_and_its_init_section() {
     for group in 0..20i64 {
         for n in 0..60i64 {
             bed.now = bed.now.plus_micros(33_333);
-            // Every other group in the dark, where a third of the frames is missing.
+            // Every other group is in low light, with a third of its frames missing.
             if n % 3 != 2 || group % 2 == 0 {
                 bed.video((group * 60 + n) * FRAME, n == 0).unwrap();
             }

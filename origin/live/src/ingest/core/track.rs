@@ -1,6 +1,4 @@
-//! A track's two halves: what lasts with the broadcast, and what lasts with a publisher.
-//!
-//! Not here: when groups begin (`group`).
+//! Per-track ingest state: [`Slot`] lasts for the broadcast, [`SessionTrack`] for one publisher.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,17 +19,17 @@ use super::{HELD_BYTES_MAX, HELD_FRAMES_MAX};
 use crate::ingest::cadence::Cadence;
 use crate::ingest::timeline::{Placed, Timeline};
 
-/// Intervals of a group that are kept: four seconds at 60 frames a second tell enough.
+/// Frame intervals kept per group: four seconds at 60 fps are enough.
 const INTERVALS_MAX: usize = 240;
-/// Slow groups in a row that it takes at most: two minutes of groups of two seconds.
+/// Most consecutive slow groups required to lower the cadence: two minutes of 2 s groups.
 const SLOW_GROUPS_MAX: u32 = 64;
-/// Headers that change sooner after the last change are not taken.
+/// Minimum interval between accepted changes of the codec headers.
 pub(super) const HEADERS_MIN_MICROS: i64 = 20_000;
 
-/// What a track's name begins with. A further encoding of a picture is named after that and its own size.
+/// A track's base name. A layer is named after its source track and its own resolution.
 pub(super) fn stem(kind: MediaKind, layer: Option<(&TrackName, Resolution)>) -> String {
     match (kind, layer) {
-        // People name upright pictures by their width.
+        // Portrait video is conventionally named by its width.
         (_, Some((picture, size))) => format!("{picture}-{}p", size.width.min(size.height)),
         (MediaKind::Video, None) => "video".to_owned(),
         (MediaKind::Audio, None) => "audio".to_owned(),
@@ -50,31 +48,31 @@ pub(super) struct Mapped {
 }
 
 impl Mapped {
-    /// The frame for the bus, at its final times.
+    /// The frame for the bus, with its final times.
     pub(super) fn placed(&self, Placed { pts, dts, duration }: Placed) -> Frame {
         let (keyframe, capture, payload) = (self.keyframe, self.capture, self.payload.clone());
         Frame { pts, dts, duration, keyframe, capture, payload }
     }
 }
 
-/// What of a track lasts with the broadcast.
+/// The state of a track that outlives publishers.
 pub(super) struct Slot {
     pub(super) name: TrackName,
     pub(super) writer: TrackWriter,
     /// Configuration of the newest group.
     pub(super) config: Option<Arc<TrackConfig>>,
-    /// `PART-TARGET`, once chosen: in ticks of a rate. It stays for the broadcast's life.
+    /// `PART-TARGET` in ticks, and their rate. Fixed for the life of the broadcast.
     part_target: Option<(u32, ClockRate)>,
 }
 
 impl Slot {
-    /// With the target of the owner before, where its playlists may still be listed elsewhere.
+    /// `parts` is the previous owner's target, which playlists on other nodes may still use.
     pub(super) fn new(name: TrackName, writer: TrackWriter, parts: Option<&PartTarget>) -> Self {
         let part_target = parts.map(|parts| (parts.ticks, parts.rate));
         Self { name, writer, config: None, part_target }
     }
 
-    /// Of a track that another node has published so far; `newest` is its newest group.
+    /// For a track that another node has published so far; `newest` is its newest group.
     pub(super) fn adopt(writer: TrackWriter, newest: Option<&Group>) -> Self {
         let name = writer.track().name().clone();
         let config = newest.map(|group| Arc::clone(&group.header().config));
@@ -82,17 +80,16 @@ impl Slot {
         Self { name, writer, config, part_target }
     }
 
-    /// How far the track has come, in microseconds.
+    /// The end of the track's media, in microseconds.
     pub(super) fn end_micros(&self) -> Option<i64> {
         self.writer.track().newest().map(|group| group.end().micros())
     }
 
-    /// The plan for frames of `cadence`: the first one sets the target for good, later ones keep
-    /// to it.
+    /// The part plan for `cadence`. The first call fixes the part target.
     fn plan(&mut self, cadence: Cadence, rate: ClockRate, configured: Duration) -> PartPlan {
         let fresh = PartPlan::for_cadence(cadence.num, cadence.den, rate, configured);
         let Some((ticks, of)) = self.part_target else {
-            // An odd cadence may be corrected later: then the configured target fits most others.
+            // A non-standard cadence may be corrected later; the configured target fits most rates.
             let whole = MediaDuration::from_std(configured, rate).ticks();
             let whole = u32::try_from(whole).unwrap_or(u32::MAX).max(fresh.frame_ticks);
             let target_ticks = if cadence.known { fresh.target_ticks } else { whole };
@@ -103,9 +100,8 @@ impl Slot {
         PartPlan { target_ticks: u32::try_from(kept).unwrap_or(u32::MAX).max(1), ..fresh }
     }
 
-    /// The configuration of group `seq`, of `codec` and cut by `parts`: the newest one if it is the
-    /// same. A new one's version is the number of the group that it begins with: no owner of the
-    /// stream's name, before or after, gives that number to another one.
+    /// The configuration for group `seq`, reused if unchanged. A new one's version is the number of
+    /// its first group, which is unique across all owners of the stream.
     pub(super) fn configured(
         &mut self,
         seq: GroupSeq,
@@ -127,47 +123,46 @@ impl Slot {
     }
 }
 
-/// What of a track lasts with a publisher's session.
+/// The state of a track within one publisher's session.
 pub(super) struct SessionTrack {
     pub(super) slot: usize,
     pub(super) kind: MediaKind,
-    /// The headers as the publisher gave them.
+    /// The codec as declared by the publisher.
     said: Option<Codec>,
     reorder: Reorder,
-    /// The headers as they are taken.
+    /// The effective codec, after B-frame detection.
     pub(super) codec: Option<Codec>,
     /// The headers changed since the open group began.
     pub(super) codec_changed: bool,
-    /// The codec or the size is another one than that of the newest group.
+    /// The codec or resolution differs from the newest group's.
     pub(super) breaks: bool,
-    /// Where a group last began with other headers, in the publisher's decoding time.
+    /// The publisher's DTS of the last accepted change of headers.
     headers_dts: Option<i64>,
     pub(super) timeline: Option<Timeline>,
     pub(super) plan: Option<PartPlan>,
     cadence: Option<Cadence>,
-    /// When the last frame was decoded by its own time, and how long each of the group's frames
-    /// lasted until the next, in ticks.
+    /// The publisher's DTS of the last frame, and the open group's frame intervals, in ticks.
     last_dts: Option<i64>,
     intervals: Vec<i64>,
-    /// Groups in a row that were slower than the cadence, and how many it takes to believe them:
-    /// a source that leaves out frames now and then keeps its cadence, and its init section.
+    /// Consecutive groups slower than the cadence, and the number required to lower it. A source
+    /// that occasionally skips frames thus keeps its cadence and its init section.
     slow_groups: (u32, u32),
     /// The shortest and the longest Opus packet since the open group began, in ticks.
     packets: Option<(u32, u32)>,
     /// Frames that wait for the cadence or for the leader.
     pub(super) held: VecDeque<Mapped>,
-    /// Where this track's next groups begin, as its leader has cut.
+    /// Boundaries that the leader has set and this track has yet to reach.
     pub(super) cuts: Cuts,
     /// Whether this session has begun a group.
     pub(super) begun: bool,
-    /// Where the publisher had the newest group's first frame, in decoding time.
+    /// The publisher's DTS of the newest group's first frame.
     pub(super) group_dts: i64,
     /// Frames in the last two groups.
     pub(super) lengths: [Option<u32>; 2],
     pub(super) last_keyframe: Option<WallTime>,
-    /// When its last frame came.
+    /// Arrival of the last frame.
     pub(super) heard: Option<WallTime>,
-    /// Its last frame as it came.
+    /// For detecting duplicates.
     last_payload: Bytes,
 }
 
@@ -200,7 +195,7 @@ impl SessionTrack {
         }
     }
 
-    /// Whether a frame is the last one again.
+    /// Records a payload; returns whether it equals the previous one.
     pub(super) fn repeats(&mut self, payload: &Bytes) -> bool {
         std::mem::replace(&mut self.last_payload, payload.clone()) == *payload
     }
@@ -209,7 +204,7 @@ impl SessionTrack {
         if self.said.as_ref() == Some(&codec) {
             return;
         }
-        // A changed rate needs a timeline in its ticks: as at the session's start.
+        // A new clock rate needs a new timeline.
         let rate = rate_of(&codec);
         if self.rate() != Some(rate) {
             self.timeline = None;
@@ -217,13 +212,13 @@ impl SessionTrack {
             self.held.clear();
         }
         self.codec_changed = true;
-        // Before any frame nothing is known: what the headers say holds.
+        // Before the first frames, only the headers are known.
         let decided = self.timeline.is_some().then(|| self.reorder.decide(&codec));
         self.codec = Some(decided.unwrap_or_else(|| codec.clone()));
         self.said = Some(codec);
     }
 
-    /// Takes note of a frame's order, and that one has come.
+    /// Records a frame's arrival and order.
     pub(super) fn observe(&mut self, frame: &Mapped) {
         self.heard = Some(frame.now);
         if self.kind == MediaKind::Video {
@@ -231,8 +226,8 @@ impl SessionTrack {
         }
     }
 
-    /// Whether changed headers are taken with a keyframe decoded at `dts`: not where they have changed less
-    /// than `apart` microseconds before, as a group for each would be many thousands in a window.
+    /// Whether to accept changed headers at a keyframe with this DTS. Changes less than `apart`
+    /// microseconds apart are refused: each starts a group, and a window could hold thousands.
     pub(super) fn takes_headers(&mut self, dts: i64, apart: i64) -> bool {
         let since = self.headers_dts.map(|last| dts.saturating_sub(last));
         let since = since.zip(self.rate()).map(|(since, rate)| MediaTime::new(since, rate));
@@ -243,13 +238,13 @@ impl SessionTrack {
         true
     }
 
-    /// Takes note of a group that begins with a frame decoded at `dts`.
+    /// Records the start of a group at `dts`.
     pub(super) fn begins(&mut self, dts: i64) {
         self.group_dts = dts;
         self.intervals.clear();
     }
 
-    /// Gives up what waited for the leader, and where that has cut: the track leads itself.
+    /// Drops the queued frames and boundaries, because this track becomes the leader.
     pub(super) fn forget_leader(&mut self) {
         self.cuts.clear();
         for _ in self.held.drain(..) {
@@ -257,7 +252,7 @@ impl SessionTrack {
         }
     }
 
-    /// Takes note of how far a frame that goes on the bus is from the one before.
+    /// Records the interval between a frame written to the bus and the previous one.
     pub(super) fn pace(&mut self, dts: i64) {
         if let Some(last) = self.last_dts.replace(dts)
             && self.intervals.len() < INTERVALS_MAX
@@ -266,14 +261,13 @@ impl SessionTrack {
         }
     }
 
-    /// How much of the track is missing on the bus before a frame, by the publisher's times, in
-    /// microseconds.
+    /// The publisher's DTS step from the last frame on the bus, in microseconds.
     pub(super) fn missing_before(&self, dts: i64) -> i64 {
         let last = self.last_dts.unwrap_or(dts);
         self.rate().map_or(0, |rate| MediaDuration::new(dts.saturating_sub(last), rate).micros())
     }
 
-    /// Takes the headers for what the frames have shown them to be; true when that is news.
+    /// Applies B-frame detection to the declared codec; returns whether the result changed.
     pub(super) fn decide_codec(&mut self) -> bool {
         let Some(said) = &self.said else { return false };
         let decided = self.reorder.decide(said);
@@ -285,7 +279,7 @@ impl SessionTrack {
         news
     }
 
-    /// Ticks a second, once the codec is known.
+    /// The clock rate, once the codec is known.
     pub(super) fn rate(&self) -> Option<ClockRate> {
         self.codec.as_ref().map(rate_of)
     }
@@ -298,25 +292,24 @@ impl SessionTrack {
         self.held.push_back(frame);
     }
 
-    /// Whether there is no room for one more held frame.
+    /// Whether the queue is full.
     fn is_full(&self) -> bool {
         let bytes: usize = self.held.iter().map(|frame| frame.payload.len()).sum();
         self.held.len() >= HELD_FRAMES_MAX || bytes >= HELD_BYTES_MAX
     }
 
-    /// Whether its pictures wait for a leader.
+    /// Whether this is a video track with frames waiting for a leader.
     pub(super) fn is_waiting_video(&self) -> bool {
         self.kind == MediaKind::Video && self.timeline.is_some() && !self.held.is_empty()
     }
 
-    /// Whether frames have been held for longer than this, by their own times or by the clock, or
-    /// there is no room for more.
+    /// Whether the queue spans more than `micros` of media or wall-clock time, or is full.
     pub(super) fn has_held_for(&self, micros: i64, now: WallTime) -> bool {
         let waited = self.held.front().map_or(0, |first| now.micros_since(first.now));
         self.held_micros().max(waited) > micros || self.is_full()
     }
 
-    /// Media time from the first held frame to the last.
+    /// Media time from the first queued frame to the last.
     pub(super) fn held_micros(&self) -> i64 {
         let (Some(first), Some(last), Some(rate)) =
             (self.held.front(), self.held.back(), self.rate())
@@ -327,8 +320,8 @@ impl SessionTrack {
         MediaDuration::new(ticks, rate).micros()
     }
 
-    /// Looks for the cadence in the held frames; true once it is known. `is_browser`: its screen may be
-    /// still.
+    /// Measures the cadence from the queued frames; true once it is known. `is_browser`: the source
+    /// may be a static screen share.
     pub(super) fn find_cadence(
         &mut self,
         now: WallTime,
@@ -354,7 +347,7 @@ impl SessionTrack {
         cadence.is_some()
     }
 
-    /// Corrects the cadence by what a whole group was: `frames` frames over `ticks`.
+    /// Corrects the cadence from a whole group of `frames` frames over `ticks`.
     pub(super) fn correct_cadence(
         &mut self,
         slot: &mut Slot,
@@ -382,7 +375,7 @@ impl SessionTrack {
         self.change_cadence(slot, corrected, part_target);
     }
 
-    /// Places the frames of the next group, and plans its parts, by another cadence.
+    /// Changes the cadence and the part plan, from the next group on.
     fn change_cadence(&mut self, slot: &mut Slot, cadence: Cadence, part_target: Duration) {
         let Some(rate) = self.rate() else { return };
         self.cadence = Some(cadence);
@@ -393,8 +386,7 @@ impl SessionTrack {
         }
     }
 
-    /// Takes note of how long the next frame lasts, where it says so itself: Opus packets may
-    /// change their length at any time.
+    /// Reads the duration of an Opus packet, which may change at any time.
     pub(super) fn read_length(&mut self, frame: &Mapped) {
         if let (Some(Codec::Opus(_)), Some(timeline)) = (&self.codec, &mut self.timeline)
             && let Ok(samples) = opus::packet_duration_samples(&frame.payload)
@@ -405,7 +397,7 @@ impl SessionTrack {
         }
     }
 
-    /// Plans the next group's parts for packets of another length, once a whole group had it.
+    /// Replans parts once a whole group has had a different packet duration.
     pub(super) fn plan_packets(&mut self, slot: &mut Slot, part_target: Duration) {
         let (Some((shortest, longest)), Some(plan)) = (self.packets.take(), self.plan) else {
             return;
@@ -424,8 +416,8 @@ impl SessionTrack {
     }
 }
 
-/// The cadence at which a track's frames are placed, and the plan of its parts. Sound keeps its own
-/// cadence, which its samples count out.
+/// The cadence at which frames are placed, and the part plan. Audio keeps its own cadence, which
+/// its sample count dictates.
 fn placing(
     kind: MediaKind,
     slot: &mut Slot,

@@ -1,4 +1,4 @@
-//! What becomes of streams that go from node to node. Not here: hops, whole clusters.
+//! Pulled streams and changes of owner, on one node with a fake directory.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,7 +20,7 @@ use crate::ownership::{Ask, ClaimError, Granted, Ownership, Standalone};
 use crate::sessions::{Role, SessionHandle, SessionInfo, Sessions};
 use crate::streams::{Policy, PublishError, Standing, StreamsOptions};
 
-/// A directory that says of every stream what the test wants.
+/// A directory whose replies the test controls.
 struct Said {
     grants: Arc<Standalone>,
     elsewhere: AtomicBool,
@@ -111,7 +111,7 @@ impl Bed {
         self.sessions.open(SessionInfo { role, protocol: "srt", stream, peer }).unwrap()
     }
 
-    /// Lets so much time go by without a look at the streams that are taken.
+    /// Simulates `micros` without a viewer of any pulled stream.
     fn unwatched(&self, micros: i64) {
         for taken in self.streams.shared.table.lock().taken.values_mut() {
             taken.watched = taken.watched.plus_micros(-micros);
@@ -132,7 +132,7 @@ async fn a_viewer_who_comes_while_a_stream_lingers_keeps_it() {
     assert_eq!(bed.viewers(), Some(1));
     bed.unwatched(UNWATCHED_MICROS);
     assert_eq!(bed.viewers(), Some(0), "it lingers");
-    // Playlists are served of what is packaged already: nobody asks for the stream again.
+    // Playlists are served from packaged data, without a call to `find`.
     bed.streams.sweep_taken(|_| true);
     assert_eq!(bed.viewers(), Some(1), "it is held for its viewer");
     assert!(bed.streams.get(&bed.name).unwrap().is(&broadcast));
@@ -255,7 +255,7 @@ async fn sound_that_is_made_here_ends_with_what_was_published_and_goes_on_elsewh
     let stopped = bed.streams.fence(&bed.name, Epoch(1)).unwrap();
     let told: Vec<_> = stopped.tracks.iter().map(|one| (one.track.clone(), one.frames)).collect();
     assert_eq!((stopped.fenced, told), (true, vec![(name.clone(), 1)]));
-    // What is made of the rest comes too late.
+    // Frames transcoded after the fence are ignored.
     writer.append(frame()).unwrap();
     let group = track.newest().unwrap();
     assert_eq!((group.len(), group.final_len()), (1, None), "the claim says where it ends");

@@ -6,39 +6,38 @@ use headwater_media::{MediaKind, MediaTime};
 
 use super::{EARLY_MICROS, GROUP_MIN_MICROS, Mapped, ONE_CUT_MICROS, StreamCore, cut_near, micros};
 
-/// Keyframes farther apart than this make players start late and segments long.
+/// Keyframes farther apart than this cause slow starts and long segments.
 const KEYFRAMES_FAR_MICROS: i64 = 4_000_000;
 
-/// What becomes of the leader's open group where a frame comes.
+/// What a frame does to the leader's open group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Ending {
-    /// It goes on with the frame.
+    /// The group continues.
     No,
-    /// It ends as it should, and the next one begins with the frame.
+    /// The group ends regularly, and the frame starts the next.
     Regular,
-    /// The same, but it has become long.
+    /// As `Regular`, but the group has become long.
     Late {
-        /// How long.
+        /// The group's duration.
         micros: i64,
-        /// Keyframes are rare: it is not long for what was lost.
+        /// The cause is a long keyframe interval, not lost frames.
         rare: bool,
     },
-    /// It must not become any longer.
+    /// The group has reached its maximum size.
     Full {
-        /// How long it is.
+        /// The group's duration.
         micros: i64,
         /// As above.
         rare: bool,
     },
-    /// It cannot go on for another reason.
+    /// The group must end for another reason.
     Forced,
-    /// It goes on without the frame, which is dropped for this reason.
+    /// The group continues, and the frame is dropped for this reason.
     Drop(&'static str),
 }
 
 impl StreamCore {
-    /// What becomes of the open group of the track `n`, which leads, where a frame comes. None without
-    /// such a group.
+    /// Decides whether a frame of leader `n` ends its open group; `None` without one.
     pub(super) fn ending(&self, n: usize, frame: &Mapped) -> Option<Ending> {
         let session = self.session.as_ref()?;
         let track = session.tracks.get(n)?;
@@ -46,16 +45,16 @@ impl StreamCore {
         let group = self.slots.get(track.slot)?.writer.current()?;
         let is_video = track.kind == MediaKind::Video;
         if is_video && track.codec_changed && !frame.keyframe {
-            // Its headers are not the open group's: it cannot be decoded where it stands.
+            // The frame cannot be decoded with the open group's headers.
             return Some(Ending::Drop("before_keyframe"));
         }
         let start = group.header().start;
         let end = timeline.next_dts().unwrap_or(start).since(start).micros();
-        // By the publisher's own times a pause counts, too, unless it was before the group.
+        // The publisher's DTS also include pauses within the group.
         let passed = MediaTime::new(frame.dts.saturating_sub(track.group_dts), rate).micros();
-        // One that began well before its keyframe is long for what was lost there.
+        // A group that started well before its keyframe is long because frames were lost.
         let rare = || is_video && passed + EARLY_MICROS > end;
-        // Keyframes close to each other stay in one group, unless nobody can begin at its start.
+        // Close keyframes share a group, unless that group does not start with one.
         let old = passed >= GROUP_MIN_MICROS || !group.header().independent;
         let interval = micros(self.options.keyframe_interval);
         let regular = match track.kind {
@@ -70,20 +69,20 @@ impl StreamCore {
         }
         let longest = self.target.longest_allowed(micros(self.options.max_group));
         let frames_max = self.broadcast.limits().group_frames;
-        // A late frame lasts longer than others, and after a pause it is not put where the last one
-        // ended.
+        // A late frame lasts longer than others, and after a pause it does not start where the last
+        // one ended.
         let placed = timeline.try_place(frame.pts, frame.dts);
         if end + placed.duration.micros() > longest || group.len() >= frames_max {
             return Some(Ending::Full { micros: end, rare: rare() });
         }
-        // A track that could go on no longer has cut just here. This one would soon have to: it
-        // goes along, or the two would drift apart.
+        // A follower that reached its limit has split here. The leader soon would too, so it splits
+        // now to keep the tracks aligned.
         let at = MediaTime::new(frame.pts, rate).micros();
         let called = end + ONE_CUT_MICROS > longest
             && cut_near(session.newest, Some(group.seq()), at).is_some_and(|cut| cut.micros <= at);
-        // Sound cannot follow over a hole within a group, and no timeline over a long one: it begins
-        // anew after it, and so does the picture, though players may have to wait for its next
-        // keyframe. Sound that came back alone has done so already.
+        // An audio group cannot span an outage, and no timeline can span a long one. Video restarts
+        // too, although players may have to wait for its next keyframe. Audio that resumed alone
+        // has already started the discontinuity.
         let torn = (session.after_hole && (session.has_sound() || timeline.jumps_to(frame.dts)))
             || group.header().discontinuity != self.numbers.discontinuity;
         let forced = called || torn || placed.end().since(start).micros() > longest;

@@ -1,31 +1,29 @@
-//! `EXT-X-TARGETDURATION`: how long groups are, and may be.
-//!
-//! Pure. Not here: cutting them (`group`).
+//! Chooses `EXT-X-TARGETDURATION` from the first groups, and limits later groups to it.
 
 /// `EXTINF` is rounded to whole seconds against `EXT-X-TARGETDURATION`.
 const ROUNDING_MICROS: i64 = 490_000;
-/// Other tracks end where the leader does, but for a frame: they have what room there is.
+/// Followers may end a frame after the leader, so they get all the remaining margin.
 const FOLLOWER_ROUNDING_MICROS: i64 = 499_000;
-/// Groups of this length together show how long groups are.
+/// Total group duration to observe before choosing.
 const SETTLE_MICROS: i64 = 1_900_000;
-/// Groups that differ by this much at most are of one length: two frames at 20 a second.
+/// Groups that differ by at most this count as equal: two frames at 20 fps.
 const EVEN_MICROS: i64 = 100_000;
 
-/// Settles `EXT-X-TARGETDURATION`, which never changes afterwards.
+/// `EXT-X-TARGETDURATION`, which never changes once it is fixed.
 #[derive(Default)]
 pub(in crate::ingest::core) struct TargetDuration {
     settled_s: Option<u32>,
     shortest_micros: Option<i64>,
     longest_micros: i64,
     seen_micros: i64,
-    /// The longest group of any picture.
+    /// The longest group of any video track.
     any_micros: i64,
 }
 
 impl TargetDuration {
-    /// Counts a group in. Where those seen differ in length, an encoder sets keyframes at cuts of
-    /// the scene: its longest groups are still to come, and are taken to last `interval`. `others`:
-    /// how long a group of another track has become, whose frames may come before the leader's.
+    /// Records a group of the leader. Unequal durations suggest scene-cut keyframes, so later
+    /// groups are assumed to last up to `interval_micros`. `others_micros` is the longest open
+    /// group of any track, since followers may run ahead of the leader.
     pub(super) fn observe(&mut self, group_micros: i64, others_micros: i64, interval_micros: i64) {
         self.longest_micros = self.longest_micros.max(group_micros);
         self.seen_micros = self.seen_micros.saturating_add(group_micros);
@@ -39,12 +37,12 @@ impl TargetDuration {
         }
     }
 
-    /// Notes how long a picture's group has become.
+    /// Records the duration of any video track's group.
     pub(super) fn see(&mut self, group_micros: i64) {
         self.any_micros = self.any_micros.max(group_micros);
     }
 
-    /// Takes over what another node has settled for the broadcast.
+    /// Adopts the value that another node has fixed.
     pub(in crate::ingest::core) fn keep(&mut self, settled_s: Option<u32>) {
         self.settled_s = self.settled_s.or(settled_s);
     }
@@ -56,17 +54,17 @@ impl TargetDuration {
         }
     }
 
-    /// `EXT-X-TARGETDURATION`, once it is settled.
+    /// `EXT-X-TARGETDURATION`, once it is fixed.
     pub(in crate::ingest::core) fn settled_s(&self) -> Option<u32> {
         self.settled_s
     }
 
-    /// A group of the leader may become this long. 300 frames at 29.97 a second are ten seconds and a hundredth.
+    /// Maximum duration of the leader's groups, with a margin: 300 frames at 29.97 fps are 10.01 s.
     pub(super) fn longest_allowed(&self, max_group_micros: i64) -> i64 {
         self.within(max_group_micros.saturating_add(ROUNDING_MICROS), ROUNDING_MICROS)
     }
 
-    /// A group of another track may become this long.
+    /// Maximum duration of a follower's groups.
     pub(super) fn longest_following(&self, max_group_micros: i64) -> i64 {
         let longest = max_group_micros.saturating_add(FOLLOWER_ROUNDING_MICROS);
         self.within(longest, FOLLOWER_ROUNDING_MICROS)

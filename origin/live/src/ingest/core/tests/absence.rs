@@ -1,9 +1,9 @@
-//! Publishers that leave and come back.
+//! Publishers that disconnect and reconnect.
 
 use super::*;
 
 impl Bed {
-    /// The publisher leaves, and so many milliseconds go by; the node looks every 250 ms.
+    /// Disconnects the publisher and advances `ms` milliseconds, with a sweep every 250 ms.
     fn leave(&mut self, ms: i64) {
         assert!(self.core.halt(self.epoch));
         self.core.end_groups();
@@ -15,7 +15,7 @@ impl Bed {
         }
     }
 
-    /// Where the groups of a track begin, in milliseconds after the first, with their numbers and frames.
+    /// Each group's start (ms after the first), number and frame count.
     fn starts(&self, name: &str) -> Vec<(i64, u64, u32)> {
         let groups = self.groups(name);
         let zero = groups[0].header().start;
@@ -74,7 +74,7 @@ fn another_size_or_codec_is_a_discontinuity_from_the_next_group_on() {
         let of = groups.iter().map(|group| group.header().discontinuity.0).collect::<Vec<_>>();
         assert_eq!(of, [0, 0, 1, 1], "{name}");
     }
-    // And so when a publisher comes back with another size.
+    // Likewise when a publisher reconnects with another resolution.
     bed.leave(1_000);
     bed.begin(true, true);
     bed.run(0, 30, 60);

@@ -1,9 +1,8 @@
-//! Where tracks are cut, and under which numbers, when the publisher's rhythm is not the usual one.
-//! Not here: sources that pause or change their pace (`uneven`).
+//! Group boundaries and numbers with unusual keyframe intervals, layers and cameras.
 
 use super::*;
 
-/// A 60 ms Opus packet: whole seconds are no multiple of it.
+/// A 60 ms Opus packet, which does not divide a second evenly.
 const LONG_PACKET: &[u8] = &[0x18, 0, 0];
 
 impl Bed {
@@ -24,8 +23,8 @@ fn seqs(groups: &[Arc<Group>]) -> Vec<u64> {
 
 #[test]
 fn groups_cut_without_a_keyframe_have_the_same_numbers_in_sound_and_picture() {
-    // Ten seconds are the limit; or two and a half, where groups of two came first. Sound comes
-    // with the picture, or so many frames ahead of it or after it.
+    // The limit is 10 s, or 2.5 s after initial 2 s groups. Audio runs `ahead` of video by this
+    // many frames.
     for (regular, ahead) in [(1, 0), (1, -6), (1, 6), (121, 0), (121, -6), (121, 6)] {
         let mut bed = Bed::new(true, true);
         let (mut sound, mut before) = (0, (0, 0));
@@ -54,7 +53,7 @@ fn groups_cut_without_a_keyframe_have_the_same_numbers_in_sound_and_picture() {
 
 #[test]
 fn a_keyframe_just_after_a_cut_without_one_begins_a_group() {
-    // 29.97 frames a second with a keyframe every 300: 10.01 s.
+    // 29.97 fps with a keyframe every 300 frames: 10.01 s.
     let mut bed = Bed::new(true, false);
     let mut keyframes = 0;
     for n in 0..300 * 6 + 10 {
@@ -85,11 +84,11 @@ fn a_keyframe_after_a_pause_begins_a_group_however_short_the_last_one_was() {
 fn no_segment_is_longer_than_the_target_duration_when_the_camera_slows_down() {
     let mut bed = Bed::new(true, true);
     bed.run(0, 120, 60);
-    // Five frames a second in the dark, and a keyframe every 60 all the same.
+    // 5 fps in low light, still with a keyframe every 60 frames.
     for n in 0..60 {
         bed.now = bed.now.plus_micros(200_000);
         bed.video((120 + n * 6) * FRAME, n % 60 == 0).unwrap();
-        // One packet in four of the sound is lost.
+        // One audio packet in four is lost.
         for sound in (200 + n * 10..210 + n * 10).filter(|sound| sound % 4 != 0) {
             bed.audio(sound * 960).unwrap();
         }
@@ -194,7 +193,7 @@ fn no_sound_is_lost_where_its_stamps_are_a_little_early() {
     for n in 0..150 {
         bed.now = bed.now.plus_micros(33_333);
         bed.video(n * FRAME, n % 60 == 0).unwrap();
-        // Each packet but the first is stamped 8 ms before its time.
+        // Every packet but the first is timestamped 8 ms early.
         while (sound * 960 + 600) * 60 < (2 * n + 1) * 48_000 {
             bed.audio(sound * 960 + if sound == 0 { 600 } else { 216 }).unwrap();
             sound += 1;
@@ -205,8 +204,8 @@ fn no_sound_is_lost_where_its_stamps_are_a_little_early() {
     assert_eq!(groups.iter().map(|group| i64::from(group.len())).sum::<i64>(), sound);
 }
 
-/// Publishes two simulcast layers with a keyframe every 60 frames. The lower one's frames come
-/// first, and its keyframes are `late` frames after the other's.
+/// Publishes two simulcast layers with a keyframe every 60 frames. The lower layer's frames arrive
+/// first, and its keyframes are `late` frames after the upper layer's.
 fn simulcast(late: i64) -> Bed {
     let mut bed = Bed::new(true, false);
     let lower = bed.layer();
@@ -307,7 +306,7 @@ fn a_layer_leads_where_the_first_one_never_comes() {
     let mut sound = 0;
     for n in 0..165 {
         let on_time = bed.now.plus_micros(33_333);
-        // One was lost, and came again with those that waited for it.
+        // One frame is lost and retransmitted.
         bed.now = on_time.plus_micros(if n == 70 { 100_000 } else { 0 });
         bed.push(lower, MediaTime::new(n * FRAME, ClockRate::VIDEO), n % 60 == 0, &n.to_be_bytes());
         bed.now = on_time;
@@ -339,8 +338,8 @@ fn two_cameras() -> (Bed, TrackId) {
 
 #[test]
 fn a_second_cameras_groups_begin_with_its_own_keyframes() {
-    // They come so many frames after the first one's. Where that is too long for a segment it is
-    // cut until both are in step.
+    // Its keyframes are `late` frames after the first camera's. If that makes a segment too long,
+    // it is split until both are in step.
     for (late, cut) in [(0, 0), (12, 0), (30, 2)] {
         let (mut bed, second) = two_cameras();
         for n in 0..900 {
@@ -384,7 +383,7 @@ fn a_second_cameras_keyframes_may_come_just_before_the_firsts() {
     for n in 0..900 {
         let time = MediaTime::new(n * FRAME, ClockRate::VIDEO);
         bed.now = bed.now.plus_micros(33_333);
-        // In another order now and then.
+        // The arrival order varies.
         let comes_first = n > 0 && n / 60 % 3 != 1;
         if comes_first {
             bed.push(second, time, n % 60 == 0, &[0; 10]);

@@ -1,9 +1,8 @@
-//! Publishers that are away for a while and come back in the same session.
-//! Not here: sources that only pause or change their pace (`uneven`).
+//! Outages within one publisher session.
 
 use super::*;
 
-/// What groups of both tracks are called and of which discontinuity they are.
+/// The group and discontinuity numbers of a track's groups.
 fn numbered(bed: &Bed, name: &str) -> Vec<(u64, u64)> {
     let groups = bed.groups(name);
     groups.iter().map(|group| (group.seq().0, group.header().discontinuity.0)).collect()
@@ -14,7 +13,8 @@ fn a_hole_in_all_tracks_is_a_discontinuity_which_sound_and_picture_share() {
     let mut bed = Bed::new(true, true);
     bed.run(0, 130, 60);
     bed.now = bed.now.plus_micros(3_000_000);
-    // The line is back after three seconds, and the keyframe has to be asked for: sound comes first.
+    // The link recovers after three seconds. The keyframe must be requested, so audio arrives
+    // first.
     for sound in 366..376 {
         bed.now = bed.now.plus_micros(20_000);
         bed.audio(sound * 960).unwrap();
@@ -35,7 +35,7 @@ fn a_hole_in_all_tracks_is_a_discontinuity_which_sound_and_picture_share() {
 
 #[test]
 fn a_picture_of_which_nothing_is_missing_goes_on_in_its_group() {
-    // A dead line for 700 ms: what it lost of the picture is sent again, the sound is not.
+    // The link is down for 700 ms; video is retransmitted, audio is not.
     let mut bed = Bed::new(true, true);
     bed.run(0, 90, 60);
     bed.now = bed.now.plus_micros(700_000);
@@ -94,7 +94,7 @@ fn a_picture_that_stands_still_and_goes_on_without_a_keyframe_stays_in_its_group
 
 #[test]
 fn a_hole_after_which_no_keyframe_comes_is_a_discontinuity_all_the_same() {
-    // SRT goes on with what it gets. The line may have been dead for less than a group or for more.
+    // SRT continues without a keyframe. The outage may be shorter or longer than a group.
     for dead in [21, 66, 105] {
         let mut bed = Bed::new(true, true);
         bed.run(0, 95, 60);
@@ -142,7 +142,7 @@ fn slow_pictures_and_silent_microphones_make_no_discontinuity() {
 fn sound_that_was_behind_its_picture_before_a_hole_goes_on_in_the_new_discontinuity() {
     let mut bed = Bed::new(true, true);
     bed.run(0, 60, 60);
-    // The next keyframe has come, the sound of its time has not.
+    // The next keyframe has arrived, but the matching audio has not.
     bed.now = bed.now.plus_micros(33_333);
     bed.video(60 * FRAME, true).unwrap();
     bed.now = bed.now.plus_micros(2_000_000);
@@ -155,7 +155,7 @@ fn sound_that_was_behind_its_picture_before_a_hole_goes_on_in_the_new_discontinu
     assert_eq!(numbered(&bed, "video"), [(0, 0), (1, 0), (3, 1)]);
 }
 
-/// Sound of 20 ms packets up to the end of picture `n`.
+/// Publishes 20 ms audio packets up to the end of video frame `n`.
 fn sound_up_to(bed: &mut Bed, sound: &mut i64, n: i64) {
     while *sound * 960 * 30 < (n + 1) * 48_000 {
         bed.audio(*sound * 960).unwrap();
@@ -163,7 +163,7 @@ fn sound_up_to(bed: &mut Bed, sound: &mut i64, n: i64) {
     }
 }
 
-/// How far frames are shown after they are decoded, at most.
+/// The largest PTS-DTS offset, in microseconds.
 fn ahead(bed: &Bed, name: &str) -> i64 {
     let groups = bed.groups(name);
     let frames = groups.iter().flat_map(|group| (0..group.len()).filter_map(|n| group.frame(n)));
@@ -194,7 +194,7 @@ fn a_picture_that_comes_back_long_after_its_sound_joins_it_in_the_new_discontinu
     for n in 216..400 {
         bed.now = bed.now.plus_micros(33_333);
         sound_up_to(&mut bed, &mut sound, n);
-        // More than a second later, and in the middle of a group.
+        // Video resumes more than a second later, in mid-GOP.
         if n >= 249 {
             bed.video(n * FRAME, n % 60 == 0).unwrap();
         }

@@ -1,9 +1,8 @@
-//! A stream that changes its owner, from either node's end.
-//! Not here: publishers that come and go on one node (`super`).
+//! A change of owner, as seen by the old node and the new one.
 
 use super::*;
 
-/// What another node has of the bed's stream: its groups, written into a broadcast there.
+/// A copy of the stream, as another node would have it.
 fn copied(bed: &Bed) -> (Broadcast, Vec<TrackWriter>) {
     let source = bed.core.broadcast();
     let copy = Broadcast::new(source.name().clone(), BusLimits::default());
@@ -79,7 +78,7 @@ fn a_node_that_had_nothing_of_a_stream_keeps_its_part_targets() {
     here.core.inherit(known.into_iter().reduce(Heritage::and));
     here.now = there.now.plus_micros(500_000);
     here.begin(true, true);
-    // Another encoder, of 24 frames a second: its parts would last 167 ms by themselves.
+    // A different encoder at 24 fps, whose parts would otherwise last 167 ms.
     let mut sound = 0;
     for n in 0..100 {
         here.now = here.now.plus_micros(41_667);

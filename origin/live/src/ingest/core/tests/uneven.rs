@@ -1,12 +1,10 @@
-//! Sources that pause, change their pace, or send what cannot go on the bus yet.
-//! Not here: where groups are cut and how they are numbered (`boundaries`), publishers that are away
-//! for a while (`holes`).
+//! Sources that pause, change their frame rate, or send frames that must be queued.
 
 use super::*;
 
-/// Checks that a browser decodes every frame: it takes a step of more than twice the last frame's
-/// duration for a discontinuity, and drops what follows up to the next keyframe (Media Source
-/// Extensions, coded frame processing).
+/// Checks that a browser decodes every frame. It treats a step of more than twice the last frame's
+/// duration as a discontinuity, and drops frames up to the next keyframe (Media Source Extensions,
+/// coded frame processing).
 fn assert_decoded(groups: &[Arc<Group>]) {
     let frames = groups.iter().flat_map(|group| (0..group.len()).filter_map(|n| group.frame(n)));
     let frames: Vec<_> = frames.collect();
@@ -40,7 +38,8 @@ fn browsers_decode_on_after_a_pause_within_a_group() {
     }
 }
 
-/// Checks that players of segments find a picture at every moment, but for `allowed` microseconds.
+/// Checks that HLS players always have a frame to show, with gaps of at most `allowed`
+/// microseconds.
 fn assert_shown_on(groups: &[Arc<Group>], allowed: i64) {
     let shown = groups.iter().flat_map(|group| {
         let config = &group.header().config;
@@ -76,7 +75,7 @@ fn a_still_screen_of_few_frames_a_second_keeps_up_with_the_time() {
 }
 
 impl Bed {
-    /// A frame that is shown so many ticks after it is decoded.
+    /// Publishes a frame whose PTS is `by` ticks after its DTS.
     fn video_shown_later(&mut self, dts: i64, by: i64, keyframe: bool) -> Result<(), PushError> {
         let [pts, dts] = [dts + by, dts].map(|ticks| MediaTime::new(ticks, ClockRate::VIDEO));
         let payload = Bytes::from_static(&[0; 100]);
@@ -87,7 +86,7 @@ impl Bed {
 
 #[test]
 fn an_encoder_that_leaves_pictures_out_before_each_keyframe_leaves_no_hole() {
-    // Decoded before they are shown by so many frames, as with B-frames; and what is left out of 60.
+    // `reordered`: the PTS-DTS offset in frames, as with B-frames. `missing`: frames skipped of 60.
     for (reordered, missing) in [0, 2].iter().flat_map(|n| [21, 30, 41, 59].map(|it| (*n, it))) {
         let mut bed = Bed::new(true, true);
         let mut sound = 0;
@@ -118,7 +117,7 @@ fn an_encoder_that_leaves_pictures_out_before_each_keyframe_leaves_no_hole() {
 
 #[test]
 fn a_screen_that_is_still_at_first_is_not_taken_for_slow() {
-    // What the headers say of the rate, if anything.
+    // The frame rate declared in the headers, if any.
     for declared in [None, Some(FrameRate { num: 1, den: 1 })] {
         let mut bed = Bed::new(true, false);
         let Codec::H264(config) = h264(31) else { unreachable!() };
@@ -156,7 +155,7 @@ fn pictures_of_a_shared_screen_are_shown_in_order_however_they_come() {
     bed.run(0, 70, 60);
     let (mut at, mut keyframe) = (70, 60);
     while at < 9_000 {
-        // Typing, scrolling, and nothing at all for a while.
+        // Typing, scrolling and idle periods.
         let step = [1, 2, 6, 7, 30][random(5) as usize] + i64::from(random(9) == 0) * 30;
         at += step;
         bed.now = bed.now.plus_micros(step * 33_333);
@@ -170,7 +169,7 @@ fn pictures_of_a_shared_screen_are_shown_in_order_however_they_come() {
     let lengths = groups.iter().map(|group| group.end().since(group.header().start).seconds());
     assert!(lengths.clone().all(|seconds| seconds < 2.5), "{:?}", lengths.collect::<Vec<_>>());
     let cut = groups.iter().filter(|group| !group.header().independent).count();
-    // A group that had to begin two seconds before its keyframe has no room for all that follows.
+    // A group that starts two seconds before its keyframe has no room for the whole GOP.
     assert!(cut * 2 < groups.len(), "{cut} of {} were cut without a keyframe", groups.len());
 }
 
@@ -182,7 +181,7 @@ fn a_keyframe_is_asked_for_in_time_and_not_just_before_the_encoders_own() {
         let now = bed.now.plus_micros(after);
         assert!(!bed.core.keyframe_due(bed.epoch, now), "the encoder's own is on its way");
     }
-    // Nothing moves: a picture a second, and the keyframe fills the second before it.
+    // A static screen at 1 fps: the keyframe fills the second before it.
     for (at, is_keyframe) in [(150, false), (180, false), (210, true), (240, false)] {
         bed.now = bed.now.plus_micros(1_000_000);
         bed.video(at * FRAME, is_keyframe).unwrap();
@@ -213,7 +212,7 @@ fn a_picture_lasts_for_some_time_though_the_timeline_has_run_ahead() {
 #[test]
 fn sound_that_waits_for_announced_video_goes_on_when_time_or_room_is_up() {
     let celt = [0xe0, 0, 0];
-    // Stamps that hardly move; packets of 2.5 ms; large ones, in half a second.
+    // Timestamps that barely advance; 2.5 ms packets; large packets within half a second.
     for (count, ticks, micros, size) in
         [(60, 48, 100_000, 3), (1_100, 120, 2_500, 3), (17, 960, 20_000, 1 << 20)]
     {
@@ -256,7 +255,7 @@ fn sound_keeps_the_time_when_its_packets_change_their_length() {
 fn an_encoder_with_long_groups_that_is_joined_between_keyframes_is_not_cut_for_good() {
     let mut bed = Bed::new(true, true);
     let mut sound = 0;
-    // Sound gives up waiting for the picture, whose next keyframe is 8 s away.
+    // Audio stops waiting for video, whose next keyframe is 8 s away.
     for n in 0..180 {
         bed.now = bed.now.plus_micros(33_333);
         bed.video(n * FRAME, false).unwrap();
