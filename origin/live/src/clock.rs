@@ -1,5 +1,5 @@
 //! The node's monotonic wall clock. Pure cores take a `WallTime` as an argument instead.
-#![allow(clippy::disallowed_methods, reason = "driver: the one place that reads the clock")]
+#![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 

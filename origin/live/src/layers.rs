@@ -5,13 +5,16 @@ use std::time::{Duration, Instant};
 use headwater_media::codec::Resolution;
 use headwater_media::{Track, WallTime};
 
+#[doc(hidden)]
+pub use crate::deprecated::layers::*;
+
 /// A track that lags another by this much has stopped: browsers stop their largest layer when the
 /// uplink shrinks. A static screen share still sends one frame per second.
-const BEHIND_MICROS: i64 = 2_000_000;
+const STOPPED_LAG_MICROS: i64 = 2_000_000;
 
 /// How long a larger layer must be stable before switching to it. Doubles with each fallback.
 pub const STEADY: Duration = Duration::from_secs(1);
-const FALLS_MAX: u32 = 6;
+const DOUBLINGS_MAX: u32 = 6;
 /// Time without a fallback after which the delay returns to [`STEADY`].
 pub const FORGIVEN: Duration = Duration::from_secs(600);
 
@@ -21,15 +24,15 @@ pub fn keeps_up(track: &Track, tracks: &[Track]) -> bool {
     let others = tracks.iter().filter(|other| other.kind() == track.kind());
     let front = others.filter_map(newest).max();
     front.is_none_or(|front| {
-        newest(track).is_some_and(|own| front.micros_since(own) < BEHIND_MICROS)
+        newest(track).is_some_and(|own| front.micros_since(own) < STOPPED_LAG_MICROS)
     })
 }
 
 /// Whether a track keeps up with another track of any kind.
 #[must_use]
-pub fn is_beside(track: &Track, other: &Track) -> bool {
+pub fn keeps_up_with(track: &Track, other: &Track) -> bool {
     let both = newest(track).zip(newest(other));
-    both.is_none_or(|(own, other)| other.micros_since(own) < BEHIND_MICROS)
+    both.is_none_or(|(own, other)| other.micros_since(own) < STOPPED_LAG_MICROS)
 }
 
 /// When the newest frame was captured.
@@ -56,31 +59,35 @@ pub fn resolution(track: &Track) -> Resolution {
 
 /// Hysteresis that keeps a viewer from following an unstable layer up and down.
 #[derive(Debug, Default)]
-pub struct Climb {
+pub struct LayerHysteresis {
     /// Since when a layer larger than the current one has been available.
     since: Option<Instant>,
     /// Number of fallbacks to a smaller layer, and the time of the last one.
-    falls: u32,
-    fell: Option<Instant>,
+    fallbacks: u32,
+    last_fallback: Option<Instant>,
 }
 
-impl Climb {
+impl LayerHysteresis {
     /// Whether to switch layers now. Switching down, or away from a stopped layer, is immediate.
     /// Switching up waits until the larger layer has been stable for a time that grows with each
     /// fallback.
-    pub fn goes(&mut self, from: &Track, to: &Track, stopped: bool, now: Instant) -> bool {
+    pub fn should_switch(&mut self, from: &Track, to: &Track, stopped: bool, now: Instant) -> bool {
         if stopped || pixels(to) <= pixels(from) {
             self.since = None;
             if stopped && pixels(to) < pixels(from) {
-                (self.falls, self.fell) = (self.falls.saturating_add(1), Some(now));
+                (self.fallbacks, self.last_fallback) =
+                    (self.fallbacks.saturating_add(1), Some(now));
             }
             return true;
         }
-        if self.fell.is_some_and(|fell| now.saturating_duration_since(fell) > FORGIVEN) {
-            (self.falls, self.fell) = (0, None);
+        if self
+            .last_fallback
+            .is_some_and(|last_fallback| now.saturating_duration_since(last_fallback) > FORGIVEN)
+        {
+            (self.fallbacks, self.last_fallback) = (0, None);
         }
         let since = *self.since.get_or_insert(now);
-        let wait = STEADY * (1 << self.falls.min(FALLS_MAX));
+        let wait = STEADY * (1 << self.fallbacks.min(DOUBLINGS_MAX));
         let steady = now.saturating_duration_since(since) >= wait;
         if steady {
             self.since = None;
@@ -89,7 +96,7 @@ impl Climb {
     }
 
     /// Cancels a pending switch: the current layer is the right one.
-    pub fn rests(&mut self) {
+    pub fn reset(&mut self) {
         self.since = None;
     }
 }

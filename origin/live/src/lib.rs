@@ -1,11 +1,12 @@
-//! The streams that are live on a node: their registry, their ownership, and the timeline that every
-//! protocol publishes into.
+//! The streams that are live on a node: their registry, their ownership, and the timeline that
+//! every protocol publishes into.
 //!
 //! A protocol opens a session ([`sessions::Sessions::open`]), claims a name
 //! ([`streams::Streams::publish`]) and pushes frames into the [`ingest::Publisher`] that it gets.
 //! Outputs find a broadcast by name and read its tracks from the bus.
 
 pub mod clock;
+mod deprecated;
 pub mod ingest;
 pub mod layers;
 pub mod listen;

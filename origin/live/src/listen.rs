@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_listener_on_every_interface_is_called_by_both_families() {
+    async fn a_wildcard_listener_accepts_ipv4_and_ipv6() {
         let listener = tcp(available("[::]:0".parse().unwrap())).unwrap();
         let address = listener.local_addr().unwrap();
         let mut loopbacks = vec![IpAddr::from(Ipv4Addr::LOCALHOST)];

@@ -1,10 +1,11 @@
 //! The registry of the node's sessions, which `/api/v1/sessions` lists and kicks.
 
-use std::collections::{HashMap, VecDeque, hash_map};
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
+use dashmap::DashMap;
 use headwater_media::{SessionId, StreamName, WallTime};
 use parking_lot::Mutex;
 use thiserror::Error;
@@ -102,58 +103,58 @@ pub enum OpenError {
     )]
     Full(usize),
     /// The system's random number generator failed.
-    #[error("no randomness for a session id")]
+    #[error("cannot generate a session id: the system's random number generator failed")]
     NoRandomness,
 }
 
-/// All sessions of the node. Cheap to clone.
+/// All sessions of the node. Clones are cheap and share their state.
 #[derive(Clone)]
 pub struct Sessions {
     shared: Arc<Shared>,
 }
 
+/// A guard of one map is never held while accessing either map again.
 struct Shared {
     clock: Clock,
     limit: usize,
-    open: Mutex<Open>,
+    /// Slots in use. Acquired before a session is inserted, and released after it is removed.
+    used: AtomicUsize,
+    sessions: DashMap<SessionId, Entry>,
+    /// Connected viewers of each stream that has any. Kept as a count because every viewer asks for
+    /// it once per second.
+    viewers: DashMap<StreamName, usize>,
+    /// Recent dismissals, newest last.
+    dismissals: Mutex<VecDeque<(SessionId, Dismissal)>>,
 }
 
-#[derive(Default)]
-struct Open {
-    sessions: HashMap<SessionId, Entry>,
-    /// Connected viewers of each stream that has any: asked for once a second by each who watches
-    /// it.
-    viewers: HashMap<StreamName, usize>,
-    /// The last ones that were sent away, newest last.
-    dismissed: VecDeque<(SessionId, Dismissal)>,
-}
-
-impl Open {
-    fn dismiss(&mut self, id: SessionId, why: Dismissal) {
-        if self.dismissed.len() >= DISMISSED_KEPT {
-            self.dismissed.pop_front();
+impl Shared {
+    fn dismiss(&self, id: SessionId, reason: Dismissal) {
+        let mut dismissals = self.dismissals.lock();
+        if dismissals.len() >= DISMISSALS_MAX {
+            dismissals.pop_front();
         }
-        self.dismissed.push_back((id, why));
+        dismissals.push_back((id, reason));
     }
 
-    fn connect(&mut self, id: SessionId) {
-        let Some(entry) = self.sessions.get_mut(&id) else { return };
-        if !std::mem::replace(&mut entry.connected, true) && entry.info.role == Role::Viewer {
-            *self.viewers.entry(entry.info.stream.clone()).or_default() += 1;
+    fn connect(&self, id: SessionId) {
+        let new_viewer = self.sessions.get_mut(&id).and_then(|mut entry| {
+            let was_connected = std::mem::replace(&mut entry.connected, true);
+            (!was_connected && entry.info.role == Role::Viewer).then(|| entry.info.stream.clone())
+        });
+        if let Some(stream) = new_viewer {
+            *self.viewers.entry(stream).or_default() += 1;
         }
     }
 
-    fn remove(&mut self, id: SessionId) {
-        let Some(entry) = self.sessions.remove(&id) else { return };
-        if entry.connected
-            && entry.info.role == Role::Viewer
-            && let hash_map::Entry::Occupied(mut count) = self.viewers.entry(entry.info.stream)
-        {
-            *count.get_mut() -= 1;
-            if *count.get() == 0 {
-                count.remove();
-            }
+    fn remove(&self, id: SessionId) {
+        let Some((_, entry)) = self.sessions.remove(&id) else { return };
+        if entry.connected && entry.info.role == Role::Viewer {
+            self.viewers.remove_if_mut(&entry.info.stream, |_, count| {
+                *count -= 1;
+                *count == 0
+            });
         }
+        self.used.fetch_sub(1, Ordering::SeqCst);
     }
 }
 
@@ -167,15 +168,23 @@ struct Entry {
 
 /// One slot in this many is reserved for publishers. Otherwise retrying viewers could fill the node
 /// and lock out a reconnecting publisher, which ends the stream for all of them.
-const KEPT_FOR_PUBLISHERS: usize = 16;
+const PUBLISHER_RESERVE_DIVISOR: usize = 16;
 /// Number of dismissals that are remembered.
-const DISMISSED_KEPT: usize = 256;
+const DISMISSALS_MAX: usize = 256;
 
 impl Sessions {
     /// A registry of at most `limit` sessions.
     #[must_use]
     pub fn new(clock: Clock, limit: usize) -> Self {
-        Self { shared: Arc::new(Shared { clock, limit, open: Mutex::default() }) }
+        let shared = Shared {
+            clock,
+            limit,
+            used: AtomicUsize::new(0),
+            sessions: DashMap::new(),
+            viewers: DashMap::new(),
+            dismissals: Mutex::default(),
+        };
+        Self { shared: Arc::new(shared) }
     }
 
     /// Registers a connected session until the handle is dropped.
@@ -183,7 +192,7 @@ impl Sessions {
     /// # Errors
     /// The limit is reached.
     pub fn open(&self, info: SessionInfo) -> Result<SessionHandle, OpenError> {
-        self.open_half(info).inspect(SessionHandle::connected)
+        self.open_pending(info).inspect(SessionHandle::connected)
     }
 
     /// Registers a session that has yet to connect. It counts as a viewer only after
@@ -191,7 +200,7 @@ impl Sessions {
     ///
     /// # Errors
     /// The limit is reached.
-    pub fn open_half(&self, info: SessionInfo) -> Result<SessionHandle, OpenError> {
+    pub fn open_pending(&self, info: SessionInfo) -> Result<SessionHandle, OpenError> {
         let mut random = [0; 16];
         getrandom::fill(&mut random).map_err(|_| OpenError::NoRandomness)?;
         let id = SessionId::from_random(random);
@@ -208,15 +217,14 @@ impl Sessions {
         };
         let limit = match info.role {
             Role::Publisher => self.shared.limit,
-            Role::Viewer => self.shared.limit - self.shared.limit / KEPT_FOR_PUBLISHERS,
+            Role::Viewer => self.shared.limit - self.shared.limit / PUBLISHER_RESERVE_DIVISOR,
         };
-        let mut open = self.shared.open.lock();
-        if open.sessions.len() >= limit {
+        let next = |used| (used < limit).then(|| used + 1);
+        if let Err(used) = self.shared.used.fetch_update(Ordering::SeqCst, Ordering::SeqCst, next) {
             metrics::counter!("headwater_sessions_refused_total", "reason" => "limit").increment(1);
-            return Err(OpenError::Full(open.sessions.len()));
+            return Err(OpenError::Full(used));
         }
-        open.sessions.insert(id, entry);
-        drop(open);
+        self.shared.sessions.insert(id, entry);
         gauge(&info).increment(1.0);
         Ok(SessionHandle { registry: self.clone(), id, info, counters, kicked })
     }
@@ -224,9 +232,8 @@ impl Sessions {
     /// Every session, oldest first.
     #[must_use]
     pub fn list(&self) -> Vec<SessionSnapshot> {
-        let open = self.shared.open.lock();
-        let mut all: Vec<_> = open.sessions.iter().map(|(id, entry)| entry.snapshot(*id)).collect();
-        drop(open);
+        let sessions = self.shared.sessions.iter();
+        let mut all: Vec<_> = sessions.map(|entry| entry.snapshot(*entry.key())).collect();
         all.sort_by_key(|session| (session.since, session.id));
         all
     }
@@ -234,37 +241,37 @@ impl Sessions {
     /// The sessions of one stream, unordered.
     #[must_use]
     pub fn of(&self, stream: &StreamName) -> Vec<SessionSnapshot> {
-        let open = self.shared.open.lock();
-        let own = open.sessions.iter().filter(|(_, entry)| entry.info.stream == *stream);
-        own.map(|(id, entry)| entry.snapshot(*id)).collect()
+        let matching = self.shared.sessions.iter().filter(|entry| entry.info.stream == *stream);
+        matching.map(|entry| entry.snapshot(*entry.key())).collect()
     }
 
     /// Asks a session to end. Returns false if the id is unknown.
     #[must_use]
     pub fn kick(&self, id: SessionId) -> bool {
-        let mut open = self.shared.open.lock();
-        let Some(entry) = open.sessions.get(&id) else { return false };
-        entry.kicked.cancel();
-        open.dismiss(id, Dismissal::Kicked);
+        let kicked = self.shared.sessions.get(&id).map(|entry| entry.kicked.clone());
+        let Some(kicked) = kicked else { return false };
+        // Recorded first: the client asks for the reason as soon as its session ends.
+        self.shared.dismiss(id, Dismissal::Kicked);
+        kicked.cancel();
         true
     }
 
     /// Records that a publisher was replaced by another.
     pub fn replaced(&self, id: SessionId) {
-        self.shared.open.lock().dismiss(id, Dismissal::Replaced);
+        self.shared.dismiss(id, Dismissal::Replaced);
     }
 
     /// Why the node recently ended this session, if it did. Clients check this before reconnecting.
     #[must_use]
     pub fn dismissed(&self, id: SessionId) -> Option<Dismissal> {
-        let open = self.shared.open.lock();
-        open.dismissed.iter().find(|(known, _)| *known == id).map(|(_, why)| *why)
+        let dismissals = self.shared.dismissals.lock();
+        dismissals.iter().find(|(known, _)| *known == id).map(|(_, reason)| *reason)
     }
 
     /// The number of connected viewers of a stream.
     #[must_use]
     pub fn viewers(&self, stream: &StreamName) -> usize {
-        self.shared.open.lock().viewers.get(stream).copied().unwrap_or(0)
+        self.shared.viewers.get(stream).map_or(0, |count| *count)
     }
 }
 
@@ -313,7 +320,7 @@ impl SessionHandle {
 
     /// Marks the session as connected; a viewer is counted from now on.
     pub fn connected(&self) {
-        self.registry.shared.open.lock().connect(self.id);
+        self.registry.shared.connect(self.id);
     }
 
     /// Cancelled when an operator kicks the session.
@@ -331,7 +338,7 @@ impl SessionHandle {
 
 impl Drop for SessionHandle {
     fn drop(&mut self) {
-        self.registry.shared.open.lock().remove(self.id);
+        self.registry.shared.remove(self.id);
         gauge(&self.info).decrement(1.0);
     }
 }
@@ -373,7 +380,7 @@ mod tests {
     }
 
     #[test]
-    fn a_publisher_comes_back_to_a_node_that_is_full_of_viewers() {
+    fn a_publisher_can_reconnect_to_a_node_full_of_viewers() {
         let sessions = Sessions::new(Clock::start(), 32);
         let viewers: Vec<_> = (0..).map_while(|_| sessions.open(info(Role::Viewer)).ok()).collect();
         assert_eq!(viewers.len(), 30);
@@ -383,19 +390,20 @@ mod tests {
     }
 
     #[test]
-    fn a_viewer_counts_once_from_its_connection_on() {
+    fn a_viewer_is_counted_once_after_it_connects() {
         let sessions = Sessions::new(Clock::start(), 2);
         let stream = StreamName::parse("a").unwrap();
-        let (half, other) = (info(Role::Viewer), info(Role::Viewer));
-        let (half, other) = (sessions.open_half(half).unwrap(), sessions.open_half(other).unwrap());
+        let (pending, other) = (info(Role::Viewer), info(Role::Viewer));
+        let (pending, other) =
+            (sessions.open_pending(pending).unwrap(), sessions.open_pending(other).unwrap());
         assert_eq!(sessions.viewers(&stream), 0);
-        half.connected();
-        half.connected();
+        pending.connected();
+        pending.connected();
         assert_eq!(sessions.viewers(&stream), 1);
         assert_eq!(sessions.list().iter().filter(|session| session.connected).count(), 1);
         drop(other);
         assert_eq!(sessions.viewers(&stream), 1);
-        drop(half);
+        drop(pending);
         assert_eq!(sessions.viewers(&stream), 0);
     }
 

@@ -10,14 +10,14 @@ use std::time::{Duration, Instant};
 
 use tokio::task::{AbortHandle, Id};
 
-/// A network that uses more than 1/`FAIR_SHARE` of the slots gets only [`PAUSE`].
+/// A network that uses more than 1/`FAIR_SHARE` of the slots gets only [`CROWDED_GRACE`].
 const FAIR_SHARE: usize = 4;
 /// Grace period for the idle connections of such a network: enough between two requests.
-const PAUSE: Duration = Duration::from_millis(500);
+const CROWDED_GRACE: Duration = Duration::from_millis(500);
 /// Eviction candidates cached per scan, since scanning all slots is slow.
-const STALE_MAX: usize = 64;
+const CANDIDATES_MAX: usize = 64;
 /// Interval between scans that find no candidate.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+const RESCAN_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Reference instant: times are stored as milliseconds from it, plus [`START_MS`].
 static START: LazyLock<Instant> = LazyLock::new(Instant::now);
@@ -59,6 +59,12 @@ impl Idle {
     }
 }
 
+impl Default for Idle {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 /// Counts an open connection for as long as its task lives.
 pub struct Open(metrics::Gauge);
 
@@ -77,7 +83,7 @@ impl Drop for Open {
     }
 }
 
-struct Place {
+struct Slot {
     idle: Idle,
     network: IpAddr,
     task: AbortHandle,
@@ -87,36 +93,36 @@ struct Place {
 pub struct Places {
     listener: &'static str,
     max: usize,
-    patience: Duration,
-    held: HashMap<Id, Place>,
+    grace: Duration,
+    used: HashMap<Id, Slot>,
     networks: HashMap<IpAddr, usize>,
     /// Eviction candidates with the start of their idle time; the longest idle is last.
-    stale: Vec<(u64, Id)>,
-    look_at: Instant,
+    candidates: Vec<(u64, Id)>,
+    next_scan: Instant,
 }
 
 impl Places {
-    /// Creates `max` slots. `patience` is the grace period before an idle connection may be
+    /// Creates `max` slots. `grace` is the grace period before an idle connection may be
     /// evicted.
-    pub fn new(listener: &'static str, max: usize, patience: Duration) -> Self {
+    pub fn new(listener: &'static str, max: usize, grace: Duration) -> Self {
         Self {
             listener,
             max,
-            patience,
-            held: HashMap::new(),
+            grace,
+            used: HashMap::new(),
             networks: HashMap::new(),
-            stale: Vec::new(),
-            look_at: Instant::now(),
+            candidates: Vec::new(),
+            next_scan: Instant::now(),
         }
     }
 
     /// Whether one more connection fits, after evicting idle ones if necessary. `spare` is the
     /// number of extra slots that this connection may use.
     pub fn has_room(&mut self, spare: usize) -> bool {
-        while self.held.len() >= self.max + spare {
-            let Some(id) = self.stalest(Instant::now()) else { return false };
-            if let Some(place) = self.held.get(&id) {
-                place.task.abort();
+        while self.used.len() >= self.max + spare {
+            let Some(id) = self.next_to_evict(Instant::now()) else { return false };
+            if let Some(slot) = self.used.get(&id) {
+                slot.task.abort();
             }
             self.leave(id);
             metrics::counter!("headwater_connections_made_way_total", "listener" => self.listener)
@@ -129,59 +135,63 @@ impl Places {
     pub fn take(&mut self, peer: SocketAddr, idle: Idle, task: AbortHandle) {
         let network = network(peer);
         *self.networks.entry(network).or_default() += 1;
-        self.held.insert(task.id(), Place { idle, network, task });
+        self.used.insert(task.id(), Slot { idle, network, task });
     }
 
     /// Frees the slot of a connection whose task has ended.
     pub fn leave(&mut self, task: Id) {
-        let Some(place) = self.held.remove(&task) else { return };
-        if let Some(count) = self.networks.get_mut(&place.network) {
+        let Some(slot) = self.used.remove(&task) else { return };
+        if let Some(count) = self.networks.get_mut(&slot.network) {
             *count -= 1;
             if *count == 0 {
-                self.networks.remove(&place.network);
+                self.networks.remove(&slot.network);
             }
         }
     }
 
-    fn stalest(&mut self, now: Instant) -> Option<Id> {
+    fn next_to_evict(&mut self, now: Instant) -> Option<Id> {
         loop {
-            while let Some((since, id)) = self.stale.pop() {
-                if self.held.get(&id).is_some_and(|place| self.may_go(place, now) == Some(since)) {
+            while let Some((since, id)) = self.candidates.pop() {
+                if self
+                    .used
+                    .get(&id)
+                    .is_some_and(|slot| self.evictable_since(slot, now) == Some(since))
+                {
                     return Some(id);
                 }
             }
-            if now < self.look_at {
+            if now < self.next_scan {
                 return None;
             }
-            self.look(now);
-            if self.stale.is_empty() {
-                self.look_at = now + LOOK_AGAIN;
+            self.scan(now);
+            if self.candidates.is_empty() {
+                self.next_scan = now + RESCAN_INTERVAL;
                 return None;
             }
         }
     }
 
     /// When the connection became idle, if its grace period is over.
-    fn may_go(&self, place: &Place, now: Instant) -> Option<u64> {
-        let since = place.idle.0.load(Ordering::Relaxed);
-        let count = self.networks.get(&place.network).copied().unwrap_or_default();
+    fn evictable_since(&self, slot: &Slot, now: Instant) -> Option<u64> {
+        let since = slot.idle.0.load(Ordering::Relaxed);
+        let count = self.networks.get(&slot.network).copied().unwrap_or_default();
         let crowded = count > self.max / FAIR_SHARE;
-        let kept = if crowded { self.patience.min(PAUSE) } else { self.patience };
-        let until = now.checked_sub(kept).map_or(0, millis);
+        let grace = if crowded { self.grace.min(CROWDED_GRACE) } else { self.grace };
+        let until = now.checked_sub(grace).map_or(0, millis);
         (since <= until).then_some(since)
     }
 
     /// Refills the eviction candidates.
-    fn look(&mut self, now: Instant) {
-        let all = self.held.iter();
-        let stale = all.filter_map(|(id, place)| Some((self.may_go(place, now)?, *id)));
-        let mut stale: Vec<_> = stale.collect();
-        if stale.len() > STALE_MAX {
-            stale.select_nth_unstable_by_key(STALE_MAX, |(since, _)| *since);
-            stale.truncate(STALE_MAX);
+    fn scan(&mut self, now: Instant) {
+        let all = self.used.iter();
+        let candidates = all.filter_map(|(id, slot)| Some((self.evictable_since(slot, now)?, *id)));
+        let mut candidates: Vec<_> = candidates.collect();
+        if candidates.len() > CANDIDATES_MAX {
+            candidates.select_nth_unstable_by_key(CANDIDATES_MAX, |(since, _)| *since);
+            candidates.truncate(CANDIDATES_MAX);
         }
-        stale.sort_unstable_by_key(|(since, _)| std::cmp::Reverse(*since));
-        self.stale = stale;
+        candidates.sort_unstable_by_key(|(since, _)| std::cmp::Reverse(*since));
+        self.candidates = candidates;
     }
 }
 
@@ -200,55 +210,57 @@ pub fn network(peer: SocketAddr) -> IpAddr {
 mod tests {
     use super::*;
 
-    struct Door {
-        places: Places,
+    struct Listener {
+        slots: Places,
         tasks: tokio::task::JoinSet<()>,
     }
 
-    impl Door {
-        fn new(max: usize, patience: Duration) -> Self {
-            Self { places: Places::new("test", max, patience), tasks: tokio::task::JoinSet::new() }
+    impl Listener {
+        fn new(max: usize, grace: Duration) -> Self {
+            Self { slots: Places::new("test", max, grace), tasks: tokio::task::JoinSet::new() }
         }
 
         /// Accepts a connection from `peer`, if there is room.
-        fn knock(&mut self, peer: &str) -> Option<(Idle, Id)> {
-            self.places.has_room(0).then(|| {
+        fn accept(&mut self, peer: &str) -> Option<(Idle, Id)> {
+            self.slots.has_room(0).then(|| {
                 let task = self.tasks.spawn(std::future::pending());
                 let (idle, id) = (Idle::new(), task.id());
-                self.places.take(SocketAddr::new(peer.parse().unwrap(), 1), idle.clone(), task);
+                self.slots.take(SocketAddr::new(peer.parse().unwrap(), 1), idle.clone(), task);
                 (idle, id)
             })
         }
     }
 
     #[tokio::test]
-    async fn a_newcomer_gets_the_place_of_whoever_is_idle_for_longest() {
-        let mut door = Door::new(8, Duration::from_secs(10));
-        let held: Vec<_> = (1..=8).map(|i| door.knock(&format!("10.0.0.{i}")).unwrap()).collect();
-        held[0].0.ends();
-        assert!(door.knock("10.0.1.1").is_none(), "all came just now");
-        held[2].0.since(Instant::now().checked_sub(Duration::from_secs(30)).unwrap());
-        door.places.look_at = Instant::now();
-        assert!(door.knock("10.0.1.1").is_some());
-        assert!(!door.places.held.contains_key(&held[2].1) && door.places.held.len() == 8);
-        let over = door.tasks.join_next().await.unwrap();
+    async fn a_new_connection_evicts_the_longest_idle_one() {
+        let mut listener = Listener::new(8, Duration::from_secs(10));
+        let used: Vec<_> =
+            (1..=8).map(|i| listener.accept(&format!("10.0.0.{i}")).unwrap()).collect();
+        used[0].0.ends();
+        assert!(listener.accept("10.0.1.1").is_none(), "all are within their grace period");
+        used[2].0.since(Instant::now().checked_sub(Duration::from_secs(30)).unwrap());
+        listener.slots.next_scan = Instant::now();
+        assert!(listener.accept("10.0.1.1").is_some());
+        assert!(!listener.slots.used.contains_key(&used[2].1) && listener.slots.used.len() == 8);
+        let over = listener.tasks.join_next().await.unwrap();
         assert!(over.unwrap_err().is_cancelled());
     }
 
     #[tokio::test]
-    async fn a_network_with_many_places_gives_up_idle_ones_before_others_do() {
-        let mut door = Door::new(8, Duration::from_secs(600));
-        let near: Vec<_> = (1..=4).map(|i| door.knock(&format!("10.0.0.{i}")).unwrap()).collect();
-        let crowd: Vec<_> = (0..4).map(|_| door.knock("2001:db8::1")).collect();
+    async fn a_network_over_its_fair_share_is_evicted_first() {
+        let mut listener = Listener::new(8, Duration::from_secs(600));
+        let near: Vec<_> =
+            (1..=4).map(|i| listener.accept(&format!("10.0.0.{i}")).unwrap()).collect();
+        let crowd: Vec<_> = (0..4).map(|_| listener.accept("2001:db8::1")).collect();
         assert!(crowd.iter().all(Option::is_some));
-        let before = Instant::now().checked_sub(PAUSE).unwrap();
+        let before = Instant::now().checked_sub(CROWDED_GRACE).unwrap();
         crowd.iter().flatten().for_each(|(idle, _)| idle.since(before));
         for _ in 0..2 {
-            assert!(door.knock("10.0.1.1").is_some());
+            assert!(listener.accept("10.0.1.1").is_some());
         }
-        assert!(near.iter().all(|(_, id)| door.places.held.contains_key(id)));
+        assert!(near.iter().all(|(_, id)| listener.slots.used.contains_key(id)));
         // The network is now within its fair share.
-        assert!(door.knock("10.0.1.2").is_none());
-        assert_eq!(door.places.networks[&"2001:db8::".parse::<IpAddr>().unwrap()], 2);
+        assert!(listener.accept("10.0.1.2").is_none());
+        assert_eq!(listener.slots.networks[&"2001:db8::".parse::<IpAddr>().unwrap()], 2);
     }
 }

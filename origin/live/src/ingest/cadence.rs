@@ -9,14 +9,14 @@ pub(super) struct Cadence {
     pub(super) num: u32,
     pub(super) den: u32,
     /// Whether this is a standard rate. Any other was measured badly, or varies.
-    pub(super) known: bool,
+    pub(super) standard: bool,
 }
 
 /// Relative deviation of a group's frame duration above which the cadence has changed.
-const CHANGED: f64 = 0.06;
+const CHANGE_THRESHOLD: f64 = 0.06;
 
 /// Standard frame rates. A measured rate within 3 % of one is snapped to it.
-const KNOWN: [(u32, u32); 16] = [
+const STANDARD_RATES: [(u32, u32); 16] = [
     (24, 1),
     (25, 1),
     (30, 1),
@@ -64,7 +64,7 @@ impl Cadence {
         let divisor = gcd(num, u64::from(rate.num));
         let num = u32::try_from(num / divisor).ok()?;
         let den = u32::try_from(u64::from(rate.num) / divisor).ok()?;
-        Some(Self { num, den, known: true })
+        Some(Self { num, den, standard: true })
     }
 
     /// Ticks per frame, rounded down.
@@ -78,50 +78,50 @@ impl Cadence {
             Codec::Aac(config) => u32::from(config.frame_samples),
             _ => packet_samples,
         };
-        Self { num: samples.max(1), den: 1, known: true }
+        Self { num: samples.max(1), den: 1, standard: true }
     }
 
     /// The cadence of video from the DTS of its first frames, in ticks of `clock`. Returns `None`
-    /// if there are too few and `patient` allows waiting for more.
+    /// if there are too few and `can_wait` allows waiting for more.
     pub(super) fn of_video(
         dts: &[i64],
         declared: Option<FrameRate>,
         clock: ClockRate,
-        patient: bool,
+        can_wait: bool,
     ) -> Option<Self> {
         let declared = declared.and_then(|rate| Self::of_rate(rate, clock));
         let measured = mean_interval(dts);
         if let (Some(declared), Some(measured)) = (declared, measured)
-            && (dts.len() >= FRAMES_TO_CONFIRM || !patient)
+            && (dts.len() >= FRAMES_TO_CONFIRM || !can_wait)
             && is_near(measured, f64::from(declared.num) / f64::from(declared.den), 0.08)
         {
             return Some(declared);
         }
-        if dts.len() < FRAMES_TO_MEASURE && patient {
+        if dts.len() < FRAMES_TO_MEASURE && can_wait {
             return None;
         }
         let Some(measured) = measured else {
             let thirty = FrameRate { num: 30, den: 1 };
             return declared.or_else(|| Self::of_rate(thirty, clock));
         };
-        let known = KNOWN.iter().filter_map(|&(num, den)| {
+        let standard = STANDARD_RATES.iter().filter_map(|&(num, den)| {
             let cadence = Self::of_rate(FrameRate { num, den }, clock)?;
             let ticks = f64::from(cadence.num) / f64::from(cadence.den);
             let error = (measured - ticks).abs() / ticks;
             (error <= 0.03).then_some((error, cadence))
         });
-        // Ties within a thousandth (30 and 29.97 under millisecond stamps) go to the whole rate,
-        // which the list names first.
-        let best = known.reduce(|best, next| if next.0 + 0.002 < best.0 { next } else { best });
+        // Near ties (30 and 29.97 fps with millisecond timestamps) go to the integer rate, which is
+        // listed first.
+        let best = standard.reduce(|best, next| if next.0 + 0.002 < best.0 { next } else { best });
         let slowest = f64::from(clock.hz() / RATE_MIN);
         let fastest = f64::from(clock.hz() / RATE_MAX);
         let num = measured.clamp(fastest, slowest).round() as u32;
-        Some(best.map_or(Self { num, den: 1, known: false }, |(_, cadence)| cadence))
+        Some(best.map_or(Self { num, den: 1, standard: false }, |(_, cadence)| cadence))
     }
 
     /// The cadence to assume for a browser. A very slow one is a static screen share that may start
     /// moving at any time, so 30 fps is used; `timeline` stretches frames over the pauses.
-    pub(super) fn once_it_moves(self, clock: ClockRate) -> Self {
+    pub(super) fn assuming_motion(self, clock: ClockRate) -> Self {
         let is_slow = self.ticks() > i64::from(clock.hz() / MOVING_MIN);
         let thirty = || Self::of_rate(FrameRate { num: 30, den: 1 }, clock);
         is_slow.then(thirty).flatten().unwrap_or(self)
@@ -144,11 +144,11 @@ impl Cadence {
     /// Whether a fifth of the intervals still match this cadence. The source then only skips
     /// frames, as cameras do in low light, and frames placed at its mean rate would run ahead of
     /// it.
-    pub(super) fn is_kept_at_times(self, mut intervals: Vec<i64>) -> bool {
+    pub(super) fn matches_some(self, mut intervals: Vec<i64>) -> bool {
         intervals.sort_unstable();
         let short = intervals.get(intervals.len() / 5);
         let own = f64::from(self.num) / f64::from(self.den);
-        short.is_some_and(|ticks| *ticks as f64 <= own * (1.0 + CHANGED))
+        short.is_some_and(|ticks| *ticks as f64 <= own * (1.0 + CHANGE_THRESHOLD))
     }
 
     /// The cadence of a group of `frames` frames over `ticks`, if it differs from this one.
@@ -159,7 +159,7 @@ impl Cadence {
         let measured = ticks as f64 / f64::from(frames);
         let own = f64::from(self.num) / f64::from(self.den);
         let enough = frames as usize >= 2 * FRAMES_TO_MEASURE || measured < own / 2.0;
-        if !enough || is_near(measured, own, CHANGED) {
+        if !enough || is_near(measured, own, CHANGE_THRESHOLD) {
             return None;
         }
         let even: Vec<i64> =
@@ -193,7 +193,7 @@ fn mean_interval(dts: &[i64]) -> Option<f64> {
 mod tests {
     use super::*;
 
-    fn stamps(fps: f64, count: usize, round_to: i64) -> Vec<i64> {
+    fn timestamps(fps: f64, count: usize, round_to: i64) -> Vec<i64> {
         let exact = (0..count).map(|n| n as f64 * 90_000.0 / fps);
         exact.map(|t| (t / round_to as f64).round() as i64 * round_to).collect()
     }
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn whole_rates_are_found_in_millisecond_stamps() {
+    fn integer_rates_are_detected_from_millisecond_timestamps() {
         for (fps, num, den) in [
             (24.0, 3_750, 1),
             (25.0, 3_600, 1),
@@ -213,41 +213,41 @@ mod tests {
             (60.0, 1_500, 1),
         ] {
             assert_eq!(
-                measure(&stamps(fps, 7, 90), None),
-                Some(Cadence { num, den, known: true }),
+                measure(&timestamps(fps, 7, 90), None),
+                Some(Cadence { num, den, standard: true }),
                 "{fps}"
             );
         }
     }
 
     #[test]
-    fn ntsc_rates_are_found_in_exact_stamps_or_by_declaration() {
-        let ntsc = Some(Cadence { num: 3_003, den: 1, known: true });
-        assert_eq!(measure(&stamps(30_000.0 / 1_001.0, 3, 90), Some((30_000, 1_001))), ntsc);
-        let doubled = Some(Cadence { num: 3_003, den: 2, known: true });
-        assert_eq!(measure(&stamps(60_000.0 / 1_001.0, 3, 1), Some((60_000, 1_001))), doubled);
+    fn ntsc_rates_are_detected_from_exact_timestamps_or_headers() {
+        let ntsc = Some(Cadence { num: 3_003, den: 1, standard: true });
+        assert_eq!(measure(&timestamps(30_000.0 / 1_001.0, 3, 90), Some((30_000, 1_001))), ntsc);
+        let doubled = Some(Cadence { num: 3_003, den: 2, standard: true });
+        assert_eq!(measure(&timestamps(60_000.0 / 1_001.0, 3, 1), Some((60_000, 1_001))), doubled);
     }
 
     #[test]
-    fn a_declared_rate_that_the_frames_do_not_keep_is_not_believed() {
-        let stamps = stamps(30.0, 7, 1);
-        assert_eq!(measure(&stamps[..3], Some((60, 1))), None, "wait for more");
+    fn a_declared_rate_that_contradicts_the_timestamps_is_ignored() {
+        let timestamps = timestamps(30.0, 7, 1);
+        assert_eq!(measure(&timestamps[..3], Some((60, 1))), None, "wait for more");
         assert_eq!(
-            measure(&stamps, Some((60, 1))),
-            Some(Cadence { num: 3_000, den: 1, known: true })
+            measure(&timestamps, Some((60, 1))),
+            Some(Cadence { num: 3_000, den: 1, standard: true })
         );
     }
 
     #[test]
     fn jitter_and_one_long_pause_do_not_hide_the_rate() {
         let jittered = [0, 2_800, 6_150, 8_950, 12_100, 102_000, 105_050, 107_900];
-        assert_eq!(measure(&jittered, None), Some(Cadence { num: 3_000, den: 1, known: true }));
+        assert_eq!(measure(&jittered, None), Some(Cadence { num: 3_000, den: 1, standard: true }));
     }
 
     #[test]
-    fn a_cadence_measured_in_a_bad_moment_is_corrected_by_a_whole_group() {
-        let odd = Cadence { num: 2_450, den: 1, known: false };
-        let thirty = Cadence { num: 3_000, den: 1, known: true };
+    fn a_mismeasured_cadence_is_corrected_by_a_whole_group() {
+        let odd = Cadence { num: 2_450, den: 1, standard: false };
+        let thirty = Cadence { num: 3_000, den: 1, standard: true };
         assert_eq!(odd.corrected(60, 180_400, ClockRate::VIDEO), Some(thirty));
         assert_eq!(thirty.corrected(60, 178_000, ClockRate::VIDEO), None, "near enough");
         assert_eq!(odd.corrected(5, 15_000, ClockRate::VIDEO), None, "too few frames");
@@ -255,8 +255,8 @@ mod tests {
     }
 
     #[test]
-    fn a_cadence_that_leaves_parts_too_short_is_placed_by_the_next_that_fills_them() {
-        let cadence = |num, den| Cadence { num, den, known: false };
+    fn a_cadence_that_underfills_parts_is_replaced_by_a_faster_one() {
+        let cadence = |num, den| Cadence { num, den, standard: false };
         for (given, target, placed) in [
             (cadence(3_000, 1), 18_000, cadence(3_000, 1)),
             (cadence(11_250, 1), 18_000, cadence(18_000, 2)),
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_gives_some_cadence_and_no_panic() {
+    fn invalid_timestamps_give_a_cadence_without_panicking() {
         for dts in
             [vec![], vec![5], vec![0; 9], vec![i64::MAX, i64::MIN, 0, i64::MAX], vec![9, 5, 1]]
         {

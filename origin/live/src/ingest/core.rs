@@ -3,22 +3,20 @@
 //! A frame passes through `source_clock` (timestamp mapping), `grouping` (group boundaries) and
 //! `timeline` (final times) onto the bus.
 
-mod absence;
 mod bitrate;
-mod cuts;
-mod group;
-mod heritage;
-mod hint;
-mod numbers;
-mod presence;
+mod boundary;
+mod codec_warning;
+mod grouping;
+mod numbering;
+mod outage;
+mod reconnect;
 mod reorder;
+mod target_duration;
 mod track;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-pub use absence::ABSENCE_GROUPS_MAX;
-pub(crate) use absence::{Mark, begin_empty};
 use headwater_media::broadcast::AddTrackError;
 use headwater_media::codec::Resolution;
 use headwater_media::flow::{Flow, ReceiveStats};
@@ -27,30 +25,24 @@ use headwater_media::{
     Broadcast, BroadcastState, ClockRate, Codec, Epoch, MediaKind, MediaTime, SessionId, Track,
     TrackName, TrackWriter, WallTime,
 };
-pub use heritage::Heritage;
-pub(crate) use numbers::Numbers;
-pub use numbers::floor_of_unknown;
+pub(crate) use numbering::Numbering;
+pub use numbering::floor_of_unknown;
+pub use reconnect::ABSENCE_GROUPS_MAX;
+pub(crate) use reconnect::{GapMarker, write_gap_marker};
 
-use self::absence::{APART_MICROS, Return};
 use self::bitrate::BitrateMeter;
-use self::cuts::Boundary;
-use self::group::{LAYER_WAIT_MICROS, TargetDuration};
-use self::heritage::PartTarget;
-use self::hint::hint;
-use self::presence::Presence;
-use self::track::{Mapped, SessionTrack, Slot};
-use super::policy::{IngestOptions, PushError, RawFrame, TrackId};
+use self::boundary::Boundary;
+use self::codec_warning::codec_warning;
+use self::outage::OutageDetector;
+use self::reconnect::{RESUME_DISTANCE_MICROS, ResumePoint};
+use self::target_duration::TargetDuration;
+use self::track::{MappedFrame, OutputTrack, SessionTrack};
 use super::source_clock::{SourceClock, Verdict};
+use super::types::{IngestOptions, PushError, RawFrame, TrackId};
+use crate::ownership::{Heritage, PartTarget};
 
 /// Key of the intra refresh warning.
 const INTRA_REFRESH: &str = "intra_refresh";
-/// How long other tracks wait for announced video. An encoder joined in mid-GOP may take four
-/// seconds to its next keyframe.
-const LEADER_WAIT_MICROS: i64 = 5_000_000;
-/// Maximum frames queued per track while waiting for its cadence or its leader.
-const HELD_FRAMES_MAX: usize = 1_024;
-/// Maximum bytes in that queue, excluding the last frame: five seconds at 27 Mb/s.
-const HELD_BYTES_MAX: usize = 16 << 20;
 /// Maximum time to measure a cadence.
 const CADENCE_WAIT_MICROS: i64 = 500_000;
 /// A track ends if a new publisher has not announced it within this time.
@@ -65,14 +57,14 @@ pub(crate) struct StreamCore {
     /// How far the timeline runs behind our clock, as left by the last publisher.
     slew: i64,
     epoch: Epoch,
-    numbers: Numbers,
+    numbers: Numbering,
     target: TargetDuration,
     /// The previous owner's `PART-TARGET`s.
     inherited_parts: Vec<PartTarget>,
-    slots: Vec<Slot>,
+    outputs: Vec<OutputTrack>,
     session: Option<Session>,
     /// Gap markers added since the last publisher left.
-    marks: u32,
+    gap_markers: u32,
     warnings: BTreeMap<&'static str, String>,
 }
 
@@ -80,24 +72,24 @@ struct Session {
     id: SessionId,
     since: WallTime,
     /// Arrival of the last frame; initially the session's start.
-    heard: WallTime,
+    last_arrival: WallTime,
     clock: SourceClock,
     tracks: Vec<SessionTrack>,
     /// Arrival of the first video frame.
-    pictures_since: Option<WallTime>,
+    video_since: Option<WallTime>,
     /// The track that decides group boundaries, once it has started a group.
     leader: Option<usize>,
     /// Where the previous publisher stopped; cleared by the first group.
-    returns: Option<Return>,
+    resume_point: Option<ResumePoint>,
     /// The newest boundary, set by the leader or by a track that continued without it.
     newest: Option<Boundary>,
     /// Distance between the leader's last two boundaries, in microseconds; initially
     /// `keyframe_interval`.
-    rhythm: i64,
-    presence: Presence,
+    boundary_interval: i64,
+    outages: OutageDetector,
     /// The publisher has resumed after an outage, and since then no group has started and the
     /// leader has not continued its open one.
-    after_hole: bool,
+    after_outage: bool,
     keyframes_on_request: bool,
     /// Consecutive groups that ended regularly.
     regular_groups: u32,
@@ -114,12 +106,12 @@ impl StreamCore {
             zero: None,
             slew: 0,
             epoch: Epoch::default(),
-            numbers: Numbers::default(),
+            numbers: Numbering::default(),
             target: TargetDuration::default(),
             inherited_parts: Vec::new(),
-            slots: Vec::new(),
+            outputs: Vec::new(),
             session: None,
-            marks: 0,
+            gap_markers: 0,
             warnings: BTreeMap::new(),
         }
     }
@@ -146,7 +138,7 @@ impl StreamCore {
             if let Some(group) = window.iter().rfind(|group| !group.is_empty()) {
                 core.inherit(Some(Heritage::of(group.header(), group.frame(0))));
             }
-            core.slots.push(Slot::adopt(writer, newest.as_deref()));
+            core.outputs.push(OutputTrack::adopt(writer, newest.as_deref()));
         }
         core
     }
@@ -175,7 +167,8 @@ impl StreamCore {
 
     /// Time since the publisher's last frame on any track; zero without a publisher.
     pub(crate) fn silent_for(&self, now: WallTime) -> Duration {
-        let silent = self.session.as_ref().map_or(0, |session| now.micros_since(session.heard));
+        let silent =
+            self.session.as_ref().map_or(0, |session| now.micros_since(session.last_arrival));
         Duration::from_micros(silent.max(0).unsigned_abs())
     }
 
@@ -199,14 +192,14 @@ impl StreamCore {
         }
     }
 
-    pub(crate) fn numbers(&self) -> Numbers {
+    pub(crate) fn numbers(&self) -> Numbering {
         self.numbers
     }
 
     /// Records an extension that the directory has confirmed.
-    pub(crate) fn extended(&mut self, extension: &Extension) {
+    pub(crate) fn confirm_extension(&mut self, extension: &Extension) {
         if extension.epoch == self.epoch {
-            self.numbers.extended(extension);
+            self.numbers.confirm_extension(extension);
         }
     }
 
@@ -215,29 +208,30 @@ impl StreamCore {
         if let Some(session) = &self.session {
             self.slew = session.clock.slew();
         }
-        let returns = self.returns(grant.discontinuity);
+        let resume_point = self.resume_point(grant.discontinuity);
         let discontinuity = self.numbers.discontinuity;
         self.numbers.begin_session(grant);
-        if returns.is_some() {
+        if resume_point.is_some() {
             self.numbers.discontinuity = discontinuity;
         }
         self.epoch = self.numbers.epoch;
-        self.marks = 0;
+        self.gap_markers = 0;
         self.warnings.clear();
         let zero = *self.zero.get_or_insert_with(|| SourceClock::zero_for(now));
         self.session = Some(Session {
             id,
             since: now,
-            heard: now,
+            last_arrival: now,
             clock: SourceClock::new(zero, self.slew),
             tracks: Vec::new(),
-            pictures_since: None,
+            video_since: None,
             leader: None,
-            returns,
+            resume_point,
             newest: None,
-            rhythm: i64::try_from(self.options.keyframe_interval.as_micros()).unwrap_or(i64::MAX),
-            presence: Presence::default(),
-            after_hole: false,
+            boundary_interval: i64::try_from(self.options.keyframe_interval.as_micros())
+                .unwrap_or(i64::MAX),
+            outages: OutageDetector::default(),
+            after_outage: false,
             keyframes_on_request: false,
             regular_groups: 0,
             bitrate: BitrateMeter::default(),
@@ -248,12 +242,12 @@ impl StreamCore {
     }
 
     /// Postpones the time from which the publisher of `epoch` counts as silent.
-    pub(crate) fn comes_late(&mut self, epoch: Epoch, by: Duration) {
+    pub(crate) fn set_receive_latency(&mut self, epoch: Epoch, by: Duration) {
         if self.is_current(epoch)
             && let Some(session) = &mut self.session
         {
-            session.heard.0 = session
-                .heard
+            session.last_arrival.0 = session
+                .last_arrival
                 .0
                 .saturating_add_unsigned(u64::try_from(by.as_micros()).unwrap_or_default());
         }
@@ -272,35 +266,34 @@ impl StreamCore {
 
     /// Ends the open groups, so that all received frames can be played.
     pub(crate) fn end_groups(&mut self) {
-        self.slots.iter_mut().for_each(|slot| slot.writer.end_group());
+        self.outputs.iter_mut().for_each(|output| output.writer.end_group());
     }
 
-    /// Ends the open groups at the cuts agreed by the cluster; see [`end_as_agreed`].
+    /// Ends the open groups at the cuts agreed by the cluster; see [`apply_cuts`].
     pub(crate) fn cut(&mut self, cuts: &[Cut]) {
-        for slot in &mut self.slots {
-            end_as_agreed(&mut slot.writer, cuts);
+        for output in &mut self.outputs {
+            apply_cuts(&mut output.writer, cuts);
         }
     }
 
     /// Returns the track writers, for another node to continue the broadcast.
     pub(crate) fn hand_over(&mut self) -> Vec<TrackWriter> {
         self.session = None;
-        self.slots.drain(..).map(|slot| slot.writer).collect()
+        self.outputs.drain(..).map(|output| output.writer).collect()
     }
 
     /// Ends the broadcast.
-    pub(crate) fn end(&mut self) -> Numbers {
+    pub(crate) fn end(&mut self) {
         self.session = None;
-        for slot in self.slots.drain(..) {
-            slot.writer.finish();
+        for output in self.outputs.drain(..) {
+            output.writer.finish();
         }
         self.broadcast.set_state(BroadcastState::Ended);
-        self.numbers
     }
 
     /// The end of the media on any track, in microseconds.
     fn end_micros(&self) -> Option<i64> {
-        self.slots.iter().filter_map(Slot::end_micros).max()
+        self.outputs.iter().filter_map(OutputTrack::end_micros).max()
     }
 
     fn session(&mut self, epoch: Epoch) -> Option<&mut Session> {
@@ -327,17 +320,19 @@ impl StreamCore {
         let Some(session) = self.session.as_ref().filter(|_| epoch == self.epoch) else {
             return Err(PushError::NoTrack);
         };
-        let name = |id: TrackId| Some(&self.slots.get(session.tracks.get(id.0)?.slot)?.name);
-        let stem = track::stem(kind, layer.and_then(|(of, size)| Some((name(of)?, size))));
+        let name = |id: TrackId| Some(&self.outputs.get(session.tracks.get(id.0)?.output)?.name);
+        let base_name =
+            track::base_name(kind, layer.and_then(|(of, size)| Some((name(of)?, size))));
         let free = |name: &String| {
-            let mut slots = session.tracks.iter().filter_map(|track| self.slots.get(track.slot));
-            !slots.any(|slot| slot.name.as_str() == name)
+            let mut outputs =
+                session.tracks.iter().filter_map(|track| self.outputs.get(track.output));
+            !outputs.any(|output| output.name.as_str() == name)
         };
-        let numbered = (2..=session.tracks.len() + 1).map(|number| format!("{stem}-{number}"));
-        let name = std::iter::once(stem.clone()).chain(numbered).find(free);
+        let numbered = (2..=session.tracks.len() + 1).map(|number| format!("{base_name}-{number}"));
+        let name = std::iter::once(base_name.clone()).chain(numbered).find(free);
         let name = name.and_then(|name| TrackName::parse(&name).ok()).ok_or(PushError::NoTrack)?;
-        let slot = match self.slots.iter().position(|slot| slot.name == name) {
-            Some(slot) => slot,
+        let output = match self.outputs.iter().position(|output| output.name == name) {
+            Some(output) => output,
             None => {
                 let writer =
                     self.broadcast.add_track(name.clone(), kind).map_err(|error| match error {
@@ -345,18 +340,18 @@ impl StreamCore {
                         _ => PushError::NoTrack,
                     })?;
                 let parts = self.inherited_parts.iter().find(|parts| parts.kind == kind);
-                self.slots.push(Slot::new(name, writer, parts));
-                self.slots.len() - 1
+                self.outputs.push(OutputTrack::new(name, writer, parts));
+                self.outputs.len() - 1
             }
         };
         let Some(session) = self.session.as_mut() else { return Err(PushError::NoTrack) };
         session.clock.add_track(kind);
-        session.tracks.push(SessionTrack::new(slot, kind));
+        session.tracks.push(SessionTrack::new(output, kind));
         Ok(TrackId(session.tracks.len() - 1))
     }
 
     /// Bytes and latency of the publisher's session, if there is one.
-    pub(crate) fn coming(&self) -> Option<ReceiveStats> {
+    pub(crate) fn receive_stats(&self) -> Option<ReceiveStats> {
         let flow = &self.session.as_ref()?.flow;
         Some(ReceiveStats { parent: None, bytes: flow.bytes(), delay: flow.delay() })
     }
@@ -364,7 +359,7 @@ impl StreamCore {
     /// The bus track that a session track feeds.
     pub(crate) fn track(&self, id: TrackId) -> Option<Track> {
         let track = self.session.as_ref()?.tracks.get(id.0)?;
-        self.slots.get(track.slot).map(|slot| slot.writer.track())
+        self.outputs.get(track.output).map(|output| output.writer.track())
     }
 
     pub(crate) fn configure(
@@ -380,21 +375,21 @@ impl StreamCore {
         if track.kind != codec.kind() {
             return Err(PushError::NoTrack);
         }
-        let before = self.slots.get(track.slot).and_then(|slot| slot.config.as_ref());
-        track.breaks |= before.is_some_and(|before| !is_alike(&before.codec, &codec));
+        let before = self.outputs.get(track.output).and_then(|output| output.config.as_ref());
+        track.breaks |= before.is_some_and(|before| !is_compatible(&before.codec, &codec));
         track.configure(codec);
         if track.timeline.is_some() {
-            self.judge_codec(n);
+            self.update_codec_warning(n);
         }
         Ok(())
     }
 
     /// Updates the warning about a track's codec, once its frames have been inspected.
-    fn judge_codec(&mut self, n: usize) {
+    fn update_codec_warning(&mut self, n: usize) {
         let Some(track) = self.session.as_ref().and_then(|session| session.tracks.get(n)) else {
             return;
         };
-        match track.codec.as_ref().and_then(hint) {
+        match track.codec.as_ref().and_then(codec_warning) {
             Some(text) => self.warn("codec", text.into()),
             None if track.kind == MediaKind::Video => drop(self.warnings.remove("codec")),
             None => {}
@@ -420,29 +415,30 @@ impl StreamCore {
         frame: RawFrame,
         now: WallTime,
     ) -> Result<(), PushError> {
-        self.judge_beginning(epoch, track, now);
+        self.check_first_keyframe(epoch, track, now);
         let floor = self.end_micros().unwrap_or(0);
         let limit = self.broadcast.limits().frame_bytes;
         let bitrate = self.options.publisher_bitrate_bps;
         let session = self.session(epoch).ok_or(PushError::NoTrack)?;
         // The first frame's DTS is slightly before its PTS.
-        let floor = if session.returns.is_some() { floor + APART_MICROS } else { floor };
+        let floor =
+            if session.resume_point.is_some() { floor + RESUME_DISTANCE_MICROS } else { floor };
         let size = frame.payload.len();
         if size > limit {
             return Err(PushError::FrameTooLarge { size, limit });
         }
         session.bitrate.take(size, now, bitrate)?;
-        session.heard = now;
+        session.last_arrival = now;
         let n = track.0;
         let state = session.tracks.get_mut(n).ok_or(PushError::NoTrack)?;
         let rate = state.rate().ok_or(PushError::NotConfigured)?;
         let (pts, dts) = (frame.pts.micros(), frame.dts.micros());
         // A PTS far from the DTS means that one of them is invalid.
         let sane = (-1_000_000..=10_000_000).contains(&pts.saturating_sub(dts));
-        let repeated = state.repeats(&frame.payload);
+        let repeated = state.is_duplicate(&frame.payload);
         let times = (if sane { pts } else { dts }, dts);
-        let offset = match session.clock.judge(n, times, repeated, now, floor)? {
-            Verdict::Take(offset) => MediaTime::new(offset, ClockRate::MICROS),
+        let offset = match session.clock.map(n, times, repeated, now, floor)? {
+            Verdict::Accept(offset) => MediaTime::new(offset, ClockRate::MICROS),
             Verdict::Drop(reason) => {
                 dropped(reason);
                 return Ok(());
@@ -457,120 +453,50 @@ impl StreamCore {
             return Ok(());
         }
         let pts = if sane { ticks(frame.pts) } else { dts };
-        let is_back = session.presence.is_back(MediaTime::new(dts, rate).micros(), now);
-        session.after_hole |= is_back && session.newest.is_some();
+        let follows_outage =
+            session.outages.follows_outage(MediaTime::new(dts, rate).micros(), now);
+        session.after_outage |= follows_outage && session.newest.is_some();
         let capture = frame.capture.unwrap_or(now);
         session.flow.came(size as u64);
         session.flow.took(u64::try_from(now.micros_since(capture)).unwrap_or_default());
-        let mapped =
-            Mapped { pts, dts, keyframe: frame.keyframe, capture, now, payload: frame.payload };
-        self.place(n, mapped, now);
+        let mapped = MappedFrame {
+            pts,
+            dts,
+            keyframe: frame.keyframe,
+            capture,
+            now,
+            payload: frame.payload,
+        };
+        self.accept(n, mapped, now);
         self.drop_abandoned_tracks(now);
         Ok(())
     }
 
     /// Queues the frame until its track's cadence is known, then routes it.
-    fn place(&mut self, n: usize, frame: Mapped, now: WallTime) {
+    fn accept(&mut self, n: usize, frame: MappedFrame, now: WallTime) {
         let Some(session) = self.session.as_mut() else { return };
         let is_browser = session.keyframes_on_request;
         let Some(track) = session.tracks.get_mut(n) else { return };
         track.observe(&frame);
         if track.timeline.is_none() {
-            track.hold(frame);
+            track.enqueue(frame);
             if !track.find_cadence(now, CADENCE_WAIT_MICROS, is_browser) {
                 return;
             }
-            let Some(slot) = self.slots.get_mut(track.slot) else { return };
-            track.make_timeline(slot, self.options.part_target);
+            let Some(output) = self.outputs.get_mut(track.output) else { return };
+            track.make_timeline(output, self.options.part_target);
             track.decide_codec();
-            let held = std::mem::take(&mut track.held);
-            self.judge_codec(n);
-            for frame in held {
+            let queue = std::mem::take(&mut track.queue);
+            self.update_codec_warning(n);
+            for frame in queue {
                 self.route(n, frame);
             }
         } else {
             // B-frames that first appear in mid-stream take effect at the next keyframe.
             if frame.keyframe && track.decide_codec() {
-                self.judge_codec(n);
+                self.update_codec_warning(n);
             }
             self.route(n, frame);
-        }
-    }
-
-    /// Passes a frame to the leader's or the followers' rules, or queues it until there is a
-    /// leader.
-    fn route(&mut self, n: usize, frame: Mapped) {
-        let leads = self.leads(n, &frame);
-        let Some(session) = self.session.as_mut() else { return };
-        if leads {
-            self.lead(n, frame);
-        } else if session.leader.is_some() {
-            self.follow(n, frame);
-        } else {
-            let has_video = session.first_video().is_some();
-            let Some(track) = session.tracks.get_mut(n) else { return };
-            let now = frame.now;
-            track.hold(frame);
-            let tired = track.has_held_for(LEADER_WAIT_MICROS, now);
-            // Wait briefly before treating a stream as audio-only: the next packet may announce
-            // video.
-            let settled = !has_video && track.held_micros() > CADENCE_WAIT_MICROS;
-            if tired || settled {
-                // Another camera, or a smaller layer if a slow link never carries the first one.
-                let other = session.tracks.iter().position(SessionTrack::is_waiting_video);
-                if has_video && other.is_none() {
-                    let text = "no keyframe of the video has come: audio goes on alone; set the \
-                                encoder's keyframe interval to 2 s (OBS: Keyframe Interval; ffmpeg: -g)";
-                    self.warn("no_keyframe", text.into());
-                }
-                self.lead_instead(other.unwrap_or(n));
-            }
-        }
-    }
-
-    /// Makes track `n` the leader because the first video track never started. Queued frames are
-    /// replayed in arrival order, so that all tracks get the same boundaries.
-    fn lead_instead(&mut self, n: usize) {
-        let Some(session) = self.session.as_mut() else { return };
-        session.leader = Some(n);
-        let mut waiting = Vec::new();
-        for (other, track) in session.tracks.iter_mut().enumerate() {
-            if track.timeline.is_none() {
-                continue;
-            }
-            // Followers wait for the leader as usual: a layer's keyframe may arrive just before the
-            // leader's.
-            let lag = if other == n { 0 } else { LAYER_WAIT_MICROS };
-            let mut came = WallTime::default();
-            for frame in std::mem::take(&mut track.held) {
-                // A retransmitted frame arrives late, but must stay ahead of its successors.
-                came = came.max(frame.now);
-                waiting.push((came.plus_micros(lag), other, frame));
-            }
-        }
-        waiting.sort_by_key(|(at, ..)| *at);
-        for (_, at, frame) in waiting {
-            if at == n {
-                self.lead(n, frame);
-            } else {
-                self.follow_on(at, frame);
-            }
-        }
-    }
-
-    /// Processes the frames that were waiting for the leader.
-    fn release_followers(&mut self) {
-        let Some(session) = self.session.as_mut() else { return };
-        let mut waiting = Vec::new();
-        for (n, track) in session.tracks.iter_mut().enumerate() {
-            if session.leader != Some(n) && track.timeline.is_some() {
-                waiting.push((n, std::mem::take(&mut track.held)));
-            }
-        }
-        for (n, held) in waiting {
-            for frame in held {
-                self.follow_on(n, frame);
-            }
         }
     }
 
@@ -582,33 +508,33 @@ impl StreamCore {
             return;
         }
         session.abandoned_checked = true;
-        let kept: Vec<_> = session.tracks.iter().map(|track| track.slot).collect();
+        let kept: Vec<_> = session.tracks.iter().map(|track| track.output).collect();
         let mut index = 0;
-        let (gone, stay): (Vec<_>, Vec<_>) = self.slots.drain(..).partition(|_| {
+        let (gone, stay): (Vec<_>, Vec<_>) = self.outputs.drain(..).partition(|_| {
             index += 1;
             !kept.contains(&(index - 1))
         });
         if gone.is_empty() {
-            self.slots = stay;
+            self.outputs = stay;
             return;
         }
-        for slot in gone {
-            self.broadcast.remove_track(&slot.name);
-            slot.writer.finish();
+        for output in gone {
+            self.broadcast.remove_track(&output.name);
+            output.writer.finish();
         }
         // Removal shifts the indices of the remaining tracks.
         for track in &mut session.tracks {
-            let before = kept.iter().filter(|slot| **slot < track.slot).count();
-            track.slot = before;
+            let before = kept.iter().filter(|output| **output < track.output).count();
+            track.output = before;
         }
-        self.slots = stay;
+        self.outputs = stay;
     }
 }
 
 /// Ends a track's open group at the cut agreed by the cluster, or aborts it if it has fewer frames
 /// or no cut. A group that has already ended is shortened to its cut, since no other node has the
 /// extra frames.
-pub(crate) fn end_as_agreed(writer: &mut TrackWriter, cuts: &[Cut]) {
+pub(crate) fn apply_cuts(writer: &mut TrackWriter, cuts: &[Cut]) {
     let name = writer.track().name().clone();
     for cut in cuts.iter().filter(|cut| cut.track == name) {
         writer.shorten_group(cut.group, cut.frames);
@@ -622,7 +548,7 @@ pub(crate) fn end_as_agreed(writer: &mut TrackWriter, cuts: &[Cut]) {
 }
 
 /// Whether players can switch between the codecs without a discontinuity.
-fn is_alike(one: &Codec, other: &Codec) -> bool {
+fn is_compatible(one: &Codec, other: &Codec) -> bool {
     let of = |codec: &Codec| (codec.name(), codec.resolution(), codec.audio());
     of(one) == of(other)
 }

@@ -3,14 +3,16 @@
 
 mod cadence;
 mod core;
-mod held;
-mod policy;
+mod pause_buffer;
 mod publisher;
 mod source_clock;
 mod timeline;
+mod types;
 
-pub use core::{ABSENCE_GROUPS_MAX, Heritage, floor_of_unknown};
-pub(crate) use core::{Mark, StreamCore, begin_empty, end_as_agreed};
+pub use core::{ABSENCE_GROUPS_MAX, floor_of_unknown};
+pub(crate) use core::{GapMarker, StreamCore, apply_cuts, write_gap_marker};
 
-pub use policy::{EndReason, IngestOptions, PushError, RawFrame, TrackId};
 pub use publisher::{Publisher, PublisherControl};
+pub use types::{EndReason, IngestOptions, PushError, RawFrame, TrackId};
+
+pub use crate::ownership::Heritage;

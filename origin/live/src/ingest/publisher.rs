@@ -11,14 +11,14 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::core::StreamCore;
-use super::held::{Held, Step};
-use super::policy::{EndReason, PushError, RawFrame, TrackId};
-use crate::ownership::Pulse;
+use super::pause_buffer::{PauseBuffer, Step};
+use super::types::{EndReason, PushError, RawFrame, TrackId};
+use crate::ownership::PauseDetector;
 
 /// Retry interval for a keyframe that is due.
 const KEYFRAME_RETRY_MICROS: i64 = 300_000;
 /// Minimum interval between keyframe requests on behalf of viewers.
-const KEYFRAME_WISHES_MICROS: i64 = 1_000_000;
+const VIEWER_REQUEST_INTERVAL_MICROS: i64 = 1_000_000;
 
 /// The right to publish a stream, and the input for its frames. Once it is dropped, the broadcast
 /// waits `reconnect_window` for a new publisher.
@@ -29,15 +29,15 @@ pub struct Publisher {
     broadcast: Broadcast,
     session: SessionId,
     epoch: Epoch,
-    pulse: Arc<Pulse>,
-    held: Held,
+    pause_detector: Arc<PauseDetector>,
+    buffer: PauseBuffer,
     control: PublisherControl,
     on_leave: Option<Box<dyn FnOnce() + Send + Sync>>,
-    wishes: Vec<watch::Receiver<u64>>,
+    viewer_requests: Vec<watch::Receiver<u64>>,
     /// See [`Self::leave_out`].
     left_out: BTreeMap<&'static str, String>,
-    asked: Option<WallTime>,
-    asked_for_viewers: Option<WallTime>,
+    last_request: Option<WallTime>,
+    last_viewer_request: Option<WallTime>,
 }
 
 /// A handle that ends a publisher's session, and reports why it ended.
@@ -68,7 +68,7 @@ impl Publisher {
         core: Arc<Mutex<StreamCore>>,
         session: SessionId,
         epoch: Epoch,
-        pulse: Arc<Pulse>,
+        pause_detector: Arc<PauseDetector>,
         on_leave: Box<dyn FnOnce() + Send + Sync>,
     ) -> (Self, PublisherControl) {
         let control =
@@ -80,14 +80,14 @@ impl Publisher {
             broadcast,
             session,
             epoch,
-            pulse,
-            held: Held::default(),
+            pause_detector,
+            buffer: PauseBuffer::default(),
             control: control.clone(),
             on_leave: Some(on_leave),
-            wishes: Vec::new(),
+            viewer_requests: Vec::new(),
             left_out: BTreeMap::new(),
-            asked: None,
-            asked_for_viewers: None,
+            last_request: None,
+            last_viewer_request: None,
         };
         (publisher, control)
     }
@@ -136,9 +136,9 @@ impl Publisher {
         self.alive()?;
         let mut core = self.core.lock();
         let id = core.add_track(self.epoch, kind, layer)?;
-        self.held.add_track(id, kind);
+        self.buffer.add_track(id, kind);
         if kind == MediaKind::Video {
-            self.wishes.extend(core.track(id).map(|track| track.keyframe_requests()));
+            self.viewer_requests.extend(core.track(id).map(|track| track.keyframe_requests()));
         }
         drop(core);
         // Clear the labels of the previous publisher.
@@ -162,12 +162,12 @@ impl Publisher {
     pub fn configure(&mut self, track: TrackId, codec: Codec) -> Result<(), PushError> {
         self.alive()?;
         if has_interlaced_b_frames(&codec) {
-            let text = "the video is interlaced, which players by LL-HLS show with combs, besides having B-frames: \
+            let text = "the video is interlaced and has B-frames, so LL-HLS players show combing: \
                         set the encoder to progressive (ffmpeg: -vf yadif, without -flags +ildct+ilme)";
             self.warn("interlaced", text);
         }
-        if !self.held.is_empty() {
-            self.held.configure(track, codec);
+        if !self.buffer.is_empty() {
+            self.buffer.configure(track, codec);
             return Ok(());
         }
         self.core.lock().configure(self.epoch, track, codec)
@@ -187,8 +187,8 @@ impl Publisher {
         self.push_received(track, frame, now, now)
     }
 
-    /// Adds a frame that began to arrive at `came` and is complete at `now`. The process may have
-    /// paused in between.
+    /// Adds a frame that began to arrive at `arrival` and is complete at `now`. The process may
+    /// have paused in between.
     ///
     /// # Errors
     /// As [`Self::push`].
@@ -196,32 +196,32 @@ impl Publisher {
         &mut self,
         track: TrackId,
         frame: RawFrame,
-        came: WallTime,
+        arrival: WallTime,
         now: WallTime,
     ) -> Result<(), PushError> {
         self.alive()?;
-        if self.pulse.is_late(now) {
-            self.held.push(track, frame, came);
+        if self.pause_detector.is_late(now) {
+            self.buffer.push(track, frame, arrival);
             return Ok(());
         }
-        for step in self.held.take() {
+        for step in self.buffer.take() {
             let done = match step {
                 Step::Configure(track, codec) => {
                     self.core.lock().configure(self.epoch, track, codec)
                 }
-                Step::Push(track, frame, came) => self.take(track, frame, came),
+                Step::Push(track, frame, arrival) => self.forward(track, frame, arrival),
             };
             match done {
                 Err(error) if error.is_fatal() => return Err(error),
-                Err(error) => tracing::debug!(%error, "a frame that waited is lost"),
+                Err(error) => tracing::debug!(%error, "dropped a buffered frame"),
                 Ok(()) => {}
             }
         }
-        self.take(track, frame, came)
+        self.forward(track, frame, arrival)
     }
 
-    fn take(&mut self, track: TrackId, frame: RawFrame, now: WallTime) -> Result<(), PushError> {
-        if self.held.is_incomplete(track, &frame) {
+    fn forward(&mut self, track: TrackId, frame: RawFrame, now: WallTime) -> Result<(), PushError> {
+        if self.buffer.is_undecodable(track, &frame) {
             metrics::counter!("headwater_ingest_dropped_total", "reason" => "paused").increment(1);
             return Ok(());
         }
@@ -230,8 +230,8 @@ impl Publisher {
 
     /// Declares how long the protocol buffers frames before delivering them, so that the publisher
     /// does not count as silent before its first frame.
-    pub fn comes_late(&self, by: Duration) {
-        self.core.lock().comes_late(self.epoch, by);
+    pub fn set_receive_latency(&self, by: Duration) {
+        self.core.lock().set_receive_latency(self.epoch, by);
     }
 
     /// Counts received bytes that produced no frame towards the publisher's bitrate.
@@ -254,22 +254,22 @@ impl Publisher {
         let waited = |since: Option<WallTime>, micros: i64| {
             since.is_none_or(|since| now.micros_since(since) >= micros)
         };
-        let mut wished = false;
-        if waited(self.asked_for_viewers, KEYFRAME_WISHES_MICROS) {
-            for wish in &mut self.wishes {
-                wished |= wish.has_changed().unwrap_or(false);
-                wish.mark_unchanged();
+        let mut requested = false;
+        if waited(self.last_viewer_request, VIEWER_REQUEST_INTERVAL_MICROS) {
+            for requests in &mut self.viewer_requests {
+                requested |= requests.has_changed().unwrap_or(false);
+                requests.mark_unchanged();
             }
         }
-        if wished {
-            self.asked_for_viewers = Some(now);
+        if requested {
+            self.last_viewer_request = Some(now);
         }
-        let due = waited(self.asked, KEYFRAME_RETRY_MICROS)
-            && (self.held.wants_keyframe(now) || self.core.lock().keyframe_due(self.epoch, now));
-        if wished || due {
-            self.asked = Some(now);
+        let due = waited(self.last_request, KEYFRAME_RETRY_MICROS)
+            && (self.buffer.wants_keyframe(now) || self.core.lock().keyframe_due(self.epoch, now));
+        if requested || due {
+            self.last_request = Some(now);
         }
-        wished || due
+        requested || due
     }
 
     /// Records a warning for the operator, once per `key`. `text` should give cause and remedy.
@@ -288,9 +288,9 @@ impl Publisher {
 
     /// Warns that the encoder uses intra refresh, so there are no further keyframes to start at.
     pub fn warn_of_intra_refresh(&self) {
-        let text = "the encoder spreads its keyframes over many frames (intra refresh), so that players can begin at \
-                    the first one alone: turn intra refresh off and set the keyframe interval to 2 s (OBS: \
-                    Keyframe Interval; ffmpeg: -g, with -x264-params intra-refresh=0)";
+        let text = "the encoder uses intra refresh instead of keyframes, so players can start only at \
+                    the first frame: turn intra refresh off and set the keyframe interval to 2 s \
+                    (OBS: Keyframe Interval; ffmpeg: -g, with -x264-params intra-refresh=0)";
         self.warn("intra_refresh", text);
     }
 

@@ -12,20 +12,20 @@ const PAUSE_PARTS: i64 = 3;
 /// Maximum duration of a video frame that fills the pause before it; a static screen share sends
 /// one per second. This fits any `EXT-X-TARGETDURATION`. A group's first frame may last as long as
 /// its segment.
-const FILLED_MS: i64 = 1_400;
+const FILL_MAX_MS: i64 = 1_400;
 /// A lag of more than this many seconds justifies a jump, although browsers then wait for a
 /// keyframe.
 const LONG_PAUSE_S: i64 = 3;
 
 /// Audio timestamped by send time has uneven steps. Each adds this to the track's jitter score; an
 /// even step subtracts 1.
-const UNEVEN: u8 = 4;
-const UNREST_MAX: u8 = 60;
+const JITTER_STEP: u8 = 4;
+const JITTER_MAX: u8 = 60;
 /// From this score on, the lag is averaged over [`MEAN_FRAMES`] frames.
-const RESTLESS: u8 = 12;
+const JITTER_THRESHOLD: u8 = 12;
 const MEAN_FRAMES: i64 = 16;
 /// A lag of more than this many frames is a pause, not jitter.
-const RESTLESS_FRAMES_MAX: i64 = 8;
+const JITTER_FRAMES_MAX: i64 = 8;
 
 /// A frame's final times.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -60,20 +60,20 @@ pub(super) struct Timeline {
     /// Whether the next frame starts a discontinuity.
     breaks: bool,
     /// Set if the next frame starts a group: its maximum duration in ticks.
-    begins: Option<i64>,
+    group_start: Option<i64>,
     /// Whether the last frame followed a pause.
     paused: bool,
     /// The publisher's DTS of the last frame.
-    last_given: Option<i64>,
+    last_source_dts: Option<i64>,
     /// Whether presentation order may differ from decode order.
     reorders: bool,
     /// Accumulated rounding error of `cadence`, in `1 / den` ticks.
     remainder: u32,
     /// The jitter score of recent audio timestamps, and their mean lag in ticks.
-    unrest: u8,
+    jitter: u8,
     mean_lag: i64,
     /// The declared durations of the last two packets, in ticks.
-    lengths: (i64, i64),
+    packet_ticks: (i64, i64),
 }
 
 impl Timeline {
@@ -88,14 +88,14 @@ impl Timeline {
             last_ticks: 0,
             independent: true,
             breaks: false,
-            begins: None,
+            group_start: None,
             paused: false,
-            last_given: None,
+            last_source_dts: None,
             reorders: false,
             remainder: 0,
-            unrest: 0,
+            jitter: 0,
             mean_lag: 0,
-            lengths: (0, 0),
+            packet_ticks: (0, 0),
         }
     }
 
@@ -120,7 +120,7 @@ impl Timeline {
     ) {
         (self.part_ticks, self.independent, self.breaks) = (0, independent, breaks);
         let longest = longest_micros.unwrap_or(0).min(LONG_PAUSE_S * 1_000_000);
-        self.begins = Some(i64::from(self.rate.hz()).saturating_mul(longest) / 1_000_000);
+        self.group_start = Some(i64::from(self.rate.hz()).saturating_mul(longest) / 1_000_000);
     }
 
     /// The times that [`Self::place`] would give a frame.
@@ -153,7 +153,7 @@ impl Timeline {
         }
         let part = i64::from(self.plan.target_ticks);
         let alone = self.kind == MediaKind::Audio && part < 2 * self.frame_ticks();
-        if alone && self.part_ticks == 0 && self.unrest < RESTLESS && self.is_behind(lag) {
+        if alone && self.part_ticks == 0 && self.jitter < JITTER_THRESHOLD && self.is_behind(lag) {
             // A packet that fills a whole part cannot be lengthened.
             return wanted;
         }
@@ -177,26 +177,26 @@ impl Timeline {
     /// first frame of a follower's group fills only if the source is slow: otherwise the group
     /// would become too long and force a boundary on the other tracks.
     fn filling(&self, dts: i64) -> Option<i64> {
-        let starts = self.begins.is_some() && self.independent;
-        let orderly = self.kind == MediaKind::Video && (starts || !self.reorders);
-        let fits = !self.breaks && (self.begins != Some(0) || self.paused);
-        let step = self.pause_before(dts).filter(|_| orderly && fits)?;
+        let starts = self.group_start.is_some() && self.independent;
+        let in_order = self.kind == MediaKind::Video && (starts || !self.reorders);
+        let fits = !self.breaks && (self.group_start != Some(0) || self.paused);
+        let step = self.pause_before(dts).filter(|_| in_order && fits)?;
         // Also make up the last frame's lag, unless that would swap the two frames.
         let wanted = dts.saturating_sub(self.lead());
         let whole = wanted.saturating_sub(self.next_dts?).saturating_add(self.frame_ticks());
         let filling = if whole - step < self.frame_ticks() { whole } else { step };
         let filling =
-            self.begins.filter(|longest| *longest > 0).map_or(filling, |it| filling.min(it));
+            self.group_start.filter(|longest| *longest > 0).map_or(filling, |it| filling.min(it));
         // If the timeline is ahead of the publisher, there is less to fill, or nothing.
         (filling > i64::from(self.plan.target_ticks)).then_some(filling)
     }
 
     /// The step from the last frame, if it is a pause that a video frame can fill.
     fn pause_before(&self, dts: i64) -> Option<i64> {
-        let step = dts.saturating_sub(self.last_given?);
+        let step = dts.saturating_sub(self.last_source_dts?);
         let usual = i64::from(self.plan.target_ticks).saturating_add(self.frame_ticks());
-        let filled = i64::from(self.rate.hz()).saturating_mul(FILLED_MS) / 1_000;
-        let most = self.begins.map_or(filled, |longest| longest.max(filled));
+        let filled = i64::from(self.rate.hz()).saturating_mul(FILL_MAX_MS) / 1_000;
+        let most = self.group_start.map_or(filled, |longest| longest.max(filled));
         (usual + 1..=most).contains(&step).then_some(step)
     }
 
@@ -218,10 +218,10 @@ impl Timeline {
     /// Sets the next frame's declared duration in ticks. Until parts are replanned, a frame longer
     /// than planned is treated as a shorter one that arrives late.
     pub(super) fn set_frame_ticks(&mut self, ticks: u32) {
-        self.lengths = (self.lengths.1, ticks.into());
+        self.packet_ticks = (self.packet_ticks.1, ticks.into());
         let num = ticks.min(self.plan.frame_ticks).max(1);
         if self.cadence.num != num || self.cadence.den != 1 {
-            (self.cadence, self.remainder) = (Cadence { num, den: 1, known: true }, 0);
+            (self.cadence, self.remainder) = (Cadence { num, den: 1, standard: true }, 0);
         }
     }
 
@@ -232,23 +232,23 @@ impl Timeline {
 
     /// A frame's lag, averaged for audio with jittery timestamps: otherwise the jitter would leave
     /// gaps that are filled with silence.
-    fn even_lag(&mut self, dts: i64, lag: i64) -> i64 {
+    fn smoothed_lag(&mut self, dts: i64, lag: i64) -> i64 {
         let frame = self.frame_ticks().max(1);
-        let Some(last) = self.last_given.filter(|_| self.kind == MediaKind::Audio) else {
+        let Some(last) = self.last_source_dts.filter(|_| self.kind == MediaKind::Audio) else {
             return lag;
         };
         // A lost packet, or one longer than planned, leaves a step of whole frames.
         let (step, quarter) = (dts.saturating_sub(last), frame / 4);
-        let is_told = step > 0 && step == self.lengths.0;
-        if !is_told
+        let is_declared = step > 0 && step == self.packet_ticks.0;
+        if !is_declared
             && (step < frame - quarter || step.saturating_add(quarter) % frame > 2 * quarter)
         {
-            self.unrest = (self.unrest + UNEVEN).min(UNREST_MAX);
+            self.jitter = (self.jitter + JITTER_STEP).min(JITTER_MAX);
         } else {
-            self.unrest = self.unrest.saturating_sub(1);
+            self.jitter = self.jitter.saturating_sub(1);
         }
-        if self.unrest < RESTLESS
-            || lag.saturating_abs() > frame.saturating_mul(RESTLESS_FRAMES_MAX)
+        if self.jitter < JITTER_THRESHOLD
+            || lag.saturating_abs() > frame.saturating_mul(JITTER_FRAMES_MAX)
         {
             self.mean_lag = lag;
         } else {
@@ -267,14 +267,14 @@ impl Timeline {
         if self.next_dts.is_some_and(|next| next != placed) {
             self.mean_lag = 0;
         }
-        let lag = self.even_lag(dts, wanted.saturating_sub(placed));
+        let lag = self.smoothed_lag(dts, wanted.saturating_sub(placed));
         let duration = filling.unwrap_or_else(|| self.duration(lag));
         // Subtract the lag that this frame makes up.
         self.mean_lag = self.mean_lag.saturating_sub(duration.saturating_sub(self.frame_ticks()));
         self.next_dts = Some(placed.saturating_add(duration));
         (self.last_ticks, self.independent, self.breaks) = (duration, false, false);
-        (self.paused, self.begins) = (self.pause_before(dts).is_some(), None);
-        self.last_given = Some(dts);
+        (self.paused, self.group_start) = (self.pause_before(dts).is_some(), None);
+        self.last_source_dts = Some(dts);
         self.part_ticks = self.part_ticks.saturating_add(duration);
         if self.plan.is_full(u64::try_from(self.part_ticks).unwrap_or(0)) {
             self.part_ticks = 0;
@@ -336,7 +336,7 @@ mod tests {
     fn timeline(kind: MediaKind, num: u32, den: u32) -> Timeline {
         let target = Duration::from_millis(200);
         let plan = PartPlan::for_cadence(num, den, ClockRate::VIDEO, target);
-        Timeline::new(kind, ClockRate::VIDEO, Cadence { num, den, known: true }, plan)
+        Timeline::new(kind, ClockRate::VIDEO, Cadence { num, den, standard: true }, plan)
     }
 
     /// Part durations as fractions of the target, without the last part.
@@ -366,8 +366,8 @@ mod tests {
             [(3_750, 1), (3_600, 1), (3_003, 1), (3_000, 1), (1_800, 1), (3_003, 2), (1_500, 1)]
         {
             let mut timeline = timeline(MediaKind::Video, num, den);
-            let stamps = (0..900).map(|n| 90_000 + n * i64::from(num) / i64::from(den));
-            let frames: Vec<_> = stamps.map(|t| timeline.place(t, t)).collect();
+            let timestamps = (0..900).map(|n| 90_000 + n * i64::from(num) / i64::from(den));
+            let frames: Vec<_> = timestamps.map(|t| timeline.place(t, t)).collect();
             check(&frames);
             for part in parts(&timeline, &frames) {
                 assert!((0.998..=1.0).contains(&part), "{num}/{den}: a part is {part} full");
@@ -408,8 +408,8 @@ mod tests {
     fn a_source_slightly_faster_or_slower_than_its_cadence_is_followed() {
         for real in [2_990.0, 3_010.0, 2_997.0] {
             let mut timeline = timeline(MediaKind::Video, 3_000, 1);
-            let stamps = (0..20_000).map(|n| 90_000 + (f64::from(n) * real) as i64);
-            let frames: Vec<_> = stamps.map(|t| timeline.place(t, t)).collect();
+            let timestamps = (0..20_000).map(|n| 90_000 + (f64::from(n) * real) as i64);
+            let frames: Vec<_> = timestamps.map(|t| timeline.place(t, t)).collect();
             check(&frames);
             for part in parts(&timeline, &frames) {
                 assert!((0.85..=1.0).contains(&part), "{real}: a part is {part} full");
@@ -436,21 +436,21 @@ mod tests {
     }
 
     /// AAC at 48 kHz.
-    fn sound() -> Timeline {
+    fn aac_timeline() -> Timeline {
         let rate = ClockRate::new(48_000).unwrap();
         let plan = PartPlan::for_cadence(1_024, 1, rate, Duration::from_millis(200));
-        let cadence = Cadence { num: 1_024, den: 1, known: true };
+        let cadence = Cadence { num: 1_024, den: 1, standard: true };
         Timeline::new(MediaKind::Audio, rate, cadence, plan)
     }
 
     #[test]
-    fn a_slow_sound_card_leaves_no_holes_either() {
-        let mut timeline = sound();
+    fn a_slow_audio_clock_leaves_no_gaps() {
+        let mut timeline = aac_timeline();
         let mut part = 0;
         for n in 0..80_000i64 {
             // 500 ppm slow.
-            let stamp = n * 1_024 + n * 1_024 / 2_000;
-            let length = timeline.place(stamp, stamp).duration.ticks();
+            let timestamp = n * 1_024 + n * 1_024 / 2_000;
+            let length = timeline.place(timestamp, timestamp).duration.ticks();
             assert!((1_024..1_150).contains(&length), "{length} ticks at {n}");
             part += length;
             if timeline.part_ticks == 0 {
@@ -462,13 +462,13 @@ mod tests {
     }
 
     #[test]
-    fn sound_that_is_stamped_as_it_is_sent_has_no_holes() {
+    fn audio_timestamped_by_send_time_has_no_gaps() {
         // Bursts of packets, a millisecond apart or with equal timestamps.
         for (burst, apart) in [(2, 48), (4, 48), (2, 0), (4, 0), (6, 0)] {
-            let mut timeline = sound();
+            let mut timeline = aac_timeline();
             for n in 0..3_000i64 {
-                let stamp = n / burst * burst * 1_024 + n % burst * apart;
-                let placed = timeline.place(stamp, stamp);
+                let timestamp = n / burst * burst * 1_024 + n % burst * apart;
+                let placed = timeline.place(timestamp, timestamp);
                 let off = placed.dts.ticks() - n * 1_024;
                 assert!(off.abs() < 6 * 1_024, "{off} ticks off at {n}");
                 if n > 100 {
@@ -480,12 +480,12 @@ mod tests {
     }
 
     #[test]
-    fn audio_is_shown_as_it_is_decoded() {
-        let mut timeline = sound();
+    fn audio_pts_equals_dts() {
+        let mut timeline = aac_timeline();
         for n in 0..1_000i64 {
             // Millisecond timestamps.
-            let stamp = (n * 1_024 * 1_000 / 48_000) * 48;
-            let frame = timeline.place(stamp, stamp);
+            let timestamp = (n * 1_024 * 1_000 / 48_000) * 48;
+            let frame = timeline.place(timestamp, timestamp);
             assert_eq!(frame.pts, frame.dts);
             assert_eq!(frame.dts.ticks(), n * 1_024);
         }

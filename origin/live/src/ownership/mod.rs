@@ -1,7 +1,8 @@
 //! Decides which publisher owns a stream, and its epoch and sequence numbers. A node implements
 //! [`Ownership`] with its cluster; [`Standalone`] implements it without one.
 
-mod pulse;
+mod handover;
+mod pause;
 mod standalone;
 
 use std::time::Duration;
@@ -11,13 +12,16 @@ use headwater_media::handover::{Extension, Grant, Stop};
 use headwater_media::{Epoch, GroupSeq, SessionId, StreamName};
 use thiserror::Error;
 
-pub use self::pulse::Pulse;
+pub use self::handover::Heritage;
+pub(crate) use self::handover::PartTarget;
+pub use self::pause::PauseDetector;
 pub use self::standalone::Standalone;
-use crate::ingest::Heritage;
+#[doc(hidden)]
+pub use crate::deprecated::ownership::*;
 
 /// A session's request to publish a stream.
 #[derive(Clone, Debug)]
-pub struct Ask {
+pub struct PublishRequest {
     /// The stream.
     pub stream: StreamName,
     /// The session.
@@ -76,7 +80,7 @@ pub enum ClaimError {
 
 /// An update that an owner sends to the cluster without waiting for a reply.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum News {
+pub enum OwnerUpdate {
     /// The publisher left; the broadcast waits for it to reconnect.
     Paused(Stop),
     /// The broadcast has ended.
@@ -92,7 +96,7 @@ pub trait Ownership: Send + Sync {
     ///
     /// # Errors
     /// It has another publisher, or cannot be granted now.
-    async fn claim(&self, ask: Ask) -> Result<Granted, ClaimError>;
+    async fn claim(&self, request: PublishRequest) -> Result<Granted, ClaimError>;
 
     /// The reason why this node never accepts publishers, if there is one.
     fn takes_nobody(&self) -> Option<ClaimError> {
@@ -110,7 +114,7 @@ pub trait Ownership: Send + Sync {
 
     /// Sends an update in the background, with retries. It is ignored if its epoch has ended by
     /// then.
-    fn tell(&self, news: News);
+    fn tell(&self, update: OwnerUpdate);
 
     /// Waits until the cluster has applied all updates sent with [`Self::tell`].
     async fn told(&self);

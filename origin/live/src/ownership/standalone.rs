@@ -8,7 +8,7 @@ use headwater_media::handover::Grant;
 use headwater_media::{DiscontinuitySeq, Epoch, GroupSeq, SessionId, StreamName};
 use parking_lot::Mutex;
 
-use super::{Ask, ClaimError, Granted, News, Ownership};
+use super::{ClaimError, Granted, OwnerUpdate, Ownership, PublishRequest};
 
 /// Grants streams to the publishers of one process. It never forgets a name, so it suits programs
 /// and tests that choose the names themselves.
@@ -39,11 +39,14 @@ impl Standalone {
 
 #[async_trait]
 impl Ownership for Standalone {
-    async fn claim(&self, ask: Ask) -> Result<Granted, ClaimError> {
+    async fn claim(&self, request: PublishRequest) -> Result<Granted, ClaimError> {
         let mut streams = self.streams.lock();
-        let grant = match streams.get(&ask.stream) {
-            Some(record) if record.has_publisher && !ask.takeover => {
-                return Err(ClaimError::Busy { stream: ask.stream, node: "standalone".to_owned() });
+        let grant = match streams.get(&request.stream) {
+            Some(record) if record.has_publisher && !request.takeover => {
+                return Err(ClaimError::Busy {
+                    stream: request.stream,
+                    node: "standalone".to_owned(),
+                });
             }
             Some(Record { grant, .. }) => Grant {
                 epoch: grant.epoch.next(),
@@ -52,13 +55,13 @@ impl Ownership for Standalone {
             },
             None => Grant {
                 epoch: Epoch(1),
-                first_group: ask.floor,
+                first_group: request.floor,
                 discontinuity: DiscontinuitySeq(0),
                 // No other node can take over, so all numbers are reserved.
                 reserved_to: GroupSeq(u64::MAX),
             },
         };
-        streams.insert(ask.stream, Record { grant, has_publisher: true });
+        streams.insert(request.stream, Record { grant, has_publisher: true });
         Ok(grant.into())
     }
 
@@ -74,8 +77,8 @@ impl Ownership for Standalone {
         self.streams.lock().get(stream).is_some_and(|record| record.grant.epoch > epoch)
     }
 
-    fn tell(&self, news: News) {
-        let (News::Paused(stop) | News::Released(stop)) = news else { return };
+    fn tell(&self, update: OwnerUpdate) {
+        let (OwnerUpdate::Paused(stop) | OwnerUpdate::Released(stop)) = update else { return };
         if let Some(record) = self.streams.lock().get_mut(&stop.stream)
             && record.grant.epoch == stop.epoch
         {

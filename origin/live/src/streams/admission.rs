@@ -1,118 +1,281 @@
-//! Whether a publisher would get a stream here, before the cluster is asked, and what becomes of a
-//! grant that came too late.
-//!
-//! Not here: the claim itself (`ownership`), publishing (`streams`).
+//! Admits a publisher: checks the node's limits and policy, claims the stream from the cluster, and
+//! starts the session.
 
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use dashmap::Entry;
 use headwater_media::handover::{Grant, Stop, UnixMillis};
-use headwater_media::{StreamName, WallTime};
+use headwater_media::{
+    Broadcast, BroadcastState, Epoch, SessionId, StreamName, TrackWriter, WallTime,
+};
 use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
 
-use super::{Entry, Policy, PublishError, Streams, refused};
-use crate::ownership::{Ask, ClaimError, Granted, News};
+use super::published::Published;
+use super::table::Stream;
+use super::transcoded::{TRANSCODED_TRACKS, TranscodedTracks};
+use super::{Policy, PublishError, Shared, Streams};
+use crate::ingest::{EndReason, Publisher, PublisherControl, StreamCore, floor_of_unknown};
+use crate::ownership::{ClaimError, Granted, Heritage, OwnerUpdate, PublishRequest};
+use crate::sessions::SessionHandle;
 
-/// What a publisher who asks for a name would find.
+/// The terms on which a new publisher would be admitted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Standing {
-    /// Nobody publishes it.
+pub enum Admission {
+    /// It would replace no publisher.
     Free,
-    /// Somebody does, and would be ended.
+    /// It would replace the current publisher.
     GivesWay,
 }
 
-/// What was granted to a session that may have gone meanwhile: given back, unless it is taken.
-struct Held {
+/// Releases a grant that its session did not collect.
+struct GrantGuard {
     streams: Streams,
     name: StreamName,
     granted: Option<Granted>,
 }
 
-impl Drop for Held {
+impl Drop for GrantGuard {
     fn drop(&mut self) {
         if let Some(Granted { grant, .. }) = self.granted.take() {
-            tracing::info!(stream = %self.name, epoch = grant.epoch.0, "granted, and nobody is left");
-            refused("gone");
-            self.streams.give_back(&self.name, grant);
+            tracing::info!(stream = %self.name, epoch = grant.epoch.0,
+                "the publisher disconnected before its stream was granted");
+            count_refusal("gone");
+            self.streams.release_grant(&self.name, grant);
         }
     }
 }
 
 impl Streams {
-    /// Asks the cluster. Who asks may give up at any time, as a client does that closes its
-    /// connection: what is granted afterwards is given back.
-    pub(super) async fn claim(&self, ask: Ask) -> Result<Granted, ClaimError> {
-        let (tell, told) = oneshot::channel();
-        let streams = self.clone();
-        tokio::spawn(async move {
-            let name = ask.stream.clone();
-            let claimed = streams.shared.ownership.claim(ask).await;
-            let held = claimed.map(|granted| Held { streams, name, granted: Some(granted) });
-            // Where nobody waits any more, this drops it.
-            let _ = tell.send(held);
-        });
-        let given_up = || ClaimError::NotHere("the claim was given up".to_owned());
-        let mut held = told.await.map_err(|_| given_up())??;
-        held.granted.take().ok_or_else(given_up)
+    /// Claims `name` from the cluster and lets `session` publish it, as a new broadcast or by
+    /// resuming the one that waits for a publisher.
+    ///
+    /// # Errors
+    /// The stream has a publisher, the node or the cluster is full, there is no quorum, or the node
+    /// is draining.
+    pub async fn publish(
+        &self,
+        name: &StreamName,
+        session: &SessionHandle,
+    ) -> Result<Publisher, PublishError> {
+        let request = self.request(name, session.id())?;
+        let _pending = self.shared.table.read(name, Published::pending_claim);
+        let granted = self.claim(request).await.inspect_err(|error| {
+            count_refusal(match error {
+                ClaimError::Busy { .. } => "busy",
+                ClaimError::NoQuorum => "no_quorum",
+                ClaimError::TooManyStreams(_) => "limit",
+                ClaimError::NotHere(_) => "not_here",
+                ClaimError::Relay(_) => "relay",
+            });
+        })?;
+        self.start(name, session, granted)
     }
 
-    /// What was granted cannot be used: whoever comes next may have it, at any node.
-    pub(super) fn give_back(&self, name: &StreamName, grant: Grant) {
-        let Grant { epoch, first_group: next_group, discontinuity, .. } = grant;
-        let now = UnixMillis::of(self.shared.clock.now());
-        let stop = Stop { stream: name.clone(), epoch, next_group, discontinuity, now };
-        self.shared.ownership.tell(News::Paused(stop));
-    }
-
-    /// Whether [`Self::publish`] would be allowed now, and at whose cost: for protocols that prepare
-    /// a session first.
+    /// Checks locally whether [`Self::publish`] would be allowed now, for protocols that set up a
+    /// session first.
     ///
     /// # Errors
     /// As [`Self::publish`].
-    pub fn may_publish(&self, name: &StreamName) -> Result<Standing, PublishError> {
-        if let Some(nobody) = self.shared.ownership.takes_nobody() {
-            refused("relay");
-            return Err(nobody.into());
+    pub fn may_publish(&self, name: &StreamName) -> Result<Admission, PublishError> {
+        if let Some(error) = self.shared.ownership.takes_nobody() {
+            count_refusal("relay");
+            return Err(error.into());
         }
-        let now = self.shared.clock.now();
-        let table = self.shared.table.lock();
-        let known = table.live.get(name);
-        if table.draining {
-            Err(PublishError::Draining)
-        } else if known
-            .is_some_and(|entry| entry.publisher.is_some() && !self.gives_way(entry, now))
-        {
-            refused("busy");
-            Err(PublishError::Busy(name.clone()))
-        } else if known.is_none() && table.live.len() >= self.shared.options.streams_max {
-            refused("limit");
-            Err(PublishError::TooManyStreams(table.live.len()))
-        } else if known.is_some_and(|entry| entry.publisher.is_some()) || self.replaces(name) {
-            Ok(Standing::GivesWay)
-        } else {
-            Ok(Standing::Free)
+        if self.is_draining() {
+            return Err(PublishError::Draining);
+        }
+        let (options, now) = (&self.shared.options, self.shared.clock.now());
+        let replace = options.policy == Policy::Replace;
+        // Read first: a slot acquired for this very name after the lookup must not count against
+        // it.
+        let used = self.shared.table.used_slots();
+        match self.shared.table.read(name, |stream| stream.silence(now)) {
+            Some(Some(silence)) if replace || silence >= options.takeover_after => {
+                Ok(Admission::GivesWay)
+            }
+            Some(Some(_)) => Err(busy(name)),
+            None if used >= options.streams_max => Err(too_many_streams(used)),
+            // Under `Reject` the claim itself reports a publisher on another node.
+            _ if replace && self.is_published_elsewhere(name) => Ok(Admission::GivesWay),
+            _ => Ok(Admission::Free),
         }
     }
 
-    /// Whether a publisher at another node would make room. Under the other policy the cluster is
-    /// asked at once, so that who is refused knows it by the answer.
-    fn replaces(&self, name: &StreamName) -> bool {
-        let replace = self.shared.options.policy == Policy::Replace;
-        replace && self.is_published_elsewhere(name)
-    }
-
-    /// For how long the stream's publisher here has sent nothing; none where there is none.
+    /// Time since the last frame of the stream's publisher on this node, if it has one.
     #[must_use]
     pub fn silence(&self, name: &StreamName) -> Option<Duration> {
         let now = self.shared.clock.now();
-        let table = self.shared.table.lock();
-        let entry = table.live.get(name).filter(|entry| entry.publisher.is_some())?;
-        Some(entry.core.lock().silent_for(now))
+        self.shared.table.read(name, |stream| stream.silence(now))?
     }
 
-    /// Whether the entry's publisher is to make room for another one.
-    fn gives_way(&self, entry: &Entry, now: WallTime) -> bool {
-        self.shared.options.policy == Policy::Replace
-            || entry.core.lock().silent_for(now) >= self.shared.options.takeover_after
+    /// Checks the node's own limits and policy, and builds the request for the cluster.
+    fn request(
+        &self,
+        name: &StreamName,
+        session: SessionId,
+    ) -> Result<PublishRequest, PublishError> {
+        let admission = self.may_publish(name)?;
+        let options = &self.shared.options;
+        let waiting = |stream: &Published| stream.publisher.is_none().then(|| stream.epoch());
+        Ok(PublishRequest {
+            stream: name.clone(),
+            session,
+            takeover: admission == Admission::GivesWay || options.policy == Policy::Replace,
+            takeover_after: options.takeover_after,
+            left: self.shared.table.read(name, waiting).flatten(),
+            floor: floor_of_unknown(self.shared.clock.now()),
+        })
     }
+
+    /// Claims the stream. Cancel safe: a grant that arrives after the caller has gone is released.
+    async fn claim(&self, request: PublishRequest) -> Result<Granted, ClaimError> {
+        let (sender, receiver) = oneshot::channel();
+        let streams = self.clone();
+        tokio::spawn(async move {
+            let name = request.stream.clone();
+            let claimed = streams.shared.ownership.claim(request).await;
+            let guard = claimed.map(|granted| GrantGuard { streams, name, granted: Some(granted) });
+            // Drops the guard if the caller has gone.
+            let _ = sender.send(guard);
+        });
+        let cancelled = || ClaimError::NotHere("the claim was cancelled".to_owned());
+        let mut guard = receiver.await.map_err(|_| cancelled())??;
+        guard.granted.take().ok_or_else(cancelled)
+    }
+
+    /// Returns an unused grant, so that a publisher on any node can claim the stream.
+    fn release_grant(&self, name: &StreamName, grant: Grant) {
+        let Grant { epoch, first_group: next_group, discontinuity, .. } = grant;
+        let now = UnixMillis::of(self.shared.clock.now());
+        let stop = Stop { stream: name.clone(), epoch, next_group, discontinuity, now };
+        self.shared.ownership.tell(OwnerUpdate::Paused(stop));
+    }
+
+    /// Makes `session` the publisher of a stream that was granted to it.
+    fn start(
+        &self,
+        name: &StreamName,
+        session: &SessionHandle,
+        Granted { grant, heritage }: Granted,
+    ) -> Result<Publisher, PublishError> {
+        let shared = &self.shared;
+        let (now, epoch) = (shared.clock.now(), grant.epoch);
+        let entry = shared.table.streams.entry(name.clone());
+        // While the claim was pending, the node may have begun to drain or filled up, and another
+        // node may have been granted the stream.
+        if self.is_draining() {
+            self.release_grant(name, grant);
+            return Err(PublishError::Draining);
+        }
+        let pulled = shared.upstream.get(name).map(|(_, pulled)| pulled);
+        if pulled.is_some_and(|pulled| pulled > epoch) || shared.ownership.is_over(name, epoch) {
+            return Err(busy(name));
+        }
+        let mut guard = match entry {
+            Entry::Occupied(entry) if matches!(entry.get(), Stream::Published(_)) => {
+                entry.into_ref()
+            }
+            entry => {
+                if let Err(used) = shared.table.acquire_slot(shared.options.streams_max) {
+                    self.release_grant(name, grant);
+                    return Err(too_many_streams(used));
+                }
+                entry.insert(Stream::Published(self.new_stream(name, heritage, now)))
+            }
+        };
+        let stream = match guard.value_mut() {
+            Stream::Published(stream) if stream.epoch() < epoch => stream,
+            // Another session of this node claimed it at the same time and got a later epoch.
+            _ => return Err(busy(name)),
+        };
+        if let Some(current) = &stream.publisher {
+            current.end(EndReason::Replaced);
+        }
+        stream.settle(None);
+        stream.core.lock().begin(session.id(), now, grant);
+        stream.transcoded.begin(epoch);
+        let (weak, owned_name) = (Arc::downgrade(shared), name.clone());
+        let on_leave = Box::new(move || publisher_left(&weak, &owned_name, epoch));
+        let (core, detector) = (Arc::clone(&stream.core), Arc::clone(&shared.pause_detector));
+        let (publisher, control) = Publisher::new(core, session.id(), epoch, detector, on_leave);
+        stream.publisher = Some(control.clone());
+        stream.waiting_since = None;
+        drop(guard);
+        tokio::spawn(end_when_kicked(session.kicked(), control));
+        self.changed();
+        tracing::info!(stream = %name, session = %session.id(), epoch = epoch.0,
+            first_group = grant.first_group.0, protocol = session.info().protocol, "publishing");
+        Ok(publisher)
+    }
+
+    /// Continues the broadcast that was pulled from the previous owner, or creates a new one.
+    fn new_stream(
+        &self,
+        name: &StreamName,
+        heritage: Option<Heritage>,
+        now: WallTime,
+    ) -> Published {
+        let ingest = self.shared.options.ingest.clone();
+        let (mut core, transcoded) = match self.shared.upstream.detach(name) {
+            Some((broadcast, mut writers)) if broadcast.state() != BroadcastState::Ended => {
+                let is_transcoded = |writer: &mut TrackWriter| {
+                    TRANSCODED_TRACKS.contains(&writer.track().name().as_str())
+                };
+                let transcoded = writers.extract_if(.., is_transcoded).collect();
+                (StreamCore::adopt(broadcast, ingest, writers), transcoded)
+            }
+            _ => {
+                let broadcast = Broadcast::new(name.clone(), self.shared.options.bus);
+                (StreamCore::new(broadcast, ingest), Vec::new())
+            }
+        };
+        // An adopted broadcast needs this too: it is empty if the pull began after the owner died.
+        core.inherit(heritage);
+        let clock = (self.shared.clock, Arc::clone(&self.shared.pause_detector));
+        let transcoded = TranscodedTracks::new(core.broadcast().clone(), clock, transcoded);
+        Published::new(core, transcoded, now)
+    }
+}
+
+/// Runs when a [`Publisher`] is dropped.
+fn publisher_left(shared: &Weak<Shared>, name: &StreamName, epoch: Epoch) {
+    let Some(shared) = shared.upgrade() else { return };
+    let now = shared.clock.now();
+    shared.table.update(name, |stream| {
+        let Some(control) = stream.publisher.take_if(|control| control.epoch == epoch) else {
+            return;
+        };
+        // Stops `end_when_kicked`.
+        control.ended.cancel();
+        stream.halt(epoch, now);
+        // After a pause another node may have taken over, and the cluster decides where groups end.
+        if !shared.pause_detector.is_late(now) {
+            stream.settle(None);
+        }
+        shared.ownership.tell(OwnerUpdate::Paused(stream.stop(now)));
+        tracing::info!(stream = %name, epoch = epoch.0, "the publisher has left");
+    });
+}
+
+async fn end_when_kicked(kicked: CancellationToken, control: PublisherControl) {
+    tokio::select! {
+        () = kicked.cancelled() => control.end(EndReason::Kicked),
+        () = control.ended.cancelled() => {}
+    }
+}
+
+fn busy(name: &StreamName) -> PublishError {
+    count_refusal("busy");
+    PublishError::Busy(name.clone())
+}
+
+fn too_many_streams(used: usize) -> PublishError {
+    count_refusal("limit");
+    PublishError::TooManyStreams(used)
+}
+
+fn count_refusal(reason: &'static str) {
+    metrics::counter!("headwater_publish_refused_total", "reason" => reason).increment(1);
 }

@@ -1,342 +1,266 @@
-//! Streams that another node owns: taken from there while somebody here watches, and given over in
-//! both directions when the owner changes.
-//!
-//! Not here: which node that is and the hop to it (`bridge`), who may publish (`streams`).
+//! Pulls the streams that other nodes own while they have viewers here, and hands a stream over
+//! when its owner changes.
 
-use headwater_media::handover::{Cut, Progress, TrackProgress, frames_in_parts};
-use headwater_media::upstream::{PullGuard, Upstream};
+use dashmap::Entry;
+use headwater_media::handover::{Cut, Progress, frames_in_parts};
 use headwater_media::{
-    Broadcast, BroadcastState, Epoch, Group, GroupSeq, SessionId, StreamName, TrackName, WallTime,
+    Broadcast, BroadcastState, Epoch, GroupSeq, SessionId, StreamName, WallTime,
 };
 
-use super::{Entry, MadeTracks, Streams, Table};
+use super::Streams;
+use super::published::track_progress;
+use super::table::{Pulled, Stream};
 use crate::ingest::EndReason;
-use crate::ownership::News;
+use crate::ownership::OwnerUpdate;
 
-/// How long a stream is kept that nobody here watches, before it is let go (and then lingers
-/// where it is taken: `[relay] linger`).
-const UNWATCHED_MICROS: i64 = 10_000_000;
+/// Time without viewers after which a pull is released. It then lingers for `[relay] linger`.
+const RELEASE_AFTER_MICROS: i64 = 10_000_000;
 
-/// One that nobody watches now was asked for so long ago at least: a viewer's start may take three
-/// seconds until there are pictures, and three until there is sound.
-const WATCHED_MICROS: i64 = 7_000_000;
-
-/// A stream that is taken from another node.
-pub(super) struct Taken {
-    /// None while nobody watches: then it lingers, and is let go unless somebody comes.
-    pull: Option<Box<dyn PullGuard>>,
-    pub(super) broadcast: Broadcast,
-    pub(super) since: WallTime,
-    /// When somebody last watched it.
-    watched: WallTime,
-}
+/// Time without viewers after which a pull may be evicted for another one. A starting viewer is not
+/// counted yet, and may wait three seconds for video and three more for audio.
+const EVICTABLE_AFTER_MICROS: i64 = 7_000_000;
 
 impl Streams {
-    /// The broadcast of that name, wherever in the cluster it is published: one that another node
-    /// owns is taken from there from now on. It may have no tracks yet.
+    /// The broadcast of that name, wherever it is published. If another node owns it, this starts
+    /// pulling it, so it may have no tracks yet.
     #[must_use]
     pub fn find(&self, name: &StreamName) -> Option<Broadcast> {
         let now = self.shared.clock.now();
-        if let Some(taken) = self.shared.table.lock().taken.get_mut(name)
-            && taken.broadcast.state() != BroadcastState::Ended
-            && taken.hold(&*self.shared.pulls)
-        {
-            // Whoever begins to watch is counted only once he does.
-            taken.watched = now;
-        }
-        let here = self.get(name).filter(|broadcast| broadcast.state() != BroadcastState::Ended);
-        here.or_else(|| self.take(name))
+        let is_live = |broadcast: &Broadcast| broadcast.state() != BroadcastState::Ended;
+        let known = self.shared.table.streams.get_mut(name).map(|mut stream| {
+            if let Stream::Pulled(pulled) = stream.value_mut()
+                && is_live(&pulled.broadcast)
+            {
+                // The caller is not counted as a viewer until it has connected.
+                pulled.watch(&*self.shared.upstream, now);
+            }
+            stream.broadcast().clone()
+        });
+        known.filter(is_live).or_else(|| self.pull(name, now))
     }
 
-    /// Whether somebody publishes that name now, at another node.
+    /// Whether the stream currently has a publisher on another node.
     #[must_use]
     pub fn is_published_elsewhere(&self, name: &StreamName) -> bool {
         self.publisher_elsewhere(name).is_some()
     }
 
-    /// The session that publishes that name now, at another node.
+    /// The session that currently publishes the stream on another node.
     #[must_use]
     pub fn publisher_elsewhere(&self, name: &StreamName) -> Option<SessionId> {
         self.shared.ownership.publisher_elsewhere(name)
     }
 
-    fn take(&self, name: &StreamName) -> Option<Broadcast> {
+    fn pull(&self, name: &StreamName, now: WallTime) -> Option<Broadcast> {
         if !self.shared.ownership.is_elsewhere(name) {
             return None;
         }
-        let now = self.shared.clock.now();
-        let mut table = self.shared.table.lock();
-        if table.live.contains_key(name) {
-            // It was given away a moment ago; the bridge turns it round.
-            return table.get(name);
+        loop {
+            let mut entry = self.shared.table.streams.entry(name.clone());
+            if let Entry::Occupied(entry) = &mut entry {
+                match entry.get_mut() {
+                    // Ownership has just moved; `follow_new_owner` is about to be called.
+                    Stream::Published(stream) => return Some(stream.broadcast.clone()),
+                    Stream::Pulled(pulled) => {
+                        if pulled.watch(&*self.shared.upstream, now) {
+                            return pulled.live_broadcast();
+                        }
+                    }
+                }
+            }
+            match self.shared.upstream.pull(name) {
+                Ok(pull) => {
+                    let pulled = Pulled::new(pull, now);
+                    let broadcast = pulled.live_broadcast();
+                    entry.insert(Stream::Pulled(pulled));
+                    tracing::info!(stream = %name, "pulling the stream from its owner");
+                    self.changed();
+                    return broadcast;
+                }
+                Err(error) => {
+                    drop(entry);
+                    // May take several rounds: a pull that other nodes still use frees no capacity.
+                    if !self.evict_unwatched(now) {
+                        tracing::warn!(stream = %name, %error, "cannot pull the stream");
+                        return None;
+                    }
+                }
+            }
         }
-        if let Some(taken) = table.taken.get_mut(name)
-            && taken.hold(&*self.shared.pulls)
-        {
-            taken.watched = now;
-            return taken.going_on();
-        }
-        // Other nodes may take what is given up here: then it makes no room.
-        let pull = loop {
-            let pull = self.shared.pulls.pull(name);
-            if pull.is_ok() || table.give_up_unwatched(now).is_none() {
-                break pull;
-            }
+    }
+
+    /// Releases the pull that has had no viewer for longest. Returns false if none is evictable.
+    fn evict_unwatched(&self, now: WallTime) -> bool {
+        let streams = &self.shared.table.streams;
+        let is_evictable = |pulled: &Pulled| {
+            pulled.pull.is_some() && now.micros_since(pulled.watched) >= EVICTABLE_AFTER_MICROS
         };
-        let pull = match pull {
-            Ok(pull) => pull,
-            Err(error) => {
-                tracing::warn!(stream = %name, %error, "not taken");
-                return None;
+        let candidates = streams.iter().filter_map(|stream| match stream.value() {
+            Stream::Pulled(pulled) if is_evictable(pulled) => {
+                Some((pulled.watched, stream.key().clone()))
             }
-        };
-        let broadcast = table.insert_taken(pull, now).going_on();
-        drop(table);
-        tracing::info!(stream = %name, "taking the stream from its owner");
-        self.changed();
-        broadcast
-    }
-
-    /// The tracks that are made of this broadcast's others, if it is published on this node.
-    #[must_use]
-    pub fn made_of(&self, broadcast: &Broadcast) -> Option<MadeTracks> {
-        let table = self.shared.table.lock();
-        let entry = table.live.get(broadcast.name())?;
-        entry.broadcast.is(broadcast).then(|| entry.made.clone())
-    }
-
-    /// Tracks that this node should go on to make, since the owner before it made them.
-    #[must_use]
-    pub fn left_to_make(&self) -> Vec<(Broadcast, MadeTracks, TrackName)> {
-        let table = self.shared.table.lock();
-        let left = |entry: &Entry| {
-            let (broadcast, made) = (entry.broadcast.clone(), entry.made.clone());
-            made.left().into_iter().map(move |name| (broadcast.clone(), made.clone(), name))
-        };
-        table.live.values().flat_map(left).collect()
-    }
-
-    /// Names of the streams that are published here, and of those that are taken from elsewhere.
-    #[must_use]
-    pub fn names(&self) -> (Vec<StreamName>, Vec<StreamName>) {
-        let table = self.shared.table.lock();
-        (table.live.keys().cloned().collect(), table.taken.keys().cloned().collect())
-    }
-
-    /// Lets streams go that nobody here has watched for a while, and notices those that have begun
-    /// anew. `is_watched` says whether somebody watches a stream now.
-    pub fn sweep_taken(&self, is_watched: impl Fn(&StreamName) -> bool) {
-        let now = self.shared.clock.now();
-        let mut table = self.shared.table.lock();
-        let before = table.taken.len();
-        let mut renewed = false;
-        table.taken.retain(|name, taken| {
-            if is_watched(name) && taken.hold(&*self.shared.pulls) {
-                taken.watched = now;
-            }
-            if now.micros_since(taken.watched) >= UNWATCHED_MICROS {
-                taken.pull = None;
-            }
-            let Some(pull) = &taken.pull else {
-                // It stays known while it lingers: who comes meanwhile watches the same one.
-                return taken.broadcast.state() != BroadcastState::Ended;
-            };
-            let current = pull.broadcast();
-            if !current.is(&taken.broadcast) {
-                taken.broadcast = current;
-                renewed = true;
-            }
-            true
+            _ => None,
         });
-        let changed = renewed || table.taken.len() != before;
-        drop(table);
+        let Some((_, name)) = candidates.min_by_key(|(watched, _)| *watched) else { return false };
+        // It may have gained a viewer since the scan; the caller then tries again.
+        if let Some(Stream::Pulled(pulled)) = streams.get_mut(&name).as_deref_mut()
+            && is_evictable(pulled)
+        {
+            pulled.pull = None;
+        }
+        true
+    }
+
+    /// Releases pulled streams that have had no viewer for a while, and picks up restarted
+    /// broadcasts. `is_watched` returns whether a stream has viewers now.
+    pub fn sweep_pulled(&self, is_watched: impl Fn(&StreamName) -> bool) {
+        let now = self.shared.clock.now();
+        let mut changed = false;
+        for name in self.names().1 {
+            let is_watched = is_watched(&name);
+            let removed = self.shared.table.streams.remove_if_mut(&name, |_, stream| {
+                let Stream::Pulled(pulled) = stream else { return false };
+                if is_watched {
+                    pulled.watch(&*self.shared.upstream, now);
+                }
+                if now.micros_since(pulled.watched) >= RELEASE_AFTER_MICROS {
+                    pulled.pull = None;
+                }
+                let Some(pull) = &pulled.pull else {
+                    // Keep it while it lingers, so that a new viewer gets the same broadcast.
+                    return pulled.broadcast.state() == BroadcastState::Ended;
+                };
+                let current = pull.broadcast();
+                if !current.is(&pulled.broadcast) {
+                    pulled.broadcast = current;
+                    changed = true;
+                }
+                false
+            });
+            changed |= removed.is_some();
+        }
         if changed {
             self.changed();
         }
     }
 
-    /// How far the stream has come here; nothing if nothing of it is here.
+    /// The stream's position on this node, if it has any of it.
     #[must_use]
     pub fn progress(&self, name: &StreamName) -> Option<Progress> {
-        let table = self.shared.table.lock();
-        if let Some(entry) = table.live.get(name) {
-            return Some(entry.progress(false));
-        }
-        drop(table);
-        // Also what is taken for other nodes alone.
-        let (broadcast, _) = self.shared.pulls.get(name)?;
-        progress_of(&broadcast)
+        let published = self.shared.table.read(name, |stream| stream.progress(false));
+        // The upstream also knows the streams that are pulled only for other nodes.
+        published.or_else(|| pulled_progress(&self.shared.upstream.get(name)?.0))
     }
 
-    /// Another node is about to take over the stream that this one owns in `epoch`: its publisher's
-    /// session ends, no frame is added any more, and the answer says exactly how far it came. If
-    /// this node does not own that epoch, it says how far the stream has come here.
+    /// Prepares another node's takeover of a stream that this node owns in `epoch`: ends the
+    /// publisher's session, stops accepting frames, and returns the final position. If this node
+    /// does not own that epoch, only returns [`Self::progress`].
     #[must_use]
     pub fn fence(&self, name: &StreamName, epoch: Epoch) -> Option<Progress> {
         let now = self.shared.clock.now();
-        let mut table = self.shared.table.lock();
-        let owned = table.live.get_mut(name).filter(|entry| entry.epoch() == epoch);
-        let Some(entry) = owned else {
-            drop(table);
-            return self.progress(name);
-        };
-        entry.stop_publisher(EndReason::Replaced, now);
-        let progress = entry.progress(true);
-        // If nothing comes of the claim after all, the stream waits for whoever comes.
-        self.shared.ownership.tell(News::Paused(entry.stop(now)));
-        drop(table);
-        tracing::info!(stream = %name, epoch = epoch.0, "the stream is another publisher's now");
-        Some(progress)
+        let fenced = self.shared.table.update(name, |stream| {
+            (stream.epoch() == epoch).then(|| {
+                stream.stop_publisher(EndReason::Replaced, now);
+                let progress = stream.progress(true);
+                // If the takeover fails, the stream waits for any publisher.
+                self.shared.ownership.tell(OwnerUpdate::Paused(stream.stop(now)));
+                tracing::info!(stream = %name, epoch = epoch.0, "fenced for another publisher");
+                progress
+            })
+        });
+        fenced.flatten().or_else(|| self.progress(name))
     }
 
-    /// The stream's epoch is `current` now, above the one in which this node publishes it: the
-    /// publisher's session ends. Where its groups end comes with the cluster's view.
-    pub fn lost(&self, name: &StreamName, current: Epoch) {
+    /// Ends the publisher's session if the cluster's epoch `current` is later than its own. The
+    /// cuts for its open groups follow with the cluster view.
+    pub fn ownership_lost(&self, name: &StreamName, current: Epoch) {
         let now = self.shared.clock.now();
-        let mut table = self.shared.table.lock();
-        let Some(entry) = table.live.get_mut(name).filter(|entry| entry.epoch() < current) else {
-            return;
-        };
-        if entry.publisher.is_some() {
-            tracing::warn!(stream = %name, epoch = entry.epoch().0, current = current.0,
-                "the cluster has given the stream to another publisher meanwhile");
-            entry.stop_publisher(EndReason::Fenced, now);
-        }
-    }
-
-    /// The cluster ended the stream in `epoch`: the very one in which this node publishes it, having
-    /// been held for dead for longer than the stream waits, or a later one that came and went
-    /// meanwhile. Its numbers are given anew from now on, so the publisher's session ends; coming
-    /// back, it gets an epoch of its own. Where there was a later one, groups in flight end as `cut`
-    /// says.
-    pub fn over(&self, name: &StreamName, epoch: Epoch, cut: &[Cut]) {
-        let now = self.shared.clock.now();
-        let mut table = self.shared.table.lock();
-        let here = table.live.get_mut(name).map(|entry| (entry.epoch(), entry));
-        let Some((own, entry)) = here.filter(|(own, _)| *own <= epoch) else { return };
-        if entry.publisher.is_some() {
-            tracing::warn!(stream = %name, epoch = own.0,
-                "the cluster has ended the stream meanwhile: its publisher must begin anew");
-            entry.stop_publisher(EndReason::Fenced, now);
-        }
-        if own < epoch {
-            entry.settle(Some(cut));
-        }
-    }
-
-    /// This node was removed from its cluster, which may give its streams to others from now on: its
-    /// publishers' sessions end.
-    pub fn expel(&self) {
-        let now = self.shared.clock.now();
-        let mut table = self.shared.table.lock();
-        for (stream, entry) in &mut table.live {
-            if entry.publisher.is_some() {
-                tracing::warn!(%stream, "this node was removed: its publisher's session ends");
-                entry.stop_publisher(EndReason::Removed, now);
+        self.shared.table.update(name, |stream| {
+            if stream.epoch() < current && stream.publisher.is_some() {
+                tracing::warn!(stream = %name, epoch = stream.epoch().0, current = current.0,
+                    "the cluster has given the stream to another publisher meanwhile");
+                stream.stop_publisher(EndReason::Fenced, now);
             }
-        }
+        });
     }
 
-    /// Another publisher of this node has been granted a stream that is published here: what the one
-    /// before has left ends as `cut` says, if that was agreed on.
-    pub fn succeed(&self, name: &StreamName, cut: &[Cut]) {
-        if let Some(entry) = self.shared.table.lock().live.get_mut(name) {
-            entry.settle(Some(cut).filter(|cut| !cut.is_empty()));
-        }
-    }
-
-    /// The cluster says that another node has owned the stream since `epoch`: who watches here goes
-    /// on watching what comes from there. Groups in flight end as `cut` says. False when it is not published here, or in that epoch
-    /// or a later one.
-    pub fn turn_round(&self, name: &StreamName, epoch: Epoch, cut: &[Cut]) -> bool {
-        self.lost(name, epoch);
+    /// Handles a stream that the cluster ended in `epoch`: either this node's own epoch, after the
+    /// node was considered dead for longer than the reconnect window, or a later one.
+    ///
+    /// Its group numbers may be granted again, so the publisher's session ends; it gets a new epoch
+    /// when it reconnects. After a later epoch, open groups end at `cuts`.
+    pub fn ended_by_cluster(&self, name: &StreamName, epoch: Epoch, cuts: &[Cut]) {
         let now = self.shared.clock.now();
-        let mut table = self.shared.table.lock();
-        if table.live.get(name).is_none_or(|entry| entry.epoch() >= epoch) {
+        self.shared.table.update(name, |stream| {
+            let own = stream.epoch();
+            if own <= epoch && stream.publisher.is_some() {
+                tracing::warn!(stream = %name, epoch = own.0,
+                    "the cluster has ended the stream: its publisher must reconnect");
+                stream.stop_publisher(EndReason::Fenced, now);
+            }
+            if own < epoch {
+                stream.settle(Some(cuts));
+            }
+        });
+    }
+
+    /// Ends all publishers' sessions because this node was removed from its cluster, which may now
+    /// give their streams to other nodes.
+    pub fn node_removed(&self) {
+        let now = self.shared.clock.now();
+        self.shared.table.for_each(|stream| {
+            if stream.publisher.is_some() {
+                tracing::warn!(stream = %stream.broadcast.name(),
+                    "this node was removed: ending the publisher's session");
+                stream.stop_publisher(EndReason::Removed, now);
+            }
+        });
+    }
+
+    /// Ends the previous publisher's open groups, at `cuts` if there are any, after the stream was
+    /// granted to another publisher on this node.
+    pub fn finish_previous_publisher(&self, name: &StreamName, cuts: &[Cut]) {
+        let agreed = Some(cuts).filter(|cuts| !cuts.is_empty());
+        self.shared.table.update(name, |stream| stream.settle(agreed));
+    }
+
+    /// Turns a published stream into a pulled one, because another node has owned it since `epoch`.
+    /// Open groups end at `cuts`, and local viewers continue with the new owner's frames.
+    ///
+    /// Returns false unless the stream is published here in an earlier epoch.
+    pub fn follow_new_owner(&self, name: &StreamName, epoch: Epoch, cuts: &[Cut]) -> bool {
+        self.ownership_lost(name, epoch);
+        let now = self.shared.clock.now();
+        let Entry::Occupied(mut entry) = self.shared.table.streams.entry(name.clone()) else {
+            return false;
+        };
+        let Stream::Published(stream) = entry.get_mut() else { return false };
+        if stream.epoch() >= epoch {
             return false;
         }
-        let Some(mut entry) = table.live.remove(name) else { return false };
-        entry.settle(Some(cut));
-        let mut writers = entry.core.lock().hand_over();
-        writers.extend(entry.made.hand_over());
-        match self.shared.pulls.attach(&entry.broadcast, writers) {
+        stream.settle(Some(cuts));
+        let mut writers = stream.core.lock().hand_over();
+        writers.extend(stream.transcoded.hand_over());
+        self.shared.table.release_slot();
+        match self.shared.upstream.attach(&stream.broadcast, writers) {
             Ok(pull) => {
-                table.insert_taken(pull, now);
+                entry.replace_entry(Stream::Pulled(Pulled::new(pull, now)));
             }
-            Err(error) => tracing::warn!(stream = %name, %error, "not taken from its new owner"),
+            Err(error) => {
+                entry.remove();
+                tracing::warn!(stream = %name, %error, "cannot pull the stream from its new owner");
+            }
         }
-        drop(table);
         tracing::info!(stream = %name, epoch = epoch.0, "following the stream's new owner");
         self.changed();
         true
     }
 }
 
-impl Table {
-    /// Lets the stream linger that nobody here has watched for the longest time, if there is one.
-    fn give_up_unwatched(&mut self, now: WallTime) -> Option<()> {
-        let held = self.taken.values_mut().filter(|taken| taken.pull.is_some());
-        let longest = held.min_by_key(|taken| taken.watched)?;
-        if now.micros_since(longest.watched) < WATCHED_MICROS {
-            return None;
-        }
-        longest.pull = None;
-        Some(())
-    }
-}
-
-impl Taken {
-    /// Sees to it that the stream is not let go; false if it cannot be had.
-    fn hold(&mut self, pulls: &dyn Upstream) -> bool {
-        if self.pull.is_none() {
-            let held = pulls.pull(self.broadcast.name());
-            self.pull = held.inspect_err(|error| tracing::warn!(%error, "not taken")).ok();
-            if let Some(pull) = &self.pull {
-                self.broadcast = pull.broadcast();
-            }
-        }
-        self.pull.is_some()
-    }
-
-    /// The stream as it is, unless it is over: who comes when its publisher has just begun anew waits
-    /// for what is on its way here, and is not given the old one.
-    fn going_on(&self) -> Option<Broadcast> {
-        let current =
-            self.pull.as_ref().map_or_else(|| self.broadcast.clone(), |pull| pull.broadcast());
-        Some(current).filter(|broadcast| broadcast.state() != BroadcastState::Ended)
-    }
-}
-
-impl Table {
-    fn insert_taken(&mut self, pull: Box<dyn PullGuard>, now: WallTime) -> &Taken {
-        let broadcast = pull.broadcast();
-        let name = broadcast.name().clone();
-        let taken = Taken { pull: Some(pull), broadcast, since: now, watched: now };
-        self.taken.entry(name).insert_entry(taken).into_mut()
-    }
-}
-
-/// How far the tracks have come, each by its newest group.
-pub(super) fn tracks_of(
-    broadcast: &Broadcast,
-    frames_of: impl Fn(&Group) -> u32,
-) -> Vec<TrackProgress> {
-    let tracks = broadcast.tracks();
-    let newest = tracks.iter().filter_map(|track| Some((track.name(), track.newest()?)));
-    newest
-        .filter(|(_, group)| !group.is_incomplete())
-        .map(|(name, group)| TrackProgress {
-            track: name.clone(),
-            group: group.seq(),
-            frames: frames_of(&group),
-        })
-        .collect()
-}
-
-/// How far a broadcast has come that is taken from elsewhere: in whole parts. An owner that is dead may
-/// have served its last part whole, of which no other node has all frames; left out everywhere, no name
-/// gets a second version.
-fn progress_of(broadcast: &Broadcast) -> Option<Progress> {
+/// The position of a pulled broadcast, counting only complete parts. A dead owner may have served a
+/// last part that no other node has in full; dropping it everywhere keeps its URL from getting a
+/// second version.
+fn pulled_progress(broadcast: &Broadcast) -> Option<Progress> {
     let tracks = broadcast.tracks();
     let newest: Vec<_> = tracks.iter().filter_map(|track| track.newest()).collect();
     let highest = newest.iter().max_by_key(|group| group.seq())?;
@@ -345,7 +269,7 @@ fn progress_of(broadcast: &Broadcast) -> Option<Progress> {
         fenced: false,
         next_group: newest.iter().map(|group| group.seq().next()).max().unwrap_or(GroupSeq(0)),
         discontinuity: highest.header().discontinuity,
-        tracks: tracks_of(broadcast, frames_in_parts),
+        tracks: track_progress(broadcast, frames_in_parts),
     })
 }
 

@@ -1,4 +1,5 @@
 use std::net::SocketAddr;
+use std::sync::atomic::AtomicUsize;
 
 use bytes::Bytes;
 use headwater_media::codec::Resolution;
@@ -8,9 +9,9 @@ use headwater_media::upstream::NoUpstream;
 use headwater_media::{BroadcastState, ClockRate, Codec, MediaKind, MediaTime};
 
 use super::*;
-use crate::ingest::{RawFrame, TrackId};
+use crate::ingest::{Publisher, RawFrame, TrackId};
 use crate::ownership::Standalone;
-use crate::sessions::{Role, SessionInfo, Sessions};
+use crate::sessions::{Role, SessionHandle, SessionInfo, Sessions};
 
 fn name(text: &str) -> StreamName {
     StreamName::parse(text).unwrap()
@@ -22,14 +23,14 @@ fn open(sessions: &Sessions, stream: &str) -> SessionHandle {
     sessions.open(info).unwrap()
 }
 
-fn bed(options: StreamsOptions) -> (Streams, Sessions) {
+fn rig(options: StreamsOptions) -> (Streams, Sessions) {
     let clock = Clock::start();
     (Streams::new(clock, options, Standalone::new(), NoUpstream), Sessions::new(clock, 100))
 }
 
 #[tokio::test]
 async fn a_second_publisher_is_refused_by_default() {
-    let (streams, sessions) = bed(StreamsOptions::default());
+    let (streams, sessions) = rig(StreamsOptions::default());
     let (first, second) = (open(&sessions, "a"), open(&sessions, "a"));
     let publisher = streams.publish(&name("a"), &first).await.unwrap();
     assert_eq!(
@@ -41,26 +42,26 @@ async fn a_second_publisher_is_refused_by_default() {
 }
 
 #[tokio::test]
-async fn a_publisher_that_fell_silent_gives_way_to_a_second_one() {
+async fn a_silent_publisher_can_be_replaced() {
     let takeover_after = Duration::from_millis(30);
-    let (streams, sessions) = bed(StreamsOptions { takeover_after, ..StreamsOptions::default() });
+    let (streams, sessions) = rig(StreamsOptions { takeover_after, ..StreamsOptions::default() });
     let (first, second) = (open(&sessions, "a"), open(&sessions, "a"));
     let silent = streams.publish(&name("a"), &first).await.unwrap();
     assert_eq!(streams.may_publish(&name("a")), Err(PublishError::Busy(name("a"))));
     tokio::time::sleep(takeover_after).await;
-    assert_eq!(streams.may_publish(&name("a")), Ok(Standing::GivesWay));
+    assert_eq!(streams.may_publish(&name("a")), Ok(Admission::GivesWay));
     let next = streams.publish(&name("a"), &second).await.unwrap();
     assert_eq!(silent.reason(), Some(EndReason::Replaced));
     // Its protocol buffers frames before delivering them.
-    next.comes_late(Duration::from_secs(60));
+    next.set_receive_latency(Duration::from_secs(60));
     tokio::time::sleep(takeover_after).await;
     assert_eq!(streams.may_publish(&name("a")), Err(PublishError::Busy(name("a"))));
 }
 
 #[tokio::test]
-async fn a_second_publisher_takes_over_where_the_policy_says_so() {
+async fn a_second_publisher_takes_over_under_the_replace_policy() {
     let options = StreamsOptions { policy: Policy::Replace, ..StreamsOptions::default() };
-    let (streams, sessions) = bed(options);
+    let (streams, sessions) = rig(options);
     let (first, second) = (open(&sessions, "a"), open(&sessions, "a"));
     let mut old = streams.publish(&name("a"), &first).await.unwrap();
     let new = streams.publish(&name("a"), &second).await.unwrap();
@@ -69,16 +70,16 @@ async fn a_second_publisher_takes_over_where_the_policy_says_so() {
     assert!(old.add_track(MediaKind::Video).is_err());
     drop(old);
     let broadcast = streams.get(&name("a")).unwrap();
-    assert_eq!(broadcast.state(), BroadcastState::Live, "the old one's leaving changes nothing");
+    assert_eq!(broadcast.state(), BroadcastState::Live, "dropping the old publisher has no effect");
     drop(new);
     assert_eq!(broadcast.state(), BroadcastState::Waiting);
 }
 
 #[tokio::test]
-async fn a_broadcast_waits_for_its_publisher_and_then_ends_and_its_numbers_go_on() {
+async fn a_broadcast_ends_after_the_reconnect_window_and_epochs_keep_rising() {
     let options =
         StreamsOptions { reconnect_window: Duration::from_millis(50), ..StreamsOptions::default() };
-    let (streams, sessions) = bed(options);
+    let (streams, sessions) = rig(options);
     let session = open(&sessions, "a");
     drop(streams.publish(&name("a"), &session).await.unwrap());
     let broadcast = streams.get(&name("a")).unwrap();
@@ -102,7 +103,7 @@ async fn a_broadcast_waits_for_its_publisher_and_then_ends_and_its_numbers_go_on
 
 #[tokio::test]
 async fn a_kick_and_a_drain_end_the_publisher_with_their_reasons() {
-    let (streams, sessions) = bed(StreamsOptions::default());
+    let (streams, sessions) = rig(StreamsOptions::default());
     let (a, b) = (open(&sessions, "a"), open(&sessions, "b"));
     let (kicked, drained) = (
         streams.publish(&name("a"), &a).await.unwrap(),
@@ -118,8 +119,8 @@ async fn a_kick_and_a_drain_end_the_publisher_with_their_reasons() {
 }
 
 #[tokio::test]
-async fn the_number_of_streams_is_bounded_and_a_waiter_gets_what_it_waits_for() {
-    let (streams, sessions) = bed(StreamsOptions { streams_max: 1, ..StreamsOptions::default() });
+async fn the_stream_limit_holds_and_wait_returns_a_new_stream() {
+    let (streams, sessions) = rig(StreamsOptions { streams_max: 1, ..StreamsOptions::default() });
     let (a, b) = (open(&sessions, "a"), open(&sessions, "b"));
     let waiting = tokio::spawn({
         let streams = streams.clone();
@@ -133,8 +134,8 @@ async fn the_number_of_streams_is_bounded_and_a_waiter_gets_what_it_waits_for() 
 }
 
 #[tokio::test]
-async fn a_viewers_wish_for_a_keyframe_reaches_the_publisher_from_every_layer() {
-    let (streams, sessions) = bed(StreamsOptions::default());
+async fn a_keyframe_request_reaches_the_publisher_from_every_layer() {
+    let (streams, sessions) = rig(StreamsOptions::default());
     let session = open(&sessions, "a");
     let mut publisher = streams.publish(&name("a"), &session).await.unwrap();
     for _ in 0..3 {
@@ -158,26 +159,26 @@ fn play(publisher: &mut Publisher) {
     let track = publisher.add_track(MediaKind::Audio).unwrap();
     let config = OpusConfig { channels: 2, pre_skip: 0, input_sample_rate: 48_000 };
     publisher.configure(track, Codec::Opus(config)).unwrap();
-    let begun = Clock::start().now();
+    let start = Clock::start().now();
     for n in 0..50 {
         let time = MediaTime::new(n * 960, ClockRate::OPUS);
         let payload = Bytes::from_static(&[0xf8, 0xff, 0xfe]);
         let frame = RawFrame { pts: time, dts: time, keyframe: true, capture: None, payload };
-        publisher.push(track, frame, begun.plus_micros(n * 20_000)).unwrap();
+        publisher.push(track, frame, start.plus_micros(n * 20_000)).unwrap();
     }
 }
 
 #[tokio::test]
 async fn a_stream_that_never_had_a_frame_does_not_wait_for_its_publisher() {
-    let (streams, sessions) = bed(StreamsOptions { streams_max: 2, ..StreamsOptions::default() });
+    let (streams, sessions) = rig(StreamsOptions { streams_max: 2, ..StreamsOptions::default() });
     let (blank, played) = (open(&sessions, "blank"), open(&sessions, "played"));
     let offered = streams.publish(&name("blank"), &blank).await.unwrap();
     let mut publisher = streams.publish(&name("played"), &played).await.unwrap();
     play(&mut publisher);
     drop((offered, publisher));
     streams.sweep();
-    assert!(streams.get(&name("blank")).is_some(), "who tries again at once has it still");
-    tokio::time::sleep(BLANK_WAIT).await;
+    assert!(streams.get(&name("blank")).is_some(), "kept for an immediate retry");
+    tokio::time::sleep(EMPTY_STREAM_WINDOW).await;
     streams.sweep();
     assert!(streams.get(&name("blank")).is_none());
     assert!(streams.get(&name("played")).is_some(), "its viewers wait");
@@ -189,15 +190,15 @@ async fn a_stream_that_never_had_a_frame_does_not_wait_for_its_publisher() {
 struct Camera {
     publisher: Publisher,
     track: TrackId,
-    begun: WallTime,
+    start: WallTime,
 }
 
 impl Camera {
     fn at(&self, n: i64) -> WallTime {
-        self.begun.plus_micros(n * 40_000)
+        self.start.plus_micros(n * 40_000)
     }
 
-    fn picture(&mut self, n: i64, size: usize) {
+    fn video(&mut self, n: i64, size: usize) {
         let time = MediaTime::new(n * 3_600, ClockRate::VIDEO);
         let payload = Bytes::from(vec![0; size]);
         let keyframe = n % 100 == 0;
@@ -207,52 +208,158 @@ impl Camera {
 }
 
 #[tokio::test]
-async fn frames_that_come_while_a_node_asks_for_its_streams_wait_and_are_not_lost() {
-    let (streams, sessions) = bed(StreamsOptions::default());
+async fn frames_are_buffered_while_a_node_confirms_its_ownership() {
+    let (streams, sessions) = rig(StreamsOptions::default());
     let session = open(&sessions, "a");
     let mut publisher = streams.publish(&name("a"), &session).await.unwrap();
     let track = publisher.add_track(MediaKind::Video).unwrap();
     let resolution = Resolution { width: 64, height: 64 };
     publisher.configure(track, Codec::Vp8(Vp8Config { resolution })).unwrap();
-    let mut camera = Camera { publisher, track, begun: Clock::start().now() };
+    let mut camera = Camera { publisher, track, start: Clock::start().now() };
     let newest = || streams.get(&name("a")).unwrap().tracks()[0].newest().unwrap();
-    let pulse = streams.pulse();
+    let pause_detector = streams.pause_detector();
     for n in 0..50 {
-        pulse.beat(camera.at(n));
-        camera.picture(n, 100);
+        pause_detector.beat(camera.at(n));
+        camera.video(n, 100);
     }
     let (group, before) = (newest().seq(), newest().len());
     for n in 60..80 {
-        camera.picture(n, 100);
+        camera.video(n, 100);
     }
-    assert_eq!(newest().len(), before, "it does not know");
-    pulse.beat(camera.at(80));
-    camera.picture(80, 100);
+    assert_eq!(newest().len(), before, "buffered until ownership is confirmed");
+    pause_detector.beat(camera.at(80));
+    camera.video(80, 100);
     assert_eq!((newest().seq(), newest().len()), (group, before + 21));
 
     // The buffer overflows: video resumes at a keyframe, which is requested.
     for n in 90..95 {
-        camera.picture(n, 1 << 20);
+        camera.video(n, 1 << 20);
     }
-    pulse.beat(camera.at(95));
-    camera.picture(95, 100);
+    pause_detector.beat(camera.at(95));
+    camera.video(95, 100);
     assert_eq!(newest().len(), before + 21);
     let now = camera.at(95);
     assert!(camera.publisher.wants_keyframe(now));
-    camera.picture(100, 100);
-    camera.picture(101, 100);
+    camera.video(100, 100);
+    camera.video(101, 100);
     assert!(newest().seq() > group && newest().header().independent);
 }
 
 #[tokio::test]
-async fn a_broadcast_outlasts_its_window_while_the_cluster_is_asked_for_it() {
+async fn a_broadcast_outlasts_its_window_while_a_claim_is_pending() {
     let options = StreamsOptions { reconnect_window: Duration::ZERO, ..StreamsOptions::default() };
-    let (streams, sessions) = bed(options);
+    let (streams, sessions) = rig(options);
     drop(streams.publish(&name("a"), &open(&sessions, "a")).await.unwrap());
-    let asked = streams.shared.table.lock().live.get(&name("a")).map(Entry::await_answer);
+    let claim = streams.shared.table.read(&name("a"), Published::pending_claim);
     streams.sweep();
     assert!(streams.get(&name("a")).is_some());
-    drop(asked);
+    drop(claim);
     streams.sweep();
     assert!(streams.get(&name("a")).is_none());
+}
+
+const THREADS: usize = 8;
+
+/// Runs `work` on several threads at once, each with its own runtime.
+fn in_parallel(work: impl AsyncFn(usize) + Sync) {
+    let barrier = std::sync::Barrier::new(THREADS);
+    std::thread::scope(|scope| {
+        for thread in 0..THREADS {
+            let (work, barrier) = (&work, &barrier);
+            scope.spawn(move || {
+                let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+                barrier.wait();
+                runtime.block_on(work(thread));
+            });
+        }
+    });
+}
+
+#[test]
+fn limits_hold_while_threads_open_publish_and_close() {
+    const SESSIONS_MAX: usize = 6;
+    const STREAMS_MAX: usize = 3;
+    let options = StreamsOptions {
+        streams_max: STREAMS_MAX,
+        reconnect_window: Duration::ZERO,
+        takeover_after: Duration::MAX,
+        ..StreamsOptions::default()
+    };
+    let (streams, _) = rig(options);
+    let sessions = Sessions::new(Clock::start(), SESSIONS_MAX);
+    let names = ["a", "b", "c", "d", "e"].map(name);
+    // Raised after acquiring and lowered before releasing, so they never overcount.
+    let [open_now, publishing, published] = [0; 3].map(AtomicUsize::new);
+    let publishers_of = [0; 5].map(AtomicUsize::new);
+    in_parallel(async |thread| {
+        for round in 0..2_000 {
+            let n = (thread + round) % names.len();
+            let role = if round % 3 == 0 { Role::Viewer } else { Role::Publisher };
+            let peer = "127.0.0.1:9".parse().unwrap();
+            let info = SessionInfo { role, protocol: "srt", stream: names[n].clone(), peer };
+            let Ok(session) = sessions.open(info) else {
+                std::thread::yield_now();
+                continue;
+            };
+            assert!(open_now.fetch_add(1, Ordering::SeqCst) < SESSIONS_MAX);
+            if role == Role::Viewer {
+                assert!(sessions.viewers(&names[n]) > 0);
+                let _ = (streams.find(&names[n]), streams.list(), sessions.list());
+            } else if let Ok(publisher) = streams.publish(&names[n], &session).await {
+                assert!(publishing.fetch_add(1, Ordering::SeqCst) < STREAMS_MAX);
+                assert_eq!(publishers_of[n].fetch_add(1, Ordering::SeqCst), 0, "two publishers");
+                published.fetch_add(1, Ordering::SeqCst);
+                std::thread::yield_now();
+                assert_eq!(publisher.reason(), None);
+                publishers_of[n].fetch_sub(1, Ordering::SeqCst);
+                publishing.fetch_sub(1, Ordering::SeqCst);
+            }
+            streams.sweep();
+            open_now.fetch_sub(1, Ordering::SeqCst);
+        }
+    });
+    assert!(published.into_inner() > STREAMS_MAX, "slots were reused");
+    streams.sweep();
+    assert_eq!((streams.list().len(), streams.shared.table.used_slots()), (0, 0));
+    assert!(sessions.list().is_empty() && names.iter().all(|name| sessions.viewers(name) == 0));
+    let all: Vec<_> = (0..SESSIONS_MAX).map(|_| open(&sessions, "a")).collect();
+    assert_eq!(sessions.list().len(), all.len(), "no session slot has leaked");
+}
+
+#[test]
+fn racing_publishers_fill_exactly_the_stream_limit() {
+    for _ in 0..50 {
+        let (streams, sessions) =
+            rig(StreamsOptions { streams_max: 3, ..StreamsOptions::default() });
+        in_parallel(async |thread| {
+            let stream = format!("cam{thread}");
+            if let Err(error) = streams.publish(&name(&stream), &open(&sessions, &stream)).await {
+                assert_eq!(error, PublishError::TooManyStreams(3));
+            }
+        });
+        assert_eq!(streams.list().len(), 3);
+    }
+}
+
+#[test]
+fn a_publisher_that_races_with_a_drain_is_refused_or_ended() {
+    for _ in 0..50 {
+        let (streams, sessions) = rig(StreamsOptions::default());
+        let publishers = parking_lot::Mutex::new(Vec::new());
+        in_parallel(async |thread| {
+            for round in 0..10 {
+                if (thread, round) == (0, 5) {
+                    streams.drain();
+                }
+                let stream = format!("cam{thread}-{round}");
+                match streams.publish(&name(&stream), &open(&sessions, &stream)).await {
+                    Ok(publisher) => publishers.lock().push(publisher),
+                    Err(error) => assert_eq!(error, PublishError::Draining),
+                }
+            }
+        });
+        for publisher in publishers.into_inner() {
+            assert_eq!(publisher.reason(), Some(EndReason::Draining));
+        }
+    }
 }

@@ -12,22 +12,22 @@ use headwater_media::{
 use parking_lot::Mutex;
 
 use crate::clock::Clock;
-use crate::ingest::{Mark, begin_empty, end_as_agreed};
-use crate::ownership::Pulse;
+use crate::ingest::{GapMarker, apply_cuts, write_gap_marker};
+use crate::ownership::PauseDetector;
 
 /// The names of the tracks that an owner transcodes from the published ones.
 pub const TRANSCODED_TRACKS: [&str; 2] = ["audio-opus", "audio-aac"];
 
 /// The transcoded tracks of one broadcast. Clones are cheap and share their state.
 #[derive(Clone)]
-pub struct MadeTracks {
+pub struct TranscodedTracks {
     shared: Arc<Shared>,
 }
 
 struct Shared {
     broadcast: Broadcast,
     clock: Clock,
-    pulse: Arc<Pulse>,
+    pause_detector: Arc<PauseDetector>,
     state: Mutex<State>,
 }
 
@@ -36,47 +36,52 @@ struct State {
     /// The first epoch in which this node owned the stream; earlier groups are never transcoded
     /// here. `None` before the first publisher.
     since: Option<Epoch>,
-    tracks: Vec<Made>,
+    tracks: Vec<Output>,
     /// There is no publisher, so writes are ignored.
     is_halted: bool,
     /// The broadcast has ended or moved to another node.
-    is_over: bool,
+    is_closed: bool,
 }
 
-struct Made {
+struct Output {
     name: TrackName,
     /// `None` while the track is closed.
     writer: Option<TrackWriter>,
     /// Groups up to and including this one accept no more frames.
-    done: Option<GroupSeq>,
+    closed_through: Option<GroupSeq>,
     /// Inherited from the previous owner, and not yet resumed here.
-    is_left: bool,
+    is_pending: bool,
 }
 
 impl State {
     fn writers(&mut self) -> impl Iterator<Item = &mut TrackWriter> {
-        self.tracks.iter_mut().filter_map(|made| made.writer.as_mut())
+        self.tracks.iter_mut().filter_map(|output| output.writer.as_mut())
     }
 }
 
-impl MadeTracks {
+impl TranscodedTracks {
     /// For a broadcast that this node owns from now on. `writers` belong to the tracks that the
     /// previous owner transcoded; a group that is still open lacks agreed frames and is aborted.
     #[doc(hidden)]
     pub fn new(
         broadcast: Broadcast,
-        (clock, pulse): (Clock, Arc<Pulse>),
+        (clock, pause_detector): (Clock, Arc<PauseDetector>),
         writers: Vec<TrackWriter>,
     ) -> Self {
         let adopt = |mut writer: TrackWriter| {
             writer.abort_group();
             let track = writer.track();
-            let done = track.newest().map(|group| group.seq());
-            Made { name: track.name().clone(), writer: Some(writer), done, is_left: true }
+            let closed_through = track.newest().map(|group| group.seq());
+            Output {
+                name: track.name().clone(),
+                writer: Some(writer),
+                closed_through,
+                is_pending: true,
+            }
         };
         let tracks = writers.into_iter().map(adopt).collect();
         let state = Mutex::new(State { tracks, ..State::default() });
-        Self { shared: Arc::new(Shared { broadcast, clock, pulse, state }) }
+        Self { shared: Arc::new(Shared { broadcast, clock, pause_detector, state }) }
     }
 
     /// Whether both handles refer to the same tracks.
@@ -98,8 +103,8 @@ impl MadeTracks {
     pub(super) fn halt(&self, next: GroupSeq) {
         let mut state = self.shared.state.lock();
         state.is_halted = true;
-        for made in &mut state.tracks {
-            made.done = made.done.max(next.0.checked_sub(1).map(GroupSeq));
+        for output in &mut state.tracks {
+            output.closed_through = output.closed_through.max(next.0.checked_sub(1).map(GroupSeq));
         }
     }
 
@@ -109,20 +114,20 @@ impl MadeTracks {
     }
 
     /// Adds a gap marker to every track.
-    pub(super) fn mark(&self, mark: Mark) -> Result<(), WriteError> {
-        self.shared.state.lock().writers().try_for_each(|writer| begin_empty(writer, mark))
+    pub(super) fn add_gap_marker(&self, marker: GapMarker) -> Result<(), WriteError> {
+        self.shared.state.lock().writers().try_for_each(|writer| write_gap_marker(writer, marker))
     }
 
-    /// Ends the open groups at the cuts agreed by the cluster; see [`end_as_agreed`].
+    /// Ends the open groups at the cuts agreed by the cluster; see [`apply_cuts`].
     pub(super) fn cut(&self, cuts: &[Cut]) {
-        self.shared.state.lock().writers().for_each(|writer| end_as_agreed(writer, cuts));
+        self.shared.state.lock().writers().for_each(|writer| apply_cuts(writer, cuts));
     }
 
     /// Returns the writers, for another node to continue the broadcast.
     pub(super) fn hand_over(&self) -> Vec<TrackWriter> {
         let mut state = self.shared.state.lock();
-        state.is_over = true;
-        state.tracks.drain(..).filter_map(|made| made.writer).collect()
+        state.is_closed = true;
+        state.tracks.drain(..).filter_map(|output| output.writer).collect()
     }
 
     /// Finishes all tracks.
@@ -132,69 +137,76 @@ impl MadeTracks {
 
     /// Tracks that the previous owner transcoded and that this node has not resumed yet.
     #[must_use]
-    pub fn left(&self) -> Vec<TrackName> {
+    pub fn pending(&self) -> Vec<TrackName> {
         let state = self.shared.state.lock();
-        let left = state.tracks.iter().filter(|made| made.is_left);
-        left.map(|made| made.name.clone()).collect()
+        let pending = state.tracks.iter().filter(|output| output.is_pending);
+        pending.map(|output| output.name.clone()).collect()
     }
 
     /// Returns a writer for a track, which is created if necessary.
     ///
     /// # Errors
     /// The broadcast has reached its track limit, or has ended.
-    pub fn open(&self, name: &TrackName) -> Result<MadeWriter, AddTrackError> {
+    pub fn open(&self, name: &TrackName) -> Result<TranscodedWriter, AddTrackError> {
         let mut state = self.shared.state.lock();
-        if state.is_over {
+        if state.is_closed {
             return Err(AddTrackError::Ended);
         }
         let add = || self.shared.broadcast.add_track(name.clone(), MediaKind::Audio);
-        match state.tracks.iter_mut().find(|made| made.name == *name) {
-            Some(made) => {
-                made.is_left = false;
-                if made.writer.is_none() {
-                    made.writer = Some(add()?);
+        match state.tracks.iter_mut().find(|output| output.name == *name) {
+            Some(output) => {
+                output.is_pending = false;
+                if output.writer.is_none() {
+                    output.writer = Some(add()?);
                 }
             }
             None => {
                 let (name, writer) = (name.clone(), Some(add()?));
-                state.tracks.push(Made { name, writer, done: None, is_left: false });
+                state.tracks.push(Output { name, writer, closed_through: None, is_pending: false });
             }
         }
         drop(state);
-        Ok(MadeWriter { tracks: self.clone(), name: name.clone() })
+        Ok(TranscodedWriter { tracks: self.clone(), name: name.clone() })
     }
 
     /// Removes a track from the broadcast. If it is reopened, it continues after its last group.
     pub fn close(&self, name: &TrackName) {
         let mut state = self.shared.state.lock();
-        let Some(made) = state.tracks.iter_mut().find(|made| made.name == *name) else { return };
-        let Some(writer) = made.writer.take() else { return };
-        made.is_left = false;
-        made.done = made.done.max(writer.track().newest().map(|group| group.seq()));
+        let Some(output) = state.tracks.iter_mut().find(|output| output.name == *name) else {
+            return;
+        };
+        let Some(writer) = output.writer.take() else { return };
+        output.is_pending = false;
+        output.closed_through =
+            output.closed_through.max(writer.track().newest().map(|group| group.seq()));
         self.shared.broadcast.remove_track(name);
         writer.finish();
     }
 }
 
 /// Writes one transcoded track. Writes that are no longer allowed are silently ignored.
-pub struct MadeWriter {
-    tracks: MadeTracks,
+pub struct TranscodedWriter {
+    tracks: TranscodedTracks,
     name: TrackName,
 }
 
-impl MadeWriter {
+impl TranscodedWriter {
     /// Calls `act` with the track and the first epoch transcoded here, which is `None` while writes
     /// are ignored.
-    fn with<T>(&self, act: impl FnOnce(&mut Made, Option<Epoch>) -> T) -> Option<T> {
+    fn with<T>(&self, act: impl FnOnce(&mut Output, Option<Epoch>) -> T) -> Option<T> {
         let mut state = self.tracks.shared.state.lock();
         let since = state.since.filter(|_| !state.is_halted);
-        state.tracks.iter_mut().find(|made| made.name == self.name).map(|made| act(made, since))
+        state
+            .tracks
+            .iter_mut()
+            .find(|output| output.name == self.name)
+            .map(|output| act(output, since))
     }
 
     /// Whether the track was closed or handed over to another node.
     #[must_use]
-    pub fn is_over(&self) -> bool {
-        self.with(|made, _| made.writer.is_none()).unwrap_or(true)
+    pub fn is_closed(&self) -> bool {
+        self.with(|output, _| output.writer.is_none()).unwrap_or(true)
     }
 
     /// Whether the node must first confirm its ownership after a pause. Frames transcoded in the
@@ -202,20 +214,21 @@ impl MadeWriter {
     #[must_use]
     pub fn must_wait(&self) -> bool {
         let shared = &self.tracks.shared;
-        shared.pulse.is_late(shared.clock.now())
+        shared.pause_detector.is_late(shared.clock.now())
     }
 
     /// Whether this source group should be transcoded here.
     #[must_use]
     pub fn wants(&self, source: &GroupHeader) -> bool {
-        self.with(|made, since| made.wants(source, since)).unwrap_or(false)
+        self.with(|output, since| output.wants(source, since)).unwrap_or(false)
     }
 
     /// Whether a group is open.
     #[must_use]
     pub fn is_in_group(&self) -> bool {
-        let open =
-            |made: &mut Made, _| made.writer.as_ref().is_some_and(|it| it.current().is_some());
+        let open = |output: &mut Output, _| {
+            output.writer.as_ref().is_some_and(|it| it.current().is_some())
+        };
         self.with(open).unwrap_or(false)
     }
 
@@ -224,9 +237,9 @@ impl MadeWriter {
     /// # Errors
     /// See [`TrackWriter::begin_group`].
     pub fn begin_group(&self, header: GroupHeader) -> Result<(), WriteError> {
-        let begin = |made: &mut Made, since| {
-            let wanted = made.wants(&header, since);
-            match made.writer.as_mut().filter(|_| wanted) {
+        let begin = |output: &mut Output, since| {
+            let wanted = output.wants(&header, since);
+            match output.writer.as_mut().filter(|_| wanted) {
                 Some(writer) => writer.begin_group(header),
                 None => Ok(()),
             }
@@ -239,9 +252,9 @@ impl MadeWriter {
     /// # Errors
     /// See [`TrackWriter::append`].
     pub fn append(&self, frame: Frame) -> Result<(), WriteError> {
-        let append = |made: &mut Made, since: Option<Epoch>| {
+        let append = |output: &mut Output, since: Option<Epoch>| {
             let writer =
-                made.writer.as_mut().filter(|it| since.is_some() && it.current().is_some());
+                output.writer.as_mut().filter(|it| since.is_some() && it.current().is_some());
             writer.map_or(Ok(()), |writer| writer.append(frame))
         };
         self.with(append).unwrap_or(Ok(()))
@@ -249,13 +262,13 @@ impl MadeWriter {
 
     /// Ends the open group.
     pub fn end_group(&self) {
-        self.with(|made, _| made.writer.as_mut().map(TrackWriter::end_group));
+        self.with(|output, _| output.writer.as_mut().map(TrackWriter::end_group));
     }
 }
 
-impl Made {
+impl Output {
     fn wants(&self, source: &GroupHeader, since: Option<Epoch>) -> bool {
         let here = since.is_some_and(|since| source.epoch >= since);
-        here && self.done.is_none_or(|done| source.seq > done)
+        here && self.closed_through.is_none_or(|closed_through| source.seq > closed_through)
     }
 }

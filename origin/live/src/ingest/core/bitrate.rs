@@ -2,7 +2,7 @@
 
 use headwater_media::WallTime;
 
-use crate::ingest::policy::PushError;
+use crate::ingest::types::PushError;
 
 /// Bucket size, as time at the limit: lets a publisher catch up after an uplink stall.
 const CREDIT_MICROS: i64 = 10_000_000;
@@ -58,16 +58,16 @@ mod tests {
     }
 
     #[test]
-    fn a_publisher_may_make_up_for_a_stall_but_not_send_too_much_for_long() {
+    fn a_publisher_may_catch_up_after_a_stall_but_not_stay_over_the_limit() {
         let mut meter = BitrateMeter::default();
         assert_eq!(refused_after(&mut meter, 0, 60, 1_900_000), None);
         // A five-second stall, then its backlog at once.
         let backlog = 5 * 1_900_000 / 8;
         assert!(meter.take(backlog, WallTime(1_065_000_000), LIMIT).is_ok());
         assert_eq!(refused_after(&mut meter, 65, 60, 1_900_000), None);
-        let after = refused_after(&mut meter, 125, 60, 2 * LIMIT).expect("it is too much");
+        let after = refused_after(&mut meter, 125, 60, 2 * LIMIT).expect("over the limit");
         assert!(after <= 11 * 25, "{after} steps");
         let mut fresh = BitrateMeter::default();
-        assert!(refused_after(&mut fresh, 0, 60, 2 * LIMIT).expect("too much") <= 3 * 25);
+        assert!(refused_after(&mut fresh, 0, 60, 2 * LIMIT).expect("over the limit") <= 3 * 25);
     }
 }

@@ -12,10 +12,10 @@ const SHOWN_LATER_TICKS: u64 = 450;
 /// a glitch.
 const BACKWARD_MIN: u32 = 2;
 /// Among the first frames a single reordered one is enough, since viewers are about to get the
-/// track. Later it takes [`LATER_MIN`], each within [`NEAR_PICTURES`] of the previous one.
-const FIRST_PICTURES: u32 = 30;
+/// track. Later it takes [`LATER_MIN`], each within [`NEAR_FRAMES`] of the previous one.
+const FIRST_FRAMES: u32 = 30;
 const LATER_MIN: u32 = 3;
-const NEAR_PICTURES: u32 = 30;
+const NEAR_FRAMES: u32 = 30;
 
 /// The evidence of reordering in a track's timestamps.
 #[derive(Clone, Copy, Default, Debug)]
@@ -25,7 +25,7 @@ pub(super) struct Reorder {
     usual: Option<i64>,
     backward: u32,
     /// Frames so far; then the count of reordered frames and the index of the last one.
-    pictures: u32,
+    frames: u32,
     later: (u32, u32),
     seen: bool,
 }
@@ -45,7 +45,7 @@ impl Reorder {
         let later = pts.saturating_sub(dts).max(0);
         let usual = *self.usual.get_or_insert(later);
         let waits = later.abs_diff(usual) > SHOWN_LATER_TICKS || (goes_back && decoded_later);
-        self.pictures = self.pictures.saturating_add(1);
+        self.frames = self.frames.saturating_add(1);
         self.seen |= waits && self.counts() || self.backward >= BACKWARD_MIN;
         self.last = Some((pts, dts));
     }
@@ -53,14 +53,14 @@ impl Reorder {
     /// Counts a reordered frame; returns whether the evidence now suffices.
     fn counts(&mut self) -> bool {
         let (count, last) = self.later;
-        let is_near = self.pictures.saturating_sub(last) <= NEAR_PICTURES;
-        self.later = (if is_near { count.saturating_add(1) } else { 1 }, self.pictures);
-        self.pictures <= FIRST_PICTURES || self.later.0 >= LATER_MIN
+        let is_near = self.frames.saturating_sub(last) <= NEAR_FRAMES;
+        self.later = (if is_near { count.saturating_add(1) } else { 1 }, self.frames);
+        self.frames <= FIRST_FRAMES || self.later.0 >= LATER_MIN
     }
 
     /// The effective codec: if the headers do not say, it reorders only if reordering was observed.
-    pub(super) fn decide(&self, said: &Codec) -> Codec {
-        let mut codec = said.clone();
+    pub(super) fn decide(&self, declared: &Codec) -> Codec {
+        let mut codec = declared.clone();
         if let Codec::H264(config) = &mut codec
             && !self.seen
             && config.reorder_is_open()
@@ -84,23 +84,20 @@ mod tests {
     }
 
     #[test]
-    fn frames_shown_after_later_decoded_ones_are_seen_and_jitter_is_not() {
+    fn reordering_is_detected_and_jitter_is_ignored() {
         assert!(!seen(&[(0, 0), (3_000, 3_000), (6_000, 6_000)]));
         assert!(!seen(&[(90, 0), (3_200, 3_000), (6_000, 6_000)]), "rounding");
-        assert!(!seen(&[(0, 0), (3_000, 3_000), (2_000, 2_000), (6_000, 6_000)]), "one slip");
-        assert!(!seen(&[(6_000, 0), (9_000, 3_000), (12_010, 6_000)]), "all by as much");
-        assert!(
-            !seen(&[(-3_600, 0), (3_000, 3_000), (6_000, 6_000)]),
-            "shown before it is decoded"
-        );
+        assert!(!seen(&[(0, 0), (3_000, 3_000), (2_000, 2_000), (6_000, 6_000)]), "one glitch");
+        assert!(!seen(&[(6_000, 0), (9_000, 3_000), (12_010, 6_000)]), "constant offset");
+        assert!(!seen(&[(-3_600, 0), (3_000, 3_000), (6_000, 6_000)]), "PTS before DTS");
         assert!(seen(&[(6_000, 0), (15_000, 3_000)]), "I, P before their B-frames");
         assert!(seen(&[(0, 0), (3_000, 3_000), (9_000, 6_000), (6_000, 9_000)]));
         let without_dts = [0, 9_000, 3_000, 6_000, 18_000, 12_000].map(|t| (t, t));
-        assert!(seen(&without_dts), "no decoding times");
+        assert!(seen(&without_dts), "no DTS");
     }
 
     #[test]
-    fn one_odd_time_in_a_stream_that_goes_on_is_a_slip() {
+    fn isolated_odd_timestamps_in_mid_stream_are_ignored() {
         let odd = |at: &'static [i64]| {
             let frames =
                 (0..900).map(|n| (n * 3_000 + if at.contains(&n) { 2_000 } else { 0 }, n * 3_000));

@@ -1,20 +1,20 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use headwater_media::Group;
 use headwater_media::codec::h264::H264Config;
 use headwater_media::codec::opus::OpusConfig;
 use headwater_media::codec::{FrameRate, Resolution};
-use headwater_media::Group;
 use headwater_media::limits::BusLimits;
 use headwater_media::{ClockRate, DiscontinuitySeq, GroupSeq, StreamName, Track};
 
 use super::*;
 
-mod absence;
 mod boundaries;
-mod holes;
-mod owners;
-mod uneven;
+mod handover;
+mod irregular;
+mod outages;
+mod reconnect;
 
 const FRAME: i64 = 3_000;
 
@@ -36,7 +36,7 @@ fn opus() -> Codec {
 }
 
 /// A stream and its publisher, with a simulated clock.
-struct Bed {
+struct Rig {
     core: StreamCore,
     epoch: Epoch,
     now: WallTime,
@@ -44,15 +44,15 @@ struct Bed {
     audio: Option<TrackId>,
 }
 
-impl Bed {
+impl Rig {
     fn new(video: bool, audio: bool) -> Self {
         let name = StreamName::parse("test").unwrap();
         let broadcast = Broadcast::new(name, BusLimits::default());
         let core = StreamCore::new(broadcast, IngestOptions::default());
         let now = WallTime(1_700_000_000_000_000);
-        let mut bed = Self { core, epoch: Epoch(0), now, video: None, audio: None };
-        bed.begin(video, audio);
-        bed
+        let mut rig = Self { core, epoch: Epoch(0), now, video: None, audio: None };
+        rig.begin(video, audio);
+        rig
     }
 
     fn begin(&mut self, video: bool, audio: bool) {
@@ -83,15 +83,15 @@ impl Bed {
         track
     }
 
-    fn video(&mut self, stamp: i64, keyframe: bool) -> Result<(), PushError> {
-        let time = MediaTime::new(stamp, ClockRate::VIDEO);
+    fn video(&mut self, timestamp: i64, keyframe: bool) -> Result<(), PushError> {
+        let time = MediaTime::new(timestamp, ClockRate::VIDEO);
         let payload = Bytes::from_static(&[0; 100]);
         let frame = RawFrame { pts: time, dts: time, keyframe, capture: None, payload };
         self.core.push(self.epoch, self.video.unwrap(), frame, self.now)
     }
 
-    fn audio(&mut self, stamp: i64) -> Result<(), PushError> {
-        let time = MediaTime::new(stamp, ClockRate::OPUS);
+    fn audio(&mut self, timestamp: i64) -> Result<(), PushError> {
+        let time = MediaTime::new(timestamp, ClockRate::OPUS);
         // A 20 ms CELT packet.
         let payload = Bytes::from_static(&[0xf8, 0xff, 0xfe]);
         let frame = RawFrame { pts: time, dts: time, keyframe: true, capture: None, payload };
@@ -101,15 +101,15 @@ impl Bed {
     /// Publishes `count` frames of 30 fps video from frame `from`, with a keyframe every `gop` and
     /// the matching audio, in real time.
     fn run(&mut self, from: i64, count: i64, gop: i64) {
-        let mut sound = from * 5 / 3;
+        let mut packet = from * 5 / 3;
         for n in from..from + count {
             self.now = self.now.plus_micros(33_333);
             if self.video.is_some() {
                 self.video(n * FRAME, (n - from) % gop == 0).unwrap();
             }
-            while self.audio.is_some() && sound * 960 * 30 < (n + 1) * 48_000 {
-                self.audio(sound * 960).unwrap();
-                sound += 1;
+            while self.audio.is_some() && packet * 960 * 30 < (n + 1) * 48_000 {
+                self.audio(packet * 960).unwrap();
+                packet += 1;
             }
         }
     }
@@ -125,9 +125,9 @@ impl Bed {
 
 #[test]
 fn audio_is_cut_where_the_video_was_and_numbers_agree() {
-    let mut bed = Bed::new(true, true);
-    bed.run(0, 240, 60);
-    let (video, audio) = (bed.groups("video"), bed.groups("audio"));
+    let mut rig = Rig::new(true, true);
+    rig.run(0, 240, 60);
+    let (video, audio) = (rig.groups("video"), rig.groups("audio"));
     let seqs = |groups: &[Arc<Group>]| groups.iter().map(|g| g.seq().0).collect::<Vec<_>>();
     assert_eq!(seqs(&video), [0, 1, 2, 3]);
     assert_eq!(seqs(&audio), [0, 1, 2, 3]);
@@ -137,17 +137,17 @@ fn audio_is_cut_where_the_video_was_and_numbers_agree() {
         assert!((audio_at - video_at).abs() <= 10_000, "{video_at} {audio_at}");
         assert_eq!(v.header().discontinuity, a.header().discontinuity);
         let apart = v.header().wall.micros_since(a.header().wall) - (video_at - audio_at);
-        assert!(apart.abs() <= 1, "both tell the time by one clock");
+        assert!(apart.abs() <= 1, "both use one wall clock");
     }
     assert_eq!(video[1].final_len(), Some(60));
 }
 
 #[test]
 fn lip_sync_is_the_publishers_to_the_tick() {
-    let mut bed = Bed::new(true, true);
-    bed.run(0, 120, 60);
-    let video = bed.groups("video")[1].frame(7).unwrap().pts;
-    let audio = bed.groups("audio")[1].frame(7).unwrap().pts;
+    let mut rig = Rig::new(true, true);
+    rig.run(0, 120, 60);
+    let video = rig.groups("video")[1].frame(7).unwrap().pts;
+    let audio = rig.groups("audio")[1].frame(7).unwrap().pts;
     let video_from_zero = video.micros() - (67 * 33_333 + 1);
     let audio_from_zero = audio.micros() - (107 * 20_000);
     assert!((video_from_zero - audio_from_zero).abs() <= 20_000);
@@ -155,20 +155,20 @@ fn lip_sync_is_the_publishers_to_the_tick() {
 
 #[test]
 fn a_frame_is_on_the_bus_as_soon_as_it_is_pushed() {
-    let mut bed = Bed::new(true, false);
-    bed.run(0, 30, 60);
+    let mut rig = Rig::new(true, false);
+    rig.run(0, 30, 60);
     for n in 30..60 {
-        bed.now = bed.now.plus_micros(33_333);
-        bed.video(n * FRAME, false).unwrap();
-        assert_eq!(bed.groups("video")[0].len(), n as u32 + 1);
+        rig.now = rig.now.plus_micros(33_333);
+        rig.video(n * FRAME, false).unwrap();
+        assert_eq!(rig.groups("video")[0].len(), n as u32 + 1);
     }
 }
 
 #[test]
-fn a_regular_rhythm_is_announced_and_the_target_duration_settles_with_the_first_group() {
-    let mut bed = Bed::new(true, true);
-    bed.run(0, 241, 60);
-    let headers: Vec<_> = bed.groups("video").iter().map(|g| g.header().clone()).collect();
+fn a_regular_gop_is_announced_and_the_first_group_fixes_the_target_duration() {
+    let mut rig = Rig::new(true, true);
+    rig.run(0, 241, 60);
+    let headers: Vec<_> = rig.groups("video").iter().map(|g| g.header().clone()).collect();
     let expected: Vec<_> = headers.iter().map(|h| h.expected_frames).collect();
     assert_eq!(expected, [None, None, Some(60), Some(60), Some(60)]);
     let targets: Vec<_> = headers.iter().map(|h| h.target_duration_s).collect();
@@ -177,30 +177,30 @@ fn a_regular_rhythm_is_announced_and_the_target_duration_settles_with_the_first_
 
 #[test]
 fn a_cadence_mistaken_at_the_start_is_corrected_with_the_next_group() {
-    let mut bed = Bed::new(true, false);
+    let mut rig = Rig::new(true, false);
     // The camera starts with a burst, as under load: 7 frames in 120 ms, then 30 fps.
     for n in 0..7 {
-        bed.now = bed.now.plus_micros(17_000);
-        bed.video(n * 1_530, n == 0).unwrap();
+        rig.now = rig.now.plus_micros(17_000);
+        rig.video(n * 1_530, n == 0).unwrap();
     }
-    let mut stamp = 7 * 1_530;
+    let mut timestamp = 7 * 1_530;
     for n in 0..200 {
-        bed.now = bed.now.plus_micros(33_333);
-        bed.video(stamp, n % 60 == 53).unwrap();
-        stamp += FRAME;
+        rig.now = rig.now.plus_micros(33_333);
+        rig.video(timestamp, n % 60 == 53).unwrap();
+        timestamp += FRAME;
     }
-    let plans: Vec<_> = bed.groups("video").iter().map(|g| g.header().config.parts).collect();
+    let plans: Vec<_> = rig.groups("video").iter().map(|g| g.header().config.parts).collect();
     assert_eq!(plans.last().unwrap().frame_ticks, 3_000, "{plans:?}");
     assert!(plans.iter().all(|plan| plan.target_ticks == plans[0].target_ticks));
-    let last = bed.groups("video").last().unwrap().clone();
+    let last = rig.groups("video").last().unwrap().clone();
     assert!((2..last.len()).all(|n| last.frame(n).unwrap().duration.ticks() == 3_000));
 }
 
 #[test]
 fn a_publisher_without_keyframes_is_cut_at_the_limit_and_warned() {
-    let mut bed = Bed::new(true, true);
-    bed.run(0, 30 * 35, 100_000);
-    let groups = bed.groups("video");
+    let mut rig = Rig::new(true, true);
+    rig.run(0, 30 * 35, 100_000);
+    let groups = rig.groups("video");
     let independent: Vec<_> = groups.iter().map(|g| g.header().independent).collect();
     assert_eq!(independent, [true, false, false, false]);
     for group in &groups[..3] {
@@ -208,113 +208,113 @@ fn a_publisher_without_keyframes_is_cut_at_the_limit_and_warned() {
         assert!(length <= 10_490_000, "{length}");
     }
     assert_eq!(groups[1].header().target_duration_s, Some(10));
-    assert!(bed.core.warnings()[0].contains("keyframe"), "{:?}", bed.core.warnings());
-    bed.run(30 * 35, 30 * 12, 60);
-    assert!(bed.core.warnings().is_empty(), "it has mended its ways");
+    assert!(rig.core.warnings()[0].contains("keyframe"), "{:?}", rig.core.warnings());
+    rig.run(30 * 35, 30 * 12, 60);
+    assert!(rig.core.warnings().is_empty(), "keyframes are regular again");
 }
 
 #[test]
 fn later_groups_never_round_to_more_than_the_target_duration() {
-    let mut bed = Bed::new(true, false);
-    bed.run(0, 120, 60);
-    bed.run(120, 900, 200);
-    for group in bed.groups("video").iter().filter(|g| g.final_len().is_some()) {
+    let mut rig = Rig::new(true, false);
+    rig.run(0, 120, 60);
+    rig.run(120, 900, 200);
+    for group in rig.groups("video").iter().filter(|g| g.final_len().is_some()) {
         let micros = group.end().since(group.header().start).micros();
         assert!((micros + 500_000) / 1_000_000 <= 2, "{micros}");
     }
 }
 
 #[test]
-fn cuts_of_the_scene_at_the_start_do_not_make_later_groups_too_long() {
-    let mut bed = Bed::new(true, false);
-    bed.run(0, 27, 60);
-    bed.run(27, 36, 60);
-    bed.run(63, 300, 60);
-    let groups = bed.groups("video");
+fn early_scene_cuts_do_not_make_the_target_duration_too_short() {
+    let mut rig = Rig::new(true, false);
+    rig.run(0, 27, 60);
+    rig.run(27, 36, 60);
+    rig.run(63, 300, 60);
+    let groups = rig.groups("video");
     assert!(groups.iter().all(|group| group.header().independent), "no group was cut");
     assert_eq!(groups.last().unwrap().header().target_duration_s, Some(2));
     // Regular one-second groups get a target duration of one second.
-    let mut bed = Bed::new(true, false);
-    bed.run(0, 120, 30);
-    assert_eq!(bed.groups("video").last().unwrap().header().target_duration_s, Some(1));
+    let mut rig = Rig::new(true, false);
+    rig.run(0, 120, 30);
+    assert_eq!(rig.groups("video").last().unwrap().header().target_duration_s, Some(1));
 }
 
 #[test]
-fn a_stream_of_keyframes_alone_does_not_make_a_group_each() {
-    let mut bed = Bed::new(true, false);
-    bed.run(0, 300, 1);
-    let groups = bed.groups("video").len();
+fn an_intra_only_stream_does_not_get_a_group_per_frame() {
+    let mut rig = Rig::new(true, false);
+    rig.run(0, 300, 1);
+    let groups = rig.groups("video").len();
     assert!((15..=21).contains(&groups), "{groups} groups in ten seconds");
 }
 
 #[test]
 fn audio_alone_makes_groups_of_the_keyframe_interval() {
-    let mut bed = Bed::new(false, true);
-    bed.run(0, 300, 60);
-    let groups = bed.groups("audio");
+    let mut rig = Rig::new(false, true);
+    rig.run(0, 300, 60);
+    let groups = rig.groups("audio");
     assert_eq!(groups[0].final_len(), Some(100));
     assert_eq!(groups[0].header().target_duration_s, Some(2));
     assert!(groups.len() >= 4);
 }
 
 #[test]
-fn audio_goes_on_alone_when_the_announced_video_never_brings_a_keyframe() {
-    let mut bed = Bed::new(true, true);
-    let mut sound = 0;
+fn audio_continues_alone_when_announced_video_has_no_keyframe() {
+    let mut rig = Rig::new(true, true);
+    let mut packet = 0;
     for n in 0..300 {
-        bed.now = bed.now.plus_micros(33_333);
-        bed.video(n * FRAME, false).unwrap();
-        while sound * 960 * 30 < (n + 1) * 48_000 {
-            bed.audio(sound * 960).unwrap();
-            sound += 1;
+        rig.now = rig.now.plus_micros(33_333);
+        rig.video(n * FRAME, false).unwrap();
+        while packet * 960 * 30 < (n + 1) * 48_000 {
+            rig.audio(packet * 960).unwrap();
+            packet += 1;
         }
     }
-    assert!(bed.groups("audio").len() >= 3, "{:?}", bed.groups("audio"));
-    assert!(bed.groups("video").is_empty());
-    assert!(bed.core.warnings()[0].contains("no keyframe"));
+    assert!(rig.groups("audio").len() >= 3, "{:?}", rig.groups("audio"));
+    assert!(rig.groups("video").is_empty());
+    assert!(rig.core.warnings()[0].contains("no keyframe"));
     // The video starts after all, and becomes the leader.
-    bed.run(300, 130, 60);
-    let (video, audio) = (bed.groups("video"), bed.groups("audio"));
+    rig.run(300, 130, 60);
+    let (video, audio) = (rig.groups("video"), rig.groups("audio"));
     assert!(video.len() >= 2);
     assert_eq!(video.last().unwrap().seq(), audio.last().unwrap().seq());
 }
 
 #[test]
-fn pictures_alone_that_never_bring_a_keyframe_are_warned_of() {
+fn a_video_only_stream_without_a_keyframe_gets_a_warning() {
     // SRT sends the headers with keyframes, RTMP before them.
     for has_headers in [false, true] {
-        let mut bed = Bed::new(has_headers, false);
+        let mut rig = Rig::new(has_headers, false);
         if !has_headers {
-            bed.video = Some(bed.core.add_track(bed.epoch, MediaKind::Video, None).unwrap());
+            rig.video = Some(rig.core.add_track(rig.epoch, MediaKind::Video, None).unwrap());
         }
         for n in 0..180 {
-            bed.now = bed.now.plus_micros(33_333);
-            assert_eq!(bed.video(n * FRAME, false).is_ok(), has_headers);
-            assert_eq!(bed.core.warnings().len(), usize::from(n > 150), "{n}");
+            rig.now = rig.now.plus_micros(33_333);
+            assert_eq!(rig.video(n * FRAME, false).is_ok(), has_headers);
+            assert_eq!(rig.core.warnings().len(), usize::from(n > 150), "{n}");
         }
-        assert!(bed.core.warnings()[0].contains("no keyframe"));
-        bed.core.configure(bed.epoch, bed.video.unwrap(), h264(31)).unwrap();
-        bed.run(180, 60, 60);
-        assert_eq!(bed.core.warnings(), [""; 0], "one has come");
+        assert!(rig.core.warnings()[0].contains("no keyframe"));
+        rig.core.configure(rig.epoch, rig.video.unwrap(), h264(31)).unwrap();
+        rig.run(180, 60, 60);
+        assert_eq!(rig.core.warnings(), [""; 0], "a keyframe arrived");
     }
 }
 
 #[test]
-fn video_that_stalls_leaves_a_gap_in_its_own_numbers_alone() {
-    let mut bed = Bed::new(true, true);
-    bed.run(0, 120, 60);
-    let before = bed.groups("video").last().unwrap().seq();
-    for sound in 200..700 {
-        bed.now = bed.now.plus_micros(20_000);
-        bed.audio(sound * 960).unwrap();
+fn stalled_video_skips_only_its_own_group_numbers() {
+    let mut rig = Rig::new(true, true);
+    rig.run(0, 120, 60);
+    let before = rig.groups("video").last().unwrap().seq();
+    for packet in 200..700 {
+        rig.now = rig.now.plus_micros(20_000);
+        rig.audio(packet * 960).unwrap();
     }
-    bed.now = bed.now.plus_micros(10_000);
-    bed.video(420 * FRAME, true).unwrap();
-    let video = bed.groups("video").last().unwrap().seq();
-    assert!(video.0 > before.0 + 1, "audio went on under numbers of its own");
-    bed.audio(701 * 960).unwrap();
-    assert_eq!(bed.groups("audio").last().unwrap().seq(), video);
-    for group in bed.groups("audio").iter().filter(|g| g.final_len().is_some()) {
+    rig.now = rig.now.plus_micros(10_000);
+    rig.video(420 * FRAME, true).unwrap();
+    let video = rig.groups("video").last().unwrap().seq();
+    assert!(video.0 > before.0 + 1, "audio continued with its own group numbers");
+    rig.audio(701 * 960).unwrap();
+    assert_eq!(rig.groups("audio").last().unwrap().seq(), video);
+    for group in rig.groups("audio").iter().filter(|g| g.final_len().is_some()) {
         let micros = group.end().since(group.header().start).micros();
         assert!((micros + 500_000) / 1_000_000 <= 2, "{micros}");
     }
@@ -322,66 +322,73 @@ fn video_that_stalls_leaves_a_gap_in_its_own_numbers_alone() {
 
 #[test]
 fn a_pause_within_a_group_makes_no_segment_longer_than_the_target_duration() {
-    let mut bed = Bed::new(true, true);
-    bed.run(0, 150, 60);
+    let mut rig = Rig::new(true, true);
+    rig.run(0, 150, 60);
     // Five seconds are lost, including a keyframe.
-    bed.now = bed.now.plus_micros(5_000_000);
+    rig.now = rig.now.plus_micros(5_000_000);
     for n in 300..450 {
-        bed.now = bed.now.plus_micros(33_333);
-        bed.video(n * FRAME, n % 60 == 0 && n > 300).unwrap();
-        for sound in [n * 5 / 3, n * 5 / 3 + 1].iter().take(if n % 3 == 1 { 1 } else { 2 }) {
-            let _ = bed.audio(sound * 960);
+        rig.now = rig.now.plus_micros(33_333);
+        rig.video(n * FRAME, n % 60 == 0 && n > 300).unwrap();
+        for packet in [n * 5 / 3, n * 5 / 3 + 1].iter().take(if n % 3 == 1 { 1 } else { 2 }) {
+            let _ = rig.audio(packet * 960);
         }
     }
     for name in ["video", "audio"] {
-        let groups = bed.groups(name);
+        let groups = rig.groups(name);
         for group in groups.iter().filter(|g| g.final_len().is_some()) {
             let micros = group.end().since(group.header().start).micros();
             assert!((micros + 500_000) / 1_000_000 <= 2, "{name} {}: {micros}", group.seq());
         }
         assert!(groups.last().unwrap().end().micros() > 15_000_000, "it caught up");
     }
-    let groups = bed.groups("video");
+    let groups = rig.groups("video");
     let cadences = groups.iter().map(|group| group.header().config.parts.frame_ticks);
-    assert_eq!(cadences.collect::<Vec<_>>(), vec![3_000; groups.len()], "no slower for the pause");
+    assert_eq!(
+        cadences.collect::<Vec<_>>(),
+        vec![3_000; groups.len()],
+        "the pause does not change the cadence"
+    );
 }
 
 #[test]
-fn a_publisher_that_returns_goes_on_after_a_gap() {
-    let mut bed = Bed::new(true, true);
-    bed.run(0, 150, 60);
-    let old_epoch = bed.epoch;
-    assert!(bed.core.halt(bed.epoch));
-    bed.core.end_groups();
-    assert_eq!(bed.core.broadcast.state(), BroadcastState::Waiting);
-    assert!(bed.groups("video").last().unwrap().final_len().is_some(), "what came can be played");
-    let last = bed.groups("video").last().unwrap().seq();
-    let end = bed.groups("video").last().unwrap().end();
-    bed.now = bed.now.plus_micros(3_000_000);
-    bed.begin(true, true);
-    bed.run(0, 130, 60);
-    let groups = bed.groups("video");
-    let first_new = groups.iter().find(|g| g.header().epoch == bed.epoch).unwrap();
-    assert_eq!(first_new.seq().0, last.0 + 3, "two numbers stand for the three seconds");
+fn a_reconnecting_publisher_resumes_after_a_gap() {
+    let mut rig = Rig::new(true, true);
+    rig.run(0, 150, 60);
+    let old_epoch = rig.epoch;
+    assert!(rig.core.halt(rig.epoch));
+    rig.core.end_groups();
+    assert_eq!(rig.core.broadcast.state(), BroadcastState::Waiting);
+    assert!(
+        rig.groups("video").last().unwrap().final_len().is_some(),
+        "received frames are playable"
+    );
+    let last = rig.groups("video").last().unwrap().seq();
+    let end = rig.groups("video").last().unwrap().end();
+    rig.now = rig.now.plus_micros(3_000_000);
+    rig.begin(true, true);
+    rig.run(0, 130, 60);
+    let groups = rig.groups("video");
+    let first_new = groups.iter().find(|g| g.header().epoch == rig.epoch).unwrap();
+    assert_eq!(first_new.seq().0, last.0 + 3, "two gaps cover the three seconds");
     assert_eq!(first_new.header().discontinuity.0, 0);
-    assert!(first_new.header().start.ticks() >= end.ticks() + 2 * 90_000, "time went on");
+    assert!(first_new.header().start.ticks() >= end.ticks() + 2 * 90_000, "the timeline advanced");
     let versions: Vec<_> = groups.iter().map(|g| g.header().config.version.0).collect();
     assert!(versions.iter().all(|v| *v == 0), "the same headers keep their init section");
-    assert!(!bed.core.halt(old_epoch), "the old session has no say any more");
-    assert_eq!(bed.groups("audio").last().unwrap().seq(), groups.last().unwrap().seq());
+    assert!(!rig.core.halt(old_epoch), "the old session has no effect");
+    assert_eq!(rig.groups("audio").last().unwrap().seq(), groups.last().unwrap().seq());
 }
 
 #[test]
 fn changed_headers_take_effect_at_a_keyframe_under_a_new_version() {
-    let mut bed = Bed::new(true, false);
-    bed.run(0, 65, 60);
-    let track = bed.video.unwrap();
-    bed.core.configure(bed.epoch, track, h264(40)).unwrap();
-    bed.now = bed.now.plus_micros(33_333);
-    bed.video(65 * FRAME, false).unwrap();
-    assert_eq!(bed.groups("video").last().unwrap().len(), 5, "nothing under the wrong headers");
-    bed.run(66, 30, 60);
-    let last = bed.groups("video").last().unwrap().clone();
+    let mut rig = Rig::new(true, false);
+    rig.run(0, 65, 60);
+    let track = rig.video.unwrap();
+    rig.core.configure(rig.epoch, track, h264(40)).unwrap();
+    rig.now = rig.now.plus_micros(33_333);
+    rig.video(65 * FRAME, false).unwrap();
+    assert_eq!(rig.groups("video").last().unwrap().len(), 5, "nothing under the wrong headers");
+    rig.run(66, 30, 60);
+    let last = rig.groups("video").last().unwrap().clone();
     assert_eq!(
         u64::from(last.header().config.version.0),
         last.seq().0,
@@ -393,20 +400,20 @@ fn changed_headers_take_effect_at_a_keyframe_under_a_new_version() {
 
 #[test]
 fn a_fenced_session_can_do_nothing() {
-    let mut bed = Bed::new(true, false);
-    bed.run(0, 30, 60);
-    let old = bed.epoch;
-    bed.begin(true, false);
+    let mut rig = Rig::new(true, false);
+    rig.run(0, 30, 60);
+    let old = rig.epoch;
+    rig.begin(true, false);
     let time = MediaTime::new(0, ClockRate::VIDEO);
     let payload = Bytes::from_static(&[0]);
     let frame = RawFrame { pts: time, dts: time, keyframe: true, capture: None, payload };
-    assert!(bed.core.push(old, TrackId(0), frame, bed.now).is_err());
-    assert!(bed.core.add_track(old, MediaKind::Audio, None).is_err());
+    assert!(rig.core.push(old, TrackId(0), frame, rig.now).is_err());
+    assert!(rig.core.add_track(old, MediaKind::Audio, None).is_err());
 }
 
 #[test]
-fn too_large_a_frame_and_too_high_a_bitrate_are_refused_for_good() {
-    let mut bed = Bed::new(true, false);
+fn an_oversized_frame_or_excessive_bitrate_is_fatal() {
+    let mut rig = Rig::new(true, false);
     let time = MediaTime::new(0, ClockRate::VIDEO);
     let big = |size: usize| RawFrame {
         pts: time,
@@ -415,12 +422,12 @@ fn too_large_a_frame_and_too_high_a_bitrate_are_refused_for_good() {
         capture: None,
         payload: Bytes::from(vec![0; size]),
     };
-    let refused = bed.core.push(bed.epoch, TrackId(0), big(50 << 20), bed.now).unwrap_err();
+    let refused = rig.core.push(rig.epoch, TrackId(0), big(50 << 20), rig.now).unwrap_err();
     assert!(matches!(refused, PushError::FrameTooLarge { .. }) && refused.is_fatal());
     let mut last = Ok(());
     for _ in 0..30 {
-        bed.now = bed.now.plus_micros(1_000);
-        last = bed.core.push(bed.epoch, TrackId(0), big(1 << 20), bed.now);
+        rig.now = rig.now.plus_micros(1_000);
+        last = rig.core.push(rig.epoch, TrackId(0), big(1 << 20), rig.now);
         if last.is_err() {
             break;
         }
@@ -431,28 +438,28 @@ fn too_large_a_frame_and_too_high_a_bitrate_are_refused_for_good() {
 
 #[test]
 fn a_hundred_thousand_tiny_frames_stay_within_every_bound() {
-    let mut bed = Bed::new(true, false);
+    let mut rig = Rig::new(true, false);
     for n in 0..100_000i64 {
-        bed.now = bed.now.plus_micros(10);
-        let _ = bed.video(n, n == 0);
+        rig.now = rig.now.plus_micros(10);
+        let _ = rig.video(n, n == 0);
     }
-    for group in bed.groups("video").iter() {
+    for group in rig.groups("video").iter() {
         assert!(group.len() <= BusLimits::default().group_frames);
     }
 }
 
 #[test]
 fn a_new_publisher_without_audio_ends_the_audio_track() {
-    let mut bed = Bed::new(true, true);
-    bed.run(0, 120, 60);
-    let audio = bed.track("audio");
-    bed.core.halt(bed.epoch);
-    bed.core.end_groups();
-    bed.begin(true, false);
-    bed.run(0, 200, 60);
+    let mut rig = Rig::new(true, true);
+    rig.run(0, 120, 60);
+    let audio = rig.track("audio");
+    rig.core.halt(rig.epoch);
+    rig.core.end_groups();
+    rig.begin(true, false);
+    rig.run(0, 200, 60);
     assert!(audio.is_finished());
-    assert_eq!(bed.core.broadcast.tracks().len(), 1);
-    assert_eq!(bed.groups("video").last().unwrap().header().epoch, bed.epoch);
+    assert_eq!(rig.core.broadcast.tracks().len(), 1);
+    assert_eq!(rig.groups("video").last().unwrap().header().epoch, rig.epoch);
 }
 
 /// H.264 Main, 640x360, without `max_num_reorder_frames`, as written by NVENC and phones.
@@ -476,7 +483,7 @@ fn b_frames(from: i64, count: i64) -> impl Iterator<Item = (i64, i64)> {
     })
 }
 
-impl Bed {
+impl Rig {
     /// Publishes frames with these PTS and DTS, in frames at 30 fps; the first is a keyframe.
     fn reordered(&mut self, frames: impl Iterator<Item = (i64, i64)>) {
         for (n, (pts, dts)) in frames.enumerate() {
@@ -499,38 +506,38 @@ impl Bed {
 }
 
 #[test]
-fn headers_that_leave_b_frames_open_are_read_by_the_frames_times() {
-    let mut bed = Bed::new(true, false);
-    bed.core.configure(bed.epoch, bed.video.unwrap(), h264_without_vui()).unwrap();
-    bed.reordered((0..30).map(|n| (n, n)));
-    assert_eq!(bed.reorder_frames(), 0, "the times are in order: WebRTC can carry it");
-    assert_eq!(bed.core.warnings(), [""; 0]);
+fn undeclared_b_frames_are_detected_from_timestamps() {
+    let mut rig = Rig::new(true, false);
+    rig.core.configure(rig.epoch, rig.video.unwrap(), h264_without_vui()).unwrap();
+    rig.reordered((0..30).map(|n| (n, n)));
+    assert_eq!(rig.reorder_frames(), 0, "the times are in order: WebRTC can carry it");
+    assert_eq!(rig.core.warnings(), [""; 0]);
     // B-frames appear after all, and take effect at the next keyframe.
-    bed.reordered(b_frames(30, 30));
-    bed.reordered(b_frames(60, 30));
-    assert_eq!(bed.reorder_frames(), 8);
-    assert!(bed.core.warnings().iter().any(|text| text.contains("B-frames")));
+    rig.reordered(b_frames(30, 30));
+    rig.reordered(b_frames(60, 30));
+    assert_eq!(rig.reorder_frames(), 8);
+    assert!(rig.core.warnings().iter().any(|text| text.contains("B-frames")));
 
-    let mut bed = Bed::new(true, false);
-    bed.core.configure(bed.epoch, bed.video.unwrap(), h264_without_vui()).unwrap();
-    bed.reordered(b_frames(0, 30));
-    assert_eq!(bed.reorder_frames(), 8, "I and P are shown after what is decoded later");
-    assert!(bed.core.warnings().iter().any(|text| text.contains("B-frames")));
+    let mut rig = Rig::new(true, false);
+    rig.core.configure(rig.epoch, rig.video.unwrap(), h264_without_vui()).unwrap();
+    rig.reordered(b_frames(0, 30));
+    assert_eq!(rig.reorder_frames(), 8, "reordering is detected at once");
+    assert!(rig.core.warnings().iter().any(|text| text.contains("B-frames")));
 }
 
 #[test]
 fn a_group_cut_between_b_frames_does_not_change_the_cadence() {
-    let mut bed = Bed::new(true, false);
+    let mut rig = Rig::new(true, false);
     // One-second groups fix the target duration; the two-second GOPs that follow are split.
-    bed.run(0, 120, 30);
-    bed.core.halt(bed.epoch);
-    bed.core.end_groups();
-    bed.begin(true, false);
+    rig.run(0, 120, 30);
+    rig.core.halt(rig.epoch);
+    rig.core.end_groups();
+    rig.begin(true, false);
     for group in 0..10 {
-        bed.reordered(b_frames(1_000 + group * 60, 60));
+        rig.reordered(b_frames(1_000 + group * 60, 60));
     }
-    let groups = bed.groups("video");
-    let second = groups.iter().filter(|group| group.header().epoch == bed.epoch);
+    let groups = rig.groups("video");
+    let second = groups.iter().filter(|group| group.header().epoch == rig.epoch);
     let parts: Vec<_> = second.map(|group| group.header().config.parts).collect();
     assert!(parts.len() >= 18, "the groups are cut");
     assert!(parts.iter().all(|plan| *plan == parts[0]), "{parts:?}");
@@ -561,18 +568,18 @@ fn parts_filled(groups: &[Arc<Group>]) -> Vec<i64> {
 }
 
 #[test]
-fn a_camera_that_leaves_out_frames_keeps_its_cadence_and_its_init_section() {
-    let mut bed = Bed::new(true, false);
+fn a_camera_that_skips_frames_keeps_its_cadence_and_its_init_section() {
+    let mut rig = Rig::new(true, false);
     for group in 0..20i64 {
         for n in 0..60i64 {
-            bed.now = bed.now.plus_micros(33_333);
+            rig.now = rig.now.plus_micros(33_333);
             // Every other group is in low light, with a third of its frames missing.
             if n % 3 != 2 || group % 2 == 0 {
-                bed.video((group * 60 + n) * FRAME, n == 0).unwrap();
+                rig.video((group * 60 + n) * FRAME, n == 0).unwrap();
             }
         }
     }
-    let groups = bed.groups("video");
+    let groups = rig.groups("video");
     let first = &groups[0].header().config;
     assert!(groups.iter().all(|group| group.header().config.version == first.version));
     assert!(parts_filled(&groups).iter().all(|percent| (85..=100).contains(percent)));
@@ -584,12 +591,12 @@ fn a_camera_that_leaves_out_frames_keeps_its_cadence_and_its_init_section() {
 #[test]
 fn a_source_of_an_odd_rate_fills_its_parts() {
     for frame in [11_250, 6_400, 4_100] {
-        let mut bed = Bed::new(true, false);
+        let mut rig = Rig::new(true, false);
         for n in 0..120 {
-            bed.now = bed.now.plus_micros(frame * 100 / 9);
-            bed.video(n * frame, n % 30 == 0).unwrap();
+            rig.now = rig.now.plus_micros(frame * 100 / 9);
+            rig.video(n * frame, n % 30 == 0).unwrap();
         }
-        let filled = parts_filled(&bed.groups("video"));
+        let filled = parts_filled(&rig.groups("video"));
         assert!(filled.len() > 20);
         assert!(filled.iter().all(|percent| (85..=100).contains(percent)), "{frame}: {filled:?}");
     }

@@ -1,24 +1,28 @@
-//! Per-track ingest state: [`Slot`] lasts for the broadcast, [`SessionTrack`] for one publisher.
+//! Per-track ingest state: [`OutputTrack`] lasts for the broadcast, [`SessionTrack`] for one
+//! publisher.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use headwater_media::codec::{Resolution, opus};
 use headwater_media::Group;
+use headwater_media::codec::{Resolution, opus};
 use headwater_media::{
     ClockRate, Codec, ConfigVersion, Frame, GroupSeq, MediaDuration, MediaKind, MediaTime,
     PartPlan, TrackConfig, TrackName, TrackWriter, WallTime,
 };
 
-use super::cuts::Cuts;
-use super::heritage::PartTarget;
+use super::boundary::BoundaryQueue;
 use super::reorder::Reorder;
-use super::{HELD_BYTES_MAX, HELD_FRAMES_MAX};
 use crate::ingest::cadence::Cadence;
 use crate::ingest::timeline::{Placed, Timeline};
+use crate::ownership::PartTarget;
 
+/// Maximum frames queued per track while waiting for its cadence or its leader.
+const QUEUE_FRAMES_MAX: usize = 1_024;
+/// Maximum bytes in that queue, excluding the last frame: five seconds at 27 Mb/s.
+const QUEUE_BYTES_MAX: usize = 16 << 20;
 /// Frame intervals kept per group: four seconds at 60 fps are enough.
 const INTERVALS_MAX: usize = 240;
 /// Most consecutive slow groups required to lower the cadence: two minutes of 2 s groups.
@@ -27,10 +31,10 @@ const SLOW_GROUPS_MAX: u32 = 64;
 pub(super) const HEADERS_MIN_MICROS: i64 = 20_000;
 
 /// A track's base name. A layer is named after its source track and its own resolution.
-pub(super) fn stem(kind: MediaKind, layer: Option<(&TrackName, Resolution)>) -> String {
+pub(super) fn base_name(kind: MediaKind, layer: Option<(&TrackName, Resolution)>) -> String {
     match (kind, layer) {
         // Portrait video is conventionally named by its width.
-        (_, Some((picture, size))) => format!("{picture}-{}p", size.width.min(size.height)),
+        (_, Some((source, size))) => format!("{source}-{}p", size.width.min(size.height)),
         (MediaKind::Video, None) => "video".to_owned(),
         (MediaKind::Audio, None) => "audio".to_owned(),
     }
@@ -38,7 +42,7 @@ pub(super) fn stem(kind: MediaKind, layer: Option<(&TrackName, Resolution)>) -> 
 
 /// A frame on the broadcast's timeline, in ticks of its track.
 #[derive(Clone, Debug)]
-pub(super) struct Mapped {
+pub(super) struct MappedFrame {
     pub(super) pts: i64,
     pub(super) dts: i64,
     pub(super) keyframe: bool,
@@ -47,7 +51,7 @@ pub(super) struct Mapped {
     pub(super) payload: Bytes,
 }
 
-impl Mapped {
+impl MappedFrame {
     /// The frame for the bus, with its final times.
     pub(super) fn placed(&self, Placed { pts, dts, duration }: Placed) -> Frame {
         let (keyframe, capture, payload) = (self.keyframe, self.capture, self.payload.clone());
@@ -56,7 +60,7 @@ impl Mapped {
 }
 
 /// The state of a track that outlives publishers.
-pub(super) struct Slot {
+pub(super) struct OutputTrack {
     pub(super) name: TrackName,
     pub(super) writer: TrackWriter,
     /// Configuration of the newest group.
@@ -65,7 +69,7 @@ pub(super) struct Slot {
     part_target: Option<(u32, ClockRate)>,
 }
 
-impl Slot {
+impl OutputTrack {
     /// `parts` is the previous owner's target, which playlists on other nodes may still use.
     pub(super) fn new(name: TrackName, writer: TrackWriter, parts: Option<&PartTarget>) -> Self {
         let part_target = parts.map(|parts| (parts.ticks, parts.rate));
@@ -92,7 +96,7 @@ impl Slot {
             // A non-standard cadence may be corrected later; the configured target fits most rates.
             let whole = MediaDuration::from_std(configured, rate).ticks();
             let whole = u32::try_from(whole).unwrap_or(u32::MAX).max(fresh.frame_ticks);
-            let target_ticks = if cadence.known { fresh.target_ticks } else { whole };
+            let target_ticks = if cadence.standard { fresh.target_ticks } else { whole };
             self.part_target = Some((target_ticks, rate));
             return PartPlan { target_ticks, ..fresh };
         };
@@ -125,10 +129,10 @@ impl Slot {
 
 /// The state of a track within one publisher's session.
 pub(super) struct SessionTrack {
-    pub(super) slot: usize,
+    pub(super) output: usize,
     pub(super) kind: MediaKind,
     /// The codec as declared by the publisher.
-    said: Option<Codec>,
+    declared: Option<Codec>,
     reorder: Reorder,
     /// The effective codec, after B-frame detection.
     pub(super) codec: Option<Codec>,
@@ -150,9 +154,9 @@ pub(super) struct SessionTrack {
     /// The shortest and the longest Opus packet since the open group began, in ticks.
     packets: Option<(u32, u32)>,
     /// Frames that wait for the cadence or for the leader.
-    pub(super) held: VecDeque<Mapped>,
+    pub(super) queue: VecDeque<MappedFrame>,
     /// Boundaries that the leader has set and this track has yet to reach.
-    pub(super) cuts: Cuts,
+    pub(super) boundaries: BoundaryQueue,
     /// Whether this session has begun a group.
     pub(super) begun: bool,
     /// The publisher's DTS of the newest group's first frame.
@@ -161,17 +165,17 @@ pub(super) struct SessionTrack {
     pub(super) lengths: [Option<u32>; 2],
     pub(super) last_keyframe: Option<WallTime>,
     /// Arrival of the last frame.
-    pub(super) heard: Option<WallTime>,
+    pub(super) last_arrival: Option<WallTime>,
     /// For detecting duplicates.
     last_payload: Bytes,
 }
 
 impl SessionTrack {
-    pub(super) fn new(slot: usize, kind: MediaKind) -> Self {
+    pub(super) fn new(output: usize, kind: MediaKind) -> Self {
         Self {
-            slot,
+            output,
             kind,
-            said: None,
+            declared: None,
             reorder: Reorder::default(),
             codec: None,
             codec_changed: false,
@@ -184,24 +188,24 @@ impl SessionTrack {
             intervals: Vec::new(),
             slow_groups: (0, 1),
             packets: None,
-            held: VecDeque::new(),
-            cuts: Cuts::default(),
+            queue: VecDeque::new(),
+            boundaries: BoundaryQueue::default(),
             begun: false,
             group_dts: 0,
             lengths: [None; 2],
             last_keyframe: None,
-            heard: None,
+            last_arrival: None,
             last_payload: Bytes::new(),
         }
     }
 
     /// Records a payload; returns whether it equals the previous one.
-    pub(super) fn repeats(&mut self, payload: &Bytes) -> bool {
+    pub(super) fn is_duplicate(&mut self, payload: &Bytes) -> bool {
         std::mem::replace(&mut self.last_payload, payload.clone()) == *payload
     }
 
     pub(super) fn configure(&mut self, codec: Codec) {
-        if self.said.as_ref() == Some(&codec) {
+        if self.declared.as_ref() == Some(&codec) {
             return;
         }
         // A new clock rate needs a new timeline.
@@ -209,18 +213,18 @@ impl SessionTrack {
         if self.rate() != Some(rate) {
             self.timeline = None;
             self.cadence = None;
-            self.held.clear();
+            self.queue.clear();
         }
         self.codec_changed = true;
         // Before the first frames, only the headers are known.
         let decided = self.timeline.is_some().then(|| self.reorder.decide(&codec));
         self.codec = Some(decided.unwrap_or_else(|| codec.clone()));
-        self.said = Some(codec);
+        self.declared = Some(codec);
     }
 
     /// Records a frame's arrival and order.
-    pub(super) fn observe(&mut self, frame: &Mapped) {
-        self.heard = Some(frame.now);
+    pub(super) fn observe(&mut self, frame: &MappedFrame) {
+        self.last_arrival = Some(frame.now);
         if self.kind == MediaKind::Video {
             self.reorder.observe(frame.pts, frame.dts, frame.keyframe);
         }
@@ -228,7 +232,7 @@ impl SessionTrack {
 
     /// Whether to accept changed headers at a keyframe with this DTS. Changes less than `apart`
     /// microseconds apart are refused: each starts a group, and a window could hold thousands.
-    pub(super) fn takes_headers(&mut self, dts: i64, apart: i64) -> bool {
+    pub(super) fn accepts_headers(&mut self, dts: i64, apart: i64) -> bool {
         let since = self.headers_dts.map(|last| dts.saturating_sub(last));
         let since = since.zip(self.rate()).map(|(since, rate)| MediaTime::new(since, rate));
         if since.is_some_and(|since| (0..apart).contains(&since.micros())) {
@@ -239,21 +243,21 @@ impl SessionTrack {
     }
 
     /// Records the start of a group at `dts`.
-    pub(super) fn begins(&mut self, dts: i64) {
+    pub(super) fn start_group(&mut self, dts: i64) {
         self.group_dts = dts;
         self.intervals.clear();
     }
 
     /// Drops the queued frames and boundaries, because this track becomes the leader.
     pub(super) fn forget_leader(&mut self) {
-        self.cuts.clear();
-        for _ in self.held.drain(..) {
+        self.boundaries.clear();
+        for _ in self.queue.drain(..) {
             super::dropped("before_keyframe");
         }
     }
 
     /// Records the interval between a frame written to the bus and the previous one.
-    pub(super) fn pace(&mut self, dts: i64) {
+    pub(super) fn record_interval(&mut self, dts: i64) {
         if let Some(last) = self.last_dts.replace(dts)
             && self.intervals.len() < INTERVALS_MAX
         {
@@ -269,14 +273,14 @@ impl SessionTrack {
 
     /// Applies B-frame detection to the declared codec; returns whether the result changed.
     pub(super) fn decide_codec(&mut self) -> bool {
-        let Some(said) = &self.said else { return false };
-        let decided = self.reorder.decide(said);
-        let news = self.codec.as_ref() != Some(&decided);
-        if news {
+        let Some(declared) = &self.declared else { return false };
+        let decided = self.reorder.decide(declared);
+        let changed = self.codec.as_ref() != Some(&decided);
+        if changed {
             self.codec = Some(decided);
             self.codec_changed = true;
         }
-        news
+        changed
     }
 
     /// The clock rate, once the codec is known.
@@ -284,35 +288,35 @@ impl SessionTrack {
         self.codec.as_ref().map(rate_of)
     }
 
-    pub(super) fn hold(&mut self, frame: Mapped) {
+    pub(super) fn enqueue(&mut self, frame: MappedFrame) {
         while self.is_full() {
-            self.held.pop_front();
+            self.queue.pop_front();
             super::dropped("held_too_long");
         }
-        self.held.push_back(frame);
+        self.queue.push_back(frame);
     }
 
     /// Whether the queue is full.
     fn is_full(&self) -> bool {
-        let bytes: usize = self.held.iter().map(|frame| frame.payload.len()).sum();
-        self.held.len() >= HELD_FRAMES_MAX || bytes >= HELD_BYTES_MAX
+        let bytes: usize = self.queue.iter().map(|frame| frame.payload.len()).sum();
+        self.queue.len() >= QUEUE_FRAMES_MAX || bytes >= QUEUE_BYTES_MAX
     }
 
     /// Whether this is a video track with frames waiting for a leader.
     pub(super) fn is_waiting_video(&self) -> bool {
-        self.kind == MediaKind::Video && self.timeline.is_some() && !self.held.is_empty()
+        self.kind == MediaKind::Video && self.timeline.is_some() && !self.queue.is_empty()
     }
 
     /// Whether the queue spans more than `micros` of media or wall-clock time, or is full.
-    pub(super) fn has_held_for(&self, micros: i64, now: WallTime) -> bool {
-        let waited = self.held.front().map_or(0, |first| now.micros_since(first.now));
-        self.held_micros().max(waited) > micros || self.is_full()
+    pub(super) fn has_waited(&self, micros: i64, now: WallTime) -> bool {
+        let waited = self.queue.front().map_or(0, |first| now.micros_since(first.now));
+        self.queued_micros().max(waited) > micros || self.is_full()
     }
 
     /// Media time from the first queued frame to the last.
-    pub(super) fn held_micros(&self) -> i64 {
+    pub(super) fn queued_micros(&self) -> i64 {
         let (Some(first), Some(last), Some(rate)) =
-            (self.held.front(), self.held.back(), self.rate())
+            (self.queue.front(), self.queue.back(), self.rate())
         else {
             return 0;
         };
@@ -331,16 +335,16 @@ impl SessionTrack {
         let (Some(codec), Some(rate)) = (&self.codec, self.rate()) else { return false };
         let cadence = match self.kind {
             MediaKind::Audio => {
-                let first = self.held.front().map(|frame| frame.payload.as_ref());
+                let first = self.queue.front().map(|frame| frame.payload.as_ref());
                 let samples = first.and_then(|packet| opus::packet_duration_samples(packet).ok());
                 Some(Cadence::of_audio(codec, samples.unwrap_or(960)))
             }
             MediaKind::Video => {
-                let waited = self.held.front().map_or(0, |frame| now.micros_since(frame.now));
-                let dts: Vec<_> = self.held.iter().map(|frame| frame.dts).collect();
-                let patient = waited < wait_micros;
-                let found = Cadence::of_video(&dts, codec.frame_rate(), rate, patient);
-                found.map(|found| if is_browser { found.once_it_moves(rate) } else { found })
+                let waited = self.queue.front().map_or(0, |frame| now.micros_since(frame.now));
+                let dts: Vec<_> = self.queue.iter().map(|frame| frame.dts).collect();
+                let can_wait = waited < wait_micros;
+                let found = Cadence::of_video(&dts, codec.frame_rate(), rate, can_wait);
+                found.map(|found| if is_browser { found.assuming_motion(rate) } else { found })
             }
         };
         self.cadence = cadence;
@@ -350,7 +354,7 @@ impl SessionTrack {
     /// Corrects the cadence from a whole group of `frames` frames over `ticks`.
     pub(super) fn correct_cadence(
         &mut self,
-        slot: &mut Slot,
+        output: &mut OutputTrack,
         (frames, ticks): (u32, i64),
         part_target: Duration,
     ) {
@@ -361,7 +365,7 @@ impl SessionTrack {
             return;
         };
         if corrected.ticks() > cadence.ticks() {
-            if cadence.is_kept_at_times(intervals) {
+            if cadence.matches_some(intervals) {
                 return;
             }
             let (seen, needed) = self.slow_groups;
@@ -372,14 +376,19 @@ impl SessionTrack {
             self.slow_groups.1 = (2 * needed).min(SLOW_GROUPS_MAX);
         }
         self.slow_groups.0 = 0;
-        self.change_cadence(slot, corrected, part_target);
+        self.change_cadence(output, corrected, part_target);
     }
 
     /// Changes the cadence and the part plan, from the next group on.
-    fn change_cadence(&mut self, slot: &mut Slot, cadence: Cadence, part_target: Duration) {
+    fn change_cadence(
+        &mut self,
+        output: &mut OutputTrack,
+        cadence: Cadence,
+        part_target: Duration,
+    ) {
         let Some(rate) = self.rate() else { return };
         self.cadence = Some(cadence);
-        let (placed, plan) = placing(self.kind, slot, cadence, rate, part_target);
+        let (placed, plan) = placing(self.kind, output, cadence, rate, part_target);
         self.plan = Some(plan);
         if let Some(timeline) = &mut self.timeline {
             timeline.change_cadence(placed, plan);
@@ -387,7 +396,7 @@ impl SessionTrack {
     }
 
     /// Reads the duration of an Opus packet, which may change at any time.
-    pub(super) fn read_length(&mut self, frame: &Mapped) {
+    pub(super) fn read_length(&mut self, frame: &MappedFrame) {
         if let (Some(Codec::Opus(_)), Some(timeline)) = (&self.codec, &mut self.timeline)
             && let Ok(samples) = opus::packet_duration_samples(&frame.payload)
         {
@@ -398,19 +407,19 @@ impl SessionTrack {
     }
 
     /// Replans parts once a whole group has had a different packet duration.
-    pub(super) fn plan_packets(&mut self, slot: &mut Slot, part_target: Duration) {
+    pub(super) fn plan_packets(&mut self, output: &mut OutputTrack, part_target: Duration) {
         let (Some((shortest, longest)), Some(plan)) = (self.packets.take(), self.plan) else {
             return;
         };
         if shortest == longest && shortest != plan.frame_ticks {
-            let cadence = Cadence { num: shortest, den: 1, known: true };
-            self.change_cadence(slot, cadence, part_target);
+            let cadence = Cadence { num: shortest, den: 1, standard: true };
+            self.change_cadence(output, cadence, part_target);
         }
     }
 
-    pub(super) fn make_timeline(&mut self, slot: &mut Slot, part_target: Duration) {
+    pub(super) fn make_timeline(&mut self, output: &mut OutputTrack, part_target: Duration) {
         let (Some(cadence), Some(rate)) = (self.cadence, self.rate()) else { return };
-        let (placed, plan) = placing(self.kind, slot, cadence, rate, part_target);
+        let (placed, plan) = placing(self.kind, output, cadence, rate, part_target);
         self.plan = Some(plan);
         self.timeline = Some(Timeline::new(self.kind, rate, placed, plan));
     }
@@ -420,12 +429,12 @@ impl SessionTrack {
 /// its sample count dictates.
 fn placing(
     kind: MediaKind,
-    slot: &mut Slot,
+    output: &mut OutputTrack,
     cadence: Cadence,
     rate: ClockRate,
     part_target: Duration,
 ) -> (Cadence, PartPlan) {
-    let plan = slot.plan(cadence, rate, part_target);
+    let plan = output.plan(cadence, rate, part_target);
     let placed = match kind {
         MediaKind::Video => cadence.filling(plan.target_ticks),
         MediaKind::Audio => cadence,

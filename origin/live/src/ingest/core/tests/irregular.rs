@@ -16,16 +16,16 @@ fn assert_decoded(groups: &[Arc<Group>]) {
 }
 
 #[test]
-fn browsers_decode_on_after_a_pause_within_a_group() {
+fn browsers_keep_decoding_after_a_pause_within_a_group() {
     for pause in [10, 21, 45, 80] {
-        let mut bed = Bed::new(true, false);
-        bed.run(0, 70, 60);
-        bed.now = bed.now.plus_micros(pause * 33_333);
+        let mut rig = Rig::new(true, false);
+        rig.run(0, 70, 60);
+        rig.now = rig.now.plus_micros(pause * 33_333);
         for n in 70 + pause..300 + pause {
-            bed.now = bed.now.plus_micros(33_333);
-            bed.video(n * FRAME, (n - pause) % 60 == 0).unwrap();
+            rig.now = rig.now.plus_micros(33_333);
+            rig.video(n * FRAME, (n - pause) % 60 == 0).unwrap();
         }
-        let groups = bed.groups("video");
+        let groups = rig.groups("video");
         assert_decoded(&groups);
         let last = groups.last().unwrap();
         let last = last.frame(last.len() - 1).unwrap();
@@ -50,21 +50,21 @@ fn assert_shown_on(groups: &[Arc<Group>], allowed: i64) {
     for pair in shown.windows(2) {
         assert!(pair[1].0.since(pair[0].0).ticks() > 0, "in order: {pair:?}");
         let nothing = pair[1].0.since(pair[0].0.plus(pair[0].1)).micros();
-        assert!(nothing <= allowed, "no picture for {nothing} µs: {pair:?}");
+        assert!(nothing <= allowed, "no frame for {nothing} µs: {pair:?}");
     }
 }
 
 #[test]
-fn a_still_screen_of_few_frames_a_second_keeps_up_with_the_time() {
+fn a_static_screen_at_a_low_frame_rate_keeps_up_with_real_time() {
     for per_second in [1, 2, 3, 4] {
-        let mut bed = Bed::new(true, false);
-        bed.run(0, 120, 60);
+        let mut rig = Rig::new(true, false);
+        rig.run(0, 120, 60);
         for n in 0..40 * per_second {
-            bed.now = bed.now.plus_micros(1_000_000 / per_second);
-            let stamp = 120 * FRAME + n * 90_000 / per_second;
-            bed.video(stamp, n % (4 * per_second) == 0).unwrap();
+            rig.now = rig.now.plus_micros(1_000_000 / per_second);
+            let timestamp = 120 * FRAME + n * 90_000 / per_second;
+            rig.video(timestamp, n % (4 * per_second) == 0).unwrap();
         }
-        let groups = bed.groups("video");
+        let groups = rig.groups("video");
         assert_decoded(&groups);
         assert_shown_on(&groups, 40_000);
         for frame in groups.iter().flat_map(|group| group.frame(group.len() - 1)) {
@@ -74,7 +74,7 @@ fn a_still_screen_of_few_frames_a_second_keeps_up_with_the_time() {
     }
 }
 
-impl Bed {
+impl Rig {
     /// Publishes a frame whose PTS is `by` ticks after its DTS.
     fn video_shown_later(&mut self, dts: i64, by: i64, keyframe: bool) -> Result<(), PushError> {
         let [pts, dts] = [dts + by, dts].map(|ticks| MediaTime::new(ticks, ClockRate::VIDEO));
@@ -85,22 +85,22 @@ impl Bed {
 }
 
 #[test]
-fn an_encoder_that_leaves_pictures_out_before_each_keyframe_leaves_no_hole() {
+fn frames_skipped_before_each_keyframe_leave_no_gap() {
     // `reordered`: the PTS-DTS offset in frames, as with B-frames. `missing`: frames skipped of 60.
     for (reordered, missing) in [0, 2].iter().flat_map(|n| [21, 30, 41, 59].map(|it| (*n, it))) {
-        let mut bed = Bed::new(true, true);
-        let mut sound = 0;
+        let mut rig = Rig::new(true, true);
+        let mut packet = 0;
         for n in 0..1_800 {
-            bed.now = bed.now.plus_micros(33_333);
+            rig.now = rig.now.plus_micros(33_333);
             if !(300..1_200).contains(&n) || n % 60 < 60 - missing {
-                bed.video_shown_later(n * FRAME, reordered * FRAME, n % 60 == 0).unwrap();
+                rig.video_shown_later(n * FRAME, reordered * FRAME, n % 60 == 0).unwrap();
             }
-            while sound * 960 * 30 < (n + 1) * 48_000 {
-                bed.audio(sound * 960).unwrap();
-                sound += 1;
+            while packet * 960 * 30 < (n + 1) * 48_000 {
+                rig.audio(packet * 960).unwrap();
+                packet += 1;
             }
         }
-        let groups = bed.groups("video");
+        let groups = rig.groups("video");
         assert_decoded(&groups);
         assert_shown_on(&groups, 40_000);
         let lengths = groups.iter().map(|group| group.end().since(group.header().start).micros());
@@ -111,27 +111,27 @@ fn an_encoder_that_leaves_pictures_out_before_each_keyframe_leaves_no_hole() {
         );
         let cut = groups.iter().filter(|group| !group.header().independent).count();
         assert!(cut <= 1, "{cut} were cut without a keyframe");
-        assert!(bed.core.warnings().is_empty(), "{:?}", bed.core.warnings());
+        assert!(rig.core.warnings().is_empty(), "{:?}", rig.core.warnings());
     }
 }
 
 #[test]
-fn a_screen_that_is_still_at_first_is_not_taken_for_slow() {
+fn an_initially_static_screen_does_not_get_a_slow_cadence() {
     // The frame rate declared in the headers, if any.
     for declared in [None, Some(FrameRate { num: 1, den: 1 })] {
-        let mut bed = Bed::new(true, false);
+        let mut rig = Rig::new(true, false);
         let Codec::H264(config) = h264(31) else { unreachable!() };
         let codec = Codec::H264(H264Config { frame_rate: declared, ..config });
-        bed.core.configure(bed.epoch, bed.video.unwrap(), codec).unwrap();
+        rig.core.configure(rig.epoch, rig.video.unwrap(), codec).unwrap();
         if declared.is_none() {
-            bed.core.set_keyframes_on_request(bed.epoch);
+            rig.core.set_keyframes_on_request(rig.epoch);
         }
         for n in 0..4 {
-            bed.now = bed.now.plus_micros(1_000_000);
-            bed.video(n * 90_000, n % 2 == 0).unwrap();
+            rig.now = rig.now.plus_micros(1_000_000);
+            rig.video(n * 90_000, n % 2 == 0).unwrap();
         }
-        bed.run(120, 900, 60);
-        let groups = bed.groups("video");
+        rig.run(120, 900, 60);
+        let groups = rig.groups("video");
         let lengths = groups.iter().skip(3).map(|group| group.end().since(group.header().start));
         let lengths: Vec<_> = lengths.map(|length| length.micros() / 1_000).collect();
         let regular = lengths.iter().filter(|ms| (1_900..2_100).contains(*ms)).count();
@@ -144,26 +144,26 @@ fn a_screen_that_is_still_at_first_is_not_taken_for_slow() {
 }
 
 #[test]
-fn pictures_of_a_shared_screen_are_shown_in_order_however_they_come() {
+fn irregular_screen_share_frames_are_presented_in_order() {
     let mut state = 11u64;
     let mut random = move |below: u64| {
         state =
             state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (state >> 33) % below
     };
-    let mut bed = Bed::new(true, false);
-    bed.run(0, 70, 60);
+    let mut rig = Rig::new(true, false);
+    rig.run(0, 70, 60);
     let (mut at, mut keyframe) = (70, 60);
     while at < 9_000 {
         // Typing, scrolling and idle periods.
         let step = [1, 2, 6, 7, 30][random(5) as usize] + i64::from(random(9) == 0) * 30;
         at += step;
-        bed.now = bed.now.plus_micros(step * 33_333);
+        rig.now = rig.now.plus_micros(step * 33_333);
         let is_due = at - keyframe >= 60;
         keyframe = if is_due { at } else { keyframe };
-        bed.video(at * FRAME, is_due).unwrap();
+        rig.video(at * FRAME, is_due).unwrap();
     }
-    let groups = bed.groups("video");
+    let groups = rig.groups("video");
     assert_decoded(&groups);
     assert_shown_on(&groups, 3_000_000);
     let lengths = groups.iter().map(|group| group.end().since(group.header().start).seconds());
@@ -174,76 +174,76 @@ fn pictures_of_a_shared_screen_are_shown_in_order_however_they_come() {
 }
 
 #[test]
-fn a_keyframe_is_asked_for_in_time_and_not_just_before_the_encoders_own() {
-    let mut bed = Bed::new(true, false);
-    bed.run(0, 120, 60);
+fn a_keyframe_is_requested_in_time_but_not_just_before_the_encoders_own() {
+    let mut rig = Rig::new(true, false);
+    rig.run(0, 120, 60);
     for after in [0, 50_000, 200_000] {
-        let now = bed.now.plus_micros(after);
-        assert!(!bed.core.keyframe_due(bed.epoch, now), "the encoder's own is on its way");
+        let now = rig.now.plus_micros(after);
+        assert!(!rig.core.keyframe_due(rig.epoch, now), "the encoder's own keyframe is imminent");
     }
     // A static screen at 1 fps: the keyframe fills the second before it.
     for (at, is_keyframe) in [(150, false), (180, false), (210, true), (240, false)] {
-        bed.now = bed.now.plus_micros(1_000_000);
-        bed.video(at * FRAME, is_keyframe).unwrap();
+        rig.now = rig.now.plus_micros(1_000_000);
+        rig.video(at * FRAME, is_keyframe).unwrap();
     }
-    let soon = bed.now.plus_micros(40_000);
-    assert!(bed.core.keyframe_due(bed.epoch, soon), "the segment is two seconds long");
+    let soon = rig.now.plus_micros(40_000);
+    assert!(rig.core.keyframe_due(rig.epoch, soon), "the segment is two seconds long");
 }
 
 #[test]
-fn a_picture_lasts_for_some_time_though_the_timeline_has_run_ahead() {
-    let mut bed = Bed::new(true, false);
-    bed.run(0, 61, 60);
+fn durations_stay_positive_when_the_timeline_runs_ahead() {
+    let mut rig = Rig::new(true, false);
+    rig.run(0, 61, 60);
     let mut at = 60;
     // An animation for two groups, then scrolling, then a pause.
     for (step, count) in [(3, 40), (1, 30), (12, 1), (1, 100)] {
         for _ in 0..count {
             at += step;
-            bed.now = bed.now.plus_micros(step * 33_333);
-            bed.video(at * FRAME, at % 60 < step).unwrap();
+            rig.now = rig.now.plus_micros(step * 33_333);
+            rig.video(at * FRAME, at % 60 < step).unwrap();
         }
     }
-    let groups = bed.groups("video");
+    let groups = rig.groups("video");
     let frames = groups.iter().flat_map(|group| (0..group.len()).filter_map(|n| group.frame(n)));
     assert!(frames.map(|frame| frame.duration.ticks()).all(|ticks| ticks > 0));
     assert_decoded(&groups);
 }
 
 #[test]
-fn sound_that_waits_for_announced_video_goes_on_when_time_or_room_is_up() {
+fn audio_waiting_for_video_is_released_on_timeout_or_a_full_queue() {
     let celt = [0xe0, 0, 0];
     // Timestamps that barely advance; 2.5 ms packets; large packets within half a second.
     for (count, ticks, micros, size) in
         [(60, 48, 100_000, 3), (1_100, 120, 2_500, 3), (17, 960, 20_000, 1 << 20)]
     {
-        let mut bed = Bed::new(true, true);
+        let mut rig = Rig::new(true, true);
         let mut data = vec![0; size];
         data[..3].copy_from_slice(&celt);
         for n in 0..count {
-            bed.now = bed.now.plus_micros(micros);
+            rig.now = rig.now.plus_micros(micros);
             let time = MediaTime::new(n * ticks, ClockRate::OPUS);
-            bed.push(bed.audio.unwrap(), time, true, &data);
+            rig.push(rig.audio.unwrap(), time, true, &data);
         }
-        let frames = bed.groups("audio").iter().map(|group| i64::from(group.len())).sum::<i64>();
-        assert_eq!(frames, count, "all that came is there");
+        let frames = rig.groups("audio").iter().map(|group| i64::from(group.len())).sum::<i64>();
+        assert_eq!(frames, count, "no frame is lost");
     }
 }
 
 #[test]
-fn sound_keeps_the_time_when_its_packets_change_their_length() {
+fn audio_stays_in_sync_when_its_packet_duration_changes() {
     let (short, long): (&[u8], &[u8]) = (&[0xf8, 0, 0], &[0x18, 0, 0]);
     for (first, then) in [((long, 2_880), (short, 960)), ((short, 960), (long, 2_880))] {
-        let mut bed = Bed::new(false, true);
-        let mut stamp = 0;
-        while stamp < 60 * 48_000 {
-            let (packet, ticks) = if stamp < 2_880 { first } else { then };
-            bed.now = bed.now.plus_micros(ticks * 1_000 / 48);
-            bed.push(bed.audio.unwrap(), MediaTime::new(stamp, ClockRate::OPUS), true, packet);
-            stamp += ticks;
+        let mut rig = Rig::new(false, true);
+        let mut timestamp = 0;
+        while timestamp < 60 * 48_000 {
+            let (packet, ticks) = if timestamp < 2_880 { first } else { then };
+            rig.now = rig.now.plus_micros(ticks * 1_000 / 48);
+            rig.push(rig.audio.unwrap(), MediaTime::new(timestamp, ClockRate::OPUS), true, packet);
+            timestamp += ticks;
         }
-        let groups = bed.groups("audio");
+        let groups = rig.groups("audio");
         let last = groups.last().unwrap();
-        let ahead = last.end().micros() - bed.now.micros_since(bed.core.zero.unwrap());
+        let ahead = last.end().micros() - rig.now.micros_since(rig.core.zero.unwrap());
         assert!((0..100_000).contains(&ahead), "{ahead} after a minute");
         let filled = parts_filled(&groups[2..]);
         assert!(filled.len() > 50);
@@ -252,36 +252,36 @@ fn sound_keeps_the_time_when_its_packets_change_their_length() {
 }
 
 #[test]
-fn an_encoder_with_long_groups_that_is_joined_between_keyframes_is_not_cut_for_good() {
-    let mut bed = Bed::new(true, true);
-    let mut sound = 0;
+fn joining_a_long_gop_between_keyframes_does_not_split_later_groups() {
+    let mut rig = Rig::new(true, true);
+    let mut packet = 0;
     // Audio stops waiting for video, whose next keyframe is 8 s away.
     for n in 0..180 {
-        bed.now = bed.now.plus_micros(33_333);
-        bed.video(n * FRAME, false).unwrap();
-        while sound * 960 * 30 < (n + 1) * 48_000 {
-            bed.audio(sound * 960).unwrap();
-            sound += 1;
+        rig.now = rig.now.plus_micros(33_333);
+        rig.video(n * FRAME, false).unwrap();
+        while packet * 960 * 30 < (n + 1) * 48_000 {
+            rig.audio(packet * 960).unwrap();
+            packet += 1;
         }
     }
-    assert!(!bed.groups("audio").is_empty() && bed.groups("video").is_empty());
-    bed.run(180, 900, 250);
-    let groups = bed.groups("video");
+    assert!(!rig.groups("audio").is_empty() && rig.groups("video").is_empty());
+    rig.run(180, 900, 250);
+    let groups = rig.groups("video");
     assert!(groups.len() >= 3);
     assert!(groups.iter().all(|group| group.header().independent), "no group was cut");
 }
 
 #[test]
-fn only_a_publisher_that_makes_keyframes_when_asked_is_known_from_its_first_group() {
+fn the_target_duration_is_known_at_once_only_with_keyframes_on_request() {
     for (on_request, gop, targets) in
         [(true, 60, (Some(2), Some(2))), (false, 250, (None, Some(8)))]
     {
-        let mut bed = Bed::new(true, false);
+        let mut rig = Rig::new(true, false);
         if on_request {
-            bed.core.set_keyframes_on_request(bed.epoch);
+            rig.core.set_keyframes_on_request(rig.epoch);
         }
-        bed.run(0, 760, gop);
-        let groups = bed.groups("video");
+        rig.run(0, 760, gop);
+        let groups = rig.groups("video");
         let target = |at: usize| groups[at].header().target_duration_s;
         assert_eq!((target(0), target(groups.len() - 1)), targets);
         assert!(groups.iter().all(|group| group.header().independent), "no group was cut");

@@ -3,15 +3,15 @@
 
 use headwater_media::{Codec, MediaKind, WallTime};
 
-use super::policy::{RawFrame, TrackId};
+use super::types::{RawFrame, TrackId};
 
 /// Two seconds at 16 Mb/s. In most protocols a longer pause ends the session anyway.
-const HELD_BYTES_MAX: usize = 4 << 20;
+const BYTES_MAX: usize = 4 << 20;
 /// Audio frames are small, but each has a fixed overhead.
-const HELD_FRAMES_MAX: usize = 2_048;
+const FRAMES_MAX: usize = 2_048;
 
 /// How long to keep requesting a keyframe after an overflow.
-const ASKED_FOR_MICROS: i64 = 10_000_000;
+const KEYFRAME_WAIT_MICROS: i64 = 10_000_000;
 
 /// A buffered call, replayed in order.
 #[derive(Debug)]
@@ -21,19 +21,19 @@ pub(super) enum Step {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Held {
+pub(super) struct PauseBuffer {
     steps: Vec<Step>,
     frames: usize,
     bytes: usize,
     /// Video tracks that lost frames and wait for a keyframe, with the time of the loss.
-    torn: Vec<(TrackId, WallTime)>,
-    pictures: Vec<TrackId>,
+    awaiting_keyframe: Vec<(TrackId, WallTime)>,
+    video_tracks: Vec<TrackId>,
 }
 
-impl Held {
+impl PauseBuffer {
     pub(super) fn add_track(&mut self, track: TrackId, kind: MediaKind) {
         if kind == MediaKind::Video {
-            self.pictures.push(track);
+            self.video_tracks.push(track);
         }
     }
 
@@ -50,18 +50,19 @@ impl Held {
     pub(super) fn push(&mut self, track: TrackId, frame: RawFrame, now: WallTime) {
         self.frames += 1;
         self.bytes += frame.payload.len();
-        if self.frames <= HELD_FRAMES_MAX && self.bytes <= HELD_BYTES_MAX {
+        if self.frames <= FRAMES_MAX && self.bytes <= BYTES_MAX {
             self.steps.push(Step::Push(track, frame, now));
             return;
         }
         let lost = u64::try_from(self.frames).unwrap_or(u64::MAX);
         metrics::counter!("headwater_ingest_dropped_total", "reason" => "paused").increment(lost);
-        let came = |picture: &TrackId| {
-            let of_it = |step: &Step| matches!(step, Step::Push(track, ..) if track == picture);
-            *picture == track || self.steps.iter().any(of_it)
+        let lost_frames = |video: &TrackId| {
+            let is_its_frame =
+                |step: &Step| matches!(step, Step::Push(track, ..) if track == video);
+            *video == track || self.steps.iter().any(is_its_frame)
         };
-        let torn = self.pictures.iter().filter(|picture| came(picture));
-        self.torn = torn.map(|picture| (*picture, now)).collect();
+        let affected = self.video_tracks.iter().filter(|video| lost_frames(video));
+        self.awaiting_keyframe = affected.map(|video| (*video, now)).collect();
         (self.frames, self.bytes) = (0, 0);
         // Keep each track's latest configuration.
         let mut known = Vec::new();
@@ -83,16 +84,18 @@ impl Held {
     }
 
     /// Whether a frame cannot be decoded because earlier ones were dropped.
-    pub(super) fn is_incomplete(&mut self, track: TrackId, frame: &RawFrame) -> bool {
-        if frame.keyframe && !self.torn.is_empty() {
-            self.torn.retain(|(torn, _)| *torn != track);
+    pub(super) fn is_undecodable(&mut self, track: TrackId, frame: &RawFrame) -> bool {
+        if frame.keyframe && !self.awaiting_keyframe.is_empty() {
+            self.awaiting_keyframe.retain(|(id, _)| *id != track);
         }
-        self.torn.iter().any(|(torn, _)| *torn == track)
+        self.awaiting_keyframe.iter().any(|(id, _)| *id == track)
     }
 
-    /// Whether a video track waits for a keyframe. After [`ASKED_FOR_MICROS`] the track is assumed
-    /// to have stopped.
+    /// Whether a video track waits for a keyframe. After [`KEYFRAME_WAIT_MICROS`] the track is
+    /// assumed to have stopped.
     pub(super) fn wants_keyframe(&self, now: WallTime) -> bool {
-        self.torn.iter().any(|(_, since)| now.micros_since(*since) < ASKED_FOR_MICROS)
+        self.awaiting_keyframe
+            .iter()
+            .any(|(_, since)| now.micros_since(*since) < KEYFRAME_WAIT_MICROS)
     }
 }

@@ -3,8 +3,8 @@
 use super::*;
 
 /// A copy of the stream, as another node would have it.
-fn copied(bed: &Bed) -> (Broadcast, Vec<TrackWriter>) {
-    let source = bed.core.broadcast();
+fn copied(rig: &Rig) -> (Broadcast, Vec<TrackWriter>) {
+    let source = rig.core.broadcast();
     let copy = Broadcast::new(source.name().clone(), BusLimits::default());
     let tracks = source.tracks();
     let writers = tracks.iter().map(|track| {
@@ -25,15 +25,15 @@ fn copied(bed: &Bed) -> (Broadcast, Vec<TrackWriter>) {
 }
 
 #[test]
-fn a_publisher_goes_on_here_with_what_another_node_has_begun() {
-    let mut there = Bed::new(true, true);
+fn a_publisher_continues_another_nodes_broadcast() {
+    let mut there = Rig::new(true, true);
     there.run(0, 130, 60);
     let (broadcast, writers) = copied(&there);
     let before = there.groups("video").last().unwrap().clone();
-    let mut here = Bed::new(true, true);
+    let mut here = Rig::new(true, true);
     here.core = StreamCore::adopt(broadcast, IngestOptions::default(), writers);
     let open = here.groups("video").last().unwrap().clone();
-    assert!(open.is_incomplete(), "it is not known to be where the cluster ended it");
+    assert!(open.is_incomplete(), "the agreed cut is unknown");
     here.now = there.now.plus_micros(500_000);
     here.begin(true, true);
     here.run(0, 130, 60);
@@ -44,7 +44,7 @@ fn a_publisher_goes_on_here_with_what_another_node_has_begun() {
     assert_eq!(first.header().config.parts, before.header().config.parts);
     assert_eq!(first.header().config.version, before.header().config.version, "one init section");
     let gap = first.header().start.since(before.end()).micros();
-    assert!((400_000..900_000).contains(&gap), "half a second went by: {gap}");
+    assert!((400_000..900_000).contains(&gap), "half a second passed: {gap}");
     let wall = first.header().wall.micros_since(before.header().wall);
     let media = first.header().start.since(before.header().start).micros();
     assert!((wall - media).abs() < 100_000, "one clock on both nodes: {wall} {media}");
@@ -53,44 +53,44 @@ fn a_publisher_goes_on_here_with_what_another_node_has_begun() {
 }
 
 #[test]
-fn groups_end_where_the_cluster_says_and_are_torn_where_they_have_less() {
-    for (frames, torn) in [(10, false), (9, false), (11, true)] {
-        let mut bed = Bed::new(true, false);
-        bed.run(0, 70, 60);
-        let open = bed.groups("video").last().unwrap().clone();
+fn groups_end_at_the_agreed_cut_or_are_aborted_if_too_short() {
+    for (frames, incomplete) in [(10, false), (9, false), (11, true)] {
+        let mut rig = Rig::new(true, false);
+        rig.run(0, 70, 60);
+        let open = rig.groups("video").last().unwrap().clone();
         assert_eq!(open.len(), 10);
         let cut = Cut { track: TrackName::video(), group: open.seq(), frames };
-        bed.core.cut(&[cut]);
+        rig.core.cut(&[cut]);
         let (len, is_incomplete) = (open.final_len(), open.is_incomplete());
-        assert_eq!((len, is_incomplete), (Some(frames.min(10)), torn), "agreed on {frames}");
+        assert_eq!((len, is_incomplete), (Some(frames.min(10)), incomplete), "agreed on {frames}");
     }
 }
 
 #[test]
-fn a_node_that_had_nothing_of_a_stream_keeps_its_part_targets() {
-    let mut there = Bed::new(true, true);
+fn a_new_owner_without_a_copy_inherits_the_part_targets() {
+    let mut there = Rig::new(true, true);
     there.run(0, 130, 60);
     let known = ["video", "audio"].map(|track| {
         let group = there.groups(track).last().unwrap().clone();
         Heritage::of(group.header(), group.frame(0))
     });
-    let mut here = Bed::new(false, false);
+    let mut here = Rig::new(false, false);
     here.core.inherit(known.into_iter().reduce(Heritage::and));
     here.now = there.now.plus_micros(500_000);
     here.begin(true, true);
     // A different encoder at 24 fps, whose parts would otherwise last 167 ms.
-    let mut sound = 0;
+    let mut packet = 0;
     for n in 0..100 {
         here.now = here.now.plus_micros(41_667);
         here.video(n * 3_750, n % 48 == 0).unwrap();
-        while sound < (n + 1) * 2_000 {
-            here.audio(sound).unwrap();
-            sound += 960;
+        while packet < (n + 1) * 2_000 {
+            here.audio(packet).unwrap();
+            packet += 960;
         }
     }
     for track in ["video", "audio"] {
-        let target = |bed: &Bed| {
-            let config = Arc::clone(&bed.groups(track).last().unwrap().header().config);
+        let target = |rig: &Rig| {
+            let config = Arc::clone(&rig.groups(track).last().unwrap().header().config);
             MediaTime::new(config.parts.target_ticks.into(), config.rate).micros()
         };
         assert_eq!(target(&here), target(&there), "{track}");

@@ -27,7 +27,7 @@ pub fn floor_of_unknown(now: WallTime) -> GroupSeq {
 
 /// A stream's current numbers. None of them ever decreases.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Numbers {
+pub(crate) struct Numbering {
     pub(crate) epoch: Epoch,
     /// The number of the next group to begin.
     pub(crate) next_group: GroupSeq,
@@ -38,7 +38,7 @@ pub(crate) struct Numbers {
     known: DiscontinuitySeq,
 }
 
-impl Numbers {
+impl Numbering {
     /// Starts a session at the granted numbers, or above them if more were used while the claim was
     /// pending.
     pub(crate) fn begin_session(&mut self, grant: Grant) {
@@ -51,7 +51,7 @@ impl Numbers {
 
     /// The update that the directory needs, if few reserved numbers remain or there was a
     /// discontinuity whose number the next owner must not reuse.
-    pub(crate) fn wish(&self, stream: &StreamName) -> Option<Extension> {
+    pub(crate) fn needed_extension(&self, stream: &StreamName) -> Option<Extension> {
         let left = self.reserved_to.0.saturating_sub(self.next_group.0);
         (left < RESERVE_LEFT_MIN || self.discontinuity > self.known).then(|| Extension {
             stream: stream.clone(),
@@ -62,7 +62,7 @@ impl Numbers {
     }
 
     /// Records an extension that the directory has confirmed.
-    pub(crate) fn extended(&mut self, extension: &Extension) {
+    pub(crate) fn confirm_extension(&mut self, extension: &Extension) {
         self.reserved_to = self.reserved_to.max(extension.reserved_to);
         self.known = self.known.max(extension.discontinuity);
     }
@@ -93,42 +93,42 @@ mod tests {
     }
 
     #[test]
-    fn names_that_nothing_is_known_of_begin_above_all_that_was_served_before() {
+    fn unknown_names_start_above_every_number_served_before() {
         let started = WallTime(1_795_384_844_000_000);
         let hours = 5;
-        let mut numbers = Numbers::default();
+        let mut numbers = Numbering::default();
         numbers.begin_session(grant(1, floor_of_unknown(started).0));
         for _ in 0..hours * 3_600 * 2 {
             numbers.take_group();
         }
         let restarted = floor_of_unknown(started.plus_micros(hours * 3_600_000_000));
         assert!(restarted >= numbers.next_group);
-        assert!(numbers.next_group.0 < 1 << 31, "fits what players count with");
+        assert!(numbers.next_group.0 < 1 << 31, "fits in 31 bits");
     }
 
     #[test]
-    fn the_directory_is_told_of_few_numbers_left_and_of_discontinuities() {
+    fn a_low_reserve_or_a_discontinuity_needs_an_extension() {
         let stream = StreamName::parse("a").unwrap();
-        let mut numbers = Numbers::default();
+        let mut numbers = Numbering::default();
         numbers.begin_session(grant(1, 100));
-        assert_eq!(numbers.wish(&stream), None);
+        assert_eq!(numbers.needed_extension(&stream), None);
         for _ in 0..9 {
             numbers.take_group();
         }
-        let wish = numbers.wish(&stream).unwrap();
-        assert_eq!(wish.reserved_to, GroupSeq(109 + RESERVE));
-        numbers.extended(&wish);
-        assert_eq!(numbers.wish(&stream), None);
+        let extension = numbers.needed_extension(&stream).unwrap();
+        assert_eq!(extension.reserved_to, GroupSeq(109 + RESERVE));
+        numbers.confirm_extension(&extension);
+        assert_eq!(numbers.needed_extension(&stream), None);
         numbers.discontinuity = numbers.discontinuity.next();
-        let wish = numbers.wish(&stream).unwrap();
-        assert_eq!(wish.discontinuity, DiscontinuitySeq(1));
-        numbers.extended(&wish);
-        assert_eq!(numbers.wish(&stream), None);
+        let extension = numbers.needed_extension(&stream).unwrap();
+        assert_eq!(extension.discontinuity, DiscontinuitySeq(1));
+        numbers.confirm_extension(&extension);
+        assert_eq!(numbers.needed_extension(&stream), None);
     }
 
     #[test]
-    fn numbers_used_while_a_claim_was_on_its_way_are_not_used_again() {
-        let mut numbers = Numbers::default();
+    fn numbers_used_while_a_claim_was_pending_are_not_reused() {
+        let mut numbers = Numbering::default();
         numbers.begin_session(grant(1, 100));
         assert_eq!(numbers.take_group(), GroupSeq(100));
         let asked = grant(2, 101);

@@ -11,7 +11,7 @@ const EVEN_MICROS: i64 = 100_000;
 
 /// `EXT-X-TARGETDURATION`, which never changes once it is fixed.
 #[derive(Default)]
-pub(in crate::ingest::core) struct TargetDuration {
+pub(super) struct TargetDuration {
     settled_s: Option<u32>,
     shortest_micros: Option<i64>,
     longest_micros: i64,
@@ -43,7 +43,7 @@ impl TargetDuration {
     }
 
     /// Adopts the value that another node has fixed.
-    pub(in crate::ingest::core) fn keep(&mut self, settled_s: Option<u32>) {
+    pub(super) fn keep(&mut self, settled_s: Option<u32>) {
         self.settled_s = self.settled_s.or(settled_s);
     }
 
@@ -55,7 +55,7 @@ impl TargetDuration {
     }
 
     /// `EXT-X-TARGETDURATION`, once it is fixed.
-    pub(in crate::ingest::core) fn settled_s(&self) -> Option<u32> {
+    pub(super) fn settled_s(&self) -> Option<u32> {
         self.settled_s
     }
 

@@ -6,19 +6,19 @@ use std::time::Duration;
 
 use headwater_media::WallTime;
 
-/// Lower bound of [`Pulse::interval`].
+/// Lower bound of [`PauseDetector::interval`].
 const INTERVAL_MIN: Duration = Duration::from_millis(5);
 
 /// When the node last confirmed that it owns its streams. Read for every frame, without a lock.
 #[derive(Debug)]
-pub struct Pulse {
+pub struct PauseDetector {
     /// After a longer pause, no frame is accepted until the node has checked with the cluster.
     pause_max_micros: i64,
     /// Microseconds of wall-clock time; the far future until the first beat.
     at: AtomicI64,
 }
 
-impl Pulse {
+impl PauseDetector {
     /// For a node that its peers declare dead after `pause_max`. A takeover during a shorter pause
     /// is noticed with the next cluster view, and groups started in the meantime are aborted.
     #[must_use]
@@ -46,7 +46,7 @@ impl Pulse {
     }
 
     /// Disables detection until the next beat, for a node without peers.
-    pub fn rest(&self) {
+    pub fn disable(&self) {
         self.at.store(i64::MAX, Ordering::Relaxed);
     }
 
@@ -62,19 +62,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_has_paused_must_ask_before_it_takes_frames() {
-        let pulse = Pulse::new(Duration::from_millis(300));
+    fn a_paused_node_must_confirm_ownership_before_accepting_frames() {
+        let detector = PauseDetector::new(Duration::from_millis(300));
         let now = WallTime(1_700_000_000_000_000);
-        assert!(!pulse.is_late(now), "one that nobody beats is never late");
-        pulse.beat(now);
-        assert!(!pulse.is_late(now.plus_micros(300_000)));
-        assert!(pulse.is_late(now.plus_micros(300_001)));
-        pulse.rest();
-        assert!(!pulse.is_late(now.plus_micros(60_000_000)), "a node by itself asks nobody");
-        pulse.beat(now);
+        assert!(!detector.is_late(now), "inactive before the first beat");
+        detector.beat(now);
+        assert!(!detector.is_late(now.plus_micros(300_000)));
+        assert!(detector.is_late(now.plus_micros(300_001)));
+        detector.disable();
+        assert!(!detector.is_late(now.plus_micros(60_000_000)), "disabled without peers");
+        detector.beat(now);
         assert!(
-            !pulse.is_late(now.plus_micros(-5_000_000)),
-            "a clock that was set back is no pause"
+            !detector.is_late(now.plus_micros(-5_000_000)),
+            "a backward clock step is not a pause"
         );
     }
 }

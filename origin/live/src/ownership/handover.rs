@@ -7,19 +7,19 @@ use headwater_media::{ClockRate, Frame, GroupHeader, MediaKind, WallTime};
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Heritage {
     /// Wall-clock time of the broadcast timeline's zero.
-    pub(super) zero: Option<WallTime>,
+    pub(crate) zero: Option<WallTime>,
     /// `EXT-X-TARGETDURATION`, once it is fixed.
-    pub(super) target_duration_s: Option<u32>,
-    pub(super) parts: Vec<PartTarget>,
+    pub(crate) target_duration_s: Option<u32>,
+    pub(crate) parts: Vec<PartTarget>,
 }
 
 /// `PART-TARGET` of a kind of track.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct PartTarget {
-    pub(super) kind: MediaKind,
+pub(crate) struct PartTarget {
+    pub(crate) kind: MediaKind,
     /// In ticks of `rate`.
-    pub(super) ticks: u32,
-    pub(super) rate: ClockRate,
+    pub(crate) ticks: u32,
+    pub(crate) rate: ClockRate,
 }
 
 impl Heritage {

@@ -101,14 +101,14 @@ pub enum PushError {
     },
     /// Timestamps jump too often to build a timeline.
     #[error(
-        "the publisher's time stamps jumped {0} times within a minute: no timeline can be made of them"
+        "the publisher's timestamps jumped {0} times within a minute: check the encoder's clock"
     )]
     TimestampsUnusable(u32),
     /// The broadcast has reached `[limits] tracks`.
     #[error("the broadcast has {0} tracks, the limit (`[limits] tracks`)")]
     TooManyTracks(usize),
     /// No configuration is known for the track yet; the frame was dropped.
-    #[error("the track's codec headers have not come yet")]
+    #[error("the track's codec headers have not arrived yet")]
     NotConfigured,
     /// No such track in this session.
     #[error("no such track")]
