@@ -1,6 +1,4 @@
-//! Finds a track's cadence: the duration of a frame, from the header or from the first frames.
-//!
-//! Not here: what is done about frames that do not keep it (`timeline`).
+//! Determines a track's cadence (frame duration) from its headers or its first frames.
 
 use headwater_media::codec::FrameRate;
 use headwater_media::{ClockRate, Codec};
@@ -10,15 +8,15 @@ use headwater_media::{ClockRate, Codec};
 pub(super) struct Cadence {
     pub(super) num: u32,
     pub(super) den: u32,
-    /// Whether sources of this rate exist. An odd one was measured in a bad moment, or varies.
-    pub(super) known: bool,
+    /// Whether this is a standard rate. Any other was measured badly, or varies.
+    pub(super) standard: bool,
 }
 
-/// A track whose groups run at a rate farther than this from its cadence has another one.
-const CHANGED: f64 = 0.06;
+/// Relative deviation of a group's frame duration above which the cadence has changed.
+const CHANGE_THRESHOLD: f64 = 0.06;
 
-/// Frame rates that sources really have; a measured one within 3 % of them is taken for them.
-const KNOWN: [(u32, u32); 16] = [
+/// Standard frame rates. A measured rate within 3 % of one is snapped to it.
+const STANDARD_RATES: [(u32, u32); 16] = [
     (24, 1),
     (25, 1),
     (30, 1),
@@ -37,20 +35,20 @@ const KNOWN: [(u32, u32); 16] = [
     (120, 1),
 ];
 
-/// Frames needed to measure where no header declares a rate: six intervals average out the
-/// rounding of millisecond time stamps and the jitter of cameras; a fifth of a second at 30 fps.
+/// Frames to measure if no header declares a rate. Six intervals (200 ms at 30 fps) average out
+/// millisecond rounding and camera jitter.
 const FRAMES_TO_MEASURE: usize = 7;
-/// Frames needed to see that a declared rate is the real one (headers lie about field rates).
+/// Frames needed to confirm a declared rate; headers may give the field rate instead.
 const FRAMES_TO_CONFIRM: usize = 3;
-/// Parts are filled at least so far by whole frames: 85 % is what a part must have (RFC 8216bis
-/// §4.4.4.9), and frames may be placed 8 % short.
+/// Minimum fill of a part with whole frames: a part needs 85 % (RFC 8216bis §4.4.4.9), and frames
+/// may be shortened by 8 %.
 const PART_FILL_PERCENT: u64 = 93;
-/// Slowest and fastest cadence believed, in frames a second.
+/// Range of plausible frame rates, in fps.
 const RATE_MIN: u32 = 1;
 const RATE_MAX: u32 = 240;
-/// Slowest cadence of a browser's, in frames a second.
+/// A browser's frame rate below this, in fps, indicates a static screen share.
 const MOVING_MIN: u32 = 4;
-/// Frames that are enough to correct a cadence if they came in less than half its time.
+/// Frames that suffice to correct a cadence if their rate is more than twice as high.
 const FRAMES_FAR_FASTER: u32 = 3;
 
 impl Cadence {
@@ -66,72 +64,71 @@ impl Cadence {
         let divisor = gcd(num, u64::from(rate.num));
         let num = u32::try_from(num / divisor).ok()?;
         let den = u32::try_from(u64::from(rate.num) / divisor).ok()?;
-        Some(Self { num, den, known: true })
+        Some(Self { num, den, standard: true })
     }
 
-    /// Ticks a frame, rounded down.
+    /// Ticks per frame, rounded down.
     pub(super) fn ticks(self) -> i64 {
         i64::from(self.num / self.den)
     }
 
-    /// The cadence of an audio codec, exact.
+    /// The exact cadence of an audio codec.
     pub(super) fn of_audio(codec: &Codec, packet_samples: u32) -> Self {
         let samples = match codec {
             Codec::Aac(config) => u32::from(config.frame_samples),
             _ => packet_samples,
         };
-        Self { num: samples.max(1), den: 1, known: true }
+        Self { num: samples.max(1), den: 1, standard: true }
     }
 
-    /// The cadence of video from the decoding times of its first frames, in ticks of `clock`, or
-    /// none while there are too few of them. `patient`: whether more frames may be waited for.
+    /// The cadence of video from the DTS of its first frames, in ticks of `clock`. Returns `None`
+    /// if there are too few and `can_wait` allows waiting for more.
     pub(super) fn of_video(
         dts: &[i64],
         declared: Option<FrameRate>,
         clock: ClockRate,
-        patient: bool,
+        can_wait: bool,
     ) -> Option<Self> {
         let declared = declared.and_then(|rate| Self::of_rate(rate, clock));
         let measured = mean_interval(dts);
         if let (Some(declared), Some(measured)) = (declared, measured)
-            && (dts.len() >= FRAMES_TO_CONFIRM || !patient)
+            && (dts.len() >= FRAMES_TO_CONFIRM || !can_wait)
             && is_near(measured, f64::from(declared.num) / f64::from(declared.den), 0.08)
         {
             return Some(declared);
         }
-        if dts.len() < FRAMES_TO_MEASURE && patient {
+        if dts.len() < FRAMES_TO_MEASURE && can_wait {
             return None;
         }
         let Some(measured) = measured else {
             let thirty = FrameRate { num: 30, den: 1 };
             return declared.or_else(|| Self::of_rate(thirty, clock));
         };
-        let known = KNOWN.iter().filter_map(|&(num, den)| {
+        let standard = STANDARD_RATES.iter().filter_map(|&(num, den)| {
             let cadence = Self::of_rate(FrameRate { num, den }, clock)?;
             let ticks = f64::from(cadence.num) / f64::from(cadence.den);
             let error = (measured - ticks).abs() / ticks;
             (error <= 0.03).then_some((error, cadence))
         });
-        // Ties within a thousandth (30 and 29.97 under millisecond stamps) go to the whole rate,
-        // which the list names first.
-        let best = known.reduce(|best, next| if next.0 + 0.002 < best.0 { next } else { best });
+        // Near ties (30 and 29.97 fps with millisecond timestamps) go to the integer rate, which is
+        // listed first.
+        let best = standard.reduce(|best, next| if next.0 + 0.002 < best.0 { next } else { best });
         let slowest = f64::from(clock.hz() / RATE_MIN);
         let fastest = f64::from(clock.hz() / RATE_MAX);
         let num = measured.clamp(fastest, slowest).round() as u32;
-        Some(best.map_or(Self { num, den: 1, known: false }, |(_, cadence)| cadence))
+        Some(best.map_or(Self { num, den: 1, standard: false }, |(_, cadence)| cadence))
     }
 
-    /// What a browser's pictures are taken for: slow ones are of a screen on which nothing moves yet. They
-    /// fill their pauses (`timeline`), and others may come at any time.
-    pub(super) fn once_it_moves(self, clock: ClockRate) -> Self {
+    /// The cadence to assume for a browser. A very slow one is a static screen share that may start
+    /// moving at any time, so 30 fps is used; `timeline` stretches frames over the pauses.
+    pub(super) fn assuming_motion(self, clock: ClockRate) -> Self {
         let is_slow = self.ticks() > i64::from(clock.hz() / MOVING_MIN);
         let thirty = || Self::of_rate(FrameRate { num: 30, den: 1 }, clock);
         is_slow.then(thirty).flatten().unwrap_or(self)
     }
 
-    /// The cadence at which frames of this one are placed in parts of `target_ticks`: this one, or
-    /// the next faster one that fills a part, where this would leave parts too short. What frames
-    /// then come late is made up by whole frames.
+    /// This cadence or, if it would leave parts of `target_ticks` too short, the next faster one
+    /// that fills them. The resulting lag is made up in whole frames.
     pub(super) fn filling(self, target_ticks: u32) -> Self {
         let (num, den) = (u64::from(self.num), u64::from(self.den));
         let target = u64::from(target_ticks);
@@ -144,17 +141,17 @@ impl Cadence {
         Self { num: target_ticks, den, ..self }
     }
 
-    /// Whether a fifth of these intervals are no longer than the cadence says. Then the source has
-    /// it, and is slower on the whole because it leaves out frames, as cameras do in the dark:
-    /// frames placed at its mean rate would run ahead of it.
-    pub(super) fn is_kept_at_times(self, mut intervals: Vec<i64>) -> bool {
+    /// Whether a fifth of the intervals still match this cadence. The source then only skips
+    /// frames, as cameras do in low light, and frames placed at its mean rate would run ahead of
+    /// it.
+    pub(super) fn matches_some(self, mut intervals: Vec<i64>) -> bool {
         intervals.sort_unstable();
         let short = intervals.get(intervals.len() / 5);
         let own = f64::from(self.num) / f64::from(self.den);
-        short.is_some_and(|ticks| *ticks as f64 <= own * (1.0 + CHANGED))
+        short.is_some_and(|ticks| *ticks as f64 <= own * (1.0 + CHANGE_THRESHOLD))
     }
 
-    /// The cadence of a group of `frames` frames over `ticks`, where that is not this one.
+    /// The cadence of a group of `frames` frames over `ticks`, if it differs from this one.
     pub(super) fn corrected(self, frames: u32, ticks: i64, clock: ClockRate) -> Option<Self> {
         if frames < FRAMES_FAR_FASTER || ticks <= 0 {
             return None;
@@ -162,7 +159,7 @@ impl Cadence {
         let measured = ticks as f64 / f64::from(frames);
         let own = f64::from(self.num) / f64::from(self.den);
         let enough = frames as usize >= 2 * FRAMES_TO_MEASURE || measured < own / 2.0;
-        if !enough || is_near(measured, own, CHANGED) {
+        if !enough || is_near(measured, own, CHANGE_THRESHOLD) {
             return None;
         }
         let even: Vec<i64> =
@@ -179,8 +176,8 @@ fn is_near(value: f64, of: f64, tolerance: f64) -> bool {
     (value - of).abs() <= of * tolerance
 }
 
-/// The mean of the intervals that are within half of their median, so that one pause or burst at
-/// the start does not spoil the measure.
+/// The mean of the intervals within 50 % of their median, so that a pause or burst at the start
+/// does not skew the result.
 fn mean_interval(dts: &[i64]) -> Option<f64> {
     let pairs = dts.iter().zip(dts.iter().skip(1));
     let mut intervals: Vec<i64> =
@@ -196,7 +193,7 @@ fn mean_interval(dts: &[i64]) -> Option<f64> {
 mod tests {
     use super::*;
 
-    fn stamps(fps: f64, count: usize, round_to: i64) -> Vec<i64> {
+    fn timestamps(fps: f64, count: usize, round_to: i64) -> Vec<i64> {
         let exact = (0..count).map(|n| n as f64 * 90_000.0 / fps);
         exact.map(|t| (t / round_to as f64).round() as i64 * round_to).collect()
     }
@@ -207,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn whole_rates_are_found_in_millisecond_stamps() {
+    fn integer_rates_are_detected_from_millisecond_timestamps() {
         for (fps, num, den) in [
             (24.0, 3_750, 1),
             (25.0, 3_600, 1),
@@ -216,41 +213,41 @@ mod tests {
             (60.0, 1_500, 1),
         ] {
             assert_eq!(
-                measure(&stamps(fps, 7, 90), None),
-                Some(Cadence { num, den, known: true }),
+                measure(&timestamps(fps, 7, 90), None),
+                Some(Cadence { num, den, standard: true }),
                 "{fps}"
             );
         }
     }
 
     #[test]
-    fn ntsc_rates_are_found_in_exact_stamps_or_by_declaration() {
-        let ntsc = Some(Cadence { num: 3_003, den: 1, known: true });
-        assert_eq!(measure(&stamps(30_000.0 / 1_001.0, 3, 90), Some((30_000, 1_001))), ntsc);
-        let doubled = Some(Cadence { num: 3_003, den: 2, known: true });
-        assert_eq!(measure(&stamps(60_000.0 / 1_001.0, 3, 1), Some((60_000, 1_001))), doubled);
+    fn ntsc_rates_are_detected_from_exact_timestamps_or_headers() {
+        let ntsc = Some(Cadence { num: 3_003, den: 1, standard: true });
+        assert_eq!(measure(&timestamps(30_000.0 / 1_001.0, 3, 90), Some((30_000, 1_001))), ntsc);
+        let doubled = Some(Cadence { num: 3_003, den: 2, standard: true });
+        assert_eq!(measure(&timestamps(60_000.0 / 1_001.0, 3, 1), Some((60_000, 1_001))), doubled);
     }
 
     #[test]
-    fn a_declared_rate_that_the_frames_do_not_keep_is_not_believed() {
-        let stamps = stamps(30.0, 7, 1);
-        assert_eq!(measure(&stamps[..3], Some((60, 1))), None, "wait for more");
+    fn a_declared_rate_that_contradicts_the_timestamps_is_ignored() {
+        let timestamps = timestamps(30.0, 7, 1);
+        assert_eq!(measure(&timestamps[..3], Some((60, 1))), None, "wait for more");
         assert_eq!(
-            measure(&stamps, Some((60, 1))),
-            Some(Cadence { num: 3_000, den: 1, known: true })
+            measure(&timestamps, Some((60, 1))),
+            Some(Cadence { num: 3_000, den: 1, standard: true })
         );
     }
 
     #[test]
     fn jitter_and_one_long_pause_do_not_hide_the_rate() {
         let jittered = [0, 2_800, 6_150, 8_950, 12_100, 102_000, 105_050, 107_900];
-        assert_eq!(measure(&jittered, None), Some(Cadence { num: 3_000, den: 1, known: true }));
+        assert_eq!(measure(&jittered, None), Some(Cadence { num: 3_000, den: 1, standard: true }));
     }
 
     #[test]
-    fn a_cadence_measured_in_a_bad_moment_is_corrected_by_a_whole_group() {
-        let odd = Cadence { num: 2_450, den: 1, known: false };
-        let thirty = Cadence { num: 3_000, den: 1, known: true };
+    fn a_mismeasured_cadence_is_corrected_by_a_whole_group() {
+        let odd = Cadence { num: 2_450, den: 1, standard: false };
+        let thirty = Cadence { num: 3_000, den: 1, standard: true };
         assert_eq!(odd.corrected(60, 180_400, ClockRate::VIDEO), Some(thirty));
         assert_eq!(thirty.corrected(60, 178_000, ClockRate::VIDEO), None, "near enough");
         assert_eq!(odd.corrected(5, 15_000, ClockRate::VIDEO), None, "too few frames");
@@ -258,8 +255,8 @@ mod tests {
     }
 
     #[test]
-    fn a_cadence_that_leaves_parts_too_short_is_placed_by_the_next_that_fills_them() {
-        let cadence = |num, den| Cadence { num, den, known: false };
+    fn a_cadence_that_underfills_parts_is_replaced_by_a_faster_one() {
+        let cadence = |num, den| Cadence { num, den, standard: false };
         for (given, target, placed) in [
             (cadence(3_000, 1), 18_000, cadence(3_000, 1)),
             (cadence(11_250, 1), 18_000, cadence(18_000, 2)),
@@ -272,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_gives_some_cadence_and_no_panic() {
+    fn invalid_timestamps_give_a_cadence_without_panicking() {
         for dts in
             [vec![], vec![5], vec![0; 9], vec![i64::MAX, i64::MIN, 0, i64::MAX], vec![9, 5, 1]]
         {

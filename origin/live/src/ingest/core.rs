@@ -1,26 +1,22 @@
-//! One stream's ingest: takes a publisher's frames, gives them final times, and cuts all tracks
-//! into groups at the same boundaries under the same numbers.
+//! The ingest state of one stream: its tracks, its sequence numbers and its publisher's session.
 //!
-//! Video leads: its keyframes begin groups, and the other tracks are cut where it was. A stream
-//! without video is led by its first audio track. Not here: the mapping of time stamps
-//! (`source_clock`), the times within a track (`timeline`), who may publish (`streams`).
+//! A frame passes through `source_clock` (timestamp mapping), `grouping` (group boundaries) and
+//! `timeline` (final times) onto the bus.
 
-mod absence;
 mod bitrate;
-mod cuts;
-mod group;
-mod heritage;
-mod hint;
-mod numbers;
-mod presence;
+mod boundary;
+mod codec_warning;
+mod grouping;
+mod numbering;
+mod outage;
+mod reconnect;
 mod reorder;
+mod target_duration;
 mod track;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-pub use absence::ABSENCE_GROUPS_MAX;
-pub(crate) use absence::{Mark, begin_empty};
 use headwater_media::broadcast::AddTrackError;
 use headwater_media::codec::Resolution;
 use headwater_media::flow::{Flow, ReceiveStats};
@@ -29,78 +25,73 @@ use headwater_media::{
     Broadcast, BroadcastState, ClockRate, Codec, Epoch, MediaKind, MediaTime, SessionId, Track,
     TrackName, TrackWriter, WallTime,
 };
-pub use heritage::Heritage;
-pub(crate) use numbers::Numbers;
-pub use numbers::floor_of_unknown;
+pub(crate) use numbering::Numbering;
+pub use numbering::floor_of_unknown;
+pub use reconnect::ABSENCE_GROUPS_MAX;
+pub(crate) use reconnect::{GapMarker, write_gap_marker};
 
-use self::absence::{APART_MICROS, Return};
 use self::bitrate::BitrateMeter;
-use self::cuts::Boundary;
-use self::group::{LAYER_WAIT_MICROS, TargetDuration};
-use self::heritage::PartTarget;
-use self::hint::hint;
-use self::presence::Presence;
-use self::track::{Mapped, SessionTrack, Slot};
-use super::policy::{IngestOptions, PushError, RawFrame, TrackId};
+use self::boundary::Boundary;
+use self::codec_warning::codec_warning;
+use self::outage::OutageDetector;
+use self::reconnect::{RESUME_DISTANCE_MICROS, ResumePoint};
+use self::target_duration::TargetDuration;
+use self::track::{MappedFrame, OutputTrack, SessionTrack};
 use super::source_clock::{SourceClock, Verdict};
+use super::types::{IngestOptions, PushError, RawFrame, TrackId};
+use crate::ownership::{Heritage, PartTarget};
 
-/// The warning of an encoder that spreads its keyframes over many frames.
+/// Key of the intra refresh warning.
 const INTRA_REFRESH: &str = "intra_refresh";
-/// How long other tracks wait for the video that was announced: an encoder that is joined amid a group has its
-/// next keyframe after four seconds, maybe.
-const LEADER_WAIT_MICROS: i64 = 5_000_000;
-/// Frames kept while a track's cadence is measured or its leader awaited.
-const HELD_FRAMES_MAX: usize = 1_024;
-/// Their bytes, but for the last frame's: five seconds at 27 Mb/s.
-const HELD_BYTES_MAX: usize = 16 << 20;
-/// A cadence is taken as measured at the latest when this much time has passed.
+/// Maximum time to measure a cadence.
 const CADENCE_WAIT_MICROS: i64 = 500_000;
-/// A track that a new publisher has not brought after this time is over.
+/// A track ends if a new publisher has not announced it within this time.
 const ABANDONED_TRACK_MICROS: i64 = 5_000_000;
 
-/// A stream's numbers, tracks and, while there is one, its publisher's session.
+/// A stream's sequence numbers, its tracks and its publisher's session, if any.
 pub(crate) struct StreamCore {
     broadcast: Broadcast,
     options: IngestOptions,
     /// Wall-clock time of the broadcast timeline's zero.
     zero: Option<WallTime>,
-    /// How far the timeline runs behind our clock, since the last publisher's did.
+    /// How far the timeline runs behind our clock, as left by the last publisher.
     slew: i64,
     epoch: Epoch,
-    numbers: Numbers,
+    numbers: Numbering,
     target: TargetDuration,
-    /// `PART-TARGET`s of the owner before.
+    /// The previous owner's `PART-TARGET`s.
     inherited_parts: Vec<PartTarget>,
-    slots: Vec<Slot>,
+    outputs: Vec<OutputTrack>,
     session: Option<Session>,
-    /// Boundaries that were made since the last publisher left.
-    marks: u32,
+    /// Gap markers added since the last publisher left.
+    gap_markers: u32,
     warnings: BTreeMap<&'static str, String>,
 }
 
 struct Session {
     id: SessionId,
     since: WallTime,
-    /// When its last frame came; at first, when it began.
-    heard: WallTime,
+    /// Arrival of the last frame; initially the session's start.
+    last_arrival: WallTime,
     clock: SourceClock,
     tracks: Vec<SessionTrack>,
-    /// When its first picture came.
-    pictures_since: Option<WallTime>,
-    /// Leads the cutting, once it has begun a group.
+    /// Arrival of the first video frame.
+    video_since: Option<WallTime>,
+    /// The track that decides group boundaries, once it has started a group.
     leader: Option<usize>,
-    /// Until its first group begins: where the publisher before it left off.
-    returns: Option<Return>,
-    /// Where the newest group began: the leader's, or that of a track that had to go on alone.
+    /// Where the previous publisher stopped; cleared by the first group.
+    resume_point: Option<ResumePoint>,
+    /// The newest boundary, set by the leader or by a track that continued without it.
     newest: Option<Boundary>,
-    /// How far the leader's last two boundaries are apart, in microseconds; at first, what is usual.
-    rhythm: i64,
-    presence: Presence,
-    /// The publisher has come back after a hole, and neither has a group begun since nor has the
-    /// leader gone on in its open one.
-    after_hole: bool,
+    /// Distance between the leader's last two boundaries, in microseconds; initially
+    /// `keyframe_interval`.
+    boundary_interval: i64,
+    outages: OutageDetector,
+    /// The publisher has resumed after an outage, and since then no group has started and the
+    /// leader has not continued its open one.
+    after_outage: bool,
     keyframes_on_request: bool,
-    /// Groups in a row that began as they should.
+    /// Consecutive groups that ended regularly.
     regular_groups: u32,
     bitrate: BitrateMeter,
     flow: Flow,
@@ -115,18 +106,18 @@ impl StreamCore {
             zero: None,
             slew: 0,
             epoch: Epoch::default(),
-            numbers: Numbers::default(),
+            numbers: Numbering::default(),
             target: TargetDuration::default(),
             inherited_parts: Vec::new(),
-            slots: Vec::new(),
+            outputs: Vec::new(),
             session: None,
-            marks: 0,
+            gap_markers: 0,
             warnings: BTreeMap::new(),
         }
     }
 
-    /// Goes on where another node stopped: with its broadcast as this node has it, and the writers
-    /// of its tracks. A group that is still open has not got what was agreed of it, and is torn.
+    /// Continues another node's stream from the local copy of its broadcast and the writers of its
+    /// tracks. A group that is still open lacks agreed frames and is aborted.
     pub(crate) fn adopt(
         broadcast: Broadcast,
         options: IngestOptions,
@@ -142,17 +133,17 @@ impl StreamCore {
                 core.numbers.next_group = core.numbers.next_group.max(header.seq.next());
                 core.numbers.discontinuity = core.numbers.discontinuity.max(header.discontinuity);
             }
-            // The newest ones may be without frames, while the publisher was away.
+            // The newest groups may be empty gap markers.
             let window = writer.track().window();
             if let Some(group) = window.iter().rfind(|group| !group.is_empty()) {
                 core.inherit(Some(Heritage::of(group.header(), group.frame(0))));
             }
-            core.slots.push(Slot::adopt(writer, newest.as_deref()));
+            core.outputs.push(OutputTrack::adopt(writer, newest.as_deref()));
         }
         core
     }
 
-    /// Goes on with what another node knows, where this one has nothing of the stream.
+    /// Adopts another node's timing of the stream, where this node has none.
     pub(crate) fn inherit(&mut self, heritage: Option<Heritage>) {
         let Some(Heritage { zero, target_duration_s, parts }) = heritage else { return };
         self.zero = self.zero.or(zero);
@@ -160,7 +151,7 @@ impl StreamCore {
         self.inherited_parts.extend(parts);
     }
 
-    /// Whether it goes on from another node's broadcast; to be asked before a session begins.
+    /// Whether it continues another node's broadcast. Valid only before the first session.
     pub(crate) fn is_inherited(&self) -> bool {
         self.zero.is_some()
     }
@@ -174,19 +165,20 @@ impl StreamCore {
         self.session.as_ref().map(|session| session.id)
     }
 
-    /// For how long the publisher has sent no frame on any track; zero without one.
+    /// Time since the publisher's last frame on any track; zero without a publisher.
     pub(crate) fn silent_for(&self, now: WallTime) -> Duration {
-        let silent = self.session.as_ref().map_or(0, |session| now.micros_since(session.heard));
+        let silent =
+            self.session.as_ref().map_or(0, |session| now.micros_since(session.last_arrival));
         Duration::from_micros(silent.max(0).unsigned_abs())
     }
 
-    /// What an operator or a viewer should know about this stream, a sentence each.
+    /// Warnings for operators and viewers, one sentence each.
     pub(crate) fn warnings(&self) -> Vec<String> {
         self.warnings.values().cloned().collect()
     }
 
     pub(crate) fn warn(&mut self, key: &'static str, text: String) {
-        // Intra refresh says why keyframes are missing.
+        // The intra refresh warning already explains missing keyframes.
         let of_keyframes = ["keyframe_interval", "no_keyframe"];
         if of_keyframes.contains(&key) && self.warnings.contains_key(INTRA_REFRESH) {
             return;
@@ -200,46 +192,46 @@ impl StreamCore {
         }
     }
 
-    /// Where the numbers have come to.
-    pub(crate) fn numbers(&self) -> Numbers {
+    pub(crate) fn numbers(&self) -> Numbering {
         self.numbers
     }
 
-    /// The directory has taken note of an extension.
-    pub(crate) fn extended(&mut self, extension: &Extension) {
+    /// Records an extension that the directory has confirmed.
+    pub(crate) fn confirm_extension(&mut self, extension: &Extension) {
         if extension.epoch == self.epoch {
-            self.numbers.extended(extension);
+            self.numbers.confirm_extension(extension);
         }
     }
 
-    /// A publisher's session begins, in an epoch of its own and under the numbers it was granted.
+    /// Starts a publisher's session with the granted epoch and sequence numbers.
     pub(crate) fn begin(&mut self, id: SessionId, now: WallTime, grant: Grant) {
         if let Some(session) = &self.session {
             self.slew = session.clock.slew();
         }
-        let returns = self.returns(grant.discontinuity);
+        let resume_point = self.resume_point(grant.discontinuity);
         let discontinuity = self.numbers.discontinuity;
         self.numbers.begin_session(grant);
-        if returns.is_some() {
+        if resume_point.is_some() {
             self.numbers.discontinuity = discontinuity;
         }
         self.epoch = self.numbers.epoch;
-        self.marks = 0;
+        self.gap_markers = 0;
         self.warnings.clear();
         let zero = *self.zero.get_or_insert_with(|| SourceClock::zero_for(now));
         self.session = Some(Session {
             id,
             since: now,
-            heard: now,
+            last_arrival: now,
             clock: SourceClock::new(zero, self.slew),
             tracks: Vec::new(),
-            pictures_since: None,
+            video_since: None,
             leader: None,
-            returns,
+            resume_point,
             newest: None,
-            rhythm: i64::try_from(self.options.keyframe_interval.as_micros()).unwrap_or(i64::MAX),
-            presence: Presence::default(),
-            after_hole: false,
+            boundary_interval: i64::try_from(self.options.keyframe_interval.as_micros())
+                .unwrap_or(i64::MAX),
+            outages: OutageDetector::default(),
+            after_outage: false,
             keyframes_on_request: false,
             regular_groups: 0,
             bitrate: BitrateMeter::default(),
@@ -249,21 +241,20 @@ impl StreamCore {
         self.broadcast.set_state(BroadcastState::Live);
     }
 
-    /// The first frame of the publisher of `epoch` comes so much later than the publisher did: until then it is
-    /// not silent.
-    pub(crate) fn comes_late(&mut self, epoch: Epoch, by: Duration) {
+    /// Postpones the time from which the publisher of `epoch` counts as silent.
+    pub(crate) fn set_receive_latency(&mut self, epoch: Epoch, by: Duration) {
         if self.is_current(epoch)
             && let Some(session) = &mut self.session
         {
-            session.heard.0 = session
-                .heard
+            session.last_arrival.0 = session
+                .last_arrival
                 .0
                 .saturating_add_unsigned(u64::try_from(by.as_micros()).unwrap_or_default());
         }
     }
 
-    /// The publisher of `epoch` adds nothing any more. Open groups stay as they are until
-    /// [`Self::end_groups`] or [`Self::cut`]; false if it had left already.
+    /// Stops accepting frames from the publisher of `epoch`; false if it had already stopped. Open
+    /// groups stay open until [`Self::end_groups`] or [`Self::cut`].
     pub(crate) fn halt(&mut self, epoch: Epoch) -> bool {
         if !self.is_current(epoch) {
             return false;
@@ -273,44 +264,43 @@ impl StreamCore {
         true
     }
 
-    /// Ends the open groups, so that all that came can be played.
+    /// Ends the open groups, so that all received frames can be played.
     pub(crate) fn end_groups(&mut self) {
-        self.slots.iter_mut().for_each(|slot| slot.writer.end_group());
+        self.outputs.iter_mut().for_each(|output| output.writer.end_group());
     }
 
-    /// Ends the open groups where the cluster has agreed that they end; see [`end_as_agreed`].
+    /// Ends the open groups at the cuts agreed by the cluster; see [`apply_cuts`].
     pub(crate) fn cut(&mut self, cuts: &[Cut]) {
-        for slot in &mut self.slots {
-            end_as_agreed(&mut slot.writer, cuts);
+        for output in &mut self.outputs {
+            apply_cuts(&mut output.writer, cuts);
         }
     }
 
-    /// Another node goes on with the broadcast: gives the writers of its tracks.
+    /// Returns the track writers, for another node to continue the broadcast.
     pub(crate) fn hand_over(&mut self) -> Vec<TrackWriter> {
         self.session = None;
-        self.slots.drain(..).map(|slot| slot.writer).collect()
+        self.outputs.drain(..).map(|output| output.writer).collect()
     }
 
-    /// The broadcast is over; gives the numbers that a later one of this name goes on from.
-    pub(crate) fn end(&mut self) -> Numbers {
+    /// Ends the broadcast.
+    pub(crate) fn end(&mut self) {
         self.session = None;
-        for slot in self.slots.drain(..) {
-            slot.writer.finish();
+        for output in self.outputs.drain(..) {
+            output.writer.finish();
         }
         self.broadcast.set_state(BroadcastState::Ended);
-        self.numbers
     }
 
-    /// How far the media has come on any track, in microseconds.
+    /// The end of the media on any track, in microseconds.
     fn end_micros(&self) -> Option<i64> {
-        self.slots.iter().filter_map(Slot::end_micros).max()
+        self.outputs.iter().filter_map(OutputTrack::end_micros).max()
     }
 
     fn session(&mut self, epoch: Epoch) -> Option<&mut Session> {
         if epoch == self.epoch { self.session.as_mut() } else { None }
     }
 
-    /// False when the epoch is over.
+    /// Whether the publisher of `epoch` is still active.
     pub(crate) fn is_current(&self, epoch: Epoch) -> bool {
         epoch == self.epoch && self.session.is_some()
     }
@@ -330,17 +320,19 @@ impl StreamCore {
         let Some(session) = self.session.as_ref().filter(|_| epoch == self.epoch) else {
             return Err(PushError::NoTrack);
         };
-        let name = |id: TrackId| Some(&self.slots.get(session.tracks.get(id.0)?.slot)?.name);
-        let stem = track::stem(kind, layer.and_then(|(of, size)| Some((name(of)?, size))));
+        let name = |id: TrackId| Some(&self.outputs.get(session.tracks.get(id.0)?.output)?.name);
+        let base_name =
+            track::base_name(kind, layer.and_then(|(of, size)| Some((name(of)?, size))));
         let free = |name: &String| {
-            let mut slots = session.tracks.iter().filter_map(|track| self.slots.get(track.slot));
-            !slots.any(|slot| slot.name.as_str() == name)
+            let mut outputs =
+                session.tracks.iter().filter_map(|track| self.outputs.get(track.output));
+            !outputs.any(|output| output.name.as_str() == name)
         };
-        let numbered = (2..=session.tracks.len() + 1).map(|number| format!("{stem}-{number}"));
-        let name = std::iter::once(stem.clone()).chain(numbered).find(free);
+        let numbered = (2..=session.tracks.len() + 1).map(|number| format!("{base_name}-{number}"));
+        let name = std::iter::once(base_name.clone()).chain(numbered).find(free);
         let name = name.and_then(|name| TrackName::parse(&name).ok()).ok_or(PushError::NoTrack)?;
-        let slot = match self.slots.iter().position(|slot| slot.name == name) {
-            Some(slot) => slot,
+        let output = match self.outputs.iter().position(|output| output.name == name) {
+            Some(output) => output,
             None => {
                 let writer =
                     self.broadcast.add_track(name.clone(), kind).map_err(|error| match error {
@@ -348,26 +340,26 @@ impl StreamCore {
                         _ => PushError::NoTrack,
                     })?;
                 let parts = self.inherited_parts.iter().find(|parts| parts.kind == kind);
-                self.slots.push(Slot::new(name, writer, parts));
-                self.slots.len() - 1
+                self.outputs.push(OutputTrack::new(name, writer, parts));
+                self.outputs.len() - 1
             }
         };
         let Some(session) = self.session.as_mut() else { return Err(PushError::NoTrack) };
         session.clock.add_track(kind);
-        session.tracks.push(SessionTrack::new(slot, kind));
+        session.tracks.push(SessionTrack::new(output, kind));
         Ok(TrackId(session.tracks.len() - 1))
     }
 
-    /// How the stream comes from its publisher, while there is one.
-    pub(crate) fn coming(&self) -> Option<ReceiveStats> {
+    /// Bytes and latency of the publisher's session, if there is one.
+    pub(crate) fn receive_stats(&self) -> Option<ReceiveStats> {
         let flow = &self.session.as_ref()?.flow;
         Some(ReceiveStats { parent: None, bytes: flow.bytes(), delay: flow.delay() })
     }
 
-    /// The track on the bus that the session's one feeds.
+    /// The bus track that a session track feeds.
     pub(crate) fn track(&self, id: TrackId) -> Option<Track> {
         let track = self.session.as_ref()?.tracks.get(id.0)?;
-        self.slots.get(track.slot).map(|slot| slot.writer.track())
+        self.outputs.get(track.output).map(|output| output.writer.track())
     }
 
     pub(crate) fn configure(
@@ -383,21 +375,21 @@ impl StreamCore {
         if track.kind != codec.kind() {
             return Err(PushError::NoTrack);
         }
-        let before = self.slots.get(track.slot).and_then(|slot| slot.config.as_ref());
-        track.breaks |= before.is_some_and(|before| !is_alike(&before.codec, &codec));
+        let before = self.outputs.get(track.output).and_then(|output| output.config.as_ref());
+        track.breaks |= before.is_some_and(|before| !is_compatible(&before.codec, &codec));
         track.configure(codec);
         if track.timeline.is_some() {
-            self.judge_codec(n);
+            self.update_codec_warning(n);
         }
         Ok(())
     }
 
-    /// Says what some output cannot carry of a track, once its frames have shown what it is.
-    fn judge_codec(&mut self, n: usize) {
+    /// Updates the warning about a track's codec, once its frames have been inspected.
+    fn update_codec_warning(&mut self, n: usize) {
         let Some(track) = self.session.as_ref().and_then(|session| session.tracks.get(n)) else {
             return;
         };
-        match track.codec.as_ref().and_then(hint) {
+        match track.codec.as_ref().and_then(codec_warning) {
             Some(text) => self.warn("codec", text.into()),
             None if track.kind == MediaKind::Video => drop(self.warnings.remove("codec")),
             None => {}
@@ -415,7 +407,7 @@ impl StreamCore {
         self.session(epoch).map_or(Ok(()), |session| session.bitrate.take(bytes, now, limit))
     }
 
-    /// Takes a frame; see [`super::Publisher::push`].
+    /// Adds a frame; see [`super::Publisher::push`].
     pub(crate) fn push(
         &mut self,
         epoch: Epoch,
@@ -423,29 +415,30 @@ impl StreamCore {
         frame: RawFrame,
         now: WallTime,
     ) -> Result<(), PushError> {
-        self.judge_beginning(epoch, track, now);
+        self.check_first_keyframe(epoch, track, now);
         let floor = self.end_micros().unwrap_or(0);
         let limit = self.broadcast.limits().frame_bytes;
         let bitrate = self.options.publisher_bitrate_bps;
         let session = self.session(epoch).ok_or(PushError::NoTrack)?;
-        // What comes first is decoded a little before it is shown.
-        let floor = if session.returns.is_some() { floor + APART_MICROS } else { floor };
+        // The first frame's DTS is slightly before its PTS.
+        let floor =
+            if session.resume_point.is_some() { floor + RESUME_DISTANCE_MICROS } else { floor };
         let size = frame.payload.len();
         if size > limit {
             return Err(PushError::FrameTooLarge { size, limit });
         }
         session.bitrate.take(size, now, bitrate)?;
-        session.heard = now;
+        session.last_arrival = now;
         let n = track.0;
         let state = session.tracks.get_mut(n).ok_or(PushError::NoTrack)?;
         let rate = state.rate().ok_or(PushError::NotConfigured)?;
         let (pts, dts) = (frame.pts.micros(), frame.dts.micros());
-        // A presentation time far from the decoding time is nonsense of one of the two.
+        // A PTS far from the DTS means that one of them is invalid.
         let sane = (-1_000_000..=10_000_000).contains(&pts.saturating_sub(dts));
-        let repeated = state.repeats(&frame.payload);
+        let repeated = state.is_duplicate(&frame.payload);
         let times = (if sane { pts } else { dts }, dts);
-        let offset = match session.clock.judge(n, times, repeated, now, floor)? {
-            Verdict::Take(offset) => MediaTime::new(offset, ClockRate::MICROS),
+        let offset = match session.clock.map(n, times, repeated, now, floor)? {
+            Verdict::Accept(offset) => MediaTime::new(offset, ClockRate::MICROS),
             Verdict::Drop(reason) => {
                 dropped(reason);
                 return Ok(());
@@ -455,128 +448,59 @@ impl StreamCore {
         let ticks = |time: MediaTime| time.to_rate(rate).ticks().saturating_add(offset);
         let dts = ticks(frame.dts);
         if dts < i64::from(rate.hz() / 4) {
-            // Before the broadcast's zero (with a lead's room): nobody can have it.
+            // Before the broadcast's time zero, allowing for the timeline's DTS lead.
             dropped("before_start");
             return Ok(());
         }
         let pts = if sane { ticks(frame.pts) } else { dts };
-        let is_back = session.presence.is_back(MediaTime::new(dts, rate).micros(), now);
-        session.after_hole |= is_back && session.newest.is_some();
+        let follows_outage =
+            session.outages.follows_outage(MediaTime::new(dts, rate).micros(), now);
+        session.after_outage |= follows_outage && session.newest.is_some();
         let capture = frame.capture.unwrap_or(now);
         session.flow.came(size as u64);
         session.flow.took(u64::try_from(now.micros_since(capture)).unwrap_or_default());
-        let mapped =
-            Mapped { pts, dts, keyframe: frame.keyframe, capture, now, payload: frame.payload };
-        self.place(n, mapped, now);
+        let mapped = MappedFrame {
+            pts,
+            dts,
+            keyframe: frame.keyframe,
+            capture,
+            now,
+            payload: frame.payload,
+        };
+        self.accept(n, mapped, now);
         self.drop_abandoned_tracks(now);
         Ok(())
     }
 
-    /// Holds the frame while its track's cadence is unknown, else sends it on.
-    fn place(&mut self, n: usize, frame: Mapped, now: WallTime) {
+    /// Queues the frame until its track's cadence is known, then routes it.
+    fn accept(&mut self, n: usize, frame: MappedFrame, now: WallTime) {
         let Some(session) = self.session.as_mut() else { return };
         let is_browser = session.keyframes_on_request;
         let Some(track) = session.tracks.get_mut(n) else { return };
         track.observe(&frame);
         if track.timeline.is_none() {
-            track.hold(frame);
+            track.enqueue(frame);
             if !track.find_cadence(now, CADENCE_WAIT_MICROS, is_browser) {
                 return;
             }
-            let Some(slot) = self.slots.get_mut(track.slot) else { return };
-            track.make_timeline(slot, self.options.part_target);
+            let Some(output) = self.outputs.get_mut(track.output) else { return };
+            track.make_timeline(output, self.options.part_target);
             track.decide_codec();
-            let held = std::mem::take(&mut track.held);
-            self.judge_codec(n);
-            for frame in held {
+            let queue = std::mem::take(&mut track.queue);
+            self.update_codec_warning(n);
+            for frame in queue {
                 self.route(n, frame);
             }
         } else {
-            // B-frames that come later than the first ones are seen at the next keyframe.
+            // B-frames that first appear in mid-stream take effect at the next keyframe.
             if frame.keyframe && track.decide_codec() {
-                self.judge_codec(n);
+                self.update_codec_warning(n);
             }
             self.route(n, frame);
         }
     }
 
-    /// To the cutting of a leader or a follower.
-    fn route(&mut self, n: usize, frame: Mapped) {
-        let leads = self.leads(n, &frame);
-        let Some(session) = self.session.as_mut() else { return };
-        if leads {
-            self.lead(n, frame);
-        } else if session.leader.is_some() {
-            self.follow(n, frame);
-        } else {
-            let has_video = session.first_video().is_some();
-            let Some(track) = session.tracks.get_mut(n) else { return };
-            let now = frame.now;
-            track.hold(frame);
-            let tired = track.has_held_for(LEADER_WAIT_MICROS, now);
-            // A stream without video is known as such once it has said so for a moment: the
-            // announcement of video may come with the next packet.
-            let settled = !has_video && track.held_micros() > CADENCE_WAIT_MICROS;
-            if tired || settled {
-                // Another camera, or a smaller layer where a thin line never carries the first one.
-                let other = session.tracks.iter().position(SessionTrack::is_waiting_video);
-                if has_video && other.is_none() {
-                    let text = "no keyframe of the video has come: audio goes on alone; set the \
-                                encoder's keyframe interval to 2 s (OBS: Keyframe Interval; ffmpeg: -g)";
-                    self.warn("no_keyframe", text.into());
-                }
-                self.lead_instead(other.unwrap_or(n));
-            }
-        }
-    }
-
-    /// The first video has not come: another track leads. All that waited goes on in the order in which it came, so
-    /// that the others are cut where that one is.
-    fn lead_instead(&mut self, n: usize) {
-        let Some(session) = self.session.as_mut() else { return };
-        session.leader = Some(n);
-        let mut waiting = Vec::new();
-        for (other, track) in session.tracks.iter_mut().enumerate() {
-            if track.timeline.is_none() {
-                continue;
-            }
-            // Others wait for the leader as they do else: a layer's keyframe may come a moment before the
-            // leader's.
-            let lag = if other == n { 0 } else { LAYER_WAIT_MICROS };
-            let mut came = WallTime::default();
-            for frame in std::mem::take(&mut track.held) {
-                // What was lost and sent again came late, but belongs before what waited for it.
-                came = came.max(frame.now);
-                waiting.push((came.plus_micros(lag), other, frame));
-            }
-        }
-        waiting.sort_by_key(|(at, ..)| *at);
-        for (_, at, frame) in waiting {
-            if at == n {
-                self.lead(n, frame);
-            } else {
-                self.follow_on(at, frame);
-            }
-        }
-    }
-
-    /// Frames that waited for the leader go on, from where it began.
-    fn release_followers(&mut self) {
-        let Some(session) = self.session.as_mut() else { return };
-        let mut waiting = Vec::new();
-        for (n, track) in session.tracks.iter_mut().enumerate() {
-            if session.leader != Some(n) && track.timeline.is_some() {
-                waiting.push((n, std::mem::take(&mut track.held)));
-            }
-        }
-        for (n, held) in waiting {
-            for frame in held {
-                self.follow_on(n, frame);
-            }
-        }
-    }
-
-    /// Tracks of an earlier publisher that this one has not brought are over.
+    /// Ends the tracks of an earlier publisher that this one has not announced.
     fn drop_abandoned_tracks(&mut self, now: WallTime) {
         let Some(session) = self.session.as_mut() else { return };
         let waited = now.micros_since(session.since);
@@ -584,33 +508,33 @@ impl StreamCore {
             return;
         }
         session.abandoned_checked = true;
-        let kept: Vec<_> = session.tracks.iter().map(|track| track.slot).collect();
+        let kept: Vec<_> = session.tracks.iter().map(|track| track.output).collect();
         let mut index = 0;
-        let (gone, stay): (Vec<_>, Vec<_>) = self.slots.drain(..).partition(|_| {
+        let (gone, stay): (Vec<_>, Vec<_>) = self.outputs.drain(..).partition(|_| {
             index += 1;
             !kept.contains(&(index - 1))
         });
         if gone.is_empty() {
-            self.slots = stay;
+            self.outputs = stay;
             return;
         }
-        for slot in gone {
-            self.broadcast.remove_track(&slot.name);
-            slot.writer.finish();
+        for output in gone {
+            self.broadcast.remove_track(&output.name);
+            output.writer.finish();
         }
-        // Slots moved: point the session's tracks at their new places.
+        // Removal shifts the indices of the remaining tracks.
         for track in &mut session.tracks {
-            let before = kept.iter().filter(|slot| **slot < track.slot).count();
-            track.slot = before;
+            let before = kept.iter().filter(|output| **output < track.output).count();
+            track.output = before;
         }
-        self.slots = stay;
+        self.outputs = stay;
     }
 }
 
-/// Ends a track's open group where the cluster has agreed that it ends. One that has fewer frames
-/// than that, or of which nothing was agreed, is torn. One that had ended already may have done so with
-/// frames that came to nobody else: they count no more.
-pub(crate) fn end_as_agreed(writer: &mut TrackWriter, cuts: &[Cut]) {
+/// Ends a track's open group at the cut agreed by the cluster, or aborts it if it has fewer frames
+/// or no cut. A group that has already ended is shortened to its cut, since no other node has the
+/// extra frames.
+pub(crate) fn apply_cuts(writer: &mut TrackWriter, cuts: &[Cut]) {
     let name = writer.track().name().clone();
     for cut in cuts.iter().filter(|cut| cut.track == name) {
         writer.shorten_group(cut.group, cut.frames);
@@ -623,8 +547,8 @@ pub(crate) fn end_as_agreed(writer: &mut TrackWriter, cuts: &[Cut]) {
     }
 }
 
-/// Whether players can go on from one codec to the other without a discontinuity.
-fn is_alike(one: &Codec, other: &Codec) -> bool {
+/// Whether players can switch between the codecs without a discontinuity.
+fn is_compatible(one: &Codec, other: &Codec) -> bool {
     let of = |codec: &Codec| (codec.name(), codec.resolution(), codec.audio());
     of(one) == of(other)
 }

@@ -1,38 +1,37 @@
-//! Whether a publisher's video has B-frames, where its headers leave that open.
+//! Detects B-frames from timestamps, for video whose headers do not say.
 //!
-//! Many hardware encoders (NVENC, phones) write no `max_num_reorder_frames`. H.264 then lets a
-//! stream reorder as much as its level's buffer holds (§E.2.1), and most of these streams reorder
-//! nothing: the times tell. Not here: what follows from B-frames (`sfu`, the warnings of `core`).
+//! Many hardware encoders (NVENC, phones) omit `max_num_reorder_frames`. H.264 then allows as much
+//! reordering as the level's buffer holds (§E.2.1), but most of these streams use none.
 
 use headwater_media::Codec;
 
-/// A picture shown by this much later after its decoding than others waits for one that is decoded after it:
-/// more than rounding, less than a frame at 120 a second. In ticks of 90 kHz, 5 ms.
+/// A PTS-DTS offset that differs from the usual one by more than this indicates reordering: 5 ms at
+/// 90 kHz, more than rounding and less than a frame at 120 fps.
 const SHOWN_LATER_TICKS: u64 = 450;
-/// Presentation times that go back within a group, together with the decoding times, show
-/// reordering by a multiplexer that leaves decoding times out. One alone is a publisher's slip.
+/// Backward PTS steps per group that indicate reordering by a muxer that omits DTS. A single one is
+/// a glitch.
 const BACKWARD_MIN: u32 = 2;
-/// Of a stream's first pictures one that is shown later than others tells enough: viewers are about to be given
-/// the track. Later it takes [`LATER_MIN`] of them, each so near to the one before: one alone is a slip.
-const FIRST_PICTURES: u32 = 30;
+/// Among the first frames a single reordered one is enough, since viewers are about to get the
+/// track. Later it takes [`LATER_MIN`], each within [`NEAR_FRAMES`] of the previous one.
+const FIRST_FRAMES: u32 = 30;
 const LATER_MIN: u32 = 3;
-const NEAR_PICTURES: u32 = 30;
+const NEAR_FRAMES: u32 = 30;
 
-/// What the times of a track's frames have shown so far.
+/// The evidence of reordering in a track's timestamps.
 #[derive(Clone, Copy, Default, Debug)]
 pub(super) struct Reorder {
     last: Option<(i64, i64)>,
-    /// How much later than decoded the first picture is shown. Some multiplexers give all the same.
+    /// The first frame's PTS-DTS offset. Some muxers add the same offset to all frames.
     usual: Option<i64>,
     backward: u32,
-    /// Pictures so far, and those shown later than usual: how many, and the number of the last.
-    pictures: u32,
+    /// Frames so far; then the count of reordered frames and the index of the last one.
+    frames: u32,
     later: (u32, u32),
     seen: bool,
 }
 
 impl Reorder {
-    /// Takes a frame's times in ticks of 90 kHz, in decoding order.
+    /// Records a frame's times in 90 kHz ticks, in decode order.
     pub(super) fn observe(&mut self, pts: i64, dts: i64, keyframe: bool) {
         if keyframe {
             self.backward = 0;
@@ -42,27 +41,26 @@ impl Reorder {
             self.backward += 1;
         }
         let decoded_later = self.last.is_some_and(|(_, last)| dts > last);
-        // One that is shown before it is decoded is a slip of the multiplexer's.
+        // A PTS before the DTS is a muxer glitch.
         let later = pts.saturating_sub(dts).max(0);
         let usual = *self.usual.get_or_insert(later);
         let waits = later.abs_diff(usual) > SHOWN_LATER_TICKS || (goes_back && decoded_later);
-        self.pictures = self.pictures.saturating_add(1);
+        self.frames = self.frames.saturating_add(1);
         self.seen |= waits && self.counts() || self.backward >= BACKWARD_MIN;
         self.last = Some((pts, dts));
     }
 
-    /// Whether one more picture that waits for another shows that the stream reorders.
+    /// Counts a reordered frame; returns whether the evidence now suffices.
     fn counts(&mut self) -> bool {
         let (count, last) = self.later;
-        let is_near = self.pictures.saturating_sub(last) <= NEAR_PICTURES;
-        self.later = (if is_near { count.saturating_add(1) } else { 1 }, self.pictures);
-        self.pictures <= FIRST_PICTURES || self.later.0 >= LATER_MIN
+        let is_near = self.frames.saturating_sub(last) <= NEAR_FRAMES;
+        self.later = (if is_near { count.saturating_add(1) } else { 1 }, self.frames);
+        self.frames <= FIRST_FRAMES || self.later.0 >= LATER_MIN
     }
 
-    /// The codec as its track has it: one whose headers leave reordering open reorders what was
-    /// seen to be.
-    pub(super) fn decide(&self, said: &Codec) -> Codec {
-        let mut codec = said.clone();
+    /// The effective codec: if the headers do not say, it reorders only if reordering was observed.
+    pub(super) fn decide(&self, declared: &Codec) -> Codec {
+        let mut codec = declared.clone();
         if let Codec::H264(config) = &mut codec
             && !self.seen
             && config.reorder_is_open()
@@ -86,23 +84,20 @@ mod tests {
     }
 
     #[test]
-    fn frames_shown_after_later_decoded_ones_are_seen_and_jitter_is_not() {
+    fn reordering_is_detected_and_jitter_is_ignored() {
         assert!(!seen(&[(0, 0), (3_000, 3_000), (6_000, 6_000)]));
         assert!(!seen(&[(90, 0), (3_200, 3_000), (6_000, 6_000)]), "rounding");
-        assert!(!seen(&[(0, 0), (3_000, 3_000), (2_000, 2_000), (6_000, 6_000)]), "one slip");
-        assert!(!seen(&[(6_000, 0), (9_000, 3_000), (12_010, 6_000)]), "all by as much");
-        assert!(
-            !seen(&[(-3_600, 0), (3_000, 3_000), (6_000, 6_000)]),
-            "shown before it is decoded"
-        );
+        assert!(!seen(&[(0, 0), (3_000, 3_000), (2_000, 2_000), (6_000, 6_000)]), "one glitch");
+        assert!(!seen(&[(6_000, 0), (9_000, 3_000), (12_010, 6_000)]), "constant offset");
+        assert!(!seen(&[(-3_600, 0), (3_000, 3_000), (6_000, 6_000)]), "PTS before DTS");
         assert!(seen(&[(6_000, 0), (15_000, 3_000)]), "I, P before their B-frames");
         assert!(seen(&[(0, 0), (3_000, 3_000), (9_000, 6_000), (6_000, 9_000)]));
         let without_dts = [0, 9_000, 3_000, 6_000, 18_000, 12_000].map(|t| (t, t));
-        assert!(seen(&without_dts), "no decoding times");
+        assert!(seen(&without_dts), "no DTS");
     }
 
     #[test]
-    fn one_odd_time_in_a_stream_that_goes_on_is_a_slip() {
+    fn isolated_odd_timestamps_in_mid_stream_are_ignored() {
         let odd = |at: &'static [i64]| {
             let frames =
                 (0..900).map(|n| (n * 3_000 + if at.contains(&n) { 2_000 } else { 0 }, n * 3_000));

@@ -1,6 +1,5 @@
-//! A track's two halves: what lasts with the broadcast, and what lasts with a publisher.
-//!
-//! Not here: when groups begin (`group`).
+//! Per-track ingest state: [`OutputTrack`] lasts for the broadcast, [`SessionTrack`] for one
+//! publisher.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,25 +13,28 @@ use headwater_media::{
     PartPlan, TrackConfig, TrackName, TrackWriter, WallTime,
 };
 
-use super::cuts::Cuts;
-use super::heritage::PartTarget;
+use super::boundary::BoundaryQueue;
 use super::reorder::Reorder;
-use super::{HELD_BYTES_MAX, HELD_FRAMES_MAX};
 use crate::ingest::cadence::Cadence;
 use crate::ingest::timeline::{Placed, Timeline};
+use crate::ownership::PartTarget;
 
-/// Intervals of a group that are kept: four seconds at 60 frames a second tell enough.
+/// Maximum frames queued per track while waiting for its cadence or its leader.
+const QUEUE_FRAMES_MAX: usize = 1_024;
+/// Maximum bytes in that queue, excluding the last frame: five seconds at 27 Mb/s.
+const QUEUE_BYTES_MAX: usize = 16 << 20;
+/// Frame intervals kept per group: four seconds at 60 fps are enough.
 const INTERVALS_MAX: usize = 240;
-/// Slow groups in a row that it takes at most: two minutes of groups of two seconds.
+/// Most consecutive slow groups required to lower the cadence: two minutes of 2 s groups.
 const SLOW_GROUPS_MAX: u32 = 64;
-/// Headers that change sooner after the last change are not taken.
+/// Minimum interval between accepted changes of the codec headers.
 pub(super) const HEADERS_MIN_MICROS: i64 = 20_000;
 
-/// What a track's name begins with. A further encoding of a picture is named after that and its own size.
-pub(super) fn stem(kind: MediaKind, layer: Option<(&TrackName, Resolution)>) -> String {
+/// A track's base name. A layer is named after its source track and its own resolution.
+pub(super) fn base_name(kind: MediaKind, layer: Option<(&TrackName, Resolution)>) -> String {
     match (kind, layer) {
-        // People name upright pictures by their width.
-        (_, Some((picture, size))) => format!("{picture}-{}p", size.width.min(size.height)),
+        // Portrait video is conventionally named by its width.
+        (_, Some((source, size))) => format!("{source}-{}p", size.width.min(size.height)),
         (MediaKind::Video, None) => "video".to_owned(),
         (MediaKind::Audio, None) => "audio".to_owned(),
     }
@@ -40,7 +42,7 @@ pub(super) fn stem(kind: MediaKind, layer: Option<(&TrackName, Resolution)>) -> 
 
 /// A frame on the broadcast's timeline, in ticks of its track.
 #[derive(Clone, Debug)]
-pub(super) struct Mapped {
+pub(super) struct MappedFrame {
     pub(super) pts: i64,
     pub(super) dts: i64,
     pub(super) keyframe: bool,
@@ -49,32 +51,32 @@ pub(super) struct Mapped {
     pub(super) payload: Bytes,
 }
 
-impl Mapped {
-    /// The frame for the bus, at its final times.
+impl MappedFrame {
+    /// The frame for the bus, with its final times.
     pub(super) fn placed(&self, Placed { pts, dts, duration }: Placed) -> Frame {
         let (keyframe, capture, payload) = (self.keyframe, self.capture, self.payload.clone());
         Frame { pts, dts, duration, keyframe, capture, payload }
     }
 }
 
-/// What of a track lasts with the broadcast.
-pub(super) struct Slot {
+/// The state of a track that outlives publishers.
+pub(super) struct OutputTrack {
     pub(super) name: TrackName,
     pub(super) writer: TrackWriter,
     /// Configuration of the newest group.
     pub(super) config: Option<Arc<TrackConfig>>,
-    /// `PART-TARGET`, once chosen: in ticks of a rate. It stays for the broadcast's life.
+    /// `PART-TARGET` in ticks, and their rate. Fixed for the life of the broadcast.
     part_target: Option<(u32, ClockRate)>,
 }
 
-impl Slot {
-    /// With the target of the owner before, where its playlists may still be listed elsewhere.
+impl OutputTrack {
+    /// `parts` is the previous owner's target, which playlists on other nodes may still use.
     pub(super) fn new(name: TrackName, writer: TrackWriter, parts: Option<&PartTarget>) -> Self {
         let part_target = parts.map(|parts| (parts.ticks, parts.rate));
         Self { name, writer, config: None, part_target }
     }
 
-    /// Of a track that another node has published so far; `newest` is its newest group.
+    /// For a track that another node has published so far; `newest` is its newest group.
     pub(super) fn adopt(writer: TrackWriter, newest: Option<&Group>) -> Self {
         let name = writer.track().name().clone();
         let config = newest.map(|group| Arc::clone(&group.header().config));
@@ -82,20 +84,19 @@ impl Slot {
         Self { name, writer, config, part_target }
     }
 
-    /// How far the track has come, in microseconds.
+    /// The end of the track's media, in microseconds.
     pub(super) fn end_micros(&self) -> Option<i64> {
         self.writer.track().newest().map(|group| group.end().micros())
     }
 
-    /// The plan for frames of `cadence`: the first one sets the target for good, later ones keep
-    /// to it.
+    /// The part plan for `cadence`. The first call fixes the part target.
     fn plan(&mut self, cadence: Cadence, rate: ClockRate, configured: Duration) -> PartPlan {
         let fresh = PartPlan::for_cadence(cadence.num, cadence.den, rate, configured);
         let Some((ticks, of)) = self.part_target else {
-            // An odd cadence may be corrected later: then the configured target fits most others.
+            // A non-standard cadence may be corrected later; the configured target fits most rates.
             let whole = MediaDuration::from_std(configured, rate).ticks();
             let whole = u32::try_from(whole).unwrap_or(u32::MAX).max(fresh.frame_ticks);
-            let target_ticks = if cadence.known { fresh.target_ticks } else { whole };
+            let target_ticks = if cadence.standard { fresh.target_ticks } else { whole };
             self.part_target = Some((target_ticks, rate));
             return PartPlan { target_ticks, ..fresh };
         };
@@ -103,9 +104,8 @@ impl Slot {
         PartPlan { target_ticks: u32::try_from(kept).unwrap_or(u32::MAX).max(1), ..fresh }
     }
 
-    /// The configuration of group `seq`, of `codec` and cut by `parts`: the newest one if it is the
-    /// same. A new one's version is the number of the group that it begins with: no owner of the
-    /// stream's name, before or after, gives that number to another one.
+    /// The configuration for group `seq`, reused if unchanged. A new one's version is the number of
+    /// its first group, which is unique across all owners of the stream.
     pub(super) fn configured(
         &mut self,
         seq: GroupSeq,
@@ -127,56 +127,55 @@ impl Slot {
     }
 }
 
-/// What of a track lasts with a publisher's session.
+/// The state of a track within one publisher's session.
 pub(super) struct SessionTrack {
-    pub(super) slot: usize,
+    pub(super) output: usize,
     pub(super) kind: MediaKind,
-    /// The headers as the publisher gave them.
-    said: Option<Codec>,
+    /// The codec as declared by the publisher.
+    declared: Option<Codec>,
     reorder: Reorder,
-    /// The headers as they are taken.
+    /// The effective codec, after B-frame detection.
     pub(super) codec: Option<Codec>,
     /// The headers changed since the open group began.
     pub(super) codec_changed: bool,
-    /// The codec or the size is another one than that of the newest group.
+    /// The codec or resolution differs from the newest group's.
     pub(super) breaks: bool,
-    /// Where a group last began with other headers, in the publisher's decoding time.
+    /// The publisher's DTS of the last accepted change of headers.
     headers_dts: Option<i64>,
     pub(super) timeline: Option<Timeline>,
     pub(super) plan: Option<PartPlan>,
     cadence: Option<Cadence>,
-    /// When the last frame was decoded by its own time, and how long each of the group's frames
-    /// lasted until the next, in ticks.
+    /// The publisher's DTS of the last frame, and the open group's frame intervals, in ticks.
     last_dts: Option<i64>,
     intervals: Vec<i64>,
-    /// Groups in a row that were slower than the cadence, and how many it takes to believe them:
-    /// a source that leaves out frames now and then keeps its cadence, and its init section.
+    /// Consecutive groups slower than the cadence, and the number required to lower it. A source
+    /// that occasionally skips frames thus keeps its cadence and its init section.
     slow_groups: (u32, u32),
     /// The shortest and the longest Opus packet since the open group began, in ticks.
     packets: Option<(u32, u32)>,
     /// Frames that wait for the cadence or for the leader.
-    pub(super) held: VecDeque<Mapped>,
-    /// Where this track's next groups begin, as its leader has cut.
-    pub(super) cuts: Cuts,
+    pub(super) queue: VecDeque<MappedFrame>,
+    /// Boundaries that the leader has set and this track has yet to reach.
+    pub(super) boundaries: BoundaryQueue,
     /// Whether this session has begun a group.
     pub(super) begun: bool,
-    /// Where the publisher had the newest group's first frame, in decoding time.
+    /// The publisher's DTS of the newest group's first frame.
     pub(super) group_dts: i64,
     /// Frames in the last two groups.
     pub(super) lengths: [Option<u32>; 2],
     pub(super) last_keyframe: Option<WallTime>,
-    /// When its last frame came.
-    pub(super) heard: Option<WallTime>,
-    /// Its last frame as it came.
+    /// Arrival of the last frame.
+    pub(super) last_arrival: Option<WallTime>,
+    /// For detecting duplicates.
     last_payload: Bytes,
 }
 
 impl SessionTrack {
-    pub(super) fn new(slot: usize, kind: MediaKind) -> Self {
+    pub(super) fn new(output: usize, kind: MediaKind) -> Self {
         Self {
-            slot,
+            output,
             kind,
-            said: None,
+            declared: None,
             reorder: Reorder::default(),
             codec: None,
             codec_changed: false,
@@ -189,51 +188,51 @@ impl SessionTrack {
             intervals: Vec::new(),
             slow_groups: (0, 1),
             packets: None,
-            held: VecDeque::new(),
-            cuts: Cuts::default(),
+            queue: VecDeque::new(),
+            boundaries: BoundaryQueue::default(),
             begun: false,
             group_dts: 0,
             lengths: [None; 2],
             last_keyframe: None,
-            heard: None,
+            last_arrival: None,
             last_payload: Bytes::new(),
         }
     }
 
-    /// Whether a frame is the last one again.
-    pub(super) fn repeats(&mut self, payload: &Bytes) -> bool {
+    /// Records a payload; returns whether it equals the previous one.
+    pub(super) fn is_duplicate(&mut self, payload: &Bytes) -> bool {
         std::mem::replace(&mut self.last_payload, payload.clone()) == *payload
     }
 
     pub(super) fn configure(&mut self, codec: Codec) {
-        if self.said.as_ref() == Some(&codec) {
+        if self.declared.as_ref() == Some(&codec) {
             return;
         }
-        // A changed rate needs a timeline in its ticks: as at the session's start.
+        // A new clock rate needs a new timeline.
         let rate = rate_of(&codec);
         if self.rate() != Some(rate) {
             self.timeline = None;
             self.cadence = None;
-            self.held.clear();
+            self.queue.clear();
         }
         self.codec_changed = true;
-        // Before any frame nothing is known: what the headers say holds.
+        // Before the first frames, only the headers are known.
         let decided = self.timeline.is_some().then(|| self.reorder.decide(&codec));
         self.codec = Some(decided.unwrap_or_else(|| codec.clone()));
-        self.said = Some(codec);
+        self.declared = Some(codec);
     }
 
-    /// Takes note of a frame's order, and that one has come.
-    pub(super) fn observe(&mut self, frame: &Mapped) {
-        self.heard = Some(frame.now);
+    /// Records a frame's arrival and order.
+    pub(super) fn observe(&mut self, frame: &MappedFrame) {
+        self.last_arrival = Some(frame.now);
         if self.kind == MediaKind::Video {
             self.reorder.observe(frame.pts, frame.dts, frame.keyframe);
         }
     }
 
-    /// Whether changed headers are taken with a keyframe decoded at `dts`: not where they have changed less
-    /// than `apart` microseconds before, as a group for each would be many thousands in a window.
-    pub(super) fn takes_headers(&mut self, dts: i64, apart: i64) -> bool {
+    /// Whether to accept changed headers at a keyframe with this DTS. Changes less than `apart`
+    /// microseconds apart are refused: each starts a group, and a window could hold thousands.
+    pub(super) fn accepts_headers(&mut self, dts: i64, apart: i64) -> bool {
         let since = self.headers_dts.map(|last| dts.saturating_sub(last));
         let since = since.zip(self.rate()).map(|(since, rate)| MediaTime::new(since, rate));
         if since.is_some_and(|since| (0..apart).contains(&since.micros())) {
@@ -243,22 +242,22 @@ impl SessionTrack {
         true
     }
 
-    /// Takes note of a group that begins with a frame decoded at `dts`.
-    pub(super) fn begins(&mut self, dts: i64) {
+    /// Records the start of a group at `dts`.
+    pub(super) fn start_group(&mut self, dts: i64) {
         self.group_dts = dts;
         self.intervals.clear();
     }
 
-    /// Gives up what waited for the leader, and where that has cut: the track leads itself.
+    /// Drops the queued frames and boundaries, because this track becomes the leader.
     pub(super) fn forget_leader(&mut self) {
-        self.cuts.clear();
-        for _ in self.held.drain(..) {
+        self.boundaries.clear();
+        for _ in self.queue.drain(..) {
             super::dropped("before_keyframe");
         }
     }
 
-    /// Takes note of how far a frame that goes on the bus is from the one before.
-    pub(super) fn pace(&mut self, dts: i64) {
+    /// Records the interval between a frame written to the bus and the previous one.
+    pub(super) fn record_interval(&mut self, dts: i64) {
         if let Some(last) = self.last_dts.replace(dts)
             && self.intervals.len() < INTERVALS_MAX
         {
@@ -266,60 +265,58 @@ impl SessionTrack {
         }
     }
 
-    /// How much of the track is missing on the bus before a frame, by the publisher's times, in
-    /// microseconds.
+    /// The publisher's DTS step from the last frame on the bus, in microseconds.
     pub(super) fn missing_before(&self, dts: i64) -> i64 {
         let last = self.last_dts.unwrap_or(dts);
         self.rate().map_or(0, |rate| MediaDuration::new(dts.saturating_sub(last), rate).micros())
     }
 
-    /// Takes the headers for what the frames have shown them to be; true when that is news.
+    /// Applies B-frame detection to the declared codec; returns whether the result changed.
     pub(super) fn decide_codec(&mut self) -> bool {
-        let Some(said) = &self.said else { return false };
-        let decided = self.reorder.decide(said);
-        let news = self.codec.as_ref() != Some(&decided);
-        if news {
+        let Some(declared) = &self.declared else { return false };
+        let decided = self.reorder.decide(declared);
+        let changed = self.codec.as_ref() != Some(&decided);
+        if changed {
             self.codec = Some(decided);
             self.codec_changed = true;
         }
-        news
+        changed
     }
 
-    /// Ticks a second, once the codec is known.
+    /// The clock rate, once the codec is known.
     pub(super) fn rate(&self) -> Option<ClockRate> {
         self.codec.as_ref().map(rate_of)
     }
 
-    pub(super) fn hold(&mut self, frame: Mapped) {
+    pub(super) fn enqueue(&mut self, frame: MappedFrame) {
         while self.is_full() {
-            self.held.pop_front();
+            self.queue.pop_front();
             super::dropped("held_too_long");
         }
-        self.held.push_back(frame);
+        self.queue.push_back(frame);
     }
 
-    /// Whether there is no room for one more held frame.
+    /// Whether the queue is full.
     fn is_full(&self) -> bool {
-        let bytes: usize = self.held.iter().map(|frame| frame.payload.len()).sum();
-        self.held.len() >= HELD_FRAMES_MAX || bytes >= HELD_BYTES_MAX
+        let bytes: usize = self.queue.iter().map(|frame| frame.payload.len()).sum();
+        self.queue.len() >= QUEUE_FRAMES_MAX || bytes >= QUEUE_BYTES_MAX
     }
 
-    /// Whether its pictures wait for a leader.
+    /// Whether this is a video track with frames waiting for a leader.
     pub(super) fn is_waiting_video(&self) -> bool {
-        self.kind == MediaKind::Video && self.timeline.is_some() && !self.held.is_empty()
+        self.kind == MediaKind::Video && self.timeline.is_some() && !self.queue.is_empty()
     }
 
-    /// Whether frames have been held for longer than this, by their own times or by the clock, or
-    /// there is no room for more.
-    pub(super) fn has_held_for(&self, micros: i64, now: WallTime) -> bool {
-        let waited = self.held.front().map_or(0, |first| now.micros_since(first.now));
-        self.held_micros().max(waited) > micros || self.is_full()
+    /// Whether the queue spans more than `micros` of media or wall-clock time, or is full.
+    pub(super) fn has_waited(&self, micros: i64, now: WallTime) -> bool {
+        let waited = self.queue.front().map_or(0, |first| now.micros_since(first.now));
+        self.queued_micros().max(waited) > micros || self.is_full()
     }
 
-    /// Media time from the first held frame to the last.
-    pub(super) fn held_micros(&self) -> i64 {
+    /// Media time from the first queued frame to the last.
+    pub(super) fn queued_micros(&self) -> i64 {
         let (Some(first), Some(last), Some(rate)) =
-            (self.held.front(), self.held.back(), self.rate())
+            (self.queue.front(), self.queue.back(), self.rate())
         else {
             return 0;
         };
@@ -327,8 +324,8 @@ impl SessionTrack {
         MediaDuration::new(ticks, rate).micros()
     }
 
-    /// Looks for the cadence in the held frames; true once it is known. `is_browser`: its screen may be
-    /// still.
+    /// Measures the cadence from the queued frames; true once it is known. `is_browser`: the source
+    /// may be a static screen share.
     pub(super) fn find_cadence(
         &mut self,
         now: WallTime,
@@ -338,26 +335,26 @@ impl SessionTrack {
         let (Some(codec), Some(rate)) = (&self.codec, self.rate()) else { return false };
         let cadence = match self.kind {
             MediaKind::Audio => {
-                let first = self.held.front().map(|frame| frame.payload.as_ref());
+                let first = self.queue.front().map(|frame| frame.payload.as_ref());
                 let samples = first.and_then(|packet| opus::packet_duration_samples(packet).ok());
                 Some(Cadence::of_audio(codec, samples.unwrap_or(960)))
             }
             MediaKind::Video => {
-                let waited = self.held.front().map_or(0, |frame| now.micros_since(frame.now));
-                let dts: Vec<_> = self.held.iter().map(|frame| frame.dts).collect();
-                let patient = waited < wait_micros;
-                let found = Cadence::of_video(&dts, codec.frame_rate(), rate, patient);
-                found.map(|found| if is_browser { found.once_it_moves(rate) } else { found })
+                let waited = self.queue.front().map_or(0, |frame| now.micros_since(frame.now));
+                let dts: Vec<_> = self.queue.iter().map(|frame| frame.dts).collect();
+                let can_wait = waited < wait_micros;
+                let found = Cadence::of_video(&dts, codec.frame_rate(), rate, can_wait);
+                found.map(|found| if is_browser { found.assuming_motion(rate) } else { found })
             }
         };
         self.cadence = cadence;
         cadence.is_some()
     }
 
-    /// Corrects the cadence by what a whole group was: `frames` frames over `ticks`.
+    /// Corrects the cadence from a whole group of `frames` frames over `ticks`.
     pub(super) fn correct_cadence(
         &mut self,
-        slot: &mut Slot,
+        output: &mut OutputTrack,
         (frames, ticks): (u32, i64),
         part_target: Duration,
     ) {
@@ -368,7 +365,7 @@ impl SessionTrack {
             return;
         };
         if corrected.ticks() > cadence.ticks() {
-            if cadence.is_kept_at_times(intervals) {
+            if cadence.matches_some(intervals) {
                 return;
             }
             let (seen, needed) = self.slow_groups;
@@ -379,23 +376,27 @@ impl SessionTrack {
             self.slow_groups.1 = (2 * needed).min(SLOW_GROUPS_MAX);
         }
         self.slow_groups.0 = 0;
-        self.change_cadence(slot, corrected, part_target);
+        self.change_cadence(output, corrected, part_target);
     }
 
-    /// Places the frames of the next group, and plans its parts, by another cadence.
-    fn change_cadence(&mut self, slot: &mut Slot, cadence: Cadence, part_target: Duration) {
+    /// Changes the cadence and the part plan, from the next group on.
+    fn change_cadence(
+        &mut self,
+        output: &mut OutputTrack,
+        cadence: Cadence,
+        part_target: Duration,
+    ) {
         let Some(rate) = self.rate() else { return };
         self.cadence = Some(cadence);
-        let (placed, plan) = placing(self.kind, slot, cadence, rate, part_target);
+        let (placed, plan) = placing(self.kind, output, cadence, rate, part_target);
         self.plan = Some(plan);
         if let Some(timeline) = &mut self.timeline {
             timeline.change_cadence(placed, plan);
         }
     }
 
-    /// Takes note of how long the next frame lasts, where it says so itself: Opus packets may
-    /// change their length at any time.
-    pub(super) fn read_length(&mut self, frame: &Mapped) {
+    /// Reads the duration of an Opus packet, which may change at any time.
+    pub(super) fn read_length(&mut self, frame: &MappedFrame) {
         if let (Some(Codec::Opus(_)), Some(timeline)) = (&self.codec, &mut self.timeline)
             && let Ok(samples) = opus::packet_duration_samples(&frame.payload)
         {
@@ -405,35 +406,35 @@ impl SessionTrack {
         }
     }
 
-    /// Plans the next group's parts for packets of another length, once a whole group had it.
-    pub(super) fn plan_packets(&mut self, slot: &mut Slot, part_target: Duration) {
+    /// Replans parts once a whole group has had a different packet duration.
+    pub(super) fn plan_packets(&mut self, output: &mut OutputTrack, part_target: Duration) {
         let (Some((shortest, longest)), Some(plan)) = (self.packets.take(), self.plan) else {
             return;
         };
         if shortest == longest && shortest != plan.frame_ticks {
-            let cadence = Cadence { num: shortest, den: 1, known: true };
-            self.change_cadence(slot, cadence, part_target);
+            let cadence = Cadence { num: shortest, den: 1, standard: true };
+            self.change_cadence(output, cadence, part_target);
         }
     }
 
-    pub(super) fn make_timeline(&mut self, slot: &mut Slot, part_target: Duration) {
+    pub(super) fn make_timeline(&mut self, output: &mut OutputTrack, part_target: Duration) {
         let (Some(cadence), Some(rate)) = (self.cadence, self.rate()) else { return };
-        let (placed, plan) = placing(self.kind, slot, cadence, rate, part_target);
+        let (placed, plan) = placing(self.kind, output, cadence, rate, part_target);
         self.plan = Some(plan);
         self.timeline = Some(Timeline::new(self.kind, rate, placed, plan));
     }
 }
 
-/// The cadence at which a track's frames are placed, and the plan of its parts. Sound keeps its own
-/// cadence, which its samples count out.
+/// The cadence at which frames are placed, and the part plan. Audio keeps its own cadence, which
+/// its sample count dictates.
 fn placing(
     kind: MediaKind,
-    slot: &mut Slot,
+    output: &mut OutputTrack,
     cadence: Cadence,
     rate: ClockRate,
     part_target: Duration,
 ) -> (Cadence, PartPlan) {
-    let plan = slot.plan(cadence, rate, part_target);
+    let plan = output.plan(cadence, rate, part_target);
     let placed = match kind {
         MediaKind::Video => cadence.filling(plan.target_ticks),
         MediaKind::Audio => cadence,
