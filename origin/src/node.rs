@@ -81,7 +81,7 @@ impl Node {
         let streams = Streams::new(clock, options::streams(&values), owning, pulls.clone());
         holder.set(streams.clone());
         let here = streams.clone();
-        let local_source = Arc::new(move |broadcast: &Broadcast| here.made_of(broadcast));
+        let local_source = Arc::new(move |broadcast: &Broadcast| here.transcoded_tracks(broadcast));
         let bridges = AudioBridges::new(clock, options::audio(&values), local_source);
         let media = BridgeParts {
             clock,
@@ -258,7 +258,7 @@ async fn sweep(app: Arc<App>) {
         }
         app.streams.sweep();
         let now = Instant::now();
-        app.streams.sweep_taken(|name| {
+        app.streams.sweep_pulled(|name| {
             app.sessions.viewers(name) > 0
                 || app.packager.get(name).is_some_and(|stream| stream.viewers(now) > 0)
         });

@@ -13,10 +13,10 @@ pub use crate::deprecated::layers::*;
 const STOPPED_LAG_MICROS: i64 = 2_000_000;
 
 /// How long a larger layer must be stable before switching to it. Doubles with each fallback.
-pub const STEADY: Duration = Duration::from_secs(1);
+pub const UPSWITCH_DELAY: Duration = Duration::from_secs(1);
 const DOUBLINGS_MAX: u32 = 6;
-/// Time without a fallback after which the delay returns to [`STEADY`].
-pub const FORGIVEN: Duration = Duration::from_secs(600);
+/// Time without a fallback after which the delay returns to [`UPSWITCH_DELAY`].
+pub const FALLBACK_RESET: Duration = Duration::from_secs(600);
 
 /// Whether a track keeps up with the other tracks of its kind.
 #[must_use]
@@ -80,14 +80,13 @@ impl LayerHysteresis {
             }
             return true;
         }
-        if self
-            .last_fallback
-            .is_some_and(|last_fallback| now.saturating_duration_since(last_fallback) > FORGIVEN)
-        {
+        if self.last_fallback.is_some_and(|last_fallback| {
+            now.saturating_duration_since(last_fallback) > FALLBACK_RESET
+        }) {
             (self.fallbacks, self.last_fallback) = (0, None);
         }
         let since = *self.since.get_or_insert(now);
-        let wait = STEADY * (1 << self.fallbacks.min(DOUBLINGS_MAX));
+        let wait = UPSWITCH_DELAY * (1 << self.fallbacks.min(DOUBLINGS_MAX));
         let steady = now.saturating_duration_since(since) >= wait;
         if steady {
             self.since = None;

@@ -54,7 +54,7 @@ impl SourceHeader {
 
     /// Whether the same decoder can decode both frames.
     #[must_use]
-    pub fn is_like(&self, other: &Self) -> bool {
+    pub fn is_compatible(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Mpeg(one), Self::Mpeg(other)) => {
                 let kind = |it: &MpegAudioHeader| (it.layer, it.sample_rate, it.channels);

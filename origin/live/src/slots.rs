@@ -42,19 +42,19 @@ impl Idle {
     }
 
     /// Marks the connection as idle since `at`.
-    pub fn since(&self, at: Instant) {
+    pub fn set_idle_since(&self, at: Instant) {
         self.0.store(millis(at), Ordering::Relaxed);
     }
 
     /// Restarts the idle time because part of a response was sent: the client may just be slow.
-    pub fn moves(&self) {
+    pub fn touch(&self) {
         if self.0.load(Ordering::Relaxed) != BUSY {
-            self.since(Instant::now());
+            self.set_idle_since(Instant::now());
         }
     }
 
     /// Marks the connection as busy, which protects it from eviction.
-    pub fn ends(&self) {
+    pub fn set_busy(&self) {
         self.0.store(BUSY, Ordering::Relaxed);
     }
 }
@@ -90,7 +90,7 @@ struct Slot {
 }
 
 /// The connection slots of one listener, owned by its accept task.
-pub struct Places {
+pub struct Slots {
     listener: &'static str,
     max: usize,
     grace: Duration,
@@ -101,7 +101,7 @@ pub struct Places {
     next_scan: Instant,
 }
 
-impl Places {
+impl Slots {
     /// Creates `max` slots. `grace` is the grace period before an idle connection may be
     /// evicted.
     pub fn new(listener: &'static str, max: usize, grace: Duration) -> Self {
@@ -124,7 +124,7 @@ impl Places {
             if let Some(slot) = self.used.get(&id) {
                 slot.task.abort();
             }
-            self.leave(id);
+            self.remove(id);
             metrics::counter!("headwater_connections_made_way_total", "listener" => self.listener)
                 .increment(1);
         }
@@ -132,14 +132,14 @@ impl Places {
     }
 
     /// Assigns a slot to a connection.
-    pub fn take(&mut self, peer: SocketAddr, idle: Idle, task: AbortHandle) {
+    pub fn insert(&mut self, peer: SocketAddr, idle: Idle, task: AbortHandle) {
         let network = network(peer);
         *self.networks.entry(network).or_default() += 1;
         self.used.insert(task.id(), Slot { idle, network, task });
     }
 
     /// Frees the slot of a connection whose task has ended.
-    pub fn leave(&mut self, task: Id) {
+    pub fn remove(&mut self, task: Id) {
         let Some(slot) = self.used.remove(&task) else { return };
         if let Some(count) = self.networks.get_mut(&slot.network) {
             *count -= 1;
@@ -211,13 +211,13 @@ mod tests {
     use super::*;
 
     struct Listener {
-        slots: Places,
+        slots: Slots,
         tasks: tokio::task::JoinSet<()>,
     }
 
     impl Listener {
         fn new(max: usize, grace: Duration) -> Self {
-            Self { slots: Places::new("test", max, grace), tasks: tokio::task::JoinSet::new() }
+            Self { slots: Slots::new("test", max, grace), tasks: tokio::task::JoinSet::new() }
         }
 
         /// Accepts a connection from `peer`, if there is room.
@@ -225,7 +225,7 @@ mod tests {
             self.slots.has_room(0).then(|| {
                 let task = self.tasks.spawn(std::future::pending());
                 let (idle, id) = (Idle::new(), task.id());
-                self.slots.take(SocketAddr::new(peer.parse().unwrap(), 1), idle.clone(), task);
+                self.slots.insert(SocketAddr::new(peer.parse().unwrap(), 1), idle.clone(), task);
                 (idle, id)
             })
         }
@@ -236,9 +236,9 @@ mod tests {
         let mut listener = Listener::new(8, Duration::from_secs(10));
         let used: Vec<_> =
             (1..=8).map(|i| listener.accept(&format!("10.0.0.{i}")).unwrap()).collect();
-        used[0].0.ends();
+        used[0].0.set_busy();
         assert!(listener.accept("10.0.1.1").is_none(), "all are within their grace period");
-        used[2].0.since(Instant::now().checked_sub(Duration::from_secs(30)).unwrap());
+        used[2].0.set_idle_since(Instant::now().checked_sub(Duration::from_secs(30)).unwrap());
         listener.slots.next_scan = Instant::now();
         assert!(listener.accept("10.0.1.1").is_some());
         assert!(!listener.slots.used.contains_key(&used[2].1) && listener.slots.used.len() == 8);
@@ -254,7 +254,7 @@ mod tests {
         let crowd: Vec<_> = (0..4).map(|_| listener.accept("2001:db8::1")).collect();
         assert!(crowd.iter().all(Option::is_some));
         let before = Instant::now().checked_sub(CROWDED_GRACE).unwrap();
-        crowd.iter().flatten().for_each(|(idle, _)| idle.since(before));
+        crowd.iter().flatten().for_each(|(idle, _)| idle.set_idle_since(before));
         for _ in 0..2 {
             assert!(listener.accept("10.0.1.1").is_some());
         }

@@ -242,7 +242,7 @@ impl Connection {
                 }
                 self.deliver()?;
                 if let Some(live) = self.live.take() {
-                    self.idle.since(Instant::now().into_std());
+                    self.idle.set_idle_since(Instant::now().into_std());
                     tracing::info!(
                         stream = %live.name, session = %live.handle.id(), peer = %self.peer,
                         "RTMP publisher ended its stream"
@@ -270,7 +270,7 @@ impl Connection {
     /// Handles a publish request.
     async fn publish(&mut self, request: PublishRequest) -> Result<(), End> {
         // Not evictable while the cluster decides. A refused client is closed anyway.
-        self.idle.ends();
+        self.idle.set_busy();
         let PublishRequest { name, token } = request;
         match self.open(&name, token.as_deref()).await {
             Ok(live) => {
@@ -493,7 +493,7 @@ fn end_of(reason: EndReason) -> End {
 fn refusal_of(error: &PublishError) -> Refusal {
     match error {
         error if error.is_busy() => Refusal::BadName,
-        error if error.is_of_relay() => Refusal::Denied,
+        error if error.is_relay() => Refusal::Denied,
         _ => Refusal::Unavailable,
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use headwater_live::listen;
-use headwater_live::slots::{Idle, Open, Places};
+use headwater_live::slots::{Idle, Open, Slots};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio_util::sync::CancellationToken;
@@ -48,7 +48,7 @@ impl RtmpServer {
     /// Accepts publishers until `shutdown`, then ends their sessions with a status and waits for
     /// them to close.
     pub async fn run(self, shutdown: CancellationToken) {
-        let mut slots = Places::new("rtmp", self.options.connections, EVICTION_GRACE);
+        let mut slots = Slots::new("rtmp", self.options.connections, EVICTION_GRACE);
         let mut tasks = JoinSet::new();
         loop {
             let accepted = tokio::select! {
@@ -56,7 +56,7 @@ impl RtmpServer {
                 () = shutdown.cancelled() => break,
                 accepted = self.listener.accept() => accepted,
                 Some(result) = tasks.join_next_with_id() => {
-                    slots.leave(ended(result));
+                    slots.remove(ended(result));
                     continue;
                 }
             };
@@ -81,7 +81,7 @@ impl RtmpServer {
         &self,
         stream: TcpStream,
         peer: SocketAddr,
-        slots: &mut Places,
+        slots: &mut Slots,
         tasks: &mut JoinSet<()>,
         shutdown: &CancellationToken,
     ) {
@@ -108,7 +108,7 @@ impl RtmpServer {
             let _open = Open::new(metrics::gauge!("headwater_rtmp_connections"));
             connection.run().await;
         });
-        slots.take(peer, idle, task);
+        slots.insert(peer, idle, task);
     }
 }
 

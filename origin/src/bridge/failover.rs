@@ -11,7 +11,7 @@ use headwater_cluster::command::{Cut, NodeState, Role};
 use headwater_cluster::id::NodeId;
 use headwater_cluster::state::{Publisher, StreamRecord};
 use headwater_cluster::view::View;
-use headwater_live::ingest::{ABSENCE_GROUPS_MAX, Heritage};
+use headwater_live::ingest::{InheritedTiming, RECONNECT_GROUPS_MAX};
 use headwater_media::{Epoch, GroupSeq, StreamName, Track, TrackName};
 use headwater_relay::intake::CutOutcome;
 
@@ -62,14 +62,14 @@ impl Bridge {
     /// Drives the streams' heartbeat. After a process pause, first asks the cluster whether they
     /// changed owner; without a quorum they continue.
     pub(super) async fn heartbeat(self: Arc<Self>) {
-        let mut ticks = tokio::time::interval(self.streams.pulse().interval());
+        let mut ticks = tokio::time::interval(self.streams.pause_detector().interval());
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut views = self.cluster.view();
         loop {
             ticks.tick().await;
-            let pulse = self.streams.pulse();
+            let pulse = self.streams.pause_detector();
             while views.borrow_and_update().nodes().count() < 2 {
-                pulse.rest();
+                pulse.disable();
                 if views.changed().await.is_err() {
                     return;
                 }
@@ -102,7 +102,7 @@ impl Bridge {
             // A removed node may never receive the log entry that removed it.
             let removed = *faults.borrow_and_update() == Some(Fault::Removed);
             if removed || view.is_removed(self.cluster.node()) {
-                self.streams.expel();
+                self.streams.node_removed();
             }
             self.apply_view(&view);
             let changed = tokio::select! {
@@ -132,11 +132,11 @@ impl Bridge {
             let Some((_, epoch)) = self.streams.owned(&name) else { continue };
             let cuts = cuts_after(record, epoch);
             if record.publisher == Publisher::None {
-                self.streams.over(&name, record.epoch(), cuts);
+                self.streams.ended_by_cluster(&name, record.epoch(), cuts);
                 continue;
             }
             let elsewhere = record.owner().is_some_and(|owner| owner.node != me);
-            if elsewhere && self.streams.turn_round(&name, record.epoch(), cuts) {
+            if elsewhere && self.streams.follow_new_owner(&name, record.epoch(), cuts) {
                 self.pulls.fence(&name, record.epoch());
             }
         }
@@ -192,7 +192,11 @@ impl Bridge {
     /// Prepares a stream that was granted to this node, before its publisher starts. If the stream
     /// was pulled here, completes the group in flight up to its cut. If this node has none of it,
     /// fetches its timeline from the other origins.
-    pub(crate) async fn take_over(&self, name: &StreamName, epoch: Epoch) -> Option<Heritage> {
+    pub(crate) async fn take_over(
+        &self,
+        name: &StreamName,
+        epoch: Epoch,
+    ) -> Option<InheritedTiming> {
         // A pull may have just started and have no media yet.
         let has_media = |track: &Track| track.newest().is_some();
         let pulled = self.pulls.get(name);
@@ -205,7 +209,7 @@ impl Bridge {
         };
         let record = view.stream(name)?;
         if !was_pulled && self.streams.owned(name).is_some() {
-            self.streams.succeed(name, cuts_of(record));
+            self.streams.finish_previous_publisher(name, cuts_of(record));
             return None;
         }
         if !was_pulled {
@@ -229,7 +233,7 @@ impl Bridge {
         name: &StreamName,
         record: &StreamRecord,
         view: &View,
-    ) -> Option<Heritage> {
+    ) -> Option<InheritedTiming> {
         if record.starts.len() < 2 {
             return None;
         }
@@ -239,7 +243,7 @@ impl Bridge {
         if wanted.is_empty() {
             // The publisher had left, so all groups are complete. The last one precedes the numbers
             // reserved for gaps.
-            let before = GroupSeq(last.0.saturating_sub(ABSENCE_GROUPS_MAX));
+            let before = GroupSeq(last.0.saturating_sub(RECONNECT_GROUPS_MAX));
             let tracks = [TrackName::video(), TrackName::audio()];
             wanted = tracks.into_iter().flat_map(|it| [(it.clone(), before), (it, last)]).collect();
         }
@@ -265,7 +269,7 @@ impl Bridge {
         node: NodeId,
         name: &StreamName,
         wanted: &[(TrackName, GroupSeq)],
-    ) -> Option<Heritage> {
+    ) -> Option<InheritedTiming> {
         let hop = loop {
             match self.hop_to(node) {
                 Some(hop) => break hop,
@@ -277,9 +281,9 @@ impl Bridge {
         let known = join_all(requests).await.into_iter().flatten();
         // A group that was cut before its first part has no video timestamps.
         let heritage = known
-            .map(|known| Heritage::of(&known.header, known.frames.first()))
-            .reduce(Heritage::and)
-            .filter(Heritage::tells_time)?;
+            .map(|known| InheritedTiming::of(&known.header, known.frames.first()))
+            .reduce(InheritedTiming::and)
+            .filter(InheritedTiming::has_zero)?;
         tracing::info!(stream = %name, node = node.0, "fetched the stream's timeline from another node");
         Some(heritage)
     }

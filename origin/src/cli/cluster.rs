@@ -12,7 +12,7 @@ use headwater_cluster::cluster::{NO_QUORUM, recover_force};
 use headwater_cluster::id::{NameError, NodeName};
 use headwater_cluster::identity::{Folder, Identity};
 use headwater_live::clock::Clock;
-use headwater_live::ingest::floor_of_unknown;
+use headwater_live::ingest::first_group_for_unknown;
 use headwater_media::StreamName;
 use http::Method;
 use serde_json::Value as Json;
@@ -246,7 +246,7 @@ fn recover(folder: &FolderArgs, force: bool) -> anyhow::Result<()> {
     print_error(&format!("WARNING: {RECOVER}\nThe data folder is {}", data.display()));
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.context("cannot start the runtime")?;
-    let first = floor_of_unknown(Clock::start().now());
+    let first = first_group_for_unknown(Clock::start().now());
     let done = runtime.block_on(async { Box::pin(recover_force(&data, first)).await })?;
     let removed: Vec<_> = done.removed.iter().map(ToString::to_string).collect();
     let removed = if removed.is_empty() { "none".to_owned() } else { removed.join(", ") };

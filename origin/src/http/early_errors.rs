@@ -150,7 +150,7 @@ impl<T: Write + Unpin> Write for ErrorRewriter<T> {
         if self.intercept(bytes)? {
             return Poll::Ready(Ok(bytes.len()));
         }
-        self.idle.moves();
+        self.idle.touch();
         Pin::new(&mut self.inner).poll_write(context, bytes)
     }
 
@@ -171,7 +171,7 @@ impl<T: Write + Unpin> Write for ErrorRewriter<T> {
         if self.intercept(alone)? {
             return Poll::Ready(Ok(alone.len()));
         }
-        self.idle.moves();
+        self.idle.touch();
         Pin::new(&mut self.inner).poll_write_vectored(context, slices)
     }
 

@@ -33,7 +33,7 @@ impl Requests {
         let mut state = self.state.lock();
         state.in_flight += 1;
         state.idle_since = None;
-        self.idle.ends();
+        self.idle.set_busy();
         InFlight { requests: Arc::clone(self) }
     }
 
@@ -61,7 +61,7 @@ impl Drop for InFlight {
         if state.in_flight == 0 {
             let now = Instant::now();
             state.idle_since = Some(now);
-            self.requests.idle.since(now);
+            self.requests.idle.set_idle_since(now);
         }
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use headwater_live::listen;
-use headwater_live::slots::{Idle, Open, Places};
+use headwater_live::slots::{Idle, Open, Slots};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use hyper_util::server::conn::auto;
 use socket2::SockRef;
@@ -69,7 +69,7 @@ impl HttpServer {
         drain: CancellationToken,
         force: CancellationToken,
     ) {
-        let mut slots = Places::new("http", self.options.connections, IDLE_GRACE);
+        let mut slots = Slots::new("http", self.options.connections, IDLE_GRACE);
         let shutdown = Arc::new(ShutdownSignal::default());
         let mut tasks = JoinSet::new();
         let builder = Arc::new(self.builder());
@@ -78,7 +78,7 @@ impl HttpServer {
             let accepted = tokio::select! {
                 () = drain.cancelled() => break,
                 Some(finished) = tasks.join_next_with_id() => {
-                    slots.leave(finished.map_or_else(|error| error.id(), |(id, ())| id));
+                    slots.remove(finished.map_or_else(|error| error.id(), |(id, ())| id));
                     continue;
                 }
                 accepted = self.listener.accept() => accepted,
@@ -109,7 +109,7 @@ impl HttpServer {
                 idle: idle.clone(),
                 options: self.options,
             };
-            slots.take(peer, idle, tasks.spawn(connection.serve(stream)));
+            slots.insert(peer, idle, tasks.spawn(connection.serve(stream)));
         }
         drop(self.listener);
         shutdown.begin();

@@ -129,9 +129,12 @@ impl Running {
             record.remove();
         }
         // Commit the last stream updates before the Raft log closes.
-        if tokio::time::timeout(UPDATES_TIMEOUT.min(left().max(CLOSE_STEP_MIN)), app.streams.told())
-            .await
-            .is_err()
+        if tokio::time::timeout(
+            UPDATES_TIMEOUT.min(left().max(CLOSE_STEP_MIN)),
+            app.streams.flush_updates(),
+        )
+        .await
+        .is_err()
         {
             tracing::warn!("not every stream's end was reported to the cluster");
         }

@@ -14,8 +14,8 @@ use headwater_cluster::command::{
 use headwater_cluster::id::NodeId;
 use headwater_cluster::state::{NodeRecord, Owner, Publisher, StreamRecord};
 use headwater_cluster::view::View;
-use headwater_live::ingest::ABSENCE_GROUPS_MAX;
-use headwater_live::ownership::{Ask, ClaimError, Granted, News, Ownership};
+use headwater_live::ingest::RECONNECT_GROUPS_MAX;
+use headwater_live::ownership::{ClaimError, Granted, OwnerUpdate, Ownership, PublishRequest};
 use headwater_live::streams::Streams;
 use headwater_media::{Epoch, GroupSeq, SessionId, StreamName};
 use tokio::sync::mpsc;
@@ -51,7 +51,7 @@ pub type NewsQueue = mpsc::Receiver<PendingUpdate>;
 /// A queued stream update.
 pub struct PendingUpdate {
     since: Instant,
-    news: News,
+    news: OwnerUpdate,
     /// Dropped when the update is committed or abandoned.
     _done: TaskTrackerToken,
 }
@@ -100,12 +100,12 @@ impl Clustered {
         if is_own || record.publisher == Publisher::Live {
             return GroupSeq(0);
         }
-        GroupSeq(record.reserved_to.0.saturating_add(ABSENCE_GROUPS_MAX))
+        GroupSeq(record.reserved_to.0.saturating_add(RECONNECT_GROUPS_MAX))
     }
 
     /// An unanswered claim may still be granted after its session is gone. Pauses the stream as
     /// soon as that happens, so that the publisher's retry does not find it busy.
-    fn undo_late_grant(&self, ask: &Ask) {
+    fn undo_late_grant(&self, ask: &PublishRequest) {
         let (mut views, news, pending) =
             (self.cluster.view(), self.news.clone(), self.pending.clone());
         let (stream, session) = (ask.stream.clone(), ask.session);
@@ -124,12 +124,12 @@ impl Clustered {
             let (next_group, now) = (first_group, record.since);
             let stop = Stop { stream, epoch, next_group, discontinuity, now };
             drop(view);
-            push(&news, pending.token(), News::Paused(stop));
+            push(&news, pending.token(), OwnerUpdate::Paused(stop));
         });
     }
 
     /// Whether the stream's publisher on another node has stopped sending.
-    async fn is_silent(&self, owner: NodeId, ask: &Ask) -> bool {
+    async fn is_silent(&self, owner: NodeId, ask: &PublishRequest) -> bool {
         let elsewhere = owner != self.cluster.node();
         let silence =
             if elsewhere { self.cluster.silence_at(owner, &ask.stream).await } else { None };
@@ -149,7 +149,7 @@ impl Clustered {
     }
 }
 
-fn push(queue: &mpsc::Sender<PendingUpdate>, done: TaskTrackerToken, news: News) {
+fn push(queue: &mpsc::Sender<PendingUpdate>, done: TaskTrackerToken, news: OwnerUpdate) {
     if queue.try_send(PendingUpdate { since: Instant::now(), news, _done: done }).is_err() {
         metrics::counter!("headwater_cluster_news_dropped_total").increment(1);
     }
@@ -158,9 +158,9 @@ fn push(queue: &mpsc::Sender<PendingUpdate>, done: TaskTrackerToken, news: News)
 async fn propose(cluster: Cluster, streams: Streams, update: PendingUpdate) {
     let PendingUpdate { since, news, _done } = update;
     let commands: Vec<Command> = match news {
-        News::Paused(stop) => vec![Command::Pause(stop)],
-        News::Released(stop) => vec![Command::Release(stop)],
-        News::Extend(wanted) => wanted
+        OwnerUpdate::Paused(stop) => vec![Command::Pause(stop)],
+        OwnerUpdate::Released(stop) => vec![Command::Release(stop)],
+        OwnerUpdate::Extend(wanted) => wanted
             .chunks(EXTENSIONS_MAX)
             .map(|streams| Command::Extend {
                 node: cluster.node(),
@@ -198,10 +198,10 @@ fn extended(streams: &Streams, wanted: &[Extension], answer: Answer) {
     };
     let lost: HashSet<&StreamName> = stale.iter().map(|one| &one.stream).collect();
     for one in wanted.iter().filter(|one| !lost.contains(&one.stream)) {
-        streams.extended(one);
+        streams.confirm_extension(one);
     }
     for StaleStream { stream, current } in stale {
-        streams.lost(&stream, current);
+        streams.ownership_lost(&stream, current);
     }
 }
 
@@ -222,7 +222,7 @@ fn continues_numbering(record: &StreamRecord, view: &View) -> bool {
 /// Converts the cluster's answer to a claim into its result; `name_of` gives a node's name.
 pub(crate) fn granted(
     answer: Answer,
-    ask: &Ask,
+    ask: &PublishRequest,
     name_of: impl FnOnce(NodeId) -> String,
 ) -> Result<Grant, ClaimError> {
     match answer {
@@ -250,7 +250,7 @@ fn origins(view: &View) -> String {
 
 #[async_trait]
 impl Ownership for Clustered {
-    async fn claim(&self, ask: Ask) -> Result<Granted, ClaimError> {
+    async fn claim(&self, ask: PublishRequest) -> Result<Granted, ClaimError> {
         if let Some(error) = self.takes_nobody() {
             return Err(error);
         }
@@ -329,7 +329,7 @@ impl Ownership for Clustered {
         self.cluster.view().borrow().epoch_of(stream) > epoch
     }
 
-    fn tell(&self, news: News) {
+    fn tell(&self, news: OwnerUpdate) {
         push(&self.news, self.pending.token(), news);
     }
 

@@ -44,7 +44,7 @@ impl Holder for StreamsHolder {
     }
 
     fn arrival(&self, stream: &StreamName) -> Option<Arrival> {
-        let coming = self.get()?.coming(stream)?;
+        let coming = self.get()?.receive_stats(stream)?;
         let micros = |delay: Duration| u64::try_from(delay.as_micros()).unwrap_or(u64::MAX);
         Some(Arrival {
             parent: coming.parent.map(NodeId),

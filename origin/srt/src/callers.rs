@@ -78,7 +78,7 @@ pub(super) async fn resolve(
         Mode::Publish => match streams.publish(&request.stream, handle).await {
             Ok(publisher) => Ok(Grant::Publish(Box::new(publisher))),
             Err(error) if error.is_busy() => Err(Refusal::new(409, error)),
-            Err(error) if error.is_of_relay() => Err(Refusal::new(403, error)),
+            Err(error) if error.is_relay() => Err(Refusal::new(403, error)),
             Err(error) => Err(Refusal::new(503, error)),
         },
         Mode::Request => streams.find(&request.stream).map(Grant::Play).ok_or_else(|| {

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use futures_util::future::select_all;
-use headwater_live::layers::{Climb, is_beside, keeps_up, pixels};
+use headwater_live::layers::{LayerHysteresis, keeps_up, keeps_up_with, pixels};
 use headwater_live::sessions::SessionCounters;
 use headwater_media::broadcast::BroadcastWatch;
 use headwater_media::ts::{MuxError, Muxer};
@@ -182,7 +182,7 @@ struct Reader<'a> {
     skipping: bool,
     /// A larger layer that has resumed; the reader switches to it at the next group.
     larger: Option<Track>,
-    climb: Climb,
+    climb: LayerHysteresis,
 }
 
 impl<'a> Reader<'a> {
@@ -191,7 +191,7 @@ impl<'a> Reader<'a> {
         let interleaver = Interleaver::new(0);
         let out = BytesMut::new();
         let (inputs, skipping, larger) = (Vec::new(), false, None);
-        let climb = Climb::default();
+        let climb = LayerHysteresis::default();
         let mut reader = Self { output, inputs, interleaver, muxer, out, skipping, larger, climb };
         for (track, config) in chosen {
             reader.add(track, config);
@@ -202,7 +202,7 @@ impl<'a> Reader<'a> {
     fn add(&mut self, track: Track, config: Arc<TrackConfig>) {
         // Start all tracks at the same group, as a broadcast's tracks share group numbers. Ignore
         // tracks that stalled long ago, such as a camera that was turned off.
-        let beside = |input: &&Input| !input.ended && is_beside(&input.track, &track);
+        let beside = |input: &&Input| !input.ended && keeps_up_with(&input.track, &track);
         let lead = self.inputs.iter().find(beside).map(|input| &input.track);
         let lead = lead.and_then(|track| {
             let window = track.window();
@@ -243,7 +243,7 @@ impl<'a> Reader<'a> {
             let is_active = keeps_up(&track, &tracks);
             if is_active {
                 for input in self.inputs.iter_mut().filter(has_stopped) {
-                    self.climb.goes(&input.track, &track, true, now);
+                    self.climb.should_switch(&input.track, &track, true, now);
                     input.ended = true;
                 }
             }
@@ -258,11 +258,11 @@ impl<'a> Reader<'a> {
                 let is_layer = track.name().source_name() == read.track.name().source_name();
                 let grows = is_active && is_layer && pixels(&track) > pixels(&read.track);
                 if !grows {
-                    self.climb.rests();
+                    self.climb.reset();
                 }
                 let is_awaited = self.larger.is_some();
-                let switches =
-                    grows && (is_awaited || self.climb.goes(&read.track, &track, false, now));
+                let switches = grows
+                    && (is_awaited || self.climb.should_switch(&read.track, &track, false, now));
                 self.larger = switches.then_some(track);
             }
         }
@@ -295,7 +295,7 @@ impl<'a> Reader<'a> {
         let is_open = |input: &Input| !input.ended;
         let is_active = |input: &Input| {
             let mut others = self.inputs.iter().filter(|other| is_open(other));
-            is_open(input) && others.all(|other| is_beside(&input.track, &other.track))
+            is_open(input) && others.all(|other| keeps_up_with(&input.track, &other.track))
         };
         let is_video = |input: &Input| input.track.kind() == MediaKind::Video && is_active(input);
         let video = self.inputs.iter().position(is_video);

@@ -378,7 +378,7 @@ impl Driver {
         let (activity, ended) = match grant {
             Grant::Play(broadcast) => (self.play(id, broadcast, &handle), CancellationToken::new()),
             Grant::Publish(publisher) => {
-                publisher.comes_late(self.listener.latency(id));
+                publisher.set_receive_latency(self.listener.latency(id));
                 publishing(*publisher, self.new_recoder)
             }
             Grant::Default => {
@@ -414,7 +414,7 @@ impl Driver {
                 return self.close(id, &refusal.detail);
             }
         };
-        publisher.comes_late(self.listener.latency(id));
+        publisher.set_receive_latency(self.listener.latency(id));
         let (activity, ended) = publishing(publisher, self.new_recoder);
         let watch = self.watch(id, &handle, ended);
         let Some(session) = self.sessions.get_mut(&id) else { return };

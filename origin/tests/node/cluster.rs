@@ -494,7 +494,10 @@ async fn a_hot_stream_is_pulled_before_it_has_viewers() {
         tree["coming"]["bytes"].as_u64().is_some_and(|bytes| bytes > 0)
     })
     .await;
-    assert!(second.app.streams.coming(&streams[0]).is_none(), "the cold stream is not pulled");
+    assert!(
+        second.app.streams.receive_stats(&streams[0]).is_none(),
+        "the cold stream is not pulled"
+    );
     drop(published);
     second.stop().await.unwrap();
     first.stop().await.unwrap();

@@ -26,8 +26,8 @@ use headwater_media::{
     TrackName, TrackWriter, WallTime,
 };
 pub(crate) use numbering::Numbering;
-pub use numbering::floor_of_unknown;
-pub use reconnect::ABSENCE_GROUPS_MAX;
+pub use numbering::first_group_for_unknown;
+pub use reconnect::RECONNECT_GROUPS_MAX;
 pub(crate) use reconnect::{GapMarker, write_gap_marker};
 
 use self::bitrate::BitrateMeter;
@@ -39,7 +39,7 @@ use self::target_duration::TargetDuration;
 use self::track::{MappedFrame, OutputTrack, SessionTrack};
 use super::source_clock::{SourceClock, Verdict};
 use super::types::{IngestOptions, PushError, RawFrame, TrackId};
-use crate::ownership::{Heritage, PartTarget};
+use crate::ownership::{InheritedTiming, PartTarget};
 
 /// Key of the intra refresh warning.
 const INTRA_REFRESH: &str = "intra_refresh";
@@ -136,7 +136,7 @@ impl StreamCore {
             // The newest groups may be empty gap markers.
             let window = writer.track().window();
             if let Some(group) = window.iter().rfind(|group| !group.is_empty()) {
-                core.inherit(Some(Heritage::of(group.header(), group.frame(0))));
+                core.inherit(Some(InheritedTiming::of(group.header(), group.frame(0))));
             }
             core.outputs.push(OutputTrack::adopt(writer, newest.as_deref()));
         }
@@ -144,8 +144,8 @@ impl StreamCore {
     }
 
     /// Adopts another node's timing of the stream, where this node has none.
-    pub(crate) fn inherit(&mut self, heritage: Option<Heritage>) {
-        let Some(Heritage { zero, target_duration_s, parts }) = heritage else { return };
+    pub(crate) fn inherit(&mut self, heritage: Option<InheritedTiming>) {
+        let Some(InheritedTiming { zero, target_duration_s, parts }) = heritage else { return };
         self.zero = self.zero.or(zero);
         self.target.keep(target_duration_s);
         self.inherited_parts.extend(parts);

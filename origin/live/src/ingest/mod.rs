@@ -9,10 +9,10 @@ mod source_clock;
 mod timeline;
 mod types;
 
-pub use core::{ABSENCE_GROUPS_MAX, floor_of_unknown};
 pub(crate) use core::{GapMarker, StreamCore, apply_cuts, write_gap_marker};
+pub use core::{RECONNECT_GROUPS_MAX, first_group_for_unknown};
 
 pub use publisher::{Publisher, PublisherControl};
 pub use types::{EndReason, IngestOptions, PushError, RawFrame, TrackId};
 
-pub use crate::ownership::Heritage;
+pub use crate::ownership::InheritedTiming;

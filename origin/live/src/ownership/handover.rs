@@ -5,7 +5,7 @@ use headwater_media::{ClockRate, Frame, GroupHeader, MediaKind, WallTime};
 /// What a new owner needs to continue a stream. Playlists list the segments of both owners, and
 /// their target duration and part target must never change.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Heritage {
+pub struct InheritedTiming {
     /// Wall-clock time of the broadcast timeline's zero.
     pub(crate) zero: Option<WallTime>,
     /// `EXT-X-TARGETDURATION`, once it is fixed.
@@ -22,7 +22,7 @@ pub(crate) struct PartTarget {
     pub(crate) rate: ClockRate,
 }
 
-impl Heritage {
+impl InheritedTiming {
     /// Derives it from a group's header and first frame.
     pub fn of(header: &GroupHeader, first: Option<&Frame>) -> Self {
         let config = &header.config;
@@ -46,7 +46,7 @@ impl Heritage {
     }
 
     /// Whether it includes the timeline's zero.
-    pub fn tells_time(&self) -> bool {
+    pub fn has_zero(&self) -> bool {
         self.zero.is_some()
     }
 }

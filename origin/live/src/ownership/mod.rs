@@ -12,7 +12,7 @@ use headwater_media::handover::{Extension, Grant, Stop};
 use headwater_media::{Epoch, GroupSeq, SessionId, StreamName};
 use thiserror::Error;
 
-pub use self::handover::Heritage;
+pub use self::handover::InheritedTiming;
 pub(crate) use self::handover::PartTarget;
 pub use self::pause::PauseDetector;
 pub use self::standalone::Standalone;
@@ -44,7 +44,7 @@ pub struct Granted {
     pub grant: Grant,
     /// The stream's timing, obtained from another node if this one does not have it.
     #[doc(hidden)]
-    pub heritage: Option<Heritage>,
+    pub heritage: Option<InheritedTiming>,
 }
 
 impl From<Grant> for Granted {

@@ -16,8 +16,8 @@ use super::published::Published;
 use super::table::Stream;
 use super::transcoded::{TRANSCODED_TRACKS, TranscodedTracks};
 use super::{Policy, PublishError, Shared, Streams};
-use crate::ingest::{EndReason, Publisher, PublisherControl, StreamCore, floor_of_unknown};
-use crate::ownership::{ClaimError, Granted, Heritage, OwnerUpdate, PublishRequest};
+use crate::ingest::{EndReason, Publisher, PublisherControl, StreamCore, first_group_for_unknown};
+use crate::ownership::{ClaimError, Granted, InheritedTiming, OwnerUpdate, PublishRequest};
 use crate::sessions::SessionHandle;
 
 /// The terms on which a new publisher would be admitted.
@@ -125,7 +125,7 @@ impl Streams {
             takeover: admission == Admission::GivesWay || options.policy == Policy::Replace,
             takeover_after: options.takeover_after,
             left: self.shared.table.read(name, waiting).flatten(),
-            floor: floor_of_unknown(self.shared.clock.now()),
+            floor: first_group_for_unknown(self.shared.clock.now()),
         })
     }
 
@@ -214,7 +214,7 @@ impl Streams {
     fn new_stream(
         &self,
         name: &StreamName,
-        heritage: Option<Heritage>,
+        heritage: Option<InheritedTiming>,
         now: WallTime,
     ) -> Published {
         let ingest = self.shared.options.ingest.clone();

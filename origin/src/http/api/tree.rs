@@ -181,7 +181,7 @@ pub(super) async fn tree(
     let (options, _) = app.bridge.tree_options(&view);
     let tree = describe(&view, &name, options, app.cluster.node());
     let mut tree = tree.ok_or_else(|| errors::no_such_stream(&name))?;
-    tree.coming = app.streams.coming(&name).map(|coming| ArrivalView {
+    tree.coming = app.streams.receive_stats(&name).map(|coming| ArrivalView {
         parent: coming.parent,
         bytes: coming.bytes,
         delay_ms: coming.delay.map(milliseconds),

@@ -122,7 +122,7 @@ impl<S: Service> Connection<'_, S> {
             }
         };
         self.has_request = true;
-        self.server.idle.ends();
+        self.server.idle.set_busy();
         let mut late = None;
         if !close {
             match self.wait_shared(&request, peer, &mut late).await {
@@ -157,7 +157,7 @@ impl<S: Service> Connection<'_, S> {
 
     fn answered_at(&mut self, at: Instant) {
         self.head_deadline = at + self.server.options.idle_timeout;
-        self.server.idle.since(at.into_std());
+        self.server.idle.set_idle_since(at.into_std());
     }
 
     /// Waits for a shared response, if the request qualifies. The task that produces the response

@@ -402,26 +402,29 @@ mod tests {
 
     #[test]
     fn the_upgrade_delay_doubles_each_time_a_layer_stops() {
-        use headwater_live::layers::{Climb, FORGIVEN, STEADY};
+        use headwater_live::layers::{FALLBACK_RESET, LayerHysteresis, UPSWITCH_DELAY};
 
         let layers = Layers::new(&[360, 720]);
         let (small, large) = (layers.track(360), layers.track(720));
-        let (mut climb, mut now) = (Climb::default(), Instant::now());
+        let (mut climb, mut now) = (LayerHysteresis::default(), Instant::now());
         for steady in [1, 2, 4, 8] {
-            assert!(!climb.goes(&small, &large, false, now));
+            assert!(!climb.should_switch(&small, &large, false, now));
             now += Duration::from_secs(steady) - Duration::from_millis(1);
-            assert!(!climb.goes(&small, &large, false, now));
+            assert!(!climb.should_switch(&small, &large, false, now));
             now += Duration::from_millis(1);
-            assert!(climb.goes(&small, &large, false, now));
-            assert!(climb.goes(&large, &small, true, now), "stepping down is immediate");
+            assert!(climb.should_switch(&small, &large, false, now));
+            assert!(climb.should_switch(&large, &small, true, now), "stepping down is immediate");
         }
-        assert!(!climb.goes(&small, &large, false, now));
-        climb.rests();
+        assert!(!climb.should_switch(&small, &large, false, now));
+        climb.reset();
         now += Duration::from_secs(20);
-        assert!(!climb.goes(&small, &large, false, now), "the delay has restarted");
-        assert!(climb.goes(&small, &large, true, now), "the small one has stopped");
-        now += FORGIVEN + STEADY;
-        assert!(!climb.goes(&small, &large, false, now));
-        assert!(climb.goes(&small, &large, false, now + STEADY), "the backoff has reset");
+        assert!(!climb.should_switch(&small, &large, false, now), "the delay has restarted");
+        assert!(climb.should_switch(&small, &large, true, now), "the small one has stopped");
+        now += FALLBACK_RESET + UPSWITCH_DELAY;
+        assert!(!climb.should_switch(&small, &large, false, now));
+        assert!(
+            climb.should_switch(&small, &large, false, now + UPSWITCH_DELAY),
+            "the backoff has reset"
+        );
     }
 }

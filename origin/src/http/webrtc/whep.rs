@@ -8,7 +8,7 @@ use std::time::Duration;
 use axum::response::Response;
 use futures_util::future::{join_all, select_all};
 use headwater_live::clock::Clock;
-use headwater_live::layers::{Climb, keeps_up, pixels};
+use headwater_live::layers::{LayerHysteresis, keeps_up, pixels};
 use headwater_live::sessions::{Role, SessionHandle, SessionInfo};
 use headwater_media::{
     Broadcast, BroadcastState, Codec, MediaKind, SessionId, StreamName, Track, WallTime,
@@ -74,7 +74,7 @@ pub(super) async fn play(
         stream: stream.clone(),
         peer: request.client(),
     };
-    let session = app.sessions.open_half(info).map_err(errors::session_limit)?;
+    let session = app.sessions.open_pending(info).map_err(errors::session_limit)?;
     let id = session.id();
     let audio = audio(app, &broadcast).await;
     let video = choose(&broadcast, MediaKind::Video);
@@ -88,7 +88,7 @@ pub(super) async fn play(
     let current = answer.video_line.zip(video);
     let selector = current.map(|(line, track)| Arc::new(LayerSelector::new(line, track)));
     app.webrtc.insert(id, stream.clone(), "whep", selector.clone());
-    let (climb, link, missing) = (Climb::default(), LinkQuality::default(), answer.lacks);
+    let (climb, link, missing) = (LayerHysteresis::default(), LinkQuality::default(), answer.lacks);
     let (keyframes_only, stalled_since) = (false, None);
     let playback = Playback {
         broadcast,
@@ -204,7 +204,7 @@ struct Playback {
     broadcast: Broadcast,
     /// Set if the session receives video.
     selector: Option<Arc<LayerSelector>>,
-    climb: Climb,
+    climb: LayerHysteresis,
     link: LinkQuality,
     keyframes_only: bool,
     /// Since when the video has been stalled while another track continues.
@@ -290,10 +290,12 @@ impl Playback {
         let current = selector.current();
         let Some(layer) = selector.choose(&self.broadcast).filter(|layer| !layer.is(&current))
         else {
-            return self.climb.rests();
+            return self.climb.reset();
         };
         let stopped = !keeps_up(&current, &self.broadcast.tracks());
-        if !requested && !self.climb.goes(&current, &layer, stopped, Instant::now().into_std()) {
+        if !requested
+            && !self.climb.should_switch(&current, &layer, stopped, Instant::now().into_std())
+        {
             return;
         }
         let Some(sfu) = sfu.upgrade() else { return };
@@ -450,7 +452,7 @@ mod tests {
         Playback {
             broadcast: broadcast.clone(),
             selector: current.map(|track| Arc::new(LayerSelector::new(0, track))),
-            climb: Climb::default(),
+            climb: LayerHysteresis::default(),
             link: LinkQuality::default(),
             keyframes_only: false,
             stalled_since: None,

@@ -6,7 +6,7 @@ use axum::response::Response;
 use headwater_live::ingest::{EndReason, PublisherControl};
 use headwater_live::ownership::ClaimError;
 use headwater_live::sessions::{Role, SessionHandle, SessionInfo};
-use headwater_live::streams::{PublishError, Standing};
+use headwater_live::streams::{Admission, PublishError};
 use headwater_media::{SessionId, StreamName};
 use headwater_sfu::{CloseReason, Sfu};
 use http::StatusCode;
@@ -46,7 +46,7 @@ pub(super) async fn publish(
         Supervisor { app: Arc::clone(app), sfu: Arc::downgrade(&sfu), id, closed: answer.closed };
     let pending = PendingClaim { stream: stream.clone(), session, sink, sdp: answer.sdp.clone() };
     match availability {
-        Standing::Free => match pending.claim(app).await {
+        Admission::Free => match pending.claim(app).await {
             Ok(publisher) => {
                 app.webrtc.insert(id, stream.clone(), "whip", None);
                 tokio::spawn(supervisor.run(publisher));
@@ -56,7 +56,7 @@ pub(super) async fn publish(
                 return Err(refused(error));
             }
         },
-        Standing::GivesWay => {
+        Admission::GivesWay => {
             app.webrtc.insert(id, stream.clone(), "whip", None);
             tokio::spawn(supervisor.claim_on_first_frame(pending));
         }

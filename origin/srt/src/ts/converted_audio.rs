@@ -161,7 +161,7 @@ impl TranscodedAudio {
             return Ok(());
         };
         self.next = Some(time.plus(MediaDuration::new(samples.into(), rate)));
-        if self.recoder.as_ref().is_none_or(|(known, _)| !known.is_like(&header)) {
+        if self.recoder.as_ref().is_none_or(|(known, _)| !known.is_compatible(&header)) {
             let recoder = (self.new_recoder)(&header).map_err(|error| {
                 tracing::debug!(%error, "no decoder");
                 CodecError::Unsupported("this form of MPEG audio or AC-3")

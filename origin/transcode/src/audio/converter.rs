@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use headwater_live::streams::MadeWriter;
+use headwater_live::streams::TranscodedWriter;
 use headwater_media::codec::CodecError;
 use headwater_media::{
     ClockRate, ConfigVersion, DiscontinuitySeq, Frame, GroupHeader, Item, MediaDuration, MediaTime,
@@ -42,7 +42,7 @@ pub(super) enum BridgeError {
 
 pub(super) struct Converter {
     target: AudioTarget,
-    writer: MadeWriter,
+    writer: TranscodedWriter,
     options: AudioOptions,
     chain: Option<Chain>,
     /// The newest source group whose output group has not started yet.
@@ -82,7 +82,11 @@ impl Position {
 }
 
 impl Converter {
-    pub(super) fn new(target: AudioTarget, writer: MadeWriter, options: AudioOptions) -> Self {
+    pub(super) fn new(
+        target: AudioTarget,
+        writer: TranscodedWriter,
+        options: AudioOptions,
+    ) -> Self {
         Self { target, writer, options, chain: None, next: None }
     }
 
@@ -113,7 +117,7 @@ impl Converter {
         }
     }
 
-    pub(super) fn writer(&self) -> &MadeWriter {
+    pub(super) fn writer(&self) -> &TranscodedWriter {
         &self.writer
     }
 

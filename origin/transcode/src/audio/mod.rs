@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use headwater_live::clock::Clock;
-use headwater_live::streams::{MadeTracks, MadeWriter, Streams};
+use headwater_live::streams::{Streams, TranscodedTracks, TranscodedWriter};
 use headwater_media::{
     Broadcast, BroadcastState, Item, Labels, Start, StreamName, Track, TrackName,
 };
@@ -73,14 +73,14 @@ struct Shared {
 
 /// Returns the destination for a broadcast's transcoded tracks, or `None` if another node owns it.
 /// Only the owner transcodes, so that all nodes serve identical bytes.
-pub type OwnedTracks = Arc<dyn Fn(&Broadcast) -> Option<MadeTracks> + Send + Sync>;
+pub type OwnedTracks = Arc<dyn Fn(&Broadcast) -> Option<TranscodedTracks> + Send + Sync>;
 
 /// The running bridges.
 type Running = HashMap<(StreamName, AudioTarget), Arc<Lease>>;
 
 /// Tracks the demand for one bridge.
 struct Lease {
-    tracks: MadeTracks,
+    tracks: TranscodedTracks,
     listeners: AtomicUsize,
     /// Wall-clock time in microseconds.
     last_wanted: AtomicI64,
@@ -306,7 +306,7 @@ impl Drop for Registration {
 
 /// Starts far enough back for a player to begin, skipping groups that the writer does not need. A
 /// longer backlog would delay the live edge.
-fn start_position(source: &Track, writer: &MadeWriter) -> Start {
+fn start_position(source: &Track, writer: &TranscodedWriter) -> Start {
     let window = source.window();
     let Some(newest) = window.last() else { return Start::Oldest };
     let recent = window.iter().skip(window.len().saturating_sub(1 + GROUPS_BACK));
@@ -337,7 +337,7 @@ async fn drive(registration: &Registration, source: &Track, converter: &mut Conv
             tokio::time::sleep(PAUSED_INTERVAL).await;
         }
         let boundary = matches!(item, Item::Group { .. });
-        if matches!(item, Item::End) || converter.writer().is_over() {
+        if matches!(item, Item::End) || converter.writer().is_closed() {
             return;
         }
         if let Err(error) = converter.push(item) {
@@ -357,7 +357,7 @@ async fn drive(registration: &Registration, source: &Track, converter: &mut Conv
 pub async fn resume_bridges(streams: Streams, bridges: AudioBridges) {
     let mut changes = streams.watch();
     while changes.changed().await.is_ok() {
-        for (broadcast, tracks, name) in streams.left_to_make() {
+        for (broadcast, tracks, name) in streams.pending_transcodes() {
             let target = AudioTarget::ALL.into_iter().find(|target| target.track_name() == name);
             if target.and_then(|target| bridges.listen(&broadcast, target)).is_none() {
                 tracks.close(&name);

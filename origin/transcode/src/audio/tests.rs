@@ -1,7 +1,7 @@
 use std::f32::consts::TAU;
 
 use bytes::Bytes;
-use headwater_live::ownership::Pulse;
+use headwater_live::ownership::PauseDetector;
 use headwater_media::limits::BusLimits;
 use headwater_media::{
     ClockRate, ConfigVersion, DiscontinuitySeq, Epoch, Frame, GroupHeader, GroupSeq, MediaDuration,
@@ -130,8 +130,8 @@ fn decode(track: &Track) -> (i64, Vec<f32>) {
 
 /// Marks the source's broadcast as published on this node.
 fn published(source: &Source) -> OwnedTracks {
-    let clock = (Clock::start(), Arc::new(Pulse::new(Duration::from_secs(1))));
-    let output = MadeTracks::new(source.broadcast.clone(), clock, Vec::new());
+    let clock = (Clock::start(), Arc::new(PauseDetector::new(Duration::from_secs(1))));
+    let output = TranscodedTracks::new(source.broadcast.clone(), clock, Vec::new());
     output.begin(Epoch(1));
     Arc::new(move |_| Some(output.clone()))
 }

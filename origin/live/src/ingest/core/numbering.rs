@@ -19,7 +19,7 @@ const RESERVE_LEFT_MIN: u64 = 8;
 /// 2026. The discontinuity number starts at 0: no URL contains it, and players index small tables
 /// by it.
 #[must_use]
-pub fn floor_of_unknown(now: WallTime) -> GroupSeq {
+pub fn first_group_for_unknown(now: WallTime) -> GroupSeq {
     let count = now.micros_since(NUMBERS_ZERO).max(0) / NUMBER_EVERY_MICROS;
     // Players use 32-bit sequence numbers.
     GroupSeq(u64::from(u32::try_from(count).unwrap_or(u32::MAX / 2)))
@@ -97,11 +97,11 @@ mod tests {
         let started = WallTime(1_795_384_844_000_000);
         let hours = 5;
         let mut numbers = Numbering::default();
-        numbers.begin_session(grant(1, floor_of_unknown(started).0));
+        numbers.begin_session(grant(1, first_group_for_unknown(started).0));
         for _ in 0..hours * 3_600 * 2 {
             numbers.take_group();
         }
-        let restarted = floor_of_unknown(started.plus_micros(hours * 3_600_000_000));
+        let restarted = first_group_for_unknown(started.plus_micros(hours * 3_600_000_000));
         assert!(restarted >= numbers.next_group);
         assert!(numbers.next_group.0 < 1 << 31, "fits in 31 bits");
     }

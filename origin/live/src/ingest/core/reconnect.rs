@@ -15,7 +15,7 @@ use super::{Numbering, StreamCore};
 const GAP_MARKERS_MAX: u32 = 16;
 /// Maximum group numbers used per absence. A publisher that reconnects to another node starts above
 /// them.
-pub const ABSENCE_GROUPS_MAX: u64 = GAP_MARKERS_MAX as u64 + 1;
+pub const RECONNECT_GROUPS_MAX: u64 = GAP_MARKERS_MAX as u64 + 1;
 /// Minimum distance between the previous publisher's last frame and the next one's first.
 pub(super) const RESUME_DISTANCE_MICROS: i64 = 100_000;
 /// A shorter absence is not listed as a gap.

@@ -72,10 +72,10 @@ fn a_new_owner_without_a_copy_inherits_the_part_targets() {
     there.run(0, 130, 60);
     let known = ["video", "audio"].map(|track| {
         let group = there.groups(track).last().unwrap().clone();
-        Heritage::of(group.header(), group.frame(0))
+        InheritedTiming::of(group.header(), group.frame(0))
     });
     let mut here = Rig::new(false, false);
-    here.core.inherit(known.into_iter().reduce(Heritage::and));
+    here.core.inherit(known.into_iter().reduce(InheritedTiming::and));
     here.now = there.now.plus_micros(500_000);
     here.begin(true, true);
     // A different encoder at 24 fps, whose parts would otherwise last 167 ms.
