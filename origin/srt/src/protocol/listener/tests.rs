@@ -349,7 +349,7 @@ fn garbage_makes_no_connection() {
     let (now, mut random) = (start(), Random::new([4; 32]));
     let mut listener = Listener::new(options(None), now, [1; 32]);
     for round in 0..20_000_usize {
-        let mut datagram: Vec<u8> = (0..round % 1_600).map(|_| random.bytes::<1>()[0]).collect();
+        let mut datagram = random.bytes::<1_600>()[..round % 1_600].to_vec();
         // Half of them look like control packets, of every type.
         if round % 2 == 0
             && let [first, second, ..] = &mut datagram[..]
