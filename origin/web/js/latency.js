@@ -38,7 +38,7 @@ export class BurntInClock {
 
   /**
    * @param {HTMLVideoElement} video
-   * @param {(presentationTime: number) => void} onFrame called for each presented frame
+   * @param {(presentationTime: number, presentedFrames?: number) => void} onFrame called for each presented frame
    */
   constructor(video, onFrame = () => {}) {
     this.#video = video;
@@ -50,7 +50,7 @@ export class BurntInClock {
     /** @type {VideoFrameRequestCallback} */
     const onPresented = (_, metadata) => {
       video.requestVideoFrameCallback(onPresented);
-      onFrame(metadata.presentationTime);
+      onFrame(metadata.presentationTime, metadata.presentedFrames);
       const idle = this.#misses > MISSES_MAX && metadata.presentedFrames % IDLE_EVERY !== 0;
       if (!idle && !this.#reading) this.#read(nodeTime());
     };

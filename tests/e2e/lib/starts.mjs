@@ -47,6 +47,7 @@ function longestGap(requests, from, until) {
 /** What is wrong with a start, or null. */
 export function fault(start, sourceFps) {
   if (!start.played) return 'no frame';
+  if (!Number.isFinite(start.fps + start.silentMs)) return 'not measured';
   if (start.silentMs > SILENT_MS) return 'stopped requesting media';
   if (start.fps < sourceFps * FULL_RATE) return 'low frame rate';
   return null;

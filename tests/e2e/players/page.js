@@ -56,7 +56,7 @@ async function play(name, url) {
   const fail = (what) => { if (seen.errors.length < 20) seen.errors.push(what); };
   video.addEventListener('error', () => fail(`media element: ${video.error?.message}`));
   video.addEventListener('resize', () => seen.sizes.push([video.videoWidth, video.videoHeight]));
-  seen.clock = new BurntInClock(video, ({ presentationTime, presentedFrames }) => {
+  seen.clock = new BurntInClock(video, (presentationTime, presentedFrames) => {
     seen.frames.push([presentationTime, presentedFrames]);
   });
   watchRequests(seen.requests);
