@@ -1,4 +1,4 @@
-// Each publisher and each player of the matrix once, all concurrently. The publishers stop midway and reconnect, half
+// Each publisher and each player of the matrix once, three rows at a time. The publishers stop midway and reconnect, half
 // of them at another size. `tests/matrix/run` runs all combinations.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
@@ -12,16 +12,18 @@ const fixture = useFixture('matrix');
 before(async () => { fixture.players = await servePlayers(); });
 after(() => fixture.players?.stop());
 
+/** More rows starve each other on two slow cores. Each browser player starts beside lighter rows. */
+const ROWS_AT_ONCE = 3;
 /** Publishers and their players; with `larger` the publisher reconnects at another size. */
 const ROWS = [
-  ['chromium', ['mpv'], { larger: true }],
   ['ffmpeg-whip', ['hls.js']],
   ['ffmpeg-srt', ['whep (aiortc)'], { larger: true }],
-  ['ffmpeg-rtmp', ['vlc']],
-  ['ffmpeg-ts', ['shaka'], { larger: true }],
-  ['gstreamer-whip', ['video.js (segments)']],
-  ['gstreamer-srt', ['native', 'ffmpeg'], { larger: true }],
   ['gstreamer-rtmp', ['gstreamer']],
+  ['ffmpeg-ts', ['shaka'], { larger: true }],
+  ['ffmpeg-rtmp', ['vlc']],
+  ['gstreamer-srt', ['native', 'ffmpeg'], { larger: true }],
+  ['gstreamer-whip', ['video.js (segments)']],
+  ['chromium', ['mpv'], { larger: true }],
 ];
 
 test('the rows cover every publisher and every player', () => {
@@ -29,7 +31,7 @@ test('the rows cover every publisher and every player', () => {
   assert.deepEqual(ROWS.flatMap(([, players]) => players).sort(), Object.keys(PLAYERS).sort());
 });
 
-test('players continue when their publisher reconnects', { concurrency: true }, async (t) => {
+test('players continue when their publisher reconnects', { concurrency: ROWS_AT_ONCE }, async (t) => {
   await Promise.all(ROWS.map(([publisher, players, options]) => (
     t.test(`${publisher} to ${players.join(' and ')}${options ? ', at another size' : ''}`, async () => {
       for (const { player, began, returned } of await runRow(fixture, publisher, players, options)) {
