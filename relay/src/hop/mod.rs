@@ -12,7 +12,6 @@ mod serve;
 mod subscribe;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 pub use headwater_media::flow::Flow;
@@ -23,16 +22,16 @@ use headwater_media::{
 use parking_lot::Mutex;
 use quinn::{Connection, VarInt};
 use thiserror::Error;
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 
-use crate::intake::SourceId;
+use crate::intake::{Intake, SourceId};
 use crate::parent::{FETCHES_MAX, ProtocolError, Refusal, Terms};
 use crate::route::{Route, StreamPath};
 use crate::wire::{Announced, Load, StartAt, WireError, close_code};
 
 use self::priority_gate::PriorityGate;
-use self::subscribe::FetchReply;
-pub(crate) use self::subscribe::{Command, PulledStream};
+use self::read::FetchReply;
+pub(crate) use self::subscribe::Command;
 
 /// Maximum number of commands waiting for a hop.
 const COMMANDS_MAX: usize = 1_024;
@@ -257,7 +256,18 @@ pub enum FetchError {
     Broken,
 }
 
-/// What the node tells its children on a hop.
+/// A pulled stream, shared between tasks.
+pub(crate) struct PulledStream {
+    pub(crate) name: StreamName,
+    pub(crate) intake: Mutex<Intake>,
+    /// The last refusal of a subscription.
+    pub(crate) refused: Mutex<Option<(SourceId, Refusal)>>,
+    /// Wakes the task that chooses parents.
+    pub(crate) changed: Arc<Notify>,
+    pub(crate) flow: Flow,
+}
+
+/// A node's command to the parent's end of a hop.
 #[derive(Debug)]
 pub(crate) enum ServeCommand {
     Revoke(StreamName, Refusal),
@@ -512,27 +522,6 @@ impl Counted {
 impl Drop for Counted {
     fn drop(&mut self) {
         self.0.decrement(1.0);
-    }
-}
-
-/// When the last bytes of a group came; cheap to update.
-struct Heard {
-    start: Instant,
-    micros: AtomicU64,
-}
-
-impl Heard {
-    fn new(start: Instant) -> Self {
-        Self { start, micros: AtomicU64::new(0) }
-    }
-
-    fn mark(&self) {
-        let micros = u64::try_from(now().saturating_duration_since(self.start).as_micros());
-        self.micros.store(micros.unwrap_or(u64::MAX), Ordering::Relaxed);
-    }
-
-    fn last(&self) -> Instant {
-        self.start + Duration::from_micros(self.micros.load(Ordering::Relaxed))
     }
 }
 

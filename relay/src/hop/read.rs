@@ -1,26 +1,65 @@
 //! Reads one group's stream from a parent: puts its frames on the bus, or hands a fetched group to
 //! the caller.
 
+use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use quinn::{ReadError, RecvStream, VarInt};
+use tokio::sync::oneshot;
 
-use super::subscribe::{ActiveSubscription, FetchReply, Tables};
-use super::{FetchError, FetchedGroup, Heard, HopError, now};
-use crate::intake::{Admission, Break, RefuseReason, Ticket};
+use super::{FetchError, FetchedGroup, HopError, HopOptions, PulledStream, now};
+use crate::intake::{Admission, Break, RefuseReason, SourceId, Ticket};
 use crate::wire::{GroupDecoder, GroupEvent, GroupHead, StreamKind, WireError, stream_code};
 
 /// Maximum time to receive a stream's head.
 const HEAD_WAIT: Duration = Duration::from_secs(10);
 
-/// What a reader needs.
+/// A subscription's stream and its number on this node.
+#[derive(Clone)]
+pub(super) struct ActiveSubscription {
+    pub(super) pulled: Arc<PulledStream>,
+    pub(super) source: SourceId,
+}
+
+/// The caller that waits for a fetched group.
+pub(crate) struct FetchReply {
+    /// Only the first frame is wanted.
+    pub(super) first_only: bool,
+    pub(super) answer: oneshot::Sender<Result<FetchedGroup, FetchError>>,
+}
+
+/// State shared by the readers of a hop: its open requests by id, and when data last arrived.
 pub(super) struct ReadContext {
-    pub(super) tables: Arc<Mutex<Tables>>,
-    pub(super) frame_bytes: usize,
-    pub(super) group_bytes: usize,
-    pub(super) heard: Arc<Heard>,
+    pub(super) subscriptions: Mutex<HashMap<u64, ActiveSubscription>>,
+    pub(super) fetches: Mutex<HashMap<u64, FetchReply>>,
+    options: Arc<HopOptions>,
+    start: Instant,
+    /// Time from `start` to the last bytes of any group; atomic because every chunk updates it.
+    received_micros: AtomicU64,
+}
+
+impl ReadContext {
+    pub(super) fn new(options: Arc<HopOptions>) -> Self {
+        let (subscriptions, fetches) = Default::default();
+        Self { subscriptions, fetches, options, start: now(), received_micros: AtomicU64::new(0) }
+    }
+
+    pub(super) fn subscription(&self, id: u64) -> Option<ActiveSubscription> {
+        self.subscriptions.lock().get(&id).cloned()
+    }
+
+    /// When the last bytes of any group arrived.
+    pub(super) fn last_received(&self) -> Instant {
+        self.start + Duration::from_micros(self.received_micros.load(Ordering::Relaxed))
+    }
+
+    fn mark_received(&self) {
+        let micros = u64::try_from(now().saturating_duration_since(self.start).as_micros());
+        self.received_micros.store(micros.unwrap_or(u64::MAX), Ordering::Relaxed);
+    }
 }
 
 /// Why a stream has no more events.
@@ -35,13 +74,13 @@ enum Stop {
     Wire(WireError),
 }
 
-struct Reader {
+struct Reader<'a> {
     stream: RecvStream,
     decoder: GroupDecoder,
-    heard: Arc<Heard>,
+    context: &'a ReadContext,
 }
 
-impl Reader {
+impl Reader<'_> {
     /// The next event; cancel-safe.
     async fn next(&mut self) -> Result<GroupEvent, Stop> {
         loop {
@@ -50,7 +89,7 @@ impl Reader {
             }
             match self.stream.read_chunk(usize::MAX, true).await {
                 Ok(Some(chunk)) => {
-                    self.heard.mark();
+                    self.context.mark_received();
                     self.decoder.feed(chunk.bytes);
                 }
                 Ok(None) => return Err(Stop::Finished),
@@ -69,10 +108,12 @@ impl Reader {
 
 /// Reads a stream to its end; returns the id of the fetch that it answered, if any. An error ends
 /// the hop.
-pub(super) async fn run(stream: RecvStream, context: ReadContext) -> Result<Option<u64>, HopError> {
-    let heard = Arc::clone(&context.heard);
-    let decoder = GroupDecoder::new(context.frame_bytes);
-    let mut reader = Reader { stream, decoder, heard };
+pub(super) async fn run(
+    stream: RecvStream,
+    context: Arc<ReadContext>,
+) -> Result<Option<u64>, HopError> {
+    let decoder = GroupDecoder::new(context.options.limits.frame_bytes);
+    let mut reader = Reader { stream, decoder, context: &context };
     let head = match tokio::time::timeout(HEAD_WAIT, reader.next()).await {
         Ok(Ok(GroupEvent::Head(head))) => head,
         // Without its head, the stream belongs to no known track, which could then not continue.
@@ -83,8 +124,7 @@ pub(super) async fn run(stream: RecvStream, context: ReadContext) -> Result<Opti
     };
     match head.kind {
         StreamKind::Subscription { id, track, order } => {
-            let subscription = context.tables.lock().subscriptions.get(&id).cloned();
-            let Some(subscription) = subscription else {
+            let Some(subscription) = context.subscription(id) else {
                 reader.refuse(stream_code::UNSUBSCRIBED);
                 return Ok(None);
             };
@@ -92,9 +132,9 @@ pub(super) async fn run(stream: RecvStream, context: ReadContext) -> Result<Opti
             Ok(None)
         }
         StreamKind::Fetch { id } => {
-            let reply = context.tables.lock().fetches.remove(&id);
+            let reply = context.fetches.lock().remove(&id);
             if let Some(FetchReply { first_only, mut answer }) = reply {
-                let fetched = receive_fetched(reader, *head, context.group_bytes, first_only);
+                let fetched = receive_fetched(reader, *head, first_only);
                 tokio::select! {
                     // The caller has given up: dropping the reader stops the stream.
                     () = answer.closed() => {}
@@ -110,7 +150,7 @@ pub(super) async fn run(stream: RecvStream, context: ReadContext) -> Result<Opti
 
 /// Waits for the group's turn, then takes its frames.
 async fn receive_group(
-    mut reader: Reader,
+    mut reader: Reader<'_>,
     subscription: &ActiveSubscription,
     place: (u64, u64),
     head: &GroupHead,
@@ -153,7 +193,7 @@ async fn receive_group(
 }
 
 async fn take_frames(
-    reader: &mut Reader,
+    reader: &mut Reader<'_>,
     subscription: &ActiveSubscription,
     ticket: &mut Ticket,
 ) -> Result<(), RefuseReason> {
@@ -174,10 +214,10 @@ async fn take_frames(
                 let clock = intake.clock_micros();
                 drop(intake);
                 if let Some(clock) = clock {
-                    let delay = subscription.wall.now().plus_micros(clock).micros_since(capture);
+                    let arrival = reader.context.options.wall.now().plus_micros(clock);
                     // The clock offset is known to about a millisecond: a capture time in the
                     // future means just now.
-                    let delay = u64::try_from(delay).unwrap_or_default();
+                    let delay = u64::try_from(arrival.micros_since(capture)).unwrap_or_default();
                     subscription.pulled.flow.took(delay);
                     record_delay(delay);
                 }
@@ -231,14 +271,13 @@ impl Drop for InterruptGuard<'_> {
 }
 
 async fn receive_fetched(
-    mut reader: Reader,
+    mut reader: Reader<'_>,
     head: GroupHead,
-    bytes_max: usize,
     first_only: bool,
 ) -> Result<FetchedGroup, FetchError> {
     let GroupHead { header, first_frame, .. } = head;
     let mut group = FetchedGroup { header, first_frame, frames: Vec::new(), final_len: None };
-    let mut bytes = 0usize;
+    let (mut bytes, bytes_max) = (0usize, reader.context.options.limits.track_bytes);
     loop {
         match reader.next().await {
             Ok(GroupEvent::Frame(frame)) if bytes <= bytes_max => {

@@ -3,21 +3,16 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use headwater_media::flow::Flow;
 use headwater_media::{Broadcast, GroupSeq, StreamName, TrackName};
-use parking_lot::Mutex;
-use tokio::sync::{Notify, mpsc, oneshot, watch};
-use tokio::task::{AbortHandle, JoinSet};
-use tokio_util::sync::CancellationToken;
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::control::{ControlReader, ControlWriter};
-use super::read::{self, ReadContext};
-use super::{
-    Context, FetchError, FetchedGroup, Heard, HopError, HopStatus, PendingUnsubscribes, WallClock,
-    now,
-};
+use super::read::{self, ActiveSubscription, FetchReply, ReadContext};
+use super::{Context, FetchError, HopError, HopStatus, PendingUnsubscribes, PulledStream, now};
 use crate::child::{Child, ChildEvent, ChildOptions, ChildOutput};
-use crate::intake::{Intake, SourceId};
+use crate::intake::SourceId;
 use crate::parent::{FETCHES_MAX, Refusal};
 use crate::route::Route;
 use crate::wire::{RefusalCode, TrackEntry};
@@ -28,17 +23,6 @@ const CLOCK_TOLERANCE_MICROS: u64 = 2_000;
 
 /// Maximum number of keyframe requests waiting to be sent to the parent.
 const KEYFRAME_REQUESTS_MAX: usize = 256;
-
-/// A pulled stream, shared between tasks.
-pub(crate) struct PulledStream {
-    pub(crate) name: StreamName,
-    pub(crate) intake: Mutex<Intake>,
-    /// The last refusal of a subscription.
-    pub(crate) refused: Mutex<Option<(SourceId, Refusal)>>,
-    /// Wakes the task that chooses parents.
-    pub(crate) changed: Arc<Notify>,
-    pub(crate) flow: Flow,
-}
 
 /// A node's command to one of its hops.
 pub(crate) enum Command {
@@ -69,29 +53,6 @@ pub(crate) enum Command {
     },
 }
 
-/// A subscription's stream and its number on this node.
-#[derive(Clone)]
-pub(super) struct ActiveSubscription {
-    pub(super) pulled: Arc<PulledStream>,
-    pub(super) source: SourceId,
-    pub(super) wall: WallClock,
-    cancel: CancellationToken,
-}
-
-/// The caller that waits for a fetched group.
-pub(crate) struct FetchReply {
-    /// Only the first frame is wanted.
-    pub(super) first_only: bool,
-    pub(super) answer: oneshot::Sender<Result<FetchedGroup, FetchError>>,
-}
-
-/// What the readers of groups look up.
-#[derive(Default)]
-pub(super) struct Tables {
-    pub(super) subscriptions: HashMap<u64, ActiveSubscription>,
-    pub(super) fetches: HashMap<u64, FetchReply>,
-}
-
 /// Executes commands until the hop ends. The first one opens the control stream.
 pub(super) async fn run(
     context: Context,
@@ -114,14 +75,15 @@ pub(super) async fn run(
         silent_after: context.options.silent_after,
     };
     let (control, writer) = ControlWriter::new(send);
+    let (keyframe_requests, requested) = mpsc::channel(KEYFRAME_REQUESTS_MAX);
     let subscriber = Subscriber {
         core: Child::new(options, now(), context.wall_now()),
-        tables: Arc::default(),
+        readers: Arc::new(ReadContext::new(Arc::clone(&context.options))),
         ids: HashMap::new(),
         context,
         control,
         status,
-        heard: Arc::new(Heard::new(now())),
+        keyframe_requests,
         forwarders: HashMap::new(),
         routes: HashMap::new(),
         known_clock_offset: None,
@@ -130,7 +92,7 @@ pub(super) async fn run(
     let _open = super::Counted::new("headwater_relay_parents");
     tokio::select! {
         error = writer => error,
-        error = subscriber.run(ControlReader::new(receive), commands, first) => error,
+        error = subscriber.run(ControlReader::new(receive), commands, first, requested) => error,
     }
 }
 
@@ -139,11 +101,12 @@ struct Subscriber {
     control: ControlWriter,
     core: Child,
     status: watch::Sender<HopStatus>,
-    tables: Arc<Mutex<Tables>>,
+    readers: Arc<ReadContext>,
     ids: HashMap<SourceId, u64>,
-    heard: Arc<Heard>,
+    /// Takes the keyframe requests of `forwarders`: subscription and track.
+    keyframe_requests: mpsc::Sender<(u64, u64)>,
     /// The tasks that forward keyframe requests of a subscription's track.
-    forwarders: HashMap<(u64, u64), AbortHandle>,
+    forwarders: HashMap<(u64, u64), AbortOnDropHandle<()>>,
     /// The route of each subscription, as told by the parent.
     routes: HashMap<u64, Route>,
     /// The clock offset that the intakes know.
@@ -157,10 +120,9 @@ impl Subscriber {
         mut reader: ControlReader,
         mut commands: mpsc::Receiver<Command>,
         first: Command,
+        mut requested: mpsc::Receiver<(u64, u64)>,
     ) -> HopError {
         let mut groups = JoinSet::new();
-        let mut forwarder_tasks = JoinSet::new();
-        let (keyframe_requests, mut requested) = mpsc::channel(KEYFRAME_REQUESTS_MAX);
         self.command(first);
         loop {
             // Only after the commands that created these subscriptions.
@@ -170,7 +132,7 @@ impl Subscriber {
                     self.command(Command::Unsubscribe { source });
                 }
             }
-            if let Err(error) = self.drain(&mut forwarder_tasks, &keyframe_requests) {
+            if let Err(error) = self.drain() {
                 return error;
             }
             let wake_at = tokio::time::Instant::from_std(self.core.wake_at());
@@ -183,13 +145,7 @@ impl Subscriber {
                 },
                 stream = self.context.connection.accept_uni() => match stream {
                     Ok(stream) => {
-                        let context = ReadContext {
-                            tables: Arc::clone(&self.tables),
-                            frame_bytes: self.context.options.limits.frame_bytes,
-                            group_bytes: self.context.options.limits.track_bytes,
-                            heard: Arc::clone(&self.heard),
-                        };
-                        groups.spawn(read::run(stream, context));
+                        groups.spawn(read::run(stream, Arc::clone(&self.readers)));
                         Ok(())
                     }
                     Err(error) => Err(error.into()),
@@ -207,9 +163,8 @@ impl Subscriber {
                     self.core.request_keyframe(id, track, now());
                     Ok(())
                 }
-                Some(_) = forwarder_tasks.join_next() => Ok(()),
                 () = tokio::time::sleep_until(wake_at) => {
-                    self.core.heard(self.heard.last());
+                    self.core.heard(self.readers.last_received());
                     self.core.tick(now(), self.context.wall_now(), self.context.source.load());
                     Ok(())
                 }
@@ -230,9 +185,8 @@ impl Subscriber {
                 let id = self.core.subscribe(pulled.name.clone(), None, from, terms);
                 tracing::debug!(stream = %pulled.name, id, "subscribing");
                 self.ids.insert(source, id);
-                let (wall, cancel) = (self.context.options.wall.clone(), CancellationToken::new());
-                let subscription = ActiveSubscription { pulled, source, wall, cancel };
-                self.tables.lock().subscriptions.insert(id, subscription);
+                let subscription = ActiveSubscription { pulled, source };
+                self.readers.subscriptions.lock().insert(id, subscription);
             }
             Command::Update { source, priority } => {
                 if let Some(id) = self.ids.get(&source) {
@@ -247,51 +201,40 @@ impl Subscriber {
             }
             Command::Fetch { stream, track, group, from, reply } => {
                 let id = self.core.fetch(stream, track, group, from);
-                let mut tables = self.tables.lock();
+                let mut fetches = self.readers.fetches.lock();
                 // A group that never came leaves its entry here.
-                if tables.fetches.len() >= FETCHES_MAX {
-                    tables.fetches.retain(|_, reply| !reply.answer.is_closed());
+                if fetches.len() >= FETCHES_MAX {
+                    fetches.retain(|_, reply| !reply.answer.is_closed());
                 }
-                tables.fetches.insert(id, reply);
+                fetches.insert(id, reply);
             }
             Command::Watch => {}
         }
     }
 
     fn forget(&mut self, id: u64) -> Option<ActiveSubscription> {
-        let subscription = self.tables.lock().subscriptions.remove(&id)?;
+        let subscription = self.readers.subscriptions.lock().remove(&id)?;
         self.ids.remove(&subscription.source);
         self.forwarders.retain(|(of, _), _| *of != id);
         self.routes.remove(&id);
-        subscription.cancel.cancel();
         subscription.pulled.intake.lock().stop(subscription.source);
         Some(subscription)
     }
 
-    fn drain(
-        &mut self,
-        forwarder_tasks: &mut JoinSet<()>,
-        keyframe_requests: &mpsc::Sender<(u64, u64)>,
-    ) -> Result<(), HopError> {
+    fn drain(&mut self) -> Result<(), HopError> {
         while let Some(output) = self.core.poll() {
             match output {
                 ChildOutput::Send(message) => self.control.send(message)?,
-                ChildOutput::Event(event) => self.event(event, forwarder_tasks, keyframe_requests),
+                ChildOutput::Event(event) => self.event(event),
             }
         }
         Ok(())
     }
 
-    fn event(
-        &mut self,
-        event: ChildEvent,
-        forwarder_tasks: &mut JoinSet<()>,
-        keyframe_requests: &mpsc::Sender<(u64, u64)>,
-    ) {
+    fn event(&mut self, event: ChildEvent) {
         match event {
             ChildEvent::Tracks { id, epoch, state, tracks, route } => {
-                let subscription = self.tables.lock().subscriptions.get(&id).cloned();
-                let Some(subscription) = subscription else { return };
+                let Some(subscription) = self.readers.subscription(id) else { return };
                 if self.context.options.id.is_some_and(|own| route.is_loop_for(own)) {
                     self.leave_loop(id, &route);
                     return;
@@ -305,26 +248,19 @@ impl Subscriber {
                 intake.tracks(subscription.source, epoch, state, &tracks);
                 let broadcast = intake.broadcast().borrow().clone();
                 drop(intake);
-                self.forward_keyframe_requests(
-                    &subscription,
-                    (id, &tracks),
-                    &broadcast,
-                    forwarder_tasks,
-                    keyframe_requests,
-                );
+                self.forward_keyframe_requests(id, &tracks, &broadcast);
                 subscription.pulled.changed.notify_one();
             }
             ChildEvent::Refused(id, refusal) => {
                 self.core.fetched(id);
-                if let Some(reply) = self.tables.lock().fetches.remove(&id) {
+                if let Some(reply) = self.readers.fetches.lock().remove(&id) {
                     let _ = reply.answer.send(Err(FetchError::Refused(refusal)));
                     return;
                 }
                 self.refused(id, refusal);
             }
             ChildEvent::Dropped(id, track, order) => {
-                let subscription = self.tables.lock().subscriptions.get(&id).cloned();
-                if let Some(subscription) = subscription {
+                if let Some(subscription) = self.readers.subscription(id) {
                     subscription.pulled.intake.lock().dropped(subscription.source, track, order);
                 }
             }
@@ -393,9 +329,9 @@ impl Subscriber {
             return;
         }
         self.known_clock_offset = offset_micros;
-        let tables = self.tables.lock();
+        let subscriptions = self.readers.subscriptions.lock();
         for (id, route) in &self.routes {
-            if let Some(subscription) = tables.subscriptions.get(id) {
+            if let Some(subscription) = subscriptions.get(id) {
                 let route = route.clone().with_clock_offset(offset_micros);
                 subscription.pulled.intake.lock().clock(subscription.source, &route);
             }
@@ -403,62 +339,38 @@ impl Subscriber {
     }
 
     /// Forwards keyframe requests for newly listed tracks.
-    fn forward_keyframe_requests(
-        &mut self,
-        subscription: &ActiveSubscription,
-        (id, tracks): (u64, &[TrackEntry]),
-        broadcast: &Broadcast,
-        forwarder_tasks: &mut JoinSet<()>,
-        keyframe_requests: &mpsc::Sender<(u64, u64)>,
-    ) {
-        let stays = |track: u64| tracks.iter().any(|entry| entry.id == track);
-        for (_, gone) in self.forwarders.extract_if(|(of, track), _| *of == id && !stays(*track)) {
-            gone.abort();
-        }
+    fn forward_keyframe_requests(&mut self, id: u64, tracks: &[TrackEntry], broadcast: &Broadcast) {
+        let is_listed = |track: u64| tracks.iter().any(|entry| entry.id == track);
+        self.forwarders.retain(|(of, track), _| *of != id || is_listed(*track));
         for entry in tracks {
             let Some(track) = broadcast.track(&entry.name) else { continue };
-            if self.forwarders.contains_key(&(id, entry.id)) {
-                continue;
-            }
-            let (number, cancel, keyframe_requests) =
-                (entry.id, subscription.cancel.clone(), keyframe_requests.clone());
-            let mut requested = track.keyframe_requests();
-            let forwarder = forwarder_tasks.spawn(async move {
-                loop {
-                    tokio::select! {
-                        () = cancel.cancelled() => return,
-                        changed = requested.changed() => {
-                            if changed.is_err() || keyframe_requests.send((id, number)).await.is_err() {
-                                return;
-                            }
-                        }
-                    }
-                }
+            let key = (id, entry.id);
+            self.forwarders.entry(key).or_insert_with(|| {
+                let (mut requested, queue) =
+                    (track.keyframe_requests(), self.keyframe_requests.clone());
+                AbortOnDropHandle::new(tokio::spawn(async move {
+                    while requested.changed().await.is_ok() && queue.send(key).await.is_ok() {}
+                }))
             });
-            self.forwarders.insert((id, entry.id), forwarder);
         }
     }
 
     fn wake_all(&self) {
-        for subscription in self.tables.lock().subscriptions.values() {
+        for subscription in self.readers.subscriptions.lock().values() {
             subscription.pulled.changed.notify_one();
         }
     }
+}
 
-    /// Ends all subscriptions with the hop; groups in flight stay open for another parent.
-    fn end(&mut self) {
+/// Ends all subscriptions with the hop; groups in flight stay open for another parent.
+impl Drop for Subscriber {
+    fn drop(&mut self) {
         self.status.send_modify(|status| status.closed = true);
-        let ids: Vec<_> = self.tables.lock().subscriptions.keys().copied().collect();
+        let ids: Vec<_> = self.readers.subscriptions.lock().keys().copied().collect();
         for id in ids {
             if let Some(subscription) = self.forget(id) {
                 subscription.pulled.changed.notify_one();
             }
         }
-    }
-}
-
-impl Drop for Subscriber {
-    fn drop(&mut self) {
-        self.end();
     }
 }
