@@ -304,16 +304,18 @@ impl Hop {
         let (serve, serve_queue) = mpsc::channel(COMMANDS_MAX);
         let opened = HopStatus { steady_since: Some(now()), ..HopStatus::default() };
         let status = watch::channel(opened).0;
-        let unsubscribes = Arc::<PendingUnsubscribes>::default();
-        let (asked, connected) = ((command_queue, Arc::clone(&unsubscribes)), connection.clone());
-        let fetches = Semaphore::new(FETCHES_AT_ONCE);
-        let shared =
-            HopShared { connection: connected, commands, serve, status, unsubscribes, fetches };
-        let hop = Self { shared: Arc::new(shared) };
-        let status = hop.shared.status.clone();
-        let gate = PriorityGate::default();
-        let context = Context { connection, options: Arc::new(options), source, gate };
-        (hop, drive(context, asked, serve_queue, status))
+        let shared = HopShared {
+            connection: connection.clone(),
+            commands,
+            serve,
+            status: status.clone(),
+            unsubscribes: Arc::default(),
+            fetches: Semaphore::new(FETCHES_AT_ONCE),
+        };
+        let (options, gate) = (Arc::new(options), PriorityGate::default());
+        let context = Context { connection, options, source, gate, status };
+        let driver = drive(context, command_queue, Arc::clone(&shared.unsubscribes), serve_queue);
+        (Self { shared: Arc::new(shared) }, driver)
     }
 
     /// What is known of the peer; changes can be watched.
@@ -440,6 +442,7 @@ struct Context {
     options: Arc<HopOptions>,
     source: Arc<dyn Source>,
     gate: PriorityGate,
+    status: watch::Sender<HopStatus>,
 }
 
 impl Context {
@@ -455,19 +458,18 @@ fn system_time() -> WallTime {
 
 async fn drive(
     context: Context,
-    commands: (mpsc::Receiver<Command>, Arc<PendingUnsubscribes>),
+    commands: mpsc::Receiver<Command>,
+    unsubscribes: Arc<PendingUnsubscribes>,
     serve_commands: mpsc::Receiver<ServeCommand>,
-    status: watch::Sender<HopStatus>,
 ) -> HopError {
     let connection = context.connection.clone();
-    let _closing = CloseGuard(status.clone());
+    let _closing = CloseGuard(context.status.clone());
     connection.set_max_concurrent_uni_streams(context.options.group_streams_max.into());
-    let bounded = context.clone();
     let _open = Counted::new("headwater_relay_hops");
-    let error = tokio::select! {
-        error = subscribe::run(context.clone(), commands, status.clone()) => error,
-        error = serve::run(context, serve_commands, status.clone()) => error,
-        () = limit_send_buffer(&bounded.connection) => HopError::Closed,
+    let Err(error) = tokio::select! {
+        ended = subscribe::run(context.clone(), commands, unsubscribes) => ended,
+        ended = serve::run(context, serve_commands) => ended,
+        () = limit_send_buffer(&connection) => Err(HopError::Closed),
     };
     let code = match &error {
         HopError::Wire(_) | HopError::Protocol(_) | HopError::Stuck => {

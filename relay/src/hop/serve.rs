@@ -1,6 +1,7 @@
 //! The parent's end: answers one child and runs the tasks that send its streams.
 
 use std::collections::HashMap;
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use bytes::BytesMut;
@@ -13,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::control::{ControlReader, ControlWriter};
 use super::send::TrackSender;
-use super::{Context, Counted, Hold, HopError, HopStatus, ServeCommand};
+use super::{Context, Counted, Hold, HopError, ServeCommand};
 use crate::parent::{
     FetchRequest, Parent, ParentOptions, ParentOutput, Refusal, Subscription, Terms,
 };
@@ -46,12 +47,8 @@ enum Finished {
 pub(super) async fn run(
     context: Context,
     commands: mpsc::Receiver<ServeCommand>,
-    status: watch::Sender<HopStatus>,
-) -> HopError {
-    let (send, receive) = match context.connection.accept_bi().await {
-        Ok(streams) => streams,
-        Err(error) => return error.into(),
-    };
+) -> Result<Infallible, HopError> {
+    let (send, receive) = context.connection.accept_bi().await?;
     let (control, writer) = ControlWriter::new(send);
     let options = ParentOptions {
         node: context.options.node.clone(),
@@ -66,19 +63,17 @@ pub(super) async fn run(
         announce: false,
         context,
         control,
-        status,
     };
     let _open = Counted::new("headwater_relay_children");
     tokio::select! {
-        error = writer => error,
-        error = server.serve(ControlReader::new(receive), commands) => error,
+        error = writer => Err(error),
+        ended = server.serve(ControlReader::new(receive), commands) => ended,
     }
 }
 
 struct Server {
     context: Context,
     control: ControlWriter,
-    status: watch::Sender<HopStatus>,
     core: Parent,
     served: HashMap<u64, Served>,
     jobs: JoinSet<Finished>,
@@ -92,48 +87,33 @@ impl Server {
         mut self,
         mut reader: ControlReader,
         mut commands: mpsc::Receiver<ServeCommand>,
-    ) -> HopError {
+    ) -> Result<Infallible, HopError> {
         let _stop_all = self.all.clone().drop_guard();
         let mut announced = self.context.source.announced();
         loop {
-            let step = tokio::select! {
-                message = reader.next() => match message {
-                    Ok(message) => {
-                        let load = self.context.source.load();
-                        self.core.handle(message, self.context.wall_now(), load).map_err(HopError::from)
-                    }
-                    Err(error) => Err(error),
-                },
+            tokio::select! {
+                message = reader.next() => {
+                    self.core.handle(message?, self.context.wall_now(), self.context.source.load())?;
+                }
                 Some(job) = self.jobs.join_next() => {
                     if let Ok(job) = job {
                         self.finished(job);
                     }
-                    Ok(())
                 }
-                Some(command) = commands.recv() => {
-                    self.command(command);
-                    Ok(())
-                }
-                Some(()) = changed(&mut announced) => {
-                    self.announce = true;
-                    Ok(())
-                }
-                error = self.context.connection.closed() => Err(error.into()),
-            };
-            if let Err(error) = step.and_then(|()| self.drain()) {
-                return error;
+                Some(command) = commands.recv() => self.command(command),
+                Some(()) = changed(&mut announced) => self.announce = true,
+                error = self.context.connection.closed() => return Err(error.into()),
             }
+            self.drain()?;
             let subscriptions = self.served.len();
-            self.status.send_if_modified(|status| {
+            self.context.status.send_if_modified(|status| {
                 std::mem::replace(&mut status.subscriptions, subscriptions) != subscriptions
             });
             if std::mem::take(&mut self.announce)
                 && let Some(streams) = &announced
             {
                 self.core.announce(&streams.borrow());
-                if let Err(error) = self.drain() {
-                    return error;
-                }
+                self.drain()?;
             }
         }
     }

@@ -1,10 +1,11 @@
 //! The child's end: subscribes to streams of one parent and runs the tasks that read their groups.
 
 use std::collections::HashMap;
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use headwater_media::{Broadcast, GroupSeq, StreamName, TrackName};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -56,17 +57,14 @@ pub(crate) enum Command {
 /// Executes commands until the hop ends. The first one opens the control stream.
 pub(super) async fn run(
     context: Context,
-    (mut commands, unsubscribes): (mpsc::Receiver<Command>, Arc<PendingUnsubscribes>),
-    status: watch::Sender<HopStatus>,
-) -> HopError {
+    mut commands: mpsc::Receiver<Command>,
+    unsubscribes: Arc<PendingUnsubscribes>,
+) -> Result<Infallible, HopError> {
     let Some(first) = commands.recv().await else {
         // No handle is left that could send commands: this end only serves.
-        return context.connection.closed().await.into();
+        return Err(context.connection.closed().await.into());
     };
-    let (send, receive) = match context.connection.open_bi().await {
-        Ok(streams) => streams,
-        Err(error) => return error.into(),
-    };
+    let (send, receive) = context.connection.open_bi().await?;
     let options = ChildOptions {
         node: context.options.node.clone(),
         version: context.options.version.clone(),
@@ -82,7 +80,6 @@ pub(super) async fn run(
         ids: HashMap::new(),
         context,
         control,
-        status,
         keyframe_requests,
         forwarders: HashMap::new(),
         routes: HashMap::new(),
@@ -91,8 +88,8 @@ pub(super) async fn run(
     };
     let _open = super::Counted::new("headwater_relay_parents");
     tokio::select! {
-        error = writer => error,
-        error = subscriber.run(ControlReader::new(receive), commands, first, requested) => error,
+        error = writer => Err(error),
+        ended = subscriber.run(ControlReader::new(receive), commands, first, requested) => ended,
     }
 }
 
@@ -100,7 +97,6 @@ struct Subscriber {
     context: Context,
     control: ControlWriter,
     core: Child,
-    status: watch::Sender<HopStatus>,
     readers: Arc<ReadContext>,
     ids: HashMap<SourceId, u64>,
     /// Takes the keyframe requests of `forwarders`: subscription and track.
@@ -121,7 +117,7 @@ impl Subscriber {
         mut commands: mpsc::Receiver<Command>,
         first: Command,
         mut requested: mpsc::Receiver<(u64, u64)>,
-    ) -> HopError {
+    ) -> Result<Infallible, HopError> {
         let mut groups = JoinSet::new();
         self.command(first);
         loop {
@@ -132,45 +128,28 @@ impl Subscriber {
                     self.command(Command::Unsubscribe { source });
                 }
             }
-            if let Err(error) = self.drain() {
-                return error;
-            }
+            self.drain()?;
             let wake_at = tokio::time::Instant::from_std(self.core.wake_at());
-            let step = tokio::select! {
-                message = reader.next() => match message {
-                    Ok(message) => {
-                        self.core.handle(message, now(), self.context.wall_now()).map_err(HopError::from)
-                    }
-                    Err(error) => Err(error),
-                },
-                stream = self.context.connection.accept_uni() => match stream {
-                    Ok(stream) => {
-                        groups.spawn(read::run(stream, Arc::clone(&self.readers)));
-                        Ok(())
-                    }
-                    Err(error) => Err(error.into()),
-                },
-                Some(read) = groups.join_next() => read.unwrap_or(Ok(None)).map(|fetched| {
-                    if let Some(id) = fetched {
+            tokio::select! {
+                message = reader.next() => {
+                    self.core.handle(message?, now(), self.context.wall_now())?;
+                }
+                stream = self.context.connection.accept_uni() => {
+                    groups.spawn(read::run(stream?, Arc::clone(&self.readers)));
+                }
+                Some(read) = groups.join_next() => {
+                    if let Some(id) = read.unwrap_or(Ok(None))? {
                         self.core.fetched(id);
                     }
-                }),
-                Some(command) = commands.recv() => {
-                    self.command(command);
-                    Ok(())
                 }
+                Some(command) = commands.recv() => self.command(command),
                 Some((id, track)) = requested.recv() => {
                     self.core.request_keyframe(id, track, now());
-                    Ok(())
                 }
                 () = tokio::time::sleep_until(wake_at) => {
                     self.core.heard(self.readers.last_received());
                     self.core.tick(now(), self.context.wall_now(), self.context.source.load());
-                    Ok(())
                 }
-            };
-            if let Err(error) = step {
-                return error;
             }
         }
     }
@@ -267,15 +246,15 @@ impl Subscriber {
             ChildEvent::Named(node) => {
                 let peer = self.context.connection.remote_address();
                 tracing::info!(node, %peer, "parent connected");
-                self.status.send_modify(|status| status.node = Some(node));
+                self.context.status.send_modify(|status| status.node = Some(node));
             }
             ChildEvent::Goaway(reason) => {
-                self.status.send_modify(|status| status.goaway = Some(reason));
+                self.context.status.send_modify(|status| status.goaway = Some(reason));
                 self.wake_all();
             }
             ChildEvent::Silent(silent) => {
                 let steady = (!silent).then(now);
-                self.status.send_modify(|status| {
+                self.context.status.send_modify(|status| {
                     status.silent = silent;
                     status.steady_since = steady.or(status.steady_since);
                 });
@@ -284,7 +263,7 @@ impl Subscriber {
             ChildEvent::Measured(load) => {
                 let clock_offset_micros = self.core.clock().micros();
                 let round_trip = self.core.clock().round_trip();
-                self.status.send_if_modified(|status| {
+                self.context.status.send_if_modified(|status| {
                     let new = HopStatus { clock_offset_micros, round_trip, load, ..status.clone() };
                     let changed = *status != new;
                     *status = new;
@@ -365,7 +344,7 @@ impl Subscriber {
 /// Ends all subscriptions with the hop; groups in flight stay open for another parent.
 impl Drop for Subscriber {
     fn drop(&mut self) {
-        self.status.send_modify(|status| status.closed = true);
+        self.context.status.send_modify(|status| status.closed = true);
         let ids: Vec<_> = self.readers.subscriptions.lock().keys().copied().collect();
         for id in ids {
             if let Some(subscription) = self.forget(id) {
