@@ -23,7 +23,7 @@ fn lag_micros(window: &[Arc<Group>], group: &Group, at: MediaTime) -> i64 {
 }
 
 /// The group with which a new viewer would start.
-fn newest_independent(window: &[Arc<Group>]) -> Option<&Arc<Group>> {
+pub(crate) fn newest_independent(window: &[Arc<Group>]) -> Option<&Arc<Group>> {
     window.iter().rev().find(|group| group.header().independent)
 }
 

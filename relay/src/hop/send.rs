@@ -110,11 +110,15 @@ impl TrackSender {
                             metrics::counter!("headwater_relay_groups_given_up_total").increment(1);
                             self.abandon(current.take(), stream_code::TOO_OLD);
                             if cursor.skip_to_newest()
-                                && let Some(newest) = newest_independent(&self.track)
+                                && let window = self.track.window()
+                                && let Some(newest) = drop_policy::newest_independent(&window)
                             {
                                 let after = at.group.seq().next();
-                                let window = self.track.window();
-                                count_skipped(drop_policy::count_between(&window, after, newest));
+                                count_skipped(drop_policy::count_between(
+                                    &window,
+                                    after,
+                                    newest.seq(),
+                                ));
                             }
                         }
                         Written::Over => {
@@ -123,13 +127,13 @@ impl TrackSender {
                     }
                 }
                 Item::GroupEnd(group) => {
-                    let Some(mut out) = current.take() else { continue };
+                    let Some(out) = current.take() else { continue };
                     if group.is_incomplete() {
                         self.abandon(Some(out), stream_code::INCOMPLETE);
                         skipping = self.track.kind() == MediaKind::Video;
                     } else {
                         let len = group.final_len().unwrap_or(group.len());
-                        self.end(&mut out, (&group, len), &mut cursor).await;
+                        self.end(out, (&group, len), &mut cursor).await;
                     }
                 }
                 Item::End => return orders,
@@ -144,12 +148,9 @@ impl TrackSender {
         Lateness { max_age: self.terms.borrow().max_age, behind }
     }
 
-    fn is_audio(&self) -> bool {
-        self.track.kind() == MediaKind::Audio
-    }
-
     fn priority(&self) -> i32 {
-        drop_policy::stream_priority(self.terms.borrow().priority, self.is_audio())
+        let is_audio = self.track.kind() == MediaKind::Audio;
+        drop_policy::stream_priority(self.terms.borrow().priority, is_audio)
     }
 
     /// Opens the group's stream and writes its head. The number `order` is used up in any case.
@@ -234,29 +235,22 @@ impl TrackSender {
         Written::Done
     }
 
-    async fn end(&self, out: &mut Outgoing, (group, len): (&Group, u32), cursor: &mut Cursor) {
+    async fn end(&self, mut out: Outgoing, (group, len): (&Group, u32), cursor: &mut Cursor) {
         let mut end = BytesMut::with_capacity(8);
         encode_group_end(len, &mut end);
-        let stopped = match self.write(out, [end.freeze()], (group, len), cursor).await {
+        match self.write(&mut out, [end.freeze()], (group, len), cursor).await {
             Written::Done => {
                 // Send its tail before the next group's head.
                 let _ = out.stream.set_priority(self.priority().saturating_add(1));
                 let _ = out.stream.finish();
-                return;
             }
-            Written::TooOld => stream_code::TOO_OLD,
-            Written::Over => stream_code::UNSUBSCRIBED,
-        };
-        self.reset(out, stopped);
-    }
-
-    fn abandon(&self, out: Option<Outgoing>, code: u32) {
-        if let Some(mut out) = out {
-            self.reset(&mut out, code);
+            Written::TooOld => self.abandon(Some(out), stream_code::TOO_OLD),
+            Written::Over => self.abandon(Some(out), stream_code::UNSUBSCRIBED),
         }
     }
 
-    fn reset(&self, out: &mut Outgoing, code: u32) {
+    fn abandon(&self, out: Option<Outgoing>, code: u32) {
+        let Some(mut out) = out else { return };
         tracing::debug!(track = %self.track.name(), group = %out.seq, code, "group abandoned");
         let _ = out.stream.reset(VarInt::from_u32(code));
         if code != stream_code::UNSUBSCRIBED {
@@ -269,12 +263,6 @@ impl TrackSender {
         // A blocked control stream ends the hop on its own.
         let _ = self.control.send(Message::Dropped { id, track, order });
     }
-}
-
-fn newest_independent(track: &Track) -> Option<GroupSeq> {
-    let window = track.window();
-    let newest = window.iter().rev().find(|group| group.header().independent);
-    newest.map(|group| group.seq())
 }
 
 /// Counters, looked up once and not for each frame and child.
