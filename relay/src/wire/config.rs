@@ -3,6 +3,8 @@
 //! It has every field as the owner read it from its publisher's headers, so that nodes of different
 //! versions make the same init section of it.
 
+use std::ops::RangeInclusive;
+
 use bytes::{BufMut, Bytes, BytesMut};
 use headwater_media::codec::aac::AacConfig;
 use headwater_media::codec::av1::Av1Config;
@@ -118,15 +120,15 @@ fn read_codec(input: &mut Input<'_>) -> Result<Codec, WireError> {
         AV1 => read_av1(input),
         VP8 => Ok(Codec::Vp8(Vp8Config { resolution: read_resolution(input)? })),
         VP9 => Ok(Codec::Vp9(Vp9Config {
-            profile: up_to(input, "VP9 profile", 3)?,
+            profile: byte_in(input, "VP9 profile", 0..=3)?,
             level: input.byte()?,
-            bit_depth: depth(input)?,
-            chroma_subsampling: up_to(input, "VP9 subsampling", 3)?,
+            bit_depth: byte_in(input, "bit depth", 8..=16)?,
+            chroma_subsampling: byte_in(input, "VP9 subsampling", 0..=3)?,
             full_range: input.flag("VP9 range")?,
             resolution: read_resolution(input)?,
         })),
         AAC => {
-            let (object_type, channels) = (input.byte()?, channels(input, 8)?);
+            let (object_type, channels) = (input.byte()?, byte_in(input, "channels", 1..=8)?);
             let sample_rate = input.small("AAC sample rate")?;
             let frame_samples = input.small("AAC frame")?;
             if sample_rate == 0 || frame_samples == 0 {
@@ -136,7 +138,7 @@ fn read_codec(input: &mut Input<'_>) -> Result<Codec, WireError> {
             Ok(Codec::Aac(AacConfig { asc, object_type, sample_rate, channels, frame_samples }))
         }
         OPUS => Ok(Codec::Opus(OpusConfig {
-            channels: channels(input, 2)?,
+            channels: byte_in(input, "channels", 1..=2)?,
             pre_skip: input.small("Opus pre-skip")?,
             input_sample_rate: input.small("Opus input rate")?,
         })),
@@ -149,9 +151,9 @@ fn read_h265(input: &mut Input<'_>) -> Result<Codec, WireError> {
     profile_tier_level.copy_from_slice(input.bytes(12)?);
     Ok(Codec::H265(H265Config {
         profile_tier_level,
-        chroma_format: up_to(input, "chroma format", 3)?,
-        bit_depth_luma: depth(input)?,
-        bit_depth_chroma: depth(input)?,
+        chroma_format: byte_in(input, "chroma format", 0..=3)?,
+        bit_depth_luma: byte_in(input, "bit depth", 8..=16)?,
+        bit_depth_chroma: byte_in(input, "bit depth", 8..=16)?,
         resolution: read_resolution(input)?,
         frame_rate: read_rate(input)?,
         vps: read_sets(input)?,
@@ -162,14 +164,14 @@ fn read_h265(input: &mut Input<'_>) -> Result<Codec, WireError> {
 
 fn read_av1(input: &mut Input<'_>) -> Result<Codec, WireError> {
     Ok(Codec::Av1(Av1Config {
-        profile: up_to(input, "AV1 profile", 7)?,
-        level: up_to(input, "AV1 level", 31)?,
-        tier: up_to(input, "AV1 tier", 1)?,
-        bit_depth: depth(input)?,
+        profile: byte_in(input, "AV1 profile", 0..=7)?,
+        level: byte_in(input, "AV1 level", 0..=31)?,
+        tier: byte_in(input, "AV1 tier", 0..=1)?,
+        bit_depth: byte_in(input, "bit depth", 8..=16)?,
         monochrome: input.flag("AV1 monochrome")?,
         subsampling_x: input.flag("AV1 subsampling")?,
         subsampling_y: input.flag("AV1 subsampling")?,
-        chroma_sample_position: up_to(input, "AV1 chroma position", 3)?,
+        chroma_sample_position: byte_in(input, "AV1 chroma position", 0..=3)?,
         resolution: read_resolution(input)?,
         frame_rate: read_rate(input)?,
         sequence_header: Bytes::copy_from_slice(
@@ -178,24 +180,14 @@ fn read_av1(input: &mut Input<'_>) -> Result<Codec, WireError> {
     }))
 }
 
-fn up_to(input: &mut Input<'_>, what: &'static str, max: u8) -> Result<u8, WireError> {
+fn byte_in(
+    input: &mut Input<'_>,
+    what: &'static str,
+    range: RangeInclusive<u8>,
+) -> Result<u8, WireError> {
     match input.byte()? {
-        value if value <= max => Ok(value),
+        value if range.contains(&value) => Ok(value),
         value => Err(WireError::Invalid { what, value: value.into() }),
-    }
-}
-
-fn depth(input: &mut Input<'_>) -> Result<u8, WireError> {
-    match input.byte()? {
-        value @ 8..=16 => Ok(value),
-        value => Err(WireError::Invalid { what: "bit depth", value: value.into() }),
-    }
-}
-
-fn channels(input: &mut Input<'_>, max: u8) -> Result<u8, WireError> {
-    match up_to(input, "channels", max)? {
-        0 => Err(WireError::Invalid { what: "channels", value: 0 }),
-        count => Ok(count),
     }
 }
 
@@ -233,12 +225,7 @@ fn put_sets(out: &mut BytesMut, sets: &[Bytes]) {
 }
 
 fn read_sets(input: &mut Input<'_>) -> Result<Vec<Bytes>, WireError> {
-    let count = input.count("parameter sets", PARAMETER_SETS_MAX)?;
-    // Grows with the data that is there: the count alone allocates nothing.
-    let mut sets = Vec::new();
-    for _ in 0..count {
-        let set = input.run("parameter set", PARAMETER_SET_BYTES_MAX)?;
-        sets.push(Bytes::copy_from_slice(set));
-    }
-    Ok(sets)
+    input.list("parameter sets", PARAMETER_SETS_MAX, |input| {
+        input.run("parameter set", PARAMETER_SET_BYTES_MAX).map(Bytes::copy_from_slice)
+    })
 }

@@ -542,32 +542,27 @@ fn read_start(input: &mut Input<'_>) -> Result<StartAt, WireError> {
     if !input.flag("start")? {
         return Ok(StartAt::Newest);
     }
-    let count = input.count("positions", TRACKS_MAX)?;
-    let mut positions = Vec::new();
-    for _ in 0..count {
-        positions.push(Position {
+    let positions = input.list("positions", TRACKS_MAX, |input| {
+        Ok(Position {
             track: track(input)?,
             epoch: epoch(input)?,
             group: GroupSeq(input.uint()?),
             frame: input.small("frame")?,
-        });
-    }
+        })
+    })?;
     Ok(StartAt::Positions(positions))
 }
 
 fn read_tracks(input: &mut Input<'_>) -> Result<Vec<TrackEntry>, WireError> {
-    let count = input.count("tracks", TRACKS_MAX)?;
-    let mut tracks = Vec::new();
-    for _ in 0..count {
-        tracks.push(TrackEntry {
+    input.list("tracks", TRACKS_MAX, |input| {
+        Ok(TrackEntry {
             id: input.uint()?,
             name: track(input)?,
             kind: if input.flag("kind")? { MediaKind::Audio } else { MediaKind::Video },
             finished: input.option("finished", Input::uint)?,
             labels: Labels::default(),
-        });
-    }
-    Ok(tracks)
+        })
+    })
 }
 
 fn read_route(input: &mut Input<'_>) -> Result<Route, WireError> {
@@ -575,11 +570,7 @@ fn read_route(input: &mut Input<'_>) -> Result<Route, WireError> {
         // From a node of a version without routes.
         return Ok(Route { flowing: true, ..Route::default() });
     }
-    let count = input.count("route", ROUTE_NODES_MAX + 1)?;
-    let mut nodes = Vec::new();
-    for _ in 0..count {
-        nodes.push(input.uint()?);
-    }
+    let nodes = input.list("route", ROUTE_NODES_MAX + 1, Input::uint)?;
     let flowing = input.flag("flowing")?;
     let clock_micros = input.option("clock", Input::int)?;
     Ok(Route { nodes, flowing, clock_micros })

@@ -79,7 +79,7 @@ impl<'a> Input<'a> {
     /// As [`Self::uint`].
     pub fn int(&mut self) -> Result<i64, WireError> {
         let coded = self.uint()?;
-        let magnitude = i64::from_ne_bytes((coded >> 1).to_ne_bytes());
+        let magnitude = (coded >> 1).cast_signed();
         Ok(if coded & 1 == 0 { magnitude } else { !magnitude })
     }
 
@@ -112,6 +112,16 @@ impl<'a> Input<'a> {
     pub fn run(&mut self, what: &'static str, limit: usize) -> Result<&'a [u8], WireError> {
         let length = self.count(what, limit)?;
         self.bytes(length)
+    }
+
+    /// A count of at most `limit`, then that many items. The count alone allocates nothing.
+    pub(super) fn list<T>(
+        &mut self,
+        what: &'static str,
+        limit: usize,
+        read: impl Fn(&mut Self) -> Result<T, WireError>,
+    ) -> Result<Vec<T>, WireError> {
+        (0..self.count(what, limit)?).map(|_| read(self)).collect()
     }
 
     /// A text with its length before it, at most `limit` bytes.
@@ -150,7 +160,7 @@ impl<'a> Input<'a> {
 /// The zigzag code of a signed number: 0, -1, 1, -2 … become 0, 1, 2, 3 …
 #[must_use]
 pub fn zigzag(value: i64) -> u64 {
-    u64::from_ne_bytes(((value << 1) ^ (value >> 63)).to_ne_bytes())
+    ((value << 1) ^ (value >> 63)).cast_unsigned()
 }
 
 /// Writes an unsigned number.
@@ -178,11 +188,8 @@ pub(super) fn put_run(out: &mut BytesMut, bytes: &[u8]) {
 
 /// Writes a text, cut to [`super::TEXT_BYTES_MAX`] bytes.
 pub fn put_text(out: &mut BytesMut, text: &str) {
-    let mut end = text.len().min(super::TEXT_BYTES_MAX);
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
-    put_run(out, text.get(..end).unwrap_or_default().as_bytes());
+    let end = text.floor_char_boundary(super::TEXT_BYTES_MAX);
+    put_run(out, &text.as_bytes()[..end]);
 }
 
 /// Writes a value that may be absent.
