@@ -254,6 +254,20 @@ impl FrameCoder {
         let keyframe = flags & FRAME_KEY != 0;
         Ok(Head::Frame(FrameHead { dts, duration, offset, capture, keyframe, size }))
     }
+
+    /// Completes a decoded frame, and expects the next one.
+    fn frame(&mut self, head: FrameHead, payload: Bytes) -> Frame {
+        let FrameHead { dts, duration, offset, capture, keyframe, .. } = head;
+        self.expect_after(dts, duration, offset, capture);
+        Frame {
+            pts: MediaTime::new(dts.wrapping_add(offset), self.rate),
+            dts: MediaTime::new(dts, self.rate),
+            duration: MediaDuration::new(duration, self.rate),
+            keyframe,
+            capture: WallTime(capture),
+            payload,
+        }
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -294,8 +308,8 @@ const PAYLOAD_TRUSTED_BYTES: usize = 1 << 20;
 
 enum State {
     Head,
-    Frames,
-    Payload(FrameHead, Vec<u8>),
+    Frames(FrameCoder),
+    Payload(FrameCoder, FrameHead, Vec<u8>),
     Ended,
 }
 
@@ -304,7 +318,6 @@ enum State {
 /// A payload is copied once, out of the datagrams that carried it.
 pub struct GroupDecoder {
     state: State,
-    coder: Option<FrameCoder>,
     chunk: Bytes,
     /// A head that started in an earlier chunk.
     begun: Vec<u8>,
@@ -315,8 +328,7 @@ impl GroupDecoder {
     /// For a stream with frames of at most `frame_bytes` bytes (`[limits] frame_bytes`).
     #[must_use]
     pub fn new(frame_bytes: usize) -> Self {
-        let (chunk, begun) = (Bytes::new(), Vec::new());
-        Self { state: State::Head, coder: None, chunk, begun, frame_bytes }
+        Self { state: State::Head, chunk: Bytes::new(), begun: Vec::new(), frame_bytes }
     }
 
     /// Takes the next bytes. All events of the previous chunk must have been polled.
@@ -335,17 +347,12 @@ impl GroupDecoder {
                 let Some(head) = self.take(read_group_head, GROUP_HEAD_BYTES_MAX + 3)? else {
                     return Ok(None);
                 };
-                self.coder = Some(FrameCoder::new(&head.header));
-                self.state = State::Frames;
+                self.state = State::Frames(FrameCoder::new(&head.header));
                 Ok(Some(GroupEvent::Head(Box::new(head))))
             }
-            State::Frames => {
-                let (Some(coder), limit) = (self.coder.take(), self.frame_bytes) else {
-                    return Err(WireError::Text("group"));
-                };
-                let taken = self.take(|input| coder.decode(input, limit), FRAME_HEAD_BYTES_MAX);
-                self.coder = Some(coder);
-                match taken? {
+            State::Frames(coder) => {
+                let (coder, limit) = (coder.clone(), self.frame_bytes);
+                match self.take(|input| coder.decode(input, limit), FRAME_HEAD_BYTES_MAX)? {
                     None => Ok(None),
                     Some(Head::End(frames)) => {
                         self.state = State::Ended;
@@ -353,12 +360,12 @@ impl GroupDecoder {
                     }
                     Some(Head::Frame(head)) => {
                         let room = head.size.min(PAYLOAD_TRUSTED_BYTES);
-                        self.state = State::Payload(head, Vec::with_capacity(room));
+                        self.state = State::Payload(coder, head, Vec::with_capacity(room));
                         self.poll()
                     }
                 }
             }
-            State::Payload(head, payload) => {
+            State::Payload(coder, head, payload) => {
                 let missing = head.size - payload.len();
                 if payload.len() >= PAYLOAD_TRUSTED_BYTES {
                     payload.reserve_exact(missing);
@@ -368,28 +375,13 @@ impl GroupDecoder {
                 if payload.len() < head.size {
                     return Ok(None);
                 }
-                let (head, payload) = (*head, std::mem::take(payload));
-                self.state = State::Frames;
-                Ok(self.frame(head, payload.into()).map(GroupEvent::Frame))
+                let frame = coder.frame(*head, std::mem::take(payload).into());
+                self.state = State::Frames(coder.clone());
+                Ok(Some(GroupEvent::Frame(frame)))
             }
             State::Ended if self.chunk.is_empty() => Ok(None),
             State::Ended => Err(WireError::Text("stream after its group's end")),
         }
-    }
-
-    fn frame(&mut self, head: FrameHead, payload: Bytes) -> Option<Frame> {
-        let coder = self.coder.as_mut()?;
-        let FrameHead { dts, duration, offset, capture, keyframe, .. } = head;
-        coder.expect_after(dts, duration, offset, capture);
-        let rate = coder.rate;
-        Some(Frame {
-            pts: MediaTime::new(dts.wrapping_add(offset), rate),
-            dts: MediaTime::new(dts, rate),
-            duration: MediaDuration::new(duration, rate),
-            keyframe,
-            capture: WallTime(capture),
-            payload,
-        })
     }
 
     /// Reads one head from the rest of earlier chunks and this one.
