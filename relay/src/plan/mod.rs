@@ -28,7 +28,7 @@ mod slots;
 mod tests;
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
@@ -109,15 +109,6 @@ struct Root {
     member: Option<usize>,
 }
 
-/// A gateway's slot, whichever node has it.
-#[derive(Clone, Copy, Debug)]
-struct Gateway {
-    region: usize,
-    slot: u32,
-    /// Its number among all gateways.
-    number: usize,
-}
-
 #[derive(Debug)]
 struct Inner {
     options: Options,
@@ -147,11 +138,9 @@ impl Topology {
             max_children: options.max_children.max(2),
         };
         let mut by_region: BTreeMap<&str, Vec<&Node>> = BTreeMap::new();
-        let mut known = HashMap::with_capacity(nodes.len());
-        for node in nodes {
-            if known.insert(node.id, ()).is_none() {
-                by_region.entry(&node.region).or_default().push(node);
-            }
+        let mut known = HashSet::with_capacity(nodes.len());
+        for node in nodes.iter().filter(|node| known.insert(node.id)) {
+            by_region.entry(&node.region).or_default().push(node);
         }
         let mut inner = Inner {
             options,
@@ -197,19 +186,16 @@ impl Topology {
 }
 
 impl Inner {
-    fn gateways_all(&self) -> usize {
-        self.gateway_count as usize
+    /// The number of a gateway among those of all regions.
+    fn gateway_number(&self, gateway: RegionSlot) -> usize {
+        self.first_gateways[gateway.region] + gateway.slot as usize
     }
 
-    fn gateway(&self, region: usize, slot: u32) -> Gateway {
-        Gateway { region, slot, number: self.first_gateways[region] + slot as usize }
+    fn gateways_of(&self, region: usize) -> impl Iterator<Item = RegionSlot> {
+        (0..self.regions[region].shape.top_slots).map(move |slot| RegionSlot { region, slot })
     }
 
-    fn gateways_of(&self, region: usize) -> impl Iterator<Item = Gateway> {
-        (0..self.regions[region].shape.top_slots).map(move |slot| self.gateway(region, slot))
-    }
-
-    fn gateway_key(&self, gateway: Gateway) -> u64 {
+    fn gateway_key(&self, gateway: RegionSlot) -> u64 {
         hash::pair(self.regions[gateway.region].key, hash::of_number(u64::from(gateway.slot)))
     }
 

@@ -19,16 +19,17 @@ const SPARE_SLOTS: u32 = 2;
 pub(super) struct OwnerRegion {
     /// The slots of its nodes.
     pub(super) assignment: Assignment,
-    /// The parent of each gateway, by [`Inner::gateway`]'s number. Empty where the owner feeds all.
+    /// The parent of each gateway, by [`Inner::gateway_number`]. Empty where the owner feeds all.
     feeders: Vec<RegionSlot>,
     /// The other regions, in the order in which they are connected.
     pub(super) order: Vec<usize>,
 }
 
 impl OwnerRegion {
-    /// The parent of the gateway numbered `gateway`.
-    pub(super) fn feeder(&self, root: Root, gateway: usize) -> RegionSlot {
-        self.feeders.get(gateway).copied().unwrap_or(RegionSlot { region: root.region, slot: 0 })
+    /// The parent of a gateway.
+    pub(super) fn feeder(&self, inner: &Inner, root: Root, gateway: RegionSlot) -> RegionSlot {
+        let feeder = self.feeders.get(inner.gateway_number(gateway));
+        feeder.copied().unwrap_or(RegionSlot { region: root.region, slot: 0 })
     }
 }
 
@@ -88,16 +89,12 @@ pub(super) fn plan<'a>(
         return OwnerRegion { assignment, feeders: Vec::new(), order };
     }
     let order = order(inner, root, stream);
-    let mut feeders = vec![None; inner.gateways_all()];
-    let mut capacity = demand.gateway_capacity;
-    for gateway in order.iter().flat_map(|region| inner.gateways_of(*region)) {
-        if capacity == 0 {
-            break;
-        }
-        capacity -= 1;
+    let mut feeders = vec![None; inner.gateway_count as usize];
+    let gateways = order.iter().flat_map(|region| inner.gateways_of(*region));
+    for gateway in gateways.take(demand.gateway_capacity as usize) {
         let slot = slot_for_gateway(&layout, hash::pair(stream, inner.gateway_key(gateway)));
         layout.loads.to_mut()[slot as usize] += 1;
-        feeders[gateway.number] = Some(RegionSlot { region: root.region, slot });
+        feeders[inner.gateway_number(gateway)] = Some(RegionSlot { region: root.region, slot });
     }
     feed_from_others(inner, &order, &mut feeders, assignment);
     let fallback = RegionSlot { region: root.region, slot: 0 };
@@ -131,7 +128,7 @@ fn feed_from_others<'a>(
     assignment: impl Fn(usize) -> &'a Assignment,
 ) {
     let left = |region: &usize| {
-        inner.gateways_of(*region).any(|gateway| feeders[gateway.number].is_none())
+        inner.gateways_of(*region).any(|gateway| feeders[inner.gateway_number(gateway)].is_none())
     };
     let Some(first) = order.iter().position(left) else { return };
     // The slots of the regions so far, and the capacity that each has left.
@@ -147,7 +144,7 @@ fn feed_from_others<'a>(
     order[..first].iter().for_each(|region| add(&mut capacity, *region));
     for region in &order[first..] {
         for gateway in inner.gateways_of(*region) {
-            if feeders[gateway.number].is_some() {
+            if feeders[inner.gateway_number(gateway)].is_some() {
                 continue;
             }
             while capacity.get(from).is_some_and(|(_, capacity)| *capacity == 0) {
@@ -155,7 +152,7 @@ fn feed_from_others<'a>(
             }
             if let Some((slot, capacity)) = capacity.get_mut(from) {
                 *capacity -= 1;
-                feeders[gateway.number] = Some(*slot);
+                feeders[inner.gateway_number(gateway)] = Some(*slot);
             }
         }
         add(&mut capacity, *region);

@@ -1,7 +1,8 @@
 //! Queries on a plan: parents, children, depth and detours of a node.
 
 use super::assignment::{Assignment, Placement};
-use super::{Gateway, Location, Parents, Plan, Reason, RegionSlot, Root, hash};
+use super::region::count;
+use super::{Location, Parents, Plan, Reason, RegionSlot, Root, hash};
 
 /// Maximum number of detours offered.
 const DETOURS_MAX: usize = 4;
@@ -25,15 +26,13 @@ impl Plan {
         let is_outer = |region: &usize| *region != root.region;
         let near = Some(at.region).filter(is_outer).into_iter();
         let near = near.flat_map(|region| self.inner.gateways_of(region));
-        let count = self.inner.regions.len();
-        let far = (0..count).map(|step| (step + turn) % count).filter(is_outer);
+        let regions = self.inner.regions.len();
+        let far = (0..regions).map(|step| (step + turn) % regions).filter(is_outer);
         let far = far.filter(|region| *region != at.region).filter_map(|region| {
             let gateways = self.inner.regions[region].shape.top_slots.max(1) as usize;
-            self.inner.gateways_of(region).nth(turn / count % gateways)
+            self.inner.gateways_of(region).nth(turn / regions % gateways)
         });
-        let on = |gateway: Gateway| {
-            self.node_on(root, RegionSlot { region: gateway.region, slot: gateway.slot })
-        };
+        let on = |gateway| self.node_on(root, gateway);
         let mut near: Vec<_> = near.filter_map(on).filter(|gateway| *gateway != node).collect();
         let skipped = turn % near.len().max(1);
         near.rotate_left(skipped);
@@ -79,9 +78,8 @@ impl Plan {
         children.extend(with_slot.chain(others).map(|member| ids[member]));
         for region in (0..self.inner.regions.len()).filter(|region| *region != root.region) {
             for gateway in self.inner.gateways_of(region) {
-                if self.owner_region(root).feeder(root, gateway.number) == slot {
-                    let holder = self.assignment(root, region).holder(gateway.slot);
-                    children.extend(holder.map(|member| self.inner.regions[region].ids[member]));
+                if self.owner_region(root).feeder(&self.inner, root, gateway) == slot {
+                    children.extend(self.node_on(root, gateway));
                 }
             }
         }
@@ -96,13 +94,7 @@ impl Plan {
             return Some(0);
         }
         let at = *self.inner.members.get(&node)?;
-        let mut depth = 1;
-        let mut slot = self.parent(root, at)?;
-        while let Some(parent) = self.parent_slot(root, slot) {
-            depth += 1;
-            slot = parent;
-        }
-        Some(depth)
+        Some(count(self.route_up(root, self.parent(root, at)?).count()))
     }
 
     /// Whether the node is usable and not draining.
@@ -163,10 +155,7 @@ impl Plan {
         match self.assignment(root, slot.region).shape.parent(slot.slot) {
             Some(parent) => Some(RegionSlot { region: slot.region, slot: parent }),
             None if slot.region == root.region => None,
-            None => {
-                let gateway = self.inner.gateway(slot.region, slot.slot);
-                Some(self.owner_region(root).feeder(root, gateway.number))
-            }
+            None => Some(self.owner_region(root).feeder(&self.inner, root, slot)),
         }
     }
 
@@ -201,35 +190,25 @@ impl Plan {
     fn second(&self, root: Root, at: Location, first: RegionSlot) -> Option<RegionSlot> {
         let assignment = self.assignment(root, at.region);
         let hash = hash::pair(self.stream, self.inner.regions[at.region].keys[at.member]) >> 16;
-        match assignment.placement(at.member) {
+        let shape = assignment.shape;
+        let other = match assignment.placement(at.member) {
             Placement::ChildOf(_) if at.region == root.region => {
-                self.other_in_owner_region(root, first, hash)
+                return self.other_in_owner_region(root, first, hash);
             }
             Placement::Slot(slot) if at.region == root.region => {
-                self.earlier_in_owner_region(root, slot)
+                return self.earlier_in_owner_region(root, slot);
             }
-            Placement::ChildOf(slot) => {
-                let slots = assignment.shape.slots;
-                let start = hash::pick(hash, slots);
-                let others = (0..slots).map(|step| (start + step) % slots);
-                let other =
-                    others.into_iter().find(|other| !assignment.shape.is_below(*other, slot));
-                let other = other.map(|slot| RegionSlot { region: at.region, slot });
-                other.or_else(|| self.spare_in_owner_region(root, hash))
+            Placement::ChildOf(slot) => shape.any_outside(slot, hash::pick(hash, shape.slots)),
+            Placement::Slot(slot) => {
+                let Some(parent) = shape.parent(slot) else {
+                    let gateway = RegionSlot { region: at.region, slot };
+                    return self.second_of_gateway(root, gateway, first, hash);
+                };
+                (0..slot).rev().find(|other| !shape.is_below(*other, parent))
             }
-            Placement::Slot(slot) => match assignment.shape.parent(slot) {
-                Some(parent) => {
-                    let before = (0..slot).rev();
-                    let other =
-                        before.into_iter().find(|other| !assignment.shape.is_below(*other, parent));
-                    let other = other.map(|slot| RegionSlot { region: at.region, slot });
-                    other.or_else(|| self.spare_in_owner_region(root, hash))
-                }
-                None => {
-                    self.second_of_gateway(root, self.inner.gateway(at.region, slot), first, hash)
-                }
-            },
-        }
+        };
+        let other = other.map(|slot| RegionSlot { region: at.region, slot });
+        other.or_else(|| self.spare_in_owner_region(root, hash))
     }
 
     /// Another slot of the owner's region than `first`, which is one, and not fed by it.
@@ -244,9 +223,7 @@ impl Plan {
         if first.slot == 0 {
             return (shape.slots > 1).then(|| slot(1 + hash::pick(hash, shape.slots - 1)));
         }
-        let start = hash::pick(hash, shape.slots);
-        let others = (0..shape.slots).map(|step| (start + step) % shape.slots);
-        others.into_iter().find(|other| !shape.is_below(*other, first.slot)).map(slot)
+        shape.any_outside(first.slot, hash::pick(hash, shape.slots)).map(slot)
     }
 
     /// For a slot of the owner's region: an earlier one that is not fed by its parent.
@@ -271,7 +248,7 @@ impl Plan {
     fn second_of_gateway(
         &self,
         root: Root,
-        gateway: Gateway,
+        gateway: RegionSlot,
         first: RegionSlot,
         hash: u64,
     ) -> Option<RegionSlot> {
@@ -303,22 +280,13 @@ impl Plan {
             .map(|slot| RegionSlot { region: root.region, slot });
         let regions = self.inner.regions.len();
         let outer = std::iter::once(lone.region).chain(0..regions);
-        let gateways = outer.filter(|region| *region != root.region).flat_map(|region| {
-            self.inner
-                .gateways_of(region)
-                .map(|gateway| RegionSlot { region: gateway.region, slot: gateway.slot })
-        });
-        near.chain(gateways).find(|slot| !self.is_fed_through(root, *slot, lone))
+        let outer = outer.filter(|region| *region != root.region);
+        let gateways = outer.flat_map(|region| self.inner.gateways_of(region));
+        near.chain(gateways).find(|slot| self.route_up(root, *slot).all(|above| above != lone))
     }
 
-    fn is_fed_through(&self, root: Root, slot: RegionSlot, through: RegionSlot) -> bool {
-        let mut at = Some(slot);
-        while let Some(slot) = at {
-            if slot == through {
-                return true;
-            }
-            at = self.parent_slot(root, slot);
-        }
-        false
+    /// `slot` and the slots that feed it by first parents, up to the owner's.
+    fn route_up(&self, root: Root, slot: RegionSlot) -> impl Iterator<Item = RegionSlot> {
+        std::iter::successors(Some(slot), move |slot| self.parent_slot(root, *slot))
     }
 }

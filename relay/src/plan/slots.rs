@@ -59,14 +59,12 @@ impl Shape {
 
     /// Whether `slot` is `top`, or is fed through it.
     pub(super) fn is_below(self, slot: u32, top: u32) -> bool {
-        let mut at = Some(slot);
-        while let Some(slot) = at {
-            if slot == top {
-                return true;
-            }
-            at = self.parent(slot);
-        }
-        false
+        std::iter::successors(Some(slot), |slot| self.parent(*slot)).any(|above| above == top)
+    }
+
+    /// The first slot from `start` on, wrapping around, that is not [below](Self::is_below) `top`.
+    pub(super) fn any_outside(self, top: u32, start: u32) -> Option<u32> {
+        (start..self.slots).chain(0..start).find(|slot| !self.is_below(*slot, top))
     }
 
     /// The child slots of `slot`.
