@@ -3,7 +3,7 @@
 //! After each call, run [`Child::poll`] until it returns `None`; [`Child::wake_at`] says when
 //! [`Child::tick`] is due.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use headwater_media::{BroadcastState, Epoch, GroupSeq, StreamName, TrackName, WallTime};
@@ -83,8 +83,8 @@ pub enum ChildOutput {
 pub struct Child {
     options: ChildOptions,
     next_id: u64,
-    /// Open requests by id; `true` for a fetch.
-    open: HashMap<u64, bool>,
+    /// The ids of open requests.
+    open: HashSet<u64>,
     greeted: bool,
     heard: Instant,
     silent: bool,
@@ -107,7 +107,7 @@ impl Child {
         Self {
             options,
             next_id: 1,
-            open: HashMap::new(),
+            open: HashSet::new(),
             greeted: false,
             heard: now,
             silent: false,
@@ -144,7 +144,7 @@ impl Child {
         (epoch, start): (Epoch, StartAt),
         terms: Terms,
     ) -> u64 {
-        let id = self.take_id(false);
+        let id = self.take_id();
         let (priority, max_age_ms) = (terms.priority, millis(terms.max_age));
         let subscribe =
             Message::Subscribe { id, stream, track, epoch, start, priority, max_age_ms };
@@ -154,7 +154,7 @@ impl Child {
 
     /// Changes the priority or maximum age of a subscription.
     pub fn update(&mut self, id: u64, terms: Terms) {
-        if self.open.contains_key(&id) {
+        if self.open.contains(&id) {
             let (priority, max_age_ms) = (terms.priority, millis(terms.max_age));
             self.send(Message::SubscribeUpdate { id, priority, max_age_ms });
         }
@@ -175,7 +175,7 @@ impl Child {
         group: GroupSeq,
         frame: u32,
     ) -> u64 {
-        let id = self.take_id(true);
+        let id = self.take_id();
         self.send(Message::Fetch { id, stream, track, group, frame });
         id
     }
@@ -189,8 +189,7 @@ impl Child {
     pub fn request_keyframe(&mut self, id: u64, track: u64, now: Instant) {
         let recent =
             |last: &Instant| now.saturating_duration_since(*last) < KEYFRAME_REQUEST_INTERVAL;
-        if self.open.contains_key(&id)
-            && !self.keyframe_requests.get(&(id, track)).is_some_and(recent)
+        if self.open.contains(&id) && !self.keyframe_requests.get(&(id, track)).is_some_and(recent)
         {
             if self.keyframe_requests.len() >= KEYFRAME_REQUESTS_KEPT_MAX {
                 self.keyframe_requests.clear();
@@ -238,7 +237,7 @@ impl Child {
                 self.event(ChildEvent::Named(node));
             }
             Message::Tracks { id, epoch, state, tracks, route } => {
-                if self.open.contains_key(&id) {
+                if self.open.contains(&id) {
                     self.event(ChildEvent::Tracks { id, epoch, state, tracks, route });
                 }
             }
@@ -294,16 +293,16 @@ impl Child {
         self.options.silent_after.max(lost.unwrap_or_default())
     }
 
-    fn take_id(&mut self, is_fetch: bool) -> u64 {
+    fn take_id(&mut self) -> u64 {
         let id = self.next_id;
         self.next_id += 1;
-        self.open.insert(id, is_fetch);
+        self.open.insert(id);
         id
     }
 
     fn forget(&mut self, id: u64) -> bool {
         self.keyframe_requests.retain(|(of, _), _| *of != id);
-        self.open.remove(&id).is_some()
+        self.open.remove(&id)
     }
 
     fn send(&mut self, message: Message) {

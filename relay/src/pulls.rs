@@ -214,9 +214,13 @@ impl Pull {
     /// become its owner.
     #[must_use]
     pub fn is_held(&self) -> bool {
-        let table = self.shared.table.lock();
-        let entry = table.entries.get(&self.pulled.name);
-        entry.is_some_and(|entry| Arc::ptr_eq(&entry.pulled, &self.pulled))
+        self.entry(&mut self.shared.table.lock()).is_some()
+    }
+
+    /// Its entry, unless the stream was dropped or is pulled again by another instance.
+    fn entry<'a>(&self, table: &'a mut Table) -> Option<&'a mut Entry> {
+        let entry = table.entries.get_mut(&self.pulled.name);
+        entry.filter(|entry| Arc::ptr_eq(&entry.pulled, &self.pulled))
     }
 
     /// Sets the priority of this holder: [`WATCHED`] unless changed. On a hop that is too slow for
@@ -225,8 +229,7 @@ impl Pull {
         let mut table = self.shared.table.lock();
         let before = self.priority.swap(priority, Ordering::Relaxed);
         if before != priority
-            && let Some(entry) = table.entries.get_mut(&self.pulled.name)
-            && Arc::ptr_eq(&entry.pulled, &self.pulled)
+            && let Some(entry) = self.entry(&mut table)
         {
             entry.holders.remove(before);
             entry.holders.add(priority);
@@ -238,9 +241,7 @@ impl Pull {
 impl Drop for Pull {
     fn drop(&mut self) {
         let mut table = self.shared.table.lock();
-        if let Some(entry) = table.entries.get_mut(&self.pulled.name)
-            && Arc::ptr_eq(&entry.pulled, &self.pulled)
-        {
+        if let Some(entry) = self.entry(&mut table) {
             let before = entry.holders.priority();
             entry.holders.remove(self.priority.load(Ordering::Relaxed));
             if entry.holders.count() == 0 {
@@ -341,13 +342,11 @@ impl Pulls {
             if !table.make_room(shared.options.streams_max) {
                 return Err(PullError::TooManyStreams(count));
             }
-            let entry = self.entry(stream);
-            {
-                let mut intake = entry.pulled.intake.lock();
-                intake.fence(from.0);
-                intake.begin_at(from.1);
-            }
-            table.entries.insert(stream.clone(), entry);
+            let mut intake =
+                Intake::new(stream.clone(), shared.options.limits, shared.options.patience);
+            intake.fence(from.0);
+            intake.begin_at(from.1);
+            table.entries.insert(stream.clone(), self.entry_of(stream, intake));
             metrics::gauge!("headwater_relay_pulled_streams").increment(1.0);
             shared.changed.notify_one();
         }
@@ -362,12 +361,6 @@ impl Pulls {
         let broadcast = entry.pulled.intake.lock().broadcast();
         let (pulled, priority) = (Arc::clone(&entry.pulled), AtomicU8::new(priority));
         Ok(Pull { shared: Arc::clone(shared), pulled, broadcast, priority })
-    }
-
-    fn entry(&self, stream: &StreamName) -> Entry {
-        let options = &self.shared.options;
-        let intake = Intake::new(stream.clone(), options.limits, options.patience);
-        self.entry_of(stream, intake)
     }
 
     fn entry_of(&self, stream: &StreamName, intake: Intake) -> Entry {
@@ -425,37 +418,30 @@ impl Pulls {
 
     /// Asks [`Parents`] again, for one stream or all, after owners or hops have changed.
     pub fn reconsider(&self, stream: Option<&StreamName>) {
-        let mut table = self.shared.table.lock();
-        match stream {
-            Some(stream) => {
-                if let Some(entry) = table.entries.get_mut(stream) {
-                    entry.reconsider();
-                }
-            }
-            None => table.entries.values_mut().for_each(Entry::reconsider),
+        if let Some(stream) = stream {
+            return self.update(stream, Entry::reconsider);
         }
+        self.shared.table.lock().entries.values_mut().for_each(Entry::reconsider);
+        self.shared.changed.notify_one();
+    }
+
+    /// Changes the entry of a stream, if it is pulled, and wakes the task that chooses parents.
+    fn update(&self, stream: &StreamName, change: impl FnOnce(&mut Entry)) {
+        let mut table = self.shared.table.lock();
+        let Some(entry) = table.entries.get_mut(stream) else { return };
+        change(entry);
         drop(table);
         self.shared.changed.notify_one();
     }
 
     /// The directory reports this epoch for the stream: data from a lower one is dropped.
     pub fn fence(&self, stream: &StreamName, epoch: Epoch) {
-        let mut table = self.shared.table.lock();
-        if let Some(entry) = table.entries.get_mut(stream) {
-            entry.fence(epoch, Instant::now());
-            drop(table);
-            self.shared.changed.notify_one();
-        }
+        self.update(stream, |entry| entry.fence(epoch, Instant::now()));
     }
 
     /// The directory still reports this epoch, though a parent may have reported a higher one.
     pub fn confirm(&self, stream: &StreamName, epoch: Epoch) {
-        let mut table = self.shared.table.lock();
-        if let Some(entry) = table.entries.get_mut(stream) {
-            entry.confirm(epoch, Instant::now());
-            drop(table);
-            self.shared.changed.notify_one();
-        }
+        self.update(stream, |entry| entry.confirm(epoch, Instant::now()));
     }
 
     /// The open group of a track and its number of frames on this node.
