@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::clock::now_us;
-use crate::counters::Counters;
+use crate::counters::{Counters, add, sub};
 use crate::rtc::Engine;
 use crate::source::{AudioCodec, Item, Program, Settings};
 
@@ -97,24 +97,8 @@ impl Publishers {
             let offset = interval * u32::try_from(index).unwrap_or(0)
                 / u32::try_from(count).unwrap_or(u32::MAX);
             let counters = counters(stream.protocol);
-            let (engine, mut stopped) = (engine.clone(), stopped.clone());
-            tasks.push(tokio::spawn(async move {
-                crate::counters::add(&counters.started, 1);
-                let run = async {
-                    match stream.protocol {
-                        Protocol::Whip => {
-                            let whip = whip::run(&stream, &engine, offset, &counters, &mut stopped);
-                            Box::pin(whip).await
-                        }
-                        Protocol::Srt => srt::run(&stream, offset, &counters, &mut stopped).await,
-                        Protocol::Rtmp => rtmp::run(&stream, offset, &counters, &mut stopped).await,
-                        Protocol::Rtp => rtp::run(&stream, offset, &counters, &mut stopped).await,
-                    }
-                };
-                if let Err(error) = run.await {
-                    counters.fail(format!("{}: {error:#}", stream.protocol.name()));
-                }
-            }));
+            let task = Task { stream, offset, counters, stop: stopped.clone() };
+            tasks.push(tokio::spawn(task.run(engine.clone())));
         }
         Ok(Self { tasks, stop })
     }
@@ -129,21 +113,61 @@ impl Publishers {
     }
 }
 
-/// Schedules a program's items in real time.
+/// One publisher's task.
+struct Task {
+    stream: Stream,
+    /// Delay of its first frame.
+    offset: Duration,
+    counters: Arc<Counters>,
+    stop: watch::Receiver<bool>,
+}
+
+impl Task {
+    async fn run(mut self, engine: Engine) {
+        add(&self.counters.started, 1);
+        let result = match self.stream.protocol {
+            Protocol::Whip => Box::pin(whip::run(&mut self, &engine)).await,
+            Protocol::Srt => srt::run(&mut self).await,
+            Protocol::Rtmp => rtmp::run(&mut self).await,
+            Protocol::Rtp => rtp::run(&mut self).await,
+        };
+        if let Err(error) = result {
+            self.counters.fail(format!("{}: {error:#}", self.stream.protocol.name()));
+        }
+    }
+
+    fn is_stopped(&self) -> bool {
+        *self.stop.borrow()
+    }
+
+    async fn stopped(&mut self) {
+        let _ = self.stop.wait_for(|stop| *stop).await;
+    }
+}
+
+/// Schedules a program's items in real time. Its publisher counts as active while it exists.
 struct Schedule {
     program: Program,
     began: Instant,
+    counters: Arc<Counters>,
+}
+
+impl Drop for Schedule {
+    fn drop(&mut self) {
+        sub(&self.counters.active, 1);
+    }
 }
 
 impl Schedule {
-    fn new(stream: &Stream, offset: Duration) -> Self {
+    fn start(Task { stream, offset, counters, .. }: &Task) -> Self {
+        add(&counters.active, 1);
         let seed = 0x9e37_79b9_7f4a_7c15_u64.wrapping_mul(u64::from(stream.number) + 1);
         let audio = stream.protocol.audio();
         let mut program = Program::new(stream.settings, audio, stream.number, seed);
         if stream.protocol == Protocol::Whip {
             program.keyframes_on_request();
         }
-        Self { program, began: Instant::now() + offset }
+        Self { program, began: Instant::now() + *offset, counters: Arc::clone(counters) }
     }
 
     fn due(&self) -> Instant {

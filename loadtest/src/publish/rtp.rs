@@ -3,14 +3,13 @@
 #![allow(clippy::disallowed_methods, reason = "driver: reads clocks, waits")]
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::Context as _;
 use tokio::net::UdpSocket;
-use tokio::sync::watch;
 
-use super::{Schedule, Stream};
-use crate::counters::{Counters, add, sub};
+use super::{Schedule, Task};
+use crate::counters::add;
 use crate::source::Item;
 
 /// Video payload type.
@@ -26,29 +25,27 @@ const FU_A: u8 = 28;
 const FU_START: u8 = 0x80;
 const FU_END: u8 = 0x40;
 
-/// Publishes until told to stop.
+/// Publishes until the task is stopped.
 ///
 /// # Errors
 /// The address is invalid.
-pub(super) async fn run(
-    stream: &Stream,
-    offset: Duration,
-    counters: &Counters,
-    stop: &mut watch::Receiver<bool>,
-) -> anyhow::Result<()> {
+pub(super) async fn run(task: &mut Task) -> anyhow::Result<()> {
+    let stream = &task.stream;
     let video: SocketAddr =
         stream.address.parse().with_context(|| format!("{} is not IP:PORT", stream.address))?;
     let audio = SocketAddr::new(video.ip(), video.port() + AUDIO_PORT);
     let mut video = Sender::new(video, VIDEO_TYPE, stream.number).await?;
     let mut audio = Sender::new(audio, AUDIO_TYPE, stream.number).await?;
-    let mut schedule = Schedule::new(stream, offset);
-    add(&counters.active, 1);
-    while !*stop.borrow() {
+    let mut schedule = Schedule::start(task);
+    while !task.is_stopped() {
         while let Some(item) = schedule.take(Instant::now()) {
             match item {
                 Item::Video(unit) => {
-                    add(&counters.frames, 1);
-                    add(&counters.bytes, unit.units.iter().map(|unit| unit.len() as u64).sum());
+                    add(&task.counters.frames, 1);
+                    add(
+                        &task.counters.bytes,
+                        unit.units.iter().map(|unit| unit.len() as u64).sum(),
+                    );
                     let last = unit.units.len().saturating_sub(1);
                     for (index, nal) in unit.units.iter().enumerate() {
                         let parts = fragments(nal);
@@ -63,10 +60,9 @@ pub(super) async fn run(
         }
         tokio::select! {
             () = tokio::time::sleep_until(schedule.due().into()) => {}
-            _ = stop.wait_for(|stop| *stop) => {}
+            () = task.stopped() => {}
         }
     }
-    sub(&counters.active, 1);
     Ok(())
 }
 

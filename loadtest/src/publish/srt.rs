@@ -5,7 +5,6 @@
 #![allow(clippy::disallowed_methods, reason = "driver: reads clocks, waits")]
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
@@ -18,10 +17,9 @@ use headwater_media::{
 };
 use sapflow_srt::caller::{Caller, CallerCloseReason, CallerConfig, CallerEvent};
 use sapflow_srt::sender::SendConfig;
-use tokio::sync::watch;
 
-use super::{Schedule, Stream};
-use crate::counters::{Counters, add, sub};
+use super::{Schedule, Stream, Task};
+use crate::counters::add;
 use crate::rtc::socket::{BatchSocket, Outbox};
 use crate::source::{Item, Program};
 
@@ -40,16 +38,12 @@ const AUDIO: usize = 1;
 /// SRT rejection codes from here on carry an HTTP status (SRT access control).
 const REJECT_HTTP: u32 = 1_000;
 
-/// Publishes until told to stop.
+/// Publishes until the task is stopped.
 ///
 /// # Errors
 /// The server refuses, or the connection is lost.
-pub(super) async fn run(
-    stream: &Stream,
-    offset: Duration,
-    counters: &Arc<Counters>,
-    stop: &mut watch::Receiver<bool>,
-) -> anyhow::Result<()> {
+pub(super) async fn run(task: &mut Task) -> anyhow::Result<()> {
+    let stream = &task.stream;
     let mut hosts = tokio::net::lookup_host(&stream.address)
         .await
         .with_context(|| format!("{} has no address", stream.address))?;
@@ -75,7 +69,7 @@ pub(super) async fn run(
     let caller = Caller::new(config, peer, Instant::now())?;
     let socket = BatchSocket::bind(any)?;
     let mut publisher = Publisher { caller, socket, outbox: Outbox::default(), closed: None };
-    let result = publisher.publish(stream, offset, counters, stop).await;
+    let result = publisher.publish(task).await;
     publisher.caller.stop(Instant::now());
     publisher.send();
     result
@@ -89,43 +83,24 @@ struct Publisher {
 }
 
 impl Publisher {
-    async fn publish(
-        &mut self,
-        stream: &Stream,
-        offset: Duration,
-        counters: &Counters,
-        stop: &mut watch::Receiver<bool>,
-    ) -> anyhow::Result<()> {
+    async fn publish(&mut self, task: &mut Task) -> anyhow::Result<()> {
         while !self.caller.is_connected() {
-            self.step(None, stop).await;
-            if *stop.borrow() {
+            self.step(None, task).await;
+            if task.is_stopped() {
                 return Ok(());
             }
-            self.check(&stream.address)?;
+            self.check(&task.stream.address)?;
         }
-        add(&counters.active, 1);
-        let result = self.send_frames(stream, offset, counters, stop).await;
-        sub(&counters.active, 1);
-        result
-    }
-
-    async fn send_frames(
-        &mut self,
-        stream: &Stream,
-        offset: Duration,
-        counters: &Counters,
-        stop: &mut watch::Receiver<bool>,
-    ) -> anyhow::Result<()> {
-        let mut schedule = Schedule::new(stream, offset);
-        let mut mux = Mux::new(&schedule.program, stream)?;
-        while !*stop.borrow() {
+        let mut schedule = Schedule::start(task);
+        let mut mux = Mux::new(&schedule.program, &task.stream)?;
+        while !task.is_stopped() {
             while let Some(item) = schedule.take(Instant::now()) {
                 let video = matches!(item, Item::Video(_));
                 let bytes = mux.push(item)?;
                 if video {
-                    add(&counters.frames, 1);
+                    add(&task.counters.frames, 1);
                 }
-                add(&counters.bytes, bytes as u64);
+                add(&task.counters.bytes, bytes as u64);
                 // A partly filled message could wait for the next frame. None is due yet, so it is
                 // sent short.
                 while mux.out.has_remaining() {
@@ -136,8 +111,8 @@ impl Publisher {
                     })?;
                 }
             }
-            self.step(Some(schedule.due()), stop).await;
-            self.check(&stream.address)?;
+            self.step(Some(schedule.due()), task).await;
+            self.check(&task.stream.address)?;
         }
         Ok(())
     }
@@ -156,7 +131,7 @@ impl Publisher {
     }
 
     /// Sends pending output, then reads and runs timers until `until`.
-    async fn step(&mut self, until: Option<Instant>, stop: &mut watch::Receiver<bool>) {
+    async fn step(&mut self, until: Option<Instant>, task: &mut Task) {
         self.send();
         let now = Instant::now();
         let timeout = self.caller.poll_timeout().unwrap_or(now + Duration::from_secs(1));
@@ -167,7 +142,7 @@ impl Publisher {
             () = tokio::time::sleep_until(deadline.into()) => {
                 self.caller.handle_timeout(Instant::now());
             }
-            _ = stop.wait_for(|stop| *stop) => {}
+            () = task.stopped() => {}
         }
         while let Some(event) = self.caller.poll_event() {
             if let CallerEvent::Closed { reason } = event {

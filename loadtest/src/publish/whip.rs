@@ -1,17 +1,15 @@
 //! A WHIP publisher. The WebRTC engine packetizes, retransmits and reports keyframe requests.
 #![allow(clippy::disallowed_methods, reason = "driver: reads clocks, waits")]
 
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context as _, bail};
 use str0m::format::Codec;
 use str0m::media::{Direction, Frequency, MediaKind, MediaTime, Mid, Pt};
 use str0m::{Event, Rtc};
-use tokio::sync::watch;
 
-use super::{Schedule, Stream};
-use crate::counters::{Counters, add, sub};
+use super::{Schedule, Task};
+use crate::counters::add;
 use crate::http::{self, Http};
 use crate::rtc::{CONNECT_TIMEOUT, ConnectionState, Engine, Handler, Peer};
 use crate::source::Item;
@@ -19,17 +17,12 @@ use crate::source::Item;
 /// Packetization mode 1, Constrained Baseline: the source's format.
 const PROFILE_CONSTRAINED_BASELINE: u32 = 0x42_e0_00;
 
-/// Publishes until told to stop.
+/// Publishes until the task is stopped.
 ///
 /// # Errors
 /// The server refuses, or the connection is lost.
-pub(super) async fn run(
-    stream: &Stream,
-    engine: &Engine,
-    offset: Duration,
-    counters: &Arc<Counters>,
-    stop: &mut watch::Receiver<bool>,
-) -> anyhow::Result<()> {
+pub(super) async fn run(task: &mut Task, engine: &Engine) -> anyhow::Result<()> {
+    let stream = &task.stream;
     let http = Http::new(stream.token.clone());
     let local = http::local_address(&stream.address).await?;
     let mut peer = Peer::new(engine.config(), local, Instant::now())?;
@@ -42,11 +35,10 @@ pub(super) async fn run(
     let accepted = http.offer(&stream.address, offer.to_sdp_string()).await?;
     let answer = str0m::change::SdpAnswer::from_sdp_string(&accepted.answer)?;
     peer.rtc.sdp_api().accept_answer(pending, answer)?;
-    let mut publisher =
-        Publisher { peer, video, audio, feedback: Feedback::default(), session: accepted.session };
-    let result = publisher.publish(stream, offset, counters, stop).await;
+    let mut publisher = Publisher { peer, video, audio, feedback: Feedback::default() };
+    let result = publisher.publish(task).await;
     publisher.peer.rtc.disconnect();
-    if let Some(session) = &publisher.session {
+    if let Some(session) = &accepted.session {
         http.end(session).await;
     }
     result
@@ -57,46 +49,26 @@ struct Publisher {
     video: Mid,
     audio: Option<Mid>,
     feedback: Feedback,
-    session: Option<String>,
 }
 
 impl Publisher {
-    async fn publish(
-        &mut self,
-        stream: &Stream,
-        offset: Duration,
-        counters: &Counters,
-        stop: &mut watch::Receiver<bool>,
-    ) -> anyhow::Result<()> {
+    async fn publish(&mut self, task: &mut Task) -> anyhow::Result<()> {
         let until = Instant::now() + CONNECT_TIMEOUT;
         self.tick();
         while self.peer.state == ConnectionState::Connecting {
-            self.step(until, stop).await;
-            if *stop.borrow() {
+            self.step(until, task).await;
+            if task.is_stopped() {
                 return Ok(());
             }
             if until <= Instant::now() {
                 bail!("not connected within {} s", CONNECT_TIMEOUT.as_secs());
             }
         }
-        add(&counters.active, 1);
-        let result = self.send(stream, offset, counters, stop).await;
-        sub(&counters.active, 1);
-        result
-    }
-
-    async fn send(
-        &mut self,
-        stream: &Stream,
-        offset: Duration,
-        counters: &Counters,
-        stop: &mut watch::Receiver<bool>,
-    ) -> anyhow::Result<()> {
         let video =
             self.payload_type(self.video, Codec::H264).context("the server refused H.264")?;
         let audio = self.audio.and_then(|mid| Some((mid, self.payload_type(mid, Codec::Opus)?)));
-        let mut schedule = Schedule::new(stream, offset);
-        while self.peer.state == ConnectionState::Connected && !*stop.borrow() {
+        let mut schedule = Schedule::start(task);
+        while self.peer.state == ConnectionState::Connected && !task.is_stopped() {
             if std::mem::take(&mut self.feedback.keyframe) {
                 schedule.program.want_keyframe();
             }
@@ -104,8 +76,8 @@ impl Publisher {
                 match item {
                     Item::Video(unit) => {
                         let data = unit.annex_b();
-                        add(&counters.frames, 1);
-                        add(&counters.bytes, data.len() as u64);
+                        add(&task.counters.frames, 1);
+                        add(&task.counters.bytes, data.len() as u64);
                         self.write(self.video, video, MediaTime::from_90khz(unit.pts), data)?;
                     }
                     Item::Audio { pts, packet } => {
@@ -117,9 +89,9 @@ impl Publisher {
                 }
                 self.tick();
             }
-            self.step(schedule.due(), stop).await;
+            self.step(schedule.due(), task).await;
         }
-        if self.peer.state == ConnectionState::Lost && !*stop.borrow() {
+        if self.peer.state == ConnectionState::Lost && !task.is_stopped() {
             bail!("the server ended the session");
         }
         Ok(())
@@ -145,7 +117,7 @@ impl Publisher {
     }
 
     /// Reads and runs timers until `until`.
-    async fn step(&mut self, until: Instant, stop: &mut watch::Receiver<bool>) {
+    async fn step(&mut self, until: Instant, task: &mut Task) {
         self.peer.flush();
         let deadline = self.peer.deadline.min(until);
         tokio::select! {
@@ -158,7 +130,7 @@ impl Publisher {
                     self.tick();
                 }
             }
-            _ = stop.wait_for(|stop| *stop) => {}
+            () = task.stopped() => {}
         }
     }
 

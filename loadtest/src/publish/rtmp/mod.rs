@@ -5,33 +5,27 @@
 
 mod session;
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
 use headwater_media::codec::aac::AacConfig;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio::sync::watch;
 
 use self::session::Session;
-use super::{Schedule, Stream};
-use crate::counters::{Counters, add, sub};
+use super::{Schedule, Task};
+use crate::counters::add;
 use crate::source::Item;
 
 /// Maximum time to connect, and for the server to accept data.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Publishes until told to stop.
+/// Publishes until the task is stopped.
 ///
 /// # Errors
 /// The server refuses, or the connection is lost.
-pub(super) async fn run(
-    stream: &Stream,
-    offset: Duration,
-    counters: &Arc<Counters>,
-    stop: &mut watch::Receiver<bool>,
-) -> anyhow::Result<()> {
+pub(super) async fn run(task: &mut Task) -> anyhow::Result<()> {
+    let stream = &task.stream;
     let (app, key) =
         stream.name.split_once('/').context("the name has no application: it must be APP/KEY")?;
     let key = match &stream.token {
@@ -47,18 +41,15 @@ pub(super) async fn run(
     let mut publisher = Publisher { socket, session: Session::new(app, &key, &url), bytes: 0 };
     let until = Instant::now() + TIMEOUT;
     while !publisher.session.is_live() {
-        publisher.step(until, stop).await?;
-        if *stop.borrow() {
+        publisher.step(until, task).await?;
+        if task.is_stopped() {
             return Ok(());
         }
         if until <= Instant::now() {
             bail!("the server did not accept the stream within {} s", TIMEOUT.as_secs());
         }
     }
-    add(&counters.active, 1);
-    let result = publisher.send_frames(stream, offset, counters, stop).await;
-    sub(&counters.active, 1);
-    result
+    publisher.send_frames(task).await
 }
 
 struct Publisher {
@@ -68,31 +59,25 @@ struct Publisher {
 }
 
 impl Publisher {
-    async fn send_frames(
-        &mut self,
-        stream: &Stream,
-        offset: Duration,
-        counters: &Counters,
-        stop: &mut watch::Receiver<bool>,
-    ) -> anyhow::Result<()> {
-        let mut schedule = Schedule::new(stream, offset);
-        let audio = stream.settings.audio.then(|| AacConfig::lc(48_000, 2)).transpose()?;
-        let (num, den) = stream.settings.fps;
+    async fn send_frames(&mut self, task: &mut Task) -> anyhow::Result<()> {
+        let mut schedule = Schedule::start(task);
+        let audio = task.stream.settings.audio.then(|| AacConfig::lc(48_000, 2)).transpose()?;
+        let (num, den) = task.stream.settings.fps;
         let fps = f64::from(num) / f64::from(den.max(1));
         self.session.describe(&schedule.program.video().config()?, audio.as_ref(), fps);
-        while !*stop.borrow() {
+        while !task.is_stopped() {
             while let Some(item) = schedule.take(Instant::now()) {
                 match item {
                     Item::Video(unit) => {
                         self.session.video(&unit);
-                        add(&counters.frames, 1);
+                        add(&task.counters.frames, 1);
                     }
                     Item::Audio { pts, packet } => self.session.audio(pts / 48, packet),
                 }
                 self.flush().await?;
-                add(&counters.bytes, std::mem::take(&mut self.bytes));
+                add(&task.counters.bytes, std::mem::take(&mut self.bytes));
             }
-            self.step(schedule.due(), stop).await?;
+            self.step(schedule.due(), task).await?;
         }
         self.session.end();
         self.flush().await
@@ -108,11 +93,7 @@ impl Publisher {
     }
 
     /// Sends pending output, then reads until `until`.
-    async fn step(
-        &mut self,
-        until: Instant,
-        stop: &mut watch::Receiver<bool>,
-    ) -> anyhow::Result<()> {
+    async fn step(&mut self, until: Instant, task: &mut Task) -> anyhow::Result<()> {
         self.flush().await?;
         let mut buffer = [0; 4_096];
         tokio::select! {
@@ -123,7 +104,7 @@ impl Publisher {
                 Err(error) => return Err(error).context("the connection is lost"),
             },
             () = tokio::time::sleep_until(until.into()) => {}
-            _ = stop.wait_for(|stop| *stop) => {}
+            () = task.stopped() => {}
         }
         Ok(())
     }
