@@ -2,7 +2,7 @@
 //!
 //! LL-HLS viewers have their own client in `view::hls`.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
@@ -14,6 +14,7 @@ use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 use serde_json::Value;
+use tokio::net::{ToSocketAddrs, lookup_host};
 
 use crate::process::name_own_limit;
 
@@ -181,6 +182,19 @@ fn absolute(base: &str, location: &str) -> String {
     }
 }
 
+/// Resolves `host`, which errors call `name`. Returns its first address, and the wildcard address of
+/// the same family to bind to.
+pub(crate) async fn lookup(
+    host: impl ToSocketAddrs,
+    name: &str,
+) -> anyhow::Result<(SocketAddr, SocketAddr)> {
+    let unknown = || format!("{name} has no address");
+    let remote = lookup_host(host).await.with_context(unknown)?.next().with_context(unknown)?;
+    let any: IpAddr =
+        if remote.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    Ok((remote, SocketAddr::new(any, 0)))
+}
+
 /// The local address from which a server is reached, for ICE candidates.
 ///
 /// # Errors
@@ -190,15 +204,7 @@ pub(crate) async fn local_address(url: &str) -> anyhow::Result<SocketAddr> {
     let host = uri.host().with_context(|| format!("{url} has no host"))?;
     let port = uri.port_u16().unwrap_or(80);
     let host = host.trim_start_matches('[').trim_end_matches(']');
-    let mut addresses = tokio::net::lookup_host((host, port))
-        .await
-        .with_context(|| format!("{host} has no address"))?;
-    let remote = addresses.next().with_context(|| format!("{host} has no address"))?;
-    let any: SocketAddr = if remote.is_ipv4() {
-        (std::net::Ipv4Addr::UNSPECIFIED, 0).into()
-    } else {
-        (std::net::Ipv6Addr::UNSPECIFIED, 0).into()
-    };
+    let (remote, any) = lookup((host, port), host).await?;
     let socket = tokio::net::UdpSocket::bind(any).await?;
     socket.connect(remote).await.with_context(|| format!("there is no route to {remote}"))?;
     Ok(SocketAddr::new(socket.local_addr()?.ip(), 0))

@@ -4,7 +4,6 @@
 //! Encryption is not supported.
 #![allow(clippy::disallowed_methods, reason = "driver: reads clocks, waits")]
 
-use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
@@ -20,6 +19,7 @@ use sapflow_srt::sender::SendConfig;
 
 use super::{Schedule, Stream, Task};
 use crate::counters::add;
+use crate::http::lookup;
 use crate::rtc::socket::{BatchSocket, Outbox};
 use crate::source::{Item, Program};
 
@@ -44,15 +44,7 @@ const REJECT_HTTP: u32 = 1_000;
 /// The server refuses, or the connection is lost.
 pub(super) async fn run(task: &mut Task) -> anyhow::Result<()> {
     let stream = &task.stream;
-    let mut hosts = tokio::net::lookup_host(&stream.address)
-        .await
-        .with_context(|| format!("{} has no address", stream.address))?;
-    let peer = hosts.next().with_context(|| format!("{} has no address", stream.address))?;
-    let any: SocketAddr = if peer.is_ipv4() {
-        (std::net::Ipv4Addr::UNSPECIFIED, 0).into()
-    } else {
-        (std::net::Ipv6Addr::UNSPECIFIED, 0).into()
-    };
+    let (peer, any) = lookup(&stream.address, &stream.address).await?;
     let send = SendConfig {
         max_packets: WINDOW_PACKETS,
         max_bytes: WINDOW_BYTES,
@@ -199,32 +191,23 @@ impl Mux {
     /// Adds an item and returns its size in the container.
     fn push(&mut self, item: Item) -> anyhow::Result<usize> {
         let before = self.out.len();
-        let time = |ticks: u64, rate| MediaTime::new(i64::try_from(ticks).unwrap_or(0), rate);
-        let (track, frame) = match item {
-            Item::Video(unit) => (
-                VIDEO,
-                Frame {
-                    pts: time(unit.pts, ClockRate::VIDEO),
-                    dts: time(unit.dts, ClockRate::VIDEO),
-                    duration: MediaDuration::new(self.interval, ClockRate::VIDEO),
-                    keyframe: unit.keyframe,
-                    capture: WallTime(0),
-                    payload: unit.without_parameter_sets(),
-                },
-            ),
-            Item::Audio { pts, packet } => (
-                AUDIO,
-                Frame {
-                    pts: time(pts, ClockRate::OPUS),
-                    dts: time(pts, ClockRate::OPUS),
-                    duration: MediaDuration::new(1_024, ClockRate::OPUS),
-                    keyframe: true,
-                    capture: WallTime(0),
-                    payload: packet.into(),
-                },
-            ),
+        let (track, pts, dts, duration, keyframe, payload) = match item {
+            Item::Video(unit) => {
+                let payload = unit.without_parameter_sets();
+                (VIDEO, unit.pts, unit.dts, self.interval, unit.keyframe, payload)
+            }
+            Item::Audio { pts, packet } => (AUDIO, pts, pts, 1_024, true, packet.into()),
         };
         let config = self.configs.get(track).context("there is no such track")?;
+        let time = |ticks: u64| MediaTime::new(i64::try_from(ticks).unwrap_or(0), config.rate);
+        let frame = Frame {
+            pts: time(pts),
+            dts: time(dts),
+            duration: MediaDuration::new(duration, config.rate),
+            keyframe,
+            capture: WallTime(0),
+            payload,
+        };
         self.muxer.push(track, &frame, config, &mut self.out)?;
         Ok(self.out.len() - before)
     }

@@ -132,7 +132,7 @@ impl Session {
             ("flashVer", Value::text("FMLE/3.0 (compatible; headwater-loadtest)")),
             ("tcUrl", Value::text(&self.url)),
         ]);
-        self.command(0, &[Value::text("connect"), Value::Number(CONNECT), object]);
+        self.command(0, "connect", CONNECT, &[object]);
     }
 
     fn message(&mut self, message: &Message) -> Result<(), SessionError> {
@@ -166,14 +166,9 @@ impl Session {
             ("_result", [Value::Number(CONNECT), ..]) if self.state == State::Connecting => {
                 self.state = State::Creating;
                 for (name, transaction) in [("releaseStream", 2.0), ("FCPublish", 3.0)] {
-                    let key = Value::text(&self.key);
-                    self.command(
-                        0,
-                        &[Value::text(name), Value::Number(transaction), Value::Null, key],
-                    );
+                    self.command(0, name, transaction, &[Value::Null, Value::text(&self.key)]);
                 }
-                let create = [Value::text("createStream"), Value::Number(CREATE_STREAM)];
-                self.command(0, &[&create[..], &[Value::Null]].concat());
+                self.command(0, "createStream", CREATE_STREAM, &[Value::Null]);
             }
             ("_result", [Value::Number(CREATE_STREAM), _, Value::Number(stream), ..])
                 if self.state == State::Creating =>
@@ -181,14 +176,8 @@ impl Session {
                 self.state = State::Publishing;
                 // Message stream ids are small integers.
                 self.stream = *stream as u32;
-                let publish = [
-                    Value::text("publish"),
-                    Value::Number(PUBLISH),
-                    Value::Null,
-                    Value::text(&self.key),
-                    Value::text("live"),
-                ];
-                self.command(self.stream, &publish);
+                let arguments = [Value::Null, Value::text(&self.key), Value::text("live")];
+                self.command(self.stream, "publish", PUBLISH, &arguments);
             }
             // Errors for legacy commands that a server may not implement.
             ("_error", [Value::Number(transaction), ..])
@@ -251,13 +240,13 @@ impl Session {
     pub(super) fn end(&mut self) {
         if self.is_live() {
             let stream = Value::Number(f64::from(self.stream));
-            let delete = [Value::text("deleteStream"), Value::Number(0.0), Value::Null, stream];
-            self.command(0, &delete);
+            self.command(0, "deleteStream", 0.0, &[Value::Null, stream]);
         }
     }
 
-    fn command(&mut self, stream: u32, values: &[Value]) {
-        self.send(ID_COMMAND, COMMAND_AMF0, stream, 0, encode_all(values));
+    fn command(&mut self, stream: u32, name: &str, transaction: f64, arguments: &[Value]) {
+        let values = [&[Value::text(name), Value::Number(transaction)], arguments].concat();
+        self.send(ID_COMMAND, COMMAND_AMF0, stream, 0, encode_all(&values));
     }
 
     fn send(&mut self, id: u8, kind: u8, stream: u32, timestamp: u32, payload: impl Into<Bytes>) {
