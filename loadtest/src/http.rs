@@ -40,17 +40,6 @@ pub(crate) struct Accepted {
     pub(crate) session: Option<String>,
 }
 
-/// An offer that was refused.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum Refused {
-    /// The server refused with this status and reason.
-    #[error("{0}: {1}")]
-    Status(StatusCode, String),
-    /// No response arrived.
-    #[error("{0:#}")]
-    NoAnswer(anyhow::Error),
-}
-
 impl Http {
     pub(crate) fn new(token: Option<String>) -> Self {
         let mut connector = HttpConnector::new();
@@ -63,11 +52,11 @@ impl Http {
     }
 
     /// Posts an SDP offer to a WHIP or WHEP endpoint.
-    pub(crate) async fn offer(&self, url: &str, offer: String) -> Result<Accepted, Refused> {
-        let answered = self.send(Method::POST, url, Some(("application/sdp", offer))).await;
-        let (status, location, body) = answered.map_err(Refused::NoAnswer)?;
+    pub(crate) async fn offer(&self, url: &str, offer: String) -> anyhow::Result<Accepted> {
+        let (status, location, body) =
+            self.send(Method::POST, url, Some(("application/sdp", offer))).await?;
         if status != StatusCode::CREATED {
-            return Err(Refused::Status(status, problem(&body)));
+            bail!("{status}: {}", problem(&body));
         }
         let session = location.map(|location| absolute(url, &location));
         Ok(Accepted { answer: String::from_utf8_lossy(&body).into_owned(), session })

@@ -51,7 +51,7 @@ pub struct WhepCrowd {
 
 struct Thread {
     commands: mpsc::UnboundedSender<Command>,
-    thread: Option<JoinHandle<()>>,
+    handle: JoinHandle<()>,
 }
 
 enum Command {
@@ -142,8 +142,8 @@ impl WhepCrowd {
                 serve(Rc::new(shared), inbox);
             };
             let thread = std::thread::Builder::new().name(format!("whep-{number}"));
-            let thread = thread.spawn(work).context("cannot start a thread")?;
-            started.push(Thread { commands, thread: Some(thread) });
+            let handle = thread.spawn(work).context("cannot start a thread")?;
+            started.push(Thread { commands, handle });
         }
         let target = target.clone();
         Ok(Self { counters, target, locals, threads: started, joined: 0, left: 0 })
@@ -191,12 +191,10 @@ impl Crowd for WhepCrowd {
     }
 
     fn stop(&mut self) {
-        for mut thread in self.threads.drain(..) {
-            drop(thread.commands);
-            if let Some(handle) = thread.thread.take() {
-                // A panic in the thread has already been printed.
-                let _ = handle.join();
-            }
+        for Thread { commands, handle } in self.threads.drain(..) {
+            drop(commands);
+            // A panic in the thread has already been printed.
+            let _ = handle.join();
         }
     }
 }

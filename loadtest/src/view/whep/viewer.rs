@@ -12,9 +12,9 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
 use super::frames::Frames;
-use super::{Endpoint, Shared, Signalling, Tally, count};
+use super::{Endpoint, Shared, Signalling, count};
 use crate::clock::now_us;
-use crate::counters::{Counters, add, sub};
+use crate::counters::{add, sub};
 use crate::http::Http;
 use crate::janus;
 use crate::meter::Meter;
@@ -57,7 +57,7 @@ pub(super) async fn run(
     let (mut failed, mut lost_at) = (0, None);
     for endpoint in endpoints.iter().cycle() {
         let guarded = endpoints.len() > 1;
-        let problem = match Box::pin(viewer.session(&shared, endpoint, guarded, &mut leave)).await {
+        let problem = match Box::pin(viewer.session(endpoint, guarded, &mut leave)).await {
             End::Left => break,
             End::Lost(problem) => {
                 (failed, lost_at) = (1, Some(Instant::now()));
@@ -176,7 +176,7 @@ async fn offer(
     }
     let (offer, pending) = api.apply().ok_or("cannot create an offer")?;
     let accepted = shared.http.offer(&endpoint.url, offer.to_sdp_string()).await;
-    let accepted = accepted.map_err(|refused| format!("WHEP: {refused}"))?;
+    let accepted = accepted.map_err(|error| format!("WHEP: {error:#}"))?;
     let answer = str0m::change::SdpAnswer::from_sdp_string(&accepted.answer)
         .map_err(|error| format!("invalid answer: {error}"))?;
     peer.rtc
@@ -192,7 +192,6 @@ struct Viewer<'a> {
     frames: Frames,
     video: Option<Ssrc>,
     keyframe_asked_at: Option<Instant>,
-    drop: f64,
     random: u64,
     /// Wall-clock time of the packets being read.
     wall: u64,
@@ -200,8 +199,7 @@ struct Viewer<'a> {
     last_packet: Rc<Cell<Instant>>,
     /// When it was told to leave.
     left_at: Option<u64>,
-    tally: &'a Tally,
-    counters: &'a Counters,
+    shared: &'a Shared,
 }
 
 impl<'a> Viewer<'a> {
@@ -211,24 +209,22 @@ impl<'a> Viewer<'a> {
             frames: Frames::default(),
             video: None,
             keyframe_asked_at: None,
-            drop: shared.behaviour.drop,
             random: now_us() | 1,
             wall: now_us(),
             last_packet: Rc::new(Cell::new(Instant::now())),
             left_at: None,
-            tally: &shared.tally,
-            counters: &shared.counters,
+            shared,
         }
     }
 
     /// Runs one session at one endpoint. If `guarded`, it ends when the server falls silent.
     async fn session(
         &mut self,
-        shared: &Shared,
         endpoint: &Endpoint,
         guarded: bool,
         leave: &mut watch::Receiver<bool>,
     ) -> End {
+        let shared = self.shared;
         if !self.meter.has_joined() {
             // Start-up time includes the wait for earlier viewers' handshakes.
             add(&shared.counters.started, 1);
@@ -258,7 +254,7 @@ impl<'a> Viewer<'a> {
         let end = match connected {
             Some(true) if peer.state == ConnectionState::Connected => {
                 add(&shared.counters.active, 1);
-                let end = self.watch(shared, endpoint, guarded, &mut peer, leave).await;
+                let end = self.watch(endpoint, guarded, &mut peer, leave).await;
                 sub(&shared.counters.active, 1);
                 end
             }
@@ -285,7 +281,6 @@ impl<'a> Viewer<'a> {
     /// Plays until told to leave, or disconnected.
     async fn watch(
         &mut self,
-        shared: &Shared,
         endpoint: &Endpoint,
         guarded: bool,
         peer: &mut Peer,
@@ -293,6 +288,7 @@ impl<'a> Viewer<'a> {
     ) -> End {
         let last_packet = Rc::clone(&self.last_packet);
         last_packet.set(Instant::now());
+        let shared = self.shared;
         let dead = shared.behaviour.dead;
         let play = async {
             if dead {
@@ -369,13 +365,14 @@ impl<'a> Viewer<'a> {
 
     /// Random decision by xorshift.
     fn drops(&mut self) -> bool {
-        if self.drop <= 0.0 {
+        let share = self.shared.behaviour.drop;
+        if share <= 0.0 {
             return false;
         }
         self.random ^= self.random << 13;
         self.random ^= self.random >> 7;
         self.random ^= self.random << 17;
-        ((self.random >> 11) as f64 / (1_u64 << 53) as f64) < self.drop
+        ((self.random >> 11) as f64 / (1_u64 << 53) as f64) < share
     }
 }
 
@@ -385,10 +382,10 @@ impl Handler for Viewer<'_> {
             return true;
         }
         self.last_packet.set(Instant::now());
-        count(&self.tally.packets, 1);
-        count(&self.tally.bytes, datagram.len() as u64);
+        count(&self.shared.tally.packets, 1);
+        count(&self.shared.tally.bytes, datagram.len() as u64);
         let drops = self.drops();
-        count(&self.tally.dropped, u64::from(drops));
+        count(&self.shared.tally.dropped, u64::from(drops));
         !drops
     }
 
@@ -400,10 +397,10 @@ impl Handler for Viewer<'_> {
         let (number, time, marker) = (*packet.seq_no, packet.time.numer(), packet.header.marker);
         let whole = self.frames.packet(number, time, marker, &packet.payload, self.wall);
         let Some(stamp) = whole else { return };
-        count(&self.tally.frames, 1);
-        self.counters.tell_begin(&mut self.meter);
+        count(&self.shared.tally.frames, 1);
+        self.shared.counters.tell_begin(&mut self.meter);
         if let Some(latency) = self.meter.on_frame(stamp, self.wall) {
-            self.tally.latency.borrow_mut().record(latency);
+            self.shared.tally.latency.borrow_mut().record(latency);
         }
     }
 }
