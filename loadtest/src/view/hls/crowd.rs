@@ -1,19 +1,14 @@
 //! A crowd of LL-HLS viewers on several threads, over HTTP/1.1 or HTTP/2.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::thread::JoinHandle;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum};
-use mio::Waker;
-use tokio::sync::mpsc as tokio_mpsc;
 
 use super::client::{ANSWER_TIME_MAX, Turn};
+use super::driver_thread::DriverThread;
 use super::findings::{Findings, Summary};
-use super::h1::{Command, Driver};
-use super::h2;
 use super::poller_thread::allow_connections;
 use super::target::Servers;
 use super::viewers::{ViewerOptions, Viewers};
@@ -21,9 +16,6 @@ use crate::clock;
 use crate::counters::Counters;
 use crate::units;
 use crate::view::{Crowd, Target};
-
-/// Capacity of a thread's command channel; senders wait if it is full.
-const COMMANDS_MAX: usize = 256;
 
 /// HTTP version of the viewers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -83,22 +75,13 @@ fn sample(text: &str) -> Result<u32, String> {
 /// A crowd of LL-HLS viewers.
 pub struct HlsCrowd {
     counters: Arc<Counters>,
-    threads: Vec<Thread>,
+    threads: Vec<DriverThread<Viewers>>,
     /// The threads that gain and lose the next viewer.
     next_in: usize,
     next_out: usize,
     late_after: Duration,
-    found: Arc<Mutex<Findings>>,
-}
-
-struct Thread {
-    commands: Commands,
-    handle: JoinHandle<()>,
-}
-
-enum Commands {
-    H1(SyncSender<Command<Viewers>>, Waker),
-    H2(tokio_mpsc::Sender<Command<Viewers>>),
+    /// Measurements of the threads that have ended.
+    findings: Findings,
 }
 
 impl HlsCrowd {
@@ -122,7 +105,6 @@ impl HlsCrowd {
             epoch_us,
             turn: Turn::default(),
         };
-        let found = Arc::new(Mutex::default());
         let count = threads.max(1);
         let mut threads = Vec::new();
         for number in 0..count {
@@ -131,70 +113,15 @@ impl HlsCrowd {
             let viewers = Viewers::new(viewers, Arc::clone(&counters));
             let servers = servers.clone().in_turn(turn);
             let name = format!("hls-{number}");
-            let found = Arc::clone(&found);
-            threads.push(match options.http {
-                Http::One => thread_h1(name, viewers, servers, began, found)?,
-                Http::Two => thread_h2(name, viewers, servers, began, found)?,
-            });
+            let start = match options.http {
+                Http::One => DriverThread::h1,
+                Http::Two => DriverThread::h2,
+            };
+            threads.push(start(name, viewers, servers, ANSWER_TIME_MAX, began)?);
         }
-        Ok(Self { counters, threads, next_in: 0, next_out: 0, late_after, found })
+        let findings = Findings::default();
+        Ok(Self { counters, threads, next_in: 0, next_out: 0, late_after, findings })
     }
-}
-
-impl Thread {
-    fn tell(&self, command: Command<Viewers>) {
-        // A failed thread has logged its error.
-        match &self.commands {
-            Commands::H1(sender, waker) => {
-                let _ = sender.send(command);
-                let _ = waker.wake();
-            }
-            Commands::H2(sender) => {
-                if let Err(error) = sender.try_send(command) {
-                    tracing::error!(%error, "a viewer thread's command queue is full");
-                }
-            }
-        }
-    }
-}
-
-fn keep(found: &Mutex<Findings>, viewers: &Viewers) {
-    found.lock().unwrap_or_else(PoisonError::into_inner).merge(&viewers.findings());
-}
-
-fn thread_h1(
-    name: String,
-    viewers: Viewers,
-    servers: Servers,
-    began: Instant,
-    found: Arc<Mutex<Findings>>,
-) -> anyhow::Result<Thread> {
-    let (sender, receiver): (_, Receiver<Command<Viewers>>) = sync_channel(COMMANDS_MAX);
-    let (driver, waker) = Driver::new(viewers, servers, ANSWER_TIME_MAX, began)?;
-    let work = move || match driver.run(&receiver) {
-        Ok(viewers) => keep(&found, &viewers),
-        Err(error) => tracing::error!(%error, "a viewer thread failed"),
-    };
-    let handle = std::thread::Builder::new().name(name).spawn(work)?;
-    Ok(Thread { commands: Commands::H1(sender, waker), handle })
-}
-
-fn thread_h2(
-    name: String,
-    viewers: Viewers,
-    servers: Servers,
-    began: Instant,
-    found: Arc<Mutex<Findings>>,
-) -> anyhow::Result<Thread> {
-    let (sender, receiver) = tokio_mpsc::channel(COMMANDS_MAX);
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let work = move || {
-        let run = h2::run(viewers, servers, ANSWER_TIME_MAX, began, receiver);
-        let viewers = runtime.block_on(run);
-        keep(&found, &viewers);
-    };
-    let handle = std::thread::Builder::new().name(name).spawn(work)?;
-    Ok(Thread { commands: Commands::H2(sender), handle })
 }
 
 impl Crowd for HlsCrowd {
@@ -204,46 +131,33 @@ impl Crowd for HlsCrowd {
 
     fn begin(&mut self) {
         for thread in &self.threads {
-            thread.tell(Box::new(|viewers, _, _| viewers.begin_measuring()));
+            thread.send(Box::new(|viewers, _, _| viewers.begin_measuring()));
         }
     }
 
     fn hls(&self) -> Option<Summary> {
-        let found = self.found.lock().unwrap_or_else(PoisonError::into_inner);
-        Some(found.summary(self.late_after))
+        Some(self.findings.summary(self.late_after))
     }
 
     fn join(&mut self, count: usize) {
-        for (thread, share) in
-            self.threads.iter().zip(shares(count, self.threads.len(), self.next_in))
-        {
-            thread.tell(Box::new(move |viewers, now, actions| viewers.join(now, share, actions)));
+        let shares = shares(count, self.threads.len(), self.next_in);
+        for (thread, share) in self.threads.iter().zip(shares) {
+            thread.send(Box::new(move |viewers, now, actions| viewers.join(now, share, actions)));
         }
         self.next_in = self.next_in.wrapping_add(count);
     }
 
     fn leave(&mut self, count: usize) {
-        for (thread, share) in
-            self.threads.iter().zip(shares(count, self.threads.len(), self.next_out))
-        {
-            thread.tell(Box::new(move |viewers, now, actions| viewers.leave(now, share, actions)));
+        let shares = shares(count, self.threads.len(), self.next_out);
+        for (thread, share) in self.threads.iter().zip(shares) {
+            thread.send(Box::new(move |viewers, now, actions| viewers.leave(now, share, actions)));
         }
         self.next_out = self.next_out.wrapping_add(count);
     }
 
     fn stop(&mut self) {
-        for Thread { commands, handle } in self.threads.drain(..) {
-            // The thread ends when the channel is closed.
-            match commands {
-                Commands::H1(sender, waker) => {
-                    drop(sender);
-                    let _ = waker.wake();
-                }
-                Commands::H2(sender) => drop(sender),
-            }
-            if handle.join().is_err() {
-                tracing::error!("a viewer thread panicked");
-            }
+        for viewers in self.threads.drain(..).filter_map(DriverThread::end) {
+            self.findings.merge(&viewers.findings());
         }
     }
 }

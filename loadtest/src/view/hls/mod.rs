@@ -11,6 +11,7 @@ pub mod check;
 pub mod client;
 mod connection;
 pub mod crowd;
+mod driver_thread;
 pub mod findings;
 pub mod h1;
 pub mod h2;

@@ -3,23 +3,19 @@
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::sync::Arc;
-use std::sync::mpsc::{SyncSender, sync_channel};
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
-use mio::Waker;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use super::h1::{Command, Driver};
+use super::driver_thread::DriverThread;
+use super::h1::Command;
 use super::pollers::{Pace, Pollers};
 use super::probe;
 use super::target::{Server, Servers};
 use crate::counters::Counters;
 use crate::view::{Crowd, Target};
 
-/// Capacity of the command channel; senders wait if it is full.
-const COMMANDS_MAX: usize = 64;
 /// Maximum time for a response: longer than any server blocks a reload.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 /// Descriptors that a process needs beside its connections.
@@ -28,9 +24,7 @@ const SPARE_DESCRIPTORS: u64 = 64;
 /// A thread with clients that request one playlist; dropping it ends the thread.
 pub struct PollerThread {
     counters: Arc<Counters>,
-    sender: Option<SyncSender<Command<Pollers>>>,
-    waker: Waker,
-    handle: Option<JoinHandle<Option<Pollers>>>,
+    thread: Option<DriverThread<Pollers>>,
 }
 
 impl PollerThread {
@@ -46,31 +40,21 @@ impl PollerThread {
     ) -> anyhow::Result<Self> {
         let counters = Arc::new(Counters::new(kind));
         let pollers = Pollers::new(path, pace, Arc::clone(&counters));
-        let (driver, waker) = Driver::new(pollers, server.into(), ANSWER_TIMEOUT, Instant::now())?;
-        let (sender, receiver) = sync_channel(COMMANDS_MAX);
-        let work = move || match driver.run(&receiver) {
-            Ok(pollers) => Some(pollers),
-            Err(error) => {
-                tracing::error!(%error, "a client thread failed");
-                None
-            }
-        };
-        let handle = std::thread::Builder::new().name(kind.to_owned()).spawn(work)?;
-        Ok(Self { counters, sender: Some(sender), waker, handle: Some(handle) })
+        let (name, began) = (kind.to_owned(), Instant::now());
+        let thread = DriverThread::h1(name, pollers, server.into(), ANSWER_TIMEOUT, began)?;
+        Ok(Self { counters, thread: Some(thread) })
     }
 
     /// Runs `command` on the thread's clients.
     pub fn tell(&self, command: Command<Pollers>) {
-        // A failed thread has logged its error.
-        let _ = self.sender.as_ref().map(|sender| sender.send(command));
-        let _ = self.waker.wake();
+        if let Some(thread) = &self.thread {
+            thread.send(command);
+        }
     }
 
     /// Ends the thread. Returns its clients, unless it failed.
     pub fn end(&mut self) -> Option<Pollers> {
-        drop(self.sender.take());
-        let _ = self.waker.wake();
-        self.handle.take()?.join().ok()?
+        self.thread.take()?.end()
     }
 }
 
