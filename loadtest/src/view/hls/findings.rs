@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::check::Faults;
+pub use super::units::micros;
 use crate::histogram::{Histogram, Percentiles};
 
 /// Measurements of one thread's viewers; threads are merged for the report.
@@ -211,12 +212,6 @@ impl std::fmt::Display for Summary {
         }
         Ok(())
     }
-}
-
-/// Converts to whole microseconds.
-#[must_use]
-pub fn micros(time: Duration) -> u64 {
-    u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use mio::event::Event;
 use mio::{Events, Interest, Poll, Token, Waker};
 
 use super::client::{Action, Actions, Answer, ClientId, Clients, ERROR_MIN, Failure, Response};
-use super::connection::{Connection, Request, Step};
+use super::connection::{Connection, Exchange, Request, Step};
 use super::target::Servers;
 use super::units::Timestamp;
 
@@ -379,10 +379,9 @@ impl<C: Clients> Driver<C> {
         let index = self.free.pop().unwrap_or(self.connections.len());
         let interest = Interest::READABLE | Interest::WRITABLE;
         self.poll.registry().register(connection.stream(), Token(index), interest)?;
-        if index == self.connections.len() {
-            self.connections.push(Some(connection));
-        } else if let Some(slot) = self.connections.get_mut(index) {
-            *slot = Some(connection);
+        match self.connections.get_mut(index) {
+            Some(slot) => *slot = Some(connection),
+            None => self.connections.push(Some(connection)),
         }
         if let Some(pool) = self.pools.get_mut(client.index()) {
             pool.open += 1;
@@ -407,36 +406,25 @@ impl<C: Clients> Driver<C> {
         if let Some(pool) = self.pools.get_mut(client.index()) {
             *pool = Pool::new(pool.home);
         }
-        let of_client = |connection: &Option<Connection<C::Tag>>| {
-            connection.as_ref().is_some_and(|connection| connection.client == client)
-        };
-        let indices: Vec<usize> = (0..self.connections.len())
-            .zip(&self.connections)
-            .filter(|(_, connection)| of_client(connection))
-            .map(|(index, _)| index)
-            .collect();
-        for index in indices {
+        for index in self.find(|connection| connection.client == client) {
             self.close(index);
         }
     }
 
     /// Fails requests that have waited too long for a byte.
     fn sweep(&mut self, now: Timestamp) {
-        let answer_timeout = self.answer_timeout;
-        let late = |connection: &Option<Connection<C::Tag>>| {
-            let exchange = connection.as_ref().and_then(|connection| connection.exchange.as_ref());
-            exchange.is_some_and(|exchange| {
-                exchange.first_byte.is_none() && now.since(exchange.request.asked) > answer_timeout
-            })
+        let is_late = |exchange: &Exchange<C::Tag>| {
+            exchange.first_byte.is_none() && now.since(exchange.request.asked) > self.answer_timeout
         };
-        let indices: Vec<usize> = (0..self.connections.len())
-            .zip(&self.connections)
-            .filter(|(_, connection)| late(connection))
-            .map(|(index, _)| index)
-            .collect();
-        for index in indices {
+        for index in self.find(|connection| connection.exchange.as_ref().is_some_and(is_late)) {
             self.broken(index, Failure::TimedOut);
         }
+    }
+
+    /// The indices of the connections that `matches` accepts.
+    fn find(&self, matches: impl Fn(&Connection<C::Tag>) -> bool) -> Vec<usize> {
+        let is_match = |index: &usize| self.connections[*index].as_ref().is_some_and(&matches);
+        (0..self.connections.len()).filter(is_match).collect()
     }
 }
 

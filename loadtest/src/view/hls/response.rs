@@ -50,8 +50,9 @@ pub enum Fed {
     Done(usize),
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 enum Stage {
+    #[default]
     Head,
     /// This many bytes of the body remain.
     Length(u64),
@@ -67,18 +68,12 @@ enum Stage {
 }
 
 /// Parses one response after the other; call [`Reader::reset`] in between.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Reader {
     stage: Stage,
     head: Head,
     /// The start of a head or line that has arrived only partly.
     partial: Vec<u8>,
-}
-
-impl Default for Reader {
-    fn default() -> Self {
-        Self { stage: Stage::Head, head: Head::default(), partial: Vec::new() }
-    }
 }
 
 impl Reader {
@@ -166,26 +161,7 @@ impl Reader {
                     self.stage = if left == 0 { Stage::ChunkSize } else { Stage::Chunk(left) };
                     after
                 }
-                Stage::ChunkSize => match self.take_line(rest)? {
-                    (Some(line), after) => {
-                        let size = chunk_size(&line).ok_or(ResponseError::Chunks)?;
-                        self.stage = match size {
-                            0 => Stage::Trailer,
-                            size => Stage::Chunk(size.saturating_add(2)),
-                        };
-                        after
-                    }
-                    (None, after) => after,
-                },
-                Stage::Trailer => match self.take_line(rest)? {
-                    (Some(line), after) => {
-                        if line.is_empty() {
-                            self.stage = Stage::Done;
-                        }
-                        after
-                    }
-                    (None, after) => after,
-                },
+                Stage::ChunkSize | Stage::Trailer => self.take_line(rest)?,
             };
         }
     }
@@ -203,7 +179,7 @@ impl Reader {
             self.partial.extend_from_slice(split(input, HEAD_BYTES_MAX as u64).0);
             parse_head(&self.partial)?
         };
-        let Some((used, head, framing)) = parsed else {
+        let Some((used, head, stage)) = parsed else {
             if before == 0 {
                 self.partial.extend_from_slice(input);
             }
@@ -216,47 +192,33 @@ impl Reader {
             return Ok(after);
         }
         self.head = head;
-        match framing {
-            Framing::Length(left) => self.body(left),
-            Framing::Chunked => self.stage = Stage::ChunkSize,
-            Framing::UntilClose => self.stage = Stage::UntilClose,
-        }
+        self.stage = if stage == Stage::Length(0) { Stage::Done } else { stage };
         Ok(after)
     }
 
-    /// Returns a complete line without its end, and the remaining input.
-    fn take_line<'a>(
-        &mut self,
-        input: &'a [u8],
-    ) -> Result<(Option<Vec<u8>>, &'a [u8]), ResponseError> {
-        let end = input.iter().position(|byte| *byte == b'\n');
-        let (line, after) = match end {
-            Some(end) => (input.get(..end), input.get(end + 1..).unwrap_or_default()),
-            None => (Some(input), &[][..]),
-        };
-        self.partial.extend_from_slice(line.unwrap_or_default());
+    /// Parses a chunk-size or trailer line, or stores its beginning. Returns the remaining input.
+    fn take_line<'a>(&mut self, input: &'a [u8]) -> Result<&'a [u8], ResponseError> {
+        let end = memchr::memchr(b'\n', input);
+        self.partial.extend_from_slice(&input[..end.unwrap_or(input.len())]);
         if self.partial.len() > CHUNK_LINE_BYTES_MAX {
             return Err(ResponseError::Chunks);
         }
-        if end.is_none() {
-            return Ok((None, after));
-        }
-        let mut line = std::mem::take(&mut self.partial);
-        if line.last() == Some(&b'\r') {
-            line.pop();
-        }
-        Ok((Some(line), after))
+        let Some(end) = end else { return Ok(&[]) };
+        self.stage = match (self.stage, self.partial.as_slice()) {
+            (Stage::Trailer, b"" | b"\r") => Stage::Done,
+            (Stage::Trailer, _) => Stage::Trailer,
+            (_, line) => match chunk_size(line).ok_or(ResponseError::Chunks)? {
+                0 => Stage::Trailer,
+                size => Stage::Chunk(size.saturating_add(2)),
+            },
+        };
+        self.partial.clear();
+        Ok(&input[end + 1..])
     }
 }
 
-enum Framing {
-    Length(u64),
-    Chunked,
-    UntilClose,
-}
-
-/// Returns the head's length and contents and the body's framing; `None` if it is incomplete.
-fn parse_head(bytes: &[u8]) -> Result<Option<(usize, Head, Framing)>, ResponseError> {
+/// Returns the head's length and contents and the body's first stage; `None` if it is incomplete.
+fn parse_head(bytes: &[u8]) -> Result<Option<(usize, Head, Stage)>, ResponseError> {
     let mut headers = [EMPTY_HEADER; HEADERS_MAX];
     let mut response = httparse::Response::new(&mut headers);
     let used = match response.parse(bytes) {
@@ -266,16 +228,16 @@ fn parse_head(bytes: &[u8]) -> Result<Option<(usize, Head, Framing)>, ResponseEr
     };
     let status = response.code.ok_or(ResponseError::Head)?;
     let mut head = Head { status, gzip: false, keep_alive: response.version == Some(1) };
-    let mut framing = Framing::UntilClose;
+    let mut stage = Stage::UntilClose;
     for header in response.headers.iter() {
         let is = |name: &str| header.name.eq_ignore_ascii_case(name);
         let value = header.value.trim_ascii();
         let says = |token: &[u8]| value.eq_ignore_ascii_case(token);
         if is("content-length") {
             let length = std::str::from_utf8(value).ok().and_then(|text| text.parse().ok());
-            framing = Framing::Length(length.ok_or(ResponseError::Head)?);
+            stage = Stage::Length(length.ok_or(ResponseError::Head)?);
         } else if is("transfer-encoding") && says(b"chunked") {
-            framing = Framing::Chunked;
+            stage = Stage::ChunkSize;
         } else if is("content-encoding") && !says(b"identity") {
             head.gzip = says(b"gzip");
             if !head.gzip {
@@ -286,12 +248,12 @@ fn parse_head(bytes: &[u8]) -> Result<Option<(usize, Head, Framing)>, ResponseEr
         }
     }
     if status < 200 || status == 204 || status == 304 {
-        framing = Framing::Length(0);
+        stage = Stage::Length(0);
     }
-    if matches!(framing, Framing::UntilClose) {
+    if stage == Stage::UntilClose {
         head.keep_alive = false;
     }
-    Ok(Some((used, head, framing)))
+    Ok(Some((used, head, stage)))
 }
 
 fn chunk_size(line: &[u8]) -> Option<u64> {
@@ -301,8 +263,7 @@ fn chunk_size(line: &[u8]) -> Option<u64> {
 
 /// Splits off the first `count` bytes, or all if there are fewer.
 fn split(bytes: &[u8], count: u64) -> (&[u8], &[u8]) {
-    let count = usize::try_from(count).unwrap_or(usize::MAX).min(bytes.len());
-    bytes.split_at_checked(count).unwrap_or((bytes, &[]))
+    bytes.split_at(usize::try_from(count).unwrap_or(usize::MAX).min(bytes.len()))
 }
 
 #[cfg(test)]

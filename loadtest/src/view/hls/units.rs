@@ -91,6 +91,7 @@ impl Sub for MediaTime {
 }
 
 /// Converts to whole microseconds.
-fn micros(time: Duration) -> u64 {
+#[must_use]
+pub fn micros(time: Duration) -> u64 {
     u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
 }
