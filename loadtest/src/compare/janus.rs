@@ -2,19 +2,19 @@
 #![allow(clippy::disallowed_methods, reason = "driver: waits")]
 
 use std::fs;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
 use clap::Args;
 
 use super::binaries;
+use super::daemon::{Daemon, TempDir};
 use super::figures::Comparison;
 use super::node;
 use super::rounds::{Rounds, Side};
-use super::temp_dir::TempDir;
 use crate::http::Http;
 use crate::publish::{Protocol, rtp};
 use crate::report::Report;
@@ -74,10 +74,11 @@ pub(super) async fn run(settings: &AgainstJanus) -> anyhow::Result<Comparison> {
 
 async fn run_once(settings: &AgainstJanus, publish: Vec<Count>) -> anyhow::Result<Report> {
     let port = node::free_ports(settings.rounds.port, node::PORTS)?;
-    let janus = Janus::start(settings, port).await?;
+    let at = SocketAddr::from((settings.address, port));
+    let janus = start(settings, at).await?;
     let options = Options {
-        server: vec![format!("http://{}", janus.at)],
-        rtp: Some(SocketAddr::new(janus.at.ip(), port + RTP_PORT).to_string()),
+        server: vec![format!("http://{at}")],
+        rtp: Some(SocketAddr::new(at.ip(), port + RTP_PORT).to_string()),
         publish,
         pid: Some(janus.child.id()),
         // The mountpoint's id.
@@ -91,52 +92,27 @@ async fn run_once(settings: &AgainstJanus, publish: Vec<Count>) -> anyhow::Resul
     report
 }
 
-/// A running Janus with one mountpoint; stopped on drop.
-#[derive(Debug)]
-struct Janus {
-    child: Child,
-    at: SocketAddr,
-    _folder: TempDir,
-}
-
-impl Janus {
-    async fn start(settings: &AgainstJanus, port: u16) -> anyhow::Result<Self> {
-        if settings.address.is_loopback() {
-            bail!("--address must not be a loopback address: Janus makes no candidates for those");
-        }
-        let folder = TempDir::new("janus")?;
-        configure(folder.path(), settings, port)?;
-        let child = Command::new(&settings.janus)
-            .arg("--configs-folder")
-            .arg(folder.path())
-            .current_dir(folder.path())
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .with_context(|| {
-                format!("cannot run {} (Debian: apt install janus)", settings.janus.display())
-            })?;
-        let at = SocketAddr::new(IpAddr::V4(settings.address), port);
-        let mut janus = Self { child, at, _folder: folder };
-        let until = Instant::now() + START_TIMEOUT;
-        let http = Http::new(None);
-        while http.probe(&format!("http://{at}/janus/info")).await.is_err() {
-            if Instant::now() > until || janus.child.try_wait()?.is_some() {
-                bail!(
-                    "Janus does not answer at {at}: check that the address belongs to this machine"
-                );
-            }
-            tokio::time::sleep(POLL).await;
-        }
-        Ok(janus)
+/// Starts Janus with one mountpoint, and waits until it answers at `at`.
+async fn start(settings: &AgainstJanus, at: SocketAddr) -> anyhow::Result<Daemon> {
+    if settings.address.is_loopback() {
+        bail!("--address must not be a loopback address: Janus makes no candidates for those");
     }
-}
-
-impl Drop for Janus {
-    fn drop(&mut self) {
-        node::end(&mut self.child, START_TIMEOUT);
+    let folder = TempDir::new("janus")?;
+    configure(folder.path(), settings, at.port())?;
+    let mut command = Command::new(&settings.janus);
+    command.arg("--configs-folder").arg(folder.path()).current_dir(folder.path());
+    let mut janus = Daemon::spawn(&mut command, folder, START_TIMEOUT).with_context(|| {
+        format!("cannot run {} (Debian: apt install janus)", settings.janus.display())
+    })?;
+    let until = Instant::now() + START_TIMEOUT;
+    let http = Http::new(None);
+    while http.probe(&format!("http://{at}/janus/info")).await.is_err() {
+        if Instant::now() > until || janus.child.try_wait()?.is_some() {
+            bail!("Janus does not answer at {at}: check that the address belongs to this machine");
+        }
+        tokio::time::sleep(POLL).await;
     }
+    Ok(janus)
 }
 
 /// Writes Janus' configuration: the defaults, except for its addresses, its stream, and the session

@@ -1,6 +1,7 @@
 //! Runs two servers in turn (A B A B) and reports the ratios of their CPU, memory and latency.
 
 mod binaries;
+mod daemon;
 mod figures;
 mod janus;
 mod nginx;
@@ -8,7 +9,6 @@ pub mod node;
 mod playlist;
 mod rounds;
 mod send_baseline;
-mod temp_dir;
 
 use clap::Subcommand;
 

@@ -3,16 +3,18 @@
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::path::Path;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
 
-use super::temp_dir::TempDir;
+use super::daemon::{Daemon, TempDir};
 
 /// Maximum time to start answering.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum time to exit. Generous, because killing the master would leave its worker running.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Spare connections. nginx gets twice the clients' number, because it closes idle ones once less
 /// than a sixteenth is free.
 const SPARE_CONNECTIONS: usize = 64;
@@ -20,10 +22,9 @@ const SPARE_CONNECTIONS: usize = 64;
 /// A running nginx with one worker; stopped on drop.
 #[derive(Debug)]
 pub(super) struct Nginx {
-    master: Child,
+    master: Daemon,
     /// Its listening address.
     pub(super) address: SocketAddr,
-    _folder: TempDir,
 }
 
 impl Nginx {
@@ -41,20 +42,15 @@ impl Nginx {
         fs::write(root.join("index.m3u8"), body)?;
         let config = folder.path().join("nginx.conf");
         fs::write(&config, configuration(folder.path(), address, connections))?;
-        let master = Command::new(program)
-            .args([Path::new("-p"), folder.path(), Path::new("-c"), &config])
-            .args(["-e", "error.log"])
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .with_context(|| {
-                format!("cannot run {} (Debian: apt install nginx-light)", program.display())
-            })?;
-        let mut nginx = Self { master, address, _folder: folder };
+        let mut command = Command::new(program);
+        command.arg("-p").arg(folder.path()).arg("-c").arg(config).args(["-e", "error.log"]);
+        let master = Daemon::spawn(&mut command, folder, EXIT_TIMEOUT).with_context(|| {
+            format!("cannot run {} (Debian: apt install nginx-light)", program.display())
+        })?;
+        let mut nginx = Self { master, address };
         let until = Instant::now() + START_TIMEOUT;
         while TcpStream::connect(address).is_err() || nginx.worker().is_none() {
-            if Instant::now() > until || nginx.master.try_wait()?.is_some() {
+            if Instant::now() > until || nginx.master.child.try_wait()?.is_some() {
                 bail!("nginx does not answer at {address}: check that the port is free");
             }
             std::thread::sleep(Duration::from_millis(10));
@@ -64,25 +60,10 @@ impl Nginx {
 
     /// Process id of the worker.
     pub(super) fn worker(&self) -> Option<u32> {
-        let master = self.master.id();
+        let master = self.master.child.id();
         let children = fs::read_to_string(format!("/proc/{master}/task/{master}/children"));
         children.ok()?.split_whitespace().next()?.parse().ok()
     }
-}
-
-impl Drop for Nginx {
-    fn drop(&mut self) {
-        // SIGTERM also ends the workers; SIGKILL would leave them running.
-        if let Some(pid) = rustix::process::Pid::from_raw(self.master.id().cast_signed()) {
-            let _ = rustix::process::kill_process(pid, rustix::process::Signal::TERM);
-        }
-        let _ = self.master.wait();
-    }
-}
-
-/// The path given, or Debian's.
-pub(super) fn program(named: Option<PathBuf>) -> PathBuf {
-    named.unwrap_or_else(|| PathBuf::from("/usr/sbin/nginx"))
 }
 
 /// Debian's settings (`sendfile`, `tcp_nopush`) with one worker, keep-alive connections and no log.

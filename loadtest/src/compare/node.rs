@@ -3,12 +3,12 @@
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
 
-use super::temp_dir::TempDir;
+use super::daemon::{Daemon, TempDir};
 use crate::view::hls::probe;
 use crate::view::hls::target::Server;
 
@@ -24,9 +24,8 @@ pub const PORTS: u16 = 20;
 /// A running node; stopped on drop.
 #[derive(Debug)]
 pub struct Node {
-    child: Child,
+    daemon: Daemon,
     port: u16,
-    _data: TempDir,
 }
 
 impl Node {
@@ -38,7 +37,8 @@ impl Node {
     pub fn start(program: &Path, port: u16, connections: usize) -> anyhow::Result<Self> {
         let data = TempDir::new("node")?;
         let at = |offset| SocketAddr::from((Ipv4Addr::LOCALHOST, port + offset)).to_string();
-        let child = Command::new(program)
+        let mut command = Command::new(program);
+        command
             .args(["serve", "--data"])
             .arg(data.path())
             .env("HEADWATER_HTTP__LISTEN", at(0))
@@ -46,17 +46,14 @@ impl Node {
             .env("HEADWATER_RTMP__LISTEN", at(2))
             .env("HEADWATER_WEBRTC__LISTEN", at(WEBRTC_PORT))
             .env("HEADWATER_LIMITS__HTTP_CONNECTIONS", (connections + 1_000).to_string())
-            .env("RUST_LOG", "error")
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
+            .env("RUST_LOG", "error");
+        let daemon = Daemon::spawn(&mut command, data, DRAIN_TIMEOUT)
             .with_context(|| format!("cannot run {}", program.display()))?;
-        let mut node = Self { child, port, _data: data };
+        let mut node = Self { daemon, port };
         let (server, _) = Server::of(&node.url(), None, false)?;
         let until = Instant::now() + START_TIMEOUT;
         while !probe::get(&server, "/readyz").is_ok_and(|answer| answer.status == 200) {
-            if Instant::now() > until || node.child.try_wait()?.is_some() {
+            if Instant::now() > until || node.daemon.child.try_wait()?.is_some() {
                 bail!(
                     "{} is not ready on port {port}: check that the port is free",
                     program.display()
@@ -88,30 +85,8 @@ impl Node {
     /// Its process id.
     #[must_use]
     pub fn pid(&self) -> u32 {
-        self.child.id()
+        self.daemon.child.id()
     }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        end(&mut self.child, DRAIN_TIMEOUT);
-    }
-}
-
-/// Sends SIGTERM, then kills the process if it has not exited within `patience`. Blocks.
-pub(super) fn end(child: &mut Child, patience: Duration) {
-    if let Some(pid) = rustix::process::Pid::from_raw(child.id().cast_signed()) {
-        let _ = rustix::process::kill_process(pid, rustix::process::Signal::TERM);
-    }
-    let until = Instant::now() + patience;
-    while Instant::now() < until {
-        if !matches!(child.try_wait(), Ok(None)) {
-            return;
-        }
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    let _ = child.kill();
-    let _ = child.wait();
 }
 
 /// Path of the program `headwater`: the one given, or the one beside this program.

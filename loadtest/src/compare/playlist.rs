@@ -14,7 +14,7 @@ use anyhow::{Context as _, bail};
 use clap::{Args, ValueEnum};
 
 use super::figures::{Comparison, Limit};
-use super::nginx::{self, Nginx};
+use super::nginx::Nginx;
 use super::node::{self, Node};
 use super::rounds::Rounds;
 use super::send_baseline;
@@ -171,7 +171,8 @@ async fn rounds(
     let (path, text) =
         tokio::task::spawn_blocking(move || probe::media_playlist(&probing, &path)).await??;
     let interval = part_interval(&text)?;
-    let (nginx_program, connections) = (nginx::program(options.nginx.clone()), options.connections);
+    let nginx_program = options.nginx.clone().unwrap_or_else(|| "/usr/sbin/nginx".into());
+    let connections = options.connections;
     let body = text.clone();
     let nginx = move || Nginx::start(&nginx_program, port, &body, connections);
     let nginx = tokio::task::spawn_blocking(nginx).await??;
