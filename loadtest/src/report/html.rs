@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::plot::{Line, Plot};
-use super::{Report, Sample, ViewerSample};
+use super::{Report, Sample, ViewerSample, Viewers};
 
 const STYLE: &str = "body{font:15px/1.5 system-ui,sans-serif;max-width:900px;margin:2em auto;\
     padding:0 1em;color:#222;background:#fff}h1{font-size:1.4em}pre{background:#f5f5f5;\
@@ -27,24 +27,20 @@ impl Report {
             write!(page, "<p class=\"missed\">Missed: {}</p>", escape(broken))?;
         }
         write!(page, "<pre>{}</pre>", escape(&self.text()))?;
-        for svg in self.plots()? {
-            page += &svg;
-        }
+        page += &self.plots()?;
         write!(page, "<p>Command:</p><pre>{}</pre></html>", escape(&self.run.command))?;
         Ok(page)
     }
 
-    fn plots(&self) -> anyhow::Result<Vec<String>> {
+    fn plots(&self) -> anyhow::Result<String> {
         let latency = [
             self.by_kind(" p50", |viewers| viewers.latency.measured(viewers.latency.p50_ms)),
             self.by_kind(" p99", |viewers| viewers.latency.measured(viewers.latency.p99_ms)),
         ]
         .concat();
-        let distribution: Vec<_> = self
-            .viewers
-            .iter()
-            .map(|viewers| shares(viewers.kind.clone(), &viewers.distribution))
-            .collect();
+        let distribution =
+            |viewers: &Viewers| Line::distribution(&viewers.kind, &viewers.distribution);
+        let distributions: Vec<_> = self.viewers.iter().map(distribution).collect();
         let part_delays = self.part_delays();
         let mut cores = vec![self.line("this program", |sample| Some(sample.generator_cores))];
         if self.server.is_some() {
@@ -54,48 +50,37 @@ impl Report {
             (sample.server_rss_bytes > 0).then_some(sample.server_rss_bytes as f64 / 1e6)
         });
         let present = self.by_kind("", |viewers| Some(viewers.active as f64));
-        let over_time =
-            |title, up, lines| Plot { title, across: "seconds", up, lines, logarithmic: false };
         let plots = [
-            over_time("Latency", "milliseconds", &latency[..]),
-            Plot {
-                title: "Cumulative distribution of the latency",
-                across: "milliseconds",
-                up: "% of the frames",
-                lines: &distribution,
-                logarithmic: true,
-            },
-            Plot {
-                title: "LL-HLS: time after a part's availability",
-                across: "milliseconds",
-                up: "% of the answers",
-                lines: &part_delays,
-                logarithmic: true,
-            },
-            over_time("CPU", "cores", &cores),
-            over_time("Server's memory", "MB", std::slice::from_ref(&memory)),
-            over_time("Viewers", "connected", &present),
+            Plot::over_time("Latency", "milliseconds", &latency),
+            Plot::distribution(
+                "Cumulative distribution of the latency",
+                "% of the frames",
+                &distributions,
+            ),
+            Plot::distribution(
+                "LL-HLS: time after a part's availability",
+                "% of the answers",
+                &part_delays,
+            ),
+            Plot::over_time("CPU", "cores", &cores),
+            Plot::over_time("Server's memory", "MB", std::slice::from_ref(&memory)),
+            Plot::over_time("Viewers", "connected", &present),
         ];
-        let mut drawn = Vec::new();
-        for plot in plots {
-            drawn.extend(plot.svg()?);
-        }
-        Ok(drawn)
+        plots.iter().map(Plot::svg).collect()
     }
 
     /// LL-HLS: time from a part's availability to the playlist that lists it, and to the part
     /// itself.
     fn part_delays(&self) -> Vec<Line> {
-        let found =
-            self.viewers.iter().filter_map(|viewers| Some((viewers, viewers.hls.as_ref()?)));
-        let lines = found.flat_map(|(viewers, found)| {
-            let kind = &viewers.kind;
-            [
-                shares(format!("{kind} playlist's first byte"), &found.answers_distribution),
-                shares(format!("{kind} part's last byte"), &found.parts_distribution),
-            ]
-        });
-        lines.filter(|line| !line.points.is_empty()).collect()
+        let mut lines = Vec::new();
+        for Viewers { kind, hls, .. } in &self.viewers {
+            let Some(hls) = hls else { continue };
+            let line = |name, points| Line::distribution(format!("{kind} {name}"), points);
+            lines.push(line("playlist's first byte", &hls.answers_distribution));
+            lines.push(line("part's last byte", &hls.parts_distribution));
+        }
+        lines.retain(|line| !line.points.is_empty());
+        lines
     }
 
     fn line(&self, name: &str, value: impl Fn(&Sample) -> Option<f64>) -> Line {
@@ -113,20 +98,13 @@ impl Report {
     }
 }
 
-/// A cumulative distribution in percent.
-fn shares(name: String, distribution: &[(f64, f64)]) -> Line {
-    let points = distribution.iter().map(|(ms, share)| (*ms, share * 100.0)).collect();
-    Line { name, points }
-}
-
-/// An HTML page with a text and plots.
-pub(crate) fn page(title: &str, text: &str, plots: &[String]) -> String {
+/// An HTML page with a text, followed by the markup in `figures`.
+pub(crate) fn page(title: &str, text: &str, figures: &str) -> String {
     let title = escape(title);
     format!(
         "<!doctype html>\n<html lang=\"en\"><meta charset=\"utf-8\"><title>{title}</title>\
-         <style>{STYLE}</style><h1>{title}</h1><pre>{}</pre>{}</html>",
-        escape(text),
-        plots.concat()
+         <style>{STYLE}</style><h1>{title}</h1><pre>{}</pre>{figures}</html>",
+        escape(text)
     )
 }
 

@@ -146,9 +146,17 @@ impl Limits {
     }
 
     fn broken_by_server(&self, report: &Report, broken: &mut Vec<String>) {
-        let server = report.server.as_ref();
-        let mut check = |name: &str, limit: Option<f64>, got: Option<f64>, unit: &str| {
-            let Some(limit) = limit else { return };
+        let server = report.server.clone().unwrap_or_default();
+        let per_request =
+            (self.max_cpu_us_per_playlist_request, server.cpu_us_per_playlist_request);
+        let rss_limit = self.max_rss_per_viewer.map(|bytes| bytes as f64 / 1_000.0);
+        let rss = server.rss_per_viewer_bytes.map(|bytes| bytes / 1_000.0);
+        for (name, (limit, got), unit) in [
+            ("CPU per packet", (self.max_cpu_us_per_packet, server.cpu_us_per_packet), "µs"),
+            ("CPU per playlist request", per_request, "µs"),
+            ("memory per viewer", (rss_limit, rss), "KB"),
+        ] {
+            let Some(limit) = limit else { continue };
             match got {
                 Some(got) if got <= limit => {}
                 Some(got) => {
@@ -156,25 +164,7 @@ impl Limits {
                 }
                 None => broken.push(format!("server: {name} was not measured (--pid, viewers?)")),
             }
-        };
-        check(
-            "CPU per packet",
-            self.max_cpu_us_per_packet,
-            server.and_then(|server| server.cpu_us_per_packet),
-            "µs",
-        );
-        check(
-            "CPU per playlist request",
-            self.max_cpu_us_per_playlist_request,
-            server.and_then(|server| server.cpu_us_per_playlist_request),
-            "µs",
-        );
-        check(
-            "memory per viewer",
-            self.max_rss_per_viewer.map(|limit| limit as f64 / 1_000.0),
-            server.and_then(|server| server.rss_per_viewer_bytes).map(|bytes| bytes / 1_000.0),
-            "KB",
-        );
+        }
     }
 }
 

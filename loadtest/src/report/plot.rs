@@ -21,25 +21,43 @@ pub(crate) struct Line {
     pub(crate) points: Vec<(f64, f64)>,
 }
 
-/// What a plot shows.
-pub(crate) struct Plot<'a> {
-    pub(crate) title: &'a str,
-    pub(crate) across: &'a str,
-    pub(crate) up: &'a str,
-    pub(crate) lines: &'a [Line],
-    /// Whether the horizontal axis is logarithmic.
-    pub(crate) logarithmic: bool,
+impl Line {
+    /// A cumulative distribution in percent, from points of (milliseconds, share).
+    pub(crate) fn distribution(name: impl Into<String>, points: &[(f64, f64)]) -> Self {
+        let points = points.iter().map(|(ms, share)| (*ms, share * 100.0)).collect();
+        Self { name: name.into(), points }
+    }
 }
 
-impl Plot<'_> {
-    /// Renders the plot as an SVG element; `None` if there is no data.
+/// What a plot shows.
+pub(crate) struct Plot<'a> {
+    title: &'a str,
+    x_label: &'a str,
+    y_label: &'a str,
+    lines: &'a [Line],
+    /// Whether the horizontal axis is logarithmic.
+    logarithmic: bool,
+}
+
+impl<'a> Plot<'a> {
+    /// A plot over the seconds of a run.
+    pub(crate) fn over_time(title: &'a str, y_label: &'a str, lines: &'a [Line]) -> Self {
+        Self { title, x_label: "seconds", y_label, lines, logarithmic: false }
+    }
+
+    /// A plot of [distributions](Line::distribution).
+    pub(crate) fn distribution(title: &'a str, y_label: &'a str, lines: &'a [Line]) -> Self {
+        Self { title, x_label: "milliseconds", y_label, lines, logarithmic: true }
+    }
+
+    /// Renders the plot as an SVG element; empty if there is no data.
     ///
     /// # Errors
     /// The plotting library fails.
-    pub(crate) fn svg(&self) -> anyhow::Result<Option<String>> {
+    pub(crate) fn svg(&self) -> anyhow::Result<String> {
         let points = || self.lines.iter().flat_map(|line| &line.points);
         if points().count() < 2 {
-            return Ok(None);
+            return Ok(String::new());
         }
         let least = points().map(|(x, _)| *x).fold(f64::INFINITY, f64::min);
         let most = points().map(|(x, _)| *x).fold(f64::NEG_INFINITY, f64::max);
@@ -55,37 +73,35 @@ impl Plot<'_> {
         };
         drawn.map_err(|error| anyhow!("{}: {error}", self.title))?;
         drop(area);
-        Ok(Some(svg))
+        Ok(svg)
     }
 
     fn draw<X>(
         &self,
         area: &DrawingArea<SVGBackend<'_>, plotters::coord::Shift>,
-        across: X,
+        x_range: X,
         top: f64,
-    ) -> Result<(), Box<dyn std::error::Error>>
+    ) -> Result<(), DrawingAreaErrorKind<std::io::Error>>
     where
         X: plotters::coord::ranged1d::AsRangedCoord<Value = f64>,
         X::CoordDescType: plotters::coord::ranged1d::ValueFormatter<f64>,
     {
-        area.fill(&WHITE).map_err(|error| error.to_string())?;
+        area.fill(&WHITE)?;
         let mut chart = ChartBuilder::on(area)
             .caption(self.title, ("sans-serif", 18))
             .margin(10)
             .x_label_area_size(38)
             .y_label_area_size(58)
-            .build_cartesian_2d(across, 0.0..top)
-            .map_err(|error| error.to_string())?;
+            .build_cartesian_2d(x_range, 0.0..top)?;
         chart
             .configure_mesh()
-            .x_desc(self.across)
-            .y_desc(self.up)
+            .x_desc(self.x_label)
+            .y_desc(self.y_label)
             .light_line_style(WHITE)
-            .draw()
-            .map_err(|error| error.to_string())?;
+            .draw()?;
         for (line, colour) in self.lines.iter().zip(COLOURS.iter().cycle()) {
             let series = LineSeries::new(line.points.iter().copied(), colour.stroke_width(2));
-            let drawn = chart.draw_series(series).map_err(|error| error.to_string())?;
+            let drawn = chart.draw_series(series)?;
             let key = *colour;
             drawn
                 .label(&line.name)
@@ -95,9 +111,7 @@ impl Plot<'_> {
             .configure_series_labels()
             .background_style(WHITE.mix(0.8))
             .border_style(RGBColor(200, 200, 200))
-            .draw()
-            .map_err(|error| error.to_string())?;
-        area.present().map_err(|error| error.to_string())?;
-        Ok(())
+            .draw()?;
+        area.present()
     }
 }

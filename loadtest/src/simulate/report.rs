@@ -133,7 +133,10 @@ impl Report {
              {seed}, {} events\n",
             self.events
         );
-        self.describe(&mut text);
+        for (name, value) in [self.spread(), self.loads(), self.times()].concat() {
+            // Writing to a string cannot fail.
+            let _ = writeln!(text, "{name:<22}{value}");
+        }
         if let Some(verdict) = self.verdict() {
             text += &verdict;
             text.push('\n');
@@ -145,14 +148,6 @@ impl Report {
     #[must_use]
     pub fn verdict(&self) -> Option<String> {
         self.overload.verdict(&self.end())
-    }
-
-    fn describe(&self, text: &mut String) {
-        let lines = self.spread().into_iter().chain(self.loads()).chain(self.times());
-        for (name, words) in lines {
-            // Writing to a string cannot fail.
-            let _ = writeln!(text, "{name:<22}{words}");
-        }
     }
 
     fn end(&self) -> Sample {
@@ -262,12 +257,6 @@ impl Report {
             name: name.to_owned(),
             points: self.series.iter().map(|sample| (sample.at_s, value(sample))).collect(),
         };
-        let distribution = |name: &str, points: &[(f64, f64)]| Line {
-            name: name.to_owned(),
-            points: points.iter().map(|(ms, share)| (*ms, share * 100.0)).collect(),
-        };
-        let plot =
-            |title, across, up, lines, logarithmic| Plot { title, across, up, lines, logarithmic };
         let viewers = [
             over_time("playing", |one| one.viewers as f64),
             over_time("without a node", |one| one.waiting as f64),
@@ -290,22 +279,22 @@ impl Report {
             over_time("origins", |one| one.overloaded_origins as f64),
         ];
         let times = [
-            distribution("start-up", &self.startup_distribution),
-            distribution("freeze", &self.freeze_distribution),
+            Line::distribution("start-up", &self.startup_distribution),
+            Line::distribution("freeze", &self.freeze_distribution),
         ];
         let plots = [
-            plot("Viewers", "seconds", "viewers", &viewers[..], false),
-            plot("Copies of streams", "seconds", "copies", &copies[..], false),
-            plot("Demand on nodes", "seconds", "Mb/s", &load[..], false),
-            plot("Overloaded nodes", "seconds", "nodes", &overloaded[..], false),
-            plot("Start-up and freezes", "milliseconds", "% of the viewers", &times[..], true),
+            Plot::over_time("Viewers", "viewers", &viewers),
+            Plot::over_time("Copies of streams", "copies", &copies),
+            Plot::over_time("Demand on nodes", "Mb/s", &load),
+            Plot::over_time("Overloaded nodes", "nodes", &overloaded),
+            Plot::distribution("Start-up and freezes", "% of the viewers", &times),
         ];
         let verdict = self.verdict().map(|verdict| format!("<p class=\"missed\">{verdict}</p>"));
-        let mut drawn = vec![verdict.unwrap_or_default(), table(&self.links)];
+        let mut figures = verdict.unwrap_or_default() + &table(&self.links);
         for plot in plots {
-            drawn.extend(plot.svg()?);
+            figures += &plot.svg()?;
         }
-        Ok(page("A simulated cluster", &self.text(), &drawn))
+        Ok(page("A simulated cluster", &self.text(), &figures))
     }
 }
 
