@@ -36,7 +36,7 @@ const BEFORE_GOAL: f64 = 1.0 / 3.0;
 const VIEWING_MEAN_US: f64 = 600.0 * 1e6;
 
 /// A viewer that joins.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct Arrival {
     pub(super) at_us: u64,
     pub(super) stream: usize,

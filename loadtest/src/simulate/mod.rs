@@ -26,6 +26,7 @@ pub use self::links::Link;
 pub use self::overload::Overload;
 pub use self::pulls::Switches;
 pub use self::report::Report;
+pub use self::run::run;
 
 use crate::units;
 
@@ -111,14 +112,6 @@ fn capacity(text: &str) -> Result<u64, String> {
         Ok(number) if (0.001..=1e6).contains(&number) => Ok((number * 1e9) as u64),
         _ => Err(format!("`{text}` is not a bitrate: write 10Gbps")),
     }
-}
-
-/// Runs a simulation.
-///
-/// # Errors
-/// The options are invalid.
-pub fn run(options: &Options) -> anyhow::Result<Report> {
-    run::run(options)
 }
 
 #[cfg(test)]

@@ -16,15 +16,6 @@ const MAP_MS: (f64, f64) = (110.0, 50.0);
 /// Loss between regions: base, and addition per 100 ms of one-way delay.
 const LOSS: (f64, f64) = (0.001, 0.004);
 
-/// Factors on delay and loss between regions.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct LinkFactors {
-    /// Factor on delay.
-    pub(super) distance: f64,
-    /// Factor on loss.
-    pub(super) loss: f64,
-}
-
 /// A node. Its id in the cluster is its index plus one.
 #[derive(Clone, Debug)]
 pub(super) struct Site {
@@ -48,7 +39,9 @@ pub(super) struct World {
     pub(super) sites: Vec<Site>,
     origins: usize,
     positions: Vec<(f64, f64)>,
-    factors: LinkFactors,
+    /// Factors on delay and loss between regions.
+    pub(super) distance_factor: f64,
+    pub(super) loss_factor: f64,
     options: Options,
 }
 
@@ -63,17 +56,13 @@ impl World {
     ) -> Self {
         let regions = regions.max(1);
         let position = |_| (rng.uniform() * MAP_MS.0, rng.uniform() * MAP_MS.1);
-        let factors = LinkFactors { distance: 1.0, loss: 1.0 };
+        let (distance_factor, loss_factor) = (1.0, 1.0);
         let positions = (0..regions).map(position).collect();
         let site = |origin, region| Site { region, origin, died_us: None, usable: true };
         let owners = (0..origins).map(|_| site(true, 0));
         let relays = (0..relays).map(|relay| site(false, relay % regions));
-        Self { sites: owners.chain(relays).collect(), origins, positions, factors, options }
-    }
-
-    /// Applies factors to the links between regions.
-    pub(super) fn with_link_factors(self, factors: LinkFactors) -> Self {
-        Self { factors, ..self }
+        let sites = owners.chain(relays).collect();
+        Self { sites, origins, positions, distance_factor, loss_factor, options }
     }
 
     pub(super) fn regions(&self) -> usize {
@@ -90,7 +79,7 @@ impl World {
 
     /// Share of packets lost between two nodes.
     pub(super) fn loss(&self, a: usize, b: usize) -> f64 {
-        let loss = |distance: f64| (LOSS.0 + LOSS.1 * distance / 100.0) * self.factors.loss;
+        let loss = |distance: f64| (LOSS.0 + LOSS.1 * distance / 100.0) * self.loss_factor;
         self.distance_ms(a, b).map_or(0.0, loss).min(1.0)
     }
 
@@ -107,7 +96,7 @@ impl World {
     fn between(&self, a: usize, b: usize) -> f64 {
         let at = |region: usize| self.positions.get(region).copied().unwrap_or_default();
         let ((ax, ay), (bx, by)) = (at(a), at(b));
-        (ax - bx).hypot(ay - by) * self.factors.distance
+        (ax - bx).hypot(ay - by) * self.distance_factor
     }
 
     /// The nodes that serve a region's viewers: its relays, else its origins, else the nodes of the

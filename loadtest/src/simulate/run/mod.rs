@@ -18,7 +18,7 @@ use super::report::{Churn, Deaths, Load, Report};
 use super::rng::{Rng, Weighted};
 use super::sample::Sample;
 use super::traffic::OVERLOAD;
-use super::world::{LinkFactors, Site, World};
+use super::world::{Site, World};
 use crate::histogram::Histogram;
 
 const SECOND_US: u64 = 1_000_000;
@@ -38,6 +38,7 @@ const REPLAN_US: u64 = 1_400_000;
 /// Time until a dead node's viewer tries another one: minimum and random addition.
 const PLAYER_US: (u64, u64) = (SECOND_US, 1_500_000);
 
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Event {
     Arrive(Attempt),
     Leave(PullId),
@@ -50,25 +51,6 @@ enum Event {
     Sample,
 }
 
-struct Timed(u64, u64, Event);
-
-impl PartialEq for Timed {
-    fn eq(&self, other: &Self) -> bool {
-        (self.0, self.1) == (other.0, other.1)
-    }
-}
-impl Eq for Timed {}
-impl PartialOrd for Timed {
-    fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
-        Some(self.cmp(other))
-    }
-}
-impl Ord for Timed {
-    fn cmp(&self, other: &Self) -> std::cmp::Ordering {
-        (self.0, self.1).cmp(&(other.0, other.1))
-    }
-}
-
 struct Run<'a> {
     options: &'a Options,
     world: World,
@@ -77,7 +59,8 @@ struct Run<'a> {
     rng: Rng,
     /// The nodes that serve each region's viewers.
     serving: Vec<Vec<usize>>,
-    events: BinaryHeap<Reverse<Timed>>,
+    /// By time, then in the order of scheduling; the event itself never decides.
+    events: BinaryHeap<Reverse<(u64, u64, Event)>>,
     count: u64,
     startup: Histogram,
     wait: Histogram,
@@ -96,18 +79,17 @@ struct Run<'a> {
 ///
 /// # Errors
 /// The options are invalid.
-pub(super) fn run(options: &Options) -> anyhow::Result<Report> {
+pub fn run(options: &Options) -> anyhow::Result<Report> {
     anyhow::ensure!(options.streams > 0 && options.relays > 0, "no streams or no relays");
     anyhow::ensure!(options.origins > 0, "no origins");
     let tree = TreeOptions { gateways: options.gateways, max_children: options.max_children };
     let mut rng = Rng::new(options.seed);
-    let factors = LinkFactors { distance: options.distance, loss: options.loss };
     anyhow::ensure!(
-        [factors.distance, factors.loss].iter().all(|times| (0.0..=100.0).contains(times)),
+        [options.distance, options.loss].iter().all(|times| (0.0..=100.0).contains(times)),
         "--distance and --loss must be 0 to 100"
     );
-    let world = World::new(options.origins, options.relays, options.regions, tree, &mut rng);
-    let world = world.with_link_factors(factors);
+    let mut world = World::new(options.origins, options.relays, options.regions, tree, &mut rng);
+    (world.distance_factor, world.loss_factor) = (options.distance, options.loss);
     let popularity = Weighted::zipf(options.streams, options.zipf);
     let seed = Rng::new(rng.next());
     let crowd = Crowd::new(options.curve, options.viewers, popularity, world.regions(), seed);
@@ -135,7 +117,7 @@ pub(super) fn run(options: &Options) -> anyhow::Result<Report> {
         series: Vec::new(),
     };
     run.begin();
-    while let Some(Reverse(Timed(now_us, _, event))) = run.events.pop() {
+    while let Some(Reverse((now_us, _, event))) = run.events.pop() {
         if now_us > END_US {
             break;
         }
@@ -148,7 +130,7 @@ pub(super) fn run(options: &Options) -> anyhow::Result<Report> {
 impl Run<'_> {
     fn schedule(&mut self, at_us: u64, event: Event) {
         self.count += 1;
-        self.events.push(Reverse(Timed(at_us, self.count, event)));
+        self.events.push(Reverse((at_us, self.count, event)));
     }
 
     fn begin(&mut self) {

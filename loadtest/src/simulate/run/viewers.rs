@@ -20,7 +20,7 @@ const BACK_OFF_US: (u64, u64) = (250_000, 5_000_000);
 const VIEWERS_PER_NODE: u32 = 500;
 
 /// A viewer on its way to a node.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct Attempt {
     pub(super) arrival: Arrival,
     /// When the node died that it played from before.
