@@ -73,9 +73,7 @@ pub async fn run(options: &Options, stop: impl Future<Output = ()>) -> anyhow::R
         let counters = || (Arc::new(Counters::new(of.protocol.name())), 0);
         by_protocol.entry(of.protocol).or_insert_with(counters).1 += of.count as u64;
     }
-    let fallback = Arc::new(Counters::new("none"));
-    let counters =
-        |protocol| by_protocol.get(&protocol).map_or(&fallback, |(counters, _)| counters).clone();
+    let counters = |protocol| Arc::clone(&by_protocol[&protocol].0);
     let publishers = Publishers::start(options.to_publish()?, counters)?;
     let mut stop = pin!(stop);
     let published = tokio::select! {

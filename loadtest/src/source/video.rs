@@ -143,10 +143,7 @@ impl Video {
 
     /// Generates the next frame. `sent_us` is the time in its stamp.
     pub fn next_unit(&mut self, sent_us: u64) -> AccessUnit {
-        let (kind, shown) = match self.planned.pop_front() {
-            Some(planned) => planned,
-            None => self.plan(),
-        };
+        let (kind, shown) = self.planned.pop_front().unwrap_or_else(|| self.plan());
         self.number(kind, shown);
         let stamp = Stamp { stream: self.stream, sequence: self.made, sent_us };
         let delay = u64::from(self.settings.b_frames);
@@ -188,15 +185,10 @@ impl Video {
     }
 
     fn number(&mut self, kind: Kind, shown: u64) {
-        match kind {
-            Kind::Idr => {
-                self.key_shown = shown;
-                self.numbers.frame_num = 0;
-                self.numbers.idr_pic_id = self.numbers.idr_pic_id.wrapping_add(1) & 1;
-            }
-            // `frame_num` grows by one after each reference frame (§7.4.3).
-            Kind::P => {}
-            Kind::B => {}
+        if kind == Kind::Idr {
+            self.key_shown = shown;
+            self.numbers.frame_num = 0;
+            self.numbers.idr_pic_id = self.numbers.idr_pic_id.wrapping_add(1) & 1;
         }
         let order = 2 * (shown.saturating_sub(self.key_shown));
         // The field has 16 bits and wraps.
@@ -231,6 +223,7 @@ impl Video {
         // Carries over unspent or overspent bytes, up to one second's worth.
         let second = self.settings.bitrate as f64 / 8.0;
         self.owed = (self.owed - (slice.len() + overhead) as f64).clamp(-second, second);
+        // `frame_num` grows by one after each reference frame (§7.4.3).
         if kind != Kind::B {
             self.numbers.frame_num = self.numbers.frame_num.wrapping_add(1);
         }

@@ -3,7 +3,7 @@
 //!
 //! LL-HLS players are in `viewers`.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -53,7 +53,7 @@ pub struct Pollers {
     idle: Vec<ClientId>,
     /// Time of the next request, and the client that sends it.
     next: Option<(Timestamp, usize)>,
-    retries: BTreeMap<(Timestamp, u32), ()>,
+    retries: BTreeSet<(Timestamp, ClientId)>,
     /// Requests skipped because the client's previous one was still in progress.
     skipped: u64,
     counters: Arc<Counters>,
@@ -74,7 +74,7 @@ impl Pollers {
             busy: Vec::new(),
             idle: Vec::new(),
             next: None,
-            retries: BTreeMap::new(),
+            retries: BTreeSet::new(),
             skipped: 0,
             counters,
             latency: Histogram::default(),
@@ -190,14 +190,14 @@ impl Clients for Pollers {
             }
             self.request(client, actions);
         } else {
-            self.retries.insert((answer.whole + RETRY_PAUSE, client.0), ());
+            self.retries.insert((answer.whole + RETRY_PAUSE, client));
         }
     }
 
     fn wake(&mut self, now: Timestamp, actions: &mut Actions<()>) {
-        while let Some(entry) = self.retries.first_entry().filter(|entry| entry.key().0 <= now) {
-            let ((_, client), ()) = entry.remove_entry();
-            self.request(ClientId(client), actions);
+        while let Some((_, client)) = self.retries.first().copied().filter(|(at, _)| *at <= now) {
+            self.retries.pop_first();
+            self.request(client, actions);
         }
         let count = u32::try_from(self.busy.len()).unwrap_or(u32::MAX);
         while let Some((due, client)) = self.next.filter(|(due, _)| *due <= now) {
@@ -219,7 +219,7 @@ impl Clients for Pollers {
     }
 
     fn wake_at(&self) -> Option<Timestamp> {
-        let retry = self.retries.first_key_value().map(|((at, _), ())| *at);
+        let retry = self.retries.first().map(|(at, _)| *at);
         let next = self.next.map(|(at, _)| at);
         retry.into_iter().chain(next).min()
     }
