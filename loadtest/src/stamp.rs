@@ -51,7 +51,7 @@ impl Stamp {
         unit
     }
 
-    /// UUID and fields without the SEI header, which can stand anywhere in a frame.
+    /// UUID and fields without the SEI header, which can be placed anywhere in a frame.
     #[must_use]
     pub fn to_mark(&self) -> Vec<u8> {
         let mut mark = Vec::with_capacity(PAYLOAD_BYTES);

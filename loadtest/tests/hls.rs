@@ -132,7 +132,7 @@ async fn viewers_play_from_a_real_node_over_both_http_versions() {
     let show = show().await;
     for http in [Http::One, Http::Two] {
         let (found, frames) = show.play(http).await;
-        // Until it knows a stream's rhythm, a node may hint a part that a keyframe makes
+        // Until it knows a stream's keyframe interval, a node may hint a part that a keyframe makes
         // impossible.
         let mut faults = found.faults.0.clone();
         faults.remove("a hinted part never came");

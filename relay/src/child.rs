@@ -13,11 +13,11 @@ use crate::parent::{ProtocolError, Refusal, Terms};
 use crate::route::Route;
 use crate::wire::{Announced, Load, Message, StartAt, TrackEntry};
 
-/// Minimum interval between keyframe requests for a track: viewers who lose packets ask ten times a
-/// second, all at once, and one keyframe serves them all.
+/// Minimum interval between keyframe requests for a track: viewers who lose packets send ten
+/// requests per second, all at once, and one keyframe serves them all.
 const KEYFRAME_REQUEST_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Tracks whose last request is remembered; a connection carries far fewer.
+/// Maximum number of tracks whose last request is remembered; a connection carries far fewer.
 const KEYFRAME_REQUESTS_KEPT_MAX: usize = 16_384;
 
 /// Names and timings of a child's end.
@@ -200,12 +200,12 @@ impl Child {
         }
     }
 
-    /// Tells the parent that this node is shutting down.
+    /// Notifies the parent that this node is shutting down.
     pub fn leave(&mut self, reason: &str) {
         self.send(Message::Goaway { reason: reason.to_owned() });
     }
 
-    /// Something came from the parent at `at`, for example bytes of a group.
+    /// Data arrived from the parent at `at`, for example bytes of a group.
     pub fn heard(&mut self, at: Instant) {
         if at <= self.heard {
             return;

@@ -287,8 +287,8 @@ impl Choice {
         let calm = |at: Instant| now >= at + STRAIN_WITHIN * 2;
         let is_new = strains && self.strained_at.replace(now).is_none_or(calm);
         // Avoid one parent at a time: if the next one also abandons groups, the cause is not the
-        // parent. A node that returned to the avoided parent for want of another tries again after
-        // a while.
+        // parent. A node that returned to the avoided parent because there was no other tries again
+        // after a while.
         let last = self.avoided;
         let may_leave = last.is_none_or(|avoided| {
             let is_back = self.current == Some(avoided.node);

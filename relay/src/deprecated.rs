@@ -120,7 +120,7 @@ impl Intake {
 }
 
 impl Pulls {
-    /// The old name of [`Self::receive_stats`], without a warning while `headwater` uses it.
+    /// See [`Self::receive_stats`].
     #[must_use]
     pub fn coming(&self, stream: &StreamName) -> Option<ReceiveStats> {
         self.receive_stats(stream)

@@ -16,7 +16,7 @@ fn wall_at(group: &Group, at: MediaTime) -> i64 {
     header.wall.plus_micros(at.since(header.start).micros()).micros()
 }
 
-/// How far `at` in `group` lies behind the end of the track, in microseconds.
+/// How far `at` in `group` is behind the end of the track, in microseconds.
 fn lag_micros(window: &[Arc<Group>], group: &Group, at: MediaTime) -> i64 {
     let newest = window.last().map_or(0, |newest| wall_at(newest, newest.end()));
     newest.saturating_sub(wall_at(group, at))

@@ -101,7 +101,7 @@ pub struct Ticket {
 pub enum CutOutcome {
     /// The group is complete; later frames are ignored.
     Complete,
-    /// Frames from this one on are missing; the group ends when they have come.
+    /// Frames from this one on are missing; the group ends when they have arrived.
     Missing(u32),
     /// The track has no such open group.
     NotOpen,
@@ -116,7 +116,7 @@ pub const STRAIN_INCOMPLETE: u64 = 1;
 /// Why a group's stream broke off.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Break {
-    /// The parent abandoned the group: the rest will not come.
+    /// The parent abandoned the group: the rest will not arrive.
     Reset,
     /// The parent lacks the rest itself.
     Torn,
@@ -150,7 +150,7 @@ pub struct Intake {
     ended_by: Option<SourceId>,
     owner_age: OwnerAge,
     turns: watch::Sender<u64>,
-    /// What children are told.
+    /// The status that is reported to children.
     path: watch::Sender<StreamPath>,
     /// Where to start for a child that resumes there; the frame index is not used.
     from: Vec<Position>,
@@ -232,7 +232,7 @@ impl Intake {
     }
 
     /// The intake of a stream that was published on this node until now: its broadcast continues
-    /// with what comes from the new owner. `writers` are those of its tracks.
+    /// with data from the new owner. `writers` are those of its tracks.
     #[must_use]
     pub fn attach(broadcast: &Broadcast, writers: Vec<TrackWriter>, patience: Duration) -> Self {
         let mut intake = Self::new(broadcast.name().clone(), *broadcast.limits(), patience);
@@ -299,7 +299,7 @@ impl Intake {
             self.broadcast.borrow().set_state(state);
         }
         self.finish_complete();
-        // Last, so that a child that is told that the stream flows finds all tracks.
+        // Last, so that a child that learns that the stream flows finds all tracks.
         self.update_path();
         self.turn();
     }

@@ -19,7 +19,7 @@ pub(crate) const ANNOUNCED_MAX: usize = 2_000;
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ProtocolError {
-    /// A message came before `Hello`, or a second `Hello`.
+    /// A message arrived before `Hello`, or a second `Hello`.
     #[error("the first message, and no other, must be a hello")]
     Hello,
     /// A message that only the other end may send.
@@ -195,7 +195,7 @@ impl Parent {
                     self.out.push_back(ParentOutput::Start(wanted));
                 }
             }
-            // May cross the end of the subscription on the way: no error.
+            // The subscription may have ended meanwhile, which is no error.
             Message::SubscribeUpdate { id, priority, max_age_ms } => {
                 if self.open.contains_key(&id) {
                     let terms = Terms::of(priority, max_age_ms);
@@ -267,7 +267,7 @@ impl Parent {
         self.open.len()
     }
 
-    /// Tells the child that this node is shutting down and that it should use another one.
+    /// Notifies the child that this node is shutting down and that it should use another one.
     pub fn leave(&mut self, reason: &str) {
         self.send(Message::Goaway { reason: reason.to_owned() });
     }

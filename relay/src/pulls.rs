@@ -1,6 +1,6 @@
 //! Pulls streams from other nodes: one subscription per stream, however many viewers.
 //!
-//! A stream is pulled when its first viewer comes, moves between hops at the exact frame, and is
+//! A stream is pulled when its first viewer arrives, moves between hops at the exact frame, and is
 //! dropped some time after the last viewer has left. On a hop that is too slow for all, streams
 //! without viewers have lower priority. [`Parents`] names the possible parents, `choice` picks one.
 #![allow(clippy::disallowed_methods, reason = "a driver reads the clock")]

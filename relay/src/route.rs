@@ -1,4 +1,4 @@
-//! The route by which a stream reaches a node, as each node tells its children.
+//! The route by which a stream reaches a node, as each node reports it to its children.
 //!
 //! It prevents loops while nodes have different views of the tree, and carries the owner's clock
 //! offset to every node.
@@ -30,7 +30,7 @@ impl Route {
         Self { nodes: Vec::new(), flowing: true, clock_micros: Some(0) }
     }
 
-    /// The route that the node `id` tells its children; their own clock offsets are not yet
+    /// The route that the node `id` reports to its children; their own clock offsets are not yet
     /// included.
     #[must_use]
     pub fn through(&self, id: u64) -> Self {
@@ -39,7 +39,7 @@ impl Route {
         told
     }
 
-    /// The route of a child that was told this one, whose parent's clock is ahead of its own by
+    /// The route of a child that received this one, whose parent's clock is ahead of its own by
     /// `offset_micros`.
     #[must_use]
     pub fn with_clock_offset(mut self, offset_micros: Option<i64>) -> Self {

@@ -1,5 +1,5 @@
 //! A plain RTP publisher (RFC 3550): H.264 (RFC 6184, packetization mode 1) to one port, Opus (RFC
-//! 7587) to the next even one. There is no feedback, so keyframes come at a fixed interval.
+//! 7587) to the next even one. There is no feedback, so keyframes are sent at a fixed interval.
 #![allow(clippy::disallowed_methods, reason = "driver: reads clocks, waits")]
 
 use std::net::{Ipv4Addr, SocketAddr};

@@ -139,7 +139,7 @@ impl Publisher {
     }
 }
 
-/// What the server asked for.
+/// Requests from the server.
 #[derive(Default)]
 struct Feedback {
     keyframe: bool,

@@ -162,8 +162,8 @@ pub struct Server {
     pub rss_max_bytes: u64,
     /// Memory added per viewer, in bytes; `None` without viewers.
     pub rss_per_viewer_bytes: Option<f64>,
-    /// Time that frames spend inside the server on their way to WebRTC viewers; `None` if the
-    /// server does not report it.
+    /// Time that frames for WebRTC viewers spend inside the server; `None` if the server does not
+    /// report it.
     pub send_delay: Option<SendDelay>,
 }
 

@@ -172,7 +172,7 @@ async fn drive(
             }
             recorder.begin(delays(options, http).await);
             measuring = true;
-            // Waiting for the server's metrics is no delay of ours.
+            // The wait for the server's metrics does not count as timer delay.
             now = began.elapsed();
         }
         if now >= next_line {

@@ -5,7 +5,7 @@
 use super::Options;
 use super::world::{Site, World};
 
-/// A keyframe has the size of this much of the stream.
+/// Size of a keyframe, as the duration of stream with the same number of bytes.
 const KEYFRAME_US: f64 = 250_000.0;
 /// A node counts as overloaded above this multiple of its uplink. Copies for other nodes can take a
 /// node that is full of viewers slightly above its uplink, which variations in bitrate hide.

@@ -33,7 +33,7 @@ impl Program {
         Self { video: Video::new(settings, stream, seed), audio, packets: 0 }
     }
 
-    /// Makes keyframes on request instead of at a fixed interval.
+    /// Generates keyframes on request instead of at a fixed interval.
     pub fn keyframes_on_request(&mut self) {
         self.video.keyframes_on_request();
     }

@@ -15,8 +15,8 @@ const KEY_WEIGHT: f64 = 5.0;
 const B_WEIGHT: f64 = 0.5;
 /// Distance between reference frames if there are B-frames.
 const MINI_GOP: u64 = 3;
-/// With keyframes on request, one is still made after this many keyframe intervals, for servers
-/// that never ask.
+/// With keyframes on request, one is still generated after this many keyframe intervals, for
+/// servers that never ask.
 const UNASKED_AFTER: u64 = 5;
 const START_CODE: [u8; 4] = [0, 0, 0, 1];
 /// Clock rate of video timestamps.
@@ -130,8 +130,8 @@ impl Video {
         self.at(self.made, 1_000_000)
     }
 
-    /// Makes keyframes on request, as a browser does; without requests only after [`UNASKED_AFTER`]
-    /// times the usual interval.
+    /// Generates keyframes on request, as a browser does; without requests only after
+    /// [`UNASKED_AFTER`] times the usual interval.
     pub fn keyframes_on_request(&mut self) {
         self.unasked_after = UNASKED_AFTER;
     }

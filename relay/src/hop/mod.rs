@@ -46,7 +46,7 @@ pub trait Source: Send + Sync + 'static {
     /// The stream as it is on this node, to fetch a group of it.
     ///
     /// # Errors
-    /// It is not here; the refusal may name a node that has it.
+    /// This node does not have it; the refusal may name a node that has it.
     fn find(&self, stream: &StreamName) -> Result<Found, Refusal>;
 
     /// The stream for a child's new subscription, from that epoch and position on and on these
@@ -82,8 +82,8 @@ pub struct Found {
     pub broadcast: Broadcast,
     /// The epoch that this node follows and the stream's route to it; may change.
     pub standing: watch::Receiver<StreamPath>,
-    /// Held while the stream is sent to the child: for example a relay's own [`crate::pulls::Pull`]
-    /// of it.
+    /// Kept alive while the stream is sent to the child: for example a relay's own
+    /// [`crate::pulls::Pull`] of it.
     pub hold: Option<Arc<dyn Hold>>,
 }
 
@@ -338,7 +338,7 @@ impl Hop {
     }
 
     /// Starts pings, so that the peer's silence is noticed even while nothing is received from it.
-    /// Returns `false` if the hop is busy or over.
+    /// Returns `false` if the hop is busy or has ended.
     pub fn watch(&self) -> bool {
         self.command(Command::Watch)
     }
@@ -392,13 +392,13 @@ impl Hop {
         answer.await.map_err(|_| FetchError::Broken)?
     }
 
-    /// Ends the child's subscriptions to a stream that this node gives up, with the reason and who
-    /// may have it. Returns `false` if the hop is too busy: close it then.
+    /// Ends the child's subscriptions to a stream that this node gives up, with the reason and a
+    /// node that may have it. Returns `false` if the hop is too busy: close it then.
     pub fn revoke(&self, stream: StreamName, refusal: Refusal) -> bool {
         self.shared.serve.try_send(ServeCommand::Revoke(stream, refusal)).is_ok()
     }
 
-    /// Tells the child that this node is shutting down; the hop continues until it is closed.
+    /// Notifies the child that this node is shutting down; the hop continues until it is closed.
     pub fn goaway(&self, reason: &str) -> bool {
         self.shared.serve.try_send(ServeCommand::Goaway(reason.to_owned())).is_ok()
     }
@@ -408,7 +408,7 @@ impl Hop {
         self.shared.connection.close(VarInt::from_u32(close_code::DONE), reason.as_bytes());
     }
 
-    /// Ends a subscription. A hop that is too busy now does it later; one that is over has ended it
+    /// Ends a subscription. A hop that is too busy now does it later; a closed one has ended it
     /// already.
     pub(crate) fn leave(&self, source: SourceId) {
         if !self.command(Command::Unsubscribe { source }) {
@@ -416,7 +416,7 @@ impl Hop {
         }
     }
 
-    /// Returns `false` if the hop is over or too busy.
+    /// Returns `false` if the hop has ended or is too busy.
     pub(crate) fn command(&self, command: Command) -> bool {
         let sent = self.shared.commands.try_send(command).is_ok();
         if !sent {

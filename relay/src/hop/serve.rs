@@ -78,7 +78,7 @@ struct Server {
     served: HashMap<u64, Served>,
     jobs: JoinSet<Finished>,
     all: CancellationToken,
-    /// The announced streams may have changed since the child was told.
+    /// The announced streams may have changed since they were last sent.
     announce: bool,
 }
 
@@ -311,7 +311,7 @@ struct StreamSender {
     broadcast: Broadcast,
     path: watch::Receiver<StreamPath>,
     wanted: Subscription,
-    /// Held while the stream is sent.
+    /// Kept alive while the stream is sent.
     _hold: Option<Arc<dyn Hold>>,
 }
 

@@ -103,7 +103,7 @@ struct Subscriber {
     keyframe_requests: mpsc::Sender<(u64, u64)>,
     /// The tasks that forward keyframe requests of a subscription's track.
     forwarders: HashMap<(u64, u64), AbortOnDropHandle<()>>,
-    /// The route of each subscription, as told by the parent.
+    /// The route of each subscription, as reported by the parent.
     routes: HashMap<u64, Route>,
     /// The clock offset that the intakes know.
     known_clock_offset: Option<i64>,
@@ -181,7 +181,7 @@ impl Subscriber {
             Command::Fetch { stream, track, group, from, reply } => {
                 let id = self.core.fetch(stream, track, group, from);
                 let mut fetches = self.readers.fetches.lock();
-                // A group that never came leaves its entry here.
+                // A group that never arrived leaves its entry here.
                 if fetches.len() >= FETCHES_MAX {
                     fetches.retain(|_, reply| !reply.answer.is_closed());
                 }

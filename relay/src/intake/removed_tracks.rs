@@ -6,8 +6,8 @@ use super::Intake;
 use super::track::LocalTrack;
 
 /// How long to keep a track that only the previous owner had: a publisher announces its tracks one
-/// by one, and audio in a further codec is made only on demand. An owner waits as long for its
-/// publisher's tracks.
+/// by one, and audio in a further codec is transcoded only on demand. An owner waits as long for
+/// its publisher's tracks.
 const GRACE_MICROS: i64 = 5_000_000;
 
 /// How long the newest owner has been publishing, by the wall times of its groups.

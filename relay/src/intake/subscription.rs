@@ -17,7 +17,7 @@ pub(super) struct Subscription {
     /// The parent has reported the end of the stream.
     pub(super) ended: bool,
     pub(super) tracks: Vec<ListedTrack>,
-    /// As told by the parent, once it has.
+    /// As reported by the parent; none before its first list.
     pub(super) route: Option<Route>,
     /// The parent does not answer at present.
     pub(super) is_silent: bool,
@@ -115,8 +115,8 @@ impl Intake {
         }
     }
 
-    /// A parent that reported the end of the stream is believed, even if its last frames did not
-    /// come.
+    /// Accepts the end of the stream that the parent reported, even if its last frames did not
+    /// arrive.
     fn accept_end(&mut self) {
         if self.subscription.as_ref().is_some_and(|sub| sub.has_ended(self.fence)) {
             self.end();
@@ -124,7 +124,7 @@ impl Intake {
     }
 
     /// Whether the parent reported the end of the stream in an outdated epoch. Then nothing more
-    /// comes by this subscription, whatever the parent learns: it is noted as the one that ended.
+    /// arrives on this subscription, whatever the parent learns: it is noted as the one that ended.
     pub(super) fn ended_in_old_epoch(&mut self) -> bool {
         let fence = self.fence;
         let over = |sub: &&Subscription| sub.ended && sub.epoch < fence;
@@ -160,7 +160,7 @@ impl Intake {
         }
     }
 
-    /// Ends the present subscription; the prepared one, if any, takes its place.
+    /// Ends the present subscription; the prepared one, if any, replaces it.
     pub(super) fn replace(&mut self) {
         self.accept_end();
         self.subscription = self.next.take();
@@ -185,7 +185,7 @@ impl Intake {
         }
     }
 
-    /// What this node tells its children about the stream; changes can be watched.
+    /// The stream's status as reported to this node's children; changes can be watched.
     #[must_use]
     pub fn path(&self) -> watch::Receiver<StreamPath> {
         self.path.subscribe()
@@ -217,7 +217,7 @@ impl Intake {
         self.update_path();
     }
 
-    /// Updates what children are told.
+    /// Updates the status that is reported to children.
     pub(super) fn update_path(&self) {
         let delivers = |sub: &&Subscription| sub.delivers(self.fence);
         let told = self.subscription.as_ref().and_then(|sub| sub.route.clone());
@@ -234,8 +234,8 @@ impl Intake {
         });
     }
 
-    /// Notes the stream's route by `source`, as told by its parent. Children are told with the next
-    /// list of tracks.
+    /// Notes the stream's route by `source`, as reported by its parent. Children receive it with
+    /// the next list of tracks.
     pub fn route(&mut self, source: SourceId, route: Route) {
         if let Some(sub) = self.subscription_mut(source) {
             sub.route = Some(route);

@@ -524,7 +524,7 @@ fn a_returning_track_continues_above_its_old_numbers_and_a_new_one_starts_anywhe
     fixture.intake.group_end(&ticket, 3);
     let audio = entry(1, TrackName::audio(), MediaKind::Audio);
     fixture.intake.tracks(FIRST, Epoch(1), BroadcastState::Live, std::slice::from_ref(&audio));
-    // Removed and added again: groups that it had do not come a second time.
+    // Removed and added again: groups that it had are not added a second time.
     fixture.intake.tracks(FIRST, Epoch(1), BroadcastState::Live, &[audio, video(2)]);
     let group = fixture.publisher.track().group(GroupSeq(7)).unwrap();
     let again = fixture.intake.admit(FIRST, (2, 0), (group.header(), 0), fixture.now, fixture.now);

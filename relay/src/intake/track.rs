@@ -72,7 +72,7 @@ impl LocalTrack {
         unsettled || self.missing_rest().is_some_and(|seq| header.seq > seq)
     }
 
-    /// The open group with an agreed end whose rest has not come yet.
+    /// The open group with an agreed end whose rest has not arrived yet.
     fn missing_rest(&self) -> Option<GroupSeq> {
         let (seq, _) = self.cut?;
         let open = self.writer.as_ref()?.current()?;
@@ -260,7 +260,7 @@ pub(super) struct ListedTrack {
     pub(super) reading: Option<u64>,
     /// Streams that arrived before their turn.
     pub(super) waiting: BTreeSet<u64>,
-    /// Streams that will not come.
+    /// Streams that will not arrive.
     dropped: BTreeSet<u64>,
     /// The total number of streams, once the track has ended.
     pub(super) finished: Option<u64>,

@@ -83,7 +83,7 @@ impl Default for Options {
     }
 }
 
-/// The nodes, prepared for planning. Made once for each change of the nodes; cheap to clone.
+/// The nodes, prepared for planning. Built once for each change of the nodes; cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Topology(Arc<Inner>);
 

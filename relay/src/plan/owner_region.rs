@@ -33,7 +33,7 @@ impl OwnerRegion {
     }
 }
 
-/// The size of the owner's region.
+/// The slots and capacity that the owner's region needs.
 struct Demand {
     flat: bool,
     shape: Shape,

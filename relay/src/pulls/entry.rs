@@ -32,7 +32,7 @@ pub(super) struct Entry {
 struct CurrentParent {
     hop: Hop,
     source: SourceId,
-    /// As last told to the hop.
+    /// As last sent to the hop.
     priority: u8,
 }
 
@@ -58,7 +58,7 @@ impl CurrentParent {
         self.hop.leave(self.source);
     }
 
-    /// Tells the hop a changed priority; a busy hop is told at the next step.
+    /// Sends a changed priority to the hop; if the hop is busy, the next step retries.
     fn update_priority(&mut self, priority: u8) {
         let is_known = self.priority == priority
             || self.hop.command(Command::Update { source: self.source, priority });
@@ -289,7 +289,7 @@ impl Entry {
     }
 
     /// Subscribes at `hop` and leaves the present parent. Returns `false` if the hop is too busy or
-    /// over.
+    /// has ended.
     fn subscribe(&mut self, hop: Hop, last_source: &mut u64) -> bool {
         let Some(parent) = self.ask(hop, false, last_source) else { return false };
         self.leave();

@@ -1,7 +1,7 @@
 //! The encoding of a track's configuration.
 //!
 //! It has every field as the owner read it from its publisher's headers, so that nodes of different
-//! versions make the same init section of it.
+//! versions build the same init section from it.
 
 use std::ops::RangeInclusive;
 

@@ -23,7 +23,7 @@ pub struct Load {
     pub cpu_permille: u16,
     /// Its number of children.
     pub children: u32,
-    /// Bytes a second that its host sends by its busiest interface, from all programs.
+    /// Bytes per second that its host sends on its busiest interface, from all programs.
     pub sent_bytes_per_s: u64,
 }
 
@@ -125,7 +125,7 @@ pub struct TrackEntry {
     pub kind: MediaKind,
     /// The total number of its group streams in this subscription, once it has ended.
     pub finished: Option<u64>,
-    /// What its publisher says of it.
+    /// Its language and video range, from its publisher.
     pub labels: Labels,
 }
 
@@ -234,7 +234,7 @@ pub enum Message {
     },
     /// Both ends: the sender is shutting down; use another node. The connection stays open for now.
     Goaway {
-        /// The reason, as text for people.
+        /// The reason, human-readable.
         reason: String,
     },
     /// Both ends: asks for the time.

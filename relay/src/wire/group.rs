@@ -302,8 +302,8 @@ pub enum GroupEvent {
     End(u32),
 }
 
-/// Memory allocated on the strength of a frame's stated length alone; the rest only once this much
-/// has arrived. More than all but the largest keyframes.
+/// Maximum allocation for a frame's stated length; the rest is allocated once that data has
+/// arrived. More than all but the largest keyframes.
 const PAYLOAD_TRUSTED_BYTES: usize = 1 << 20;
 
 enum State {

@@ -1,6 +1,6 @@
 //! The encoding of numbers and texts.
 //!
-//! A number is unsigned LEB128 (seven bits a byte, lowest first, ten bytes at most); a signed one
+//! A number is unsigned LEB128 (seven bits per byte, lowest first, ten bytes at most); a signed one
 //! is zigzag-coded first. A text is its length and UTF-8.
 
 use bytes::{BufMut, BytesMut};

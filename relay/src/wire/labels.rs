@@ -1,4 +1,4 @@
-//! What a track's publisher says of it, on the wire.
+//! The encoding of a track's labels: language and video range.
 
 use bytes::{BufMut, BytesMut};
 use headwater_media::codec::VideoRange;

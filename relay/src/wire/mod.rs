@@ -34,7 +34,7 @@ pub const GROUP_HEAD_BYTES_MAX: usize = CONFIG_BYTES_MAX + 256;
 pub const CONFIG_BYTES_MAX: usize = 64 << 10;
 /// Maximum size of a frame's head: flags and five numbers of ten bytes.
 pub const FRAME_HEAD_BYTES_MAX: usize = 51;
-/// Maximum size of a text for people: versions, node names, reasons.
+/// Maximum size of a human-readable text: versions, node names, reasons.
 pub const TEXT_BYTES_MAX: usize = 256;
 /// Maximum number of tracks in a list: four times the default of `[limits] tracks`.
 pub const TRACKS_MAX: usize = 64;

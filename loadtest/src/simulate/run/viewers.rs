@@ -19,11 +19,11 @@ const BACK_OFF_US: (u64, u64) = (250_000, 5_000_000);
 /// With `--route stream`, viewers of a stream sent to one node before the next one gets any.
 const VIEWERS_PER_NODE: u32 = 500;
 
-/// A viewer on its way to a node.
+/// A viewer's attempt to join a node.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct Attempt {
     pub(super) arrival: Arrival,
-    /// When the node died that it played from before.
+    /// When its previous node died.
     pub(super) lost_us: Option<u64>,
     /// Number of full nodes tried.
     pub(super) refusals: u32,

@@ -63,7 +63,7 @@ pub enum Body {
 /// What a client wants from its driver.
 #[derive(Clone, Debug)]
 pub enum Action<T> {
-    /// Request a resource. The response comes back with the tag.
+    /// Request a resource. The response is returned with the tag.
     Get {
         /// The client.
         client: ClientId,

@@ -205,7 +205,7 @@ impl<C: Clients> Driver<C> {
             self.close(index);
         }
         let request = exchange.request;
-        // Another server may do better.
+        // Another server may succeed.
         if head.status >= ERROR_MIN && self.retry_elsewhere(client, server, &request) {
             self.feed_queue(client);
             self.dispatch();

@@ -138,7 +138,7 @@ impl<C: Clients> Driver<C> {
             Event::Done(client, server, request, outcome) => {
                 let status = outcome.result.as_ref().map_or(ERROR_MIN, |response| response.status);
                 let request = if status >= ERROR_MIN {
-                    // Another server may do better.
+                    // Another server may succeed.
                     self.retry_elsewhere(client, server, request)
                 } else {
                     Some(request)

@@ -79,7 +79,7 @@ impl Server {
 pub struct Servers {
     first: Server,
     others: Arc<[Server]>,
-    /// This many consecutive clients start at the same server.
+    /// Number of consecutive clients that start at the same server.
     row: usize,
     turn: Turn,
 }

@@ -1,5 +1,5 @@
-//! Reassembles H.264 frames from RTP packets (RFC 6184) just enough to tell when a stamped frame is
-//! complete: all packets from the one with the stamp to the one with the marker.
+//! Reassembles H.264 frames from RTP packets (RFC 6184) just enough to detect when a stamped frame
+//! is complete: all packets from the one with the stamp to the one with the marker.
 
 use std::collections::VecDeque;
 

@@ -38,7 +38,7 @@ const RTCP_TYPES: std::ops::RangeInclusive<u8> = 64..=95;
 
 /// How a session ended.
 enum End {
-    /// The viewer was told to leave.
+    /// The viewer had to leave.
     Left,
     /// It had media and was disconnected.
     Lost(String),
@@ -46,7 +46,7 @@ enum End {
     Refused(String),
 }
 
-/// Views until told to leave, or until no endpoint serves the stream any more.
+/// Views until it has to leave, or until no endpoint serves the stream any more.
 pub(super) async fn run(
     shared: Rc<Shared>,
     endpoints: Vec<Endpoint>,
@@ -197,7 +197,7 @@ struct Viewer<'a> {
     wall: u64,
     /// When the last packet arrived.
     last_packet: Rc<Cell<Instant>>,
-    /// When it was told to leave.
+    /// When it started to leave.
     left_at: Option<u64>,
     shared: &'a Shared,
 }
@@ -217,7 +217,8 @@ impl<'a> Viewer<'a> {
         }
     }
 
-    /// Runs one session at one endpoint. If `guarded`, it ends when the server falls silent.
+    /// Runs one session at one endpoint. With `can_fail_over`, it ends when the server becomes
+    /// silent.
     async fn session(
         &mut self,
         endpoint: &Endpoint,
@@ -278,7 +279,7 @@ impl<'a> Viewer<'a> {
         end
     }
 
-    /// Plays until told to leave, or disconnected.
+    /// Plays until it has to leave or is disconnected.
     async fn watch(
         &mut self,
         endpoint: &Endpoint,
@@ -363,7 +364,7 @@ impl<'a> Viewer<'a> {
         self.video == Some(ssrc)
     }
 
-    /// Random decision by xorshift.
+    /// Whether to drop a packet, at random (xorshift).
     fn drops(&mut self) -> bool {
         let share = self.shared.behaviour.drop;
         if share <= 0.0 {

@@ -56,7 +56,7 @@ async fn a_chain_of_nodes_is_built_on_demand_and_all_have_the_same_frames() {
     video.frames(5);
     video.writer.end_group();
     video.whole_group(3, 10);
-    // A complete group before the newest one comes, too.
+    // A complete group before the newest one arrives, too.
     for relay in &chain {
         let (there, _) = relay.edge.pulls.get(&name("a")).unwrap();
         let track = there.track(&video_name()).unwrap();

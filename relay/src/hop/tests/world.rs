@@ -325,7 +325,7 @@ impl Relay {
 pub(super) struct Link {
     pub(super) address: SocketAddr,
     pub(super) cut: Arc<AtomicBool>,
-    /// Bandwidth from the node in bytes a second; 0 is unlimited.
+    /// Bandwidth from the node in bytes per second; 0 is unlimited.
     pub(super) bytes_per_s: Arc<AtomicU64>,
     /// Percentage of datagrams from the node that are lost.
     pub(super) loss_percent: Arc<AtomicU64>,
