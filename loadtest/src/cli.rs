@@ -35,11 +35,11 @@ enum Command {
     /// With `--pid`, CPU and memory figures are the server's own. Latency runs from handing a frame
     /// to the publisher's protocol to receiving it whole, by one clock: run both sides on one
     /// machine, or keep the machines' clocks in sync.
-    Run(Box<Load>),
+    Run(Box<LoadArgs>),
     /// Only publishes, until interrupted or for `--hold`
-    Publish(Box<Load>),
+    Publish(Box<LoadArgs>),
     /// Only views streams that are already live
-    View(Box<Load>),
+    View(Box<LoadArgs>),
     /// Runs two servers in turn and prints the ratios of their figures
     Compare {
         /// What to compare
@@ -50,11 +50,11 @@ enum Command {
         json: Option<PathBuf>,
     },
     /// Simulates a cluster with up to a thousand relays and a million viewers
-    Simulate(Box<Paper>),
+    Simulate(Box<SimulateArgs>),
 }
 
 #[derive(Debug, clap::Args)]
-struct Paper {
+struct SimulateArgs {
     #[command(flatten)]
     options: simulate::Options,
     /// Writes the report as JSON
@@ -66,7 +66,7 @@ struct Paper {
 }
 
 #[derive(Debug, clap::Args)]
-struct Load {
+struct LoadArgs {
     #[command(flatten)]
     options: Options,
     /// Writes the report as JSON
@@ -121,7 +121,7 @@ async fn command(command: Command) -> anyhow::Result<bool> {
             }
             return Ok(compared.broken.is_empty());
         }
-        Command::Simulate(paper) => return simulated(&paper),
+        Command::Simulate(args) => return run_simulation(&args),
     };
     let report = Box::pin(scenario::run(&load.options, interrupt())).await?;
     println!("{}", report.text());
@@ -134,15 +134,15 @@ async fn command(command: Command) -> anyhow::Result<bool> {
     Ok(report.broken.is_empty())
 }
 
-fn simulated(paper: &Paper) -> anyhow::Result<bool> {
+fn run_simulation(args: &SimulateArgs) -> anyhow::Result<bool> {
     let began_us = clock::now_us();
-    let report = simulate::run(&paper.options)?;
+    let report = simulate::run(&args.options)?;
     print!("{}", report.text());
     println!("simulated in {:.1} s", clock::now_us().saturating_sub(began_us) as f64 / 1e6);
-    if let Some(file) = &paper.json {
+    if let Some(file) = &args.json {
         write(file, report.json()?)?;
     }
-    if let Some(file) = &paper.html {
+    if let Some(file) = &args.html {
         write(file, report.html()?)?;
     }
     Ok(true)

@@ -182,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_duration_lies_in_its_bucket_within_three_percent() {
+    fn every_duration_is_in_its_bucket_within_three_percent() {
         for us in (0..60_000_000).step_by(997) {
             let index = bucket(us);
             let upper = upper_us(index);

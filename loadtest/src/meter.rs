@@ -28,7 +28,7 @@ pub struct Meter {
     interval_us: u64,
     joined_us: Option<u64>,
     /// When the first request was sent. Frames sent before are backlog.
-    asked_us: Option<u64>,
+    requested_us: Option<u64>,
     startup_us: Option<u64>,
     left_us: Option<u64>,
     /// Start of the measurement, or 0 if it includes the whole session.
@@ -95,7 +95,7 @@ impl Meter {
             frame_interval_us,
             interval_us: frame_interval_us,
             joined_us: None,
-            asked_us: None,
+            requested_us: None,
             startup_us: None,
             left_us: None,
             begun_us: 0,
@@ -115,12 +115,12 @@ impl Meter {
     /// Records that the viewer starts to join. Its first request is sent now, unless
     /// [`Self::on_request`] follows.
     pub fn on_join(&mut self, now_us: u64) {
-        (self.joined_us, self.asked_us) = (Some(now_us), Some(now_us));
+        (self.joined_us, self.requested_us) = (Some(now_us), Some(now_us));
     }
 
     /// Records that the first request is sent only now, after a wait.
     pub fn on_request(&mut self, now_us: u64) {
-        self.asked_us = Some(now_us);
+        self.requested_us = Some(now_us);
     }
 
     /// Whether the viewer has started to join.
@@ -159,7 +159,7 @@ impl Meter {
         self.arrive(now_us);
         self.counts.frames += 1;
         self.last_sent_us = self.last_sent_us.max(stamp.sent_us);
-        if self.asked_us.is_some_and(|asked| stamp.sent_us < asked) {
+        if self.requested_us.is_some_and(|requested| stamp.sent_us < requested) {
             self.counts.backlog += 1;
             return None;
         }

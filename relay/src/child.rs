@@ -366,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn keyframe_requests_are_limited_to_five_a_second() {
+    fn keyframe_requests_are_limited_to_five_per_second() {
         let start = Instant::now();
         let mut child = child(start);
         let stream = StreamName::parse("a").unwrap();

@@ -88,11 +88,11 @@ impl Prospects {
         let current = self.current.filter(|node| *node != first && may_stay(*node));
         let second = self.planned.and_then(|planned| planned.second);
         let owner = self.starves.then_some(self.owner);
-        let places = [Some(first), current, second, owner];
-        places.into_iter().enumerate().filter_map(move |(place, node)| {
+        let ranked = [Some(first), current, second, owner];
+        ranked.into_iter().enumerate().filter_map(move |(rank, node)| {
             let node = node.filter(|node| *node != self.node)?;
-            let is_new = !places[..place].contains(&Some(node));
-            is_new.then_some((node, place == 3))
+            let is_new = !ranked[..rank].contains(&Some(node));
+            is_new.then_some((node, rank == 3))
         })
     }
 }
@@ -262,11 +262,11 @@ impl Choice {
             return false;
         }
         self.starved_since.get_or_insert(now);
-        let ceased = self.current.is_some() && self.idle_since.is_none();
-        if ceased {
+        let stopped = self.current.is_some() && self.idle_since.is_none();
+        if stopped {
             self.idle_since = Some(now);
         }
-        ceased
+        stopped
     }
 
     /// Takes the total weight of abandoned groups
@@ -284,8 +284,8 @@ impl Choice {
             self.strain = Some((strain, now));
         }
         // After a long time without losses, this parent's own link is to blame.
-        let calm = |at: Instant| now >= at + STRAIN_WITHIN * 2;
-        let is_new = strains && self.strained_at.replace(now).is_none_or(calm);
+        let is_long_ago = |at: Instant| now >= at + STRAIN_WITHIN * 2;
+        let is_new = strains && self.strained_at.replace(now).is_none_or(is_long_ago);
         // Avoid one parent at a time: if the next one also abandons groups, the cause is not the
         // parent. A node that returned to the avoided parent because there was no other tries again
         // after a while.
@@ -408,11 +408,12 @@ impl Choice {
         }
         for offer in offers.iter().take(at).filter(|offer| !offer.last_resort) {
             let Fitness::Ready(since) = offer.fitness else { continue };
-            let clean =
+            let stable_since =
                 self.backoffs.get(&offer.node).map_or(since, |backoff| since.max(backoff.until));
             let avoided = self.avoided.filter(|avoided| avoided.node == offer.node);
-            let clean = avoided.map_or(clean, |avoided| clean.max(avoided.until));
-            let steady_at = clean + self.options.return_after;
+            let stable_since =
+                avoided.map_or(stable_since, |avoided| stable_since.max(avoided.until));
+            let steady_at = stable_since + self.options.return_after;
             if steady_at <= now {
                 return Self::go(offer.node, SwitchReason::Better, again_at);
             }
@@ -425,9 +426,9 @@ impl Choice {
     fn find(&mut self, offers: &[Offer], reason: SwitchReason, now: Instant) -> Decision {
         let mut again_at = now + self.options.open_within;
         let starved_since = self.starved_since.unwrap_or(now);
-        let patience_ends = starved_since + self.options.open_within;
+        let wait_until = starved_since + self.options.open_within;
         let last_resort_at = self.last_resort_at(starved_since);
-        let only_resort = offers.iter().all(|offer| offer.last_resort);
+        let only_last_resorts = offers.iter().all(|offer| offer.last_resort);
         for offer in offers.iter().filter(|offer| Some(offer.node) != self.current) {
             if let Some(backoff) =
                 self.backoffs.get(&offer.node).filter(|backoff| now < backoff.until)
@@ -435,7 +436,7 @@ impl Choice {
                 again_at = again_at.min(backoff.until);
                 continue;
             }
-            if offer.last_resort && !only_resort && now < last_resort_at {
+            if offer.last_resort && !only_last_resorts && now < last_resort_at {
                 again_at = again_at.min(last_resort_at);
                 continue;
             }
@@ -446,8 +447,8 @@ impl Choice {
                     }
                     return Self::go(offer.node, reason, again_at);
                 }
-                Fitness::Opening if reason == SwitchReason::First && now < patience_ends => {
-                    return Decision { go: None, again_at: again_at.min(patience_ends) };
+                Fitness::Opening if reason == SwitchReason::First && now < wait_until => {
+                    return Decision { go: None, again_at: again_at.min(wait_until) };
                 }
                 Fitness::Opening | Fitness::Unfit => {}
             }

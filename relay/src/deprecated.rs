@@ -122,6 +122,7 @@ impl Intake {
 impl Pulls {
     /// See [`Self::receive_stats`].
     #[must_use]
+    #[deprecated(note = "use `receive_stats`")]
     pub fn coming(&self, stream: &StreamName) -> Option<ReceiveStats> {
         self.receive_stats(stream)
     }

@@ -53,8 +53,8 @@ pub fn should_abandon(
     lateness: Lateness,
 ) -> bool {
     let newer = newest_independent(window).is_some_and(|newest| newest.seq() > group.seq());
-    let place = group.frame(index).map(|frame| frame.dts);
-    let at = place.unwrap_or_else(|| if index == 0 { group.header().start } else { group.end() });
+    let dts = group.frame(index).map(|frame| frame.dts);
+    let at = dts.unwrap_or_else(|| if index == 0 { group.header().start } else { group.end() });
     newer && lateness.is_late(lag_micros(window, group, at))
 }
 

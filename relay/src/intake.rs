@@ -432,7 +432,7 @@ impl Intake {
         track.next = order.saturating_add(1);
         let name = track.name.clone();
         let before = self.fence;
-        let verdict = sub.judge(header.epoch, before);
+        let verdict = sub.check_epoch(header.epoch, before);
         self.fence = before.max(sub.epoch);
         let taken = match verdict {
             Verdict::Resubscribe => {
@@ -516,7 +516,7 @@ impl Intake {
         if how != Break::Interrupted
             && let Ok(local) = self.local(ticket)
         {
-            local.tear(ticket.seq);
+            local.abort_group(ticket.seq);
             let (strain, last) = self.strain;
             // Count groups of two tracks that are lost together only once.
             if last < Some(ticket.seq) {

@@ -34,9 +34,9 @@ impl Route {
     /// included.
     #[must_use]
     pub fn through(&self, id: u64) -> Self {
-        let mut told = self.clone();
-        told.nodes.push(id);
-        told
+        let mut route = self.clone();
+        route.nodes.push(id);
+        route
     }
 
     /// The route of a child that received this one, whose parent's clock is ahead of its own by
@@ -71,10 +71,10 @@ mod tests {
 
     #[test]
     fn clock_offsets_add_up_along_the_route_and_loops_are_found() {
-        let told = Route::owner().through(1);
-        assert_eq!(told.nodes, [1]);
+        let route = Route::owner().through(1);
+        assert_eq!(route.nodes, [1]);
         // Node 2's clock is 5 ms behind the owner's; node 3's is 7 ms ahead of node 2's.
-        let second = told.with_clock_offset(Some(5_000));
+        let second = route.with_clock_offset(Some(5_000));
         let third = second.through(2).with_clock_offset(Some(-7_000));
         assert_eq!(third.clock_micros, Some(-2_000));
         assert!(third.is_loop_for(1) && third.is_loop_for(2) && !third.is_loop_for(3));

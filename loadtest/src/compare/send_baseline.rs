@@ -35,9 +35,9 @@ pub(super) fn burst(connections: usize, bytes: usize) -> anyhow::Result<Duration
             server.write_all(&answer)?;
         }
         bursts.push(began.elapsed());
-        let mut room = vec![0; bytes];
+        let mut buffer = vec![0; bytes];
         for (_, client) in &mut pairs {
-            std::io::Read::read_exact(client, &mut room)?;
+            std::io::Read::read_exact(client, &mut buffer)?;
         }
     }
     bursts.sort_unstable();

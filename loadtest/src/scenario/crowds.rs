@@ -21,12 +21,12 @@ pub(super) struct ScheduledCrowd {
     pub(super) crowd: Box<dyn Crowd>,
     population: Population,
     joined: usize,
-    exchanged: usize,
+    replaced: usize,
 }
 
 impl ScheduledCrowd {
     fn new(crowd: impl Crowd + 'static, population: Population) -> Self {
-        Self { crowd: Box::new(crowd), population, joined: 0, exchanged: 0 }
+        Self { crowd: Box::new(crowd), population, joined: 0, replaced: 0 }
     }
 
     /// Lets viewers join and leave as planned for time `now`.
@@ -36,11 +36,11 @@ impl ScheduledCrowd {
             self.crowd.join(more);
             self.joined = wanted;
         }
-        let wanted = self.population.exchanged(now);
-        if let Some(more) = wanted.checked_sub(self.exchanged).filter(|more| *more > 0) {
+        let wanted = self.population.replaced(now);
+        if let Some(more) = wanted.checked_sub(self.replaced).filter(|more| *more > 0) {
             self.crowd.leave(more);
             self.crowd.join(more);
-            self.exchanged = wanted;
+            self.replaced = wanted;
         }
     }
 }

@@ -27,7 +27,7 @@ impl Population {
     }
 
     /// Viewers replaced by `now`.
-    pub(super) fn exchanged(&self, now: Duration) -> usize {
+    pub(super) fn replaced(&self, now: Duration) -> usize {
         let since = now.saturating_sub(self.from + self.ramp);
         if self.count == 0 { 0 } else { (since.as_secs_f64() * self.churn) as usize }
     }
@@ -53,8 +53,8 @@ mod tests {
     fn churn_begins_after_the_ramp() {
         let population = Population { count: 5, from: S, ramp: S, churn: 2.5 };
         for (at, expected) in [(0, 0), (2, 0), (4, 5), (6, 10)] {
-            assert_eq!(population.exchanged(at * S), expected, "at {at} s");
+            assert_eq!(population.replaced(at * S), expected, "at {at} s");
         }
-        assert_eq!(Population { count: 0, ..population }.exchanged(60 * S), 0);
+        assert_eq!(Population { count: 0, ..population }.replaced(60 * S), 0);
     }
 }

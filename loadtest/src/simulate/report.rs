@@ -187,7 +187,7 @@ impl Report {
     /// Demand on nodes and links, and their capacity.
     fn loads(&self) -> Vec<(&'static str, String)> {
         let last = self.end();
-        let words = |load: &Load, uplink: u64, overloaded: u64| {
+        let demand = |load: &Load, uplink: u64, overloaded: u64| {
             format!(
                 "mean {:.0}, p99 {:.0}, max {:.0} Mb/s; {overloaded} of {} above {} Gb/s",
                 load.mean_mbps,
@@ -200,16 +200,16 @@ impl Report {
         let Options { uplink, origin_uplink, .. } = self.options;
         let origin_uplink = origin_uplink.unwrap_or(uplink);
         let mut lines = vec![
-            ("demand on a relay", words(&self.relays, uplink, last.overloaded_relays)),
-            ("demand on an origin", words(&self.origins, origin_uplink, last.overloaded_origins)),
+            ("demand on a relay", demand(&self.relays, uplink, last.overloaded_relays)),
+            ("demand on an origin", demand(&self.origins, origin_uplink, last.overloaded_origins)),
             ("  overload", format!("{:.2} % of the time", self.overload.share() * 100.0)),
         ];
         if self.overload.turned_away > 0 {
-            let words = format!(
+            let refusals = format!(
                 "turned viewers away {} times; {} waiting at peak, {} at the end",
                 self.overload.turned_away, self.overload.waiting_most, last.waiting
             );
-            lines.push(("full nodes", words));
+            lines.push(("full nodes", refusals));
         }
         lines
     }

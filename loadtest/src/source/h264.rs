@@ -232,14 +232,14 @@ struct Raw {
 }
 
 impl Raw {
-    fn holds(&self, at: u32) -> bool {
+    fn contains(&self, at: u32) -> bool {
         (self.first..self.end).contains(&at)
     }
 }
 
 /// Writes a keyframe's macroblock: raw, or flat with its neighbours' mean.
 fn intra(w: &mut BitWriter, area: &Raw, at: u32, samples: &mut impl FnMut() -> [u8; PCM_BYTES]) {
-    if area.holds(at) {
+    if area.contains(at) {
         w.ue(25); // I_PCM
         w.align_zero();
         w.bytes(&samples());
@@ -250,7 +250,7 @@ fn intra(w: &mut BitWriter, area: &Raw, at: u32, samples: &mut impl FnMut() -> [
     w.se_zero(); // mb_qp_delta
     // coeff_token for no coefficients (Table 9-5). Raw neighbours count as having all coefficients
     // (§9.2.1), which selects another column.
-    let left = !at.is_multiple_of(area.columns) && area.holds(at - 1);
-    let above = at >= area.columns && area.holds(at - area.columns);
+    let left = !at.is_multiple_of(area.columns) && area.contains(at - 1);
+    let above = at >= area.columns && area.contains(at - area.columns);
     if left || above { w.bits(0b00_0011, 6) } else { w.bits(1, 1) }
 }

@@ -17,7 +17,7 @@ const B_WEIGHT: f64 = 0.5;
 const MINI_GOP: u64 = 3;
 /// With keyframes on request, one is still generated after this many keyframe intervals, for
 /// servers that never ask.
-const UNASKED_AFTER: u64 = 5;
+const ON_REQUEST_GOP_FACTOR: u64 = 5;
 const START_CODE: [u8; 4] = [0, 0, 0, 1];
 /// Clock rate of video timestamps.
 const VIDEO_HZ: u64 = 90_000;
@@ -78,19 +78,19 @@ pub struct Video {
     /// Frames planned, in decoding order, with their index in presentation order.
     planned: VecDeque<(Kind, u64)>,
     /// Number of frames generated.
-    made: u64,
-    /// Number of frames planned.
-    shown: u64,
+    generated: u64,
+    /// Presentation index of the next frame to plan.
+    display_index: u64,
     /// Presentation index of the last keyframe.
-    key_shown: u64,
+    key_index: u64,
     gop_left: u64,
     numbers: Numbers,
     wants_key: bool,
     /// Keyframe interval without requests, as a multiple of the usual one.
-    unasked_after: u64,
+    gop_factor: u64,
     random: u64,
     /// Bytes still to be spent to reach the bitrate.
-    owed: f64,
+    byte_budget: f64,
 }
 
 impl Video {
@@ -103,15 +103,15 @@ impl Video {
             sps: h264::sps(&settings),
             pps: h264::pps(),
             planned: VecDeque::new(),
-            made: 0,
-            shown: 0,
-            key_shown: 0,
+            generated: 0,
+            display_index: 0,
+            key_index: 0,
             gop_left: 0,
             numbers: Numbers { frame_num: 0, idr_pic_id: 0, picture_order: 0 },
             wants_key: false,
-            unasked_after: 1,
+            gop_factor: 1,
             random: seed | 1,
-            owed: 0.0,
+            byte_budget: 0.0,
         }
     }
 
@@ -127,13 +127,13 @@ impl Video {
     /// When the next frame is due, in microseconds from the start of the stream.
     #[must_use]
     pub fn due_us(&self) -> u64 {
-        self.at(self.made, 1_000_000)
+        self.at(self.generated, 1_000_000)
     }
 
     /// Generates keyframes on request, as a browser does; without requests only after
-    /// [`UNASKED_AFTER`] times the usual interval.
+    /// [`ON_REQUEST_GOP_FACTOR`] times the usual interval.
     pub fn keyframes_on_request(&mut self) {
-        self.unasked_after = UNASKED_AFTER;
+        self.gop_factor = ON_REQUEST_GOP_FACTOR;
     }
 
     /// Makes the next possible frame a keyframe.
@@ -143,18 +143,19 @@ impl Video {
 
     /// Generates the next frame. `sent_us` is the time in its stamp.
     pub fn next_unit(&mut self, sent_us: u64) -> AccessUnit {
-        let (kind, shown) = self.planned.pop_front().unwrap_or_else(|| self.plan());
-        self.number(kind, shown);
-        let stamp = Stamp { stream: self.stream, sequence: self.made, sent_us };
+        let (kind, display_index) = self.planned.pop_front().unwrap_or_else(|| self.plan());
+        self.number(kind, display_index);
+        let stamp = Stamp { stream: self.stream, sequence: self.generated, sent_us };
         let delay = u64::from(self.settings.b_frames);
-        let (dts, pts) = (self.at(self.made, VIDEO_HZ), self.at(shown + delay, VIDEO_HZ));
-        self.made += 1;
+        let (dts, pts) =
+            (self.at(self.generated, VIDEO_HZ), self.at(display_index + delay, VIDEO_HZ));
+        self.generated += 1;
         let mut units = Vec::with_capacity(4);
         if kind == Kind::Idr {
             units.extend([self.sps.clone(), self.pps.clone()]);
         }
-        let (slice, bears_stamp) = self.slice(kind, stamp);
-        if !bears_stamp {
+        let (slice, has_stamp) = self.slice(kind, stamp);
+        if !has_stamp {
             units.push(stamp.to_sei());
         }
         units.push(slice);
@@ -171,40 +172,40 @@ impl Video {
     fn plan(&mut self) -> (Kind, u64) {
         if self.gop_left == 0 || self.wants_key {
             self.wants_key = false;
-            self.gop_left = self.settings.gop_frames() * self.unasked_after - 1;
-            let shown = self.shown;
-            self.shown += 1;
-            return (Kind::Idr, shown);
+            self.gop_left = self.settings.gop_frames() * self.gop_factor - 1;
+            let display_index = self.display_index;
+            self.display_index += 1;
+            return (Kind::Idr, display_index);
         }
         let distance = if self.settings.b_frames { MINI_GOP.min(self.gop_left) } else { 1 };
         self.gop_left -= distance;
-        let first = self.shown;
-        self.shown += distance;
-        self.planned.extend((first..self.shown - 1).map(|shown| (Kind::B, shown)));
-        (Kind::P, self.shown - 1)
+        let first = self.display_index;
+        self.display_index += distance;
+        self.planned.extend((first..self.display_index - 1).map(|index| (Kind::B, index)));
+        (Kind::P, self.display_index - 1)
     }
 
-    fn number(&mut self, kind: Kind, shown: u64) {
+    fn number(&mut self, kind: Kind, display_index: u64) {
         if kind == Kind::Idr {
-            self.key_shown = shown;
+            self.key_index = display_index;
             self.numbers.frame_num = 0;
             self.numbers.idr_pic_id = self.numbers.idr_pic_id.wrapping_add(1) & 1;
         }
-        let order = 2 * (shown.saturating_sub(self.key_shown));
+        let order = 2 * (display_index.saturating_sub(self.key_index));
         // The field has 16 bits and wraps.
         self.numbers.picture_order = (order & 0xffff) as u16;
     }
 
     /// Encodes the slice. Returns whether it contains the stamp.
     fn slice(&mut self, kind: Kind, stamp: Stamp) -> (Vec<u8>, bool) {
-        self.owed += self.bytes(kind);
-        let wanted = self.owed.max(0.0) as usize;
+        self.byte_budget += self.bytes(kind);
+        let wanted = self.byte_budget.max(0.0) as usize;
         let first_raw = (self.next_random() >> 40) as u32;
         let first_raw = if kind == Kind::Idr { 0 } else { first_raw };
         let (settings, numbers) = (self.settings, self.numbers);
         let overhead = SEI_BYTES + 4;
         let mark = (settings.stamp == StampPlace::Slice).then(|| stamp.to_mark());
-        let (mut rest, mut bears_stamp) = (mark.as_deref(), false);
+        let (mut rest, mut has_stamp) = (mark.as_deref(), false);
         let slice = h264::slice(
             &settings,
             kind,
@@ -215,19 +216,20 @@ impl Video {
                 let mut samples = self.samples();
                 if let Some(mark) = rest.take() {
                     samples.iter_mut().zip(mark).for_each(|(sample, byte)| *sample = *byte);
-                    bears_stamp = true;
+                    has_stamp = true;
                 }
                 samples
             },
         );
         // Carries over unspent or overspent bytes, up to one second's worth.
         let second = self.settings.bitrate as f64 / 8.0;
-        self.owed = (self.owed - (slice.len() + overhead) as f64).clamp(-second, second);
+        self.byte_budget =
+            (self.byte_budget - (slice.len() + overhead) as f64).clamp(-second, second);
         // `frame_num` grows by one after each reference frame (§7.4.3).
         if kind != Kind::B {
             self.numbers.frame_num = self.numbers.frame_num.wrapping_add(1);
         }
-        (slice, bears_stamp)
+        (slice, has_stamp)
     }
 
     /// A frame's share of the bitrate, in bytes.

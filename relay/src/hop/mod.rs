@@ -361,7 +361,7 @@ impl Hop {
         group: GroupSeq,
         from: u32,
     ) -> Result<FetchedGroup, FetchError> {
-        self.ask_for(stream, track, (group, from), false).await
+        self.request_group(stream, track, (group, from), false).await
     }
 
     /// Fetches a group's header and its first frame, if it has one.
@@ -374,17 +374,17 @@ impl Hop {
         track: TrackName,
         group: GroupSeq,
     ) -> Result<FetchedGroup, FetchError> {
-        self.ask_for(stream, track, (group, 0), true).await
+        self.request_group(stream, track, (group, 0), true).await
     }
 
-    async fn ask_for(
+    async fn request_group(
         &self,
         stream: StreamName,
         track: TrackName,
         (group, from): (GroupSeq, u32),
         first_only: bool,
     ) -> Result<FetchedGroup, FetchError> {
-        let _place = self.shared.fetches.acquire().await.map_err(|_| FetchError::Broken)?;
+        let _permit = self.shared.fetches.acquire().await.map_err(|_| FetchError::Broken)?;
         let (sender, answer) = oneshot::channel();
         let reply = FetchReply { first_only, answer: sender };
         let fetch = Command::Fetch { stream, track, group, from, reply };

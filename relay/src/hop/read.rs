@@ -152,7 +152,7 @@ pub(super) async fn run(
 async fn receive_group(
     mut reader: Reader<'_>,
     subscription: &ActiveSubscription,
-    place: (u64, u64),
+    stream_key: (u64, u64),
     head: &GroupHead,
 ) {
     let since = now();
@@ -162,7 +162,7 @@ async fn receive_group(
         let first = (&head.header, head.first_frame);
         let admission = {
             let mut intake = subscription.pulled.intake.lock();
-            intake.admit(subscription.source, place, first, since, now())
+            intake.admit(subscription.source, stream_key, first, since, now())
         };
         match admission {
             Admission::Go(ticket) => break ticket,
@@ -229,7 +229,7 @@ async fn take_frames(
             }
             Ok(GroupEvent::Head(_)) => return Err(RefuseReason::Old),
             Err(stop) => {
-                let how = match stop {
+                let reason = match stop {
                     Stop::Lost | Stop::Finished | Stop::Reset(stream_code::UNSUBSCRIBED) => {
                         Break::Interrupted
                     }
@@ -242,7 +242,7 @@ async fn take_frames(
                         Break::Reset
                     }
                 };
-                intake.lock().broken(ticket, how);
+                intake.lock().broken(ticket, reason);
                 open.ticket = None;
                 return Ok(());
             }

@@ -250,9 +250,9 @@ impl Server {
     }
 }
 
-async fn changed<T>(forwarders: &mut Option<watch::Receiver<T>>) -> Option<()> {
-    match forwarders {
-        Some(forwarders) => forwarders.changed().await.ok(),
+async fn changed<T>(receiver: &mut Option<watch::Receiver<T>>) -> Option<()> {
+    match receiver {
+        Some(receiver) => receiver.changed().await.ok(),
         None => std::future::pending().await,
     }
 }
@@ -462,7 +462,7 @@ fn before_newest(track: &Track) -> Start {
         // gap for a child that resumes.
         return Start::Oldest;
     }
-    let whole = |group: &&Arc<Group>| group.header().independent && !group.is_incomplete();
+    let is_complete = |group: &&Arc<Group>| group.header().independent && !group.is_incomplete();
     // Groups without frames mark gaps while the publisher is away.
     let has_media = |group: &&Arc<Group>| group.final_len() != Some(0);
     let mut newer = window.iter().rev().filter(has_media);
@@ -470,5 +470,5 @@ fn before_newest(track: &Track) -> Start {
         return Start::Newest;
     };
     // By its number, since there may be a newer one by the time this is read.
-    Start::At(newer.next().filter(whole).unwrap_or(newest).seq(), 0)
+    Start::At(newer.next().filter(is_complete).unwrap_or(newest).seq(), 0)
 }

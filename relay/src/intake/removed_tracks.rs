@@ -44,22 +44,22 @@ impl Intake {
         let Some(sub) = &self.subscription else { return };
         let is_listed =
             |local: &LocalTrack| sub.tracks.iter().any(|track| track.name == local.name);
-        let goes = |local: &&LocalTrack| {
+        let is_expired = |local: &&LocalTrack| {
             local.is_older_than(sub.epoch)
                 && !is_listed(local)
                 && !self.may_return(local, sub.epoch)
         };
         let gone: Vec<_> =
-            self.local_tracks.iter().filter(goes).map(|local| local.name.clone()).collect();
+            self.local_tracks.iter().filter(is_expired).map(|local| local.name.clone()).collect();
         if !gone.is_empty() {
             self.retain_tracks(|local| !gone.contains(&local.name));
         }
     }
 
-    /// Removes all tracks except those that `stays` accepts.
-    pub(super) fn retain_tracks(&mut self, stays: impl Fn(&LocalTrack) -> bool) {
+    /// Removes all tracks except those that `keep` accepts.
+    pub(super) fn retain_tracks(&mut self, keep: impl Fn(&LocalTrack) -> bool) {
         let broadcast = self.broadcast.borrow().clone();
-        for mut local in self.local_tracks.extract_if(.., |local| !stays(local)) {
+        for mut local in self.local_tracks.extract_if(.., |local| !keep(local)) {
             if let Some(last) = local.last() {
                 self.removed.retain(|(name, _)| *name != local.name);
                 if self.removed.len() >= self.limits.tracks {

@@ -56,7 +56,7 @@ impl Subscription {
 
     /// Notes that the parent knows `epoch`, and decides what to do with its group while `fence` is
     /// the current epoch.
-    pub(super) fn judge(&mut self, epoch: Epoch, fence: Epoch) -> Verdict {
+    pub(super) fn check_epoch(&mut self, epoch: Epoch, fence: Epoch) -> Verdict {
         self.epoch = self.epoch.max(epoch);
         if self.epoch < fence {
             self.ignored_by_epoch = true;
@@ -180,8 +180,8 @@ impl Intake {
             && self.local_tracks.is_empty()
             && self.subscription.is_none()
         {
-            let whole = |at: &Position| Position { frame: 0, ..at.clone() };
-            self.from = positions.iter().take(self.limits.tracks).map(whole).collect();
+            let from_first_frame = |at: &Position| Position { frame: 0, ..at.clone() };
+            self.from = positions.iter().take(self.limits.tracks).map(from_first_frame).collect();
         }
     }
 
@@ -220,8 +220,8 @@ impl Intake {
     /// Updates the status that is reported to children.
     pub(super) fn update_path(&self) {
         let delivers = |sub: &&Subscription| sub.delivers(self.fence);
-        let told = self.subscription.as_ref().and_then(|sub| sub.route.clone());
-        let mut route = told.unwrap_or_default();
+        let reported = self.subscription.as_ref().and_then(|sub| sub.route.clone());
+        let mut route = reported.unwrap_or_default();
         route.flowing = self.subscription.as_ref().filter(delivers).is_some();
         if let Some(ahead) = route.clock_micros {
             self.broadcast.borrow().set_clock_ahead(ahead);

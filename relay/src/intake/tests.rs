@@ -179,7 +179,7 @@ fn another_parent_continues_at_the_exact_frame() {
 }
 
 #[test]
-fn a_parent_that_lacks_frames_in_between_tears_the_group() {
+fn a_parent_that_lacks_frames_in_between_leaves_the_group_incomplete() {
     let mut fixture = Fixture::new();
     fixture.publisher.whole_group(5, 10);
     let mut ticket = fixture.go(FIRST, 0, 5, 0);

@@ -122,11 +122,11 @@ impl LocalTrack {
         {
             if epoch != header.epoch {
                 // Two owners used the same number: the second one's bytes must not appear under it.
-                self.tear(seq);
+                self.abort_group(seq);
                 return Err(RefuseReason::Fenced);
             }
             if first > len {
-                self.tear(seq);
+                self.abort_group(seq);
                 return Err(RefuseReason::Gap);
             }
             return Ok(());
@@ -136,7 +136,7 @@ impl LocalTrack {
             return Err(RefuseReason::Old);
         }
         if let Some((seq, ..)) = open {
-            self.tear(seq);
+            self.abort_group(seq);
         }
         if first > 0 {
             self.wants_independent = true;
@@ -146,15 +146,15 @@ impl LocalTrack {
             return Err(RefuseReason::NotIndependent);
         }
         let header = self.with_known_config(header.clone());
-        let place = (header.epoch, header.seq);
+        let position = (header.epoch, header.seq);
         let writer = self.writer.as_mut().ok_or(RefuseReason::Old)?;
         writer.begin_group(header).map_err(|_| RefuseReason::Old)?;
         // Another owner may start with a higher number although no group is missing.
-        if let Some((_, last)) = self.last.filter(|(epoch, _)| *epoch == place.0) {
-            let skipped = place.1.0.saturating_sub(last.0.saturating_add(1));
+        if let Some((_, last)) = self.last.filter(|(epoch, _)| *epoch == position.0) {
+            let skipped = position.1.0.saturating_sub(last.0.saturating_add(1));
             metrics::counter!("headwater_relay_groups_skipped_total").increment(skipped);
         }
-        self.last = Some(place);
+        self.last = Some(position);
         self.wants_independent = false;
         metrics::counter!("headwater_relay_received_groups_total").increment(1);
         Ok(())
@@ -190,7 +190,7 @@ impl LocalTrack {
         if let Err(error) = writer.append(frame) {
             tracing::warn!(track = %self.name, group = %seq, %error,
                 "the bus rejected a frame: the rest of its group is dropped");
-            self.tear(seq);
+            self.abort_group(seq);
             return Err(RefuseReason::Limit);
         }
         metrics::counter!("headwater_relay_received_frames_total").increment(1);
@@ -204,13 +204,13 @@ impl LocalTrack {
         let Some(writer) = &mut self.writer else { return };
         match writer.current().filter(|open| open.seq() == seq).map(|open| open.len()) {
             Some(len) if len >= frames => writer.end_group_at(frames),
-            Some(_) => self.tear(seq),
+            Some(_) => self.abort_group(seq),
             None => {}
         }
     }
 
     /// Ends the open group as incomplete, if it is `seq`.
-    pub(super) fn tear(&mut self, seq: GroupSeq) {
+    pub(super) fn abort_group(&mut self, seq: GroupSeq) {
         if let Some(writer) = &mut self.writer
             && writer.current().is_some_and(|open| open.seq() == seq)
         {

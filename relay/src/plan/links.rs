@@ -41,7 +41,7 @@ const SETTLED_AFTER: Duration = Duration::from_secs(10);
 
 /// The cost of a thousandth of loss, in microseconds of round trip: at 1 %, group streams lose
 /// about as much time as on a link with 50 ms more.
-const MICROS_A_THOUSANDTH: u64 = 5_000;
+const MICROS_PER_THOUSANDTH_LOST: u64 = 5_000;
 
 /// Measurements of a node's link to another region.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -56,7 +56,7 @@ impl Measured {
     /// Round trip and loss combined into one number, in microseconds.
     #[must_use]
     pub fn burden(self) -> u64 {
-        let lost = u64::from(self.lost_thousandths.min(1_000)) * MICROS_A_THOUSANDTH;
+        let lost = u64::from(self.lost_thousandths.min(1_000)) * MICROS_PER_THOUSANDTH_LOST;
         u64::try_from(self.round_trip.as_micros()).unwrap_or(u64::MAX).saturating_add(lost)
     }
 }
@@ -113,7 +113,7 @@ impl Gauge {
 }
 
 fn grade_for(burden: u64) -> Grade {
-    let passed = BOUNDS_MICROS.iter().filter(|limit_children| burden >= **limit_children).count();
+    let passed = BOUNDS_MICROS.iter().filter(|bound| burden >= **bound).count();
     Grade::new(u8::try_from(passed).unwrap_or(u8::MAX))
 }
 

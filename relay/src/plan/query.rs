@@ -168,11 +168,11 @@ impl Plan {
     }
 
     fn reason(&self, root: Root, at: Location, first: RegionSlot) -> Reason {
-        let at_home = at.region == root.region;
+        let in_owner_region = at.region == root.region;
         let top_slots = self.inner.regions[at.region].shape.top_slots;
         match self.assignment(root, at.region).placement(at.member) {
-            _ if at_home && first.slot == 0 => Reason::NearOwner,
-            _ if at_home => Reason::OwnerFull,
+            _ if in_owner_region && first.slot == 0 => Reason::NearOwner,
+            _ if in_owner_region => Reason::OwnerFull,
             Placement::Slot(slot) if slot < top_slots && first.region != root.region => {
                 Reason::GatewayRegionFull(slot)
             }
@@ -263,8 +263,8 @@ impl Plan {
         if let Some(slot) = gateway.slot.checked_sub(1) {
             return Some(RegionSlot { region: gateway.region, slot });
         }
-        let place = owner_region.order.iter().position(|region| *region == gateway.region)?;
-        let Ok(before @ 1..) = u32::try_from(place) else {
+        let index = owner_region.order.iter().position(|region| *region == gateway.region)?;
+        let Ok(before @ 1..) = u32::try_from(index) else {
             return self.after_first(root, RegionSlot { region: gateway.region, slot: 0 });
         };
         let region = owner_region.order[hash::pick(hash, before) as usize];

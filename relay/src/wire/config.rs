@@ -17,7 +17,7 @@ use headwater_media::codec::vp9::Vp9Config;
 use headwater_media::codec::{FrameRate, Resolution};
 use headwater_media::{ClockRate, Codec, ConfigVersion, PartPlan, TrackConfig};
 
-use super::input::{put_len, put_option, put_run};
+use super::input::{put_bytes, put_len, put_option};
 use super::{Input, PARAMETER_SETS_MAX, WireError, put_uint};
 
 /// AV1 sequence headers and AudioSpecificConfigs are far shorter.
@@ -79,7 +79,7 @@ fn put_codec(out: &mut BytesMut, codec: &Codec) {
             out.put_u8(config.chroma_sample_position);
             put_resolution(out, config.resolution);
             put_rate(out, config.frame_rate);
-            put_run(out, &config.sequence_header);
+            put_bytes(out, &config.sequence_header);
         }
         Codec::Vp8(config) => {
             out.put_u8(VP8);
@@ -94,7 +94,7 @@ fn put_codec(out: &mut BytesMut, codec: &Codec) {
             out.put_slice(&[AAC, config.object_type, config.channels]);
             put_uint(out, config.sample_rate.into());
             put_uint(out, config.frame_samples.into());
-            put_run(out, &config.asc);
+            put_bytes(out, &config.asc);
         }
         Codec::Opus(config) => {
             out.put_slice(&[OPUS, config.channels]);
@@ -220,7 +220,7 @@ fn read_rate(input: &mut Input<'_>) -> Result<Option<FrameRate>, WireError> {
 fn put_sets(out: &mut BytesMut, sets: &[Bytes]) {
     put_len(out, sets.len());
     for set in sets {
-        put_run(out, set);
+        put_bytes(out, set);
     }
 }
 

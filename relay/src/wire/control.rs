@@ -10,7 +10,7 @@ use headwater_media::{
 
 use crate::route::{ROUTE_NODES_MAX, Route};
 
-use super::input::{put_len, put_option, put_run};
+use super::input::{put_bytes, put_len, put_option};
 use super::labels::{put_labels, read_labels};
 use super::{
     Input, MESSAGE_BYTES_MAX, TEXT_BYTES_MAX, TRACKS_MAX, WireError, put_text, put_uint, zigzag,
@@ -277,7 +277,7 @@ pub fn encode_message(message: &Message) -> Bytes {
     let kind = put_body(&mut body, message);
     let mut out = BytesMut::with_capacity(body.len() + 6);
     put_uint(&mut out, kind);
-    put_run(&mut out, &body);
+    put_bytes(&mut out, &body);
     out.freeze()
 }
 
@@ -380,7 +380,7 @@ fn put_body(out: &mut BytesMut, message: &Message) -> u64 {
 }
 
 fn put_name(out: &mut BytesMut, stream: &StreamName) {
-    put_run(out, stream.as_str().as_bytes());
+    put_bytes(out, stream.as_str().as_bytes());
 }
 
 fn put_route(out: &mut BytesMut, route: &Route) {

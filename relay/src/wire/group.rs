@@ -12,7 +12,7 @@ use headwater_media::{
 };
 
 use super::config::{put_config, read_config};
-use super::input::{put_option, put_run};
+use super::input::{put_bytes, put_option};
 use super::{
     CONFIG_BYTES_MAX, FRAME_HEAD_BYTES_MAX, GROUP_HEAD_BYTES_MAX, Input, WireError, put_uint,
     zigzag,
@@ -89,9 +89,9 @@ pub fn encode_group_head(head: &GroupHead) -> Result<Bytes, WireError> {
     body.put_u8(if header.independent { FLAG_INDEPENDENT } else { 0 });
     put_option(&mut body, header.expected_frames, |out, count| put_uint(out, count.into()));
     put_option(&mut body, header.target_duration_s, |out, seconds| put_uint(out, seconds.into()));
-    put_run(&mut body, &config);
+    put_bytes(&mut body, &config);
     let mut out = BytesMut::with_capacity(body.len() + 4);
-    put_run(&mut out, &body);
+    put_bytes(&mut out, &body);
     Ok(out.freeze())
 }
 
@@ -161,8 +161,8 @@ const FRAME_TICKS_MAX: i64 = (1 << 32) - 1;
 /// Maximum distance from 1970, in microseconds.
 const WALL_MICROS_MAX: i64 = 1 << 58;
 
-fn check_range(what: &'static str, value: i64, least: i64, most: i64) -> Result<(), WireError> {
-    if (least..=most).contains(&value) {
+fn check_range(what: &'static str, value: i64, min: i64, max: i64) -> Result<(), WireError> {
+    if (min..=max).contains(&value) {
         return Ok(());
     }
     Err(WireError::Invalid { what, value: zigzag(value) })
@@ -320,7 +320,7 @@ pub struct GroupDecoder {
     state: State,
     chunk: Bytes,
     /// A head that started in an earlier chunk.
-    begun: Vec<u8>,
+    partial_head: Vec<u8>,
     frame_bytes: usize,
 }
 
@@ -328,7 +328,7 @@ impl GroupDecoder {
     /// For a stream with frames of at most `frame_bytes` bytes (`[limits] frame_bytes`).
     #[must_use]
     pub fn new(frame_bytes: usize) -> Self {
-        Self { state: State::Head, chunk: Bytes::new(), begun: Vec::new(), frame_bytes }
+        Self { state: State::Head, chunk: Bytes::new(), partial_head: Vec::new(), frame_bytes }
     }
 
     /// Takes the next bytes. All events of the previous chunk must have been polled.
@@ -359,8 +359,8 @@ impl GroupDecoder {
                         Ok(Some(GroupEvent::End(frames)))
                     }
                     Some(Head::Frame(head)) => {
-                        let room = head.size.min(PAYLOAD_TRUSTED_BYTES);
-                        self.state = State::Payload(coder, head, Vec::with_capacity(room));
+                        let capacity = head.size.min(PAYLOAD_TRUSTED_BYTES);
+                        self.state = State::Payload(coder, head, Vec::with_capacity(capacity));
                         self.poll()
                     }
                 }
@@ -390,7 +390,7 @@ impl GroupDecoder {
         read: impl Fn(&mut Input<'_>) -> Result<T, WireError>,
         limit: usize,
     ) -> Result<Option<T>, WireError> {
-        let before = self.begun.len();
+        let before = self.partial_head.len();
         if before == 0 {
             let mut input = Input::new(&self.chunk);
             match read(&mut input) {
@@ -403,16 +403,16 @@ impl GroupDecoder {
             }
         }
         let more = self.chunk.len().min(limit.saturating_sub(before));
-        self.begun.extend_from_slice(self.chunk.get(..more).unwrap_or_default());
-        let mut input = Input::new(&self.begun);
+        self.partial_head.extend_from_slice(self.chunk.get(..more).unwrap_or_default());
+        let mut input = Input::new(&self.partial_head);
         match read(&mut input) {
             Ok(value) => {
                 self.chunk.advance(input.consumed().saturating_sub(before));
-                self.begun.clear();
+                self.partial_head.clear();
                 Ok(Some(value))
             }
-            Err(WireError::Truncated) if self.begun.len() >= limit => {
-                Err(too_long("head", self.begun.len(), limit))
+            Err(WireError::Truncated) if self.partial_head.len() >= limit => {
+                Err(too_long("head", self.partial_head.len(), limit))
             }
             Err(WireError::Truncated) => {
                 self.chunk.advance(more);

@@ -11,20 +11,20 @@ use super::WireError;
 #[derive(Debug, Clone, Copy)]
 pub struct Input<'a> {
     rest: &'a [u8],
-    whole: usize,
+    total: usize,
 }
 
 impl<'a> Input<'a> {
     /// At the start of `bytes`.
     #[must_use]
     pub fn new(bytes: &'a [u8]) -> Self {
-        Self { rest: bytes, whole: bytes.len() }
+        Self { rest: bytes, total: bytes.len() }
     }
 
     /// The number of bytes read so far.
     #[must_use]
     pub fn consumed(&self) -> usize {
-        self.whole - self.rest.len()
+        self.total - self.rest.len()
     }
 
     /// Whether nothing is left.
@@ -181,7 +181,7 @@ pub(super) fn put_len(out: &mut BytesMut, len: usize) {
 }
 
 /// Writes bytes with their length before them.
-pub(super) fn put_run(out: &mut BytesMut, bytes: &[u8]) {
+pub(super) fn put_bytes(out: &mut BytesMut, bytes: &[u8]) {
     put_len(out, bytes.len());
     out.put_slice(bytes);
 }
@@ -189,7 +189,7 @@ pub(super) fn put_run(out: &mut BytesMut, bytes: &[u8]) {
 /// Writes a text, cut to [`super::TEXT_BYTES_MAX`] bytes.
 pub fn put_text(out: &mut BytesMut, text: &str) {
     let end = text.floor_char_boundary(super::TEXT_BYTES_MAX);
-    put_run(out, &text.as_bytes()[..end]);
+    put_bytes(out, &text.as_bytes()[..end]);
 }
 
 /// Writes a value that may be absent.

@@ -349,11 +349,11 @@ proptest! {
         let body = input.run("body", MESSAGE_BYTES_MAX).unwrap();
         let mut longer = BytesMut::new();
         put_uint(&mut longer, kind);
-        super::input::put_run(&mut longer, &[body, &more].concat());
+        super::input::put_bytes(&mut longer, &[body, &more].concat());
         prop_assert_eq!(decode_message(&longer), Ok((Some(message), longer.len())));
         let mut unknown = BytesMut::new();
         put_uint(&mut unknown, 1_000);
-        super::input::put_run(&mut unknown, &more);
+        super::input::put_bytes(&mut unknown, &more);
         prop_assert_eq!(decode_message(&unknown), Ok((None, unknown.len())));
     }
 
@@ -363,7 +363,7 @@ proptest! {
         for kind in 0..16 {
             let mut out = BytesMut::new();
             put_uint(&mut out, kind);
-            super::input::put_run(&mut out, &bytes);
+            super::input::put_bytes(&mut out, &bytes);
             let _ = decode_message(&out);
         }
     }

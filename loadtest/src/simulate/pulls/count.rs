@@ -48,8 +48,8 @@ pub struct Switches {
 }
 
 impl Switches {
-    pub(super) fn count(&mut self, why: SwitchReason) {
-        *match why {
+    pub(super) fn count(&mut self, reason: SwitchReason) {
+        *match reason {
             SwitchReason::First => &mut self.first,
             SwitchReason::Planned => &mut self.planned,
             SwitchReason::Lost => &mut self.lost,

@@ -52,11 +52,11 @@ impl Pulls {
             let best = self.offers.first().map(|offer| site(offer.node));
             let (now, clock) = (self.clock.at(at_us), self.clock);
             let Some(pull) = self.streams[at.stream].pulls.get_mut(&at.node) else { return };
-            let brings = pull.flows_us <= at_us && pull.parent.is_some();
-            pull.choice.observe(brings, now);
+            let delivers = pull.flows_us <= at_us && pull.parent.is_some();
+            pull.choice.observe(delivers, now);
             let decision = pull.choice.choose(&self.offers, now);
             match decision.go {
-                Some(go) if brings => self.try_parent(net, at, go, at_us),
+                Some(go) if delivers => self.try_parent(net, at, go, at_us),
                 Some(go) => self.switch_parent(net, at, go, at_us),
                 None => {}
             }
@@ -105,21 +105,21 @@ impl Pulls {
         &mut self,
         net: &mut Net<'_>,
         at: PullId,
-        (node, why): (u64, SwitchReason),
+        (node, reason): (u64, SwitchReason),
         now_us: u64,
     ) {
         let parent = site(node);
         self.leave_parent(net, at, now_us);
         // A dead node does not answer, until it counts as silent.
-        let lives = net.world.sites[parent].is_alive();
+        let is_alive = net.world.sites[parent].is_alive();
         let (flows_us, ready_us) =
-            if lives { self.subscribe(net, at, parent, now_us) } else { (NEVER_US, NEVER_US) };
+            if is_alive { self.subscribe(net, at, parent, now_us) } else { (NEVER_US, NEVER_US) };
         let now = self.clock.at(now_us);
         if let Some(pull) = self.streams[at.stream].pulls.get_mut(&at.node) {
-            pull.parent = lives.then_some(parent);
+            pull.parent = is_alive.then_some(parent);
             (pull.flows_us, pull.ready_us) = (flows_us, ready_us);
             pull.choice.switched_to(node, now);
-            self.switches.count(why);
+            self.switches.count(reason);
         }
     }
 
@@ -129,27 +129,27 @@ impl Pulls {
         &mut self,
         net: &mut Net<'_>,
         at: PullId,
-        (node, why): (u64, SwitchReason),
+        (node, reason): (u64, SwitchReason),
         now_us: u64,
     ) {
         let parent = site(node);
-        let lives = net.world.sites[parent].is_alive();
-        let comes = lives && {
+        let is_alive = net.world.sites[parent].is_alive();
+        let arrives = is_alive && {
             let (flows_us, _) = self.subscribe(net, at, parent, now_us);
             Duration::from_micros(flows_us.saturating_sub(now_us)) <= SWITCH_TIMEOUT
         };
-        if comes {
+        if arrives {
             self.leave_parent(net, at, now_us);
-        } else if lives {
+        } else if is_alive {
             self.remove_child(net, at, parent, now_us);
         }
         let now = self.clock.at(now_us);
         let Some(pull) = self.streams[at.stream].pulls.get_mut(&at.node) else { return };
-        if comes {
+        if arrives {
             pull.parent = Some(parent);
             pull.choice.switched_to(node, now);
             pull.choice.observe(true, now);
-            self.switches.count(why);
+            self.switches.count(reason);
         } else {
             pull.choice.failed(node, now);
         }

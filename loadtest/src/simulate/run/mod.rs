@@ -236,9 +236,9 @@ impl Run<'_> {
 
     fn switch(&mut self, at: PullId, since_us: u64, now_us: u64) {
         let net = &mut Net { world: &self.world, rng: &mut self.rng };
-        let Some(goes_on_us) = self.pulls.switch(net, at, now_us) else { return };
+        let Some(resumes_us) = self.pulls.switch(net, at, now_us) else { return };
         for _ in 0..self.pulls.viewers_below(at) {
-            self.freeze.record(goes_on_us - since_us);
+            self.freeze.record(resumes_us - since_us);
         }
     }
 

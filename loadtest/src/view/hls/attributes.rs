@@ -57,9 +57,9 @@ pub(super) fn seconds(text: &str) -> Option<Duration> {
     }
     let whole: u64 = whole.parse().ok()?;
     let mut micros: u64 = 0;
-    let mut places = fraction.bytes();
+    let mut decimals = fraction.bytes();
     for _ in 0..6 {
-        let digit = places.next().map_or(0, |byte| u64::from(byte - b'0'));
+        let digit = decimals.next().map_or(0, |byte| u64::from(byte - b'0'));
         micros = micros * 10 + digit;
     }
     Some(Duration::from_micros(whole.checked_mul(1_000_000)?.checked_add(micros)?))

@@ -22,9 +22,9 @@ pub(super) struct Request<T> {
     pub(super) path: Arc<str>,
     pub(super) body: Body,
     /// When the client made the request.
-    pub(super) asked: Timestamp,
+    pub(super) sent: Timestamp,
     /// Whether this is the second attempt, after an idle connection turned out to be closed.
-    pub(super) again: bool,
+    pub(super) resent: bool,
     /// Number of servers that have failed it.
     pub(super) failed_at: usize,
 }
@@ -65,7 +65,7 @@ pub(super) enum Step {
     /// There may be more to read.
     More,
     /// The response is complete.
-    Whole,
+    Complete,
     /// The connection failed, and the request in progress with it.
     Broken(Failure),
 }
@@ -161,13 +161,13 @@ impl<T> Connection<T> {
             None => usize::MAX,
         };
         let wanted = wanted.min(scratch.len());
-        let room = scratch.get_mut(..wanted).unwrap_or_default();
+        let buffer = scratch.get_mut(..wanted).unwrap_or_default();
         let read = match remaining {
             // The kernel discards the bytes without copying them (tcp(7)).
-            Some(_) => rustix::net::recv(&self.stream, room, RecvFlags::TRUNC)
+            Some(_) => rustix::net::recv(&self.stream, buffer, RecvFlags::TRUNC)
                 .map(|(_, count)| count)
                 .map_err(io::Error::from),
-            None => self.stream.read(room),
+            None => self.stream.read(buffer),
         };
         let count = match read {
             Ok(0) => return self.closed(),
@@ -192,7 +192,7 @@ impl<T> Connection<T> {
             })
         };
         match fed {
-            Ok(Fed::Done(0)) => Step::Whole,
+            Ok(Fed::Done(0)) => Step::Complete,
             Ok(Fed::Done(_)) | Err(_) => Step::Broken(Failure::Protocol),
             // After a short read, epoll reports further data (epoll(7), edge-triggered).
             Ok(Fed::More) if count < wanted => Step::Short,
@@ -202,7 +202,7 @@ impl<T> Connection<T> {
 
     fn closed(&mut self) -> Step {
         match self.exchange {
-            Some(_) if self.reader.closed().is_ok() => Step::Whole,
+            Some(_) if self.reader.closed().is_ok() => Step::Complete,
             _ => Step::Broken(Failure::Lost),
         }
     }

@@ -174,8 +174,8 @@ impl<C: Clients> Driver<C> {
                 Step::Blocked => return,
                 Step::Short if !to_end => return,
                 Step::Short | Step::More => {}
-                Step::Whole => {
-                    self.whole(index);
+                Step::Complete => {
+                    self.complete(index);
                     if !to_end {
                         return;
                     }
@@ -189,7 +189,7 @@ impl<C: Clients> Driver<C> {
     }
 
     /// Handles a complete response.
-    fn whole(&mut self, index: usize) {
+    fn complete(&mut self, index: usize) {
         let whole = self.now();
         let Some(connection) = connection_mut(&mut self.connections, index) else { return };
         let Some(exchange) = connection.exchange.take() else { return };
@@ -218,7 +218,7 @@ impl<C: Clients> Driver<C> {
                 body: &body,
                 bytes: exchange.bytes,
             }),
-            sent: request.asked,
+            sent: request.sent,
             first_byte: exchange.first_byte.unwrap_or(whole),
             whole,
         };
@@ -241,8 +241,8 @@ impl<C: Clients> Driver<C> {
         self.close(index);
         let Some(exchange) = exchange else { return };
         // The server closed an idle connection: browsers retry the request.
-        if used && fresh && failure == Failure::Lost && !exchange.request.again {
-            self.submit(client, Request { again: true, ..exchange.request });
+        if used && fresh && failure == Failure::Lost && !exchange.request.resent {
+            self.submit(client, Request { resent: true, ..exchange.request });
             self.dispatch();
             return;
         }
@@ -268,8 +268,8 @@ impl<C: Clients> Driver<C> {
         if std::mem::replace(&mut pool.home, next) != next {
             self.clients.moved();
         }
-        let (asked, failed_at) = (self.now(), request.failed_at + 1);
-        self.submit(client, Request { asked, again: false, failed_at, ..request.clone() });
+        let (sent, failed_at) = (self.now(), request.failed_at + 1);
+        self.submit(client, Request { sent, resent: false, failed_at, ..request.clone() });
         true
     }
 
@@ -283,7 +283,7 @@ impl<C: Clients> Driver<C> {
         let now = self.now();
         let answer = Answer {
             result: Err(failure),
-            sent: request.asked,
+            sent: request.sent,
             first_byte: first_byte.unwrap_or(now),
             whole: now,
         };
@@ -294,12 +294,12 @@ impl<C: Clients> Driver<C> {
     fn dispatch(&mut self) {
         while !self.actions.is_empty() {
             let mut actions = std::mem::take(&mut self.actions);
-            let asked = self.now();
+            let sent = self.now();
             for action in actions.drain() {
                 match action {
                     Action::Get { client, tag, path, body } => {
                         let request =
-                            Request { tag, path, body, asked, again: false, failed_at: 0 };
+                            Request { tag, path, body, sent, resent: false, failed_at: 0 };
                         self.submit(client, request);
                     }
                     Action::Leave(client) => self.leave(client),
@@ -414,7 +414,7 @@ impl<C: Clients> Driver<C> {
     /// Fails requests that have waited too long for a byte.
     fn sweep(&mut self, now: Timestamp) {
         let is_late = |exchange: &Exchange<C::Tag>| {
-            exchange.first_byte.is_none() && now.since(exchange.request.asked) > self.answer_timeout
+            exchange.first_byte.is_none() && now.since(exchange.request.sent) > self.answer_timeout
         };
         for index in self.find(|connection| connection.exchange.as_ref().is_some_and(is_late)) {
             self.broken(index, Failure::TimedOut);

@@ -52,7 +52,7 @@ struct Request<T> {
     tag: T,
     path: Arc<str>,
     body: Body,
-    asked: Timestamp,
+    sent: Timestamp,
     /// Number of servers that have failed it.
     failed_at: usize,
 }
@@ -172,7 +172,7 @@ impl<C: Clients> Driver<C> {
             if let Some(request) = request {
                 let now = now(self.began);
                 let result = Err(failure);
-                let failed = Outcome { result, sent: request.asked, first_byte: now, whole: now };
+                let failed = Outcome { result, sent: request.sent, first_byte: now, whole: now };
                 self.answer(client, &request, &failed);
             }
         }
@@ -209,8 +209,8 @@ impl<C: Clients> Driver<C> {
             slot.connection = Connection::None;
             self.clients.moved();
         }
-        let (asked, failed_at) = (now(self.began), request.failed_at + 1);
-        self.submit(client, Request { asked, failed_at, ..request });
+        let (sent, failed_at) = (now(self.began), request.failed_at + 1);
+        self.submit(client, Request { sent, failed_at, ..request });
         None
     }
 
@@ -220,11 +220,11 @@ impl<C: Clients> Driver<C> {
             if actions.is_empty() {
                 return;
             }
-            let asked = now(self.began);
+            let sent = now(self.began);
             for action in actions {
                 match action {
                     Action::Get { client, tag, path, body } => {
-                        let request = Request { tag, path, body, asked, failed_at: 0 };
+                        let request = Request { tag, path, body, sent, failed_at: 0 };
                         self.submit(client, request);
                     }
                     Action::Leave(client) => {
@@ -279,8 +279,8 @@ async fn open(server: &Server, client: ClientId) -> io::Result<TcpStream> {
 
 async fn connect(server: &Server, client: ClientId) -> Result<(Sender, AbortHandle), Failure> {
     let stream = open(server, client).await.map_err(|error| Failure::connecting(&error))?;
-    let shaken = http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await;
-    let (sender, connection) = shaken.map_err(|_| Failure::Connect)?;
+    let handshake = http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await;
+    let (sender, connection) = handshake.map_err(|_| Failure::Connect)?;
     let connection = tokio::spawn(async move {
         if let Err(error) = connection.await {
             tracing::debug!(%error, "HTTP/2 connection ended");
@@ -296,7 +296,6 @@ async fn fetch<T>(
     answer_timeout: Duration,
     began: Instant,
 ) -> Outcome {
-    let sent = request.asked;
     let mut first_byte = None;
     let result = async {
         let uri = format!("http://{}{}", server.authority, request.path);
@@ -333,5 +332,5 @@ async fn fetch<T>(
     };
     let result = result.await;
     let whole = now(began);
-    Outcome { result, sent, first_byte: first_byte.unwrap_or(whole), whole }
+    Outcome { result, sent: request.sent, first_byte: first_byte.unwrap_or(whole), whole }
 }

@@ -165,7 +165,7 @@ impl Clients for Pollers {
         }
         sub(&self.counters.active, 1);
         let response = answer.result.ok().filter(|response| response.status == 200);
-        let fine = response.is_some_and(|response| {
+        let is_ok = response.is_some_and(|response| {
             add(&self.counters.bytes, response.bytes);
             if !self.pace.is_blocking() {
                 self.latency.record(micros(answer.first_byte.since(answer.sent)));
@@ -173,7 +173,7 @@ impl Clients for Pollers {
             }
             self.learn(answer, response.body, response.gzip)
         });
-        if fine {
+        if is_ok {
             add(&self.counters.playlist_requests, 1);
         } else {
             self.counters.fail(match answer.result {
@@ -184,7 +184,7 @@ impl Clients for Pollers {
         if !self.pace.is_blocking() {
             return;
         }
-        if fine {
+        if is_ok {
             for idle in std::mem::take(&mut self.idle) {
                 self.request(idle, actions);
             }

@@ -35,14 +35,14 @@ pub fn get(server: &Server, path: &str) -> anyhow::Result<Probed> {
         .with_context(|| format!("cannot connect to {}", server.authority))?;
     stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
     stream.write_all(&[b"GET ", path.as_bytes(), &server.tail].concat())?;
-    let (mut reader, mut body, mut room) = (Reader::default(), Vec::new(), vec![0; 64 << 10]);
+    let (mut reader, mut body, mut buffer) = (Reader::default(), Vec::new(), vec![0; 64 << 10]);
     loop {
-        let count = stream.read(&mut room).context("the server does not answer")?;
+        let count = stream.read(&mut buffer).context("the server does not answer")?;
         if count == 0 {
             reader.closed()?;
             break;
         }
-        let read = room.get(..count).unwrap_or_default();
+        let read = buffer.get(..count).unwrap_or_default();
         if let Fed::Done(_) = reader.feed(read, |piece| body.extend_from_slice(piece))? {
             break;
         }

@@ -80,13 +80,13 @@ pub struct Servers {
     first: Server,
     others: Arc<[Server]>,
     /// Number of consecutive clients that start at the same server.
-    row: usize,
+    clients_per_server: usize,
     turn: Turn,
 }
 
 impl From<Server> for Servers {
     fn from(first: Server) -> Self {
-        Self { first, others: Arc::default(), row: 1, turn: Turn::default() }
+        Self { first, others: Arc::default(), clients_per_server: 1, turn: Turn::default() }
     }
 }
 
@@ -115,8 +115,8 @@ impl Servers {
             }
             others.push(server);
         }
-        let (others, row) = (others.into(), paths.len());
-        Ok((Self { first, others, row, turn: Turn::default() }, paths))
+        let (others, clients_per_server) = (others.into(), paths.len());
+        Ok((Self { first, others, clients_per_server, turn: Turn::default() }, paths))
     }
 
     /// Sets the driver whose clients use these servers.
@@ -135,7 +135,7 @@ impl Servers {
     /// Index of the server that a client uses first.
     #[must_use]
     pub fn home(&self, client: ClientId) -> usize {
-        self.turn.number(client) / self.row.max(1) % self.count()
+        self.turn.number(client) / self.clients_per_server.max(1) % self.count()
     }
 
     /// Index of the server for retrying a request that failed at `at` after `before` other

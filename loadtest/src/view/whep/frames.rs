@@ -31,7 +31,7 @@ pub(super) struct Frames {
     stamped: bool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Partial {
     time: u64,
     since_us: u64,
@@ -41,14 +41,10 @@ struct Partial {
     count: u64,
     /// Sequence numbers of packets that arrived before the one with the stamp.
     early: Vec<u64>,
-    whole: bool,
+    complete: bool,
 }
 
 impl Partial {
-    fn new(time: u64, since_us: u64) -> Self {
-        Self { time, since_us, stamp: None, last: None, count: 0, early: Vec::new(), whole: false }
-    }
-
     fn take(&mut self, number: u64, marker: bool, payload: &[u8]) {
         if marker {
             self.last = Some(number);
@@ -68,7 +64,7 @@ impl Partial {
         }
     }
 
-    fn is_whole(&self) -> bool {
+    fn is_complete(&self) -> bool {
         matches!((self.stamp, self.last), (Some((first, _)), Some(last))
             if last.checked_sub(first).is_some_and(|span| span + 1 == self.count))
     }
@@ -102,7 +98,7 @@ impl Frames {
             None if self.open.len() >= OPEN_MAX => return None,
             before => {
                 let at = before.map_or(0, |at| at + 1);
-                self.open.insert(at, Partial::new(time, now_us));
+                self.open.insert(at, Partial { time, since_us: now_us, ..Partial::default() });
                 if self.open.len() > OPEN_MAX {
                     self.open.pop_front();
                     at - 1
@@ -111,20 +107,20 @@ impl Frames {
                 }
             }
         };
-        let open = self.open.get_mut(at).filter(|open| !open.whole)?;
+        let open = self.open.get_mut(at).filter(|open| !open.complete)?;
         open.take(number, marker, payload);
         self.stamped |= open.stamp.is_some();
-        open.whole = open.is_whole();
-        if open.whole { open.stamp.map(|(_, stamp)| stamp) } else { None }
+        open.complete = open.is_complete();
+        if open.complete { open.stamp.map(|(_, stamp)| stamp) } else { None }
     }
 
     /// Gives up frames that have lacked packets for too long. Returns whether there were any, in
     /// which case a player would request a keyframe. Always false without stamps.
     pub(super) fn drop_late(&mut self, now_us: u64) -> bool {
-        let late = |open: &Partial| !open.whole && open.since_us + FRAME_TIMEOUT_US < now_us;
+        let late = |open: &Partial| !open.complete && open.since_us + FRAME_TIMEOUT_US < now_us;
         let any = self.open.iter().any(late);
         if any {
-            self.open.iter_mut().filter(|open| late(open)).for_each(|open| open.whole = true);
+            self.open.iter_mut().filter(|open| late(open)).for_each(|open| open.complete = true);
         }
         any && self.stamped
     }
@@ -151,10 +147,10 @@ mod tests {
     }
 
     fn feed(frames: &mut Frames, packets: &[(u64, u64, bool, Vec<u8>)]) -> Vec<u64> {
-        let whole = packets.iter().filter_map(|(number, time, marker, payload)| {
+        let complete = packets.iter().filter_map(|(number, time, marker, payload)| {
             frames.packet(*number, *time, *marker, payload, 0)
         });
-        whole.map(|stamp| stamp.sequence).collect()
+        complete.map(|stamp| stamp.sequence).collect()
     }
 
     #[test]

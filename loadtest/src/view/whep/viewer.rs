@@ -56,8 +56,8 @@ pub(super) async fn run(
     let mut viewer = Viewer::new(&shared);
     let (mut failed, mut lost_at) = (0, None);
     for endpoint in endpoints.iter().cycle() {
-        let guarded = endpoints.len() > 1;
-        let problem = match Box::pin(viewer.session(endpoint, guarded, &mut leave)).await {
+        let can_fail_over = endpoints.len() > 1;
+        let problem = match Box::pin(viewer.session(endpoint, can_fail_over, &mut leave)).await {
             End::Left => break,
             End::Lost(problem) => {
                 (failed, lost_at) = (1, Some(Instant::now()));
@@ -70,8 +70,8 @@ pub(super) async fn run(
         };
         if failed == endpoints.len() {
             // A viewer that has had video keeps trying while the cluster recovers.
-            let patient = lost_at.is_some_and(|at: Instant| at.elapsed() < CONNECT_TIMEOUT);
-            if !guarded || !patient {
+            let keeps_trying = lost_at.is_some_and(|at: Instant| at.elapsed() < CONNECT_TIMEOUT);
+            if !can_fail_over || !keeps_trying {
                 counters.fail(problem);
                 break;
             }
@@ -91,13 +91,13 @@ pub(super) async fn run(
 
 /// Resolves when a server has been silent and does not respond to a request either.
 async fn silence(http: &Http, server: &str, last_packet: &Cell<Instant>) {
-    let (mut asked, mut patience) = (last_packet.get(), SILENCE);
+    let (mut asked, mut interval) = (last_packet.get(), SILENCE);
     loop {
         if last_packet.get() > asked {
-            patience = SILENCE;
+            interval = SILENCE;
         }
         let quiet = asked.max(last_packet.get()).elapsed();
-        if let Some(left) = patience.checked_sub(quiet) {
+        if let Some(left) = interval.checked_sub(quiet) {
             tokio::time::sleep(left.max(Duration::from_millis(1))).await;
             continue;
         }
@@ -105,7 +105,7 @@ async fn silence(http: &Http, server: &str, last_packet: &Cell<Instant>) {
         if !matches!(answer, Ok(Ok(()))) {
             return;
         }
-        (asked, patience) = (Instant::now(), (patience * 2).min(SILENCE_MAX));
+        (asked, interval) = (Instant::now(), (interval * 2).min(SILENCE_MAX));
     }
 }
 
@@ -191,7 +191,7 @@ struct Viewer<'a> {
     meter: Meter,
     frames: Frames,
     video: Option<Ssrc>,
-    keyframe_asked_at: Option<Instant>,
+    keyframe_requested_at: Option<Instant>,
     random: u64,
     /// Wall-clock time of the packets being read.
     wall: u64,
@@ -208,7 +208,7 @@ impl<'a> Viewer<'a> {
             meter: Meter::new(shared.frame_interval_us),
             frames: Frames::default(),
             video: None,
-            keyframe_asked_at: None,
+            keyframe_requested_at: None,
             random: now_us() | 1,
             wall: now_us(),
             last_packet: Rc::new(Cell::new(Instant::now())),
@@ -222,7 +222,7 @@ impl<'a> Viewer<'a> {
     async fn session(
         &mut self,
         endpoint: &Endpoint,
-        guarded: bool,
+        can_fail_over: bool,
         leave: &mut watch::Receiver<bool>,
     ) -> End {
         let shared = self.shared;
@@ -240,7 +240,7 @@ impl<'a> Viewer<'a> {
         if !self.meter.has_frames() {
             self.meter.on_request(now_us());
         }
-        (self.frames, self.video, self.keyframe_asked_at) = (Frames::default(), None, None);
+        (self.frames, self.video, self.keyframe_requested_at) = (Frames::default(), None, None);
         let (mut peer, session) = match join(shared, endpoint).await {
             Ok(joined) => joined,
             Err(problem) => return End::Refused(problem),
@@ -255,7 +255,7 @@ impl<'a> Viewer<'a> {
         let end = match connected {
             Some(true) if peer.state == ConnectionState::Connected => {
                 add(&shared.counters.active, 1);
-                let end = self.watch(endpoint, guarded, &mut peer, leave).await;
+                let end = self.watch(endpoint, can_fail_over, &mut peer, leave).await;
                 sub(&shared.counters.active, 1);
                 end
             }
@@ -283,7 +283,7 @@ impl<'a> Viewer<'a> {
     async fn watch(
         &mut self,
         endpoint: &Endpoint,
-        guarded: bool,
+        can_fail_over: bool,
         peer: &mut Peer,
         leave: &mut watch::Receiver<bool>,
     ) -> End {
@@ -298,7 +298,7 @@ impl<'a> Viewer<'a> {
             self.play(peer, |state| state == ConnectionState::Lost).await;
         };
         let silence = async {
-            if dead || !guarded {
+            if dead || !can_fail_over {
                 std::future::pending::<()>().await
             }
             silence(&shared.http, &endpoint.server, &last_packet).await;
@@ -342,12 +342,12 @@ impl<'a> Viewer<'a> {
         let now = Instant::now();
         self.wall = now_us();
         if self.frames.drop_late(self.wall)
-            && self.keyframe_asked_at.is_none_or(|at| at + PLI_SPACING <= now)
+            && self.keyframe_requested_at.is_none_or(|at| at + PLI_SPACING <= now)
             && let Some(video) = self.video
             && let Some(stream) = peer.rtc.direct_api().stream_rx(&video)
         {
             stream.request_keyframe(KeyframeRequestKind::Pli);
-            self.keyframe_asked_at = Some(now);
+            self.keyframe_requested_at = Some(now);
         }
         peer.tick(now, self);
     }

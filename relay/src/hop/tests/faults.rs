@@ -131,7 +131,7 @@ async fn a_slow_child_misses_whole_groups_and_each_is_counted() {
     let given_up = counters.of("headwater_relay_groups_given_up_total");
     let counted = left_out + given_up;
     assert!(counted >= skipped as u64, "{left_out} + {given_up} counted, {skipped} skipped");
-    let missing = holes(&received_video) + holes(&received_audio);
+    let missing = missing_groups(&received_video) + missing_groups(&received_audio);
     assert_eq!(counters.of("headwater_relay_groups_skipped_total"), missing);
     let incomplete_of = |track: &headwater_media::Track| {
         track.window().iter().filter(|group| group.is_incomplete()).count()
@@ -152,7 +152,7 @@ async fn a_slow_child_misses_whole_groups_and_each_is_counted() {
 }
 
 /// Groups missing between others.
-fn holes(track: &Track) -> u64 {
+fn missing_groups(track: &Track) -> u64 {
     let window = track.window();
     window.windows(2).map(|pair| pair[1].seq().0 - pair[0].seq().0 - 1).sum()
 }

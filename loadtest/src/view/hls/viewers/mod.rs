@@ -87,7 +87,7 @@ pub struct Viewers {
     /// Viewers in the order in which they joined; some may have left.
     present: VecDeque<ClientId>,
     wakes: BTreeMap<(Timestamp, u64), (ClientId, Tag)>,
-    wakes_made: u64,
+    wake_count: u64,
     findings: Findings,
     counters: Arc<Counters>,
 }
@@ -103,7 +103,7 @@ impl Viewers {
             viewers: Vec::new(),
             present: VecDeque::new(),
             wakes: BTreeMap::new(),
-            wakes_made: 0,
+            wake_count: 0,
             findings: Findings::default(),
             counters,
         }
@@ -241,8 +241,8 @@ impl Viewers {
     }
 
     fn schedule(&mut self, at: Timestamp, client: ClientId, tag: Tag) {
-        self.wakes_made += 1;
-        self.wakes.insert((at, self.wakes_made), (client, tag));
+        self.wake_count += 1;
+        self.wakes.insert((at, self.wake_count), (client, tag));
     }
 
     /// Handles a failed request: retries after a delay, until hls.js would give up.
@@ -287,9 +287,9 @@ fn viewer_mut(viewers: &mut [Option<Box<Viewer>>], client: ClientId) -> Option<&
 /// is, chosen by a hash of the group's number: a viewer's own number also selects its stream and
 /// server. In the first group it is the first viewer, so that a small crowd has one too.
 fn is_sampled(number: u64, of: u64) -> bool {
-    let Some(row) = number.checked_div(of) else { return false };
+    let Some(group) = number.checked_div(of) else { return false };
     // The finalizer of MurmurHash3, which maps 0 to 0.
-    let hash = (row ^ (row >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
+    let hash = (group ^ (group >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
     let hash = (hash ^ (hash >> 33)).wrapping_mul(0xc4ce_b9fe_1a85_ec53);
     (hash ^ (hash >> 33)) % of == number % of
 }
@@ -320,7 +320,7 @@ impl Clients for Viewers {
                 None
             }
         };
-        let fine = match (response, tag) {
+        let is_ok = match (response, tag) {
             (None, _) => false,
             (Some(response), Tag::Multivariant) => {
                 self.on_first_playlist(client, response, actions)
@@ -337,7 +337,7 @@ impl Clients for Viewers {
                 true
             }
         };
-        if !fine {
+        if !is_ok {
             let problem = match &answer.result {
                 Ok(response) if response.status == 200 => "not a playlist".to_owned(),
                 Ok(response) => format!("status {}", response.status),
