@@ -171,8 +171,8 @@ fn absolute(base: &str, location: &str) -> String {
     }
 }
 
-/// Resolves `host`, which errors call `name`. Returns its first address, and the wildcard address of
-/// the same family to bind to.
+/// Resolves `host`, which errors call `name`. Returns its first address, and the wildcard address
+/// of the same family to bind to.
 pub(crate) async fn lookup(
     host: impl ToSocketAddrs,
     name: &str,

@@ -42,10 +42,8 @@ pub(super) async fn run(task: &mut Task) -> anyhow::Result<()> {
             match item {
                 Item::Video(unit) => {
                     add(&task.counters.frames, 1);
-                    add(
-                        &task.counters.bytes,
-                        unit.units.iter().map(|unit| unit.len() as u64).sum(),
-                    );
+                    let bytes = unit.units.iter().map(|unit| unit.len() as u64).sum();
+                    add(&task.counters.bytes, bytes);
                     let last = unit.units.len().saturating_sub(1);
                     for (index, nal) in unit.units.iter().enumerate() {
                         let parts = fragments(nal);

@@ -93,7 +93,8 @@ impl Server {
         loop {
             tokio::select! {
                 message = reader.next() => {
-                    self.core.handle(message?, self.context.wall_now(), self.context.source.load())?;
+                    let load = self.context.source.load();
+                    self.core.handle(message?, self.context.wall_now(), load)?;
                 }
                 Some(job) = self.jobs.join_next() => {
                     if let Ok(job) = job {
