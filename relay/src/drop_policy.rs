@@ -16,14 +16,14 @@ fn wall_at(group: &Group, at: MediaTime) -> i64 {
     header.wall.plus_micros(at.since(header.start).micros()).micros()
 }
 
-/// How far `at` in `group` lies behind the end of the track, in microseconds.
+/// How far `at` in `group` is behind the end of the track, in microseconds.
 fn lag_micros(window: &[Arc<Group>], group: &Group, at: MediaTime) -> i64 {
     let newest = window.last().map_or(0, |newest| wall_at(newest, newest.end()));
     newest.saturating_sub(wall_at(group, at))
 }
 
 /// The group with which a new viewer would start.
-fn newest_independent(window: &[Arc<Group>]) -> Option<&Arc<Group>> {
+pub(crate) fn newest_independent(window: &[Arc<Group>]) -> Option<&Arc<Group>> {
     window.iter().rev().find(|group| group.header().independent)
 }
 
@@ -53,8 +53,8 @@ pub fn should_abandon(
     lateness: Lateness,
 ) -> bool {
     let newer = newest_independent(window).is_some_and(|newest| newest.seq() > group.seq());
-    let place = group.frame(index).map(|frame| frame.dts);
-    let at = place.unwrap_or_else(|| if index == 0 { group.header().start } else { group.end() });
+    let dts = group.frame(index).map(|frame| frame.dts);
+    let at = dts.unwrap_or_else(|| if index == 0 { group.header().start } else { group.end() });
     newer && lateness.is_late(lag_micros(window, group, at))
 }
 

@@ -4,8 +4,6 @@
 //! Encryption is not supported.
 #![allow(clippy::disallowed_methods, reason = "driver: reads clocks, waits")]
 
-use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
@@ -18,10 +16,10 @@ use headwater_media::{
 };
 use sapflow_srt::caller::{Caller, CallerCloseReason, CallerConfig, CallerEvent};
 use sapflow_srt::sender::SendConfig;
-use tokio::sync::watch;
 
-use super::{Schedule, Stream};
-use crate::counters::{Counters, add, sub};
+use super::{Schedule, Stream, Task};
+use crate::counters::add;
+use crate::http::lookup;
 use crate::rtc::socket::{BatchSocket, Outbox};
 use crate::source::{Item, Program};
 
@@ -40,25 +38,13 @@ const AUDIO: usize = 1;
 /// SRT rejection codes from here on carry an HTTP status (SRT access control).
 const REJECT_HTTP: u32 = 1_000;
 
-/// Publishes until told to stop.
+/// Publishes until the task is stopped.
 ///
 /// # Errors
 /// The server refuses, or the connection is lost.
-pub(super) async fn run(
-    stream: &Stream,
-    offset: Duration,
-    counters: &Arc<Counters>,
-    stop: &mut watch::Receiver<bool>,
-) -> anyhow::Result<()> {
-    let mut hosts = tokio::net::lookup_host(&stream.address)
-        .await
-        .with_context(|| format!("{} has no address", stream.address))?;
-    let peer = hosts.next().with_context(|| format!("{} has no address", stream.address))?;
-    let any: SocketAddr = if peer.is_ipv4() {
-        (std::net::Ipv4Addr::UNSPECIFIED, 0).into()
-    } else {
-        (std::net::Ipv6Addr::UNSPECIFIED, 0).into()
-    };
+pub(super) async fn run(task: &mut Task) -> anyhow::Result<()> {
+    let stream = &task.stream;
+    let (peer, any) = lookup(&stream.address, &stream.address).await?;
     let send = SendConfig {
         max_packets: WINDOW_PACKETS,
         max_bytes: WINDOW_BYTES,
@@ -75,7 +61,7 @@ pub(super) async fn run(
     let caller = Caller::new(config, peer, Instant::now())?;
     let socket = BatchSocket::bind(any)?;
     let mut publisher = Publisher { caller, socket, outbox: Outbox::default(), closed: None };
-    let result = publisher.publish(stream, offset, counters, stop).await;
+    let result = publisher.publish(task).await;
     publisher.caller.stop(Instant::now());
     publisher.send();
     result
@@ -89,43 +75,24 @@ struct Publisher {
 }
 
 impl Publisher {
-    async fn publish(
-        &mut self,
-        stream: &Stream,
-        offset: Duration,
-        counters: &Counters,
-        stop: &mut watch::Receiver<bool>,
-    ) -> anyhow::Result<()> {
+    async fn publish(&mut self, task: &mut Task) -> anyhow::Result<()> {
         while !self.caller.is_connected() {
-            self.step(None, stop).await;
-            if *stop.borrow() {
+            self.step(None, task).await;
+            if task.is_stopped() {
                 return Ok(());
             }
-            self.check(&stream.address)?;
+            self.check(&task.stream.address)?;
         }
-        add(&counters.active, 1);
-        let result = self.send_frames(stream, offset, counters, stop).await;
-        sub(&counters.active, 1);
-        result
-    }
-
-    async fn send_frames(
-        &mut self,
-        stream: &Stream,
-        offset: Duration,
-        counters: &Counters,
-        stop: &mut watch::Receiver<bool>,
-    ) -> anyhow::Result<()> {
-        let mut schedule = Schedule::new(stream, offset);
-        let mut mux = Mux::new(&schedule.program, stream)?;
-        while !*stop.borrow() {
+        let mut schedule = Schedule::start(task);
+        let mut mux = Mux::new(&schedule.program, &task.stream)?;
+        while !task.is_stopped() {
             while let Some(item) = schedule.take(Instant::now()) {
                 let video = matches!(item, Item::Video(_));
                 let bytes = mux.push(item)?;
                 if video {
-                    add(&counters.frames, 1);
+                    add(&task.counters.frames, 1);
                 }
-                add(&counters.bytes, bytes as u64);
+                add(&task.counters.bytes, bytes as u64);
                 // A partly filled message could wait for the next frame. None is due yet, so it is
                 // sent short.
                 while mux.out.has_remaining() {
@@ -136,8 +103,8 @@ impl Publisher {
                     })?;
                 }
             }
-            self.step(Some(schedule.due()), stop).await;
-            self.check(&stream.address)?;
+            self.step(Some(schedule.due()), task).await;
+            self.check(&task.stream.address)?;
         }
         Ok(())
     }
@@ -156,7 +123,7 @@ impl Publisher {
     }
 
     /// Sends pending output, then reads and runs timers until `until`.
-    async fn step(&mut self, until: Option<Instant>, stop: &mut watch::Receiver<bool>) {
+    async fn step(&mut self, until: Option<Instant>, task: &mut Task) {
         self.send();
         let now = Instant::now();
         let timeout = self.caller.poll_timeout().unwrap_or(now + Duration::from_secs(1));
@@ -167,7 +134,7 @@ impl Publisher {
             () = tokio::time::sleep_until(deadline.into()) => {
                 self.caller.handle_timeout(Instant::now());
             }
-            _ = stop.wait_for(|stop| *stop) => {}
+            () = task.stopped() => {}
         }
         while let Some(event) = self.caller.poll_event() {
             if let CallerEvent::Closed { reason } = event {
@@ -224,32 +191,23 @@ impl Mux {
     /// Adds an item and returns its size in the container.
     fn push(&mut self, item: Item) -> anyhow::Result<usize> {
         let before = self.out.len();
-        let time = |ticks: u64, rate| MediaTime::new(i64::try_from(ticks).unwrap_or(0), rate);
-        let (track, frame) = match item {
-            Item::Video(unit) => (
-                VIDEO,
-                Frame {
-                    pts: time(unit.pts, ClockRate::VIDEO),
-                    dts: time(unit.dts, ClockRate::VIDEO),
-                    duration: MediaDuration::new(self.interval, ClockRate::VIDEO),
-                    keyframe: unit.keyframe,
-                    capture: WallTime(0),
-                    payload: unit.without_parameter_sets(),
-                },
-            ),
-            Item::Audio { pts, packet } => (
-                AUDIO,
-                Frame {
-                    pts: time(pts, ClockRate::OPUS),
-                    dts: time(pts, ClockRate::OPUS),
-                    duration: MediaDuration::new(1_024, ClockRate::OPUS),
-                    keyframe: true,
-                    capture: WallTime(0),
-                    payload: packet.into(),
-                },
-            ),
+        let (track, pts, dts, duration, keyframe, payload) = match item {
+            Item::Video(unit) => {
+                let payload = unit.without_parameter_sets();
+                (VIDEO, unit.pts, unit.dts, self.interval, unit.keyframe, payload)
+            }
+            Item::Audio { pts, packet } => (AUDIO, pts, pts, 1_024, true, packet.into()),
         };
         let config = self.configs.get(track).context("there is no such track")?;
+        let time = |ticks: u64| MediaTime::new(i64::try_from(ticks).unwrap_or(0), config.rate);
+        let frame = Frame {
+            pts: time(pts),
+            dts: time(dts),
+            duration: MediaDuration::new(duration, config.rate),
+            keyframe,
+            capture: WallTime(0),
+            payload,
+        };
         self.muxer.push(track, &frame, config, &mut self.out)?;
         Ok(self.out.len() - before)
     }

@@ -12,7 +12,6 @@ mod serve;
 mod subscribe;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 pub use headwater_media::flow::Flow;
@@ -23,16 +22,16 @@ use headwater_media::{
 use parking_lot::Mutex;
 use quinn::{Connection, VarInt};
 use thiserror::Error;
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 
-use crate::intake::SourceId;
+use crate::intake::{Intake, SourceId};
 use crate::parent::{FETCHES_MAX, ProtocolError, Refusal, Terms};
 use crate::route::{Route, StreamPath};
 use crate::wire::{Announced, Load, StartAt, WireError, close_code};
 
 use self::priority_gate::PriorityGate;
-use self::subscribe::FetchReply;
-pub(crate) use self::subscribe::{Command, PulledStream};
+use self::read::FetchReply;
+pub(crate) use self::subscribe::Command;
 
 /// Maximum number of commands waiting for a hop.
 const COMMANDS_MAX: usize = 1_024;
@@ -47,7 +46,7 @@ pub trait Source: Send + Sync + 'static {
     /// The stream as it is on this node, to fetch a group of it.
     ///
     /// # Errors
-    /// It is not here; the refusal may name a node that has it.
+    /// This node does not have it; the refusal may name a node that has it.
     fn find(&self, stream: &StreamName) -> Result<Found, Refusal>;
 
     /// The stream for a child's new subscription, from that epoch and position on and on these
@@ -83,8 +82,8 @@ pub struct Found {
     pub broadcast: Broadcast,
     /// The epoch that this node follows and the stream's route to it; may change.
     pub standing: watch::Receiver<StreamPath>,
-    /// Held while the stream is sent to the child: for example a relay's own [`crate::pulls::Pull`]
-    /// of it.
+    /// Kept alive while the stream is sent to the child: for example a relay's own
+    /// [`crate::pulls::Pull`] of it.
     pub hold: Option<Arc<dyn Hold>>,
 }
 
@@ -257,7 +256,18 @@ pub enum FetchError {
     Broken,
 }
 
-/// What the node tells its children on a hop.
+/// A pulled stream, shared between tasks.
+pub(crate) struct PulledStream {
+    pub(crate) name: StreamName,
+    pub(crate) intake: Mutex<Intake>,
+    /// The last refusal of a subscription.
+    pub(crate) refused: Mutex<Option<(SourceId, Refusal)>>,
+    /// Wakes the task that chooses parents.
+    pub(crate) changed: Arc<Notify>,
+    pub(crate) flow: Flow,
+}
+
+/// A node's command to the parent's end of a hop.
 #[derive(Debug)]
 pub(crate) enum ServeCommand {
     Revoke(StreamName, Refusal),
@@ -294,16 +304,18 @@ impl Hop {
         let (serve, serve_queue) = mpsc::channel(COMMANDS_MAX);
         let opened = HopStatus { steady_since: Some(now()), ..HopStatus::default() };
         let status = watch::channel(opened).0;
-        let unsubscribes = Arc::<PendingUnsubscribes>::default();
-        let (asked, connected) = ((command_queue, Arc::clone(&unsubscribes)), connection.clone());
-        let fetches = Semaphore::new(FETCHES_AT_ONCE);
-        let shared =
-            HopShared { connection: connected, commands, serve, status, unsubscribes, fetches };
-        let hop = Self { shared: Arc::new(shared) };
-        let status = hop.shared.status.clone();
-        let gate = PriorityGate::default();
-        let context = Context { connection, options: Arc::new(options), source, gate };
-        (hop, drive(context, asked, serve_queue, status))
+        let shared = HopShared {
+            connection: connection.clone(),
+            commands,
+            serve,
+            status: status.clone(),
+            unsubscribes: Arc::default(),
+            fetches: Semaphore::new(FETCHES_AT_ONCE),
+        };
+        let (options, gate) = (Arc::new(options), PriorityGate::default());
+        let context = Context { connection, options, source, gate, status };
+        let driver = drive(context, command_queue, Arc::clone(&shared.unsubscribes), serve_queue);
+        (Self { shared: Arc::new(shared) }, driver)
     }
 
     /// What is known of the peer; changes can be watched.
@@ -326,7 +338,7 @@ impl Hop {
     }
 
     /// Starts pings, so that the peer's silence is noticed even while nothing is received from it.
-    /// Returns `false` if the hop is busy or over.
+    /// Returns `false` if the hop is busy or has ended.
     pub fn watch(&self) -> bool {
         self.command(Command::Watch)
     }
@@ -349,7 +361,7 @@ impl Hop {
         group: GroupSeq,
         from: u32,
     ) -> Result<FetchedGroup, FetchError> {
-        self.ask_for(stream, track, (group, from), false).await
+        self.request_group(stream, track, (group, from), false).await
     }
 
     /// Fetches a group's header and its first frame, if it has one.
@@ -362,17 +374,17 @@ impl Hop {
         track: TrackName,
         group: GroupSeq,
     ) -> Result<FetchedGroup, FetchError> {
-        self.ask_for(stream, track, (group, 0), true).await
+        self.request_group(stream, track, (group, 0), true).await
     }
 
-    async fn ask_for(
+    async fn request_group(
         &self,
         stream: StreamName,
         track: TrackName,
         (group, from): (GroupSeq, u32),
         first_only: bool,
     ) -> Result<FetchedGroup, FetchError> {
-        let _place = self.shared.fetches.acquire().await.map_err(|_| FetchError::Broken)?;
+        let _permit = self.shared.fetches.acquire().await.map_err(|_| FetchError::Broken)?;
         let (sender, answer) = oneshot::channel();
         let reply = FetchReply { first_only, answer: sender };
         let fetch = Command::Fetch { stream, track, group, from, reply };
@@ -380,13 +392,13 @@ impl Hop {
         answer.await.map_err(|_| FetchError::Broken)?
     }
 
-    /// Ends the child's subscriptions to a stream that this node gives up, with the reason and who
-    /// may have it. Returns `false` if the hop is too busy: close it then.
+    /// Ends the child's subscriptions to a stream that this node gives up, with the reason and a
+    /// node that may have it. Returns `false` if the hop is too busy: close it then.
     pub fn revoke(&self, stream: StreamName, refusal: Refusal) -> bool {
         self.shared.serve.try_send(ServeCommand::Revoke(stream, refusal)).is_ok()
     }
 
-    /// Tells the child that this node is shutting down; the hop continues until it is closed.
+    /// Notifies the child that this node is shutting down; the hop continues until it is closed.
     pub fn goaway(&self, reason: &str) -> bool {
         self.shared.serve.try_send(ServeCommand::Goaway(reason.to_owned())).is_ok()
     }
@@ -396,7 +408,7 @@ impl Hop {
         self.shared.connection.close(VarInt::from_u32(close_code::DONE), reason.as_bytes());
     }
 
-    /// Ends a subscription. A hop that is too busy now does it later; one that is over has ended it
+    /// Ends a subscription. A hop that is too busy now does it later; a closed one has ended it
     /// already.
     pub(crate) fn leave(&self, source: SourceId) {
         if !self.command(Command::Unsubscribe { source }) {
@@ -404,7 +416,7 @@ impl Hop {
         }
     }
 
-    /// Returns `false` if the hop is over or too busy.
+    /// Returns `false` if the hop has ended or is too busy.
     pub(crate) fn command(&self, command: Command) -> bool {
         let sent = self.shared.commands.try_send(command).is_ok();
         if !sent {
@@ -430,6 +442,7 @@ struct Context {
     options: Arc<HopOptions>,
     source: Arc<dyn Source>,
     gate: PriorityGate,
+    status: watch::Sender<HopStatus>,
 }
 
 impl Context {
@@ -445,19 +458,18 @@ fn system_time() -> WallTime {
 
 async fn drive(
     context: Context,
-    commands: (mpsc::Receiver<Command>, Arc<PendingUnsubscribes>),
+    commands: mpsc::Receiver<Command>,
+    unsubscribes: Arc<PendingUnsubscribes>,
     serve_commands: mpsc::Receiver<ServeCommand>,
-    status: watch::Sender<HopStatus>,
 ) -> HopError {
     let connection = context.connection.clone();
-    let _closing = CloseGuard(status.clone());
+    let _closing = CloseGuard(context.status.clone());
     connection.set_max_concurrent_uni_streams(context.options.group_streams_max.into());
-    let bounded = context.clone();
     let _open = Counted::new("headwater_relay_hops");
-    let error = tokio::select! {
-        error = subscribe::run(context.clone(), commands, status.clone()) => error,
-        error = serve::run(context, serve_commands, status.clone()) => error,
-        () = limit_send_buffer(&bounded.connection) => HopError::Closed,
+    let Err(error) = tokio::select! {
+        ended = subscribe::run(context.clone(), commands, unsubscribes) => ended,
+        ended = serve::run(context, serve_commands) => ended,
+        () = limit_send_buffer(&connection) => Err(HopError::Closed),
     };
     let code = match &error {
         HopError::Wire(_) | HopError::Protocol(_) | HopError::Stuck => {
@@ -512,27 +524,6 @@ impl Counted {
 impl Drop for Counted {
     fn drop(&mut self) {
         self.0.decrement(1.0);
-    }
-}
-
-/// When the last bytes of a group came; cheap to update.
-struct Heard {
-    start: Instant,
-    micros: AtomicU64,
-}
-
-impl Heard {
-    fn new(start: Instant) -> Self {
-        Self { start, micros: AtomicU64::new(0) }
-    }
-
-    fn mark(&self) {
-        let micros = u64::try_from(now().saturating_duration_since(self.start).as_micros());
-        self.micros.store(micros.unwrap_or(u64::MAX), Ordering::Relaxed);
-    }
-
-    fn last(&self) -> Instant {
-        self.start + Duration::from_micros(self.micros.load(Ordering::Relaxed))
     }
 }
 

@@ -1,6 +1,7 @@
 //! The parent's end: answers one child and runs the tasks that send its streams.
 
 use std::collections::HashMap;
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use bytes::BytesMut;
@@ -13,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::control::{ControlReader, ControlWriter};
 use super::send::TrackSender;
-use super::{Context, Counted, Hold, HopError, HopStatus, ServeCommand};
+use super::{Context, Counted, Hold, HopError, ServeCommand};
 use crate::parent::{
     FetchRequest, Parent, ParentOptions, ParentOutput, Refusal, Subscription, Terms,
 };
@@ -46,12 +47,8 @@ enum Finished {
 pub(super) async fn run(
     context: Context,
     commands: mpsc::Receiver<ServeCommand>,
-    status: watch::Sender<HopStatus>,
-) -> HopError {
-    let (send, receive) = match context.connection.accept_bi().await {
-        Ok(streams) => streams,
-        Err(error) => return error.into(),
-    };
+) -> Result<Infallible, HopError> {
+    let (send, receive) = context.connection.accept_bi().await?;
     let (control, writer) = ControlWriter::new(send);
     let options = ParentOptions {
         node: context.options.node.clone(),
@@ -66,24 +63,22 @@ pub(super) async fn run(
         announce: false,
         context,
         control,
-        status,
     };
     let _open = Counted::new("headwater_relay_children");
     tokio::select! {
-        error = writer => error,
-        error = server.serve(ControlReader::new(receive), commands) => error,
+        error = writer => Err(error),
+        ended = server.serve(ControlReader::new(receive), commands) => ended,
     }
 }
 
 struct Server {
     context: Context,
     control: ControlWriter,
-    status: watch::Sender<HopStatus>,
     core: Parent,
     served: HashMap<u64, Served>,
     jobs: JoinSet<Finished>,
     all: CancellationToken,
-    /// The announced streams may have changed since the child was told.
+    /// The announced streams may have changed since they were last sent.
     announce: bool,
 }
 
@@ -92,48 +87,34 @@ impl Server {
         mut self,
         mut reader: ControlReader,
         mut commands: mpsc::Receiver<ServeCommand>,
-    ) -> HopError {
+    ) -> Result<Infallible, HopError> {
         let _stop_all = self.all.clone().drop_guard();
         let mut announced = self.context.source.announced();
         loop {
-            let step = tokio::select! {
-                message = reader.next() => match message {
-                    Ok(message) => {
-                        let load = self.context.source.load();
-                        self.core.handle(message, self.context.wall_now(), load).map_err(HopError::from)
-                    }
-                    Err(error) => Err(error),
-                },
+            tokio::select! {
+                message = reader.next() => {
+                    let load = self.context.source.load();
+                    self.core.handle(message?, self.context.wall_now(), load)?;
+                }
                 Some(job) = self.jobs.join_next() => {
                     if let Ok(job) = job {
                         self.finished(job);
                     }
-                    Ok(())
                 }
-                Some(command) = commands.recv() => {
-                    self.command(command);
-                    Ok(())
-                }
-                Some(()) = changed(&mut announced) => {
-                    self.announce = true;
-                    Ok(())
-                }
-                error = self.context.connection.closed() => Err(error.into()),
-            };
-            if let Err(error) = step.and_then(|()| self.drain()) {
-                return error;
+                Some(command) = commands.recv() => self.command(command),
+                Some(()) = changed(&mut announced) => self.announce = true,
+                error = self.context.connection.closed() => return Err(error.into()),
             }
+            self.drain()?;
             let subscriptions = self.served.len();
-            self.status.send_if_modified(|status| {
+            self.context.status.send_if_modified(|status| {
                 std::mem::replace(&mut status.subscriptions, subscriptions) != subscriptions
             });
             if std::mem::take(&mut self.announce)
                 && let Some(streams) = &announced
             {
                 self.core.announce(&streams.borrow());
-                if let Err(error) = self.drain() {
-                    return error;
-                }
+                self.drain()?;
             }
         }
     }
@@ -270,9 +251,9 @@ impl Server {
     }
 }
 
-async fn changed<T>(forwarders: &mut Option<watch::Receiver<T>>) -> Option<()> {
-    match forwarders {
-        Some(forwarders) => forwarders.changed().await.ok(),
+async fn changed<T>(receiver: &mut Option<watch::Receiver<T>>) -> Option<()> {
+    match receiver {
+        Some(receiver) => receiver.changed().await.ok(),
         None => std::future::pending().await,
     }
 }
@@ -331,7 +312,7 @@ struct StreamSender {
     broadcast: Broadcast,
     path: watch::Receiver<StreamPath>,
     wanted: Subscription,
-    /// Held while the stream is sent.
+    /// Kept alive while the stream is sent.
     _hold: Option<Arc<dyn Hold>>,
 }
 
@@ -482,7 +463,7 @@ fn before_newest(track: &Track) -> Start {
         // gap for a child that resumes.
         return Start::Oldest;
     }
-    let whole = |group: &&Arc<Group>| group.header().independent && !group.is_incomplete();
+    let is_complete = |group: &&Arc<Group>| group.header().independent && !group.is_incomplete();
     // Groups without frames mark gaps while the publisher is away.
     let has_media = |group: &&Arc<Group>| group.final_len() != Some(0);
     let mut newer = window.iter().rev().filter(has_media);
@@ -490,5 +471,5 @@ fn before_newest(track: &Track) -> Start {
         return Start::Newest;
     };
     // By its number, since there may be a newer one by the time this is read.
-    Start::At(newer.next().filter(whole).unwrap_or(newest).seq(), 0)
+    Start::At(newer.next().filter(is_complete).unwrap_or(newest).seq(), 0)
 }

@@ -17,7 +17,7 @@ pub(super) struct Subscription {
     /// The parent has reported the end of the stream.
     pub(super) ended: bool,
     pub(super) tracks: Vec<ListedTrack>,
-    /// As told by the parent, once it has.
+    /// As reported by the parent; none before its first list.
     pub(super) route: Option<Route>,
     /// The parent does not answer at present.
     pub(super) is_silent: bool,
@@ -56,7 +56,7 @@ impl Subscription {
 
     /// Notes that the parent knows `epoch`, and decides what to do with its group while `fence` is
     /// the current epoch.
-    pub(super) fn judge(&mut self, epoch: Epoch, fence: Epoch) -> Verdict {
+    pub(super) fn check_epoch(&mut self, epoch: Epoch, fence: Epoch) -> Verdict {
         self.epoch = self.epoch.max(epoch);
         if self.epoch < fence {
             self.ignored_by_epoch = true;
@@ -115,8 +115,8 @@ impl Intake {
         }
     }
 
-    /// A parent that reported the end of the stream is believed, even if its last frames did not
-    /// come.
+    /// Accepts the end of the stream that the parent reported, even if its last frames did not
+    /// arrive.
     fn accept_end(&mut self) {
         if self.subscription.as_ref().is_some_and(|sub| sub.has_ended(self.fence)) {
             self.end();
@@ -124,7 +124,7 @@ impl Intake {
     }
 
     /// Whether the parent reported the end of the stream in an outdated epoch. Then nothing more
-    /// comes by this subscription, whatever the parent learns: it is noted as the one that ended.
+    /// arrives on this subscription, whatever the parent learns: it is noted as the one that ended.
     pub(super) fn ended_in_old_epoch(&mut self) -> bool {
         let fence = self.fence;
         let over = |sub: &&Subscription| sub.ended && sub.epoch < fence;
@@ -160,7 +160,7 @@ impl Intake {
         }
     }
 
-    /// Ends the present subscription; the prepared one, if any, takes its place.
+    /// Ends the present subscription; the prepared one, if any, replaces it.
     pub(super) fn replace(&mut self) {
         self.accept_end();
         self.subscription = self.next.take();
@@ -180,12 +180,12 @@ impl Intake {
             && self.local_tracks.is_empty()
             && self.subscription.is_none()
         {
-            let whole = |at: &Position| Position { frame: 0, ..at.clone() };
-            self.from = positions.iter().take(self.limits.tracks).map(whole).collect();
+            let from_first_frame = |at: &Position| Position { frame: 0, ..at.clone() };
+            self.from = positions.iter().take(self.limits.tracks).map(from_first_frame).collect();
         }
     }
 
-    /// What this node tells its children about the stream; changes can be watched.
+    /// The stream's status as reported to this node's children; changes can be watched.
     #[must_use]
     pub fn path(&self) -> watch::Receiver<StreamPath> {
         self.path.subscribe()
@@ -217,11 +217,11 @@ impl Intake {
         self.update_path();
     }
 
-    /// Updates what children are told.
+    /// Updates the status that is reported to children.
     pub(super) fn update_path(&self) {
         let delivers = |sub: &&Subscription| sub.delivers(self.fence);
-        let told = self.subscription.as_ref().and_then(|sub| sub.route.clone());
-        let mut route = told.unwrap_or_default();
+        let reported = self.subscription.as_ref().and_then(|sub| sub.route.clone());
+        let mut route = reported.unwrap_or_default();
         route.flowing = self.subscription.as_ref().filter(delivers).is_some();
         if let Some(ahead) = route.clock_micros {
             self.broadcast.borrow().set_clock_ahead(ahead);
@@ -234,8 +234,8 @@ impl Intake {
         });
     }
 
-    /// Notes the stream's route by `source`, as told by its parent. Children are told with the next
-    /// list of tracks.
+    /// Notes the stream's route by `source`, as reported by its parent. Children receive it with
+    /// the next list of tracks.
     pub fn route(&mut self, source: SourceId, route: Route) {
         if let Some(sub) = self.subscription_mut(source) {
             sub.route = Some(route);

@@ -10,7 +10,7 @@ use headwater_media::{
 
 use crate::route::{ROUTE_NODES_MAX, Route};
 
-use super::input::{put_len, put_option, put_run};
+use super::input::{put_bytes, put_len, put_option};
 use super::labels::{put_labels, read_labels};
 use super::{
     Input, MESSAGE_BYTES_MAX, TEXT_BYTES_MAX, TRACKS_MAX, WireError, put_text, put_uint, zigzag,
@@ -23,7 +23,7 @@ pub struct Load {
     pub cpu_permille: u16,
     /// Its number of children.
     pub children: u32,
-    /// Bytes a second that its host sends by its busiest interface, from all programs.
+    /// Bytes per second that its host sends on its busiest interface, from all programs.
     pub sent_bytes_per_s: u64,
 }
 
@@ -125,7 +125,7 @@ pub struct TrackEntry {
     pub kind: MediaKind,
     /// The total number of its group streams in this subscription, once it has ended.
     pub finished: Option<u64>,
-    /// What its publisher says of it.
+    /// Its language and video range, from its publisher.
     pub labels: Labels,
 }
 
@@ -234,7 +234,7 @@ pub enum Message {
     },
     /// Both ends: the sender is shutting down; use another node. The connection stays open for now.
     Goaway {
-        /// The reason, as text for people.
+        /// The reason, human-readable.
         reason: String,
     },
     /// Both ends: asks for the time.
@@ -277,7 +277,7 @@ pub fn encode_message(message: &Message) -> Bytes {
     let kind = put_body(&mut body, message);
     let mut out = BytesMut::with_capacity(body.len() + 6);
     put_uint(&mut out, kind);
-    put_run(&mut out, &body);
+    put_bytes(&mut out, &body);
     out.freeze()
 }
 
@@ -380,7 +380,7 @@ fn put_body(out: &mut BytesMut, message: &Message) -> u64 {
 }
 
 fn put_name(out: &mut BytesMut, stream: &StreamName) {
-    put_run(out, stream.as_str().as_bytes());
+    put_bytes(out, stream.as_str().as_bytes());
 }
 
 fn put_route(out: &mut BytesMut, route: &Route) {
@@ -542,32 +542,27 @@ fn read_start(input: &mut Input<'_>) -> Result<StartAt, WireError> {
     if !input.flag("start")? {
         return Ok(StartAt::Newest);
     }
-    let count = input.count("positions", TRACKS_MAX)?;
-    let mut positions = Vec::new();
-    for _ in 0..count {
-        positions.push(Position {
+    let positions = input.list("positions", TRACKS_MAX, |input| {
+        Ok(Position {
             track: track(input)?,
             epoch: epoch(input)?,
             group: GroupSeq(input.uint()?),
             frame: input.small("frame")?,
-        });
-    }
+        })
+    })?;
     Ok(StartAt::Positions(positions))
 }
 
 fn read_tracks(input: &mut Input<'_>) -> Result<Vec<TrackEntry>, WireError> {
-    let count = input.count("tracks", TRACKS_MAX)?;
-    let mut tracks = Vec::new();
-    for _ in 0..count {
-        tracks.push(TrackEntry {
+    input.list("tracks", TRACKS_MAX, |input| {
+        Ok(TrackEntry {
             id: input.uint()?,
             name: track(input)?,
             kind: if input.flag("kind")? { MediaKind::Audio } else { MediaKind::Video },
             finished: input.option("finished", Input::uint)?,
             labels: Labels::default(),
-        });
-    }
-    Ok(tracks)
+        })
+    })
 }
 
 fn read_route(input: &mut Input<'_>) -> Result<Route, WireError> {
@@ -575,11 +570,7 @@ fn read_route(input: &mut Input<'_>) -> Result<Route, WireError> {
         // From a node of a version without routes.
         return Ok(Route { flowing: true, ..Route::default() });
     }
-    let count = input.count("route", ROUTE_NODES_MAX + 1)?;
-    let mut nodes = Vec::new();
-    for _ in 0..count {
-        nodes.push(input.uint()?);
-    }
+    let nodes = input.list("route", ROUTE_NODES_MAX + 1, Input::uint)?;
     let flowing = input.flag("flowing")?;
     let clock_micros = input.option("clock", Input::int)?;
     Ok(Route { nodes, flowing, clock_micros })

@@ -12,7 +12,7 @@ use headwater_media::{
 };
 
 use super::config::{put_config, read_config};
-use super::input::{put_option, put_run};
+use super::input::{put_bytes, put_option};
 use super::{
     CONFIG_BYTES_MAX, FRAME_HEAD_BYTES_MAX, GROUP_HEAD_BYTES_MAX, Input, WireError, put_uint,
     zigzag,
@@ -89,9 +89,9 @@ pub fn encode_group_head(head: &GroupHead) -> Result<Bytes, WireError> {
     body.put_u8(if header.independent { FLAG_INDEPENDENT } else { 0 });
     put_option(&mut body, header.expected_frames, |out, count| put_uint(out, count.into()));
     put_option(&mut body, header.target_duration_s, |out, seconds| put_uint(out, seconds.into()));
-    put_run(&mut body, &config);
+    put_bytes(&mut body, &config);
     let mut out = BytesMut::with_capacity(body.len() + 4);
-    put_run(&mut out, &body);
+    put_bytes(&mut out, &body);
     Ok(out.freeze())
 }
 
@@ -161,8 +161,8 @@ const FRAME_TICKS_MAX: i64 = (1 << 32) - 1;
 /// Maximum distance from 1970, in microseconds.
 const WALL_MICROS_MAX: i64 = 1 << 58;
 
-fn check_range(what: &'static str, value: i64, least: i64, most: i64) -> Result<(), WireError> {
-    if (least..=most).contains(&value) {
+fn check_range(what: &'static str, value: i64, min: i64, max: i64) -> Result<(), WireError> {
+    if (min..=max).contains(&value) {
         return Ok(());
     }
     Err(WireError::Invalid { what, value: zigzag(value) })
@@ -254,6 +254,20 @@ impl FrameCoder {
         let keyframe = flags & FRAME_KEY != 0;
         Ok(Head::Frame(FrameHead { dts, duration, offset, capture, keyframe, size }))
     }
+
+    /// Completes a decoded frame, and expects the next one.
+    fn frame(&mut self, head: FrameHead, payload: Bytes) -> Frame {
+        let FrameHead { dts, duration, offset, capture, keyframe, .. } = head;
+        self.expect_after(dts, duration, offset, capture);
+        Frame {
+            pts: MediaTime::new(dts.wrapping_add(offset), self.rate),
+            dts: MediaTime::new(dts, self.rate),
+            duration: MediaDuration::new(duration, self.rate),
+            keyframe,
+            capture: WallTime(capture),
+            payload,
+        }
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -288,14 +302,14 @@ pub enum GroupEvent {
     End(u32),
 }
 
-/// Memory allocated on the strength of a frame's stated length alone; the rest only once this much
-/// has arrived. More than all but the largest keyframes.
+/// Maximum allocation for a frame's stated length; the rest is allocated once that data has
+/// arrived. More than all but the largest keyframes.
 const PAYLOAD_TRUSTED_BYTES: usize = 1 << 20;
 
 enum State {
     Head,
-    Frames,
-    Payload(FrameHead, Vec<u8>),
+    Frames(FrameCoder),
+    Payload(FrameCoder, FrameHead, Vec<u8>),
     Ended,
 }
 
@@ -304,10 +318,9 @@ enum State {
 /// A payload is copied once, out of the datagrams that carried it.
 pub struct GroupDecoder {
     state: State,
-    coder: Option<FrameCoder>,
     chunk: Bytes,
     /// A head that started in an earlier chunk.
-    begun: Vec<u8>,
+    partial_head: Vec<u8>,
     frame_bytes: usize,
 }
 
@@ -315,8 +328,7 @@ impl GroupDecoder {
     /// For a stream with frames of at most `frame_bytes` bytes (`[limits] frame_bytes`).
     #[must_use]
     pub fn new(frame_bytes: usize) -> Self {
-        let (chunk, begun) = (Bytes::new(), Vec::new());
-        Self { state: State::Head, coder: None, chunk, begun, frame_bytes }
+        Self { state: State::Head, chunk: Bytes::new(), partial_head: Vec::new(), frame_bytes }
     }
 
     /// Takes the next bytes. All events of the previous chunk must have been polled.
@@ -335,30 +347,25 @@ impl GroupDecoder {
                 let Some(head) = self.take(read_group_head, GROUP_HEAD_BYTES_MAX + 3)? else {
                     return Ok(None);
                 };
-                self.coder = Some(FrameCoder::new(&head.header));
-                self.state = State::Frames;
+                self.state = State::Frames(FrameCoder::new(&head.header));
                 Ok(Some(GroupEvent::Head(Box::new(head))))
             }
-            State::Frames => {
-                let (Some(coder), limit) = (self.coder.take(), self.frame_bytes) else {
-                    return Err(WireError::Text("group"));
-                };
-                let taken = self.take(|input| coder.decode(input, limit), FRAME_HEAD_BYTES_MAX);
-                self.coder = Some(coder);
-                match taken? {
+            State::Frames(coder) => {
+                let (coder, limit) = (coder.clone(), self.frame_bytes);
+                match self.take(|input| coder.decode(input, limit), FRAME_HEAD_BYTES_MAX)? {
                     None => Ok(None),
                     Some(Head::End(frames)) => {
                         self.state = State::Ended;
                         Ok(Some(GroupEvent::End(frames)))
                     }
                     Some(Head::Frame(head)) => {
-                        let room = head.size.min(PAYLOAD_TRUSTED_BYTES);
-                        self.state = State::Payload(head, Vec::with_capacity(room));
+                        let capacity = head.size.min(PAYLOAD_TRUSTED_BYTES);
+                        self.state = State::Payload(coder, head, Vec::with_capacity(capacity));
                         self.poll()
                     }
                 }
             }
-            State::Payload(head, payload) => {
+            State::Payload(coder, head, payload) => {
                 let missing = head.size - payload.len();
                 if payload.len() >= PAYLOAD_TRUSTED_BYTES {
                     payload.reserve_exact(missing);
@@ -368,28 +375,13 @@ impl GroupDecoder {
                 if payload.len() < head.size {
                     return Ok(None);
                 }
-                let (head, payload) = (*head, std::mem::take(payload));
-                self.state = State::Frames;
-                Ok(self.frame(head, payload.into()).map(GroupEvent::Frame))
+                let frame = coder.frame(*head, std::mem::take(payload).into());
+                self.state = State::Frames(coder.clone());
+                Ok(Some(GroupEvent::Frame(frame)))
             }
             State::Ended if self.chunk.is_empty() => Ok(None),
             State::Ended => Err(WireError::Text("stream after its group's end")),
         }
-    }
-
-    fn frame(&mut self, head: FrameHead, payload: Bytes) -> Option<Frame> {
-        let coder = self.coder.as_mut()?;
-        let FrameHead { dts, duration, offset, capture, keyframe, .. } = head;
-        coder.expect_after(dts, duration, offset, capture);
-        let rate = coder.rate;
-        Some(Frame {
-            pts: MediaTime::new(dts.wrapping_add(offset), rate),
-            dts: MediaTime::new(dts, rate),
-            duration: MediaDuration::new(duration, rate),
-            keyframe,
-            capture: WallTime(capture),
-            payload,
-        })
     }
 
     /// Reads one head from the rest of earlier chunks and this one.
@@ -398,7 +390,7 @@ impl GroupDecoder {
         read: impl Fn(&mut Input<'_>) -> Result<T, WireError>,
         limit: usize,
     ) -> Result<Option<T>, WireError> {
-        let before = self.begun.len();
+        let before = self.partial_head.len();
         if before == 0 {
             let mut input = Input::new(&self.chunk);
             match read(&mut input) {
@@ -411,16 +403,16 @@ impl GroupDecoder {
             }
         }
         let more = self.chunk.len().min(limit.saturating_sub(before));
-        self.begun.extend_from_slice(self.chunk.get(..more).unwrap_or_default());
-        let mut input = Input::new(&self.begun);
+        self.partial_head.extend_from_slice(self.chunk.get(..more).unwrap_or_default());
+        let mut input = Input::new(&self.partial_head);
         match read(&mut input) {
             Ok(value) => {
                 self.chunk.advance(input.consumed().saturating_sub(before));
-                self.begun.clear();
+                self.partial_head.clear();
                 Ok(Some(value))
             }
-            Err(WireError::Truncated) if self.begun.len() >= limit => {
-                Err(too_long("head", self.begun.len(), limit))
+            Err(WireError::Truncated) if self.partial_head.len() >= limit => {
+                Err(too_long("head", self.partial_head.len(), limit))
             }
             Err(WireError::Truncated) => {
                 self.chunk.advance(more);

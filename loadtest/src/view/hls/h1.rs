@@ -14,7 +14,7 @@ use mio::event::Event;
 use mio::{Events, Interest, Poll, Token, Waker};
 
 use super::client::{Action, Actions, Answer, ClientId, Clients, ERROR_MIN, Failure, Response};
-use super::connection::{Connection, Request, Step};
+use super::connection::{Connection, Exchange, Request, Step};
 use super::target::Servers;
 use super::units::Timestamp;
 
@@ -174,8 +174,8 @@ impl<C: Clients> Driver<C> {
                 Step::Blocked => return,
                 Step::Short if !to_end => return,
                 Step::Short | Step::More => {}
-                Step::Whole => {
-                    self.whole(index);
+                Step::Complete => {
+                    self.complete(index);
                     if !to_end {
                         return;
                     }
@@ -189,7 +189,7 @@ impl<C: Clients> Driver<C> {
     }
 
     /// Handles a complete response.
-    fn whole(&mut self, index: usize) {
+    fn complete(&mut self, index: usize) {
         let whole = self.now();
         let Some(connection) = connection_mut(&mut self.connections, index) else { return };
         let Some(exchange) = connection.exchange.take() else { return };
@@ -205,7 +205,7 @@ impl<C: Clients> Driver<C> {
             self.close(index);
         }
         let request = exchange.request;
-        // Another server may do better.
+        // Another server may succeed.
         if head.status >= ERROR_MIN && self.retry_elsewhere(client, server, &request) {
             self.feed_queue(client);
             self.dispatch();
@@ -218,7 +218,7 @@ impl<C: Clients> Driver<C> {
                 body: &body,
                 bytes: exchange.bytes,
             }),
-            sent: request.asked,
+            sent: request.sent,
             first_byte: exchange.first_byte.unwrap_or(whole),
             whole,
         };
@@ -241,8 +241,8 @@ impl<C: Clients> Driver<C> {
         self.close(index);
         let Some(exchange) = exchange else { return };
         // The server closed an idle connection: browsers retry the request.
-        if used && fresh && failure == Failure::Lost && !exchange.request.again {
-            self.submit(client, Request { again: true, ..exchange.request });
+        if used && fresh && failure == Failure::Lost && !exchange.request.resent {
+            self.submit(client, Request { resent: true, ..exchange.request });
             self.dispatch();
             return;
         }
@@ -268,8 +268,8 @@ impl<C: Clients> Driver<C> {
         if std::mem::replace(&mut pool.home, next) != next {
             self.clients.moved();
         }
-        let (asked, failed_at) = (self.now(), request.failed_at + 1);
-        self.submit(client, Request { asked, again: false, failed_at, ..request.clone() });
+        let (sent, failed_at) = (self.now(), request.failed_at + 1);
+        self.submit(client, Request { sent, resent: false, failed_at, ..request.clone() });
         true
     }
 
@@ -283,7 +283,7 @@ impl<C: Clients> Driver<C> {
         let now = self.now();
         let answer = Answer {
             result: Err(failure),
-            sent: request.asked,
+            sent: request.sent,
             first_byte: first_byte.unwrap_or(now),
             whole: now,
         };
@@ -294,12 +294,12 @@ impl<C: Clients> Driver<C> {
     fn dispatch(&mut self) {
         while !self.actions.is_empty() {
             let mut actions = std::mem::take(&mut self.actions);
-            let asked = self.now();
+            let sent = self.now();
             for action in actions.drain() {
                 match action {
                     Action::Get { client, tag, path, body } => {
                         let request =
-                            Request { tag, path, body, asked, again: false, failed_at: 0 };
+                            Request { tag, path, body, sent, resent: false, failed_at: 0 };
                         self.submit(client, request);
                     }
                     Action::Leave(client) => self.leave(client),
@@ -379,10 +379,9 @@ impl<C: Clients> Driver<C> {
         let index = self.free.pop().unwrap_or(self.connections.len());
         let interest = Interest::READABLE | Interest::WRITABLE;
         self.poll.registry().register(connection.stream(), Token(index), interest)?;
-        if index == self.connections.len() {
-            self.connections.push(Some(connection));
-        } else if let Some(slot) = self.connections.get_mut(index) {
-            *slot = Some(connection);
+        match self.connections.get_mut(index) {
+            Some(slot) => *slot = Some(connection),
+            None => self.connections.push(Some(connection)),
         }
         if let Some(pool) = self.pools.get_mut(client.index()) {
             pool.open += 1;
@@ -407,36 +406,25 @@ impl<C: Clients> Driver<C> {
         if let Some(pool) = self.pools.get_mut(client.index()) {
             *pool = Pool::new(pool.home);
         }
-        let of_client = |connection: &Option<Connection<C::Tag>>| {
-            connection.as_ref().is_some_and(|connection| connection.client == client)
-        };
-        let indices: Vec<usize> = (0..self.connections.len())
-            .zip(&self.connections)
-            .filter(|(_, connection)| of_client(connection))
-            .map(|(index, _)| index)
-            .collect();
-        for index in indices {
+        for index in self.find(|connection| connection.client == client) {
             self.close(index);
         }
     }
 
     /// Fails requests that have waited too long for a byte.
     fn sweep(&mut self, now: Timestamp) {
-        let answer_timeout = self.answer_timeout;
-        let late = |connection: &Option<Connection<C::Tag>>| {
-            let exchange = connection.as_ref().and_then(|connection| connection.exchange.as_ref());
-            exchange.is_some_and(|exchange| {
-                exchange.first_byte.is_none() && now.since(exchange.request.asked) > answer_timeout
-            })
+        let is_late = |exchange: &Exchange<C::Tag>| {
+            exchange.first_byte.is_none() && now.since(exchange.request.sent) > self.answer_timeout
         };
-        let indices: Vec<usize> = (0..self.connections.len())
-            .zip(&self.connections)
-            .filter(|(_, connection)| late(connection))
-            .map(|(index, _)| index)
-            .collect();
-        for index in indices {
+        for index in self.find(|connection| connection.exchange.as_ref().is_some_and(is_late)) {
             self.broken(index, Failure::TimedOut);
         }
+    }
+
+    /// The indices of the connections that `matches` accepts.
+    fn find(&self, matches: impl Fn(&Connection<C::Tag>) -> bool) -> Vec<usize> {
+        let is_match = |index: &usize| self.connections[*index].as_ref().is_some_and(&matches);
+        (0..self.connections.len()).filter(is_match).collect()
     }
 }
 

@@ -3,7 +3,7 @@
 //!
 //! LL-HLS players are in `viewers`.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -53,7 +53,7 @@ pub struct Pollers {
     idle: Vec<ClientId>,
     /// Time of the next request, and the client that sends it.
     next: Option<(Timestamp, usize)>,
-    retries: BTreeMap<(Timestamp, u32), ()>,
+    retries: BTreeSet<(Timestamp, ClientId)>,
     /// Requests skipped because the client's previous one was still in progress.
     skipped: u64,
     counters: Arc<Counters>,
@@ -74,7 +74,7 @@ impl Pollers {
             busy: Vec::new(),
             idle: Vec::new(),
             next: None,
-            retries: BTreeMap::new(),
+            retries: BTreeSet::new(),
             skipped: 0,
             counters,
             latency: Histogram::default(),
@@ -165,7 +165,7 @@ impl Clients for Pollers {
         }
         sub(&self.counters.active, 1);
         let response = answer.result.ok().filter(|response| response.status == 200);
-        let fine = response.is_some_and(|response| {
+        let is_ok = response.is_some_and(|response| {
             add(&self.counters.bytes, response.bytes);
             if !self.pace.is_blocking() {
                 self.latency.record(micros(answer.first_byte.since(answer.sent)));
@@ -173,7 +173,7 @@ impl Clients for Pollers {
             }
             self.learn(answer, response.body, response.gzip)
         });
-        if fine {
+        if is_ok {
             add(&self.counters.playlist_requests, 1);
         } else {
             self.counters.fail(match answer.result {
@@ -184,20 +184,20 @@ impl Clients for Pollers {
         if !self.pace.is_blocking() {
             return;
         }
-        if fine {
+        if is_ok {
             for idle in std::mem::take(&mut self.idle) {
                 self.request(idle, actions);
             }
             self.request(client, actions);
         } else {
-            self.retries.insert((answer.whole + RETRY_PAUSE, client.0), ());
+            self.retries.insert((answer.whole + RETRY_PAUSE, client));
         }
     }
 
     fn wake(&mut self, now: Timestamp, actions: &mut Actions<()>) {
-        while let Some(entry) = self.retries.first_entry().filter(|entry| entry.key().0 <= now) {
-            let ((_, client), ()) = entry.remove_entry();
-            self.request(ClientId(client), actions);
+        while let Some((_, client)) = self.retries.first().copied().filter(|(at, _)| *at <= now) {
+            self.retries.pop_first();
+            self.request(client, actions);
         }
         let count = u32::try_from(self.busy.len()).unwrap_or(u32::MAX);
         while let Some((due, client)) = self.next.filter(|(due, _)| *due <= now) {
@@ -219,7 +219,7 @@ impl Clients for Pollers {
     }
 
     fn wake_at(&self) -> Option<Timestamp> {
-        let retry = self.retries.first_key_value().map(|((at, _), ())| *at);
+        let retry = self.retries.first().map(|(at, _)| *at);
         let next = self.next.map(|(at, _)| at);
         retry.into_iter().chain(next).min()
     }

@@ -12,9 +12,9 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
 use super::frames::Frames;
-use super::{Endpoint, Shared, Signalling, Tally, count};
+use super::{Endpoint, Shared, Signalling, count};
 use crate::clock::now_us;
-use crate::counters::{Counters, add, sub};
+use crate::counters::{add, sub};
 use crate::http::Http;
 use crate::janus;
 use crate::meter::Meter;
@@ -38,7 +38,7 @@ const RTCP_TYPES: std::ops::RangeInclusive<u8> = 64..=95;
 
 /// How a session ended.
 enum End {
-    /// The viewer was told to leave.
+    /// The viewer had to leave.
     Left,
     /// It had media and was disconnected.
     Lost(String),
@@ -46,7 +46,7 @@ enum End {
     Refused(String),
 }
 
-/// Views until told to leave, or until no endpoint serves the stream any more.
+/// Views until it has to leave, or until no endpoint serves the stream any more.
 pub(super) async fn run(
     shared: Rc<Shared>,
     endpoints: Vec<Endpoint>,
@@ -56,8 +56,8 @@ pub(super) async fn run(
     let mut viewer = Viewer::new(&shared);
     let (mut failed, mut lost_at) = (0, None);
     for endpoint in endpoints.iter().cycle() {
-        let guarded = endpoints.len() > 1;
-        let problem = match Box::pin(viewer.session(&shared, endpoint, guarded, &mut leave)).await {
+        let can_fail_over = endpoints.len() > 1;
+        let problem = match Box::pin(viewer.session(endpoint, can_fail_over, &mut leave)).await {
             End::Left => break,
             End::Lost(problem) => {
                 (failed, lost_at) = (1, Some(Instant::now()));
@@ -70,8 +70,8 @@ pub(super) async fn run(
         };
         if failed == endpoints.len() {
             // A viewer that has had video keeps trying while the cluster recovers.
-            let patient = lost_at.is_some_and(|at: Instant| at.elapsed() < CONNECT_TIMEOUT);
-            if !guarded || !patient {
+            let keeps_trying = lost_at.is_some_and(|at: Instant| at.elapsed() < CONNECT_TIMEOUT);
+            if !can_fail_over || !keeps_trying {
                 counters.fail(problem);
                 break;
             }
@@ -91,13 +91,13 @@ pub(super) async fn run(
 
 /// Resolves when a server has been silent and does not respond to a request either.
 async fn silence(http: &Http, server: &str, last_packet: &Cell<Instant>) {
-    let (mut asked, mut patience) = (last_packet.get(), SILENCE);
+    let (mut asked, mut interval) = (last_packet.get(), SILENCE);
     loop {
         if last_packet.get() > asked {
-            patience = SILENCE;
+            interval = SILENCE;
         }
         let quiet = asked.max(last_packet.get()).elapsed();
-        if let Some(left) = patience.checked_sub(quiet) {
+        if let Some(left) = interval.checked_sub(quiet) {
             tokio::time::sleep(left.max(Duration::from_millis(1))).await;
             continue;
         }
@@ -105,7 +105,7 @@ async fn silence(http: &Http, server: &str, last_packet: &Cell<Instant>) {
         if !matches!(answer, Ok(Ok(()))) {
             return;
         }
-        (asked, patience) = (Instant::now(), (patience * 2).min(SILENCE_MAX));
+        (asked, interval) = (Instant::now(), (interval * 2).min(SILENCE_MAX));
     }
 }
 
@@ -176,7 +176,7 @@ async fn offer(
     }
     let (offer, pending) = api.apply().ok_or("cannot create an offer")?;
     let accepted = shared.http.offer(&endpoint.url, offer.to_sdp_string()).await;
-    let accepted = accepted.map_err(|refused| format!("WHEP: {refused}"))?;
+    let accepted = accepted.map_err(|error| format!("WHEP: {error:#}"))?;
     let answer = str0m::change::SdpAnswer::from_sdp_string(&accepted.answer)
         .map_err(|error| format!("invalid answer: {error}"))?;
     peer.rtc
@@ -191,17 +191,15 @@ struct Viewer<'a> {
     meter: Meter,
     frames: Frames,
     video: Option<Ssrc>,
-    keyframe_asked_at: Option<Instant>,
-    drop: f64,
+    keyframe_requested_at: Option<Instant>,
     random: u64,
     /// Wall-clock time of the packets being read.
     wall: u64,
     /// When the last packet arrived.
     last_packet: Rc<Cell<Instant>>,
-    /// When it was told to leave.
+    /// When it started to leave.
     left_at: Option<u64>,
-    tally: &'a Tally,
-    counters: &'a Counters,
+    shared: &'a Shared,
 }
 
 impl<'a> Viewer<'a> {
@@ -210,25 +208,24 @@ impl<'a> Viewer<'a> {
             meter: Meter::new(shared.frame_interval_us),
             frames: Frames::default(),
             video: None,
-            keyframe_asked_at: None,
-            drop: shared.behaviour.drop,
+            keyframe_requested_at: None,
             random: now_us() | 1,
             wall: now_us(),
             last_packet: Rc::new(Cell::new(Instant::now())),
             left_at: None,
-            tally: &shared.tally,
-            counters: &shared.counters,
+            shared,
         }
     }
 
-    /// Runs one session at one endpoint. If `guarded`, it ends when the server falls silent.
+    /// Runs one session at one endpoint. With `can_fail_over`, it ends when the server becomes
+    /// silent.
     async fn session(
         &mut self,
-        shared: &Shared,
         endpoint: &Endpoint,
-        guarded: bool,
+        can_fail_over: bool,
         leave: &mut watch::Receiver<bool>,
     ) -> End {
+        let shared = self.shared;
         if !self.meter.has_joined() {
             // Start-up time includes the wait for earlier viewers' handshakes.
             add(&shared.counters.started, 1);
@@ -243,7 +240,7 @@ impl<'a> Viewer<'a> {
         if !self.meter.has_frames() {
             self.meter.on_request(now_us());
         }
-        (self.frames, self.video, self.keyframe_asked_at) = (Frames::default(), None, None);
+        (self.frames, self.video, self.keyframe_requested_at) = (Frames::default(), None, None);
         let (mut peer, session) = match join(shared, endpoint).await {
             Ok(joined) => joined,
             Err(problem) => return End::Refused(problem),
@@ -258,7 +255,7 @@ impl<'a> Viewer<'a> {
         let end = match connected {
             Some(true) if peer.state == ConnectionState::Connected => {
                 add(&shared.counters.active, 1);
-                let end = self.watch(shared, endpoint, guarded, &mut peer, leave).await;
+                let end = self.watch(endpoint, can_fail_over, &mut peer, leave).await;
                 sub(&shared.counters.active, 1);
                 end
             }
@@ -282,17 +279,17 @@ impl<'a> Viewer<'a> {
         end
     }
 
-    /// Plays until told to leave, or disconnected.
+    /// Plays until it has to leave or is disconnected.
     async fn watch(
         &mut self,
-        shared: &Shared,
         endpoint: &Endpoint,
-        guarded: bool,
+        can_fail_over: bool,
         peer: &mut Peer,
         leave: &mut watch::Receiver<bool>,
     ) -> End {
         let last_packet = Rc::clone(&self.last_packet);
         last_packet.set(Instant::now());
+        let shared = self.shared;
         let dead = shared.behaviour.dead;
         let play = async {
             if dead {
@@ -301,7 +298,7 @@ impl<'a> Viewer<'a> {
             self.play(peer, |state| state == ConnectionState::Lost).await;
         };
         let silence = async {
-            if dead || !guarded {
+            if dead || !can_fail_over {
                 std::future::pending::<()>().await
             }
             silence(&shared.http, &endpoint.server, &last_packet).await;
@@ -345,12 +342,12 @@ impl<'a> Viewer<'a> {
         let now = Instant::now();
         self.wall = now_us();
         if self.frames.drop_late(self.wall)
-            && self.keyframe_asked_at.is_none_or(|at| at + PLI_SPACING <= now)
+            && self.keyframe_requested_at.is_none_or(|at| at + PLI_SPACING <= now)
             && let Some(video) = self.video
             && let Some(stream) = peer.rtc.direct_api().stream_rx(&video)
         {
             stream.request_keyframe(KeyframeRequestKind::Pli);
-            self.keyframe_asked_at = Some(now);
+            self.keyframe_requested_at = Some(now);
         }
         peer.tick(now, self);
     }
@@ -367,15 +364,16 @@ impl<'a> Viewer<'a> {
         self.video == Some(ssrc)
     }
 
-    /// Random decision by xorshift.
+    /// Whether to drop a packet, at random (xorshift).
     fn drops(&mut self) -> bool {
-        if self.drop <= 0.0 {
+        let share = self.shared.behaviour.drop;
+        if share <= 0.0 {
             return false;
         }
         self.random ^= self.random << 13;
         self.random ^= self.random >> 7;
         self.random ^= self.random << 17;
-        ((self.random >> 11) as f64 / (1_u64 << 53) as f64) < self.drop
+        ((self.random >> 11) as f64 / (1_u64 << 53) as f64) < share
     }
 }
 
@@ -385,10 +383,10 @@ impl Handler for Viewer<'_> {
             return true;
         }
         self.last_packet.set(Instant::now());
-        count(&self.tally.packets, 1);
-        count(&self.tally.bytes, datagram.len() as u64);
+        count(&self.shared.tally.packets, 1);
+        count(&self.shared.tally.bytes, datagram.len() as u64);
         let drops = self.drops();
-        count(&self.tally.dropped, u64::from(drops));
+        count(&self.shared.tally.dropped, u64::from(drops));
         !drops
     }
 
@@ -400,10 +398,10 @@ impl Handler for Viewer<'_> {
         let (number, time, marker) = (*packet.seq_no, packet.time.numer(), packet.header.marker);
         let whole = self.frames.packet(number, time, marker, &packet.payload, self.wall);
         let Some(stamp) = whole else { return };
-        count(&self.tally.frames, 1);
-        self.counters.tell_begin(&mut self.meter);
+        count(&self.shared.tally.frames, 1);
+        self.shared.counters.tell_begin(&mut self.meter);
         if let Some(latency) = self.meter.on_frame(stamp, self.wall) {
-            self.tally.latency.borrow_mut().record(latency);
+            self.shared.tally.latency.borrow_mut().record(latency);
         }
     }
 }
