@@ -1,13 +1,12 @@
-//! Value types of the `[cluster]` section: addresses, names and join tokens.
+//! Value types of the `[cluster]` section: addresses and join tokens.
 
 use std::net::Ipv6Addr;
 
 use headwater_cluster::command::Role;
-use headwater_cluster::id::{NodeName, Region};
 use headwater_cluster::identity::JoinToken;
 use headwater_cluster::state::{ADDRESS_BYTES_MAX, HTTP_URLS_MAX};
 
-use super::value::{Input, NodeRole, Value, quoted};
+use super::value::{Input, NodeRole, Value, quoted, quoted_list};
 
 impl From<NodeRole> for Role {
     fn from(role: NodeRole) -> Self {
@@ -96,35 +95,7 @@ impl Value for Vec<BaseUrl> {
         urls.filter(|urls| urls.len() <= HTTP_URLS_MAX)
     }
     fn render(&self) -> String {
-        let items: Vec<_> = self.iter().map(|url| quoted(&url.0)).collect();
-        format!("[{}]", items.join(", "))
-    }
-}
-
-/// Describes a valid name.
-const NAME: &str = "1 to 64 characters of A-Z a-z 0-9 . _ - such as";
-
-impl Value for NodeName {
-    fn allowed() -> String {
-        format!("{NAME} \"origin-1\"")
-    }
-    fn read(input: Input<'_>) -> Option<Self> {
-        Self::parse(input.text()?).ok()
-    }
-    fn render(&self) -> String {
-        quoted(self.as_str())
-    }
-}
-
-impl Value for Region {
-    fn allowed() -> String {
-        format!("{NAME} \"eu-west\"")
-    }
-    fn read(input: Input<'_>) -> Option<Self> {
-        Self::parse(input.text()?).ok()
-    }
-    fn render(&self) -> String {
-        quoted(self.as_str())
+        quoted_list(self.iter().map(BaseUrl::as_str))
     }
 }
 
@@ -143,6 +114,7 @@ impl Value for JoinToken {
 
 #[cfg(test)]
 mod tests {
+    use headwater_cluster::id::{NodeName, Region};
     use headwater_cluster::identity::ClusterId;
 
     use super::*;

@@ -4,7 +4,7 @@ use std::fmt;
 
 use headwater_media::StreamName;
 
-use super::value::{Input, Value, quoted};
+use super::value::{Input, Value, quoted_list};
 
 /// Maximum pattern length, well above the longest stream name.
 const BYTES_MAX: usize = 1_024;
@@ -92,8 +92,7 @@ impl Value for Vec<StreamGlob> {
         input.items()?.into_iter().map(StreamGlob::parse).collect()
     }
     fn render(&self) -> String {
-        let items: Vec<_> = self.iter().map(|item| quoted(&item.0)).collect();
-        format!("[{}]", items.join(", "))
+        quoted_list(self.iter().map(|glob| &glob.0))
     }
 }
 

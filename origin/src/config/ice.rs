@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::value::{Input, Value, quoted};
+use super::value::{Input, Value, quoted_list};
 
 /// A STUN or TURN server: a URI, followed for TURN by a user name and a credential, separated by
 /// spaces: `turn:turn.example.org:3478?transport=udp alice secret`.
@@ -62,14 +62,10 @@ impl Value for Vec<IceServer> {
         input.items()?.into_iter().map(IceServer::parse).collect()
     }
     fn render(&self) -> String {
-        let items: Vec<_> = self
-            .iter()
-            .map(|server| match &server.login {
-                None => quoted(&server.uri),
-                Some((user, credential)) => quoted(&format!("{} {user} {credential}", server.uri)),
-            })
-            .collect();
-        format!("[{}]", items.join(", "))
+        quoted_list(self.iter().map(|server| match &server.login {
+            None => server.uri.clone(),
+            Some((user, credential)) => format!("{} {user} {credential}", server.uri),
+        }))
     }
 }
 

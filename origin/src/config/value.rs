@@ -4,6 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use headwater_cluster::id::{NodeName, Region};
 use headwater_media::StreamName;
 use toml::de::DeValue;
 use tracing_subscriber::filter::{LevelFilter, Targets};
@@ -80,6 +81,12 @@ pub(super) fn quoted(text: &str) -> String {
     toml::Value::from(text).to_string()
 }
 
+/// Renders a TOML list of strings.
+pub(super) fn quoted_list(items: impl Iterator<Item = impl ToString>) -> String {
+    let items: Vec<_> = items.map(|item| quoted(&item.to_string())).collect();
+    format!("[{}]", items.join(", "))
+}
+
 impl Value for bool {
     fn allowed() -> String {
         "true or false".into()
@@ -113,28 +120,32 @@ impl Value for u32 {
     }
 }
 
-impl Value for SocketAddr {
-    fn allowed() -> String {
-        "an IP address with a port such as \"0.0.0.0:8080\" or \"[::]:8080\"".into()
-    }
-    fn read(input: Input<'_>) -> Option<Self> {
-        input.text()?.parse().ok()
-    }
-    fn render(&self) -> String {
-        quoted(&self.to_string())
-    }
+/// Implements [`Value`] for types that are written as a string, with `FromStr` and `Display`.
+macro_rules! string_values {
+    ($($type:ty: $allowed:expr;)*) => {$(
+        impl Value for $type {
+            fn allowed() -> String {
+                $allowed.into()
+            }
+            fn read(input: Input<'_>) -> Option<Self> {
+                input.text()?.parse().ok()
+            }
+            fn render(&self) -> String {
+                quoted(&self.to_string())
+            }
+        }
+    )*};
 }
 
-impl Value for IpAddr {
-    fn allowed() -> String {
-        "an IP address such as \"127.0.0.2\" or \"::1\"".into()
-    }
-    fn read(input: Input<'_>) -> Option<Self> {
-        input.text()?.parse().ok()
-    }
-    fn render(&self) -> String {
-        quoted(&self.to_string())
-    }
+/// Describes a valid node or region name.
+const NAME: &str = "1 to 64 characters of A-Z a-z 0-9 . _ - such as";
+
+string_values! {
+    SocketAddr: "an IP address with a port such as \"0.0.0.0:8080\" or \"[::]:8080\"";
+    IpAddr: "an IP address such as \"127.0.0.2\" or \"::1\"";
+    StreamName: "a stream's name such as \"demo\" or \"auction/lot-7\"";
+    NodeName: format!("{NAME} \"origin-1\"");
+    Region: format!("{NAME} \"eu-west\"");
 }
 
 /// An optional value: the empty string is `None`.
@@ -164,20 +175,7 @@ impl Value for Vec<IpAddr> {
         input.items()?.into_iter().map(address).collect()
     }
     fn render(&self) -> String {
-        let items: Vec<_> = self.iter().map(|item| quoted(&item.to_string())).collect();
-        format!("[{}]", items.join(", "))
-    }
-}
-
-impl Value for StreamName {
-    fn allowed() -> String {
-        "a stream's name such as \"demo\" or \"auction/lot-7\"".into()
-    }
-    fn read(input: Input<'_>) -> Option<Self> {
-        Self::parse(input.text()?).ok()
-    }
-    fn render(&self) -> String {
-        quoted(self.as_str())
+        quoted_list(self.iter())
     }
 }
 
@@ -350,10 +348,7 @@ macro_rules! keywords {
         impl Value for $name {
             fn allowed() -> String {
                 let keywords = [$($word),*].map(|word| format!("\"{word}\""));
-                match &keywords[..] {
-                    [only] => only.clone(),
-                    _ => format!("one of {}", keywords.join(", ")),
-                }
+                format!("one of {}", keywords.join(", "))
             }
             fn read(input: Input<'_>) -> Option<Self> {
                 match input.text()? {
