@@ -452,81 +452,60 @@ section! {
     }
 }
 
-/// The whole configuration, parsed but not yet validated across keys.
-#[derive(Clone, PartialEq, Debug, Default)]
-pub struct RawConfig {
-    /// Top-level keys.
-    pub general: General,
-    /// `[http]`
-    pub http: Http,
-    /// `[webrtc]`
-    pub webrtc: WebRtc,
-    /// `[srt]`
-    pub srt: Srt,
-    /// `[rtmp]`
-    pub rtmp: Rtmp,
-    /// `[cluster]`
-    pub cluster: Cluster,
-    /// `[relay]`
-    pub relay: Relay,
-    /// `[media]`
-    pub media: Media,
-    /// `[ingest]`
-    pub ingest: Ingest,
-    /// `[hls]`
-    pub hls: Hls,
-    /// `[auth]`
-    pub auth: Auth,
-    /// `[limits]`
-    pub limits: Limits,
-    /// `[log]`
-    pub log: Log,
-    /// `[demo]`
-    pub demo: Demo,
+/// Declares [`RawConfig`] and the access to its sections from one list.
+macro_rules! raw_config {
+    ($($(#[$doc:meta])* $field:ident: $section:ty,)*) => {
+        /// The whole configuration, parsed but not yet validated across keys.
+        #[derive(Clone, PartialEq, Debug, Default)]
+        pub struct RawConfig {
+            $($(#[$doc])* pub $field: $section,)*
+        }
+
+        impl RawConfig {
+            /// All sections in the order of the default file.
+            #[must_use]
+            pub fn sections(&self) -> Vec<&dyn Section> {
+                vec![$(&self.$field),*]
+            }
+
+            /// The section called `name`.
+            pub fn section_mut(&mut self, name: &str) -> Option<&mut dyn Section> {
+                let all = [$(&mut self.$field as &mut dyn Section),*];
+                all.into_iter().find(|section| section.name() == name)
+            }
+        }
+    };
 }
 
-impl RawConfig {
-    /// All sections in the order of the default file.
-    #[must_use]
-    pub fn sections(&self) -> Vec<&dyn Section> {
-        vec![
-            &self.general,
-            &self.http,
-            &self.webrtc,
-            &self.srt,
-            &self.rtmp,
-            &self.cluster,
-            &self.relay,
-            &self.media,
-            &self.ingest,
-            &self.hls,
-            &self.auth,
-            &self.limits,
-            &self.log,
-            &self.demo,
-        ]
-    }
-
-    /// The section called `name`.
-    pub fn section_mut(&mut self, name: &str) -> Option<&mut dyn Section> {
-        let all: [&mut dyn Section; 14] = [
-            &mut self.general,
-            &mut self.http,
-            &mut self.webrtc,
-            &mut self.srt,
-            &mut self.rtmp,
-            &mut self.cluster,
-            &mut self.relay,
-            &mut self.media,
-            &mut self.ingest,
-            &mut self.hls,
-            &mut self.auth,
-            &mut self.limits,
-            &mut self.log,
-            &mut self.demo,
-        ];
-        all.into_iter().find(|section| section.name() == name)
-    }
+raw_config! {
+    /// Top-level keys.
+    general: General,
+    /// `[http]`
+    http: Http,
+    /// `[webrtc]`
+    webrtc: WebRtc,
+    /// `[srt]`
+    srt: Srt,
+    /// `[rtmp]`
+    rtmp: Rtmp,
+    /// `[cluster]`
+    cluster: Cluster,
+    /// `[relay]`
+    relay: Relay,
+    /// `[media]`
+    media: Media,
+    /// `[ingest]`
+    ingest: Ingest,
+    /// `[hls]`
+    hls: Hls,
+    /// `[auth]`
+    auth: Auth,
+    /// `[limits]`
+    limits: Limits,
+    /// `[log]`
+    log: Log,
+    /// `[demo]`
+    demo: Demo,
 }
 
 /// The default configuration as an annotated file.
