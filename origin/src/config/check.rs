@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use super::read::{Origin, Reading};
 use super::schema::RawConfig;
-use super::value::Value as _;
+use super::value::Value;
 
 /// Applies `bind` to the listeners that have no address of their own.
 pub(super) fn bind(reading: &mut Reading) {
@@ -33,25 +33,17 @@ pub(super) fn bind(reading: &mut Reading) {
 pub(super) fn check(reading: &mut Reading) {
     let raw = reading.raw.clone();
     if raw.media.max_group > raw.media.window {
-        let (window, group) = (raw.media.window.render(), raw.media.max_group.render());
-        conflict(
+        out_of_order(
             reading,
-            ("media.max_group", format!("must not be longer than media.window, which is {window}")),
-            ("media.window", format!("must not be shorter than media.max_group, which is {group}")),
+            ("media.max_group", "not be longer than", raw.media.max_group),
+            ("media.window", "not be shorter than", raw.media.window),
         );
     }
     if raw.limits.frame_bytes > raw.limits.track_bytes {
-        let (track, frame) = (raw.limits.track_bytes.render(), raw.limits.frame_bytes.render());
-        conflict(
+        out_of_order(
             reading,
-            (
-                "limits.frame_bytes",
-                format!("must not be larger than limits.track_bytes, which is {track}"),
-            ),
-            (
-                "limits.track_bytes",
-                format!("must not be smaller than limits.frame_bytes, which is {frame}"),
-            ),
+            ("limits.frame_bytes", "not be larger than", raw.limits.frame_bytes),
+            ("limits.track_bytes", "not be smaller than", raw.limits.track_bytes),
         );
     }
     if raw.webrtc.enabled && !raw.http.enabled {
@@ -80,46 +72,25 @@ pub(super) fn check(reading: &mut Reading) {
 /// Rejects timings that would cause needless elections or false failure detection.
 fn cluster_timings(reading: &mut Reading, raw: &RawConfig) {
     let own = &raw.cluster;
-    let (least, most) = (own.election_min.render(), own.election_max.render());
     if own.election_min < own.heartbeat * 2 {
-        let heartbeat = own.heartbeat.render();
-        conflict(
+        out_of_order(
             reading,
-            (
-                "cluster.heartbeat",
-                format!("must be at most half of cluster.election_min, which is {least}"),
-            ),
-            (
-                "cluster.election_min",
-                format!("must be at least twice cluster.heartbeat, which is {heartbeat}"),
-            ),
+            ("cluster.heartbeat", "be at most half of", own.heartbeat),
+            ("cluster.election_min", "be at least twice", own.election_min),
         );
     }
     if own.election_min >= own.election_max {
-        conflict(
+        out_of_order(
             reading,
-            (
-                "cluster.election_min",
-                format!("must be shorter than cluster.election_max, which is {most}"),
-            ),
-            (
-                "cluster.election_max",
-                format!("must be longer than cluster.election_min, which is {least}"),
-            ),
+            ("cluster.election_min", "be shorter than", own.election_min),
+            ("cluster.election_max", "be longer than", own.election_max),
         );
     }
     if own.suspect_after < own.keep_alive * 2 {
-        let (suspect, keep_alive) = (own.suspect_after.render(), own.keep_alive.render());
-        conflict(
+        out_of_order(
             reading,
-            (
-                "cluster.suspect_after",
-                format!("must be at least twice cluster.keep_alive, which is {keep_alive}"),
-            ),
-            (
-                "cluster.keep_alive",
-                format!("must be at most half of cluster.suspect_after, which is {suspect}"),
-            ),
+            ("cluster.suspect_after", "be at least twice", own.suspect_after),
+            ("cluster.keep_alive", "be at most half of", own.keep_alive),
         );
     }
 }
@@ -195,6 +166,15 @@ fn conflict(reading: &mut Reading, one: (&str, String), other: (&str, String)) {
     let (key, message) = if given(one.0) || !given(other.0) { one } else { other };
     let origin = reading.origin(key);
     reading.error(origin, key, message);
+}
+
+/// Reports two values that are too large or too small for each other. Each side is a key, its rule
+/// relative to the other key, and its value.
+fn out_of_order<T: Value>(reading: &mut Reading, one: (&str, &str, T), other: (&str, &str, T)) {
+    let message = |rule, (key, _, value): &(&str, &str, T)| {
+        format!("must {rule} {key}, which is {}", value.render())
+    };
+    conflict(reading, (one.0, message(one.1, &other)), (other.0, message(other.1, &one)));
 }
 
 /// Adds an error for each pair of listeners on the same port.
