@@ -123,12 +123,8 @@ impl Config {
             Some(path) => {
                 let read = std::fs::read(path);
                 let bytes = read.map_err(|error| anyhow::anyhow!("cannot read {name}: {error}"))?;
-                Some(
-                    text(bytes).map_err(|error| ConfigErrors {
-                        file: name.clone(),
-                        errors: vec![error],
-                    })?,
-                )
+                let in_file = |error| ConfigErrors { file: name.clone(), errors: vec![error] };
+                Some(text(bytes).map_err(in_file)?)
             }
             None => None,
         };
@@ -184,22 +180,12 @@ fn workers(values: &RawConfig) -> usize {
 
 /// The full names of the keys whose values differ.
 fn different(one: &RawConfig, other: &RawConfig) -> BTreeSet<String> {
-    let keys = |config: &RawConfig| -> Vec<(String, String)> {
-        let of = |section: &&dyn Section| {
-            let name = section.name();
-            let path = move |key: &str| {
-                if name.is_empty() { key.to_owned() } else { format!("{name}.{key}") }
-            };
-            section
-                .keys()
-                .into_iter()
-                .map(move |key| (path(key.name), key.value))
-                .collect::<Vec<_>>()
-        };
-        config.sections().iter().flat_map(of).collect()
-    };
-    let both = keys(one).into_iter().zip(keys(other));
-    both.filter(|(a, b)| a != b).map(|((key, _), _)| key).collect()
+    let mut keys = BTreeSet::new();
+    for (one, other) in one.sections().into_iter().zip(other.sections()) {
+        let changed = one.keys().into_iter().zip(other.keys()).filter(|(a, b)| a.value != b.value);
+        keys.extend(changed.map(|(key, _)| read::full_key(one.name(), key.name)));
+    }
+    keys
 }
 
 #[cfg(test)]

@@ -118,12 +118,12 @@ impl Reading {
 
     /// Applies the text of a file.
     pub fn file(&mut self, text: &str) {
+        let confusable =
+            |line: usize| confusables::describe_first(text.lines().nth(line.saturating_sub(1))?);
         let (table, errors) = DeTable::parse_recoverable(text);
         for error in errors {
             let line = error.span().map_or(1, |span| line_of(text, span.start));
-            let confusable =
-                text.lines().nth(line.saturating_sub(1)).and_then(confusables::describe_first);
-            let message = confusable.unwrap_or_else(|| error.message().to_owned());
+            let message = confusable(line).unwrap_or_else(|| error.message().to_owned());
             self.error(Origin::Line(line), &key_at(text, line), message);
         }
         let broken: Vec<_> = self.errors.iter().map(|error| error.origin.clone()).collect();
@@ -143,17 +143,13 @@ impl Reading {
             }
         }
         // On a line with a syntax error, drop the follow-on errors.
-        let mut position = 0;
-        self.errors.retain(|error| {
-            position += 1;
-            position <= broken.len() || !broken.contains(&error.origin)
-        });
-        for error in self.errors.iter_mut().skip(broken.len()) {
+        let mut later = self.errors.split_off(broken.len());
+        later.retain(|error| !broken.contains(&error.origin));
+        for error in &mut later {
             let Origin::Line(line) = error.origin else { continue };
-            let confusable =
-                text.lines().nth(line.saturating_sub(1)).and_then(confusables::describe_first);
-            error.message.extend(confusable.map(|named| format!("; {named}")));
+            error.message.extend(confusable(line).map(|named| format!("; {named}")));
         }
+        self.errors.append(&mut later);
     }
 
     /// Applies flags.
@@ -181,7 +177,9 @@ impl Reading {
                 None if path == JOIN_TOKEN => {
                     self.set(origin, "cluster", JOIN_TOKEN, Input::Text(&value));
                 }
-                None if self.knows("", &path) => self.set(origin, "", &path, Input::Text(&value)),
+                None if self.is_top_level_key(&path) => {
+                    self.set(origin, "", &path, Input::Text(&value))
+                }
                 None => self.warnings.push(format!("ignoring the unknown variable {name}")),
             }
         }
@@ -191,11 +189,8 @@ impl Reading {
         !name.is_empty() && self.raw.sections().iter().any(|section| section.name() == name)
     }
 
-    fn knows(&self, section: &str, key: &str) -> bool {
-        let named = |candidate: &&dyn Section| candidate.name() == section;
-        let sections = self.raw.sections();
-        let found = sections.into_iter().find(named);
-        found.is_some_and(|section| section.keys().iter().any(|known| known.name == key))
+    fn is_top_level_key(&self, name: &str) -> bool {
+        self.raw.general.keys().iter().any(|key| key.name == name)
     }
 
     fn section(&mut self, section: &str, table: &DeTable<'_>, text: &str) {
@@ -206,7 +201,7 @@ impl Reading {
     }
 
     fn set(&mut self, origin: Origin, section: &str, key: &str, input: Input<'_>) {
-        let path = if section.is_empty() { key.to_owned() } else { format!("{section}.{key}") };
+        let path = full_key(section, key);
         let Some(target) = self.raw.section_mut(section) else {
             return self.unknown_section(origin, section);
         };
@@ -234,6 +229,11 @@ impl Reading {
     pub(super) fn error(&mut self, origin: Origin, key: &str, message: String) {
         self.errors.push(ConfigError { origin, key: key.to_owned(), message });
     }
+}
+
+/// A key with its section, such as `http.listen`.
+pub(super) fn full_key(section: &str, key: &str) -> String {
+    if section.is_empty() { key.to_owned() } else { format!("{section}.{key}") }
 }
 
 /// The message for an unknown key or section, with a suggestion.
