@@ -18,7 +18,7 @@ use http::Method;
 use serde_json::Value as Json;
 
 use super::client::{call, send};
-use super::table::Table;
+use super::table::align;
 use super::{FindArgs, print, print_error, tree};
 use crate::config::{Config, Input, NodeRole, Value as _};
 
@@ -256,6 +256,10 @@ fn recover(folder: &FolderArgs, force: bool) -> anyhow::Result<()> {
     ))
 }
 
+/// The fields of a node that `cluster status` shows.
+const NODE_COLUMNS: [&str; 10] =
+    ["id", "name", "role", "region", "state", "leader", "voter", "lag", "streams", "address"];
+
 fn description(answer: &Json) -> String {
     let text = |value: &Json, key: &str| match value.get(key) {
         Some(Json::String(text)) if !text.is_empty() => text.clone(),
@@ -275,25 +279,12 @@ fn description(answer: &Json) -> String {
         text(answer, "term"),
         text(answer, "this")
     );
-    let mut table = Table::new(&[
-        "ID", "NAME", "ROLE", "REGION", "STATE", "LEADER", "VOTES", "LAG", "STREAMS", "ADDRESS",
-    ]);
-    let yes = |value: &Json, key: &str| if is(value, key) { "yes" } else { "-" }.to_owned();
-    for node in nodes {
-        table.row([
-            text(node, "id"),
-            text(node, "name"),
-            text(node, "role"),
-            text(node, "region"),
-            text(node, "state"),
-            yes(node, "leader"),
-            yes(node, "voter"),
-            text(node, "lag"),
-            text(node, "streams"),
-            text(node, "address"),
-        ]);
-    }
-    out += &table.render();
+    let cell =
+        |node: &Json, key: &str| if is(node, key) { "yes".to_owned() } else { text(node, key) };
+    let heading = |key: &str| if key == "voter" { "VOTES".to_owned() } else { key.to_uppercase() };
+    let mut rows = vec![NODE_COLUMNS.map(heading)];
+    rows.extend(nodes.iter().map(|node| NODE_COLUMNS.map(|key| cell(node, key))));
+    out += &align(&rows);
     match answer.get("fault").and_then(Json::as_str) {
         // A faulty node cannot tell whether the others have a quorum.
         Some(fault) => out += &format!("FAULT of this node: {fault}\n"),
