@@ -93,6 +93,16 @@ pub(super) fn send(
     anyhow::bail!("{}", detail.unwrap_or(status.as_str()))
 }
 
+/// A string field of a response; `-` if it is missing.
+pub(super) fn text<'a>(value: &'a Value, key: &str) -> &'a str {
+    value.get(key).and_then(Value::as_str).unwrap_or("-")
+}
+
+/// A list field of a response; empty if it is missing.
+pub(super) fn list<'a>(value: &'a Value, key: &str) -> &'a [Value] {
+    value.get(key).and_then(Value::as_array).map_or(&[], Vec::as_slice)
+}
+
 async fn request(
     method: Method,
     url: String,

@@ -17,9 +17,9 @@ use headwater_media::StreamName;
 use http::Method;
 use serde_json::Value as Json;
 
-use super::client::{call, send};
+use super::client::{call, list, send};
 use super::table::align;
-use super::{FindArgs, print, print_error, tree};
+use super::{FindArgs, print, print_error, print_json, tree};
 use crate::config::{Config, Input, NodeRole, Value as _};
 
 #[derive(Subcommand, Debug)]
@@ -194,10 +194,7 @@ fn join_token(find: &FindArgs, expires: Duration, role: NodeRole) -> anyhow::Res
 
 fn status(find: &FindArgs, json: bool) -> anyhow::Result<()> {
     let answer = call(find, Method::GET, "/api/v1/cluster")?;
-    if json {
-        return print(&format!("{}\n", serde_json::to_string_pretty(&answer)?));
-    }
-    print(&description(&answer))
+    if json { print_json(&answer) } else { print(&description(&answer)) }
 }
 
 fn drain(find: &FindArgs, node: &str, end: bool) -> anyhow::Result<()> {
@@ -209,7 +206,7 @@ fn drain(find: &FindArgs, node: &str, end: bool) -> anyhow::Result<()> {
     call(find, Method::PUT, &path)?;
     print(&format!("{node} is draining: it accepts no new publishers until it restarts\n"))?;
     let cluster = call(find, Method::GET, "/api/v1/cluster")?;
-    let nodes = cluster.get("nodes").and_then(Json::as_array).map_or(&[][..], Vec::as_slice);
+    let nodes = list(&cluster, "nodes");
     if !nodes.iter().any(|node| node["role"] == "origin" && node["state"] == "up") {
         print_error(&format!(
             "WARNING: no origin is left to accept publishers; to undo: headwater cluster drain --end {node}{}",
@@ -221,10 +218,7 @@ fn drain(find: &FindArgs, node: &str, end: bool) -> anyhow::Result<()> {
 
 fn explain(find: &FindArgs, stream: &StreamName, json: bool) -> anyhow::Result<()> {
     let answer = call(find, Method::GET, &format!("/api/v1/cluster/tree/{stream}?coming=all"))?;
-    if json {
-        return print(&format!("{}\n", serde_json::to_string_pretty(&answer)?));
-    }
-    print(&tree::draw(&answer))
+    if json { print_json(&answer) } else { print(&tree::draw(&answer)) }
 }
 
 /// The warning shown before a recovery.
@@ -267,7 +261,7 @@ fn description(answer: &Json) -> String {
         _ => "-".to_owned(),
     };
     let is = |value: &Json, key: &str| value.get(key).and_then(Json::as_bool) == Some(true);
-    let nodes = answer.get("nodes").and_then(Json::as_array).map_or(&[][..], Vec::as_slice);
+    let nodes = list(answer, "nodes");
     let leader = nodes.iter().find(|node| is(node, "leader"));
     let leader = match leader {
         Some(node) => format!("led by {} ({})", text(node, "name"), text(node, "id")),

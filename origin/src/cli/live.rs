@@ -4,8 +4,8 @@ use headwater_media::{SessionId, StreamName};
 use http::Method;
 use serde_json::Value;
 
-use super::client::call;
-use super::{FindArgs, print};
+use super::client::{call, list, text};
+use super::{FindArgs, print, print_json};
 
 /// Lists streams, or shows one with its sessions.
 pub(super) fn streams(
@@ -31,10 +31,6 @@ pub(super) fn streams(
     }
 }
 
-fn print_json(value: &Value) -> anyhow::Result<()> {
-    print(&format!("{}\n", serde_json::to_string_pretty(value)?))
-}
-
 /// Ends a session.
 pub(super) fn kick(find: &FindArgs, id: SessionId, json: bool) -> anyhow::Result<()> {
     call(find, Method::DELETE, &format!("/api/v1/sessions/{id}"))?;
@@ -43,14 +39,6 @@ pub(super) fn kick(find: &FindArgs, id: SessionId, json: bool) -> anyhow::Result
     } else {
         print(&format!("kicked {id}\n"))
     }
-}
-
-fn text<'a>(value: &'a Value, key: &str) -> &'a str {
-    value.get(key).and_then(Value::as_str).unwrap_or("-")
-}
-
-fn list<'a>(value: &'a Value, key: &str) -> &'a [Value] {
-    value.get(key).and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }
 
 fn number(value: &Value, key: &str) -> u64 {

@@ -204,6 +204,10 @@ fn print(text: &str) -> anyhow::Result<()> {
     }
 }
 
+fn print_json(value: &serde_json::Value) -> anyhow::Result<()> {
+    print(&format!("{value:#}\n"))
+}
+
 /// Writes a line to standard error, ignoring failure.
 fn print_error(line: &str) {
     drop(writeln!(std::io::stderr(), "{line}"));

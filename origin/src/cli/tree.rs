@@ -4,9 +4,11 @@ use std::collections::HashMap;
 
 use serde_json::Value as Json;
 
+use super::client::{list, text};
+
 /// Draws a response of `/api/v1/cluster/tree/{stream}`.
 pub(super) fn draw(answer: &Json) -> String {
-    let nodes = answer.get("nodes").and_then(Json::as_array).map_or(&[][..], Vec::as_slice);
+    let nodes = list(answer, "nodes");
     let names: HashMap<u64, String> =
         nodes.iter().filter_map(|node| Some((number(node, "id")?, title(node)))).collect();
     let mut children: HashMap<u64, Vec<&Json>> = HashMap::new();
@@ -46,21 +48,20 @@ pub(super) fn draw(answer: &Json) -> String {
 }
 
 fn describe_node(node: &Json, names: &HashMap<u64, String>) -> String {
+    let name = |id: u64| names.get(&id).cloned().unwrap_or_else(|| id.to_string());
     let mut line = format!("{} {}, {}", title(node), text(node, "region"), text(node, "role"));
     if text(node, "state") != "up" {
         line += &format!(", {}", text(node, "state"));
     }
     line += &format!(": {}", text(node, "reason"));
     if let Some(second) = number(node, "second") {
-        let name = names.get(&second).cloned().unwrap_or_else(|| second.to_string());
-        line += &format!("; else from {name}");
+        line += &format!("; else from {}", name(second));
     }
     let Some(stats) = node.get("coming").filter(|stats| stats.is_object()) else { return line };
     if let Some(parent) = number(stats, "parent")
         && Some(parent) != number(node, "parent")
     {
-        let name = names.get(&parent).cloned().unwrap_or_else(|| parent.to_string());
-        line += &format!("; now from {name}");
+        line += &format!("; now from {}", name(parent));
     }
     // The capture time of SRT and RTMP frames is unknown to the owner.
     if let Some(delay) = stats.get("delay_ms").and_then(Json::as_f64).filter(|delay| *delay > 0.0) {
@@ -72,10 +73,6 @@ fn describe_node(node: &Json, names: &HashMap<u64, String>) -> String {
 fn title(node: &Json) -> String {
     let id = number(node, "id").map_or_else(|| "-".to_owned(), |id| id.to_string());
     format!("{} ({id})", text(node, "name"))
-}
-
-fn text<'a>(value: &'a Json, key: &str) -> &'a str {
-    value.get(key).and_then(Json::as_str).unwrap_or("-")
 }
 
 fn number(value: &Json, key: &str) -> Option<u64> {
