@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use headwater_live::streams::Streams;
 use headwater_media::{Broadcast, BroadcastState, Epoch, StreamName};
 use headwater_relay::hop::{Found, Hold, Hop, Source};
@@ -81,9 +82,10 @@ impl SubscriptionTask {
                 changes = Some(path);
                 self.announce(now);
             }
+            let moved = OptionFuture::from(changes.as_mut().map(watch::Receiver::changed));
             tokio::select! {
                 () = tokio::time::sleep(REFRESH_INTERVAL) => {}
-                () = changed(&mut changes) => {}
+                Some(Ok(())) = moved => {}
                 Ok(()) = self.priority.changed() => {}
             }
             drop(transcodes);
@@ -112,17 +114,6 @@ impl SubscriptionTask {
             *path = now;
             changed
         });
-    }
-}
-
-/// Waits for a change; never completes without an open receiver.
-async fn changed(path: &mut Option<watch::Receiver<StreamPath>>) {
-    let changed = match path {
-        Some(path) => path.changed().await.is_ok(),
-        None => false,
-    };
-    if !changed {
-        std::future::pending::<()>().await;
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
+use futures_util::future::OptionFuture;
 use headwater_media::{
     Broadcast, BroadcastState, Cursor, GroupSeq, Item, MediaKind, Start, Track, TrackName,
 };
@@ -213,13 +214,7 @@ impl Driver {
                 self.close();
                 return;
             }
-            let closes_at = self.closes_at;
-            let closes = async {
-                match closes_at {
-                    Some(at) => tokio::time::sleep_until(at).await,
-                    None => std::future::pending().await,
-                }
-            };
+            let closes = OptionFuture::from(self.closes_at.map(tokio::time::sleep_until));
             if broadcast.state() == BroadcastState::Ended {
                 if tokio::time::timeout(END_GRACE, parts.changed()).await.is_err() {
                     return;
@@ -229,7 +224,7 @@ impl Driver {
                     // The channel cannot close: `track` holds the sender.
                     _ = parts.changed() => {}
                     _ = changes.changed() => {}
-                    () = closes => self.close(),
+                    Some(()) = closes => self.close(),
                 }
             }
         }

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use bytes::Bytes;
 use dashmap::{DashMap, Entry};
+use futures_util::future::OptionFuture;
 use headwater_live::streams::Streams;
 use headwater_media::{Broadcast, BroadcastState, MediaKind, StreamName, Track, TrackName};
 use parking_lot::Mutex;
@@ -270,17 +271,12 @@ impl StreamRenditions {
             });
             let next =
                 running.values().filter_map(|(_, gone)| *gone).min().map(|gone| gone + linger);
-            let due = async {
-                match next {
-                    Some(at) => tokio::time::sleep_until(at.into()).await,
-                    None => std::future::pending().await,
-                }
-            };
+            let due = OptionFuture::from(next.map(|at| tokio::time::sleep_until(at.into())));
             if self.broadcast.state() == BroadcastState::Ended {
                 break;
             }
             tokio::select! {
-                () = due => {}
+                Some(()) = due => {}
                 more = changes.changed() => if !more { break },
             }
             while tasks.try_join_next().is_some() {}

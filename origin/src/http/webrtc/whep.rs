@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use axum::response::Response;
-use futures_util::future::{join_all, select_all};
+use futures_util::future::{OptionFuture, join_all, select_all};
 use headwater_live::clock::Clock;
 use headwater_live::layers::{LayerHysteresis, keeps_up, pixels};
 use headwater_live::sessions::{Role, SessionHandle, SessionInfo};
@@ -19,7 +19,7 @@ use http::StatusCode;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, Interval};
 
-use super::layers::{self, LayerSelector, Preference};
+use super::layers::{self, LayerSelector};
 use super::link_quality::LinkQuality;
 use super::{Request, sfu_problem};
 use crate::http::{App, Problem, errors, params};
@@ -325,6 +325,7 @@ async fn supervise(
     let mut preferences = playback.selector.as_ref().map(|selector| selector.preferences());
     let mut connected = false;
     let reason = loop {
+        let preferred = OptionFuture::from(preferences.as_mut().map(watch::Receiver::changed));
         tokio::select! {
             () = kicked.cancelled() => {
                 if let Some(sfu) = sfu.upgrade() {
@@ -333,7 +334,7 @@ async fn supervise(
                 break Some(CloseReason::Requested);
             }
             reason = &mut closed => break reason.ok(),
-            () = changed(&mut preferences) => playback.update_layer(&sfu, id, true).await,
+            Some(Ok(())) = preferred => playback.update_layer(&sfu, id, true).await,
             _ = ticks.tick() => {
                 playback.update_layer(&sfu, id, false).await;
                 playback.keep_transcoding(&app, &session.info().stream);
@@ -355,16 +356,6 @@ async fn supervise(
     app.webrtc.remove(id);
     let reason = reason.as_ref().map_or("shutdown", CloseReason::label);
     tracing::info!(stream = %session.info().stream, session = %id, reason, "WHEP session closed");
-}
-
-/// Waits until the player's layer preference changes.
-async fn changed(preferences: &mut Option<watch::Receiver<Preference>>) {
-    if let Some(preferences) = preferences
-        && preferences.changed().await.is_ok()
-    {
-        return;
-    }
-    std::future::pending().await
 }
 
 /// A counter update interval aligned with those of other sessions.
