@@ -46,8 +46,7 @@ pub struct Version {
 
 impl Version {
     fn new(snapshot: Snapshot) -> Self {
-        let published_at = Some(Instant::now());
-        Self { snapshot, published_at, full: Compressed::default(), delta: Compressed::default() }
+        Self { snapshot, published_at: Some(Instant::now()), ..Self::default() }
     }
 
     /// The rendition's segments and parts.

@@ -293,20 +293,15 @@ impl StreamRenditions {
 /// Packages every stream of the node. Clones are cheap and share their state.
 #[derive(Clone, Debug)]
 pub struct Packager {
-    shared: Arc<Shared>,
-}
-
-#[derive(Debug)]
-struct Shared {
     options: PackagerOptions,
-    streams: DashMap<StreamName, Arc<StreamRenditions>>,
+    streams: Arc<DashMap<StreamName, Arc<StreamRenditions>>>,
 }
 
 impl Packager {
     /// A packager without streams.
     #[must_use]
     pub fn new(options: PackagerOptions) -> Self {
-        Self { shared: Arc::new(Shared { options, streams: DashMap::new() }) }
+        Self { options, streams: Arc::default() }
     }
 
     /// Starts packaging `broadcast`, unless its stream is already being packaged. Must be called on
@@ -324,7 +319,7 @@ impl Packager {
             audio_requested: AtomicU64::new(0),
             previous: ArcSwapOption::empty(),
         });
-        match self.shared.streams.entry(broadcast.name().clone()) {
+        match self.streams.entry(broadcast.name().clone()) {
             Entry::Occupied(mut entry) => {
                 let current = &entry.get().broadcast;
                 if current.is(broadcast) || current.state() != BroadcastState::Ended {
@@ -337,16 +332,16 @@ impl Packager {
                 entry.insert(Arc::clone(&stream));
             }
         }
-        let (shared, running) = (Arc::clone(&self.shared), Arc::clone(&stream));
+        let (packager, running) = (self.clone(), Arc::clone(&stream));
         tokio::spawn(async move {
             let ended = Arc::downgrade(&running);
-            let linger = shared.options.ended_linger;
-            running.run(shared.options.window, linger).await;
+            let linger = packager.options.ended_linger;
+            running.run(packager.options.window, linger).await;
             // Listed media must remain available for as long as it takes to play (RFC 8216bis,
             // 6.2.2).
             let listed = ended.upgrade().map_or(Duration::ZERO, |stream| stream.playout_time());
             tokio::time::sleep(linger.max(listed)).await;
-            shared.forget(&ended);
+            packager.forget(&ended);
         });
         stream
     }
@@ -384,17 +379,15 @@ impl Packager {
     /// The renditions of a stream that is live or ended recently.
     #[must_use]
     pub fn get(&self, name: &StreamName) -> Option<Arc<StreamRenditions>> {
-        self.shared.streams.get(name).map(|entry| Arc::clone(entry.value()))
+        self.streams.get(name).map(|entry| Arc::clone(entry.value()))
     }
 
     /// The renditions of all live and recently ended streams.
     #[must_use]
     pub fn list(&self) -> Vec<Arc<StreamRenditions>> {
-        self.shared.streams.iter().map(|entry| Arc::clone(entry.value())).collect()
+        self.streams.iter().map(|entry| Arc::clone(entry.value())).collect()
     }
-}
 
-impl Shared {
     /// Removes an ended broadcast after its linger time, unless later ones have already displaced
     /// it.
     fn forget(&self, ended: &Weak<StreamRenditions>) {

@@ -43,7 +43,7 @@ const GAPS_MAX: u64 = 32;
 const TARGET_DURATIONS_MIN: i64 = 3;
 
 /// The retained and listed segments of one rendition.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Window {
     options: WindowOptions,
     segments: VecDeque<Retained>,
@@ -82,22 +82,7 @@ impl Window {
     /// An empty window.
     #[must_use]
     pub fn new(options: WindowOptions) -> Self {
-        Self {
-            options,
-            segments: VecDeque::new(),
-            unlisted: 0,
-            target_duration_s: None,
-            clock: 0,
-            longest: 0,
-            bytes: 0,
-            ended: false,
-            closing: false,
-            composition_offset: None,
-            rates: Rates::default(),
-            config: None,
-            unsupported: None,
-            dropped_early: 0,
-        }
+        Self { options, ..Self::default() }
     }
 
     /// Applies an event from the cutter. The end of a track does not end the rendition;
@@ -340,8 +325,8 @@ impl Window {
     /// `frames`. Returns whether it did.
     pub fn shorten(&mut self, seq: GroupSeq, frames: u32) -> bool {
         let at = self.segments.iter().rposition(|retained| {
-            let has = retained.segment.parts.iter().map(|part| u64::from(part.frames)).sum::<u64>();
-            retained.segment.seq == seq && !retained.segment.is_open() && has > u64::from(frames)
+            let segment = &retained.segment;
+            segment.seq == seq && !segment.is_open() && segment.frames() > frames
         });
         at.inspect(|at| self.replace_with_gap(*at)).is_some()
     }
