@@ -161,7 +161,7 @@ fn write_segment(
     previous: Option<&Arc<Segment>>,
     (with_map, with_parts): (bool, bool),
 ) {
-    if segment.is_open() && segment.parts.is_empty() {
+    if !segment.is_listable() {
         return;
     }
     if let Some(previous) = previous {

@@ -130,17 +130,19 @@ impl Rendition {
     /// Its rendition report for the other playlists; `None` while it has nothing to play.
     #[must_use]
     pub fn report(&self) -> Option<Report> {
-        let version = self.current.load();
-        let (last_msn, last_part) =
-            version.snapshot.is_ready().then(|| version.snapshot.last_part()).flatten()?;
+        let (last_msn, last_part) = self.last_part()?;
         Some(Report { rendition: self.name.to_string(), last_msn, last_part })
     }
 
     /// The sequence number of its newest segment; `None` while it has nothing to play.
     #[must_use]
     pub fn last_msn(&self) -> Option<u64> {
+        self.last_part().map(|(msn, _)| msn)
+    }
+
+    fn last_part(&self) -> Option<(u64, Option<u64>)> {
         let version = self.current.load();
-        version.snapshot.last_part().filter(|_| version.snapshot.is_ready()).map(|(msn, _)| msn)
+        version.snapshot.last_part().filter(|_| version.snapshot.is_ready())
     }
 
     fn publish(&self, snapshot: Snapshot) {

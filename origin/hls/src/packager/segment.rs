@@ -68,6 +68,11 @@ impl Segment {
         self.state == SegmentState::Open
     }
 
+    /// Whether a playlist has anything to list for it.
+    pub(super) fn is_listable(&self) -> bool {
+        !self.is_open() || !self.parts.is_empty()
+    }
+
     /// Whether it is a gap.
     #[must_use]
     pub fn is_gap(&self) -> bool {

@@ -91,17 +91,11 @@ impl Snapshot {
         firsts.all(|part| part.independent)
     }
 
-    /// Index of the newest segment that has anything to list.
-    fn newest_listed(&self) -> Option<usize> {
-        self.segments.iter().rposition(|segment| !segment.is_open() || !segment.parts.is_empty())
-    }
-
     /// Whether the playlist lists `segment` as complete, with its `EXTINF`.
     #[must_use]
     pub fn lists_whole(&self, segment: &Segment) -> bool {
-        let closing = || self.newest_listed().and_then(|at| self.segments.get(at));
-        let is_closing =
-            || self.closing && closing().is_some_and(|newest| newest.seq == segment.seq);
+        let newest = || self.segments.iter().rfind(|segment| segment.is_listable());
+        let is_closing = || self.closing && newest().is_some_and(|it| it.seq == segment.seq);
         segment.is_gap() || !segment.is_open() && !is_closing()
     }
 
@@ -145,7 +139,7 @@ impl Snapshot {
     #[must_use]
     pub fn next_init(&self) -> Option<ConfigVersion> {
         let (last, before) = self.segments.split_last()?;
-        let begins = !self.ended && last.is_open() && last.parts.is_empty();
+        let begins = !self.ended && !last.is_listable();
         let known = before.last().map(|segment| segment.init.version);
         Some(last.init.version).filter(|version| begins && known.is_some_and(|it| it != *version))
     }
@@ -166,9 +160,7 @@ impl Snapshot {
     /// `LAST-MSN` and `LAST-PART`. A gap has no last part.
     #[must_use]
     pub fn last_part(&self) -> Option<(u64, Option<u64>)> {
-        let has_something =
-            |segment: &&Arc<Segment>| !segment.is_open() || !segment.parts.is_empty();
-        let last = self.listed().iter().rev().find(has_something)?;
+        let last = self.listed().iter().rfind(|segment| segment.is_listable())?;
         Some((last.seq.0, last.part_count().checked_sub(1)))
     }
 
@@ -215,7 +207,7 @@ impl Snapshot {
 
     fn has_after(&self, msn: u64) -> bool {
         let mut after = self.segments.iter().rev().take_while(|segment| segment.seq.0 > msn);
-        after.any(|segment| !segment.parts.is_empty() || !segment.is_open())
+        after.any(|segment| segment.is_listable())
     }
 
     /// The Advance Part Limit: three seconds' worth of parts, at least three.

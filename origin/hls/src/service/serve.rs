@@ -63,8 +63,6 @@ const SEGMENTS_AHEAD_MAX: u64 = 34;
 const BROADCAST_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Timeout of blocking requests, in target durations.
 const BLOCKING_TIMEOUT_TARGETS: u32 = 3;
-/// Target duration assumed until the real one is known, in seconds.
-const DEFAULT_TARGET_S: u32 = 2;
 
 /// The parts of a request, besides its target, that affect the response.
 #[derive(Clone, Copy)]
@@ -189,11 +187,8 @@ impl HlsService {
             Want::Playlist { .. } => self.rendition(&stream, rendition).now_or_never()?.ok()?,
             Want::Part { .. } => stream.get(rendition)?,
         };
-        let targets = rendition.version().snapshot().target_duration_s.unwrap_or(DEFAULT_TARGET_S);
         let waits = self.queues.enqueue(&stream, &rendition, want, writer);
-        waits.then(|| {
-            Duration::from_secs(u64::from(targets.saturating_mul(BLOCKING_TIMEOUT_TARGETS)))
-        })
+        waits.then(|| self.blocking_timeout(rendition.version().snapshot()))
     }
 
     /// The response to a queued request that timed out.
@@ -402,9 +397,9 @@ impl HlsService {
         let tracks = broadcast.tracks();
         let announced =
             tracks.is_empty() || tracks.iter().any(|track| track.name().as_str() == name);
+        let existing = || require_active(stream, require_rendition(stream, name)?);
         if !on_demand && !announced {
-            return require_rendition(stream, name)
-                .and_then(|rendition| require_active(stream, rendition));
+            return existing();
         }
         let check = |changes: &mut Vec<_>| match stream.get(name) {
             Some(rendition) if !is_behind(stream, &rendition) => Check::Done(rendition),
@@ -419,8 +414,7 @@ impl HlsService {
         };
         match wait_until(&self.waiting, vec![stream.changes()], check).await {
             Ok(rendition) => Ok(rendition),
-            Err(WaitError::TimedOut) => require_rendition(stream, name)
-                .and_then(|rendition| require_active(stream, rendition)),
+            Err(WaitError::TimedOut) => existing(),
             Err(why) => Err(wait_failed(why)),
         }
     }
@@ -561,11 +555,9 @@ impl HlsService {
     }
 
     fn blocking_timeout(&self, snapshot: &Snapshot) -> Duration {
-        if snapshot.is_ready() {
-            let target = snapshot.target_duration_s.unwrap_or(DEFAULT_TARGET_S);
-            Duration::from_secs(u64::from(target.saturating_mul(BLOCKING_TIMEOUT_TARGETS)))
-        } else {
-            self.options.ready_timeout
+        match snapshot.target_duration_s.filter(|_| snapshot.is_ready()) {
+            Some(target) => Duration::from_secs(target.into()) * BLOCKING_TIMEOUT_TARGETS,
+            None => self.options.ready_timeout,
         }
     }
 }
