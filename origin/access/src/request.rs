@@ -54,25 +54,11 @@ pub fn bearer(headers: &HeaderMap) -> Option<&str> {
 
 /// Decodes `%XX` escapes, replacing invalid UTF-8.
 pub fn percent_decoded(text: &str) -> Cow<'_, str> {
+    // Fast path: few requests have escapes.
     if !text.contains('%') {
         return Cow::Borrowed(text);
     }
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((byte, tail)) = rest.split_first() {
-        let digit = |digit: &u8| char::from(*digit).to_digit(16).and_then(|d| u8::try_from(d).ok());
-        let escaped = match (byte, tail) {
-            (b'%', [high, low, after @ ..]) => digit(high).zip(digit(low)).map(|d| (d, after)),
-            _ => None,
-        };
-        let (byte, after) = match escaped {
-            Some(((high, low), after)) => (high << 4 | low, after),
-            None => (*byte, tail),
-        };
-        bytes.push(byte);
-        rest = after;
-    }
-    Cow::Owned(String::from_utf8_lossy(&bytes).into_owned())
+    percent_encoding::percent_decode_str(text).decode_utf8_lossy()
 }
 
 #[cfg(test)]
