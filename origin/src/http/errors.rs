@@ -59,6 +59,22 @@ pub(super) fn not_relayed_yet(name: &StreamName) -> Problem {
 
 /// 503 for a node at its session limit.
 pub(super) fn session_limit(error: OpenError) -> Problem {
-    let status = StatusCode::SERVICE_UNAVAILABLE;
-    Problem::new(status, "limit-reached", "Limit reached", error.to_string()).retry_after(2)
+    limit_reached(error.to_string(), 2)
+}
+
+/// 503 for a limit that may have room again after `retry_seconds`.
+pub(super) fn limit_reached(detail: impl Into<String>, retry_seconds: u32) -> Problem {
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "limit-reached", "Limit reached", detail)
+        .retry_after(retry_seconds)
+}
+
+/// 415 for a request body.
+pub(super) fn unsupported_media_type(detail: impl Into<String>) -> Problem {
+    let status = StatusCode::UNSUPPORTED_MEDIA_TYPE;
+    Problem::new(status, "unsupported-media-type", "Unsupported media type", detail)
+}
+
+/// 400 for a body that cannot be read or parsed.
+pub(super) fn malformed_body(detail: impl Into<String>) -> Problem {
+    Problem::new(StatusCode::BAD_REQUEST, "malformed-body", "Malformed body", detail)
 }

@@ -1,6 +1,7 @@
 //! Parses and validates paths, headers and query parameters.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::str::FromStr;
 
 use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
@@ -109,6 +110,18 @@ pub(super) fn session(text: &str) -> Result<SessionId, Problem> {
 /// The token of a request: `Authorization: Bearer`, else `?token=`.
 pub(super) fn token(parts: &Parts) -> Option<String> {
     bearer(&parts.headers).map(str::to_owned).or_else(|| query(parts, "token"))
+}
+
+/// Parses the query parameter `key`, if present. `expected` describes it in the error.
+pub(super) fn number<T: FromStr>(
+    parts: &Parts,
+    key: &str,
+    expected: &str,
+) -> Result<Option<T>, Problem> {
+    query(parts, key).map(|text| text.parse()).transpose().map_err(|_| {
+        let detail = format!("{key} must be {expected}");
+        Problem::new(StatusCode::BAD_REQUEST, "invalid-query", "Invalid query", detail)
+    })
 }
 
 /// The first value of `key` in the query, percent-decoded.

@@ -11,12 +11,11 @@ use axum::response::{IntoResponse, Response};
 use dashmap::{DashMap, Entry};
 use headwater_access::Action;
 use headwater_live::slots::network;
-use http::StatusCode;
 use http_body::Body as _;
 
 use super::body_guard::{Guard, guarded};
 use super::service::Peer;
-use super::{App, Problem, params};
+use super::{App, errors, params};
 
 /// Responses up to this size are not counted: they cost no more than their requests.
 const SMALL_BYTES: usize = 2 << 10;
@@ -67,10 +66,7 @@ fn admit(budget: &Arc<Budget>, client: IpAddr, response: Response) -> Response {
         metrics::counter!("headwater_http_answers_refused_total").increment(1);
         let detail = "too many large responses are in flight ([limits] api_answers): read pending responses, \
                       then retry later or request less";
-        let status = StatusCode::SERVICE_UNAVAILABLE;
-        return Problem::new(status, "limit-reached", "Limit reached", detail)
-            .retry_after(RETRY_SECONDS)
-            .into_response();
+        return errors::limit_reached(detail, RETRY_SECONDS).into_response();
     };
     response.map(|body| guarded(body, reservation))
 }
@@ -130,6 +126,8 @@ impl Drop for Reservation {
 
 #[cfg(test)]
 mod tests {
+    use http::StatusCode;
+
     use super::*;
 
     const NEAR: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);

@@ -23,7 +23,7 @@ use super::view::{ClusterNodeView, ClusterView, JoinTokenView};
 use super::{Operator, Reader, invalid, json};
 use crate::config::{Input, NodeRole, Value};
 use crate::http::params::{self, PathParam};
-use crate::http::{App, Problem};
+use crate::http::{App, Problem, errors};
 
 /// Default lifetime of a join token.
 const TOKEN_LIFETIME: Duration = Duration::from_secs(3_600);
@@ -240,14 +240,8 @@ fn refused(refusal: &Refusal) -> Problem {
     let detail = refusal.to_string();
     match refusal {
         Refusal::UnknownNode => no_such_node("with that id or name"),
-        Refusal::OverLimit { .. } | Refusal::TokenExpired => {
-            Problem::new(StatusCode::BAD_REQUEST, "invalid-request", "Invalid request", detail)
-        }
-        Refusal::TooMany { .. } => {
-            let title = "Limit reached";
-            Problem::new(StatusCode::SERVICE_UNAVAILABLE, "limit-reached", title, detail)
-                .retry_after(RETRY_SECONDS)
-        }
+        Refusal::OverLimit { .. } | Refusal::TokenExpired => invalid(detail),
+        Refusal::TooMany { .. } => errors::limit_reached(detail, RETRY_SECONDS),
         _ => {
             Problem::new(StatusCode::CONFLICT, "cluster-refused", "Refused by the cluster", detail)
         }

@@ -106,9 +106,7 @@ async fn request<T: DeserializeOwned>(app: &App, parts: &Parts, body: Body) -> R
     let kind = parts.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let kind = kind.and_then(|kind| kind.split(';').next()).unwrap_or_default();
     if !kind.trim().eq_ignore_ascii_case("application/json") {
-        let (status, slug) = (StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported-media-type");
-        let detail = "send an application/json body, at least {}";
-        return Err(Problem::new(status, slug, "Unsupported media type", detail));
+        return Err(errors::unsupported_media_type("send an application/json body, at least {}"));
     }
     let text = body::text(body, app.config.values().limits.http_body_timeout).await?;
     let read = serde_json::from_str(&text);
@@ -173,15 +171,7 @@ fn stream_for(reader: &Reader, path: PathParam) -> Result<Response, Problem> {
 }
 
 async fn sessions(Reader { app, is_operator }: Reader, parts: Parts) -> Result<Response, Problem> {
-    let limit = match params::query(&parts, "limit").map(|text| text.parse()) {
-        None => SESSIONS_DEFAULT,
-        Some(Ok(limit)) => limit,
-        Some(Err(_)) => {
-            let detail = "limit must be a whole number";
-            let title = "Invalid query";
-            return Err(Problem::new(StatusCode::BAD_REQUEST, "invalid-query", title, detail));
-        }
-    };
+    let limit = params::number(&parts, "limit", "a whole number")?.unwrap_or(SESSIONS_DEFAULT);
     let wanted = params::query(&parts, "stream").map(|name| params::stream(&name)).transpose()?;
     let mut all = app.sessions.list();
     all.retain(|session| wanted.as_ref().is_none_or(|name| session.info.stream == *name));

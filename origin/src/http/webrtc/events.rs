@@ -149,8 +149,7 @@ async fn subscribe(
     } else {
         media_type(&request.parts.headers, JSON)?;
         let names: Vec<String> = serde_json::from_str(&text).map_err(|error| {
-            let detail = format!("send a JSON list of event names: {error}");
-            Problem::new(StatusCode::BAD_REQUEST, "malformed-body", "Malformed body", detail)
+            errors::malformed_body(format!("send a JSON list of event names: {error}"))
         })?;
         parse_kinds(names.iter().map(String::as_str))?
     };

@@ -209,7 +209,7 @@ pub(super) async fn answer(
     let text = request.text(body).await?;
     let preference: Preference = serde_json::from_str(&text).map_err(|error| {
         let detail = format!("send a JSON object such as {{\"maxHeight\": 720}} or {{\"rid\": \"video-360p\"}}: {error}");
-        Problem::new(StatusCode::BAD_REQUEST, "malformed-body", "Malformed body", detail)
+        errors::malformed_body(detail)
     })?;
     selector.set_preference(preference, &broadcast)?;
     Ok(StatusCode::OK.into_response())

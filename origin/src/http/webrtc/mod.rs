@@ -372,12 +372,7 @@ fn media_type(headers: &HeaderMap, expected: &'static str) -> Result<(), Problem
     } else {
         return Ok(());
     };
-    Err(Problem::new(
-        StatusCode::UNSUPPORTED_MEDIA_TYPE,
-        "unsupported-media-type",
-        "Unsupported media type",
-        detail,
-    ))
+    Err(errors::unsupported_media_type(detail))
 }
 
 /// Maximum entity tags read from `If-Match`.
@@ -429,8 +424,7 @@ fn sfu_problem(error: SfuError) -> Problem {
         SfuError::UnknownSession => errors::no_such_session(),
         SfuError::LimitReached { .. } => {
             let detail = format!("{detail} ([limits] sessions, webrtc_half_open): try again");
-            let status = StatusCode::SERVICE_UNAVAILABLE;
-            Problem::new(status, "limit-reached", "Limit reached", detail).retry_after(2)
+            errors::limit_reached(detail, 2)
         }
         SfuError::ShuttingDown => {
             let status = StatusCode::SERVICE_UNAVAILABLE;

@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use dashmap::DashMap;
 use headwater_media::{SessionId, StreamName};
-use http::StatusCode;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
 
 use super::layers::LayerSelector;
-use crate::http::Problem;
+use crate::http::{Problem, errors};
 
 /// The open WHIP and WHEP sessions. Bounded by `[limits] sessions`, since each is also in the
 /// node's session list.
@@ -47,8 +46,7 @@ impl WebRtcSessions {
                 "{} players are already waiting for a stream ([limits] whep_waiting)",
                 self.waiting_max
             );
-            let status = StatusCode::SERVICE_UNAVAILABLE;
-            Problem::new(status, "limit-reached", "Limit reached", detail).retry_after(2)
+            errors::limit_reached(detail, 2)
         })
     }
 

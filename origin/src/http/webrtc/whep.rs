@@ -15,7 +15,6 @@ use headwater_media::{
 };
 use headwater_sfu::{CloseReason, PlayTracks, SessionStats, Sfu};
 use headwater_transcode::audio::{AudioTarget, Listening};
-use http::StatusCode;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, Interval};
 
@@ -47,7 +46,8 @@ pub(super) async fn play(
 ) -> Result<Response, Problem> {
     let app = &request.app;
     let sfu = request.sfu()?;
-    let wait = wait_param(request)?;
+    let wait: Option<u32> = params::number(&request.parts, "wait", "a whole number of seconds")?;
+    let wait = Duration::from_secs(wait.unwrap_or(0).into()).min(WAIT_MAX);
     let found = match app.streams.find(stream) {
         None if !wait.is_zero() => {
             let _slot = app.webrtc.wait()?;
@@ -108,16 +108,6 @@ pub(super) async fn play(
         answer.closed,
     ));
     request.created(stream, id, answer.sdp, &answer.etag)
-}
-
-/// Parses `?wait=` in whole seconds; zero if absent.
-fn wait_param(request: &Request) -> Result<Duration, Problem> {
-    let Some(text) = params::query(&request.parts, "wait") else { return Ok(Duration::ZERO) };
-    let seconds: u32 = text.parse().map_err(|_| {
-        let detail = "wait must be a whole number of seconds";
-        Problem::new(StatusCode::BAD_REQUEST, "invalid-query", "Invalid query", detail)
-    })?;
-    Ok(Duration::from_secs(seconds.into()).min(WAIT_MAX))
 }
 
 /// Waits up to `timeout` for all tracks to start, so that their codecs are known. An announced but

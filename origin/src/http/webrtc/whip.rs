@@ -153,7 +153,7 @@ fn refused(error: PublishError) -> Problem {
             Problem::new(unavailable, "draining", "Not accepting publishers", detail).retry_after(2)
         }
         PublishError::TooManyStreams(_) | PublishError::Claim(ClaimError::TooManyStreams(_)) => {
-            Problem::new(unavailable, "limit-reached", "Limit reached", detail).retry_after(2)
+            errors::limit_reached(detail, 2)
         }
     }
 }
