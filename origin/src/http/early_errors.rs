@@ -7,15 +7,21 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use headwater_live::slots::Idle;
+use http::StatusCode;
 use hyper::rt::{Read, ReadBufCursor, Write};
 
 use super::problem::PROBLEM_TYPE;
 
 /// A complete response that closes the connection.
-fn response(status: &str, slug: &str, title: &str, detail: &str, extra_headers: &str) -> Vec<u8> {
-    let code: u16 = status.get(..3).and_then(|code| code.parse().ok()).unwrap_or(400);
+fn response(
+    status: StatusCode,
+    slug: &str,
+    title: &str,
+    detail: &str,
+    extra_headers: &str,
+) -> Vec<u8> {
     let body = serde_json::json!({
-        "type": slug, "title": title, "status": code, "detail": detail,
+        "type": slug, "title": title, "status": status.as_u16(), "detail": detail,
     })
     .to_string();
     format!(
@@ -31,7 +37,7 @@ fn response(status: &str, slug: &str, title: &str, detail: &str, extra_headers: 
 /// The response of a listener at its connection limit.
 pub(super) fn full() -> Vec<u8> {
     response(
-        "503 Service Unavailable",
+        StatusCode::SERVICE_UNAVAILABLE,
         "too-many-connections",
         "Too many connections",
         "the node is at its HTTP connection limit ([limits] http_connections): try again \
@@ -51,30 +57,16 @@ fn replacement_for(written: &[u8], header_bytes_max: u32) -> Option<Vec<u8>> {
     if head.contains("\r\n\r\n") || head.split("\r\n").any(ours) {
         return None;
     }
-    match head.get(9..12)? {
-        "400" => Some(response(
-            "400 Bad Request",
-            "malformed-request",
-            "Malformed request",
-            "the request is not valid HTTP",
-            "",
-        )),
-        "414" => Some(response(
-            "414 URI Too Long",
-            "uri-too-long",
-            "URI too long",
-            "the request's path and query are too long",
-            "",
-        )),
-        "431" => Some(response(
-            "431 Request Header Fields Too Large",
-            "header-too-large",
-            "Header too large",
-            &format!("a request header may have at most {header_bytes_max} bytes and 100 fields"),
-            "",
-        )),
-        _ => None,
-    }
+    let too_large =
+        format!("a request header may have at most {header_bytes_max} bytes and 100 fields");
+    let status: StatusCode = head.get(9..12)?.parse().ok()?;
+    let (slug, title, detail) = match status.as_u16() {
+        400 => ("malformed-request", "Malformed request", "the request is not valid HTTP"),
+        414 => ("uri-too-long", "URI too long", "the request's path and query are too long"),
+        431 => ("header-too-large", "Header too large", too_large.as_str()),
+        _ => return None,
+    };
+    Some(response(status, slug, title, detail, ""))
 }
 
 /// A socket that replaces hyper's bare error responses and passes everything else through.
