@@ -67,13 +67,7 @@ impl<G: Guard> HttpBody for Guarded<G> {
     }
 
     fn size_hint(&self) -> SizeHint {
-        let (body, rest) = (self.body.size_hint(), self.rest.len() as u64);
-        let mut size = SizeHint::new();
-        size.set_lower(body.lower() + rest);
-        if let Some(upper) = body.upper() {
-            size.set_upper(upper + rest);
-        }
-        size
+        self.body.size_hint() + SizeHint::with_exact(self.rest.len() as u64)
     }
 }
 

@@ -14,22 +14,20 @@ pub const PROBLEM_TYPE: &str = "application/problem+json";
 #[derive(Clone, Debug)]
 pub struct Problem {
     status: StatusCode,
-    slug: &'static str,
-    title: &'static str,
-    detail: String,
     headers: Vec<(HeaderName, HeaderValue)>,
-    publisher_elsewhere: Option<String>,
+    body: Members,
 }
 
 /// The members of RFC 9457 §3.1 and one extension.
-#[derive(Serialize)]
-struct Members<'a> {
-    r#type: &'a str,
-    title: &'a str,
+#[derive(Clone, Debug, Serialize)]
+struct Members {
+    #[serde(rename = "type")]
+    slug: &'static str,
+    title: &'static str,
     status: u16,
-    detail: &'a str,
+    detail: String,
     #[serde(skip_serializing_if = "Option::is_none")]
-    publisher_elsewhere: Option<&'a str>,
+    publisher_elsewhere: Option<String>,
 }
 
 /// `detail` is truncated to this length, since it may echo client input.
@@ -45,18 +43,20 @@ impl Problem {
         title: &'static str,
         detail: impl Into<String>,
     ) -> Self {
-        let (mut detail, headers) = (detail.into(), Vec::new());
+        let mut detail = detail.into();
         if detail.len() > DETAIL_BYTES_MAX {
             detail.truncate(detail.floor_char_boundary(DETAIL_BYTES_MAX));
             detail.push('…');
         }
-        Self { status, slug, title, detail, headers, publisher_elsewhere: None }
+        let body =
+            Members { slug, title, status: status.as_u16(), detail, publisher_elsewhere: None };
+        Self { status, headers: Vec::new(), body }
     }
 
     /// Adds the id prefix of the session that publishes the stream on another node.
     #[must_use]
     pub fn published_by(mut self, session: Option<String>) -> Self {
-        self.publisher_elsewhere = session;
+        self.body.publisher_elsewhere = session;
         self
     }
 
@@ -82,15 +82,8 @@ impl Problem {
     /// Converts to a plain `http` response.
     #[must_use]
     pub fn into_hyper(self) -> http::Response<Full<Bytes>> {
-        let members = Members {
-            r#type: self.slug,
-            title: self.title,
-            status: self.status.as_u16(),
-            detail: &self.detail,
-            publisher_elsewhere: self.publisher_elsewhere.as_deref(),
-        };
         // Strings and a number always serialize.
-        let body = serde_json::to_vec(&members).unwrap_or_default();
+        let body = serde_json::to_vec(&self.body).unwrap_or_default();
         let mut response = http::Response::new(Full::new(Bytes::from(body)));
         *response.status_mut() = self.status;
         let headers = response.headers_mut();
@@ -103,7 +96,7 @@ impl Problem {
 
 impl std::fmt::Display for Problem {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} {}: {}", self.status.as_u16(), self.slug, self.detail)
+        write!(f, "{} {}: {}", self.status.as_u16(), self.body.slug, self.body.detail)
     }
 }
 
@@ -123,7 +116,7 @@ mod tests {
     fn long_details_are_truncated() {
         let long = "ä".repeat(DETAIL_BYTES_MAX);
         let problem = Problem::new(StatusCode::NOT_FOUND, "not-found", "Not found", long);
-        assert_eq!(problem.detail, "ä".repeat(DETAIL_BYTES_MAX / 2) + "…");
+        assert_eq!(problem.body.detail, "ä".repeat(DETAIL_BYTES_MAX / 2) + "…");
     }
 
     #[tokio::test]
