@@ -15,11 +15,11 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::any;
+use axum::routing::{MethodRouter, any};
 use axum::{Extension, Router};
 use headwater_access::{Action, Nearness};
 use headwater_live::log_limit::LogLimit;
-use headwater_live::sessions::Dismissal;
+use headwater_live::sessions::{Dismissal, Role, SessionInfo};
 use headwater_media::{SessionId, StreamName};
 use headwater_sfu::{CloseReason, PatchOutcome, Sfu, SfuError};
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE, ETAG, HeaderValue, IF_MATCH};
@@ -68,8 +68,8 @@ impl Protocol {
 
 pub(super) fn router() -> Router<Arc<App>> {
     Router::new()
-        .route("/whip/{*path}", any(whip_route))
-        .route("/whep/{*path}", any(whep_route))
+        .route("/whip/{*path}", endpoints(Protocol::Whip))
+        .route("/whep/{*path}", endpoints(Protocol::Whep))
         .route("/whip", any(missing_stream_name))
         .route("/whip/", any(missing_stream_name))
         .route("/whep", any(missing_stream_name))
@@ -86,26 +86,11 @@ async fn missing_stream_name(uri: Uri) -> Response {
     response
 }
 
-async fn whip_route(
-    State(app): State<Arc<App>>,
-    Extension(Peer(peer)): Extension<Peer>,
-    path: PathParam,
-    parts: Parts,
-    body: Body,
-) -> Response {
-    let request = Request { app, peer, parts, protocol: Protocol::Whip };
-    request.answer(path, body).await
-}
-
-async fn whep_route(
-    State(app): State<Arc<App>>,
-    Extension(Peer(peer)): Extension<Peer>,
-    path: PathParam,
-    parts: Parts,
-    body: Body,
-) -> Response {
-    let request = Request { app, peer, parts, protocol: Protocol::Whep };
-    request.answer(path, body).await
+/// The handler for a protocol's endpoints and sessions.
+fn endpoints(protocol: Protocol) -> MethodRouter<Arc<App>> {
+    any(move |State(app), Extension(Peer(peer)), path: PathParam, parts: Parts, body: Body| {
+        Request { app, peer, parts, protocol }.answer(path, body)
+    })
 }
 
 /// Handles the MediaMTX-style endpoints `/{stream}/whip` and `/{stream}/whep`; `None` for other
@@ -146,10 +131,7 @@ struct Request {
 impl Request {
     async fn answer(self, path: PathParam, body: Body) -> Response {
         let method = self.parts.method.clone();
-        let mut response = match self.dispatch(path, body).await {
-            Ok(response) => response,
-            Err(problem) => problem.into_response(),
-        };
+        let mut response = self.dispatch(path, body).await.into_response();
         reply::allow_any_origin(&mut response);
         let (status, protocol) = (response.status().as_u16().to_string(), self.protocol.name());
         metrics::counter!("headwater_webrtc_requests_total", "protocol" => protocol,
@@ -207,6 +189,11 @@ impl Request {
 
     fn client(&self) -> SocketAddr {
         params::client(self.peer, &self.parts.headers, &self.app.access)
+    }
+
+    fn session_info(&self, role: Role, stream: &StreamName) -> SessionInfo {
+        let (protocol, peer) = (self.protocol.name(), self.client());
+        SessionInfo { role, protocol, stream: stream.clone(), peer }
     }
 
     fn is_proxied(&self) -> bool {
@@ -296,16 +283,10 @@ impl Request {
                 "session-replaced",
                 "another publisher has taken over the stream",
             ),
-            None => return self.open(stream, session),
+            None if self.app.webrtc.is(session, stream, self.protocol.name()) => return Ok(()),
+            None => return Err(errors::no_such_session()),
         };
         Err(Problem::new(status, slug, "Session ended", detail))
-    }
-
-    fn open(&self, stream: &StreamName, session: SessionId) -> Result<(), Problem> {
-        if self.app.webrtc.is(session, stream, self.protocol.name()) {
-            return Ok(());
-        }
-        Err(errors::no_such_session())
     }
 
     /// `PATCH`: trickled candidates, or an ICE restart (RFC 9725 §4.3).

@@ -9,7 +9,7 @@ use axum::response::Response;
 use futures_util::future::{OptionFuture, join_all, select_all};
 use headwater_live::clock::Clock;
 use headwater_live::layers::{LayerHysteresis, keeps_up, pixels};
-use headwater_live::sessions::{Role, SessionHandle, SessionInfo};
+use headwater_live::sessions::{Role, SessionHandle};
 use headwater_media::{
     Broadcast, BroadcastState, Codec, MediaKind, SessionId, StreamName, Track, WallTime,
 };
@@ -68,12 +68,7 @@ pub(super) async fn play(
         let warnings = app.streams.snapshot(stream).map(|found| found.warnings);
         return Err(errors::nothing_to_play(stream, &warnings.unwrap_or_default()));
     }
-    let info = SessionInfo {
-        role: Role::Viewer,
-        protocol: "whep",
-        stream: stream.clone(),
-        peer: request.client(),
-    };
+    let info = request.session_info(Role::Viewer, stream);
     let session = app.sessions.open_pending(info).map_err(errors::session_limit)?;
     let id = session.id();
     let audio = audio(app, &broadcast).await;

@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 use axum::response::Response;
 use headwater_live::ingest::{EndReason, PublisherControl};
 use headwater_live::ownership::ClaimError;
-use headwater_live::sessions::{Role, SessionHandle, SessionInfo};
+use headwater_live::sessions::{Role, SessionHandle};
 use headwater_live::streams::{Admission, PublishError};
 use headwater_media::{SessionId, StreamName};
 use headwater_sfu::{CloseReason, Sfu};
@@ -26,12 +26,7 @@ pub(super) async fn publish(
     let sfu = request.sfu()?;
     // An early check, before the SFU creates a session. The claim checks again.
     let availability = app.streams.may_publish(stream).map_err(refused)?;
-    let info = SessionInfo {
-        role: Role::Publisher,
-        protocol: "whip",
-        stream: stream.clone(),
-        peer: request.client(),
-    };
+    let info = request.session_info(Role::Publisher, stream);
     let session = app.sessions.open(info).map_err(errors::session_limit)?;
     let id = session.id();
     let sink = WhipSink::new(app.clock, offer);
