@@ -121,10 +121,8 @@ async fn readyz(State(app): State<Arc<App>>) -> Response {
     if app.health.is_draining() || api::is_draining(&app.cluster) {
         report.status = "draining";
     }
-    let mut answer = health(&app, report);
     // Players poll this to learn when to move, also from other nodes' pages.
-    answer.headers_mut().insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
-    answer
+    ([(ACCESS_CONTROL_ALLOW_ORIGIN, "*")], health(&app, report)).into_response()
 }
 
 /// The body of a health response.

@@ -21,9 +21,9 @@ use headwater_cluster::command::Role as ClusterRole;
 use headwater_hls::service as hls;
 use headwater_live::sessions::{Role, SessionSnapshot};
 use headwater_media::StreamName;
+use http::StatusCode;
 use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CACHE_CONTROL, CONTENT_TYPE};
 use http::request::Parts;
-use http::{HeaderValue, StatusCode};
 pub use quorum::Quorum;
 use serde::de::DeserializeOwned;
 pub use tree::{ArrivalView, HopView, LoadView, TreeNodeView, TreeView};
@@ -150,9 +150,7 @@ async fn streams(Reader { app, is_operator }: Reader) -> Result<Response, Proble
 /// Allows cross-origin requests: a publishing page that failed over to this node must learn which
 /// session has its stream.
 async fn stream(reader: Reader, path: PathParam) -> Response {
-    let mut response = stream_for(&reader, path).into_response();
-    response.headers_mut().insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
-    response
+    ([(ACCESS_CONTROL_ALLOW_ORIGIN, "*")], stream_for(&reader, path)).into_response()
 }
 
 fn stream_for(reader: &Reader, path: PathParam) -> Result<Response, Problem> {

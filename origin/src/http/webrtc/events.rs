@@ -15,7 +15,7 @@ use headwater_cluster::command::NodeState;
 use headwater_cluster::id::NodeId;
 use headwater_cluster::view::View;
 use headwater_media::{Broadcast, BroadcastState, BroadcastWatch, SessionId, StreamName};
-use http::{HeaderValue, Method, StatusCode};
+use http::{Method, StatusCode};
 use tokio_util::sync::CancellationToken;
 
 use super::layers::{Layer, LayerSelector};
@@ -169,16 +169,29 @@ fn feed(
     let app = &request.app;
     let cancelled = app.webrtc.feed(id).ok_or_else(no_such_feed)?;
     let broadcast = app.streams.get(stream).ok_or_else(|| errors::no_such_stream(stream))?;
-    let feed = Feed::new(Arc::clone(app), broadcast, id, kinds, cancelled);
+    let mut ticks = tokio::time::interval(COUNT_INTERVAL);
+    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let feed = Feed {
+        app: Arc::clone(app),
+        changes: broadcast.watch(),
+        broadcast,
+        session: id,
+        ticks,
+        cancelled,
+        kinds,
+        selector: app.webrtc.selector(id),
+        active: None,
+        layers: Vec::new(),
+        viewers: None,
+        reconnect_sent: false,
+    };
     let events = futures_util::stream::unfold(feed, |mut feed| async move {
         let event = feed.next().await?;
         Some((Ok::<_, Infallible>(event), feed))
     });
     let alive = KeepAlive::new().interval(ALIVE_INTERVAL);
-    let mut response = Sse::new(events).keep_alive(alive).into_response();
     // Stop reverse proxies from buffering the events.
-    response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
-    Ok(response)
+    Ok(([("x-accel-buffering", "no")], Sse::new(events).keep_alive(alive)).into_response())
 }
 
 /// A feed's event sources and the state that it last reported.
@@ -198,31 +211,6 @@ struct Feed {
 }
 
 impl Feed {
-    fn new(
-        app: Arc<App>,
-        broadcast: Broadcast,
-        session: SessionId,
-        kinds: Vec<Kind>,
-        cancelled: CancellationToken,
-    ) -> Self {
-        let mut ticks = tokio::time::interval(COUNT_INTERVAL);
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        Self {
-            changes: broadcast.watch(),
-            selector: app.webrtc.selector(session),
-            app,
-            broadcast,
-            session,
-            ticks,
-            cancelled,
-            kinds,
-            active: None,
-            layers: Vec::new(),
-            viewers: None,
-            reconnect_sent: false,
-        }
-    }
-
     /// The next event; `None` once the session ends or the node shuts down. Shutdown waits for open
     /// requests before it ends sessions, so the feed must end first.
     async fn next(&mut self) -> Option<Event> {

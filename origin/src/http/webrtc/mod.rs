@@ -317,11 +317,9 @@ impl Request {
         match outcome.map_err(sfu_problem)? {
             PatchOutcome::NoContent => Ok(StatusCode::NO_CONTENT.into_response()),
             PatchOutcome::Restarted { fragment, etag } => {
-                let mut response = self.prefer_local_address(fragment).into_response();
-                let headers = response.headers_mut();
-                headers.insert(CONTENT_TYPE, reply::FRAGMENT_VALUE);
-                headers.insert(ETAG, reply::quoted(&etag)?);
-                Ok(response)
+                let headers =
+                    [(CONTENT_TYPE, reply::FRAGMENT_VALUE), (ETAG, reply::quoted(&etag)?)];
+                Ok((headers, self.prefer_local_address(fragment)).into_response())
             }
         }
     }

@@ -39,19 +39,13 @@ pub(super) fn options(
     methods: &'static str,
     accept: Option<(HeaderName, &'static str)>,
 ) -> Response {
-    let mut response = StatusCode::OK.into_response();
-    let headers = response.headers_mut();
-    headers.insert(ALLOW, HeaderValue::from_static(methods));
-    headers.insert(ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static(methods));
-    headers.insert(
-        ACCESS_CONTROL_ALLOW_HEADERS,
-        HeaderValue::from_static("Authorization, Content-Type, If-Match"),
-    );
-    headers.insert(ACCESS_CONTROL_MAX_AGE, HeaderValue::from_static(PREFLIGHT_AGE));
-    if let Some((name, media_type)) = accept {
-        headers.insert(name, HeaderValue::from_static(media_type));
-    }
-    response
+    let headers = [
+        (ALLOW, methods),
+        (ACCESS_CONTROL_ALLOW_METHODS, methods),
+        (ACCESS_CONTROL_ALLOW_HEADERS, "Authorization, Content-Type, If-Match"),
+        (ACCESS_CONTROL_MAX_AGE, PREFLIGHT_AGE),
+    ];
+    (StatusCode::OK, headers, accept.map(|accept| [accept]), ()).into_response()
 }
 
 /// The response to `GET` and `HEAD` on an endpoint. Players recognize an endpoint by its content
@@ -62,10 +56,8 @@ pub(super) fn endpoint() -> Response {
 
 /// 307: the client repeats its offer at `path` (RFC 9725 §4.5).
 pub(super) fn redirect(path: &str) -> Response {
-    let mut response = match value(path) {
-        Ok(path) => (StatusCode::TEMPORARY_REDIRECT, [(LOCATION, path)]).into_response(),
-        Err(problem) => problem.into_response(),
-    };
+    let redirect = value(path).map(|path| (StatusCode::TEMPORARY_REDIRECT, [(LOCATION, path)]));
+    let mut response = redirect.into_response();
     allow_any_origin(&mut response);
     response
 }
@@ -143,9 +135,7 @@ pub(super) fn prefer_address(answer: &str, here: IpAddr, may_add: bool) -> Strin
 
 /// 201 with the URL of an event feed.
 pub(super) fn feed_created(location: &str) -> Result<Response, Problem> {
-    let mut response = StatusCode::CREATED.into_response();
-    response.headers_mut().insert(LOCATION, value(location)?);
-    Ok(response)
+    Ok((StatusCode::CREATED, [(LOCATION, value(location)?)]).into_response())
 }
 
 /// An entity tag as a header value.
