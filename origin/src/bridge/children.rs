@@ -181,13 +181,13 @@ impl Source for Bridge {
         if self.leaving.load(Ordering::Relaxed) {
             return Err(Refusal::new(RefusalCode::GoingAway));
         }
-        if let Some((broadcast, epoch)) = self.streams.owned(stream) {
-            return Ok(self.hold(
-                broadcast,
-                StreamPath { epoch, route: Route::owner() },
-                None,
-                child_priority(terms),
-            ));
+        let priority = child_priority(terms);
+        let owned = || {
+            let (broadcast, epoch) = self.streams.owned(stream)?;
+            Some(self.hold(broadcast, StreamPath { epoch, route: Route::owner() }, None, priority))
+        };
+        if let Some(found) = owned() {
+            return Ok(found);
         }
         let owner = self.owner(stream);
         let known = self
@@ -207,27 +207,20 @@ impl Source for Bridge {
                 return Err(Refusal { epoch: known, ..Refusal::new(code) });
             }
         };
-        let pull = self.pulls.pull_from(stream, (epoch, from.1), child_priority(terms)).map_err(
-            |error| {
-                tracing::warn!(%stream, %error, "cannot pull the stream for a child");
-                Refusal { epoch, ..Refusal::new(RefusalCode::Limit) }
-            },
-        )?;
-        if let Some((broadcast, epoch)) = self.streams.owned(stream) {
+        let pull = self.pulls.pull_from(stream, (epoch, from.1), priority).map_err(|error| {
+            tracing::warn!(%stream, %error, "cannot pull the stream for a child");
+            Refusal { epoch, ..Refusal::new(RefusalCode::Limit) }
+        })?;
+        if let Some(found) = owned() {
             // A publisher has started here meanwhile, so the pull is not needed.
-            return Ok(self.hold(
-                broadcast,
-                StreamPath { epoch, route: Route::owner() },
-                None,
-                child_priority(terms),
-            ));
+            return Ok(found);
         }
         let (broadcast, path) = (pull.broadcast(), pull.path().borrow().clone());
         if broadcast.state() == BroadcastState::Ended {
             // The owner's current broadcast has not arrived yet.
             return Err(Refusal { epoch, ..Refusal::new(RefusalCode::EpochTooOld) });
         }
-        Ok(self.hold(broadcast, path, Some(pull), child_priority(terms)))
+        Ok(self.hold(broadcast, path, Some(pull), priority))
     }
 
     fn announced(&self) -> Option<watch::Receiver<Arc<Vec<Announced>>>> {

@@ -251,17 +251,10 @@ impl Bridge {
         wanted.sort_by_key(|(track, _)| *track != TrackName::video());
         let me = self.cluster.node();
         let others = origins(view).into_iter().filter(|node| *node != me);
-        let mut requests: FuturesUnordered<_> =
+        let requests: FuturesUnordered<_> =
             others.map(|node| self.fetch_timeline_from(node, name, &wanted)).collect();
-        let first = async {
-            while let Some(answer) = requests.next().await {
-                if answer.is_some() {
-                    return answer;
-                }
-            }
-            None
-        };
-        tokio::time::timeout(TAKEOVER_TIMEOUT, first).await.ok().flatten()
+        let mut timelines = requests.filter_map(std::future::ready);
+        tokio::time::timeout(TAKEOVER_TIMEOUT, timelines.next()).await.ok().flatten()
     }
 
     async fn fetch_timeline_from(

@@ -123,9 +123,7 @@ impl Tree {
         }
         self.config = version;
         let before = (self.options, std::mem::replace(&mut self.links, tree_policy::links(view)));
-        if let Some(agreed) = tree_policy::read(view).filter(|agreed| *agreed != self.options) {
-            self.options = agreed;
-        }
+        self.options = tree_policy::read(view).unwrap_or(self.options);
         if let Some(conflict_warning) = self.overrides.conflict_warning(self.options) {
             tracing::warn!("{conflict_warning}");
         }
