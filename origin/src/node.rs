@@ -14,12 +14,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use arc_swap::ArcSwapOption;
+use futures_util::future::OptionFuture;
 use headwater_access::Access;
 use headwater_cluster::cluster::{Cluster, Fault};
 use headwater_hls::packager::Packager;
 use headwater_hls::service::HlsService;
 use headwater_live::clock::Clock;
-use headwater_live::ownership::Ownership;
 use headwater_live::sessions::Sessions;
 use headwater_live::streams::Streams;
 use headwater_media::Broadcast;
@@ -52,7 +52,6 @@ const CLOCK_STEP_MICROS: i64 = 2_000_000;
 pub struct Node {
     app: Arc<App>,
     holder: StreamsHolder,
-    bridge: Arc<Bridge>,
     /// Stream updates waiting to be proposed to the cluster.
     news: NewsQueue,
     http: Option<HttpServer>,
@@ -77,8 +76,8 @@ impl Node {
         let (ownership, news) = Clustered::new(cluster.clone());
         let pulls = Pulls::new(options::pulls(&values));
         let ownership = Arc::new(ownership);
-        let owning: Arc<dyn Ownership> = Arc::clone(&ownership) as _;
-        let streams = Streams::new(clock, options::streams(&values), owning, pulls.clone());
+        let streams =
+            Streams::new(clock, options::streams(&values), ownership.clone(), pulls.clone());
         holder.set(streams.clone());
         let here = streams.clone();
         let local_source = Arc::new(move |broadcast: &Broadcast| here.transcoded_tracks(broadcast));
@@ -101,7 +100,7 @@ impl Node {
         let app = Arc::new(App {
             cluster,
             quorum: Quorum::default(),
-            bridge: Arc::clone(&bridge),
+            bridge,
             access,
             clock,
             sessions: Sessions::new(clock, options::count(values.limits.sessions)),
@@ -116,10 +115,11 @@ impl Node {
             config: Arc::new(config),
         });
         let mut errors = BindErrors::default();
-        let http = errors.collect(bind_http(&values));
-        let sfu = errors.collect(bind_webrtc(&app));
-        let rtmp = errors.collect(bind_rtmp(&app).await);
-        let srt = errors.collect(bind_srt(&app));
+        let http = errors.collect(values.http.enabled.then(|| bind_http(&values)));
+        let sfu = errors.collect(values.webrtc.enabled.then(|| bind_webrtc(&app)));
+        let rtmp = OptionFuture::from(values.rtmp.enabled.then(|| bind_rtmp(&app))).await;
+        let rtmp = errors.collect(rtmp);
+        let srt = errors.collect(values.srt.enabled.then(|| bind_srt(&app)));
         errors.check()?;
         let mut addresses = Addresses::default();
         if let Some(http) = &http {
@@ -142,7 +142,7 @@ impl Node {
         addresses.cluster = app.cluster.local_address();
         // Cannot fail: it is only set here.
         let _ = app.addresses.set(addresses.clone());
-        Ok(Self { app, holder, bridge, news, http, rtmp, srt, addresses })
+        Ok(Self { app, holder, news, http, rtmp, srt, addresses })
     }
 
     /// The bound addresses.
@@ -162,13 +162,11 @@ impl Node {
     /// # Errors
     /// The data folder cannot be written.
     pub async fn run(self, shutdown: CancellationToken) -> anyhow::Result<()> {
-        let Self { app, holder, bridge, news, http, rtmp, srt, addresses } = self;
+        let Self { app, holder, news, http, rtmp, srt, addresses } = self;
         let values = app.config.values();
         log_startup(&app.config, &addresses);
-        let record = match addresses.http {
-            Some(address) => Some(record::write(&values.general.data, address)?),
-            None => None,
-        };
+        let record = addresses.http.map(|http| record::write(&values.general.data, http));
+        let record = record.transpose()?;
         let (drain, force) = (CancellationToken::new(), CancellationToken::new());
         let tasks = TaskTracker::new();
         // Aborted when this function returns.
@@ -176,7 +174,7 @@ impl Node {
         let mut players = None;
         background.spawn(sweep(Arc::clone(&app)));
         background.spawn(Clustered::run(app.cluster.clone(), app.streams.clone(), news));
-        background.spawn(Arc::clone(&bridge).run());
+        background.spawn(Arc::clone(&app.bridge).run());
         background.spawn(audio::resume_bridges(app.streams.clone(), app.bridges.clone()));
         if let Some(http) = http {
             let packager = app.packager.clone();
@@ -203,7 +201,7 @@ impl Node {
             });
         }
         shutdown.cancelled().await;
-        Running { app, holder, bridge, players, record, tasks, drain, force }.drain().await;
+        Running { app, holder, players, record, tasks, drain, force }.drain().await;
         Ok(())
     }
 }
@@ -271,11 +269,9 @@ async fn sweep(app: Arc<App>) {
 struct BindErrors(Vec<anyhow::Error>);
 
 impl BindErrors {
-    fn collect<T>(&mut self, bound: anyhow::Result<Option<T>>) -> Option<T> {
-        bound.unwrap_or_else(|error| {
-            self.0.push(error);
-            None
-        })
+    /// `bound` is `None` for a disabled listener.
+    fn collect<T>(&mut self, bound: Option<anyhow::Result<T>>) -> Option<T> {
+        bound?.map_err(|error| self.0.push(error)).ok()
     }
 
     fn check(self) -> anyhow::Result<()> {
@@ -293,35 +289,24 @@ impl BindErrors {
     }
 }
 
-fn bind_webrtc(app: &Arc<App>) -> anyhow::Result<Option<Sfu>> {
-    let webrtc = &app.config.values().webrtc;
-    if !webrtc.enabled {
-        return Ok(None);
-    }
-    let bound = Sfu::start(options::sfu(&app.config));
-    bound.map(Some).map_err(|error| match error {
+fn bind_webrtc(app: &App) -> anyhow::Result<Sfu> {
+    let listen = app.config.values().webrtc.listen;
+    Sfu::start(options::sfu(&app.config)).map_err(|error| match error {
         // A worker's port may differ from the configured one.
         SfuError::Bind { address, source } => {
             anyhow::Error::new(source).context(cannot_listen("webrtc", address))
         }
-        other => anyhow::Error::new(other).context(cannot_listen("webrtc", webrtc.listen)),
+        other => anyhow::Error::new(other).context(cannot_listen("webrtc", listen)),
     })
 }
 
-fn bind_http(values: &RawConfig) -> anyhow::Result<Option<HttpServer>> {
-    if !values.http.enabled {
-        return Ok(None);
-    }
+fn bind_http(values: &RawConfig) -> anyhow::Result<HttpServer> {
     let options = options::http(values);
-    HttpServer::bind(options).map(Some).with_context(|| cannot_listen("http", options.listen))
+    HttpServer::bind(options).with_context(|| cannot_listen("http", options.listen))
 }
 
-async fn bind_rtmp(app: &Arc<App>) -> anyhow::Result<Option<RtmpServer>> {
-    let values = app.config.values();
-    if !values.rtmp.enabled {
-        return Ok(None);
-    }
-    let options = options::rtmp(values);
+async fn bind_rtmp(app: &App) -> anyhow::Result<RtmpServer> {
+    let options = options::rtmp(app.config.values());
     let listen = options.listen;
     let deps = RtmpDeps {
         access: Arc::new(app.access.clone()),
@@ -329,16 +314,11 @@ async fn bind_rtmp(app: &Arc<App>) -> anyhow::Result<Option<RtmpServer>> {
         streams: app.streams.clone(),
         clock: app.clock,
     };
-    let bound = RtmpServer::bind(options, deps).await;
-    bound.map(Some).with_context(|| cannot_listen("rtmp", listen))
+    RtmpServer::bind(options, deps).await.with_context(|| cannot_listen("rtmp", listen))
 }
 
-fn bind_srt(app: &Arc<App>) -> anyhow::Result<Option<SrtServer>> {
-    let values = app.config.values();
-    if !values.srt.enabled {
-        return Ok(None);
-    }
-    let options = options::srt(values);
+fn bind_srt(app: &App) -> anyhow::Result<SrtServer> {
+    let options = options::srt(app.config.values());
     let listen = options.listen;
     let deps = SrtDeps {
         clock: app.clock,
@@ -347,7 +327,7 @@ fn bind_srt(app: &Arc<App>) -> anyhow::Result<Option<SrtServer>> {
         streams: app.streams.clone(),
     };
     let server = SrtServer::bind(options, deps).with_context(|| cannot_listen("srt", listen))?;
-    Ok(Some(server.with_recoder(headwater_transcode::audio::aac_recoder)))
+    Ok(server.with_recoder(audio::aac_recoder))
 }
 
 fn cannot_listen(section: &str, address: SocketAddr) -> String {

@@ -20,8 +20,9 @@ use crate::config::Config;
 pub(super) async fn open(config: &Config, mut options: ClusterOptions) -> anyhow::Result<Cluster> {
     let listen = config.values().cluster.listen;
     let port_is_optional = options.join.is_none() && !config.is_given("cluster.listen");
+    // Probe the port by binding and releasing it.
     let bind_error = match &options.endpoint {
-        Some(_) if port_is_optional => probe(listen),
+        Some(_) if port_is_optional => UdpSocket::bind(listen).err(),
         _ => None,
     };
     let error = match bind_error {
@@ -54,11 +55,6 @@ pub(super) async fn open(config: &Config, mut options: ClusterOptions) -> anyhow
          [cluster] listen to a free address, or [cluster] enabled = false"
     );
     Ok(cluster)
-}
-
-/// Binds and releases the port; returns the error, if any.
-fn probe(listen: SocketAddr) -> Option<std::io::Error> {
-    UdpSocket::bind(listen).err()
 }
 
 fn explain(error: OpenError, listen: SocketAddr) -> anyhow::Error {

@@ -17,7 +17,6 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::record::RecordFile;
-use crate::bridge::Bridge;
 use crate::http::App;
 use crate::ownership::StreamsHolder;
 
@@ -61,7 +60,6 @@ const SFU_STOP_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) struct Running {
     pub(super) app: Arc<App>,
     pub(super) holder: StreamsHolder,
-    pub(super) bridge: Arc<Bridge>,
     /// The HLS service, if HTTP is enabled.
     pub(super) players: Option<HlsService>,
     /// The node's record in the data folder.
@@ -77,7 +75,7 @@ pub(super) struct Running {
 impl Running {
     /// Shuts the node down within `drain_timeout`.
     pub(super) async fn drain(self) {
-        let Self { app, holder, bridge, players, record, tasks, drain, force } = self;
+        let Self { app, holder, players, record, tasks, drain, force } = self;
         let (started, limit) = (Instant::now(), app.config.values().general.drain_timeout);
         tracing::info!(limit_seconds = limit.as_secs_f32(), "draining");
         app.health.draining();
@@ -94,9 +92,9 @@ impl Running {
         }
         app.streams.drain();
         wait_for_publishers(&app.streams, PUBLISHERS_TIMEOUT.min(limit / 4)).await;
-        bridge.send_goaway();
+        app.bridge.send_goaway();
         let left = limit.saturating_sub(started.elapsed());
-        bridge.wait_for_children(CHILDREN_TIMEOUT.min(left / 2)).await;
+        app.bridge.wait_for_children(CHILDREN_TIMEOUT.min(left / 2)).await;
         let watched = !app.streams.list().is_empty();
         if !hand_over {
             app.streams.end_all();
@@ -129,13 +127,8 @@ impl Running {
             record.remove();
         }
         // Commit the last stream updates before the Raft log closes.
-        if tokio::time::timeout(
-            UPDATES_TIMEOUT.min(left().max(CLOSE_STEP_MIN)),
-            app.streams.flush_updates(),
-        )
-        .await
-        .is_err()
-        {
+        let for_updates = UPDATES_TIMEOUT.min(left().max(CLOSE_STEP_MIN));
+        if tokio::time::timeout(for_updates, app.streams.flush_updates()).await.is_err() {
             tracing::warn!("not every stream's end was reported to the cluster");
         }
         app.cluster.shutdown().await;
