@@ -92,6 +92,12 @@ struct Track {
     awaits_keyframe: bool,
 }
 
+impl Track {
+    fn new(line: MediaLine, slot: Option<TrackSlot>, id: TrackId) -> Self {
+        Self { line, slot, id, parser: None, awaits_keyframe: false }
+    }
+}
+
 impl WhipSink {
     /// A sink for a session whose `offer` is about to be answered.
     #[must_use]
@@ -111,13 +117,7 @@ impl WhipSink {
         let mut tracks = Vec::new();
         for line in accepted_lines(answer) {
             match publisher.add_track(line.kind) {
-                Ok(id) => tracks.push(Track {
-                    line,
-                    slot: None,
-                    id,
-                    parser: None,
-                    awaits_keyframe: false,
-                }),
+                Ok(id) => tracks.push(Track::new(line, None, id)),
                 Err(error) => tracing::warn!(session = %session.id(), %error, "cannot add a track"),
             }
         }
@@ -143,14 +143,6 @@ impl WhipSink {
     /// Waits for a frame to arrive before the stream is claimed.
     pub async fn first_frame(&self) {
         self.arrived.notified().await;
-    }
-
-    /// Returns the live state so that it is dropped outside the lock.
-    fn close(&self) -> Option<Box<Live>> {
-        match std::mem::replace(&mut *self.state.lock(), State::Closed) {
-            State::Live(live) => Some(live),
-            State::Answering(_) | State::Closed => None,
-        }
     }
 }
 
@@ -179,7 +171,9 @@ impl PublisherSink for WhipSink {
     }
 
     fn closed(&mut self, reason: CloseReason) {
-        if let Some(live) = self.close() {
+        // Moved out, so that the publisher is dropped outside the lock.
+        let state = std::mem::replace(&mut *self.state.lock(), State::Closed);
+        if let State::Live(live) = state {
             tracing::info!(stream = %live.publisher.broadcast().name(),
                 session = %live.session.id(), reason = reason.label(), "WHIP session closed");
         }
@@ -287,10 +281,9 @@ impl Live {
         let announced = |track: &Track| {
             track.slot.is_none() && track.line.is_primary(slot.line, slot.rid.as_deref())
         };
-        if let Some(at) = self.tracks.iter().position(announced) {
-            if let Some(track) = self.tracks.get_mut(at) {
-                track.slot = Some(slot.clone());
-            }
+        let mut tracks = self.tracks.iter_mut().enumerate();
+        if let Some((at, track)) = tracks.find(|(_, it)| announced(it)) {
+            track.slot = Some(slot.clone());
             return Ok(Some(at));
         }
         let of_line =
@@ -306,8 +299,7 @@ impl Live {
             self.publisher.add_track(slot.kind)?
         };
         let line = MediaLine { kind: slot.kind, index: slot.line, first_layer: None };
-        let slot = Some(slot.clone());
-        self.tracks.push(Track { line, slot, id, parser: None, awaits_keyframe: false });
+        self.tracks.push(Track::new(line, Some(slot.clone()), id));
         Ok(Some(self.tracks.len() - 1))
     }
 }
