@@ -1,4 +1,4 @@
-//! The `HELP` lines of `/metrics`. A test in `tests/tests/tidy.rs` checks that none is missing.
+//! The `HELP` lines of `/metrics`. A workspace test checks that none is missing.
 
 use metrics::{KeyName, Recorder, Unit};
 
