@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use headwater_live::streams::Streams;
 use headwater_media::{Broadcast, BroadcastState, Epoch, StreamName};
 use headwater_relay::hop::{Found, Hold, Hop, Source};
@@ -81,9 +82,10 @@ impl SubscriptionTask {
                 changes = Some(path);
                 self.announce(now);
             }
+            let moved = OptionFuture::from(changes.as_mut().map(watch::Receiver::changed));
             tokio::select! {
                 () = tokio::time::sleep(REFRESH_INTERVAL) => {}
-                () = changed(&mut changes) => {}
+                Some(Ok(())) = moved => {}
                 Ok(()) = self.priority.changed() => {}
             }
             drop(transcodes);
@@ -112,17 +114,6 @@ impl SubscriptionTask {
             *path = now;
             changed
         });
-    }
-}
-
-/// Waits for a change; never completes without an open receiver.
-async fn changed(path: &mut Option<watch::Receiver<StreamPath>>) {
-    let changed = match path {
-        Some(path) => path.changed().await.is_ok(),
-        None => false,
-    };
-    if !changed {
-        std::future::pending::<()>().await;
     }
 }
 
@@ -190,13 +181,13 @@ impl Source for Bridge {
         if self.leaving.load(Ordering::Relaxed) {
             return Err(Refusal::new(RefusalCode::GoingAway));
         }
-        if let Some((broadcast, epoch)) = self.streams.owned(stream) {
-            return Ok(self.hold(
-                broadcast,
-                StreamPath { epoch, route: Route::owner() },
-                None,
-                child_priority(terms),
-            ));
+        let priority = child_priority(terms);
+        let owned = || {
+            let (broadcast, epoch) = self.streams.owned(stream)?;
+            Some(self.hold(broadcast, StreamPath { epoch, route: Route::owner() }, None, priority))
+        };
+        if let Some(found) = owned() {
+            return Ok(found);
         }
         let owner = self.owner(stream);
         let known = self
@@ -216,27 +207,20 @@ impl Source for Bridge {
                 return Err(Refusal { epoch: known, ..Refusal::new(code) });
             }
         };
-        let pull = self.pulls.pull_from(stream, (epoch, from.1), child_priority(terms)).map_err(
-            |error| {
-                tracing::warn!(%stream, %error, "cannot pull the stream for a child");
-                Refusal { epoch, ..Refusal::new(RefusalCode::Limit) }
-            },
-        )?;
-        if let Some((broadcast, epoch)) = self.streams.owned(stream) {
+        let pull = self.pulls.pull_from(stream, (epoch, from.1), priority).map_err(|error| {
+            tracing::warn!(%stream, %error, "cannot pull the stream for a child");
+            Refusal { epoch, ..Refusal::new(RefusalCode::Limit) }
+        })?;
+        if let Some(found) = owned() {
             // A publisher has started here meanwhile, so the pull is not needed.
-            return Ok(self.hold(
-                broadcast,
-                StreamPath { epoch, route: Route::owner() },
-                None,
-                child_priority(terms),
-            ));
+            return Ok(found);
         }
         let (broadcast, path) = (pull.broadcast(), pull.path().borrow().clone());
         if broadcast.state() == BroadcastState::Ended {
             // The owner's current broadcast has not arrived yet.
             return Err(Refusal { epoch, ..Refusal::new(RefusalCode::EpochTooOld) });
         }
-        Ok(self.hold(broadcast, path, Some(pull), child_priority(terms)))
+        Ok(self.hold(broadcast, path, Some(pull), priority))
     }
 
     fn announced(&self) -> Option<watch::Receiver<Arc<Vec<Announced>>>> {

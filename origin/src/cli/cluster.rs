@@ -17,9 +17,9 @@ use headwater_media::StreamName;
 use http::Method;
 use serde_json::Value as Json;
 
-use super::client::{call, send};
-use super::table::Table;
-use super::{FindArgs, print, print_error, tree};
+use super::client::{call, list, send};
+use super::table::align;
+use super::{FindArgs, print, print_error, print_json, tree};
 use crate::config::{Config, Input, NodeRole, Value as _};
 
 #[derive(Subcommand, Debug)]
@@ -194,10 +194,7 @@ fn join_token(find: &FindArgs, expires: Duration, role: NodeRole) -> anyhow::Res
 
 fn status(find: &FindArgs, json: bool) -> anyhow::Result<()> {
     let answer = call(find, Method::GET, "/api/v1/cluster")?;
-    if json {
-        return print(&format!("{}\n", serde_json::to_string_pretty(&answer)?));
-    }
-    print(&description(&answer))
+    if json { print_json(&answer) } else { print(&description(&answer)) }
 }
 
 fn drain(find: &FindArgs, node: &str, end: bool) -> anyhow::Result<()> {
@@ -209,7 +206,7 @@ fn drain(find: &FindArgs, node: &str, end: bool) -> anyhow::Result<()> {
     call(find, Method::PUT, &path)?;
     print(&format!("{node} is draining: it accepts no new publishers until it restarts\n"))?;
     let cluster = call(find, Method::GET, "/api/v1/cluster")?;
-    let nodes = cluster.get("nodes").and_then(Json::as_array).map_or(&[][..], Vec::as_slice);
+    let nodes = list(&cluster, "nodes");
     if !nodes.iter().any(|node| node["role"] == "origin" && node["state"] == "up") {
         print_error(&format!(
             "WARNING: no origin is left to accept publishers; to undo: headwater cluster drain --end {node}{}",
@@ -221,10 +218,7 @@ fn drain(find: &FindArgs, node: &str, end: bool) -> anyhow::Result<()> {
 
 fn explain(find: &FindArgs, stream: &StreamName, json: bool) -> anyhow::Result<()> {
     let answer = call(find, Method::GET, &format!("/api/v1/cluster/tree/{stream}?coming=all"))?;
-    if json {
-        return print(&format!("{}\n", serde_json::to_string_pretty(&answer)?));
-    }
-    print(&tree::draw(&answer))
+    if json { print_json(&answer) } else { print(&tree::draw(&answer)) }
 }
 
 /// The warning shown before a recovery.
@@ -256,6 +250,10 @@ fn recover(folder: &FolderArgs, force: bool) -> anyhow::Result<()> {
     ))
 }
 
+/// The fields of a node that `cluster status` shows.
+const NODE_COLUMNS: [&str; 10] =
+    ["id", "name", "role", "region", "state", "leader", "voter", "lag", "streams", "address"];
+
 fn description(answer: &Json) -> String {
     let text = |value: &Json, key: &str| match value.get(key) {
         Some(Json::String(text)) if !text.is_empty() => text.clone(),
@@ -263,7 +261,7 @@ fn description(answer: &Json) -> String {
         _ => "-".to_owned(),
     };
     let is = |value: &Json, key: &str| value.get(key).and_then(Json::as_bool) == Some(true);
-    let nodes = answer.get("nodes").and_then(Json::as_array).map_or(&[][..], Vec::as_slice);
+    let nodes = list(answer, "nodes");
     let leader = nodes.iter().find(|node| is(node, "leader"));
     let leader = match leader {
         Some(node) => format!("led by {} ({})", text(node, "name"), text(node, "id")),
@@ -275,25 +273,12 @@ fn description(answer: &Json) -> String {
         text(answer, "term"),
         text(answer, "this")
     );
-    let mut table = Table::new(&[
-        "ID", "NAME", "ROLE", "REGION", "STATE", "LEADER", "VOTES", "LAG", "STREAMS", "ADDRESS",
-    ]);
-    let yes = |value: &Json, key: &str| if is(value, key) { "yes" } else { "-" }.to_owned();
-    for node in nodes {
-        table.row([
-            text(node, "id"),
-            text(node, "name"),
-            text(node, "role"),
-            text(node, "region"),
-            text(node, "state"),
-            yes(node, "leader"),
-            yes(node, "voter"),
-            text(node, "lag"),
-            text(node, "streams"),
-            text(node, "address"),
-        ]);
-    }
-    out += &table.render();
+    let cell =
+        |node: &Json, key: &str| if is(node, key) { "yes".to_owned() } else { text(node, key) };
+    let heading = |key: &str| if key == "voter" { "VOTES".to_owned() } else { key.to_uppercase() };
+    let mut rows = vec![NODE_COLUMNS.map(heading)];
+    rows.extend(nodes.iter().map(|node| NODE_COLUMNS.map(|key| cell(node, key))));
+    out += &align(&rows);
     match answer.get("fault").and_then(Json::as_str) {
         // A faulty node cannot tell whether the others have a quorum.
         Some(fault) => out += &format!("FAULT of this node: {fault}\n"),

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
+use futures_util::future::OptionFuture;
 use headwater_media::{
     Broadcast, BroadcastState, Cursor, GroupSeq, Item, MediaKind, Start, Track, TrackName,
 };
@@ -45,8 +46,7 @@ pub struct Version {
 
 impl Version {
     fn new(snapshot: Snapshot) -> Self {
-        let published_at = Some(Instant::now());
-        Self { snapshot, published_at, full: Compressed::default(), delta: Compressed::default() }
+        Self { snapshot, published_at: Some(Instant::now()), ..Self::default() }
     }
 
     /// The rendition's segments and parts.
@@ -130,17 +130,19 @@ impl Rendition {
     /// Its rendition report for the other playlists; `None` while it has nothing to play.
     #[must_use]
     pub fn report(&self) -> Option<Report> {
-        let version = self.current.load();
-        let (last_msn, last_part) =
-            version.snapshot.is_ready().then(|| version.snapshot.last_part()).flatten()?;
+        let (last_msn, last_part) = self.last_part()?;
         Some(Report { rendition: self.name.to_string(), last_msn, last_part })
     }
 
     /// The sequence number of its newest segment; `None` while it has nothing to play.
     #[must_use]
     pub fn last_msn(&self) -> Option<u64> {
+        self.last_part().map(|(msn, _)| msn)
+    }
+
+    fn last_part(&self) -> Option<(u64, Option<u64>)> {
         let version = self.current.load();
-        version.snapshot.last_part().filter(|_| version.snapshot.is_ready()).map(|(msn, _)| msn)
+        version.snapshot.last_part().filter(|_| version.snapshot.is_ready())
     }
 
     fn publish(&self, snapshot: Snapshot) {
@@ -213,13 +215,7 @@ impl Driver {
                 self.close();
                 return;
             }
-            let closes_at = self.closes_at;
-            let closes = async {
-                match closes_at {
-                    Some(at) => tokio::time::sleep_until(at).await,
-                    None => std::future::pending().await,
-                }
-            };
+            let closes = OptionFuture::from(self.closes_at.map(tokio::time::sleep_until));
             if broadcast.state() == BroadcastState::Ended {
                 if tokio::time::timeout(END_GRACE, parts.changed()).await.is_err() {
                     return;
@@ -229,7 +225,7 @@ impl Driver {
                     // The channel cannot close: `track` holds the sender.
                     _ = parts.changed() => {}
                     _ = changes.changed() => {}
-                    () = closes => self.close(),
+                    Some(()) = closes => self.close(),
                 }
             }
         }

@@ -6,20 +6,19 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use axum::response::Response;
-use futures_util::future::{join_all, select_all};
+use futures_util::future::{OptionFuture, join_all, select_all};
 use headwater_live::clock::Clock;
 use headwater_live::layers::{LayerHysteresis, keeps_up, pixels};
-use headwater_live::sessions::{Role, SessionHandle, SessionInfo};
+use headwater_live::sessions::{Role, SessionHandle};
 use headwater_media::{
     Broadcast, BroadcastState, Codec, MediaKind, SessionId, StreamName, Track, WallTime,
 };
 use headwater_sfu::{CloseReason, PlayTracks, SessionStats, Sfu};
 use headwater_transcode::audio::{AudioTarget, Listening};
-use http::StatusCode;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, Interval};
 
-use super::layers::{self, LayerSelector, Preference};
+use super::layers::{self, LayerSelector};
 use super::link_quality::LinkQuality;
 use super::{Request, sfu_problem};
 use crate::http::{App, Problem, errors, params};
@@ -47,7 +46,8 @@ pub(super) async fn play(
 ) -> Result<Response, Problem> {
     let app = &request.app;
     let sfu = request.sfu()?;
-    let wait = wait_param(request)?;
+    let wait: Option<u32> = params::number(&request.parts, "wait", "a whole number of seconds")?;
+    let wait = Duration::from_secs(wait.unwrap_or(0).into()).min(WAIT_MAX);
     let found = match app.streams.find(stream) {
         None if !wait.is_zero() => {
             let _slot = app.webrtc.wait()?;
@@ -68,12 +68,7 @@ pub(super) async fn play(
         let warnings = app.streams.snapshot(stream).map(|found| found.warnings);
         return Err(errors::nothing_to_play(stream, &warnings.unwrap_or_default()));
     }
-    let info = SessionInfo {
-        role: Role::Viewer,
-        protocol: "whep",
-        stream: stream.clone(),
-        peer: request.client(),
-    };
+    let info = request.session_info(Role::Viewer, stream);
     let session = app.sessions.open_pending(info).map_err(errors::session_limit)?;
     let id = session.id();
     let audio = audio(app, &broadcast).await;
@@ -108,16 +103,6 @@ pub(super) async fn play(
         answer.closed,
     ));
     request.created(stream, id, answer.sdp, &answer.etag)
-}
-
-/// Parses `?wait=` in whole seconds; zero if absent.
-fn wait_param(request: &Request) -> Result<Duration, Problem> {
-    let Some(text) = params::query(&request.parts, "wait") else { return Ok(Duration::ZERO) };
-    let seconds: u32 = text.parse().map_err(|_| {
-        let detail = "wait must be a whole number of seconds";
-        Problem::new(StatusCode::BAD_REQUEST, "invalid-query", "Invalid query", detail)
-    })?;
-    Ok(Duration::from_secs(seconds.into()).min(WAIT_MAX))
 }
 
 /// Waits up to `timeout` for all tracks to start, so that their codecs are known. An announced but
@@ -325,6 +310,7 @@ async fn supervise(
     let mut preferences = playback.selector.as_ref().map(|selector| selector.preferences());
     let mut connected = false;
     let reason = loop {
+        let preferred = OptionFuture::from(preferences.as_mut().map(watch::Receiver::changed));
         tokio::select! {
             () = kicked.cancelled() => {
                 if let Some(sfu) = sfu.upgrade() {
@@ -333,7 +319,7 @@ async fn supervise(
                 break Some(CloseReason::Requested);
             }
             reason = &mut closed => break reason.ok(),
-            () = changed(&mut preferences) => playback.update_layer(&sfu, id, true).await,
+            Some(Ok(())) = preferred => playback.update_layer(&sfu, id, true).await,
             _ = ticks.tick() => {
                 playback.update_layer(&sfu, id, false).await;
                 playback.keep_transcoding(&app, &session.info().stream);
@@ -355,16 +341,6 @@ async fn supervise(
     app.webrtc.remove(id);
     let reason = reason.as_ref().map_or("shutdown", CloseReason::label);
     tracing::info!(stream = %session.info().stream, session = %id, reason, "WHEP session closed");
-}
-
-/// Waits until the player's layer preference changes.
-async fn changed(preferences: &mut Option<watch::Receiver<Preference>>) {
-    if let Some(preferences) = preferences
-        && preferences.changed().await.is_ok()
-    {
-        return;
-    }
-    std::future::pending().await
 }
 
 /// A counter update interval aligned with those of other sessions.
