@@ -10,6 +10,7 @@ use super::opus::put_control_header;
 use super::psi::crc32;
 use super::{PACKET_BYTES, PID_PAT, SYNC_BYTE};
 use crate::codec::aac::AacConfig;
+use crate::codec::aac::adts::write_adts_header;
 use crate::codec::{Codec, MediaKind};
 use crate::frame::Frame;
 use crate::time::{ClockRate, MediaDuration, MediaTime};
@@ -488,32 +489,11 @@ fn annex_b<'a>(
     Ok(())
 }
 
-/// The seven bytes of an ADTS header without CRC (ISO/IEC 13818-7 §6.2).
+/// The ADTS header of a frame with `payload` bytes.
 fn adts_header(config: &AacConfig, payload: usize) -> Result<[u8; 7], MuxError> {
-    const RATES: [u32; 13] = [
-        96_000, 88_200, 64_000, 48_000, 44_100, 32_000, 24_000, 22_050, 16_000, 12_000, 11_025,
-        8_000, 7_350,
-    ];
-    let AacConfig { sample_rate, channels, .. } = *config;
-    let wrong = MuxError::Adts { sample_rate, channels };
-    let rate = RATES.iter().position(|&rate| rate == sample_rate).ok_or(wrong)? as u8;
-    let layout = match channels {
-        1..=6 => channels,
-        8 => 7,
-        _ => return Err(wrong),
-    };
-    // HE-AAC is signalled implicitly; its core is LC.
-    let profile = if matches!(config.object_type, 1..=4) { config.object_type - 1 } else { 1 };
-    let length = u16::try_from(payload + 7).ok().filter(|&length| length < 1 << 13);
-    let length = length.ok_or(MuxError::FrameSize(payload))?;
-    let [high, low] = length.to_be_bytes();
-    Ok([
-        0xff,
-        0xf1, // MPEG-4, no CRC
-        profile << 6 | rate << 2 | layout >> 2,
-        (layout & 3) << 6 | high >> 3,
-        high << 5 | low >> 3,
-        low << 5 | 0x1f,
-        0xfc,
-    ])
+    // An empty frame has a header unless the configuration is the cause.
+    write_adts_header(config, payload).map_err(|_| match write_adts_header(config, 0) {
+        Ok(_) => MuxError::FrameSize(payload),
+        Err(_) => MuxError::Adts { sample_rate: config.sample_rate, channels: config.channels },
+    })
 }

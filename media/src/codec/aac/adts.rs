@@ -190,7 +190,8 @@ impl<'a> Iterator for AdtsFrames<'a> {
     }
 }
 
-/// The header of an ADTS frame with one raw data block of `block_bytes`, without CRC.
+/// The header of an ADTS frame with one raw data block of `block_bytes`, without CRC. The profile
+/// is always LC: HE-AAC is signalled implicitly.
 ///
 /// # Errors
 /// The frame would be longer than [`FRAME_BYTES_MAX`], or the rate or channels of `config` have no
@@ -206,13 +207,7 @@ pub fn write_adts_header(
     let rate = config.sample_rate;
     let index = super::SAMPLE_RATES.iter().position(|of_index| *of_index == rate);
     let index = index.ok_or(CodecError::Invalid { what: "sample rate", value: rate.into() })?;
-    let channels = match config.channels {
-        8 => 7,
-        channels @ 1..=6 => channels,
-        other => {
-            return Err(CodecError::Invalid { what: "AAC channel count", value: other.into() });
-        }
-    };
+    let channels = super::configuration_of(config.channels)?;
     // Sync, MPEG-4, no CRC; LC; rate, channels; length; fullness "variable"; one block.
     let head = 0xfff1u64 << 40 | 1 << 38 | (index as u64) << 34 | u64::from(channels) << 30;
     let bits = head | length << 13 | 0x7ff << 2;

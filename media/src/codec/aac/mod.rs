@@ -52,14 +52,7 @@ impl AacConfig {
     /// # Errors
     /// The rate is 0 or exceeds 24 bits, or no channel configuration has `channels`.
     pub fn lc(sample_rate: u32, channels: u8) -> Result<Self, CodecError> {
-        let configuration = match channels {
-            1..=6 => channels,
-            8 => 7,
-            _ => {
-                let value = channels.into();
-                return Err(CodecError::Invalid { what: "AAC channel count", value });
-            }
-        };
+        let configuration = configuration_of(channels)?;
         let wrong_rate = CodecError::Invalid { what: "sample rate", value: sample_rate.into() };
         let mut bits = u64::from(OBJECT_LC);
         let mut count = 5usize;
@@ -165,6 +158,15 @@ fn channels_of(configuration: u8) -> Result<u8, CodecError> {
             let value = configuration.into();
             Err(CodecError::Invalid { what: "AAC channel configuration", value })
         }
+    }
+}
+
+/// The inverse of [`channels_of`].
+fn configuration_of(channels: u8) -> Result<u8, CodecError> {
+    match channels {
+        1..=6 => Ok(channels),
+        8 => Ok(7),
+        _ => Err(CodecError::Invalid { what: "AAC channel count", value: channels.into() }),
     }
 }
 
