@@ -8,7 +8,7 @@ use thiserror::Error;
 
 use super::opus::put_control_header;
 use super::psi::crc32;
-use super::{PACKET_BYTES, PID_PAT, SYNC_BYTE};
+use super::{PACKET_BYTES, PID_PAT, SYNC_BYTE, StreamCodec};
 use crate::codec::aac::AacConfig;
 use crate::codec::aac::adts::write_adts_header;
 use crate::codec::{Codec, MediaKind};
@@ -75,21 +75,13 @@ pub enum MuxError {
     FrameSize(usize),
 }
 
-/// A track's codec as declared in the PMT.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    H264,
-    H265,
-    Aac,
-    Opus { channels: u8 },
-}
-
-impl Kind {
-    fn of(codec: &Codec) -> Result<Self, MuxError> {
+impl StreamCodec {
+    /// A track's codec as declared in the PMT.
+    fn declared(codec: &Codec) -> Result<Self, MuxError> {
         Ok(match codec {
             Codec::H264(_) => Self::H264,
             Codec::H265(_) => Self::H265,
-            Codec::Aac(_) => Self::Aac,
+            Codec::Aac(_) => Self::AacAdts,
             Codec::Opus(config) => Self::Opus { channels: config.channels },
             Codec::Av1(_) | Codec::Vp8(_) | Codec::Vp9(_) => {
                 return Err(MuxError::Codec(codec.name()));
@@ -101,7 +93,7 @@ impl Kind {
         match self {
             Self::H264 => 0x1b,
             Self::H265 => 0x24,
-            Self::Aac => 0x0f,
+            Self::AacAdts => 0x0f,
             Self::Opus { .. } => 0x06,
         }
     }
@@ -109,7 +101,7 @@ impl Kind {
     fn stream_id(self) -> u8 {
         match self {
             Self::H264 | Self::H265 => STREAM_ID_VIDEO,
-            Self::Aac => STREAM_ID_AUDIO,
+            Self::AacAdts => STREAM_ID_AUDIO,
             Self::Opus { .. } => STREAM_ID_PRIVATE_1,
         }
     }
@@ -117,7 +109,7 @@ impl Kind {
 
 #[derive(Debug)]
 struct Track {
-    kind: Kind,
+    kind: StreamCodec,
     pid: u16,
     continuity: u8,
     /// How much earlier than on the bus its DTS is. Never increases, so that DTS never goes back.
@@ -173,7 +165,7 @@ impl Muxer {
     pub fn new<'a>(configs: impl IntoIterator<Item = &'a TrackConfig>) -> Result<Self, MuxError> {
         let (mut tracks, mut clock) = (Vec::new(), None);
         for (index, config) in configs.into_iter().enumerate() {
-            let kind = Kind::of(&config.codec)?;
+            let kind = StreamCodec::declared(&config.codec)?;
             if config.codec.kind() == MediaKind::Video {
                 clock = clock.or(Some(index));
             }
@@ -242,7 +234,7 @@ impl Muxer {
     ) -> Result<(), MuxError> {
         let known = self.tracks.get(track).ok_or(MuxError::NoTrack(track))?;
         let kind = known.kind;
-        if Kind::of(&config.codec) != Ok(kind) {
+        if StreamCodec::declared(&config.codec) != Ok(kind) {
             return Err(MuxError::CodecChanged(config.codec.name()));
         }
         let is_clock = track == self.clock;
@@ -293,16 +285,16 @@ impl Muxer {
             body.put_u8(track.kind.stream_type());
             body.put_u16(0xe000 | track.pid);
             match track.kind {
-                Kind::Opus { channels } => {
+                StreamCodec::Opus { channels } => {
                     body.put_u16(0xf000 | 10);
                     body.put_slice(b"\x05\x04Opus");
                     body.put_slice(&[0x7f, 2, 0x80, channels]);
                 }
-                Kind::H265 => {
+                StreamCodec::H265 => {
                     body.put_u16(0xf000 | 6);
                     body.put_slice(b"\x05\x04HEVC");
                 }
-                Kind::H264 | Kind::Aac => body.put_u16(0xf000),
+                StreamCodec::H264 | StreamCodec::AacAdts => body.put_u16(0xf000),
             }
         }
         section(out, (PID_PMT, &mut self.pmt_continuity), 2, (PROGRAM, self.version), &body);
@@ -390,7 +382,7 @@ fn packets(
 /// Writes the PES of a frame: header and elementary stream.
 fn write_pes(
     out: &mut BytesMut,
-    (kind, lead): (Kind, i64),
+    (kind, lead): (StreamCodec, i64),
     frame: &Frame,
     config: &TrackConfig,
 ) -> Result<(), MuxError> {
