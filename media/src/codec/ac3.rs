@@ -1,7 +1,6 @@
 //! Headers of AC-3 and E-AC-3 frames (ETSI TS 102 366).
 
-use super::CodecError;
-use super::bits::BitReader;
+use super::{BitReader, CodecError, check_eq};
 
 /// A parsed frame header.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -38,10 +37,7 @@ impl Ac3Header {
     /// `data` is too short or does not start with a frame.
     pub fn parse(data: &[u8]) -> Result<Self, CodecError> {
         let mut r = BitReader::new(data, "AC-3 header");
-        let sync = r.bits(16)?;
-        if sync != SYNC {
-            return Err(CodecError::Invalid { what: "AC-3 sync word", value: sync.into() });
-        }
+        check_eq("AC-3 sync word", r.bits(16)?, SYNC)?;
         // `bsid` is at the same offset in both formats.
         let version = data.get(5).map_or(0, |byte| byte >> 3);
         if version > 10 { Self::enhanced(&mut r) } else { Self::plain(&mut r) }

@@ -6,9 +6,9 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::CodecError;
 use super::frame_times::DisplayOrder;
-use super::nal::{Source, annex_b_units, check_parameter_sets, split_length_prefixed};
+use super::nal::{PARAMETER_SETS_MAX, Source, annex_b_units, split_length_prefixed};
+use super::{CodecError, check_max};
 
 /// Precedes each NAL unit in Annex B.
 const START_CODE: &[u8] = &[0, 0, 0, 1];
@@ -294,7 +294,8 @@ impl<S: InBandSets> AccessUnits<S> {
     ) -> Result<AccessUnit<S::Config>, CodecError> {
         let data = source.data();
         let units = || self.units.iter().filter_map(|range| data.get(range.clone()));
-        check_parameter_sets(units().filter(|unit| S::kind(unit) == UnitKind::Set).count())?;
+        let sets = units().filter(|unit| S::kind(unit) == UnitKind::Set).count();
+        check_max("parameter sets in an access unit", sets, PARAMETER_SETS_MAX)?;
         for unit in units() {
             if self.sets.observe(unit)? {
                 self.checked_pps = None;

@@ -106,6 +106,20 @@ pub enum CodecError {
     Headless,
 }
 
+/// Rejects a size or count above `max`; `what` names it in the error.
+pub(crate) fn check_max(what: &'static str, value: usize, max: usize) -> Result<(), CodecError> {
+    if value > max { Err(CodecError::Invalid { what, value: value as u64 }) } else { Ok(()) }
+}
+
+/// Rejects a field that differs from `expected`; `what` names it in the error.
+fn check_eq<T: PartialEq + Into<u64>>(
+    what: &'static str,
+    value: T,
+    expected: T,
+) -> Result<(), CodecError> {
+    if value == expected { Ok(()) } else { Err(CodecError::Invalid { what, value: value.into() }) }
+}
+
 /// A track's codec and its configuration.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Codec {

@@ -1,7 +1,6 @@
 //! Headers of MPEG audio frames (ISO/IEC 11172-3, 13818-3): MP1, MP2 and MP3.
 
-use super::CodecError;
-use super::bits::BitReader;
+use super::{BitReader, CodecError, check_eq};
 
 /// A parsed frame header.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -38,10 +37,7 @@ impl MpegAudioHeader {
     pub fn parse(data: &[u8]) -> Result<Self, CodecError> {
         let mut r = BitReader::new(data, "MPEG audio header");
         let invalid = |what, value: u8| CodecError::Invalid { what, value: value.into() };
-        let sync = r.bits(11)?;
-        if sync != 0x7ff {
-            return Err(CodecError::Invalid { what: "MPEG audio sync word", value: sync.into() });
-        }
+        check_eq("MPEG audio sync word", r.bits(11)?, 0x7ff)?;
         let (version, layer) = (r.byte(2)?, 4 - r.byte(2)?);
         if layer > 3 {
             return Err(invalid("MPEG audio layer", layer));

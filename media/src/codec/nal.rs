@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::CodecError;
+use super::{CodecError, check_max};
 
 /// Maximum NAL units per access unit, which bounds the cost of a stream of tiny units. The codecs'
 /// levels allow a few hundred slices per frame; the rest is room for SEI and filler.
@@ -97,10 +97,7 @@ pub fn length_prefixed_units(data: &[u8], length_size: u8) -> Result<Vec<&[u8]>,
 }
 
 fn push_range(ranges: &mut Vec<Range<usize>>, range: Range<usize>) -> Result<(), CodecError> {
-    if ranges.len() >= UNITS_MAX {
-        let value = ranges.len() as u64 + 1;
-        return Err(CodecError::Invalid { what: "NAL units in an access unit", value });
-    }
+    check_max("NAL units in an access unit", ranges.len() + 1, UNITS_MAX)?;
     ranges.push(range);
     Ok(())
 }
@@ -136,15 +133,6 @@ pub(super) fn split_length_prefixed(
             push_range(into, start..end)?;
         }
         at = end;
-    }
-    Ok(())
-}
-
-/// Enforces [`PARAMETER_SETS_MAX`].
-pub(super) fn check_parameter_sets(count: usize) -> Result<(), CodecError> {
-    if count > PARAMETER_SETS_MAX {
-        let value = count as u64;
-        return Err(CodecError::Invalid { what: "parameter sets in an access unit", value });
     }
     Ok(())
 }

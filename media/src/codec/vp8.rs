@@ -1,6 +1,6 @@
 //! VP8 headers (RFC 6386).
 
-use super::{CodecError, Resolution};
+use super::{CodecError, Resolution, check_eq};
 
 /// A parsed VP8 keyframe header.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -28,10 +28,7 @@ impl Vp8Config {
         }
         let head = frame.first_chunk::<10>().ok_or(TRUNCATED)?;
         let [_, _, _, a, b, c, w0, w1, h0, h1] = *head;
-        if [a, b, c] != [0x9d, 0x01, 0x2a] {
-            let value = u64::from(u32::from_be_bytes([0, a, b, c]));
-            return Err(CodecError::Invalid { what: "VP8 start code", value });
-        }
+        check_eq("VP8 start code", u32::from_be_bytes([0, a, b, c]), 0x9d_01_2a)?;
         let width = u32::from(u16::from_le_bytes([w0, w1]) & 0x3fff);
         let height = u32::from(u16::from_le_bytes([h0, h1]) & 0x3fff);
         if width == 0 || height == 0 {

@@ -1,6 +1,6 @@
 //! VP9 headers (VP9 Bitstream & Decoding Process Specification; VP9 in ISOBMFF).
 
-use super::{BitReader, CodecError, Resolution};
+use super::{BitReader, CodecError, Resolution, check_eq};
 
 /// A parsed uncompressed header of a VP9 keyframe.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -56,10 +56,7 @@ impl Vp9Config {
     /// The keyframe header is truncated or violates the specification.
     pub fn from_keyframe(frame: &[u8]) -> Result<Option<Self>, CodecError> {
         let mut bits = BitReader::new(frame, "VP9 frame header");
-        let marker = bits.bits(2)?;
-        if marker != 2 {
-            return Err(CodecError::Invalid { what: "VP9 frame marker", value: marker.into() });
-        }
+        check_eq("VP9 frame marker", bits.bits(2)?, 2)?;
         let (low, high) = (bits.byte(1)?, bits.byte(1)?);
         let profile = high << 1 | low;
         if profile == 3 && bits.flag()? {
@@ -71,10 +68,7 @@ impl Vp9Config {
         }
         // show_frame and error_resilient_mode.
         bits.skip(2)?;
-        let sync = bits.bits(24)?;
-        if sync != SYNC_CODE {
-            return Err(CodecError::Invalid { what: "VP9 sync code", value: sync.into() });
-        }
+        check_eq("VP9 sync code", bits.bits(24)?, SYNC_CODE)?;
         let bit_depth = match profile >= 2 {
             true if bits.flag()? => 12,
             true => 10,

@@ -8,7 +8,7 @@ use crate::codec::aac::ASC_BYTES_MAX;
 use crate::codec::h264::{AVCC_PPS_MAX, AVCC_SPS_MAX, H264Config};
 use crate::codec::h265::H265Config;
 use crate::codec::vp9::Vp9Config;
-use crate::codec::{Codec, CodecError, PixelAspect, Resolution};
+use crate::codec::{Codec, CodecError, PixelAspect, Resolution, check_max};
 
 /// The complete sample entry box of `codec`.
 pub(super) fn sample_entry(codec: &Codec) -> Result<BytesMut, Fmp4Error> {
@@ -19,14 +19,9 @@ pub(super) fn sample_entry(codec: &Codec) -> Result<BytesMut, Fmp4Error> {
         Codec::Av1(config) => visual(b"av01", shape(config.resolution), b"av1C", &config.to_av1c()),
         Codec::Vp9(config) => visual(b"vp09", shape(config.resolution), b"vpcC", &vpcc(config)),
         Codec::Aac(config) => {
-            let length = config.asc.len();
-            let specific = u32::try_from(length).ok().filter(|_| length <= ASC_BYTES_MAX);
-            let specific = specific.ok_or(CodecError::Invalid {
-                what: "length of AudioSpecificConfig",
-                value: length as u64,
-            })?;
+            check_max("length of AudioSpecificConfig", config.asc.len(), ASC_BYTES_MAX)?;
             audio(b"mp4a", config.channels, config.sample_rate, |w| {
-                w.full(b"esds", 0, 0, |w| elementary_stream_descriptor(w, &config.asc, specific));
+                w.full(b"esds", 0, 0, |w| elementary_stream_descriptor(w, &config.asc));
             })
         }
         Codec::Opus(config) => audio(b"Opus", config.channels, 48_000, |w| {
@@ -43,14 +38,8 @@ const SET_BYTES_MAX: usize = 65_535;
 
 /// Checks that the sets fit a record with room for `max`.
 fn check_sets(sets: &[Bytes], max: usize) -> Result<(), CodecError> {
-    let invalid = |what, value: usize| Err(CodecError::Invalid { what, value: value as u64 });
-    if sets.len() > max {
-        return invalid("number of parameter sets", sets.len());
-    }
-    match sets.iter().find(|set| set.len() > SET_BYTES_MAX) {
-        Some(set) => invalid("length of a parameter set", set.len()),
-        None => Ok(()),
-    }
+    check_max("number of parameter sets", sets.len(), max)?;
+    sets.iter().try_for_each(|set| check_max("length of a parameter set", set.len(), SET_BYTES_MAX))
 }
 
 /// `avcC` (ISO/IEC 14496-15 §5.3.3.1).
@@ -143,7 +132,8 @@ mod esds {
     pub(super) const HEAD: u32 = 5;
 }
 
-fn elementary_stream_descriptor(w: &mut BoxWriter, asc: &[u8], specific: u32) {
+fn elementary_stream_descriptor(w: &mut BoxWriter, asc: &[u8]) {
+    let specific = asc.len() as u32;
     let decoder = 13 + esds::HEAD + specific;
     descriptor(w, esds::ES, 3 + esds::HEAD + decoder + esds::HEAD + 1);
     w.u16(0); // ES_ID: the track id is used instead

@@ -1,8 +1,7 @@
 //! ADTS (ISO/IEC 14496-3 §1.A.2): AAC with a header before every frame, as in MPEG-TS.
 
 use super::rate_at;
-use crate::codec::CodecError;
-use crate::codec::bits::BitReader;
+use crate::codec::{BitReader, CodecError, check_eq, check_max};
 
 /// Size of a header without CRC.
 pub const HEADER_BYTES: usize = 7;
@@ -35,15 +34,9 @@ impl AdtsHeader {
     /// `data` is too short, does not start with a sync word, or the header is inconsistent.
     pub fn parse(data: &[u8]) -> Result<Self, CodecError> {
         let mut r = BitReader::new(data, "ADTS header");
-        let sync = r.bits(12)?;
-        if sync != 0xfff {
-            return Err(CodecError::Invalid { what: "ADTS sync word", value: sync.into() });
-        }
+        check_eq("ADTS sync word", r.bits(12)?, 0xfff)?;
         r.skip(1)?; // MPEG-4 or MPEG-2
-        let layer = r.byte(2)?;
-        if layer != 0 {
-            return Err(CodecError::Invalid { what: "ADTS layer", value: layer.into() });
-        }
+        check_eq("ADTS layer", r.byte(2)?, 0)?;
         let crc = !r.flag()?;
         let object_type = r.byte(2)? + 1;
         let sample_rate = rate_at(usize::from(r.byte(4)?))?;
@@ -201,16 +194,14 @@ pub fn write_adts_header(
     block_bytes: usize,
 ) -> Result<[u8; HEADER_BYTES], CodecError> {
     let frame = block_bytes.saturating_add(HEADER_BYTES);
-    let length = u64::try_from(frame).ok().filter(|_| frame <= FRAME_BYTES_MAX);
-    let length =
-        length.ok_or(CodecError::Invalid { what: "ADTS frame length", value: frame as u64 })?;
+    check_max("ADTS frame length", frame, FRAME_BYTES_MAX)?;
     let rate = config.sample_rate;
     let index = super::SAMPLE_RATES.iter().position(|of_index| *of_index == rate);
     let index = index.ok_or(CodecError::Invalid { what: "sample rate", value: rate.into() })?;
     let channels = super::configuration_of(config.channels)?;
     // Sync, MPEG-4, no CRC; LC; rate, channels; length; fullness "variable"; one block.
     let head = 0xfff1u64 << 40 | 1 << 38 | (index as u64) << 34 | u64::from(channels) << 30;
-    let bits = head | length << 13 | 0x7ff << 2;
+    let bits = head | (frame as u64) << 13 | 0x7ff << 2;
     let [_, bytes @ ..] = bits.to_be_bytes();
     Ok(bytes)
 }

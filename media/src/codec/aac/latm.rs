@@ -6,8 +6,7 @@
 use bytes::Bytes;
 
 use super::{AacConfig, OBJECT_LC, OBJECT_PS, OBJECT_SBR, object_type_of, sample_rate_of};
-use crate::codec::CodecError;
-use crate::codec::bits::BitReader;
+use crate::codec::{BitReader, CodecError, check_max};
 
 /// Size of a LOAS header.
 pub const HEADER_BYTES: usize = 3;
@@ -131,10 +130,7 @@ fn latm_value(r: &mut BitReader<'_>) -> Result<u32, CodecError> {
 
 /// Reads an AudioSpecificConfig of length `bits`, which need not be byte-aligned.
 fn specific_config(r: &mut BitReader<'_>, bits: usize) -> Result<AacConfig, CodecError> {
-    if bits > 8 * super::ASC_BYTES_MAX {
-        let value = bits as u64;
-        return Err(CodecError::Invalid { what: "bits of AudioSpecificConfig", value });
-    }
+    check_max("bits of AudioSpecificConfig", bits, 8 * super::ASC_BYTES_MAX)?;
     let mut asc = Vec::with_capacity(bits.div_ceil(8));
     for at in (0..bits).step_by(8) {
         let count = u32::try_from((bits - at).min(8)).unwrap_or(8);

@@ -8,8 +8,7 @@ mod tests;
 
 use bytes::Bytes;
 
-use super::CodecError;
-use super::bits::BitReader;
+use super::{BitReader, CodecError, check_max};
 
 /// An AudioSpecificConfig and its parsed fields.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -79,10 +78,7 @@ impl AacConfig {
     /// # Errors
     /// It is malformed, has another object type, or its channels match no channel configuration.
     pub fn from_asc(asc: &[u8]) -> Result<Self, CodecError> {
-        if asc.len() > ASC_BYTES_MAX {
-            let value = asc.len() as u64;
-            return Err(CodecError::Invalid { what: "length of AudioSpecificConfig", value });
-        }
+        check_max("length of AudioSpecificConfig", asc.len(), ASC_BYTES_MAX)?;
         let mut r = BitReader::new(asc, "AudioSpecificConfig");
         let mut object_type = object_type_of(&mut r)?;
         let sample_rate = sample_rate_of(&mut r)?;

@@ -9,7 +9,7 @@ pub use temporal_units::{TemporalUnits, is_keyframe};
 
 use bytes::Bytes;
 
-use super::{CodecError, FrameRate, Resolution, VideoRange};
+use super::{CodecError, FrameRate, Resolution, VideoRange, check_eq, check_max};
 
 /// The sequence header and its parsed fields.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -56,14 +56,9 @@ impl Av1Config {
     pub fn from_sequence_header(unit: &[u8]) -> Result<Self, CodecError> {
         let first =
             Obus::new(unit).next().ok_or(CodecError::Truncated("AV1 sequence header"))??;
-        if first.kind != ObuType::SequenceHeader {
-            let value = u64::from(first.kind.number());
-            return Err(CodecError::Invalid { what: "AV1 OBU type of sequence header", value });
-        }
-        if first.payload.len() > SEQUENCE_HEADER_BYTES_MAX {
-            let value = first.payload.len() as u64;
-            return Err(CodecError::Invalid { what: "size of AV1 sequence header", value });
-        }
+        let expected = ObuType::SequenceHeader.number();
+        check_eq("AV1 OBU type of sequence header", first.kind.number(), expected)?;
+        check_max("size of AV1 sequence header", first.payload.len(), SEQUENCE_HEADER_BYTES_MAX)?;
         let mut obu = Vec::with_capacity(first.payload.len() + 2);
         first.write(&mut obu);
         sequence::parse(first.payload, obu.into())
@@ -82,10 +77,7 @@ impl Av1Config {
     /// It is truncated, has another version, or lacks a sequence header.
     pub fn from_av1c(record: &[u8]) -> Result<Self, CodecError> {
         let (head, units) = record.split_at_checked(4).ok_or(CodecError::Truncated("av1C"))?;
-        let version = head.first().copied().unwrap_or(0);
-        if version != 0x81 {
-            return Err(CodecError::Invalid { what: "av1C version", value: version.into() });
-        }
+        check_eq("av1C version", head.first().copied().unwrap_or(0), 0x81)?;
         for unit in Obus::new(units) {
             let unit = unit?;
             if unit.kind == ObuType::SequenceHeader {

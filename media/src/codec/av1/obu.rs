@@ -1,6 +1,6 @@
 //! Reads and writes open bitstream units (AV1 §5.3).
 
-use crate::codec::CodecError;
+use crate::codec::{CodecError, check_eq, check_max};
 
 /// Maximum OBUs per temporal unit; real ones have a few dozen at most.
 const OBUS_MAX: usize = 1_024;
@@ -104,14 +104,9 @@ impl<'a> Obus<'a> {
     fn read(&mut self) -> Result<Obu<'a>, CodecError> {
         const TRUNCATED: CodecError = CodecError::Truncated("AV1 OBU");
         self.count += 1;
-        if self.count > OBUS_MAX {
-            let value = self.count as u64;
-            return Err(CodecError::Invalid { what: "number of AV1 OBUs", value });
-        }
+        check_max("number of AV1 OBUs", self.count, OBUS_MAX)?;
         let (header, mut rest) = self.rest.split_first().ok_or(TRUNCATED)?;
-        if header & 0x80 != 0 {
-            return Err(CodecError::Invalid { what: "AV1 OBU forbidden bit", value: 1 });
-        }
+        check_eq("AV1 OBU forbidden bit", header >> 7, 0)?;
         let mut extension = None;
         if header & 4 != 0 {
             let (byte, after) = rest.split_first().ok_or(TRUNCATED)?;

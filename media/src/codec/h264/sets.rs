@@ -10,7 +10,9 @@ use super::sps::NumberingFormat;
 use super::{AVCC_PPS_MAX, AVCC_SPS_MAX, H264Config, Sps, nal_type, unit_type};
 use crate::codec::bits::BitReader;
 use crate::codec::nal::{PARAMETER_SET_BYTES_MAX, unescape};
-use crate::codec::{CodecError, DisplayOrder, InBandSets, UnitKind, UnitPosition};
+use crate::codec::{
+    CodecError, DisplayOrder, InBandSets, UnitKind, UnitPosition, check_eq, check_max,
+};
 
 /// Parameter sets by id: at most 32 sequence and 256 picture parameter sets (the ids' ranges) of
 /// [`PARAMETER_SET_BYTES_MAX`] bytes each.
@@ -42,11 +44,9 @@ impl ParameterSets {
     /// Inserts the sets of an `avcC` record and returns its length size.
     pub(super) fn insert_avcc(&mut self, record: &[u8]) -> Result<u8, CodecError> {
         const TRUNCATED: CodecError = CodecError::Truncated("avcC");
-        let (head, mut rest) = record.split_at_checked(5).ok_or(TRUNCATED)?;
-        let [1, _, _, _, sizes] = *head else {
-            let value = head.first().copied().unwrap_or(0).into();
-            return Err(CodecError::Invalid { what: "avcC version", value });
-        };
+        let (head, mut rest) = record.split_first_chunk::<5>().ok_or(TRUNCATED)?;
+        let [version, .., sizes] = *head;
+        check_eq("avcC version", version, 1)?;
         let length_size = (sizes & 3) + 1;
         if length_size == 3 {
             return Err(CodecError::Invalid { what: "NAL length size", value: 3 });
@@ -57,10 +57,7 @@ impl ParameterSets {
                 let (length, after) = sets.split_first_chunk::<2>().ok_or(TRUNCATED)?;
                 let length = usize::from(u16::from_be_bytes(*length));
                 let (set, next) = after.split_at_checked(length).ok_or(TRUNCATED)?;
-                if unit_type(set) != expected {
-                    let value = unit_type(set).into();
-                    return Err(CodecError::Invalid { what: "NAL unit type in avcC", value });
-                }
+                check_eq("NAL unit type in avcC", unit_type(set), expected)?;
                 self.insert(Bytes::copy_from_slice(set))?;
                 sets = next;
             }
@@ -183,14 +180,8 @@ impl InBandSets for ParameterSets {
 }
 
 fn config(sps: Vec<Bytes>, pps: Vec<Bytes>) -> Result<H264Config, CodecError> {
-    for (what, count, max) in [
-        ("number of H.264 SPS", sps.len(), AVCC_SPS_MAX),
-        ("number of H.264 PPS", pps.len(), AVCC_PPS_MAX),
-    ] {
-        if count > max {
-            return Err(CodecError::Invalid { what, value: count as u64 });
-        }
-    }
+    check_max("number of H.264 SPS", sps.len(), AVCC_SPS_MAX)?;
+    check_max("number of H.264 PPS", pps.len(), AVCC_PPS_MAX)?;
     let parsed = Sps::parse(sps.first().map_or(&[], |set| set))?;
     Ok(H264Config {
         sps,
@@ -214,14 +205,8 @@ fn sps_id(unit: &[u8]) -> Result<u8, CodecError> {
 
 /// A picture parameter set's own id and its SPS's (§7.3.2.2).
 fn pps_ids(unit: &[u8]) -> Result<(u8, u8), CodecError> {
-    if unit.len() > PARAMETER_SET_BYTES_MAX {
-        let value = unit.len() as u64;
-        return Err(CodecError::Invalid { what: "length of H.264 PPS", value });
-    }
-    if unit_type(unit) != nal_type::PPS {
-        let value = unit_type(unit).into();
-        return Err(CodecError::Invalid { what: "NAL unit type of H.264 PPS", value });
-    }
+    check_max("length of H.264 PPS", unit.len(), PARAMETER_SET_BYTES_MAX)?;
+    check_eq("NAL unit type of H.264 PPS", unit_type(unit), nal_type::PPS)?;
     let rbsp = unescape(unit, 32);
     let mut r = BitReader::new(&rbsp, "H.264 PPS");
     r.skip(8)?;

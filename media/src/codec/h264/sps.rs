@@ -3,7 +3,7 @@
 use super::vui::{self, Vui};
 use crate::codec::bits::BitReader;
 use crate::codec::nal::{PARAMETER_SET_BYTES_MAX, unescape};
-use crate::codec::{CodecError, FrameRate, PixelAspect, Resolution};
+use crate::codec::{CodecError, FrameRate, PixelAspect, Resolution, check_eq, check_max};
 
 /// Maximum macroblocks per frame: `MaxFS` of level 6.2 (Table A-1).
 const MACROBLOCKS_MAX: u32 = 139_264;
@@ -67,14 +67,8 @@ impl Sps {
     }
 
     pub(super) fn parse_with_numbering(unit: &[u8]) -> Result<(Self, NumberingFormat), CodecError> {
-        if unit.len() > PARAMETER_SET_BYTES_MAX {
-            let value = unit.len() as u64;
-            return Err(CodecError::Invalid { what: "length of H.264 SPS", value });
-        }
-        if super::unit_type(unit) != super::nal_type::SPS {
-            let value = super::unit_type(unit).into();
-            return Err(CodecError::Invalid { what: "NAL unit type of H.264 SPS", value });
-        }
+        check_max("length of H.264 SPS", unit.len(), PARAMETER_SET_BYTES_MAX)?;
+        check_eq("NAL unit type of H.264 SPS", super::unit_type(unit), super::nal_type::SPS)?;
         let rbsp = unescape(unit, PARAMETER_SET_BYTES_MAX);
         let mut r = BitReader::new(&rbsp, "H.264 SPS");
         r.skip(8)?;

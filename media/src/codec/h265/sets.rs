@@ -9,7 +9,7 @@ use super::sps::{check, parse_vps};
 use super::{H265Config, Sps, nal_type, unit_type};
 use crate::codec::bits::BitReader;
 use crate::codec::nal::unescape;
-use crate::codec::{CodecError, DisplayOrder, InBandSets, UnitKind, UnitPosition};
+use crate::codec::{CodecError, DisplayOrder, InBandSets, UnitKind, UnitPosition, check_max};
 
 /// Parameter sets by id: at most 16 video, 16 sequence and 64 picture parameter sets (the ids'
 /// ranges) of [`crate::codec::nal::PARAMETER_SET_BYTES_MAX`] bytes each.
@@ -50,9 +50,7 @@ impl ParameterSets {
         let (head, mut rest) = record.split_first_chunk::<23>().ok_or(TRUNCATED)?;
         let [version, .., sizes, arrays] = *head;
         // Some encoders write version 0.
-        if version > 1 {
-            return Err(CodecError::Invalid { what: "hvcC version", value: version.into() });
-        }
+        check_max("hvcC version", version.into(), 1)?;
         let length_size = (sizes & 3) + 1;
         if length_size == 3 {
             return Err(CodecError::Invalid { what: "NAL length size", value: 3 });

@@ -5,7 +5,7 @@ use crate::codec::aspect::{self, PixelAspect};
 use crate::codec::bits::BitReader;
 use crate::codec::nal::{PARAMETER_SET_BYTES_MAX, unescape};
 use crate::codec::range::VideoRange;
-use crate::codec::{CodecError, FrameRate, Resolution};
+use crate::codec::{CodecError, FrameRate, Resolution, check_eq, check_max};
 
 /// Maximum luma samples per frame: `MaxLumaPs` of level 6.2 (Table A.8).
 const LUMA_SAMPLES_MAX: u64 = 35_651_584;
@@ -64,9 +64,7 @@ impl Sps {
         r.skip(16)?;
         let vps = r.byte(4)?;
         let layers = r.byte(3)? + 1;
-        if layers > 7 {
-            return Err(CodecError::Invalid { what: "sps_max_sub_layers_minus1", value: 7 });
-        }
+        check_max("sps_max_sub_layers_minus1", usize::from(layers - 1), 6)?;
         let nested = r.flag()?;
         let profile_tier_level = profile_tier_level(&mut r, layers)?;
         let id = r.ue_byte("sps_seq_parameter_set_id", 15)?;
@@ -130,16 +128,8 @@ fn rbsp(unit: &[u8], kind: u8) -> Result<Vec<u8>, CodecError> {
 
 /// Checks the size and NAL type of a parameter set.
 pub(super) fn check(unit: &[u8], kind: u8) -> Result<(), CodecError> {
-    if unit.len() > PARAMETER_SET_BYTES_MAX {
-        let value = unit.len() as u64;
-        return Err(CodecError::Invalid { what: "length of H.265 parameter set", value });
-    }
-    let found = super::unit_type(unit);
-    if found != kind {
-        let value = found.into();
-        return Err(CodecError::Invalid { what: "NAL unit type of H.265 parameter set", value });
-    }
-    Ok(())
+    check_max("length of H.265 parameter set", unit.len(), PARAMETER_SET_BYTES_MAX)?;
+    check_eq("NAL unit type of H.265 parameter set", super::unit_type(unit), kind)
 }
 
 /// `profile_tier_level` (§7.3.3): returns the general 12 bytes and skips the sub-layers.
@@ -232,10 +222,7 @@ fn skip_reference_sets(r: &mut BitReader<'_>) -> Result<(), CodecError> {
                 r.skip(1)?;
             }
         }
-        if previous > REFERENCES_MAX {
-            let value = previous.into();
-            return Err(CodecError::Invalid { what: "size of a reference picture set", value });
-        }
+        check_max("size of a reference picture set", previous as usize, REFERENCES_MAX as usize)?;
     }
     Ok(())
 }
@@ -303,9 +290,7 @@ pub(super) fn parse_vps(unit: &[u8]) -> Result<(u8, Option<FrameRate>), CodecErr
     let id = r.byte(4)?;
     r.skip(8)?; // base layer flags, vps_max_layers_minus1
     let layers = r.byte(3)? + 1;
-    if layers > 7 {
-        return Err(CodecError::Invalid { what: "vps_max_sub_layers_minus1", value: 7 });
-    }
+    check_max("vps_max_sub_layers_minus1", usize::from(layers - 1), 6)?;
     r.skip(17)?; // nesting flag, reserved
     profile_tier_level(&mut r, layers)?;
     let each = r.flag()?;
