@@ -97,6 +97,11 @@ impl<'a> BitReader<'a> {
         Ok(u32::try_from((1u64 << zeros) - 1 + rest).unwrap_or(u32::MAX))
     }
 
+    /// Skips `count` Exp-Golomb codes, signed or unsigned.
+    pub(super) fn skip_codes(&mut self, count: u32) -> Result<(), CodecError> {
+        (0..count).try_for_each(|_| self.ue().map(drop))
+    }
+
     /// [`Self::ue`] that must not be above `max`; `what` names the field in the error.
     ///
     /// # Errors

@@ -48,9 +48,7 @@ impl Numbering {
         let rbsp = unescape(unit, HEAD_BYTES);
         let mut r = BitReader::new(&rbsp, "H.264 slice header");
         r.skip(8)?;
-        for _ in 0..3 {
-            r.ue()?; // first_mb_in_slice, slice_type, pic_parameter_set_id
-        }
+        r.skip_codes(3)?; // first_mb_in_slice, slice_type, pic_parameter_set_id
         if format.separate_planes {
             r.skip(2)?; // colour_plane_id
         }

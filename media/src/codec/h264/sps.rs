@@ -178,11 +178,9 @@ fn picture_order_count(r: &mut BitReader<'_>) -> Result<(u32, u32), CodecError> 
         0 => order_bits = r.ue_max("log2_max_pic_order_cnt_lsb_minus4", 12)? + 4,
         1 => {
             r.skip(1)?;
-            r.se()?;
-            r.se()?;
-            for _ in 0..r.ue_max("num_ref_frames_in_pic_order_cnt_cycle", 255)? {
-                r.se()?;
-            }
+            r.skip_codes(2)?;
+            let cycle = r.ue_max("num_ref_frames_in_pic_order_cnt_cycle", 255)?;
+            r.skip_codes(cycle)?;
         }
         _ => {}
     }

@@ -48,9 +48,7 @@ pub(super) fn parse(r: &mut BitReader<'_>) -> Result<Vui, CodecError> {
     r.skip(1)?; // pic_struct_present_flag
     if r.flag()? {
         r.skip(1)?; // motion_vectors_over_pic_boundaries_flag
-        for _ in 0..4 {
-            r.ue()?; // max_bytes_per_pic_denom to log2_max_mv_length_vertical
-        }
+        r.skip_codes(4)?; // max_bytes_per_pic_denom to log2_max_mv_length_vertical
         vui.reorder_frames = Some(r.ue_byte("max_num_reorder_frames", 16)?);
         r.ue_max("max_dec_frame_buffering", 16)?;
     }
@@ -62,8 +60,7 @@ fn skip_hrd(r: &mut BitReader<'_>) -> Result<(), CodecError> {
     let schedules = r.ue_max("cpb_cnt_minus1", 31)? + 1;
     r.skip(8)?;
     for _ in 0..schedules {
-        r.ue()?;
-        r.ue()?;
+        r.skip_codes(2)?;
         r.skip(1)?;
     }
     r.skip(20)

@@ -46,8 +46,7 @@ pub(super) fn slice_order(
     let rbsp = unescape(pps, 32);
     let mut r = BitReader::new(&rbsp, "H.265 PPS");
     r.skip(16)?;
-    r.ue()?;
-    r.ue()?; // its id and that of the SPS
+    r.skip_codes(2)?; // its id and that of the SPS
     r.skip(1)?; // dependent_slice_segments_enabled_flag
     let has_output_flag = r.flag()?;
     let extra_bits = r.bits(3)?;

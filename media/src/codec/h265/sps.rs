@@ -75,22 +75,15 @@ impl Sps {
         let bit_depth_chroma = 8 + r.ue_byte("bit_depth_chroma_minus8", 8)?;
         let order_bits = r.ue_max("log2_max_pic_order_cnt_lsb_minus4", 12)? + 4;
         let each = r.flag()?; // sps_sub_layer_ordering_info_present_flag
-        for _ in 0..if each { layers } else { 1 } {
-            r.ue()?;
-            r.ue()?;
-            r.ue()?;
-        }
-        for _ in 0..6 {
-            r.ue()?; // block sizes and transform depths
-        }
+        r.skip_codes(3 * if each { u32::from(layers) } else { 1 })?;
+        r.skip_codes(6)?; // block sizes and transform depths
         if r.flag()? && r.flag()? {
             skip_scaling_lists(&mut r)?;
         }
         r.skip(2)?; // amp_enabled_flag, sample_adaptive_offset_enabled_flag
         if r.flag()? {
             r.skip(8)?; // PCM bit depths
-            r.ue()?;
-            r.ue()?;
+            r.skip_codes(2)?;
             r.skip(1)?;
         }
         skip_reference_sets(&mut r)?;
@@ -187,9 +180,7 @@ fn skip_scaling_lists(r: &mut BitReader<'_>) -> Result<(), CodecError> {
             if size > 1 {
                 r.se()?;
             }
-            for _ in 0..(1u32 << (4 + 2 * size)).min(64) {
-                r.se()?;
-            }
+            r.skip_codes((1u32 << (4 + 2 * size)).min(64))?;
         }
     }
     Ok(())
@@ -265,14 +256,11 @@ impl Vui {
 /// Reads the frame rate from the fields after the colour description.
 fn frame_rate(r: &mut BitReader<'_>) -> Result<Option<FrameRate>, CodecError> {
     if r.flag()? {
-        r.ue()?;
-        r.ue()?;
+        r.skip_codes(2)?;
     }
     r.skip(3)?; // neutral chroma, fields, frame_field_info_present_flag
     if r.flag()? {
-        for _ in 0..4 {
-            r.ue()?; // default display window
-        }
+        r.skip_codes(4)?; // default display window
     }
     if r.flag()? { timing(r) } else { Ok(None) }
 }
@@ -294,11 +282,7 @@ pub(super) fn parse_vps(unit: &[u8]) -> Result<(u8, Option<FrameRate>), CodecErr
     r.skip(17)?; // nesting flag, reserved
     profile_tier_level(&mut r, layers)?;
     let each = r.flag()?;
-    for _ in 0..if each { layers } else { 1 } {
-        r.ue()?;
-        r.ue()?;
-        r.ue()?;
-    }
+    r.skip_codes(3 * if each { u32::from(layers) } else { 1 })?;
     let layer_ids = r.bits(6)? as usize + 1;
     let sets = r.ue_max("vps_num_layer_sets_minus1", 1_023)? as usize;
     r.skip(sets * layer_ids)?;
