@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::{CodecError, check_max};
 
@@ -226,6 +226,29 @@ pub fn unescape(unit: &[u8], max: usize) -> Vec<u8> {
         out.push(byte);
     }
     out
+}
+
+/// The size of a length prefix, from the byte of an `avcC` or `hvcC` that has it in its low bits.
+pub(super) fn record_length_size(byte: u8) -> Result<u8, CodecError> {
+    match (byte & 3) + 1 {
+        3 => Err(CodecError::Invalid { what: "NAL length size", value: 3 }),
+        size => Ok(size),
+    }
+}
+
+/// Splits a parameter set, which follows its 16-bit length, off an `avcC` or `hvcC`.
+pub(super) fn take_record_set<'a>(record: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = record.try_get_u16().ok()?;
+    record.split_off(..usize::from(length))
+}
+
+/// Appends parameter sets to an `avcC` or `hvcC`, each after its 16-bit length.
+pub(super) fn put_record_sets(record: &mut Vec<u8>, sets: &[Bytes]) {
+    for set in sets {
+        let length = u16::try_from(set.len()).unwrap_or(u16::MAX);
+        record.put_u16(length);
+        record.extend(set.iter().take(length.into()));
+    }
 }
 
 /// An access unit as received.

@@ -17,6 +17,7 @@ pub use crate::deprecated::h264::*;
 
 use bytes::Bytes;
 
+use super::nal::put_record_sets;
 use super::{CodecError, FrameRate, InBandSets, Resolution};
 
 /// The `nal_unit_type` values used here (ITU-T H.264 Table 7-1).
@@ -114,11 +115,7 @@ impl H264Config {
         let put = |out: &mut Vec<u8>, count_bits: u8, sets: &[Bytes], max: usize| {
             let sets = sets.get(..max).unwrap_or(sets);
             out.push(count_bits | u8::try_from(sets.len()).unwrap_or(0));
-            for set in sets {
-                let length = u16::try_from(set.len()).unwrap_or(u16::MAX);
-                out.extend(length.to_be_bytes());
-                out.extend(set.iter().take(length.into()));
-            }
+            put_record_sets(out, sets);
         };
         put(&mut out, 0xe0, &self.sps, AVCC_SPS_MAX);
         put(&mut out, 0, &self.pps, AVCC_PPS_MAX);

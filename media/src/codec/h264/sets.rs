@@ -9,7 +9,7 @@ use super::slice::{Numbering, Slice, is_slice, recovery_frames};
 use super::sps::NumberingFormat;
 use super::{AVCC_PPS_MAX, AVCC_SPS_MAX, H264Config, Sps, nal_type, unit_type};
 use crate::codec::bits::BitReader;
-use crate::codec::nal::{PARAMETER_SET_BYTES_MAX, unescape};
+use crate::codec::nal::{PARAMETER_SET_BYTES_MAX, record_length_size, take_record_set, unescape};
 use crate::codec::{
     CodecError, DisplayOrder, InBandSets, UnitKind, UnitPosition, check_eq, check_max,
 };
@@ -47,21 +47,14 @@ impl ParameterSets {
         let (head, mut rest) = record.split_first_chunk::<5>().ok_or(TRUNCATED)?;
         let [version, .., sizes] = *head;
         check_eq("avcC version", version, 1)?;
-        let length_size = (sizes & 3) + 1;
-        if length_size == 3 {
-            return Err(CodecError::Invalid { what: "NAL length size", value: 3 });
-        }
+        let length_size = record_length_size(sizes)?;
         for (mask, expected) in [(0x1f, nal_type::SPS), (0xff, nal_type::PPS)] {
-            let (count, mut sets) = rest.split_first().ok_or(TRUNCATED)?;
+            let count = rest.split_off_first().ok_or(TRUNCATED)?;
             for _ in 0..count & mask {
-                let (length, after) = sets.split_first_chunk::<2>().ok_or(TRUNCATED)?;
-                let length = usize::from(u16::from_be_bytes(*length));
-                let (set, next) = after.split_at_checked(length).ok_or(TRUNCATED)?;
+                let set = take_record_set(&mut rest).ok_or(TRUNCATED)?;
                 check_eq("NAL unit type in avcC", unit_type(set), expected)?;
                 self.insert(Bytes::copy_from_slice(set))?;
-                sets = next;
             }
-            rest = sets;
         }
         Ok(length_size)
     }

@@ -15,6 +15,7 @@ pub use crate::deprecated::h265::*;
 
 use bytes::Bytes;
 
+use super::nal::put_record_sets;
 use super::{CodecError, FrameRate, InBandSets, Resolution};
 
 /// The `nal_unit_type` values used here (ITU-T H.265 Table 7-1).
@@ -137,11 +138,7 @@ impl H265Config {
             // `array_completeness`: the record has all sets of this kind.
             out.push(0x80 | kind);
             out.extend(u16::try_from(sets.len()).unwrap_or(0).to_be_bytes());
-            for set in sets {
-                let length = u16::try_from(set.len()).unwrap_or(u16::MAX);
-                out.extend(length.to_be_bytes());
-                out.extend(set.iter().take(length.into()));
-            }
+            put_record_sets(&mut out, sets);
         }
         out
     }

@@ -8,7 +8,7 @@ use super::access_units::{is_base, is_random_access, is_slice, slice_order, slic
 use super::sps::{check, parse_vps};
 use super::{H265Config, Sps, nal_type, unit_type};
 use crate::codec::bits::BitReader;
-use crate::codec::nal::unescape;
+use crate::codec::nal::{record_length_size, take_record_set, unescape};
 use crate::codec::{CodecError, DisplayOrder, InBandSets, UnitKind, UnitPosition, check_max};
 
 /// Parameter sets by id: at most 16 video, 16 sequence and 64 picture parameter sets (the ids'
@@ -51,20 +51,12 @@ impl ParameterSets {
         let [version, .., sizes, arrays] = *head;
         // Some encoders write version 0.
         check_max("hvcC version", version.into(), 1)?;
-        let length_size = (sizes & 3) + 1;
-        if length_size == 3 {
-            return Err(CodecError::Invalid { what: "NAL length size", value: 3 });
-        }
+        let length_size = record_length_size(sizes)?;
         for _ in 0..arrays {
-            let ([_, high, low], mut sets) = rest.split_first_chunk::<3>().ok_or(TRUNCATED)?;
-            for _ in 0..u16::from_be_bytes([*high, *low]) {
-                let (length, after) = sets.split_first_chunk::<2>().ok_or(TRUNCATED)?;
-                let length = usize::from(u16::from_be_bytes(*length));
-                let (set, next) = after.split_at_checked(length).ok_or(TRUNCATED)?;
-                self.observe(set)?;
-                sets = next;
+            let Some(&[_, high, low]) = rest.split_off(..3) else { return Err(TRUNCATED) };
+            for _ in 0..u16::from_be_bytes([high, low]) {
+                self.observe(take_record_set(&mut rest).ok_or(TRUNCATED)?)?;
             }
-            rest = sets;
         }
         Ok(length_size)
     }
