@@ -9,7 +9,7 @@ pub use temporal_units::{TemporalUnits, is_keyframe};
 
 use bytes::Bytes;
 
-use super::{CodecError, FrameRate, Resolution, VideoRange, check_eq, check_max};
+use super::{CodecError, FrameRate, Resolution, VideoRange, check_eq};
 
 /// The sequence header and its parsed fields.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -38,9 +38,6 @@ pub struct Av1Config {
     pub frame_rate: Option<FrameRate>,
 }
 
-/// Sequence headers have about ten bytes, or a few hundred with all operating points.
-const SEQUENCE_HEADER_BYTES_MAX: usize = 1_024;
-
 impl Av1Config {
     /// `av01.P.LLT.DD`.
     #[must_use]
@@ -58,17 +55,15 @@ impl Av1Config {
             Obus::new(unit).next().ok_or(CodecError::Truncated("AV1 sequence header"))??;
         let expected = ObuType::SequenceHeader.number();
         check_eq("AV1 OBU type of sequence header", first.kind.number(), expected)?;
-        check_max("size of AV1 sequence header", first.payload.len(), SEQUENCE_HEADER_BYTES_MAX)?;
-        let mut obu = Vec::with_capacity(first.payload.len() + 2);
-        first.write(&mut obu);
-        sequence::parse(first.payload, obu.into())
+        sequence::parse(&first).map(|(config, _)| config)
     }
 
     /// The dynamic range that the header declares.
     #[must_use]
     pub fn range(&self) -> VideoRange {
         let header = Obus::new(&self.sequence_header).next().and_then(Result::ok);
-        header.and_then(|header| sequence::range(header.payload).ok()).unwrap_or_default()
+        let parsed = header.and_then(|header| sequence::parse(&header).ok());
+        parsed.map(|(_, range)| range).unwrap_or_default()
     }
 
     /// Reads an `av1C` record (AV1 in ISOBMFF §2.3), whose `configOBUs` must contain the header.
@@ -81,9 +76,7 @@ impl Av1Config {
         for unit in Obus::new(units) {
             let unit = unit?;
             if unit.kind == ObuType::SequenceHeader {
-                let mut obu = Vec::new();
-                unit.write(&mut obu);
-                return Self::from_sequence_header(&obu);
+                return sequence::parse(&unit).map(|(config, _)| config);
             }
         }
         Err(CodecError::Unsupported("an av1C without a sequence header"))

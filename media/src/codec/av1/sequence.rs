@@ -1,9 +1,10 @@
 //! Parses the sequence header (AV1 §5.5).
 
-use bytes::Bytes;
+use super::{Av1Config, Obu};
+use crate::codec::{BitReader, CodecError, FrameRate, Resolution, VideoRange, check_max};
 
-use super::Av1Config;
-use crate::codec::{BitReader, CodecError, FrameRate, Resolution, VideoRange};
+/// Sequence headers have about ten bytes, or a few hundred with all operating points.
+const SEQUENCE_HEADER_BYTES_MAX: usize = 1_024;
 
 const COLOUR_PRIMARIES_BT_709: u32 = 1;
 const TRANSFER_SRGB: u32 = 13;
@@ -20,22 +21,14 @@ struct OperatingPoints {
     reduced: bool,
 }
 
-/// Parses the payload of a sequence header; `obu` is the whole OBU.
-pub(super) fn parse(payload: &[u8], obu: Bytes) -> Result<Av1Config, CodecError> {
-    read(payload, obu).map(|(config, _)| config)
-}
-
-/// The dynamic range declared in a sequence header's payload.
-pub(super) fn range(payload: &[u8]) -> Result<VideoRange, CodecError> {
-    read(payload, Bytes::new()).map(|(_, range)| range)
-}
-
-fn read(payload: &[u8], obu: Bytes) -> Result<(Av1Config, VideoRange), CodecError> {
-    let mut bits = BitReader::new(payload, "AV1 sequence header");
+/// Parses a sequence header OBU; also returns the dynamic range that it declares.
+pub(super) fn parse(unit: &Obu<'_>) -> Result<(Av1Config, VideoRange), CodecError> {
+    check_max("size of AV1 sequence header", unit.payload.len(), SEQUENCE_HEADER_BYTES_MAX)?;
+    let mut obu = Vec::with_capacity(unit.payload.len() + 2);
+    unit.write(&mut obu);
+    let mut bits = BitReader::new(unit.payload, "AV1 sequence header");
     let profile = bits.byte(3)?;
-    if profile > 2 {
-        return Err(CodecError::Invalid { what: "AV1 profile", value: profile.into() });
-    }
+    check_max("AV1 profile", profile.into(), 2)?;
     // still_picture.
     bits.skip(1)?;
     let points = operating_points(&mut bits)?;
@@ -45,7 +38,7 @@ fn read(payload: &[u8], obu: Bytes) -> Result<(Av1Config, VideoRange), CodecErro
     skip_tools(&mut bits, points.reduced)?;
     let colour = colour(&mut bits, profile)?;
     let config = Av1Config {
-        sequence_header: obu,
+        sequence_header: obu.into(),
         profile,
         level: points.level,
         tier: points.tier,

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{Av1Config, Obu, ObuType, Obus};
+use super::{Av1Config, ObuType, Obus, sequence};
 use crate::codec::{AccessUnit, BitReader, CodecError};
 
 /// Converts one track's temporal units.
@@ -56,7 +56,7 @@ impl TemporalUnits {
                 ObuType::TemporalDelimiter | ObuType::Padding | ObuType::TileList => continue,
                 ObuType::SequenceHeader => {
                     has_header = true;
-                    let config = Av1Config::from_sequence_header(&to_bytes(&unit))?;
+                    let (config, _) = sequence::parse(&unit)?;
                     if self.config.as_ref() != Some(&config) {
                         self.config = Some(config.clone());
                         config_changed = Some(config);
@@ -86,12 +86,6 @@ impl TemporalUnits {
         }
         Ok(AccessUnit { payload: payload.into(), keyframe, config_changed })
     }
-}
-
-fn to_bytes(unit: &Obu<'_>) -> Vec<u8> {
-    let mut obu = Vec::with_capacity(unit.payload.len() + 8);
-    unit.write(&mut obu);
-    obu
 }
 
 /// `show_existing_frame` or `show_frame`.
