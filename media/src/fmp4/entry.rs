@@ -1,9 +1,9 @@
 //! Sample entries: the box that names the codec and contains its configuration record.
 
-use bytes::{Bytes, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 
 use super::Fmp4Error;
-use super::boxes::BoxWriter;
+use super::boxes::PutBox;
 use crate::codec::aac::ASC_BYTES_MAX;
 use crate::codec::h264::{AVCC_PPS_MAX, AVCC_SPS_MAX, H264Config};
 use crate::codec::h265::H265Config;
@@ -25,7 +25,7 @@ pub(super) fn sample_entry(codec: &Codec) -> Result<BytesMut, Fmp4Error> {
             })
         }
         Codec::Opus(config) => audio(b"Opus", config.channels, 48_000, |w| {
-            w.boxed(b"dOps", |w| w.bytes(&config.to_dops()));
+            w.boxed(b"dOps", |w| w.put_slice(&config.to_dops()));
         }),
         Codec::Vp8(_) => return Err(Fmp4Error::Codec(codec.name())),
     })
@@ -69,30 +69,30 @@ fn visual(
     record: &[u8; 4],
     body: &[u8],
 ) -> BytesMut {
-    let mut w = BoxWriter::with_capacity(96 + body.len());
+    let mut w = BytesMut::with_capacity(96 + body.len());
     w.boxed(fourcc, |w| {
-        w.zeros(6);
-        w.u16(1); // data reference
-        w.zeros(16);
-        w.u16(u16::try_from(size.width).unwrap_or(u16::MAX));
-        w.u16(u16::try_from(size.height).unwrap_or(u16::MAX));
-        w.u32(0x0048_0000); // 72 dpi
-        w.u32(0x0048_0000);
-        w.u32(0);
-        w.u16(1); // frames per sample
-        w.zeros(32); // compressor name
-        w.u16(24); // depth
-        w.u16(0xffff);
-        w.boxed(record, |w| w.bytes(body));
+        w.put_zeros(6);
+        w.put_u16(1); // data reference
+        w.put_zeros(16);
+        w.put_u16(u16::try_from(size.width).unwrap_or(u16::MAX));
+        w.put_u16(u16::try_from(size.height).unwrap_or(u16::MAX));
+        w.put_u32(0x0048_0000); // 72 dpi
+        w.put_u32(0x0048_0000);
+        w.put_u32(0);
+        w.put_u16(1); // frames per sample
+        w.put_zeros(32); // compressor name
+        w.put_u16(24); // depth
+        w.put_u16(0xffff);
+        w.boxed(record, |w| w.put_slice(body));
         // Browsers that decode in hardware ignore the bitstream's pixel aspect ratio.
         if let Some(pixels) = pixels {
             w.boxed(b"pasp", |w| {
-                w.u32(pixels.width.into());
-                w.u32(pixels.height.into());
+                w.put_u32(pixels.width.into());
+                w.put_u32(pixels.height.into());
             });
         }
     });
-    w.finish()
+    w
 }
 
 /// `AudioSampleEntry` (ISO/IEC 14496-12 §12.2.3).
@@ -100,21 +100,21 @@ fn audio(
     fourcc: &[u8; 4],
     channels: u8,
     rate: u32,
-    record: impl FnOnce(&mut BoxWriter),
+    record: impl FnOnce(&mut BytesMut),
 ) -> BytesMut {
-    let mut w = BoxWriter::with_capacity(160);
+    let mut w = BytesMut::with_capacity(160);
     w.boxed(fourcc, |w| {
-        w.zeros(6);
-        w.u16(1); // data reference
-        w.zeros(8);
-        w.u16(u16::from(channels));
-        w.u16(16); // bits per sample
-        w.zeros(4);
+        w.put_zeros(6);
+        w.put_u16(1); // data reference
+        w.put_zeros(8);
+        w.put_u16(u16::from(channels));
+        w.put_u16(16); // bits per sample
+        w.put_zeros(4);
         // 16.16; a rate above 65535 Hz is written as 0 and read from the record.
-        w.u32(u16::try_from(rate).map_or(0, |rate| u32::from(rate) << 16));
+        w.put_u32(u16::try_from(rate).map_or(0, |rate| u32::from(rate) << 16));
         record(w);
     });
-    w.finish()
+    w
 }
 
 /// Descriptor tags and values of ISO/IEC 14496-1 §7.2.6.
@@ -132,26 +132,26 @@ mod esds {
     pub(super) const HEAD: u32 = 5;
 }
 
-fn elementary_stream_descriptor(w: &mut BoxWriter, asc: &[u8]) {
+fn elementary_stream_descriptor(w: &mut BytesMut, asc: &[u8]) {
     let specific = asc.len() as u32;
     let decoder = 13 + esds::HEAD + specific;
     descriptor(w, esds::ES, 3 + esds::HEAD + decoder + esds::HEAD + 1);
-    w.u16(0); // ES_ID: the track id is used instead
-    w.u8(0);
+    w.put_u16(0); // ES_ID: the track id is used instead
+    w.put_u8(0);
     descriptor(w, esds::DECODER_CONFIG, decoder);
-    w.u8(esds::OBJECT_TYPE_MPEG4_AUDIO);
-    w.u8(esds::STREAM_AUDIO);
-    w.zeros(3); // buffer size
-    w.zeros(8); // maximum and average bitrate: unknown
+    w.put_u8(esds::OBJECT_TYPE_MPEG4_AUDIO);
+    w.put_u8(esds::STREAM_AUDIO);
+    w.put_zeros(3); // buffer size
+    w.put_zeros(8); // maximum and average bitrate: unknown
     descriptor(w, esds::DECODER_SPECIFIC, specific);
-    w.bytes(asc);
+    w.put_slice(asc);
     descriptor(w, esds::SL_CONFIG, 1);
-    w.u8(esds::SL_MP4);
+    w.put_u8(esds::SL_MP4);
 }
 
 /// A tag and a length in four groups of seven bits.
-fn descriptor(w: &mut BoxWriter, tag: u8, length: u32) {
-    w.u8(tag);
+fn descriptor(w: &mut BytesMut, tag: u8, length: u32) {
+    w.put_u8(tag);
     let group = |shift: u32| (length >> shift & 0x7f) as u8;
-    w.bytes(&[group(21) | 0x80, group(14) | 0x80, group(7) | 0x80, group(0)]);
+    w.put_slice(&[group(21) | 0x80, group(14) | 0x80, group(7) | 0x80, group(0)]);
 }

@@ -1,8 +1,8 @@
 //! Fragments: `moof` and the `mdat` header, followed by payloads shared with the bus.
 
-use bytes::Bytes;
+use bytes::{BufMut, Bytes, BytesMut};
 
-use super::boxes::BoxWriter;
+use super::boxes::PutBox;
 use super::{Fmp4Error, TRACK_ID};
 use crate::codec::{Codec, MediaKind};
 use crate::frame::Frame;
@@ -202,29 +202,29 @@ fn head(
         .and_then(|bytes| bytes.checked_add(MDAT_HEADER_BYTES as i32))
         .ok_or(Fmp4Error::TooLarge)?;
 
-    let mut w = BoxWriter::with_capacity(moof_bytes + MDAT_HEADER_BYTES as usize);
+    let mut w = BytesMut::with_capacity(moof_bytes + MDAT_HEADER_BYTES as usize);
     w.boxed(b"moof", |w| {
-        w.full(b"mfhd", 0, 0, |w| w.u32(sequence_number));
+        w.full(b"mfhd", 0, 0, |w| w.put_u32(sequence_number));
         w.boxed(b"traf", |w| {
             track_fragment_header(w, &columns);
-            w.full(b"tfdt", 1, 0, |w| w.u64(start));
+            w.full(b"tfdt", 1, 0, |w| w.put_u64(start));
             w.full(b"trun", 1, columns.trun, |w| {
-                w.u32(count);
-                w.i32(data_offset);
+                w.put_u32(count);
+                w.put_i32(data_offset);
                 if columns.trun & TRUN_FIRST_FLAGS != 0 {
-                    w.u32(first.flags);
+                    w.put_u32(first.flags);
                 }
                 samples.iter().for_each(|sample| row(w, columns.trun, sample));
             });
         });
     });
     debug_assert_eq!(w.len(), moof_bytes);
-    w.u32(mdat_bytes);
-    w.bytes(b"mdat");
-    Ok(w.finish().freeze())
+    w.put_u32(mdat_bytes);
+    w.put_slice(b"mdat");
+    Ok(w.freeze())
 }
 
-fn track_fragment_header(w: &mut BoxWriter, columns: &Columns) {
+fn track_fragment_header(w: &mut BytesMut, columns: &Columns) {
     let mut flags = TFHD_DEFAULT_BASE_IS_MOOF | TFHD_DEFAULT_FLAGS;
     if columns.default_duration.is_some() {
         flags |= TFHD_DEFAULT_DURATION;
@@ -233,28 +233,28 @@ fn track_fragment_header(w: &mut BoxWriter, columns: &Columns) {
         flags |= TFHD_DEFAULT_SIZE;
     }
     w.full(b"tfhd", 0, flags, |w| {
-        w.u32(TRACK_ID);
+        w.put_u32(TRACK_ID);
         if let Some(duration) = columns.default_duration {
-            w.u32(duration);
+            w.put_u32(duration);
         }
         if let Some(size) = columns.default_size {
-            w.u32(size);
+            w.put_u32(size);
         }
-        w.u32(columns.default_flags);
+        w.put_u32(columns.default_flags);
     });
 }
 
-fn row(w: &mut BoxWriter, columns: u32, sample: &Sample) {
+fn row(w: &mut BytesMut, columns: u32, sample: &Sample) {
     if columns & TRUN_DURATION != 0 {
-        w.u32(sample.duration);
+        w.put_u32(sample.duration);
     }
     if columns & TRUN_SIZE != 0 {
-        w.u32(sample.size);
+        w.put_u32(sample.size);
     }
     if columns & TRUN_FLAGS != 0 {
-        w.u32(sample.flags);
+        w.put_u32(sample.flags);
     }
     if columns & TRUN_COMPOSITION != 0 {
-        w.i32(sample.composition);
+        w.put_i32(sample.composition);
     }
 }
