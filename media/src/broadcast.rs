@@ -49,23 +49,18 @@ struct Shared {
     name: StreamName,
     limits: BusLimits,
     tracks: ArcSwap<Vec<Track>>,
-    changes: watch::Sender<Changes>,
+    /// Sent again when the tracks or their labels change.
+    changes: watch::Sender<BroadcastState>,
     clock_ahead_micros: Arc<AtomicI64>,
     /// See [`Broadcast::left_out`].
     left_out: ArcSwapOption<String>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct Changes {
-    version: u64,
-    state: BroadcastState,
 }
 
 impl Broadcast {
     /// Creates a broadcast without tracks.
     #[must_use]
     pub fn new(name: StreamName, limits: BusLimits) -> Self {
-        let changes = watch::channel(Changes { version: 0, state: BroadcastState::Waiting }).0;
+        let changes = watch::channel(BroadcastState::Waiting).0;
         let tracks = ArcSwap::from_pointee(Vec::new());
         let clock_ahead_micros = Arc::default();
         let left_out = ArcSwapOption::empty();
@@ -123,7 +118,7 @@ impl Broadcast {
     /// Whether it has a publisher.
     #[must_use]
     pub fn state(&self) -> BroadcastState {
-        self.shared.changes.borrow().state
+        *self.shared.changes.borrow()
     }
 
     /// Adds a track and returns its only writer.
@@ -137,9 +132,9 @@ impl Broadcast {
     ) -> Result<TrackWriter, AddTrackError> {
         let mut result = Err(AddTrackError::Ended);
         // The watch's lock serializes changes to the track list.
-        self.shared.changes.send_if_modified(|changes| {
+        self.shared.changes.send_if_modified(|state| {
             let tracks = self.shared.tracks.load();
-            result = if changes.state == BroadcastState::Ended {
+            result = if *state == BroadcastState::Ended {
                 Err(AddTrackError::Ended)
             } else if tracks.iter().any(|track| *track.name() == name) {
                 Err(AddTrackError::Exists(name.clone()))
@@ -152,7 +147,6 @@ impl Broadcast {
                 let track = Track { shared: Arc::clone(&shared) };
                 let all = tracks.iter().cloned().chain([track]).collect();
                 self.shared.tracks.store(Arc::new(all));
-                changes.version += 1;
                 Ok(TrackWriter::new(shared))
             };
             result.is_ok()
@@ -162,11 +156,10 @@ impl Broadcast {
 
     /// Sets a track's labels, and wakes watchers if they changed.
     pub fn label_track(&self, name: &TrackName, labels: Labels) {
-        self.shared.changes.send_if_modified(|changes| {
+        self.shared.changes.send_if_modified(|_| {
             let track = self.track(name).filter(|track| *track.labels() != labels);
             if let Some(track) = &track {
                 track.shared.labels.store(Arc::new(labels));
-                changes.version += 1;
             }
             track.is_some()
         });
@@ -175,13 +168,12 @@ impl Broadcast {
     /// Removes a track from the list; its readers continue to its end. Returns false if there is no
     /// such track.
     pub fn remove_track(&self, name: &TrackName) -> bool {
-        self.shared.changes.send_if_modified(|changes| {
+        self.shared.changes.send_if_modified(|_| {
             let tracks = self.shared.tracks.load();
             let rest: Vec<_> = tracks.iter().filter(|t| t.name() != name).cloned().collect();
             let removed = rest.len() < tracks.len();
             if removed {
                 self.shared.tracks.store(Arc::new(rest));
-                changes.version += 1;
             }
             removed
         })
@@ -190,10 +182,10 @@ impl Broadcast {
     /// Sets the state; [`BroadcastState::Ended`] is final. Only the stream directory should call
     /// this.
     pub fn set_state(&self, state: BroadcastState) {
-        self.shared.changes.send_if_modified(|changes| {
-            let change = changes.state != state && changes.state != BroadcastState::Ended;
+        self.shared.changes.send_if_modified(|current| {
+            let change = *current != state && *current != BroadcastState::Ended;
             if change {
-                *changes = Changes { version: changes.version + 1, state };
+                *current = state;
             }
             change
         });
@@ -218,7 +210,7 @@ impl std::fmt::Debug for Broadcast {
 /// Wakes when a broadcast's tracks or state change.
 #[derive(Clone)]
 pub struct BroadcastWatch {
-    changes: watch::Receiver<Changes>,
+    changes: watch::Receiver<BroadcastState>,
 }
 
 impl BroadcastWatch {

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use tokio::sync::watch;
 
 use super::group::{FrameSlot, Group};
-use super::track::{Progress, TrackShared};
+use super::track::TrackShared;
 use crate::frame::Frame;
 use crate::id::GroupSeq;
 
@@ -67,7 +67,7 @@ pub enum Item {
 /// A reader's position in a track.
 pub struct Cursor {
     shared: Arc<TrackShared>,
-    changes: watch::Receiver<Progress>,
+    changes: watch::Receiver<bool>,
     position: Position,
 }
 
@@ -97,7 +97,7 @@ impl Cursor {
     /// Returns the next item without waiting.
     pub fn try_next(&mut self) -> Option<Item> {
         // Mark the version as seen before reading, so that any later change wakes this cursor.
-        let finished = self.changes.borrow_and_update().finished;
+        let finished = *self.changes.borrow_and_update();
         match &mut self.position {
             Position::In(group, index) => {
                 // Read the end before the length: frames may be appended in between.

@@ -21,8 +21,8 @@ pub(crate) struct TrackShared {
     pub(crate) limits: BusLimits,
     /// Oldest first; replaced at group boundaries only.
     pub(crate) window: ArcSwap<Vec<Arc<Group>>>,
-    /// Updated on every change; cursors wait on it.
-    pub(crate) changes: watch::Sender<Progress>,
+    /// Whether the track has ended. Sent again on every change; cursors wait on it.
+    pub(crate) changes: watch::Sender<bool>,
     /// Incremented when a part completes, a group begins or ends, or the track ends. For readers
     /// that do not need to wake for every frame.
     pub(crate) parts: watch::Sender<u64>,
@@ -34,12 +34,6 @@ pub(crate) struct TrackShared {
     pub(crate) shortened: ArcSwapOption<(GroupSeq, u32)>,
     /// See [`crate::Broadcast::set_clock_ahead`].
     pub(crate) clock_ahead_micros: Arc<AtomicI64>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Progress {
-    pub(crate) version: u64,
-    pub(crate) finished: bool,
 }
 
 impl TrackShared {
@@ -55,7 +49,7 @@ impl TrackShared {
             labels: ArcSwap::default(),
             limits,
             window: ArcSwap::from_pointee(Vec::new()),
-            changes: watch::channel(Progress::default()).0,
+            changes: watch::channel(false).0,
             parts: watch::channel(0).0,
             keyframe_requests: watch::channel(0).0,
             groups_skipped: AtomicU64::new(0),
@@ -151,13 +145,13 @@ impl Track {
     /// Whether the track has ended.
     #[must_use]
     pub fn is_finished(&self) -> bool {
-        self.shared.changes.borrow().finished
+        *self.shared.changes.borrow()
     }
 
     /// Waits for the track's first group. Returns false if the track ends without one.
     pub async fn ready(&self) -> bool {
         let mut changes = self.shared.changes.subscribe();
-        let ready = |progress: &Progress| progress.finished || !self.window().is_empty();
+        let ready = |finished: &bool| *finished || !self.window().is_empty();
         changes.wait_for(ready).await.is_ok() && !self.window().is_empty()
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use thiserror::Error;
 
 use super::group::{Group, GroupHeader};
-use super::track::{Progress, Track, TrackShared};
+use super::track::{Track, TrackShared};
 use crate::codec::Codec;
 use crate::frame::Frame;
 use crate::id::GroupSeq;
@@ -157,7 +157,7 @@ impl TrackWriter {
             return Err(WriteError::GroupFull(group.len()));
         }
         self.parts = parts;
-        self.notify_cursors(false);
+        self.shared.changes.send_replace(false);
         if ends.before || ends.with {
             self.notify_parts();
         }
@@ -220,18 +220,12 @@ impl TrackWriter {
 
     /// Wakes all readers at a group boundary or the end of the track.
     fn wake(&self, finished: bool) {
-        self.notify_cursors(finished);
+        self.shared.changes.send_replace(finished);
         self.notify_parts();
     }
 
     fn notify_parts(&self) {
         self.shared.parts.send_modify(|parts| *parts += 1);
-    }
-
-    fn notify_cursors(&self, finished: bool) {
-        self.shared.changes.send_modify(|progress| {
-            *progress = Progress { version: progress.version + 1, finished };
-        });
     }
 }
 
