@@ -3,36 +3,17 @@
 //! A record is the CRC-32C (RFC 3720, appendix B.4) of its key and data, followed by the data.
 //! Including the key also detects a record that is stored under the wrong one.
 
+use crc::{CRC_32_ISCSI, Crc};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-const fn table() -> [u32; 256] {
-    let mut table = [0; 256];
-    let mut n = 0;
-    while n < 256 {
-        let mut sum = n as u32;
-        let mut bit = 0;
-        while bit < 8 {
-            sum = if sum & 1 == 1 { (sum >> 1) ^ 0x82f6_3b78 } else { sum >> 1 };
-            bit += 1;
-        }
-        table[n] = sum;
-        n += 1;
-    }
-    table
-}
-
-static TABLE: [u32; 256] = table();
-
-fn crc32c(seed: u32, bytes: &[u8]) -> u32 {
-    bytes.iter().fold(seed, |sum, byte| {
-        let [low, ..] = (sum ^ u32::from(*byte)).to_le_bytes();
-        (sum >> 8) ^ TABLE[usize::from(low)]
-    })
-}
+static CRC: Crc<u32> = Crc::<u32>::new(&CRC_32_ISCSI);
 
 fn sum(key: u64, bytes: &[u8]) -> u32 {
-    !crc32c(crc32c(!0, &key.to_le_bytes()), bytes)
+    let mut digest = CRC.digest();
+    digest.update(&key.to_le_bytes());
+    digest.update(bytes);
+    digest.finalize()
 }
 
 /// Builds the record of `bytes` for `key`.
@@ -67,8 +48,8 @@ mod tests {
 
     #[test]
     fn the_sum_is_that_of_rfc_3720() {
-        assert_eq!(!crc32c(!0, &[0; 32]), 0x8a91_36aa);
-        assert_eq!(!crc32c(!0, b"123456789"), 0xe306_9283);
+        assert_eq!(CRC.checksum(&[0; 32]), 0x8a91_36aa);
+        assert_eq!(CRC.checksum(b"123456789"), 0xe306_9283);
     }
 
     #[test]

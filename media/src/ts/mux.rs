@@ -7,7 +7,7 @@ use bytes::{BufMut, BytesMut};
 use thiserror::Error;
 
 use super::opus::put_control_header;
-use super::psi::crc32;
+use super::psi::CRC;
 use super::{PACKET_BYTES, PID_PAT, SYNC_BYTE, StreamCodec};
 use crate::codec::aac::AacConfig;
 use crate::codec::aac::adts::write_adts_header;
@@ -318,7 +318,7 @@ fn section(
     out.put_u16(extension);
     out.put_slice(&[0xc1 | version << 1, 0, 0]); // current, the only section
     out.put_slice(body);
-    let crc = crc32(out.get(section..).unwrap_or_default());
+    let crc = CRC.checksum(out.get(section..).unwrap_or_default());
     out.put_u32(crc);
     out.put_bytes(0xff, (start + PACKET_BYTES).saturating_sub(out.len()));
 }

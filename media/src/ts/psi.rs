@@ -1,6 +1,8 @@
 //! Program tables: reassembles and checks sections, and parses PAT and PMT (ISO/IEC 13818-1
 //! §2.4.4).
 
+use crc::{CRC_32_MPEG_2, Crc};
+
 use super::StreamFormat;
 
 /// Longest section of a PAT or PMT, header and CRC included.
@@ -15,29 +17,8 @@ const TABLE_PMT: u8 = 2;
 /// Pads a packet after its last section.
 const TABLE_STUFFING: u8 = 0xff;
 
-/// CRC-32/MPEG-2: polynomial 0x04c11db7, most significant bit first, from all ones.
-pub(super) fn crc32(bytes: &[u8]) -> u32 {
-    const TABLE: [u32; 256] = {
-        let mut table = [0u32; 256];
-        let mut index = 0;
-        while index < 256 {
-            let mut value = (index as u32) << 24;
-            let mut bit = 0;
-            while bit < 8 {
-                value = if value >> 31 == 1 { value << 1 ^ 0x04c1_1db7 } else { value << 1 };
-                bit += 1;
-            }
-            table[index] = value;
-            index += 1;
-        }
-        table
-    };
-    bytes.iter().fold(u32::MAX, |crc, &byte| {
-        let [top, ..] = crc.to_be_bytes();
-        let index = usize::from(top ^ byte);
-        crc << 8 ^ TABLE.get(index).copied().unwrap_or(0)
-    })
-}
+/// The checksum that ends a section.
+pub(super) static CRC: Crc<u32> = Crc::<u32>::new(&CRC_32_MPEG_2);
 
 /// Reassembles the sections of one PID, buffering at most one.
 #[derive(Debug, Default)]
@@ -101,7 +82,7 @@ impl SectionBuffer {
                 return &[];
             }
             if self.bytes.len() >= need && need > 3 {
-                let valid = crc32(&self.bytes) == 0;
+                let valid = CRC.checksum(&self.bytes) == 0;
                 section(if valid { Ok(&self.bytes) } else { Err(()) });
                 self.bytes.clear();
                 return rest;

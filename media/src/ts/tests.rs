@@ -438,7 +438,7 @@ fn table(pid: u16, id: u8, extension: u16, body: &[u8]) -> Vec<u8> {
     section.extend(extension.to_be_bytes());
     section.extend([0xc1, 0, 0]);
     section.extend(body);
-    section.extend(super::psi::crc32(&section).to_be_bytes());
+    section.extend(super::psi::CRC.checksum(&section).to_be_bytes());
     let mut packet = vec![0x47, 0x40 | (pid >> 8) as u8, pid as u8, 0x10, 0];
     packet.extend(section);
     packet.resize(PACKET_BYTES, 0xff);
