@@ -13,7 +13,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use super::access_unit::{AccessUnit, AccessUnits, InBandSets, UnitKind, UnitPosition};
 use super::frame_times::{DisplayOrder, FrameTimes};
 use super::nal::{LENGTH_SIZE, Source, start_code};
-use super::{CodecError, FrameStamp};
+use super::{Codec, CodecError, FrameStamp};
 
 /// Maximum size of an access unit: the default of `[limits] frame_bytes`.
 const BYTES_MAX: usize = 16 << 20;
@@ -31,6 +31,27 @@ pub struct TimedUnit<C> {
     pub unit: AccessUnit<C>,
     /// `None` before the first timestamp.
     pub stamp: Option<FrameStamp>,
+}
+
+/// A frame of any codec in the bus's format, as an ingest's parser returns it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ParsedFrame {
+    /// Empty if the input contained no frame, for example only a configuration.
+    pub payload: Bytes,
+    /// Whether decoding can start here.
+    pub keyframe: bool,
+    /// The configuration, if it changed.
+    pub config: Option<Codec>,
+    /// `None` before the first timestamp.
+    pub stamp: Option<FrameStamp>,
+}
+
+impl ParsedFrame {
+    /// An access unit without timestamps. `codec` wraps its configuration.
+    pub fn new<C>(unit: AccessUnit<C>, codec: fn(C) -> Codec) -> Self {
+        let AccessUnit { payload, keyframe, config_changed } = unit;
+        Self { payload, keyframe, config: config_changed.map(codec), stamp: None }
+    }
 }
 
 /// Whether chunks end on access unit boundaries.
@@ -156,6 +177,13 @@ impl<S: InBandSets> Assembler<S> {
     /// The next access unit, or why one was dropped.
     pub fn poll(&mut self) -> Option<Result<TimedUnit<S::Config>, CodecError>> {
         self.out.pop_front()
+    }
+
+    /// Everything that [`Self::poll`] would return. `codec` wraps a changed configuration.
+    pub fn drain(&mut self, codec: fn(S::Config) -> Codec) -> Vec<Result<ParsedFrame, CodecError>> {
+        let frame =
+            |TimedUnit { unit, stamp }| ParsedFrame { stamp, ..ParsedFrame::new(unit, codec) };
+        self.out.drain(..).map(|unit| unit.map(frame)).collect()
     }
 
     /// Adds a chunk of an Annex B byte stream, cut anywhere.

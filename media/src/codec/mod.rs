@@ -22,7 +22,7 @@ pub mod vp9;
 
 pub use access_unit::{AccessUnit, AccessUnits, InBandSets, UnitKind, UnitPosition};
 pub use aspect::PixelAspect;
-pub use assembler::{Assembler, TimedUnit};
+pub use assembler::{Assembler, ParsedFrame, TimedUnit};
 pub use bits::BitReader;
 pub use frame_times::{DisplayOrder, FrameTimes};
 pub use range::VideoRange;

@@ -9,32 +9,14 @@ use headwater_media::codec::h265::{self, H265Config};
 use headwater_media::codec::opus::{self, OpusConfig};
 use headwater_media::codec::vp9::Vp9Config;
 use headwater_media::codec::{
-    AccessUnit, AccessUnits, Assembler, CodecError, DisplayOrder, FrameStamp, FrameTimes,
-    InBandSets, TimedUnit,
+    AccessUnits, Assembler, CodecError, DisplayOrder, FrameStamp, FrameTimes, InBandSets,
+    ParsedFrame,
 };
 use headwater_media::{ClockRate, Codec, MediaDuration, MediaTime};
 
 use super::flv::{AudioCodec, VideoCodec};
 
-/// An access unit in the bus format.
-#[derive(Debug, Clone, PartialEq)]
-pub(super) struct Unit {
-    /// Empty if the tag contained no frame.
-    pub(super) payload: Bytes,
-    pub(super) keyframe: bool,
-    /// The configuration, if it changed.
-    pub(super) config: Option<Codec>,
-    pub(super) stamp: Option<FrameStamp>,
-}
-
-impl Unit {
-    fn new<C>(unit: AccessUnit<C>, codec: impl FnOnce(C) -> Codec) -> Self {
-        let AccessUnit { payload, keyframe, config_changed } = unit;
-        Self { payload, keyframe, config: config_changed.map(codec), stamp: None }
-    }
-}
-
-pub(super) type Units = Vec<Result<Unit, CodecError>>;
+pub(super) type Units = Vec<Result<ParsedFrame, CodecError>>;
 
 /// Parser state of a video track.
 #[derive(Debug)]
@@ -138,13 +120,15 @@ impl VideoParser {
         let unit = match &mut self.frames {
             VideoFrames::H264(assembler, length_size) => {
                 assembler.push_length_prefixed(data, *length_size, Some(stamp));
-                return drain(assembler, Codec::H264);
+                return assembler.drain(Codec::H264);
             }
             VideoFrames::H265(assembler, length_size) => {
                 assembler.push_length_prefixed(data, *length_size, Some(stamp));
-                return drain(assembler, Codec::H265);
+                return assembler.drain(Codec::H265);
             }
-            VideoFrames::Av1(units) => units.take(data).map(|unit| Unit::new(unit, Codec::Av1)),
+            VideoFrames::Av1(units) => {
+                units.take(data).map(|unit| ParsedFrame::new(unit, Codec::Av1))
+            }
             VideoFrames::Vp9(last) => Vp9Config::from_keyframe(data).map(|found| {
                 let keyframe = found.is_some();
                 let config = found.filter(|config| last.as_ref() != Some(config));
@@ -152,11 +136,11 @@ impl VideoParser {
                     *last = Some(config.clone());
                 }
                 let config = config.map(Codec::Vp9);
-                Unit { payload: data.clone(), keyframe, config, stamp: None }
+                ParsedFrame { payload: data.clone(), keyframe, config, stamp: None }
             }),
         };
         let stamp = self.times.next(Some(stamp), DisplayOrder::AsDecoded);
-        vec![unit.map(|unit| Unit { stamp, ..unit })]
+        vec![unit.map(|unit| ParsedFrame { stamp, ..unit })]
     }
 
     /// Whether the stream uses intra refresh, so that only its first frame is a keyframe.
@@ -172,24 +156,15 @@ impl VideoParser {
         match &mut self.frames {
             VideoFrames::H264(assembler, _) => {
                 assembler.finish();
-                drain(assembler, Codec::H264)
+                assembler.drain(Codec::H264)
             }
             VideoFrames::H265(assembler, _) => {
                 assembler.finish();
-                drain(assembler, Codec::H265)
+                assembler.drain(Codec::H265)
             }
             VideoFrames::Av1(_) | VideoFrames::Vp9(_) => Vec::new(),
         }
     }
-}
-
-fn drain<S: InBandSets>(assembler: &mut Assembler<S>, codec: fn(S::Config) -> Codec) -> Units {
-    let found = std::iter::from_fn(|| assembler.poll());
-    let units = found.map(|found| {
-        let TimedUnit { unit, stamp } = found?;
-        Ok(Unit { stamp, ..Unit::new(unit, codec) })
-    });
-    units.collect()
 }
 
 /// Parser state of an audio track.
@@ -226,7 +201,7 @@ impl AudioParser {
     pub(super) fn take(&mut self, data: &Bytes, time: MediaTime) -> Units {
         let unit = |payload, config, time| {
             let stamp = Some(FrameStamp { pts: time, dts: time });
-            Unit { payload, keyframe: true, config, stamp }
+            ParsedFrame { payload, keyframe: true, config, stamp }
         };
         if self.codec == AudioCodec::Opus {
             let checked = opus::packet_duration_samples(data);

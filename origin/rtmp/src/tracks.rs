@@ -3,14 +3,14 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use headwater_media::codec::{CodecError, FrameStamp, VideoRange};
+use headwater_media::codec::{CodecError, FrameStamp, ParsedFrame, VideoRange};
 use headwater_media::time::widen;
 use headwater_media::{ClockRate, Codec, Labels, Language, MediaKind, MediaTime};
 use thiserror::Error;
 
 use super::amf0::Value;
 use super::flv::{AudioCodec, AudioTag, FlvError, VideoCodec, VideoPacket, audio_tags, video_tags};
-use super::parser::{AudioParser, Unit, Units, VideoParser};
+use super::parser::{AudioParser, Units, VideoParser};
 #[allow(deprecated, reason = "re-exports old names")]
 #[doc(hidden)]
 pub use crate::deprecated::{TrackEvent, TrackFrame, Tracks};
@@ -362,7 +362,7 @@ impl Demuxer {
         let mut result = Ok(());
         for unit in units {
             match unit {
-                Ok(Unit { payload, keyframe, config, stamp }) => {
+                Ok(ParsedFrame { payload, keyframe, config, stamp }) => {
                     config.into_iter().for_each(|config| self.configure(key, config));
                     if let Some(FrameStamp { pts, dts }) = stamp.filter(|_| !payload.is_empty()) {
                         let frame = DemuxedFrame { track: key, pts, dts, keyframe, payload };

@@ -11,12 +11,12 @@ use std::collections::HashSet;
 
 use headwater_live::ingest::{Publisher, PushError, RawFrame, TrackId};
 use headwater_live::recode::{NewRecoder, no_recoder};
-use headwater_media::codec::{CodecError, FrameStamp};
+use headwater_media::codec::{CodecError, FrameStamp, ParsedFrame};
 use headwater_media::ts::{DemuxOptions, Demuxer, Event, LostReason, Pes, StreamFormat};
 use headwater_media::{Labels, Language, MediaKind, WallTime};
 use metrics::counter;
 
-use self::parser::{Parser, Unit};
+use self::parser::Parser;
 
 /// Maximum elementary streams per publisher; further ones are ignored.
 const STREAMS_MAX: usize = 16;
@@ -252,11 +252,11 @@ impl TsIngest {
     fn unit(
         &mut self,
         at: usize,
-        unit: Result<Unit, CodecError>,
+        unit: Result<ParsedFrame, CodecError>,
         now: WallTime,
     ) -> Result<(), PushError> {
         let Some(stream) = self.streams.get_mut(at) else { return Ok(()) };
-        let Unit { payload, keyframe, codec, stamp } = match unit {
+        let ParsedFrame { payload, keyframe, config, stamp } = match unit {
             Ok(unit) => unit,
             Err(error) => {
                 self.damaged(&error);
@@ -264,8 +264,8 @@ impl TsIngest {
             }
         };
         let track = stream.track;
-        stream.awaits_codec &= codec.is_none();
-        if let Some(codec) = codec {
+        stream.awaits_codec &= config.is_none();
+        if let Some(codec) = config {
             self.publisher.configure(track, codec)?;
         } else if stream.awaits_codec {
             self.counts.dropped += 1;

@@ -4,9 +4,7 @@ use std::iter::repeat_n;
 
 use bytes::Bytes;
 use headwater_live::recode::NewRecoder;
-use headwater_media::codec::{
-    Assembler, CodecError, FrameStamp, InBandSets, TimedUnit, h264, h265,
-};
+use headwater_media::codec::{Assembler, CodecError, FrameStamp, ParsedFrame, h264, h265};
 use headwater_media::ts::{Pes, StreamFormat};
 use headwater_media::{ClockRate, Codec, MediaTime};
 
@@ -24,17 +22,7 @@ pub(super) enum Parser {
     Transcoded(Box<TranscodedAudio>),
 }
 
-/// A frame, or only a codec configuration.
-pub(super) struct Unit {
-    pub(super) payload: Bytes,
-    pub(super) keyframe: bool,
-    /// The configuration, if it changed.
-    pub(super) codec: Option<Codec>,
-    /// `None` before the first timestamp.
-    pub(super) stamp: Option<FrameStamp>,
-}
-
-pub(super) type Units = Vec<Result<Unit, CodecError>>;
+pub(super) type Units = Vec<Result<ParsedFrame, CodecError>>;
 
 impl Parser {
     pub(super) fn new(codec: StreamFormat, new_recoder: NewRecoder) -> Self {
@@ -57,11 +45,11 @@ impl Parser {
         match self {
             Self::H264(assembler) => {
                 assembler.push_bytes(&pes.data, stamp);
-                drain(assembler, Codec::H264)
+                assembler.drain(Codec::H264)
             }
             Self::H265(assembler) => {
                 assembler.push_bytes(&pes.data, stamp);
-                drain(assembler, Codec::H265)
+                assembler.drain(Codec::H265)
             }
             Self::Aac(adts) => adts.push(pes).units(),
             Self::Opus(channels, configured) => opus(pes, *channels, configured).units(),
@@ -75,11 +63,11 @@ impl Parser {
         match self {
             Self::H264(assembler) => {
                 assembler.finish();
-                drain(assembler, Codec::H264)
+                assembler.drain(Codec::H264)
             }
             Self::H265(assembler) => {
                 assembler.finish();
-                drain(assembler, Codec::H265)
+                assembler.drain(Codec::H265)
             }
             _ => Vec::new(),
         }
@@ -115,19 +103,10 @@ impl Parser {
     }
 }
 
-fn drain<S: InBandSets>(assembler: &mut Assembler<S>, codec: fn(S::Config) -> Codec) -> Units {
-    let parsed = std::iter::from_fn(|| assembler.poll());
-    let units = parsed.map(|parsed| {
-        let TimedUnit { unit, stamp } = parsed?;
-        let codec = unit.config_changed.map(codec);
-        Ok(Unit { payload: unit.payload, keyframe: unit.keyframe, codec, stamp })
-    });
-    units.collect()
-}
-
 impl ParsedAudio {
     fn units(self) -> Units {
-        let unit = |payload, codec, stamp| Ok(Unit { payload, keyframe: true, codec, stamp });
+        let unit =
+            |payload, config, stamp| Ok(ParsedFrame { payload, keyframe: true, config, stamp });
         let headers = self.codec.map(|codec| unit(Bytes::new(), Some(codec), None));
         let error = self.error.map(Err);
         let untimed =
