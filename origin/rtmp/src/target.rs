@@ -1,5 +1,6 @@
 //! Extracts the stream name and the token from `app`, `tcUrl` and the stream key.
 
+use headwater_access::request::percent_decoded;
 use headwater_media::StreamName;
 use headwater_media::id::StreamNameError;
 
@@ -49,33 +50,7 @@ fn token_of(text: &str) -> Option<String> {
     let value = query.split(['&', '?']).find_map(|pair| pair.strip_prefix("token="))?;
     // ffmpeg splits the URL at any slash, even in the query. Tokens contain no unescaped slash.
     let value = value.trim_end_matches('/');
-    (!value.is_empty()).then(|| percent_decoded(value))
-}
-
-fn percent_decoded(text: &str) -> String {
-    let mut out = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let [first, tail @ ..] = rest {
-        rest = tail;
-        let escaped = match (first, tail) {
-            (b'%', [high, low, after @ ..]) => {
-                hex(*high).zip(hex(*low)).map(|(high, low)| (high << 4 | low, after))
-            }
-            _ => None,
-        };
-        match escaped {
-            Some((byte, after)) => {
-                out.push(byte);
-                rest = after;
-            }
-            None => out.push(*first),
-        }
-    }
-    String::from_utf8_lossy(&out).into_owned()
-}
-
-fn hex(digit: u8) -> Option<u8> {
-    char::from(digit).to_digit(16).and_then(|value| u8::try_from(value).ok())
+    (!value.is_empty()).then(|| percent_decoded(value).into_owned())
 }
 
 #[cfg(test)]
