@@ -39,17 +39,23 @@ pub struct ChunkLimits {
     pub buffered_bytes: usize,
 }
 
-/// A chunk stream's last header fields and its incomplete message.
-#[derive(Debug, Default)]
-struct ChunkStream {
+/// The fields of a chunk header. Later headers on the same chunk stream may omit them.
+#[derive(Debug, Clone, Copy, Default)]
+struct Fields {
     timestamp: u32,
-    /// The last timestamp field, reused by headers that omit it.
+    /// The timestamp field: a delta, except in format 0.
     field: u32,
     /// Whether that field was extended.
     extended: bool,
     length: usize,
     kind: u8,
     stream: u32,
+}
+
+/// A chunk stream's last header fields and its incomplete message.
+#[derive(Debug, Default)]
+struct ChunkStream {
+    last: Fields,
     partial: Option<BytesMut>,
 }
 
@@ -57,12 +63,7 @@ struct ChunkStream {
 struct Header {
     id: u32,
     bytes: usize,
-    timestamp: u32,
-    field: u32,
-    extended: bool,
-    length: usize,
-    kind: u8,
-    stream: u32,
+    fields: Fields,
     continues: bool,
 }
 
@@ -144,10 +145,10 @@ impl ChunkReader {
                 return Ok(None);
             }
             self.open = None;
-            if partial.len() == stream.length {
-                self.buffered -= stream.length;
+            if partial.len() == stream.last.length {
+                self.buffered -= stream.last.length;
                 let payload = stream.partial.take().unwrap_or_default().freeze();
-                let ChunkStream { kind, stream, timestamp, .. } = *stream;
+                let Fields { kind, stream, timestamp, .. } = stream.last;
                 return Ok(Some(Message { kind, stream, timestamp, payload }));
             }
         }
@@ -169,24 +170,13 @@ impl ChunkReader {
         if continues && format != 3 {
             return Err(RtmpError::HeaderInsideMessage(id));
         }
-        let fresh = ChunkStream::default();
         let last = match (last, format) {
-            (Some(last), _) => last,
+            (Some(stream), _) => stream.last,
             // Some clients answer a ping with an abbreviated header on a chunk stream's first use.
-            (None, 0 | 1) => &fresh,
+            (None, 0 | 1) => Fields::default(),
             (None, _) => return Err(RtmpError::NoHeader(id)),
         };
-        let mut header = Header {
-            id,
-            bytes: basic + message_header,
-            timestamp: last.timestamp,
-            field: last.field,
-            extended: last.extended,
-            length: last.length,
-            kind: last.kind,
-            stream: last.stream,
-            continues,
-        };
+        let (mut header, mut bytes) = (last, basic + message_header);
         if let [a, b, c, ..] = *fields {
             header.field = u32::from_be_bytes([0, a, b, c]);
             header.extended = header.field == EXTENDED;
@@ -207,7 +197,7 @@ impl ChunkReader {
                 Extension::Absent => {}
                 Extension::Present(field) => {
                     header.field = field;
-                    header.bytes += 4;
+                    bytes += 4;
                 }
             }
         }
@@ -215,14 +205,14 @@ impl ChunkReader {
             let base = if format == 0 { 0 } else { last.timestamp };
             header.timestamp = base.wrapping_add(header.field);
         }
-        Ok(Some(header))
+        Ok(Some(Header { id, bytes, fields: header, continues }))
     }
 
     /// Starts the chunk described by `header`.
     fn begin(&mut self, header: Header) -> Result<(), RtmpError> {
-        let max = self.limits.message_bytes;
-        if header.length > max && !header.continues {
-            return Err(RtmpError::MessageTooLong { length: header.length, max });
+        let (length, max) = (header.fields.length, self.limits.message_bytes);
+        if length > max && !header.continues {
+            return Err(RtmpError::MessageTooLong { length, max });
         }
         let count = self.streams.len();
         let stream = match self.streams.entry(header.id) {
@@ -232,16 +222,11 @@ impl ChunkReader {
             }
             Entry::Vacant(entry) => entry.insert(ChunkStream::default()),
         };
-        stream.timestamp = header.timestamp;
-        stream.field = header.field;
-        stream.extended = header.extended;
-        stream.length = header.length;
-        stream.kind = header.kind;
-        stream.stream = header.stream;
-        let partial = stream.partial.get_or_insert_with(|| {
-            BytesMut::with_capacity(header.length.min(MESSAGE_BYTES_RESERVED))
-        });
-        let missing = stream.length.saturating_sub(partial.len());
+        stream.last = header.fields;
+        let partial = stream
+            .partial
+            .get_or_insert_with(|| BytesMut::with_capacity(length.min(MESSAGE_BYTES_RESERVED)));
+        let missing = length.saturating_sub(partial.len());
         self.open = Some((header.id, missing.min(self.chunk_bytes)));
         Ok(())
     }
@@ -270,7 +255,7 @@ enum Extension {
 /// Parses the extended timestamp at the start of `rest`. Encoders disagree on whether format 3
 /// headers repeat it (RTMP 1.0 §5.3.1.3 says yes), so there it counts as present only if the bytes
 /// equal `last`'s field or timestamp.
-fn extended_timestamp(rest: &[u8], last: Option<&ChunkStream>) -> Extension {
+fn extended_timestamp(rest: &[u8], last: Option<Fields>) -> Extension {
     let found = rest.first_chunk::<4>().map(|bytes| u32::from_be_bytes(*bytes));
     let Some(last) = last else { return found.map_or(Extension::Incomplete, Extension::Present) };
     let matches = |expected: u32| {
