@@ -35,32 +35,26 @@ const BAD_TAGS_MAX: u32 = 64;
 const BAD_TAGS_WINDOW_MICROS: i64 = 60_000_000;
 
 /// Why a connection ended.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 enum End {
     /// The client closed it.
+    #[error("the client closed the connection")]
     Closed,
     /// A timeout expired.
+    #[error("{0}")]
     Timeout(&'static str),
     /// The client violated the protocol.
-    Protocol(RtmpError),
+    #[error(transparent)]
+    Protocol(#[from] RtmpError),
     /// The client was refused with a status.
+    #[error("{0}")]
     Refused(String),
     /// This server ended the session.
+    #[error("{1}")]
     Ended(Option<Refusal>, String),
     /// The socket failed.
-    Socket(io::Error),
-}
-
-impl From<RtmpError> for End {
-    fn from(error: RtmpError) -> Self {
-        Self::Protocol(error)
-    }
-}
-
-impl From<io::Error> for End {
-    fn from(error: io::Error) -> Self {
-        Self::Socket(error)
-    }
+    #[error(transparent)]
+    Socket(#[from] io::Error),
 }
 
 impl End {
@@ -130,13 +124,11 @@ impl Connection {
             .increment(1);
         self.log(&end);
         match &end {
-            End::Closed | End::Socket(_) => {}
+            End::Closed | End::Socket(_) | End::Refused(_) => {}
             End::Ended(refusal, why) => self.session.end(*refusal, why),
-            End::Timeout(why) => self.session.end(Some(Refusal::Unavailable), why),
-            End::Protocol(error) => {
-                self.session.end(Some(Refusal::Unavailable), &error.to_string());
+            End::Timeout(_) | End::Protocol(_) => {
+                self.session.end(Some(Refusal::Unavailable), &end.to_string());
             }
-            End::Refused(_) => {}
         }
         // Release the stream name before notifying the client.
         self.live = None;
@@ -212,10 +204,7 @@ impl Connection {
     /// Flushes the output and does a lingering close.
     async fn linger_close(&mut self) {
         let close = async {
-            if self.flush().await.is_err() {
-                return;
-            }
-            if self.stream.shutdown().await.is_err() {
+            if self.flush().await.is_err() || self.stream.shutdown().await.is_err() {
                 return;
             }
             let mut discarded = BytesMut::with_capacity(READ_BYTES);
@@ -379,13 +368,7 @@ impl Connection {
 
     fn log(&self, end: &End) {
         let peer = self.peer;
-        let why = match end {
-            End::Closed => String::from("the client closed the connection"),
-            End::Timeout(why) => (*why).to_owned(),
-            End::Protocol(error) => error.to_string(),
-            End::Refused(why) | End::Ended(_, why) => why.clone(),
-            End::Socket(error) => error.to_string(),
-        };
+        let why = end.to_string();
         match (&self.live, end) {
             (Some(live), _) => {
                 let (stream, session) = (&live.name, live.handle.id());
