@@ -190,10 +190,18 @@ impl Demuxer {
 
     fn video_tag(&mut self, key: TrackKey, millis: i64, tag: VideoPacket) -> Result<(), TagError> {
         match tag {
+            VideoPacket::Header(codec, _) | VideoPacket::Frame { codec, .. }
+                if !is_supported_video(codec) =>
+            {
+                let text = format!(
+                    "the video is left out because {} is not supported: set the encoder to \
+                     H.264, H.265, AV1 or VP9 (ffmpeg: -c:v libx264)",
+                    codec.name()
+                );
+                self.omit("rtmp_video_codec", text);
+                Ok(())
+            }
             VideoPacket::Header(codec, record) => {
-                if !self.check_video_codec(codec) {
-                    return Ok(());
-                }
                 let known = self.tracks.iter_mut().find(|track| track.key == key);
                 let read = match known.and_then(|track| track.parser.as_mut()) {
                     Some(Parser::Video(parser)) if parser.codec() == codec => {
@@ -208,9 +216,6 @@ impl Demuxer {
                 self.header(key, read)
             }
             VideoPacket::Frame { codec, composition, nanos, data, .. } => {
-                if !self.check_video_codec(codec) {
-                    return Ok(());
-                }
                 let dts = micros(millis, nanos);
                 let pts = dts.saturating_add(i64::from(composition).saturating_mul(1_000));
                 let time = |micros| MediaTime::new(micros, ClockRate::MICROS);
@@ -259,10 +264,18 @@ impl Demuxer {
 
     fn audio_tag(&mut self, key: TrackKey, millis: i64, tag: AudioTag) -> Result<(), TagError> {
         match tag {
+            AudioTag::Header(codec, _) | AudioTag::Frame { codec, .. }
+                if !is_supported_audio(codec) =>
+            {
+                let text = format!(
+                    "the audio is left out because {} is not supported: set the encoder to AAC \
+                     or Opus (ffmpeg: -c:a aac)",
+                    codec.name()
+                );
+                self.omit("rtmp_audio_codec", text);
+                Ok(())
+            }
             AudioTag::Header(codec, header) => {
-                if !self.check_audio_codec(codec) {
-                    return Ok(());
-                }
                 let read = AudioParser::new(codec, &header);
                 self.header(
                     key,
@@ -270,9 +283,6 @@ impl Demuxer {
                 )
             }
             AudioTag::Frame { codec, nanos, data } => {
-                if !self.check_audio_codec(codec) {
-                    return Ok(());
-                }
                 let time = MediaTime::new(micros(millis, nanos), ClockRate::MICROS);
                 let from_frame = || AudioParser::from_frame(codec, &data).map(Parser::Audio);
                 let matches_codec = |parser: &Parser| matches!(parser, Parser::Audio(parser) if parser.codec() == codec);
@@ -309,27 +319,24 @@ impl Demuxer {
 
     /// Finds or adds a track; `None` at the limit.
     fn track(&mut self, key: TrackKey) -> Option<&mut Track> {
-        let known = self.tracks.iter().position(|track| track.key == key);
-        if known.is_none() && self.tracks.len() >= TRACKS_MAX {
+        if let Some(at) = self.tracks.iter().position(|track| track.key == key) {
+            return self.tracks.get_mut(at);
+        }
+        if self.tracks.len() >= TRACKS_MAX {
             let text = format!("more than {TRACKS_MAX} tracks: the rest are ignored");
             self.warn("rtmp_tracks", text);
             return None;
         }
-        if known.is_none() {
-            self.tracks.push(Track {
-                key,
-                parser: None,
-                is_omitted: false,
-                config: None,
-                labels: Labels::default(),
-                is_announced: false,
-                frames_without_header: 0,
-            });
-        }
-        match known {
-            Some(at) => self.tracks.get_mut(at),
-            None => self.tracks.last_mut(),
-        }
+        self.tracks.push(Track {
+            key,
+            parser: None,
+            is_omitted: false,
+            config: None,
+            labels: Labels::default(),
+            is_announced: false,
+            frames_without_header: 0,
+        });
+        self.tracks.last_mut()
     }
 
     /// Only default tracks are announced: nothing waits for the others.
@@ -421,32 +428,6 @@ impl Demuxer {
             }
             Err(error) => Err(error.into()),
         }
-    }
-
-    fn check_video_codec(&mut self, codec: VideoCodec) -> bool {
-        let supported = is_supported_video(codec);
-        if !supported {
-            let text = format!(
-                "the video is left out because {} is not supported: set the encoder to \
-                 H.264, H.265, AV1 or VP9 (ffmpeg: -c:v libx264)",
-                codec.name()
-            );
-            self.omit("rtmp_video_codec", text);
-        }
-        supported
-    }
-
-    fn check_audio_codec(&mut self, codec: AudioCodec) -> bool {
-        let supported = is_supported_audio(codec);
-        if !supported {
-            let text = format!(
-                "the audio is left out because {} is not supported: set the encoder to AAC \
-                 or Opus (ffmpeg: -c:a aac)",
-                codec.name()
-            );
-            self.omit("rtmp_audio_codec", text);
-        }
-        supported
     }
 
     fn omit(&mut self, key: &'static str, text: String) {
