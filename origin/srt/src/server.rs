@@ -16,11 +16,11 @@ use headwater_live::ingest::Publisher;
 use headwater_live::recode::{NewRecoder, no_recoder};
 use headwater_live::sessions::{Role, SessionHandle, SessionInfo, Sessions};
 use headwater_live::streams::Streams;
-use headwater_media::{Broadcast, SessionId, StreamName};
+use headwater_media::{Broadcast, SessionId};
 use metrics::Counter;
 use tokio::sync::mpsc;
-use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::callers::{self, Grant, PendingCaller, Refusal};
 use super::command::Command;
@@ -174,7 +174,7 @@ enum Activity {
     },
     Play {
         backlog: Arc<AtomicUsize>,
-        _task: AbortOnDrop,
+        _task: AbortOnDropHandle<()>,
         warned: bool,
     },
     /// A caller without a stream id. Its first packet claims the default stream.
@@ -186,26 +186,12 @@ enum Activity {
     },
 }
 
-struct AbortOnDrop(AbortHandle);
-
-impl Drop for AbortOnDrop {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
-}
-
 struct Session {
     handle: Arc<SessionHandle>,
     activity: Activity,
     meter: SessionMeter,
     /// Ends the session when it is kicked, replaced or drained.
-    _watch: AbortOnDrop,
-}
-
-impl Session {
-    fn stream(&self) -> &StreamName {
-        &self.handle.info().stream
-    }
+    _watch: AbortOnDropHandle<()>,
 }
 
 /// A backlog value that makes any reader skip.
@@ -397,9 +383,14 @@ impl Driver {
     }
 
     /// Ends the session when it is kicked or `ended` is cancelled.
-    fn watch(&self, id: ConnId, handle: &SessionHandle, ended: CancellationToken) -> AbortOnDrop {
+    fn watch(
+        &self,
+        id: ConnId,
+        handle: &SessionHandle,
+        ended: CancellationToken,
+    ) -> AbortOnDropHandle<()> {
         let watch = tokio::spawn(close_when(self.commands.clone(), id, handle.kicked(), ended));
-        AbortOnDrop(watch.abort_handle())
+        AbortOnDropHandle::new(watch)
     }
 
     /// Starts publishing the default stream, or closes the caller if the claim failed.
@@ -438,8 +429,8 @@ impl Driver {
             latency: self.listener.peer_latency(id),
             counters: Arc::clone(handle.counters()),
         };
-        let task = tokio::spawn(play::run(broadcast, output)).abort_handle();
-        Activity::Play { backlog, _task: AbortOnDrop(task), warned: false }
+        let _task = AbortOnDropHandle::new(tokio::spawn(play::run(broadcast, output)));
+        Activity::Play { backlog, _task, warned: false }
     }
 
     fn refuse(&mut self, id: ConnId, peer: SocketAddr, refusal: &Refusal) {
@@ -609,7 +600,7 @@ fn log_end(session: &Session, why: &str) {
     let id: SessionId = session.handle.id();
     let info = session.handle.info();
     let stats = session.meter.total();
-    tracing::info!(stream = %session.stream(), session = %id, peer = %info.peer,
+    tracing::info!(stream = %info.stream, session = %id, peer = %info.peer,
         role = info.role.as_str(), reason = why, packets_in = stats.packets_received,
         lost = stats.packets_lost, dropped = stats.packets_dropped,
         packets_out = stats.packets_sent, resent = stats.packets_resent, "SRT session ended");

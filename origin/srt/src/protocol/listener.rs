@@ -9,6 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use headwater_live::slots::network;
 use sha1::{Digest, Sha1};
 
 use super::connection::{Connection, Peer};
@@ -582,17 +583,6 @@ impl RateLimiter {
         self.handshakes += u32::from(is_allowed);
         *network += u32::from(is_allowed);
         is_allowed
-    }
-}
-
-/// The address range that one client may control: an IPv4 address or an IPv6 /64.
-fn network(address: SocketAddr) -> IpAddr {
-    match address.ip().to_canonical() {
-        IpAddr::V6(address) => {
-            let [a, b, c, d, ..] = address.segments();
-            IpAddr::from([a, b, c, d, 0, 0, 0, 0])
-        }
-        address => address,
     }
 }
 
