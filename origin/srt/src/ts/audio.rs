@@ -23,6 +23,29 @@ pub(super) struct ParsedAudio {
     pub(super) error: Option<CodecError>,
 }
 
+impl ParsedAudio {
+    /// Adds an AAC block at `next`, and advances `next` by its duration.
+    pub(super) fn push_aac(
+        &mut self,
+        block: Bytes,
+        config: &AacConfig,
+        next: &mut Option<MediaTime>,
+    ) {
+        match next.zip(ClockRate::new(config.sample_rate)) {
+            Some((time, rate)) => {
+                self.frames.push((time, block));
+                *next = Some(time.plus(MediaDuration::new(config.frame_samples.into(), rate)));
+            }
+            None => self.untimed += 1,
+        }
+    }
+
+    /// Records an error, unless there is an earlier one.
+    pub(super) fn fail(&mut self, error: CodecError) {
+        self.error.get_or_insert(error);
+    }
+}
+
 /// ADTS frames, which may span PES packets.
 #[derive(Default)]
 pub(super) struct AdtsStream {
@@ -51,7 +74,7 @@ impl AdtsStream {
             let frame = match frame {
                 Ok(frame) => frame,
                 Err(error) => {
-                    parsed.error.get_or_insert(error);
+                    parsed.fail(error);
                     continue;
                 }
             };
@@ -66,7 +89,7 @@ impl AdtsStream {
         if frames.skipped() > 0 {
             let value = frames.skipped() as u64;
             let what = "bytes between ADTS frames";
-            parsed.error.get_or_insert(CodecError::Invalid { what, value });
+            parsed.fail(CodecError::Invalid { what, value });
         }
         // Keep a frame that continues in the next PES.
         self.carry.extend_from_slice(frames.remainder());
@@ -76,23 +99,12 @@ impl AdtsStream {
     fn take(&mut self, frame: &AdtsFrame<'_>, payload: Bytes, parsed: &mut ParsedAudio) {
         let (config, payload) = match AacConfig::from_adts(frame, self.config.as_ref()) {
             Ok((config, data)) => (config, payload.slice_ref(data)),
-            Err(error) => {
-                parsed.error.get_or_insert(error);
-                return;
-            }
+            Err(error) => return parsed.fail(error),
         };
-        let samples = i64::from(config.frame_samples);
-        let rate = ClockRate::new(config.sample_rate);
+        parsed.push_aac(payload, &config, &mut self.next);
         if self.config.as_ref() != Some(&config) {
             self.config = Some(config.clone());
             parsed.codec = Some(Codec::Aac(config));
-        }
-        match (self.next, rate) {
-            (Some(time), Some(rate)) => {
-                parsed.frames.push((time, payload));
-                self.next = Some(time.plus(MediaDuration::new(samples, rate)));
-            }
-            _ => parsed.untimed += 1,
         }
     }
 }
@@ -106,23 +118,15 @@ pub(super) fn opus(pes: &Pes, channels: u8, configured: &mut bool) -> ParsedAudi
     let mut next = pes.pts.map(|ticks| MediaTime::new(ticks, ClockRate::VIDEO));
     for unit in OpusUnits::new(pes.data.clone()) {
         match (unit, next) {
-            (Ok(packet), Some(time)) => {
-                let samples = packet_duration_samples(&packet);
-                match samples {
-                    Ok(samples) => {
-                        let length = MediaDuration::new(i64::from(samples), ClockRate::OPUS);
-                        next = Some(time.plus(length));
-                        parsed.frames.push((time, packet));
-                    }
-                    Err(error) => {
-                        parsed.error.get_or_insert(error);
-                    }
+            (Ok(packet), Some(time)) => match packet_duration_samples(&packet) {
+                Ok(samples) => {
+                    next = Some(time.plus(MediaDuration::new(samples.into(), ClockRate::OPUS)));
+                    parsed.frames.push((time, packet));
                 }
-            }
+                Err(error) => parsed.fail(error),
+            },
             (Ok(_), None) => parsed.untimed += 1,
-            (Err(_), _) => {
-                parsed.error.get_or_insert(CodecError::Truncated("an Opus access unit"));
-            }
+            (Err(_), _) => parsed.fail(CodecError::Truncated("an Opus access unit")),
         }
     }
     parsed

@@ -87,7 +87,7 @@ impl LatmAudio {
                 stream.take(&frame)
             });
             let blocks = blocks.unwrap_or_else(|error| {
-                parsed.error.get_or_insert(error);
+                parsed.fail(error);
                 Vec::new()
             });
             let Some(current) = stream.config() else { return };
@@ -96,14 +96,7 @@ impl LatmAudio {
                 parsed.codec = Some(Codec::Aac(current.clone()));
             }
             for block in blocks {
-                match (*next, ClockRate::new(current.sample_rate)) {
-                    (Some(time), Some(rate)) => {
-                        parsed.frames.push((time, block));
-                        let length = MediaDuration::new(current.frame_samples.into(), rate);
-                        *next = Some(time.plus(length));
-                    }
-                    _ => parsed.untimed += 1,
-                }
+                parsed.push_aac(block, current, next);
             }
         });
         parsed
@@ -142,7 +135,7 @@ impl TranscodedAudio {
                 self.take(&frame, &mut parsed)
             });
             if let Err(error) = taken {
-                parsed.error.get_or_insert(error);
+                parsed.fail(error);
             }
         });
         self.frames = frames;
