@@ -259,7 +259,12 @@ impl TsIngest {
         let ParsedFrame { payload, keyframe, config, stamp } = match unit {
             Ok(unit) => unit,
             Err(error) => {
-                self.damaged(&error);
+                counter!("headwater_ts_lost_total", "reason" => "codec").increment(1);
+                self.counts.dropped += 1;
+                self.warn(
+                    "ts-damaged",
+                    format!("a frame of the MPEG-TS stream was dropped: {error}"),
+                );
                 return Ok(());
             }
         };
@@ -276,18 +281,11 @@ impl TsIngest {
         }
         let Some(FrameStamp { pts, dts }) = stamp else {
             self.counts.dropped += 1;
-            self.untimed();
+            counter!("headwater_ts_lost_total", "reason" => "no-time").increment(1);
+            self.warn("ts-no-time", "frames without timestamps (PTS) were dropped".to_owned());
             return Ok(());
         };
-        self.push_frame(track, RawFrame { pts, dts, keyframe, capture: None, payload }, now)
-    }
-
-    fn push_frame(
-        &mut self,
-        track: TrackId,
-        frame: RawFrame,
-        now: WallTime,
-    ) -> Result<(), PushError> {
+        let frame = RawFrame { pts, dts, keyframe, capture: None, payload };
         self.uncharged_bytes = self.uncharged_bytes.saturating_sub(frame.payload.len());
         match self.publisher.push(track, frame, now) {
             Ok(()) => self.counts.frames += 1,
@@ -295,17 +293,6 @@ impl TsIngest {
             Err(_) => self.counts.dropped += 1,
         }
         Ok(())
-    }
-
-    fn damaged(&mut self, error: &dyn std::fmt::Display) {
-        counter!("headwater_ts_lost_total", "reason" => "codec").increment(1);
-        self.counts.dropped += 1;
-        self.warn("ts-damaged", format!("a frame of the MPEG-TS stream was dropped: {error}"));
-    }
-
-    fn untimed(&mut self) {
-        counter!("headwater_ts_lost_total", "reason" => "no-time").increment(1);
-        self.warn("ts-no-time", "frames without timestamps (PTS) were dropped".to_owned());
     }
 
     fn warn(&mut self, key: &'static str, text: String) {
