@@ -25,14 +25,14 @@ impl SessionMeter {
             counter!("headwater_srt_packets_dropped_total", "direction" => direction)
                 .increment(count);
         };
-        packets("in", stats.packets_received.saturating_sub(last.packets_received));
-        packets("out", stats.packets_sent.saturating_sub(last.packets_sent));
-        retransmitted("in", stats.packets_recovered.saturating_sub(last.packets_recovered));
-        retransmitted("out", stats.packets_resent.saturating_sub(last.packets_resent));
-        dropped("in", stats.packets_dropped.saturating_sub(last.packets_dropped));
-        dropped("out", stats.packets_expired.saturating_sub(last.packets_expired));
+        packets("in", stats.inbound.received.saturating_sub(last.inbound.received));
+        packets("out", stats.outbound.sent.saturating_sub(last.outbound.sent));
+        retransmitted("in", stats.inbound.recovered.saturating_sub(last.inbound.recovered));
+        retransmitted("out", stats.outbound.resent.saturating_sub(last.outbound.resent));
+        dropped("in", stats.inbound.dropped.saturating_sub(last.inbound.dropped));
+        dropped("out", stats.outbound.expired.saturating_sub(last.outbound.expired));
         counter!("headwater_srt_packets_lost_total")
-            .increment(stats.packets_lost.saturating_sub(last.packets_lost));
+            .increment(stats.inbound.lost.saturating_sub(last.inbound.lost));
         counter!("headwater_srt_packets_undecryptable_total")
             .increment(stats.packets_undecryptable.saturating_sub(last.packets_undecryptable));
         if !stats.rtt.is_zero() {

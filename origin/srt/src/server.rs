@@ -548,7 +548,7 @@ impl Driver {
             // times out.
             if let Activity::AwaitingDefault { is_claiming: is_claiming @ false, .. } =
                 &mut session.activity
-                && stats.is_some_and(|stats| stats.packets_received > 0)
+                && stats.is_some_and(|stats| stats.inbound.received > 0)
             {
                 *is_claiming = true;
                 claim(*id, &self.deps.streams, &session.handle, &self.commands);
@@ -601,9 +601,9 @@ fn log_end(session: &Session, why: &str) {
     let info = session.handle.info();
     let stats = session.meter.total();
     tracing::info!(stream = %info.stream, session = %id, peer = %info.peer,
-        role = info.role.as_str(), reason = why, packets_in = stats.packets_received,
-        lost = stats.packets_lost, dropped = stats.packets_dropped,
-        packets_out = stats.packets_sent, resent = stats.packets_resent, "SRT session ended");
+        role = info.role.as_str(), reason = why, packets_in = stats.inbound.received,
+        lost = stats.inbound.lost, dropped = stats.inbound.dropped,
+        packets_out = stats.outbound.sent, resent = stats.outbound.resent, "SRT session ended");
 }
 
 /// Closes a session when an operator or the stream registry ends it.

@@ -333,17 +333,12 @@ impl Connection {
     }
 
     pub(super) fn stats(&self) -> ConnStats {
-        let (received, sent) = (self.receiver.counts(), self.sender.counts());
-        let rtt = if sent.sent > 0 { Some(self.sender.rtt()) } else { self.receiver.rtt() };
+        let (inbound, outbound) = (self.receiver.counts(), self.sender.counts());
+        let rtt = if outbound.sent > 0 { Some(self.sender.rtt()) } else { self.receiver.rtt() };
         ConnStats {
-            packets_received: received.received,
-            packets_lost: received.lost,
-            packets_recovered: received.recovered,
-            packets_dropped: received.dropped,
+            inbound,
+            outbound,
             packets_undecryptable: self.undecryptable,
-            packets_sent: sent.sent,
-            packets_resent: sent.resent,
-            packets_expired: sent.expired,
             rtt: Duration::from_micros(rtt.and_then(|rtt| u64::try_from(rtt).ok()).unwrap_or(0)),
         }
     }

@@ -23,6 +23,8 @@ use std::time::Duration;
 pub use fuzz::fuzz_target;
 pub(crate) use listener::{Listener, REFUSAL_DELAY};
 pub(crate) use packet::PAYLOAD_BYTES_MAX;
+use receive::ReceiveCounts;
+use send::SendCounts;
 
 /// libsrt's reject codes. Codes from [`HTTP`] up encode an HTTP status.
 pub(crate) mod reject {
@@ -127,22 +129,10 @@ pub(crate) enum SendRefused {
 /// A connection's totals since it opened.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub(crate) struct ConnStats {
-    /// Data packets received, duplicates included.
-    pub(crate) packets_received: u64,
-    /// Data packets found missing.
-    pub(crate) packets_lost: u64,
-    /// Retransmitted packets received.
-    pub(crate) packets_recovered: u64,
-    /// Missing packets that did not arrive in time.
-    pub(crate) packets_dropped: u64,
+    pub(crate) inbound: ReceiveCounts,
+    pub(crate) outbound: SendCounts,
     /// Data packets that could not be decrypted.
     pub(crate) packets_undecryptable: u64,
-    /// Data packets sent, retransmissions included.
-    pub(crate) packets_sent: u64,
-    /// Retransmitted packets sent.
-    pub(crate) packets_resent: u64,
-    /// Packets dropped unacknowledged because they were too late for the peer.
-    pub(crate) packets_expired: u64,
     /// Round-trip time; zero until measured.
     pub(crate) rtt: Duration,
 }

@@ -49,15 +49,15 @@ pub(super) struct Sealed {
 
 /// Totals of a [`Receiver`].
 #[derive(Clone, Copy, Default, Debug, PartialEq, Eq)]
-pub(super) struct ReceiveCounts {
+pub(crate) struct ReceiveCounts {
     /// Data packets, duplicates included.
-    pub(super) received: u64,
+    pub(crate) received: u64,
     /// Retransmissions among them.
-    pub(super) recovered: u64,
+    pub(crate) recovered: u64,
     /// Packets found missing.
-    pub(super) lost: u64,
+    pub(crate) lost: u64,
     /// Missing packets that did not arrive in time.
-    pub(super) dropped: u64,
+    pub(crate) dropped: u64,
 }
 
 struct Buffered {

@@ -45,12 +45,12 @@ pub(super) struct SendLimits {
 
 /// Totals of a [`Sender`].
 #[derive(Clone, Copy, Default, Debug, PartialEq, Eq)]
-pub(super) struct SendCounts {
+pub(crate) struct SendCounts {
     /// Data packets, retransmissions included.
-    pub(super) sent: u64,
-    pub(super) resent: u64,
+    pub(crate) sent: u64,
+    pub(crate) resent: u64,
     /// Packets dropped unacknowledged.
-    pub(super) expired: u64,
+    pub(crate) expired: u64,
 }
 
 struct Slot {

@@ -47,7 +47,7 @@ fn callers_of_both_versions_publish_under_every_cipher() {
             (if is_legacy { &b""[..] } else { b"publish:cam" }, length)
         );
         let stats = world.listener.stats(*id).unwrap();
-        assert_eq!((stats.packets_received, stats.packets_undecryptable), (50, 0));
+        assert_eq!((stats.inbound.received, stats.packets_undecryptable), (50, 0));
         assert_eq!(world.payloads(), (0..50).map(message).collect::<Vec<_>>());
     }
 }
@@ -81,8 +81,8 @@ fn a_lossy_link_delivers_in_both_directions_during_key_rotation() {
         let received = &world.caller.received;
         assert!(received.len() > 2_950 && received.is_sorted(), "{} messages", received.len());
         let stats = world.listener.stats(id).unwrap();
-        assert!(stats.packets_recovered > 100 && stats.packets_resent > 100, "{stats:?}");
-        assert_eq!((stats.packets_dropped, stats.packets_expired), (0, 0), "{stats:?}");
+        assert!(stats.inbound.recovered > 100 && stats.outbound.resent > 100, "{stats:?}");
+        assert_eq!((stats.inbound.dropped, stats.outbound.expired), (0, 0), "{stats:?}");
         assert!((30..45).contains(&stats.rtt.as_millis()), "{stats:?}");
         assert_eq!(world.listener.backlog(world.now, id), Some(0));
     }
@@ -107,7 +107,7 @@ fn losses_are_recovered_despite_clock_drift() {
             }
         }
         let stats = world.listener.stats(id).unwrap();
-        assert!(stats.packets_lost > 500 && stats.packets_dropped == 0, "{stats:?}");
+        assert!(stats.inbound.lost > 500 && stats.inbound.dropped == 0, "{stats:?}");
         assert!(longest <= LATENCY + 5 * STEP, "{longest:?}");
     }
 }
@@ -244,7 +244,7 @@ fn shutdown_works_in_both_directions() {
     world.run(5);
     assert_eq!(world.payloads(), [message(1)], "buffered data is delivered");
     let Some(Event::Closed { reason, stats, .. }) = world.events.last() else { panic!() };
-    assert_eq!((*reason, stats.packets_received), (CloseReason::Shutdown, 1));
+    assert_eq!((*reason, stats.inbound.received), (CloseReason::Shutdown, 1));
 }
 
 #[test]
