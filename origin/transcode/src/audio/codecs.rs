@@ -4,7 +4,7 @@ use headwater_live::streams::TRANSCODED_TRACKS;
 use headwater_media::codec::aac::AacConfig;
 use headwater_media::codec::ac3::Ac3Header;
 use headwater_media::codec::mpeg_audio::MpegAudioHeader;
-use headwater_media::codec::opus::OpusConfig;
+use headwater_media::codec::opus::{OpusConfig, PACKET_SAMPLES_MAX};
 use headwater_media::{Codec, TrackName};
 use oxideav_core::{CodecId, CodecParameters, Frame, Packet, TimeBase};
 use rubato::audioadapter_buffers::direct::SequentialSliceOfVecs;
@@ -19,8 +19,6 @@ use thiserror::Error;
 
 /// Sample rate of all decoded audio.
 pub(super) const RATE: u32 = 48_000;
-/// Samples per channel in the longest Opus packet (120 ms, RFC 6716 §3.2.5).
-const OPUS_PACKET_SAMPLES_MAX: usize = 5_760;
 /// Maximum size of an encoded Opus packet: the codec's limit for one frame.
 const OPUS_PACKET_BYTES_MAX: usize = 1_275;
 /// Resampler chunk size at the source rate. Small, because a chunk adds its length in latency.
@@ -122,7 +120,7 @@ impl Decoder {
             Codec::Opus(config) => {
                 let (layout, channels) = opus_channels(usize::from(config.channels));
                 let decoder = Box::new(opus::Decoder::new(RATE, layout)?);
-                let interleaved = vec![0.0; OPUS_PACKET_SAMPLES_MAX * channels];
+                let interleaved = vec![0.0; PACKET_SAMPLES_MAX as usize * channels];
                 (AnyDecoder::Opus { decoder, interleaved }, channels)
             }
             Codec::Aac(config) => {
@@ -179,14 +177,14 @@ impl Decoder {
         planes: &mut Planes,
     ) -> Result<(usize, u32), CodecFailure> {
         let channels = self.channels;
-        match &mut self.inner {
+        let (rate, decoded) = match &mut self.inner {
             AnyDecoder::Opus { decoder, interleaved } => {
                 let samples = decoder.decode_float(packet, interleaved, false)?;
                 for (channel, plane) in planes.iter_mut().enumerate().take(channels) {
                     let own = interleaved.iter().skip(channel).step_by(channels);
                     plane.extend(own.take(samples));
                 }
-                Ok((samples, RATE))
+                return Ok((samples, RATE));
             }
             AnyDecoder::Aac { decoder, asc } => {
                 let (mut rate, mut decoded) = (RATE, vec![Vec::new(); channels]);
@@ -200,9 +198,7 @@ impl Decoder {
                     **decoder = aac_decoder(asc)?;
                     return Err(error.into());
                 }
-                let samples = decoded.first().map_or(0, Vec::len);
-                self.resample(rate, decoded, planes)?;
-                Ok((samples, rate))
+                (rate, decoded)
             }
             AnyDecoder::Ac3(decoder, rate) => {
                 let (rate, clock) = (*rate, TimeBase::new(1, i64::from(*rate)));
@@ -216,9 +212,7 @@ impl Decoder {
                         decoded.get_mut(at % channels).into_iter().for_each(|it| it.push(sample));
                     }
                 }
-                let samples = decoded.first().map_or(0, Vec::len);
-                self.resample(rate, decoded, planes)?;
-                Ok((samples, rate))
+                (rate, decoded)
             }
             AnyDecoder::MpegAudio(decoder) => {
                 let packet = PacketRef::new(0, Timestamp::new(0), Duration::new(0), packet);
@@ -229,11 +223,12 @@ impl Decoder {
                     let sources: Vec<&[f32]> = buffer.iter_planes().collect();
                     downmix(&sources, &mut decoded);
                 }
-                let samples = decoded.first().map_or(0, Vec::len);
-                self.resample(rate, decoded, planes)?;
-                Ok((samples, rate))
+                (rate, decoded)
             }
-        }
+        };
+        let samples = decoded.first().map_or(0, Vec::len);
+        self.resample(rate, decoded, planes)?;
+        Ok((samples, rate))
     }
 
     fn resample(&mut self, rate: u32, from: Planes, to: &mut Planes) -> Result<(), CodecFailure> {
