@@ -191,9 +191,14 @@ impl AudioBridges {
         running.insert(key.clone(), Arc::clone(&lease));
         self.shared.full.store(false, Ordering::Relaxed);
         self.shared.track_refused.store(false, Ordering::Relaxed);
-        let converter = Converter::new(target, writer, self.shared.options.clone());
+        let mut converter = Converter::new(target, writer, self.shared.options.clone());
         let shared = Arc::clone(&self.shared);
-        tokio::spawn(run(shared, key, broadcast.clone(), source, converter, Arc::clone(&lease)));
+        let (broadcast, registered) = (broadcast.clone(), Arc::clone(&lease));
+        tokio::spawn(async move {
+            // Created inside the task: dropping it takes the lock that is held here.
+            let registration = Registration { shared, key, broadcast, lease: registered };
+            run(&registration, &source, &mut converter).await;
+        });
         Some(Listening { clock: self.shared.clock, lease })
     }
 
@@ -235,19 +240,6 @@ async fn wait_for_track(broadcast: &Broadcast, name: &TrackName) -> Option<Track
     }
 }
 
-/// Runs one bridge until it is idle or its source ends.
-async fn run(
-    shared: Arc<Shared>,
-    key: (StreamName, AudioTarget),
-    broadcast: Broadcast,
-    source: Track,
-    mut converter: Converter,
-    lease: Arc<Lease>,
-) {
-    let registration = Registration::new(shared, key, broadcast, lease);
-    drive(&registration, &source, &mut converter).await;
-}
-
 /// A bridge's entry in [`Running`]. Removed on drop, including on panic.
 struct Registration {
     shared: Arc<Shared>,
@@ -257,17 +249,6 @@ struct Registration {
 }
 
 impl Registration {
-    fn new(
-        shared: Arc<Shared>,
-        key: (StreamName, AudioTarget),
-        broadcast: Broadcast,
-        lease: Arc<Lease>,
-    ) -> Self {
-        metrics::gauge!("headwater_audio_bridges").increment(1.0);
-        tracing::info!(stream = %key.0, codec = key.1.as_str(), "audio bridge started");
-        Self { shared, key, broadcast, lease }
-    }
-
     /// Unregisters the bridge if it has been idle for `linger`. Also returns true if it was already
     /// unregistered.
     fn unregister_if_idle(&self) -> bool {
@@ -314,12 +295,16 @@ fn start_position(source: &Track, writer: &TranscodedWriter) -> Start {
     Start::At(first.map_or(newest.seq().next(), |header| header.seq), 0)
 }
 
-async fn drive(registration: &Registration, source: &Track, converter: &mut Converter) {
+/// Runs one bridge until it is idle or its source ends.
+async fn run(registration: &Registration, source: &Track, converter: &mut Converter) {
+    let (stream, target) = &registration.key;
+    metrics::gauge!("headwater_audio_bridges").increment(1.0);
+    tracing::info!(%stream, codec = target.as_str(), "audio bridge started");
     let mut cursor = source.read(start_position(source, converter.writer()));
     let mut watch = registration.broadcast.watch();
     let label = || {
         let labels = Labels::clone(&source.labels());
-        registration.broadcast.label_track(&registration.key.1.track_name(), labels);
+        registration.broadcast.label_track(&target.track_name(), labels);
     };
     label();
     loop {
@@ -342,7 +327,7 @@ async fn drive(registration: &Registration, source: &Track, converter: &mut Conv
         }
         if let Err(error) = converter.push(item) {
             metrics::counter!("headwater_audio_bridge_errors_total").increment(1);
-            tracing::debug!(stream = %registration.key.0, %error, "the audio bridge dropped some audio");
+            tracing::debug!(%stream, %error, "the audio bridge dropped some audio");
         }
         if boundary && registration.unregister_if_idle() {
             return;
