@@ -1,6 +1,7 @@
 //! Accepts inbound connections: limits, handshake, authentication and admission.
 
 use std::collections::HashMap;
+use std::hash::Hash;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
@@ -15,59 +16,43 @@ use super::{
 use crate::id::NodeId;
 use crate::identity::Refusal;
 
-/// Connection counts per node.
-type PerNode = Arc<Mutex<HashMap<NodeId, usize>>>;
-
 /// Counts a connection against its limit until dropped.
 #[derive(Debug)]
 pub(super) enum Counted {
-    Member { node: NodeId, counts: PerNode },
+    Member { _slot: Slot<NodeId> },
     Joiner { _permit: OwnedSemaphorePermit },
 }
 
-impl Drop for Counted {
-    fn drop(&mut self) {
-        if let Counted::Member { node, counts } = self {
-            let mut counts = counts.lock();
-            if let Some(count) = counts.get_mut(node) {
-                *count = count.saturating_sub(1);
-                if *count == 0 {
-                    counts.remove(node);
-                }
-            }
-        }
-    }
+/// Connections per node or per host.
+type Counts<K> = Arc<Mutex<HashMap<K, usize>>>;
+
+/// One unit of a key's count, released on drop.
+#[derive(Debug)]
+pub(super) struct Slot<K: Eq + Hash> {
+    key: K,
+    counts: Counts<K>,
 }
 
-/// Pending handshakes per source address, so that one host cannot take all slots.
-#[derive(Clone, Default)]
-struct Callers(Arc<Mutex<HashMap<IpAddr, usize>>>);
-
-impl Callers {
-    /// Counts a handshake until the guard is dropped; `None` if the host already has `max`.
-    fn enter(&self, host: IpAddr, max: usize) -> Option<Caller> {
-        let mut hosts = self.0.lock();
-        let count = hosts.entry(host).or_default();
+impl<K: Copy + Eq + Hash> Slot<K> {
+    /// `None` if `key` already has `max` slots.
+    fn take(counts: &Counts<K>, key: K, max: usize) -> Option<Self> {
+        let mut locked = counts.lock();
+        let count = locked.entry(key).or_default();
         if *count >= max {
             return None;
         }
         *count += 1;
-        Some(Caller { host, of: self.clone() })
+        Some(Self { key, counts: counts.clone() })
     }
 }
 
-struct Caller {
-    host: IpAddr,
-    of: Callers,
-}
-
-impl Drop for Caller {
+impl<K: Eq + Hash> Drop for Slot<K> {
     fn drop(&mut self) {
-        let mut hosts = self.of.0.lock();
-        if let Some(count) = hosts.get_mut(&self.host) {
+        let mut counts = self.counts.lock();
+        if let Some(count) = counts.get_mut(&self.key) {
             *count -= 1;
             if *count == 0 {
-                hosts.remove(&self.host);
+                counts.remove(&self.key);
             }
         }
     }
@@ -77,10 +62,11 @@ struct Acceptor {
     endpoint: Endpoint,
     admit: Arc<dyn Admit>,
     handshakes: Arc<Semaphore>,
-    callers: Callers,
+    /// Pending handshakes per source address, so that one host cannot take all slots.
+    per_host: Counts<IpAddr>,
     /// Separate slots for joiners, which are unauthenticated and must not lock members out.
     joiners: Arc<Semaphore>,
-    per_node: PerNode,
+    per_node: Counts<NodeId>,
     raft: mpsc::Sender<Inbound>,
     control: mpsc::Sender<Inbound>,
     relay: mpsc::Sender<Inbound>,
@@ -97,9 +83,9 @@ pub(super) fn start(endpoint: &Endpoint, admit: Arc<dyn Admit>) -> InboundQueues
         endpoint: endpoint.clone(),
         admit,
         handshakes: Arc::new(Semaphore::new(endpoint.inner.options.strangers_max)),
-        callers: Callers::default(),
+        per_host: Counts::default(),
         joiners: Arc::new(Semaphore::new(endpoint.inner.options.strangers_max)),
-        per_node: PerNode::default(),
+        per_node: Counts::default(),
         raft,
         control,
         relay,
@@ -120,7 +106,7 @@ impl Acceptor {
         let full = inner.quic.open_connections() >= inner.options.connections_max;
         let permit = self.handshakes.clone().try_acquire_owned();
         let half = inner.options.strangers_max.div_ceil(2);
-        let caller = self.callers.enter(peer.ip().to_canonical(), half);
+        let caller = Slot::take(&self.per_host, peer.ip().to_canonical(), half);
         let (false, Ok(permit), Some(caller)) = (full, permit, caller) else {
             let what = "connection limit reached";
             inner.refused.note(Refusal::TooManyConnections, peer, None, &what);
@@ -136,7 +122,11 @@ impl Acceptor {
         tokio::spawn(async move { self.handshake(incoming, (permit, caller)).await });
     }
 
-    async fn handshake(&self, incoming: quinn::Incoming, _slot: (OwnedSemaphorePermit, Caller)) {
+    async fn handshake(
+        &self,
+        incoming: quinn::Incoming,
+        _slot: (OwnedSemaphorePermit, Slot<IpAddr>),
+    ) {
         let refused = &self.endpoint.inner.refused;
         let peer = incoming.remote_address();
         let connecting = match incoming.accept() {
@@ -202,13 +192,9 @@ impl Acceptor {
     }
 
     fn count(&self, node: NodeId) -> Result<Counted, Refusal> {
-        let mut counts = self.per_node.lock();
-        let count = counts.entry(node).or_default();
-        if *count >= self.endpoint.inner.options.connections_per_node_max {
-            return Err(Refusal::TooManyConnections);
-        }
-        *count += 1;
-        Ok(Counted::Member { node, counts: self.per_node.clone() })
+        let max = self.endpoint.inner.options.connections_per_node_max;
+        let _slot = Slot::take(&self.per_node, node, max).ok_or(Refusal::TooManyConnections)?;
+        Ok(Counted::Member { _slot })
     }
 }
 
@@ -224,12 +210,12 @@ mod tests {
 
     #[test]
     fn one_host_gets_at_most_half_of_the_handshake_slots() {
-        let callers = Callers::default();
+        let callers = Counts::default();
         let [near, far] = [[10, 0, 0, 1], [10, 0, 0, 2]].map(IpAddr::from);
-        let guards: Vec<_> = (0..3).map_while(|_| callers.enter(near, 2)).collect();
+        let guards: Vec<_> = (0..3).map_while(|_| Slot::take(&callers, near, 2)).collect();
         assert_eq!(guards.len(), 2);
-        assert!(callers.enter(near, 2).is_none() && callers.enter(far, 2).is_some());
+        assert!(Slot::take(&callers, near, 2).is_none() && Slot::take(&callers, far, 2).is_some());
         drop(guards);
-        assert!(callers.0.lock().is_empty());
+        assert!(callers.lock().is_empty());
     }
 }
