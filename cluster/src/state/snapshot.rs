@@ -7,7 +7,7 @@ use headwater_media::id::StreamName;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::{Config, Directory, Floor, Joining, NodeRecord, Shards, State, StreamRecord};
+use super::{Config, Directory, Floor, Joining, NodeRecord, State, StreamRecord};
 use crate::id::NodeId;
 
 /// Incremented when the format changes incompatibly.
@@ -25,19 +25,6 @@ pub enum SnapshotError {
     Damaged(String),
 }
 
-/// A stream's encoded form.
-#[derive(Serialize)]
-struct EntryRef<'a> {
-    name: &'a StreamName,
-    record: &'a StreamRecord,
-}
-
-#[derive(Deserialize)]
-struct Entry {
-    name: StreamName,
-    record: StreamRecord,
-}
-
 #[derive(Serialize)]
 struct StoredRef<'a> {
     version: u16,
@@ -46,7 +33,7 @@ struct StoredRef<'a> {
     joining: &'a Joining,
     floor: Floor,
     config: &'a Config,
-    streams: Vec<EntryRef<'a>>,
+    streams: Vec<(&'a StreamName, &'a StreamRecord)>,
 }
 
 #[derive(Deserialize)]
@@ -56,7 +43,7 @@ struct Stored {
     joining: Joining,
     floor: Floor,
     config: Config,
-    streams: Vec<Entry>,
+    streams: Vec<(StreamName, StreamRecord)>,
 }
 
 impl Directory {
@@ -72,9 +59,7 @@ impl Directory {
             joining: &self.joining,
             floor: self.floor,
             config: &self.config,
-            streams: (self.streams.iter())
-                .map(|(name, record)| EntryRef { name, record })
-                .collect(),
+            streams: self.streams.iter().map(|(name, record)| (name, &**record)).collect(),
         };
         postcard::to_stdvec(&stored).map_err(|e| SnapshotError::Damaged(e.to_string()))
     }
@@ -96,19 +81,17 @@ impl State {
             return Err(SnapshotError::Damaged(format!("{} trailing bytes", rest.len())));
         }
         let mut state = Self::default();
-        let mut streams = Shards::default();
-        for Entry { name, record } in stored.streams {
+        for (name, record) in stored.streams {
             match record.ended {
                 Some(index) => {
                     state.ended.insert((index, name.clone()));
                 }
                 None => state.directory.owned += 1,
             }
-            streams.insert(name, record);
+            state.directory.streams.insert(name, record);
         }
         state.directory.nodes = Arc::new(stored.nodes);
         state.directory.joining = Arc::new(stored.joining);
-        state.directory.streams = streams;
         state.directory.floor = stored.floor;
         state.directory.config = Arc::new(stored.config);
         state.directory.applied = stored.applied;
