@@ -62,39 +62,22 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// Creates clients for peers.
 pub(crate) struct RaftNetwork(pub(crate) Arc<Links>);
 
-/// A client's purpose; each has its own streams.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Use {
-    Log,
-    Heartbeat,
-    Snapshot,
-}
-
 /// A client for one peer.
 pub(crate) struct RaftPeer {
     link: Arc<Link>,
-    used_for: Use,
-}
-
-impl RaftNetwork {
-    fn client(&self, target: NodeId, node: &PeerAddress, used_for: Use) -> RaftPeer {
-        RaftPeer { link: self.0.to(Alpn::Raft, target, &node.address), used_for }
-    }
+    /// Whether openraft uses it for heartbeats only.
+    is_heartbeat: bool,
 }
 
 impl RaftNetworkFactory<TypeConfig> for RaftNetwork {
     type Network = RaftPeer;
 
     async fn new_client(&mut self, target: NodeId, node: &PeerAddress) -> RaftPeer {
-        self.client(target, node, Use::Log)
+        RaftPeer { link: self.0.to(Alpn::Raft, target, &node.address), is_heartbeat: false }
     }
 
     async fn new_heartbeat_client(&mut self, target: NodeId, node: &PeerAddress) -> RaftPeer {
-        self.client(target, node, Use::Heartbeat)
-    }
-
-    async fn new_snapshot_client(&mut self, target: NodeId, node: &PeerAddress) -> RaftPeer {
-        self.client(target, node, Use::Snapshot)
+        RaftPeer { is_heartbeat: true, ..self.new_client(target, node).await }
     }
 }
 
@@ -105,16 +88,23 @@ impl RaftPeer {
         priority: i32,
         within: Duration,
     ) -> Result<RaftResponse, RPCError<TypeConfig>> {
-        match self.link.request(request, priority, RAFT_MAX, within).await {
-            Ok(RaftResponse::Failed(reason)) => {
-                Err(RPCError::Unreachable(Unreachable::from_string(reason)))
-            }
-            Ok(response) => Ok(response),
-            Err(error @ RequestError::NotConnected(_)) => {
-                Err(RPCError::Unreachable(Unreachable::new(&error)))
-            }
-            Err(error) => Err(RPCError::Network(NetworkError::new(&error))),
+        rpc_result(self.link.request(request, priority, RAFT_MAX, within).await)
+    }
+}
+
+/// Converts a failed request, or a failure that the peer reports, to openraft's error.
+fn rpc_result(
+    result: Result<RaftResponse, RequestError>,
+) -> Result<RaftResponse, RPCError<TypeConfig>> {
+    match result {
+        Ok(RaftResponse::Failed(reason)) => {
+            Err(RPCError::Unreachable(Unreachable::from_string(reason)))
         }
+        Ok(response) => Ok(response),
+        Err(error @ RequestError::NotConnected(_)) => {
+            Err(RPCError::Unreachable(Unreachable::new(&error)))
+        }
+        Err(error) => Err(RPCError::Network(NetworkError::new(&error))),
     }
 }
 
@@ -130,9 +120,9 @@ impl RaftNetworkV2<TypeConfig> for RaftPeer {
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let (priority, within) = match self.used_for {
-            Use::Heartbeat => (HEARTBEAT_PRIORITY, option.hard_ttl()),
-            _ => (LOG_PRIORITY, option.hard_ttl().max(APPEND_TIMEOUT)),
+        let (priority, within) = match self.is_heartbeat {
+            true => (HEARTBEAT_PRIORITY, option.hard_ttl()),
+            false => (LOG_PRIORITY, option.hard_ttl().max(APPEND_TIMEOUT)),
         };
         match self.request(&RaftRequest::Append(rpc), priority, within).await? {
             RaftResponse::Append(response) => Ok(response),
@@ -171,24 +161,16 @@ impl RaftNetworkV2<TypeConfig> for RaftPeer {
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let failed = |error: &RequestError| match error {
-            RequestError::NotConnected(_) => StreamingError::Unreachable(Unreachable::new(error)),
-            _ => StreamingError::Network(NetworkError::new(error)),
-        };
         let sent = send_snapshot(&self.link, vote, snapshot.meta, snapshot.snapshot);
         let response = tokio::select! {
             closed = cancel => return Err(StreamingError::Closed(closed)),
-            sent = tokio::time::timeout(SNAPSHOT_TIMEOUT, sent) => match sent {
-                Ok(sent) => sent.map_err(|error| failed(&error))?,
-                Err(_) => return Err(failed(&RequestError::Timeout)),
-            },
-        };
-        match response {
-            RaftResponse::Snapshot(response) => Ok(response),
-            RaftResponse::Failed(reason) => {
-                Err(StreamingError::Unreachable(Unreachable::from_string(reason)))
+            sent = tokio::time::timeout(SNAPSHOT_TIMEOUT, sent) => {
+                sent.unwrap_or(Err(RequestError::Timeout))
             }
-            _ => Err(StreamingError::Network(NetworkError::from_string("unexpected response"))),
+        };
+        match rpc_result(response)? {
+            RaftResponse::Snapshot(response) => Ok(response),
+            _ => Err(unexpected().into()),
         }
     }
 
