@@ -354,11 +354,7 @@ async fn next(receive: &mut RecvStream, reset: bool) -> Result<Incoming, String>
         Message::Leadership(leadership) => Incoming::Leadership(leadership),
         Message::Opening { .. } => return Err("a second opening".into()),
         Message::Snapshot { at, length } => {
-            let length = usize::try_from(length).unwrap_or(usize::MAX);
-            if length > SNAPSHOT_MAX {
-                return Err(format!("a snapshot of {length} bytes"));
-            }
-            let bytes = wire::read_bytes(receive, length).await;
+            let bytes = wire::read_bytes(receive, length, SNAPSHOT_MAX).await;
             let bytes = bytes.map_err(|error| error.to_string())?;
             let read = tokio::task::spawn_blocking(move || State::decode(&bytes)).await;
             let state = read.map_err(|error| error.to_string())?;

@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use openraft::Raft;
 use openraft::errors::Fatal;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse};
@@ -97,11 +96,11 @@ where
             }
             RaftRequest::Snapshot { vote, meta, length } => {
                 let Ok(_permit) = self.snapshots.acquire().await else { return Ok(()) };
-                let bytes = match read_snapshot(&mut self.receive, length).await {
+                let bytes = match wire::read_bytes(&mut self.receive, length, SNAPSHOT_MAX).await {
                     Ok(bytes) => bytes,
                     Err(error) => return malformed(&error),
                 };
-                let snapshot = Snapshot { meta, snapshot: bytes };
+                let snapshot = Snapshot { meta, snapshot: bytes.into() };
                 let installed = install(&self.raft, vote, snapshot).await;
                 installed.map(RaftResponse::Snapshot).map_err(Into::into)
             }
@@ -162,14 +161,6 @@ where
         }
     }
     raft.install_full_snapshot(vote, snapshot).await
-}
-
-async fn read_snapshot(stream: &mut quinn::RecvStream, length: u64) -> Result<Bytes, WireError> {
-    let length = usize::try_from(length).unwrap_or(usize::MAX);
-    if length > SNAPSHOT_MAX {
-        return Err(WireError::TooLong { length, max: SNAPSHOT_MAX });
-    }
-    Ok(wire::read_bytes(stream, length).await?.into())
 }
 
 fn malformed(error: &WireError) -> Result<(), (Refusal, String)> {

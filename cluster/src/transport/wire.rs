@@ -99,11 +99,7 @@ pub(crate) async fn read<T: DeserializeOwned>(
 async fn read_frame(stream: &mut RecvStream, max: usize) -> Result<Vec<u8>, WireError> {
     let mut prefix = [0; 4];
     stream.read_exact(&mut prefix).await?;
-    let length = usize::try_from(u32::from_be_bytes(prefix)).unwrap_or(usize::MAX);
-    if length > max {
-        return Err(WireError::TooLong { length, max });
-    }
-    read_bytes(stream, length).await
+    read_bytes(stream, u32::from_be_bytes(prefix).into(), max).await
 }
 
 /// Reads one message and ignores trailing bytes, which later versions may append.
@@ -117,11 +113,16 @@ pub(crate) async fn read_prefix<T: DeserializeOwned>(
     Ok(message)
 }
 
-/// Reads exactly `length` bytes.
+/// Reads exactly `length` bytes, unless that exceeds `max`.
 pub(crate) async fn read_bytes(
     stream: &mut RecvStream,
-    length: usize,
+    length: u64,
+    max: usize,
 ) -> Result<Vec<u8>, WireError> {
+    let length = usize::try_from(length).unwrap_or(usize::MAX);
+    if length > max {
+        return Err(WireError::TooLong { length, max });
+    }
     let mut bytes = Vec::with_capacity(length.min(64 * 1024));
     while bytes.len() < length {
         let rest = length.saturating_sub(bytes.len());
