@@ -11,42 +11,26 @@ use tokio::sync::mpsc;
 use super::{Inner, ProposeError, feed_server};
 use crate::command::{Command, Role};
 use crate::control::messages::{Request, Response};
-use crate::endpoint::{Inbound, refuse};
+use crate::endpoint::Inbound;
 use crate::id::NodeId;
 use crate::identity::{Refusal, Request as CertificateRequest, Subject, VALIDITY};
-use crate::transport::wire::{self, CONTROL_MAX, REQUESTS_MAX, WireError};
+use crate::transport::wire::{self, CONTROL_MAX, WireError};
 
 /// Serves requests until the endpoint is closed.
 pub(super) async fn serve(cluster: Arc<Inner>, mut queue: mpsc::Receiver<Inbound>) {
     while let Some(inbound) = queue.recv().await {
         let cluster = cluster.clone();
         tokio::spawn(async move {
-            let (Some(registry), Some(peer)) = (cluster.registry(), inbound.peer) else { return };
-            if registry.accept_hello(&inbound).await.is_none() {
-                return;
-            }
-            inbound.connection.set_max_concurrent_bi_streams(REQUESTS_MAX.into());
-            inbound.connection.set_max_concurrent_uni_streams(0_u32.into());
-            while let Ok((send, receive)) = inbound.connection.accept_bi().await {
-                let cluster = cluster.clone();
-                let connection = inbound.connection.clone();
-                tokio::spawn(async move {
-                    let answered = answer(&cluster, peer, send, receive).await;
-                    if let (Err((refusal, detail)), Some(registry)) = (answered, cluster.registry())
-                    {
-                        let address = connection.remote_address();
-                        registry.refused().note(refusal, address, Some(peer.node), &detail);
-                        refuse(&connection, refusal, &detail);
-                    }
-                });
-            }
+            let Some(registry) = cluster.registry() else { return };
+            let answer = |peer, send, receive| answer(cluster.clone(), peer, send, receive);
+            registry.serve_requests(inbound, answer).await;
         });
     }
 }
 
 /// Serves one request. An error is a violation by the peer and closes the connection.
 async fn answer(
-    cluster: &Inner,
+    cluster: Arc<Inner>,
     peer: Subject,
     mut send: quinn::SendStream,
     mut receive: quinn::RecvStream,
@@ -59,11 +43,11 @@ async fn answer(
     check(&request, &peer)?;
     if let Request::Follow { from } = request {
         if let Some(feeds) = cluster.feeds() {
-            feed_server::serve(cluster, feeds, peer.node, from, send).await;
+            feed_server::serve(&cluster, feeds, peer.node, from, send).await;
         }
         return Ok(());
     }
-    let response = handle(cluster, &peer, request).await;
+    let response = handle(&cluster, &peer, request).await;
     let written = match wire::write(&mut send, &response, CONTROL_MAX).await {
         Err(WireError::TooLong { length, .. }) => {
             let failed = Response::Failed(format!("the answer has {length} bytes"));

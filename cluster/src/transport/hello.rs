@@ -8,13 +8,14 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use quinn::{RecvStream, SendStream};
 use serde::{Deserialize, Serialize};
 
-use super::wire::{self, HELLO_MAX, WireError};
+use super::wire::{self, HELLO_MAX, REQUESTS_MAX, WireError};
 use crate::command::COMMAND_VERSION;
 use crate::endpoint::{ConnectError, Inbound, Refused, failure, refuse};
 use crate::id::{Incarnation, NodeId};
-use crate::identity::{IdentityError, Refusal, peer_of, random};
+use crate::identity::{IdentityError, Refusal, Subject, peer_of, random};
 
 /// The oldest and newest supported protocol version. For rolling upgrades each release must also
 /// support the previous version.
@@ -211,9 +212,35 @@ impl Registry {
         }
     }
 
+    /// Exchanges hellos, then serves each of the connection's streams in its own task. An error
+    /// from `answer` is a violation by the peer and closes the connection.
+    pub(crate) async fn serve_requests<F>(
+        &self,
+        inbound: Inbound,
+        answer: impl Fn(Subject, SendStream, RecvStream) -> F,
+    ) where
+        F: Future<Output = Result<(), (Refusal, String)>> + Send + 'static,
+    {
+        let (Some(_), Some(peer)) = (self.accept_hello(&inbound).await, inbound.peer) else {
+            return;
+        };
+        inbound.connection.set_max_concurrent_bi_streams(REQUESTS_MAX.into());
+        inbound.connection.set_max_concurrent_uni_streams(0_u32.into());
+        while let Ok((send, receive)) = inbound.connection.accept_bi().await {
+            let (connection, refused) = (inbound.connection.clone(), self.refused.clone());
+            let answered = answer(peer, send, receive);
+            tokio::spawn(async move {
+                if let Err((refusal, detail)) = answered.await {
+                    refused.note(refusal, connection.remote_address(), Some(peer.node), &detail);
+                    refuse(&connection, refusal, &detail);
+                }
+            });
+        }
+    }
+
     /// Exchanges hellos on an inbound connection. On `None` the connection was refused, counted and
     /// closed.
-    pub(crate) async fn accept_hello(&self, inbound: &Inbound) -> Option<Hello> {
+    async fn accept_hello(&self, inbound: &Inbound) -> Option<Hello> {
         let connection = &inbound.connection;
         let node = inbound.peer.map(|peer| peer.node);
         let refused = match tokio::time::timeout(HELLO_TIMEOUT, self.read_hello(inbound)).await {

@@ -13,10 +13,10 @@ use tokio::sync::{Semaphore, mpsc};
 
 use super::hello::Registry;
 use super::raft_client::{RaftRequest, RaftResponse};
-use super::wire::{self, RAFT_MAX, REQUESTS_MAX, SNAPSHOT_MAX, WireError};
-use crate::endpoint::{Inbound, refuse};
+use super::wire::{self, RAFT_MAX, SNAPSHOT_MAX, WireError};
+use crate::endpoint::Inbound;
 use crate::id::NodeId;
-use crate::identity::Refusal;
+use crate::identity::{Refusal, Subject};
 use crate::raft::{Snapshot, SnapshotData, TypeConfig, Vote};
 
 /// Maximum concurrent inbound snapshots: each stays in memory until it is installed.
@@ -34,27 +34,11 @@ pub(crate) async fn serve<SM>(
     while let Some(inbound) = queue.recv().await {
         let (raft, registry, snapshots) = (raft.clone(), registry.clone(), snapshots.clone());
         tokio::spawn(async move {
-            let Some(hello) = registry.accept_hello(&inbound).await else { return };
-            inbound.connection.set_max_concurrent_bi_streams(REQUESTS_MAX.into());
-            inbound.connection.set_max_concurrent_uni_streams(0_u32.into());
-            while let Ok((send, receive)) = inbound.connection.accept_bi().await {
-                let exchange = Exchange {
-                    raft: raft.clone(),
-                    peer: hello.node,
-                    snapshots: snapshots.clone(),
-                    send,
-                    receive,
-                };
-                let (connection, registry) = (inbound.connection.clone(), registry.clone());
-                tokio::spawn(async move {
-                    let peer = exchange.peer;
-                    if let Err((refusal, detail)) = exchange.run().await {
-                        let address = connection.remote_address();
-                        registry.refused().note(refusal, address, Some(peer), &detail);
-                        refuse(&connection, refusal, &detail);
-                    }
-                });
-            }
+            let answer = |peer: Subject, send, receive| {
+                let (raft, snapshots) = (raft.clone(), snapshots.clone());
+                Exchange { raft, peer: peer.node, snapshots, send, receive }.run()
+            };
+            registry.serve_requests(inbound, answer).await;
         });
     }
 }
