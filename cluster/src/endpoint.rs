@@ -226,7 +226,8 @@ impl Endpoint {
         let crypto = QuicServerConfig::try_from(tls)
             .map_err(|error| IdentityError::Certificate(error.to_string()))?;
         let mut server = quinn::ServerConfig::with_crypto(Arc::new(crypto));
-        server.transport_config(Arc::new(inbound_transport(&options)));
+        let inbound = transport(&options, UNAUTHENTICATED_STREAMS, UNAUTHENTICATED_WINDOW);
+        server.transport_config(Arc::new(inbound));
         server.max_incoming(options.strangers_max);
         let quic = bind(options.listen, server, identity.reset_key())
             .map_err(|source| OpenError::Listen { address: options.listen, source })?;
@@ -359,53 +360,34 @@ pub enum OpenError {
     Identity(#[from] IdentityError),
 }
 
-fn inbound_transport(options: &EndpointOptions) -> TransportConfig {
+/// The settings of both sides, for a peer that may open `streams` of each type and fill `window`.
+fn transport(options: &EndpointOptions, streams: u32, window: u32) -> TransportConfig {
     let mut transport = TransportConfig::default();
-    transport.mtu_discovery_config(Some(larger_datagrams()));
-    transport.max_idle_timeout(idle(options.idle_timeout));
-    transport.max_concurrent_bidi_streams(VarInt::from_u32(UNAUTHENTICATED_STREAMS));
-    transport.max_concurrent_uni_streams(VarInt::from_u32(UNAUTHENTICATED_STREAMS));
-    transport.receive_window(VarInt::from_u32(UNAUTHENTICATED_WINDOW));
+    // Data centre links often carry more than Ethernet's 1,500 bytes, and fewer datagrams are
+    // cheaper for both ends.
+    let mut discovery = MtuDiscoveryConfig::default();
+    discovery.upper_bound(DATAGRAM_MAX);
+    transport.mtu_discovery_config(Some(discovery));
+    transport.max_idle_timeout(IdleTimeout::try_from(options.idle_timeout).ok());
+    transport.max_concurrent_bidi_streams(VarInt::from_u32(streams));
+    transport.max_concurrent_uni_streams(VarInt::from_u32(streams));
+    transport.receive_window(VarInt::from_u32(window));
     transport.stream_receive_window(VarInt::from_u32(STREAM_WINDOW));
     transport.initial_rtt(INITIAL_RTT);
-    transport.congestion_controller_factory(live());
+    // Either side may send media, though usually the server does.
+    let controller = LiveConfig { window_max: MEMBER_WINDOW.into() };
+    transport.congestion_controller_factory(Arc::new(controller));
     transport
 }
 
 fn outbound_transport(options: &EndpointOptions, alpn: Alpn) -> TransportConfig {
-    let mut transport = TransportConfig::default();
+    let mut transport = transport(options, options.streams_max, MEMBER_WINDOW);
     let keep_alive = match alpn {
         Alpn::Control | Alpn::Relay => options.keep_alive,
         Alpn::Raft | Alpn::Join => SLOW_KEEP_ALIVE.min(options.idle_timeout / 3),
     };
-    transport.mtu_discovery_config(Some(larger_datagrams()));
     transport.keep_alive_interval(Some(keep_alive));
-    transport.max_idle_timeout(idle(options.idle_timeout));
-    transport.max_concurrent_bidi_streams(VarInt::from_u32(options.streams_max));
-    transport.max_concurrent_uni_streams(VarInt::from_u32(options.streams_max));
-    transport.receive_window(VarInt::from_u32(MEMBER_WINDOW));
-    transport.stream_receive_window(VarInt::from_u32(STREAM_WINDOW));
-    transport.initial_rtt(INITIAL_RTT);
-    transport.congestion_controller_factory(live());
     transport
-}
-
-/// The congestion controller, for both sides: either may send media, though usually the server
-/// does.
-fn live() -> Arc<LiveConfig> {
-    Arc::new(LiveConfig { window_max: MEMBER_WINDOW.into() })
-}
-
-/// Data centre links often carry more than Ethernet's 1,500 bytes, and fewer datagrams are cheaper
-/// for both ends.
-fn larger_datagrams() -> MtuDiscoveryConfig {
-    let mut discovery = MtuDiscoveryConfig::default();
-    discovery.upper_bound(DATAGRAM_MAX);
-    discovery
-}
-
-fn idle(timeout: Duration) -> Option<IdleTimeout> {
-    IdleTimeout::try_from(timeout).ok()
 }
 
 fn client(
