@@ -36,8 +36,8 @@ pub use refused::Refused;
 
 use crate::id::NodeId;
 use crate::identity::{
-    Identity, IdentityError, JoinToken, Refusal, Subject, client_config, join_client_config,
-    peer_of, server_config,
+    Identity, IdentityError, JoinToken, Refusal, Subject, client_config, failed,
+    join_client_config, peer_of, server_config,
 };
 
 /// A connection's protocol.
@@ -223,8 +223,7 @@ impl Endpoint {
     ) -> Result<(Endpoint, InboundQueues), OpenError> {
         let alpns: Vec<&[u8]> = Alpn::ALL.iter().map(|alpn| alpn.name().as_bytes()).collect();
         let tls = server_config(&identity, &alpns)?;
-        let crypto = QuicServerConfig::try_from(tls)
-            .map_err(|error| IdentityError::Certificate(error.to_string()))?;
+        let crypto = QuicServerConfig::try_from(tls).map_err(failed)?;
         let mut server = quinn::ServerConfig::with_crypto(Arc::new(crypto));
         let inbound = transport(&options, UNAUTHENTICATED_STREAMS, UNAUTHENTICATED_WINDOW);
         server.transport_config(Arc::new(inbound));
@@ -394,8 +393,7 @@ fn client(
     tls: rustls::ClientConfig,
     transport: TransportConfig,
 ) -> Result<quinn::ClientConfig, ConnectError> {
-    let crypto = QuicClientConfig::try_from(tls)
-        .map_err(|error| IdentityError::Certificate(error.to_string()))?;
+    let crypto = QuicClientConfig::try_from(tls).map_err(failed)?;
     let mut client = quinn::ClientConfig::new(Arc::new(crypto));
     client.transport_config(Arc::new(transport));
     Ok(client)

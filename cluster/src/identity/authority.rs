@@ -10,7 +10,7 @@ use rcgen::{
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateSigningRequestDer};
 
-use super::{ClusterId, IdentityError, Subject, random, sha256};
+use super::{ClusterId, IdentityError, Subject, failed, random, sha256};
 
 /// Outlasts any hardware, because replacing the CA means creating a new cluster.
 const CA_VALIDITY: Duration = Duration::from_secs(20 * 365 * 86_400);
@@ -67,8 +67,7 @@ impl Authority {
     /// Loads a CA from its certificate and key.
     pub fn from_pem(certificate: &str, key: &str) -> Result<Authority, IdentityError> {
         let key = KeyPair::from_pem(key).map_err(failed)?;
-        let certificate = CertificateDer::from_pem_slice(certificate.as_bytes())
-            .map_err(|error| IdentityError::Certificate(error.to_string()))?;
+        let certificate = CertificateDer::from_pem_slice(certificate.as_bytes()).map_err(failed)?;
         let issuer = Issuer::from_ca_cert_der(&certificate, key).map_err(failed)?;
         Ok(Authority { certificate, issuer })
     }
@@ -130,8 +129,4 @@ fn name(common: String) -> DistinguishedName {
     let mut name = DistinguishedName::new();
     name.push(DnType::CommonName, common);
     name
-}
-
-pub(super) fn failed(error: rcgen::Error) -> IdentityError {
-    IdentityError::Certificate(error.to_string())
 }

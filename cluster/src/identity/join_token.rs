@@ -49,14 +49,6 @@ impl JoinToken {
     pub(crate) fn secret(&self) -> &[u8; HASH] {
         &self.secret
     }
-
-    fn bytes(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(LENGTH);
-        bytes.extend_from_slice(self.cluster.as_bytes());
-        bytes.extend_from_slice(&self.authority);
-        bytes.extend_from_slice(&self.secret);
-        bytes
-    }
 }
 
 /// The stored hash of a token's secret, for this role.
@@ -69,16 +61,13 @@ pub(crate) fn hash_of(secret: &[u8], role: Role) -> TokenHash {
 
 /// A truncated hash that detects copying mistakes; it has no security function.
 fn sum(bytes: &[u8]) -> [u8; SUM] {
-    let mut sum = [0; SUM];
-    for (to, from) in sum.iter_mut().zip(sha256(bytes)) {
-        *to = from;
-    }
-    sum
+    let [a, b, c, d, ..] = sha256(bytes);
+    [a, b, c, d]
 }
 
 impl fmt::Display for JoinToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut bytes = self.bytes();
+        let mut bytes = [&self.cluster.as_bytes()[..], &self.authority, &self.secret].concat();
         let sum = sum(&bytes);
         bytes.extend_from_slice(&sum);
         write!(f, "{PREFIX}{}", URL_SAFE_NO_PAD.encode(bytes))

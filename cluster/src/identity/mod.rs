@@ -161,6 +161,11 @@ pub enum IdentityError {
     NoAuthority,
 }
 
+/// Wraps an error of a certificate or TLS library.
+pub(crate) fn failed(error: impl fmt::Display) -> IdentityError {
+    IdentityError::Certificate(error.to_string())
+}
+
 /// `N` bytes from the system's random number generator.
 pub(crate) fn random<const N: usize>() -> Result<[u8; N], IdentityError> {
     let mut bytes = [0; N];

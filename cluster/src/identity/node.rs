@@ -13,11 +13,11 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use serde::{Deserialize, Serialize};
 
-use super::authority::{self, failed};
+use super::authority;
 use super::folder::Mode;
 use super::{
     Authority, CertificateInfo, ClusterId, Folder, IdentityError, NodeId, Request, Role, Subject,
-    provider,
+    failed, provider,
 };
 use crate::id::Incarnation;
 
@@ -148,8 +148,7 @@ impl Identity {
             role: subject.role,
             peers: credentials.peers,
         };
-        let json = serde_json::to_string_pretty(&file)
-            .map_err(|error| IdentityError::Certificate(error.to_string()))?;
+        let json = serde_json::to_string_pretty(&file).map_err(failed)?;
         let mut files = vec![
             ("node.json", Mode::Public, json + "\n"),
             ("incarnation", Mode::Public, "0\n".to_owned()),
@@ -292,13 +291,11 @@ fn load(
     text: &str,
     authority: &CertificateDer<'static>,
 ) -> Result<(CertifiedKey, CertificateInfo), IdentityError> {
-    let bad = |error: rustls::pki_types::pem::Error| IdentityError::Certificate(error.to_string());
-    let certificate = CertificateDer::from_pem_slice(text.as_bytes()).map_err(bad)?;
-    let key = PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(bad)?;
+    let certificate = CertificateDer::from_pem_slice(text.as_bytes()).map_err(failed)?;
+    let key = PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(failed)?;
     let info = CertificateInfo::read(&certificate)?;
     let chain = vec![certificate, authority.clone()];
-    let key = CertifiedKey::from_der(chain, key, &provider())
-        .map_err(|error| IdentityError::Certificate(error.to_string()))?;
+    let key = CertifiedKey::from_der(chain, key, &provider()).map_err(failed)?;
     Ok((key, info))
 }
 

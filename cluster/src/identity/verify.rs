@@ -19,7 +19,7 @@ use rustls::{
 use super::{
     CertificateInfo, ClusterId, Identity, IdentityError, JoinToken, NodeId, Role, Subject,
 };
-use super::{node::Presented, provider, sha256};
+use super::{failed, node::Presented, provider, sha256};
 
 /// First error code for refusals; lower codes have other meanings (0 is a normal close).
 const CODES: u32 = 0x100;
@@ -159,11 +159,11 @@ pub(crate) fn server_config(
     let inner = WebPkiClientVerifier::builder_with_provider(roots, provider.clone())
         .allow_unauthenticated()
         .build()
-        .map_err(|error| IdentityError::Certificate(error.to_string()))?;
+        .map_err(failed)?;
     let verifier = ClientVerifier { inner, cluster: identity.subject().cluster };
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
-        .map_err(tls)?
+        .map_err(failed)?
         .with_client_cert_verifier(Arc::new(verifier))
         .with_cert_resolver(identity.presented());
     config.alpn_protocols = alpns.iter().map(|alpn| alpn.to_vec()).collect();
@@ -208,7 +208,7 @@ type WantsClientCertificate = rustls::ConfigBuilder<ClientConfig, rustls::client
 fn client_builder(verifier: ServerVerifier) -> Result<WantsClientCertificate, IdentityError> {
     Ok(ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&rustls::version::TLS13])
-        .map_err(tls)?
+        .map_err(failed)?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier)))
 }
@@ -223,12 +223,8 @@ fn finish_client(mut config: ClientConfig, alpn: &[u8]) -> ClientConfig {
 
 fn roots(certificate: &CertificateDer<'_>) -> Result<RootCertStore, IdentityError> {
     let mut roots = RootCertStore::empty();
-    roots.add(certificate.clone().into_owned()).map_err(tls)?;
+    roots.add(certificate.clone().into_owned()).map_err(failed)?;
     Ok(roots)
-}
-
-fn tls(error: Error) -> IdentityError {
-    IdentityError::Certificate(error.to_string())
 }
 
 /// Checks that a validly signed certificate names a node of this cluster.
