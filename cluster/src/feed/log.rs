@@ -135,15 +135,10 @@ impl Ring {
 }
 
 /// The ring, shared between the state machine and the followers' tasks.
+#[derive(Default)]
 pub(crate) struct FeedLog {
     ring: Mutex<Ring>,
     newest: watch::Sender<Option<Position>>,
-}
-
-impl Default for FeedLog {
-    fn default() -> FeedLog {
-        FeedLog { ring: Mutex::default(), newest: watch::Sender::new(None) }
-    }
 }
 
 impl FeedLog {

@@ -122,7 +122,7 @@ impl StreamRecord {
 }
 
 /// Where the numbers of unknown streams start: above those of every evicted stream.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Floor {
     /// The epoch of an unknown stream.
     pub epoch: Epoch,
@@ -130,12 +130,6 @@ pub struct Floor {
     pub group: GroupSeq,
     /// Lower bound of an unknown stream's discontinuity number.
     pub discontinuity: DiscontinuitySeq,
-}
-
-impl Default for Floor {
-    fn default() -> Self {
-        Self { epoch: Epoch(0), group: GroupSeq(0), discontinuity: DiscontinuitySeq(0) }
-    }
 }
 
 impl Floor {

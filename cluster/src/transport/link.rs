@@ -54,6 +54,7 @@ pub(crate) struct LiveConnection {
 }
 
 /// State shared by all links.
+#[derive(Default)]
 struct Common {
     /// Number of links that are up.
     up: AtomicUsize,
@@ -314,12 +315,7 @@ struct LinkTask {
 impl Links {
     /// `seed` is `host:port` of any member, tried when no peer is at its listed address.
     pub(crate) fn new(endpoint: Option<(Endpoint, Arc<Registry>)>, seed: Option<String>) -> Links {
-        let common = Arc::new(Common {
-            up: AtomicUsize::new(0),
-            seed,
-            seed_was_own: Mutex::default(),
-            alternatives: Mutex::default(),
-        });
+        let common = Arc::new(Common { seed, ..Common::default() });
         let disconnected = Arc::new(Link::new(NodeId(0), Alpn::Raft, "", common.clone()));
         *disconnected.error.lock() = ConnectError::Closed.to_string();
         Links { endpoint, links: Mutex::default(), common, disconnected }
