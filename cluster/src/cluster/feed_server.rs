@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -13,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use super::Inner;
 use crate::feed::MESSAGE_MAX;
 use crate::feed::log::{FeedLog, Next, Resume};
-use crate::feed::presence::{Presence, PresenceOptions};
+use crate::feed::presence::Presence;
 use crate::feed::wire::{FeedStart, Leadership, Message, Position};
 use crate::id::NodeId;
 use crate::transport::wire::{self, WireError};
@@ -54,11 +55,11 @@ fn set_gauge(followers: usize) {
 }
 
 impl Feeds {
-    pub(super) fn new(log: Arc<FeedLog>, options: PresenceOptions) -> Feeds {
+    pub(super) fn new(log: Arc<FeedLog>, suspect_after: Duration) -> Feeds {
         Feeds {
             log,
             leadership: watch::Sender::default(),
-            presence: Mutex::new(Presence::new(options)),
+            presence: Mutex::new(Presence::new(suspect_after)),
             followers: Mutex::default(),
             next_number: AtomicU64::new(0),
             snapshot: tokio::sync::Mutex::default(),
@@ -225,8 +226,8 @@ mod tests {
     #[tokio::test]
     async fn the_cached_snapshot_is_reused_unless_a_newer_one_is_needed() {
         let log = Arc::new(FeedLog::default());
-        let options = PresenceOptions::new(Duration::from_millis(300));
-        let feeds = Feeds::new(Arc::clone(&log), options);
+        let suspect_after = Duration::from_millis(300);
+        let feeds = Feeds::new(Arc::clone(&log), suspect_after);
         let apply = |index| {
             let at = Position { term: 1, leader: NodeId(1), index };
             log.push(at, None::<&Command>);

@@ -26,7 +26,6 @@ use crate::control::join::{self, JoinError};
 use crate::detect::{Detector, DetectorOptions};
 use crate::endpoint::{self, Endpoint, InboundQueues};
 use crate::feed::follower::Follower;
-use crate::feed::presence::PresenceOptions;
 use crate::identity::{ClusterId, Folder, Identity, IdentityError, PendingKey};
 use crate::raft::{PeerAddress, TypeConfig};
 use crate::store::{StateMachine, Store, StoreError, relay_cache};
@@ -118,8 +117,8 @@ pub(super) async fn open(options: ClusterOptions) -> Result<Cluster, OpenError> 
     let raft = Raft::new(identity.node(), config, network, store.log, store.machine);
     let raft = Box::pin(raft).await.map_err(|error| OpenError::Raft(error.to_string()))?;
     bootstrap(&raft, &identity, &address).await?;
-    let presence = PresenceOptions::new(options.timings.suspect_after);
-    let mode = Mode::Origin { raft, feeds: Arc::new(Feeds::new(feed, presence)) };
+    let feeds = Arc::new(Feeds::new(feed, options.timings.suspect_after));
+    let mode = Mode::Origin { raft, feeds };
     let inner = new_inner(options, identity, mode, view, (net, links, voters));
     let inner = Arc::new(Inner { disk_space, ..inner });
     start(&inner, queues).await;

@@ -10,24 +10,6 @@ use std::time::{Duration, Instant};
 use crate::command::NodeState;
 use crate::id::{Incarnation, NodeId};
 
-/// Timings.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct PresenceOptions {
-    /// Silence after which an origin stops reporting a relay.
-    pub(crate) suspect_after: Duration,
-    /// Time without any report after which a relay is down.
-    pub(crate) down_after: Duration,
-}
-
-impl PresenceOptions {
-    /// A relay notices a silent origin after `suspect_after`, then needs a few attempts of a few
-    /// round trips each to find another. 500 ms for those is five intercontinental round trips.
-    pub(crate) fn new(suspect_after: Duration) -> PresenceOptions {
-        let down_after = suspect_after.saturating_mul(2).saturating_add(Duration::from_millis(500));
-        PresenceOptions { suspect_after, down_after }
-    }
-}
-
 #[derive(Debug, Clone, Copy)]
 struct LastSeen {
     incarnation: Incarnation,
@@ -37,7 +19,10 @@ struct LastSeen {
 /// What an origin knows of the relays.
 #[derive(Debug)]
 pub(crate) struct Presence {
-    options: PresenceOptions,
+    /// Silence after which an origin stops reporting a relay.
+    suspect_after: Duration,
+    /// Time without any report after which a relay is down.
+    down_after: Duration,
     /// The relays in the directory, and when each incarnation was first listed.
     known: BTreeMap<NodeId, LastSeen>,
     /// Relays active on this origin.
@@ -63,9 +48,13 @@ fn note(
 }
 
 impl Presence {
-    pub(crate) fn new(options: PresenceOptions) -> Presence {
+    pub(crate) fn new(suspect_after: Duration) -> Presence {
+        // A relay notices a silent origin after `suspect_after`, then needs a few attempts of a few
+        // round trips each to find another. 500 ms for those is five intercontinental round trips.
+        let down_after = suspect_after.saturating_mul(2).saturating_add(Duration::from_millis(500));
         Presence {
-            options,
+            suspect_after,
+            down_after,
             known: BTreeMap::new(),
             local: BTreeMap::new(),
             reported: BTreeMap::new(),
@@ -94,8 +83,7 @@ impl Presence {
     /// Records whether this origin is the leader; call it on every tick. A new leader has no
     /// reports yet, so it restarts the grace period, as does a leader that was stalled.
     pub(crate) fn set_leader(&mut self, leads: bool, now: Instant) {
-        let stalled =
-            |last_tick| now.saturating_duration_since(last_tick) > self.options.suspect_after;
+        let stalled = |last_tick| now.saturating_duration_since(last_tick) > self.suspect_after;
         let since = self.leader_since.filter(|_| !self.last_tick.is_some_and(stalled));
         self.leader_since = leads.then(|| since.unwrap_or(now));
         self.last_tick = Some(now);
@@ -110,8 +98,7 @@ impl Presence {
 
     /// The relays recently active on this origin.
     pub(crate) fn present(&self, now: Instant) -> Vec<(NodeId, Incarnation)> {
-        let fresh =
-            |seen: &LastSeen| now.saturating_duration_since(seen.at) <= self.options.suspect_after;
+        let fresh = |seen: &LastSeen| now.saturating_duration_since(seen.at) <= self.suspect_after;
         let fresh = self.local.iter().filter(|(_, seen)| fresh(seen));
         fresh.map(|(id, seen)| (*id, seen.incarnation)).collect()
     }
@@ -138,13 +125,13 @@ impl Presence {
         let since = |at: Instant| now.saturating_duration_since(at);
         match (state, seen) {
             (NodeState::Down, Some(seen)) => {
-                let fresh = since(seen.at) <= self.options.suspect_after;
+                let fresh = since(seen.at) <= self.suspect_after;
                 fresh.then_some((known.incarnation, NodeState::Up))
             }
             (NodeState::Down, None) => None,
             (NodeState::Up | NodeState::Draining, seen) => {
                 let last = seen.map_or(known.at, |seen| seen.at.max(known.at)).max(leader_since);
-                let gone = since(last) > self.options.down_after;
+                let gone = since(last) > self.down_after;
                 gone.then_some((known.incarnation, NodeState::Down))
             }
         }
@@ -161,7 +148,7 @@ mod tests {
     const INCARNATION: Incarnation = Incarnation(2);
 
     fn leader(start: Instant) -> Presence {
-        let mut presence = Presence::new(PresenceOptions::new(Duration::from_millis(300)));
+        let mut presence = Presence::new(Duration::from_millis(300));
         presence.set_leader(true, start);
         presence.watch([(RELAY, INCARNATION)], start);
         presence
