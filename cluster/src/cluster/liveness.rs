@@ -201,11 +201,13 @@ async fn campaign(cluster: &Inner, monitor: &mut Monitor, now: Instant) {
         return;
     }
     let (free_from, alive) = {
+        // Before the lock: `leadership` takes it while it borrows Raft's metrics.
+        let voters = cluster.voters();
         let detector = cluster.detector.lock();
         let is_alive =
             |node: &NodeId| *node == me || detector.health(*node, now) == Some(Health::Alive);
         let heard = detector.heard_at(vote.node).filter(|_| !is_alive(&vote.node));
-        let alive: Vec<NodeId> = cluster.voters().into_iter().filter(is_alive).collect();
+        let alive: Vec<NodeId> = voters.into_iter().filter(is_alive).collect();
         (heard.map(|heard| heard + cluster.lease()), alive)
     };
     let due = alive.contains(&me) && monitor.campaign.is_due(me, free_from, &alive, now);
