@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use openraft::Raft;
 use openraft::errors::Fatal;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse};
@@ -14,10 +13,10 @@ use tokio::sync::{Semaphore, mpsc};
 
 use super::hello::Registry;
 use super::raft_client::{RaftRequest, RaftResponse};
-use super::wire::{self, RAFT_MAX, REQUESTS_MAX, SNAPSHOT_MAX, WireError};
-use crate::endpoint::{Inbound, refuse};
+use super::wire::{self, RAFT_MAX, SNAPSHOT_MAX, WireError};
+use crate::endpoint::Inbound;
 use crate::id::NodeId;
-use crate::identity::Refusal;
+use crate::identity::{Refusal, Subject};
 use crate::raft::{Snapshot, SnapshotData, TypeConfig, Vote};
 
 /// Maximum concurrent inbound snapshots: each stays in memory until it is installed.
@@ -35,27 +34,11 @@ pub(crate) async fn serve<SM>(
     while let Some(inbound) = queue.recv().await {
         let (raft, registry, snapshots) = (raft.clone(), registry.clone(), snapshots.clone());
         tokio::spawn(async move {
-            let Some(hello) = registry.accept_hello(&inbound).await else { return };
-            inbound.connection.set_max_concurrent_bi_streams(REQUESTS_MAX.into());
-            inbound.connection.set_max_concurrent_uni_streams(0_u32.into());
-            while let Ok((send, receive)) = inbound.connection.accept_bi().await {
-                let exchange = Exchange {
-                    raft: raft.clone(),
-                    peer: hello.node,
-                    snapshots: snapshots.clone(),
-                    send,
-                    receive,
-                };
-                let (connection, registry) = (inbound.connection.clone(), registry.clone());
-                tokio::spawn(async move {
-                    let peer = exchange.peer;
-                    if let Err((refusal, detail)) = exchange.run().await {
-                        let address = connection.remote_address();
-                        registry.refused().note(refusal, address, Some(peer), &detail);
-                        refuse(&connection, refusal, &detail);
-                    }
-                });
-            }
+            let answer = |peer: Subject, send, receive| {
+                let (raft, snapshots) = (raft.clone(), snapshots.clone());
+                Exchange { raft, peer: peer.node, snapshots, send, receive }.run()
+            };
+            registry.serve_requests(inbound, answer).await;
         });
     }
 }
@@ -97,11 +80,11 @@ where
             }
             RaftRequest::Snapshot { vote, meta, length } => {
                 let Ok(_permit) = self.snapshots.acquire().await else { return Ok(()) };
-                let bytes = match read_snapshot(&mut self.receive, length).await {
+                let bytes = match wire::read_bytes(&mut self.receive, length, SNAPSHOT_MAX).await {
                     Ok(bytes) => bytes,
                     Err(error) => return malformed(&error),
                 };
-                let snapshot = Snapshot { meta, snapshot: bytes };
+                let snapshot = Snapshot { meta, snapshot: bytes.into() };
                 let installed = install(&self.raft, vote, snapshot).await;
                 installed.map(RaftResponse::Snapshot).map_err(Into::into)
             }
@@ -162,14 +145,6 @@ where
         }
     }
     raft.install_full_snapshot(vote, snapshot).await
-}
-
-async fn read_snapshot(stream: &mut quinn::RecvStream, length: u64) -> Result<Bytes, WireError> {
-    let length = usize::try_from(length).unwrap_or(usize::MAX);
-    if length > SNAPSHOT_MAX {
-        return Err(WireError::TooLong { length, max: SNAPSHOT_MAX });
-    }
-    Ok(wire::read_bytes(stream, length).await?.into())
 }
 
 fn malformed(error: &WireError) -> Result<(), (Refusal, String)> {

@@ -22,7 +22,7 @@ pub mod vp9;
 
 pub use access_unit::{AccessUnit, AccessUnits, InBandSets, UnitKind, UnitPosition};
 pub use aspect::PixelAspect;
-pub use assembler::{Assembler, TimedUnit};
+pub use assembler::{Assembler, ParsedFrame, TimedUnit};
 pub use bits::BitReader;
 pub use frame_times::{DisplayOrder, FrameTimes};
 pub use range::VideoRange;
@@ -104,6 +104,20 @@ pub enum CodecError {
     /// The frame's first slice was lost.
     #[error("the beginning of a frame is missing")]
     Headless,
+}
+
+/// Rejects a size or count above `max`; `what` names it in the error.
+pub(crate) fn check_max(what: &'static str, value: usize, max: usize) -> Result<(), CodecError> {
+    if value > max { Err(CodecError::Invalid { what, value: value as u64 }) } else { Ok(()) }
+}
+
+/// Rejects a field that differs from `expected`; `what` names it in the error.
+fn check_eq<T: PartialEq + Into<u64>>(
+    what: &'static str,
+    value: T,
+    expected: T,
+) -> Result<(), CodecError> {
+    if value == expected { Ok(()) } else { Err(CodecError::Invalid { what, value: value.into() }) }
 }
 
 /// A track's codec and its configuration.

@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use super::CodecError;
+use super::{CodecError, check_max};
 
 /// Maximum NAL units per access unit, which bounds the cost of a stream of tiny units. The codecs'
 /// levels allow a few hundred slices per frame; the rest is room for SEI and filler.
@@ -97,10 +97,7 @@ pub fn length_prefixed_units(data: &[u8], length_size: u8) -> Result<Vec<&[u8]>,
 }
 
 fn push_range(ranges: &mut Vec<Range<usize>>, range: Range<usize>) -> Result<(), CodecError> {
-    if ranges.len() >= UNITS_MAX {
-        let value = ranges.len() as u64 + 1;
-        return Err(CodecError::Invalid { what: "NAL units in an access unit", value });
-    }
+    check_max("NAL units in an access unit", ranges.len() + 1, UNITS_MAX)?;
     ranges.push(range);
     Ok(())
 }
@@ -136,15 +133,6 @@ pub(super) fn split_length_prefixed(
             push_range(into, start..end)?;
         }
         at = end;
-    }
-    Ok(())
-}
-
-/// Enforces [`PARAMETER_SETS_MAX`].
-pub(super) fn check_parameter_sets(count: usize) -> Result<(), CodecError> {
-    if count > PARAMETER_SETS_MAX {
-        let value = count as u64;
-        return Err(CodecError::Invalid { what: "parameter sets in an access unit", value });
     }
     Ok(())
 }
@@ -238,6 +226,29 @@ pub fn unescape(unit: &[u8], max: usize) -> Vec<u8> {
         out.push(byte);
     }
     out
+}
+
+/// The size of a length prefix, from the byte of an `avcC` or `hvcC` that has it in its low bits.
+pub(super) fn record_length_size(byte: u8) -> Result<u8, CodecError> {
+    match (byte & 3) + 1 {
+        3 => Err(CodecError::Invalid { what: "NAL length size", value: 3 }),
+        size => Ok(size),
+    }
+}
+
+/// Splits a parameter set, which follows its 16-bit length, off an `avcC` or `hvcC`.
+pub(super) fn take_record_set<'a>(record: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = record.try_get_u16().ok()?;
+    record.split_off(..usize::from(length))
+}
+
+/// Appends parameter sets to an `avcC` or `hvcC`, each after its 16-bit length.
+pub(super) fn put_record_sets(record: &mut Vec<u8>, sets: &[Bytes]) {
+    for set in sets {
+        let length = u16::try_from(set.len()).unwrap_or(u16::MAX);
+        record.put_u16(length);
+        record.extend(set.iter().take(length.into()));
+    }
 }
 
 /// An access unit as received.

@@ -11,12 +11,12 @@ use std::collections::HashSet;
 
 use headwater_live::ingest::{Publisher, PushError, RawFrame, TrackId};
 use headwater_live::recode::{NewRecoder, no_recoder};
-use headwater_media::codec::{CodecError, FrameStamp};
+use headwater_media::codec::{CodecError, FrameStamp, ParsedFrame};
 use headwater_media::ts::{DemuxOptions, Demuxer, Event, LostReason, Pes, StreamFormat};
 use headwater_media::{Labels, Language, MediaKind, WallTime};
 use metrics::counter;
 
-use self::parser::{Parser, Unit};
+use self::parser::Parser;
 
 /// Maximum elementary streams per publisher; further ones are ignored.
 const STREAMS_MAX: usize = 16;
@@ -252,20 +252,25 @@ impl TsIngest {
     fn unit(
         &mut self,
         at: usize,
-        unit: Result<Unit, CodecError>,
+        unit: Result<ParsedFrame, CodecError>,
         now: WallTime,
     ) -> Result<(), PushError> {
         let Some(stream) = self.streams.get_mut(at) else { return Ok(()) };
-        let Unit { payload, keyframe, codec, stamp } = match unit {
+        let ParsedFrame { payload, keyframe, config, stamp } = match unit {
             Ok(unit) => unit,
             Err(error) => {
-                self.damaged(&error);
+                counter!("headwater_ts_lost_total", "reason" => "codec").increment(1);
+                self.counts.dropped += 1;
+                self.warn(
+                    "ts-damaged",
+                    format!("a frame of the MPEG-TS stream was dropped: {error}"),
+                );
                 return Ok(());
             }
         };
         let track = stream.track;
-        stream.awaits_codec &= codec.is_none();
-        if let Some(codec) = codec {
+        stream.awaits_codec &= config.is_none();
+        if let Some(codec) = config {
             self.publisher.configure(track, codec)?;
         } else if stream.awaits_codec {
             self.counts.dropped += 1;
@@ -276,18 +281,11 @@ impl TsIngest {
         }
         let Some(FrameStamp { pts, dts }) = stamp else {
             self.counts.dropped += 1;
-            self.untimed();
+            counter!("headwater_ts_lost_total", "reason" => "no-time").increment(1);
+            self.warn("ts-no-time", "frames without timestamps (PTS) were dropped".to_owned());
             return Ok(());
         };
-        self.push_frame(track, RawFrame { pts, dts, keyframe, capture: None, payload }, now)
-    }
-
-    fn push_frame(
-        &mut self,
-        track: TrackId,
-        frame: RawFrame,
-        now: WallTime,
-    ) -> Result<(), PushError> {
+        let frame = RawFrame { pts, dts, keyframe, capture: None, payload };
         self.uncharged_bytes = self.uncharged_bytes.saturating_sub(frame.payload.len());
         match self.publisher.push(track, frame, now) {
             Ok(()) => self.counts.frames += 1,
@@ -295,17 +293,6 @@ impl TsIngest {
             Err(_) => self.counts.dropped += 1,
         }
         Ok(())
-    }
-
-    fn damaged(&mut self, error: &dyn std::fmt::Display) {
-        counter!("headwater_ts_lost_total", "reason" => "codec").increment(1);
-        self.counts.dropped += 1;
-        self.warn("ts-damaged", format!("a frame of the MPEG-TS stream was dropped: {error}"));
-    }
-
-    fn untimed(&mut self) {
-        counter!("headwater_ts_lost_total", "reason" => "no-time").increment(1);
-        self.warn("ts-no-time", "frames without timestamps (PTS) were dropped".to_owned());
     }
 
     fn warn(&mut self, key: &'static str, text: String) {

@@ -8,8 +8,7 @@ mod tests;
 
 use bytes::Bytes;
 
-use super::CodecError;
-use super::bits::BitReader;
+use super::{BitReader, CodecError, check_max};
 
 /// An AudioSpecificConfig and its parsed fields.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -52,14 +51,7 @@ impl AacConfig {
     /// # Errors
     /// The rate is 0 or exceeds 24 bits, or no channel configuration has `channels`.
     pub fn lc(sample_rate: u32, channels: u8) -> Result<Self, CodecError> {
-        let configuration = match channels {
-            1..=6 => channels,
-            8 => 7,
-            _ => {
-                let value = channels.into();
-                return Err(CodecError::Invalid { what: "AAC channel count", value });
-            }
-        };
+        let configuration = configuration_of(channels)?;
         let wrong_rate = CodecError::Invalid { what: "sample rate", value: sample_rate.into() };
         let mut bits = u64::from(OBJECT_LC);
         let mut count = 5usize;
@@ -86,10 +78,7 @@ impl AacConfig {
     /// # Errors
     /// It is malformed, has another object type, or its channels match no channel configuration.
     pub fn from_asc(asc: &[u8]) -> Result<Self, CodecError> {
-        if asc.len() > ASC_BYTES_MAX {
-            let value = asc.len() as u64;
-            return Err(CodecError::Invalid { what: "length of AudioSpecificConfig", value });
-        }
+        check_max("length of AudioSpecificConfig", asc.len(), ASC_BYTES_MAX)?;
         let mut r = BitReader::new(asc, "AudioSpecificConfig");
         let mut object_type = object_type_of(&mut r)?;
         let sample_rate = sample_rate_of(&mut r)?;
@@ -165,6 +154,15 @@ fn channels_of(configuration: u8) -> Result<u8, CodecError> {
             let value = configuration.into();
             Err(CodecError::Invalid { what: "AAC channel configuration", value })
         }
+    }
+}
+
+/// The inverse of [`channels_of`].
+fn configuration_of(channels: u8) -> Result<u8, CodecError> {
+    match channels {
+        1..=6 => Ok(channels),
+        8 => Ok(7),
+        _ => Err(CodecError::Invalid { what: "AAC channel count", value: channels.into() }),
     }
 }
 

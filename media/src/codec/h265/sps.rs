@@ -5,7 +5,7 @@ use crate::codec::aspect::{self, PixelAspect};
 use crate::codec::bits::BitReader;
 use crate::codec::nal::{PARAMETER_SET_BYTES_MAX, unescape};
 use crate::codec::range::VideoRange;
-use crate::codec::{CodecError, FrameRate, Resolution};
+use crate::codec::{CodecError, FrameRate, Resolution, check_eq, check_max};
 
 /// Maximum luma samples per frame: `MaxLumaPs` of level 6.2 (Table A.8).
 const LUMA_SAMPLES_MAX: u64 = 35_651_584;
@@ -64,9 +64,7 @@ impl Sps {
         r.skip(16)?;
         let vps = r.byte(4)?;
         let layers = r.byte(3)? + 1;
-        if layers > 7 {
-            return Err(CodecError::Invalid { what: "sps_max_sub_layers_minus1", value: 7 });
-        }
+        check_max("sps_max_sub_layers_minus1", usize::from(layers - 1), 6)?;
         let nested = r.flag()?;
         let profile_tier_level = profile_tier_level(&mut r, layers)?;
         let id = r.ue_byte("sps_seq_parameter_set_id", 15)?;
@@ -77,22 +75,15 @@ impl Sps {
         let bit_depth_chroma = 8 + r.ue_byte("bit_depth_chroma_minus8", 8)?;
         let order_bits = r.ue_max("log2_max_pic_order_cnt_lsb_minus4", 12)? + 4;
         let each = r.flag()?; // sps_sub_layer_ordering_info_present_flag
-        for _ in 0..if each { layers } else { 1 } {
-            r.ue()?;
-            r.ue()?;
-            r.ue()?;
-        }
-        for _ in 0..6 {
-            r.ue()?; // block sizes and transform depths
-        }
+        r.skip_codes(3 * if each { u32::from(layers) } else { 1 })?;
+        r.skip_codes(6)?; // block sizes and transform depths
         if r.flag()? && r.flag()? {
             skip_scaling_lists(&mut r)?;
         }
         r.skip(2)?; // amp_enabled_flag, sample_adaptive_offset_enabled_flag
         if r.flag()? {
             r.skip(8)?; // PCM bit depths
-            r.ue()?;
-            r.ue()?;
+            r.skip_codes(2)?;
             r.skip(1)?;
         }
         skip_reference_sets(&mut r)?;
@@ -130,16 +121,8 @@ fn rbsp(unit: &[u8], kind: u8) -> Result<Vec<u8>, CodecError> {
 
 /// Checks the size and NAL type of a parameter set.
 pub(super) fn check(unit: &[u8], kind: u8) -> Result<(), CodecError> {
-    if unit.len() > PARAMETER_SET_BYTES_MAX {
-        let value = unit.len() as u64;
-        return Err(CodecError::Invalid { what: "length of H.265 parameter set", value });
-    }
-    let found = super::unit_type(unit);
-    if found != kind {
-        let value = found.into();
-        return Err(CodecError::Invalid { what: "NAL unit type of H.265 parameter set", value });
-    }
-    Ok(())
+    check_max("length of H.265 parameter set", unit.len(), PARAMETER_SET_BYTES_MAX)?;
+    check_eq("NAL unit type of H.265 parameter set", super::unit_type(unit), kind)
 }
 
 /// `profile_tier_level` (§7.3.3): returns the general 12 bytes and skips the sub-layers.
@@ -197,9 +180,7 @@ fn skip_scaling_lists(r: &mut BitReader<'_>) -> Result<(), CodecError> {
             if size > 1 {
                 r.se()?;
             }
-            for _ in 0..(1u32 << (4 + 2 * size)).min(64) {
-                r.se()?;
-            }
+            r.skip_codes((1u32 << (4 + 2 * size)).min(64))?;
         }
     }
     Ok(())
@@ -232,10 +213,7 @@ fn skip_reference_sets(r: &mut BitReader<'_>) -> Result<(), CodecError> {
                 r.skip(1)?;
             }
         }
-        if previous > REFERENCES_MAX {
-            let value = previous.into();
-            return Err(CodecError::Invalid { what: "size of a reference picture set", value });
-        }
+        check_max("size of a reference picture set", previous as usize, REFERENCES_MAX as usize)?;
     }
     Ok(())
 }
@@ -278,14 +256,11 @@ impl Vui {
 /// Reads the frame rate from the fields after the colour description.
 fn frame_rate(r: &mut BitReader<'_>) -> Result<Option<FrameRate>, CodecError> {
     if r.flag()? {
-        r.ue()?;
-        r.ue()?;
+        r.skip_codes(2)?;
     }
     r.skip(3)?; // neutral chroma, fields, frame_field_info_present_flag
     if r.flag()? {
-        for _ in 0..4 {
-            r.ue()?; // default display window
-        }
+        r.skip_codes(4)?; // default display window
     }
     if r.flag()? { timing(r) } else { Ok(None) }
 }
@@ -303,17 +278,11 @@ pub(super) fn parse_vps(unit: &[u8]) -> Result<(u8, Option<FrameRate>), CodecErr
     let id = r.byte(4)?;
     r.skip(8)?; // base layer flags, vps_max_layers_minus1
     let layers = r.byte(3)? + 1;
-    if layers > 7 {
-        return Err(CodecError::Invalid { what: "vps_max_sub_layers_minus1", value: 7 });
-    }
+    check_max("vps_max_sub_layers_minus1", usize::from(layers - 1), 6)?;
     r.skip(17)?; // nesting flag, reserved
     profile_tier_level(&mut r, layers)?;
     let each = r.flag()?;
-    for _ in 0..if each { layers } else { 1 } {
-        r.ue()?;
-        r.ue()?;
-        r.ue()?;
-    }
+    r.skip_codes(3 * if each { u32::from(layers) } else { 1 })?;
     let layer_ids = r.bits(6)? as usize + 1;
     let sets = r.ue_max("vps_num_layer_sets_minus1", 1_023)? as usize;
     r.skip(sets * layer_ids)?;
