@@ -6,7 +6,7 @@ use crate::meter::{Meter, Totals};
 use crate::process;
 use crate::report::Viewers;
 use crate::source::AccessUnit;
-use crate::view::hls::{client, timeline, units};
+use crate::view::hls::client;
 
 /// Renamed to `counters`.
 #[deprecated(note = "use `counters`")]
@@ -44,7 +44,7 @@ pub type Watched = process::Process;
 
 /// Renamed to `Action`.
 #[deprecated(note = "use `Action`")]
-pub type Ask<T> = client::Action<T>;
+pub use crate::view::hls::client::Action as Ask;
 
 /// Renamed to `Actions`.
 #[deprecated(note = "use `Actions`")]
@@ -52,15 +52,15 @@ pub type Asks<T> = client::Actions<T>;
 
 /// Renamed to `UnitIndex`.
 #[deprecated(note = "use `UnitIndex`")]
-pub type Place = timeline::UnitIndex;
+pub use crate::view::hls::timeline::UnitIndex as Place;
 
 /// Renamed to `Timestamp`.
 #[deprecated(note = "use `Timestamp`")]
-pub type At = units::Timestamp;
+pub use crate::view::hls::units::Timestamp as At;
 
 /// Renamed to `MediaTime`.
 #[deprecated(note = "use `MediaTime`")]
-pub type Media = units::MediaTime;
+pub use crate::view::hls::units::MediaTime as Media;
 
 impl Meter {
     /// Renamed to `on_request`.

@@ -50,12 +50,11 @@ impl Target {
 
 /// Viewers of one kind. Dropping it ends them without recording their meters.
 pub trait Crowd: Send {
+    /// The counters of this side of the load. Call [`Self::counters`].
+    fn side(&self) -> &Arc<Counters>;
     /// Their counters.
-    fn counters(&self) -> &Arc<Counters>;
-    /// Renamed to `counters`.
-    #[deprecated(note = "use `counters`")]
-    fn side(&self) -> &Arc<Counters> {
-        self.counters()
+    fn counters(&self) -> &Arc<Counters> {
+        self.side()
     }
     /// Adds `count` viewers at once. Each connects by itself and counts its failures.
     fn join(&mut self, count: usize);

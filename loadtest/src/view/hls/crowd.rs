@@ -125,7 +125,7 @@ impl HlsCrowd {
 }
 
 impl Crowd for HlsCrowd {
-    fn counters(&self) -> &Arc<Counters> {
+    fn side(&self) -> &Arc<Counters> {
         &self.counters
     }
 

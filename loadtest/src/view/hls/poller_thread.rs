@@ -65,7 +65,7 @@ impl Drop for PollerThread {
 }
 
 impl Crowd for PollerThread {
-    fn counters(&self) -> &Arc<Counters> {
+    fn side(&self) -> &Arc<Counters> {
         &self.counters
     }
 

@@ -167,7 +167,7 @@ impl WhepCrowd {
 }
 
 impl Crowd for WhepCrowd {
-    fn counters(&self) -> &Arc<Counters> {
+    fn side(&self) -> &Arc<Counters> {
         &self.counters
     }
 

@@ -10,6 +10,7 @@ use headwater_media::codec::aac::AacConfig;
 use headwater_media::codec::aac::latm::{self, LatmStream};
 use headwater_media::ts::{Pes, StreamFormat};
 use headwater_media::{ClockRate, Codec, MediaDuration, MediaTime};
+use tokio::sync::Mutex;
 
 use super::audio::ParsedAudio;
 
@@ -108,7 +109,8 @@ pub(super) struct TranscodedAudio {
     codec: StreamFormat,
     frames: SyncedFrames,
     /// The transcoder and the source format that it was created for.
-    recoder: Option<(SourceHeader, Box<dyn Recoder>)>,
+    /// The mutex is never locked: it keeps `TsIngest` `Sync`.
+    recoder: Option<(SourceHeader, Mutex<Box<dyn Recoder>>)>,
     new_recoder: NewRecoder,
     /// Time of the next frame, unless it has its own PTS.
     next: Option<MediaTime>,
@@ -160,12 +162,12 @@ impl TranscodedAudio {
                 CodecError::Unsupported("this form of MPEG audio or AC-3")
             })?;
             parsed.codec = recoder.codec();
-            self.recoder = Some((header, recoder));
+            self.recoder = Some((header, Mutex::new(recoder)));
         }
         let Some((_, recoder)) = &mut self.recoder else { return Ok(()) };
         const BROKEN: CodecError = CodecError::Truncated("a frame of MPEG audio or AC-3");
         // A panic in a third-party decoder must not stop the task that serves all callers.
-        let output = catch_unwind(AssertUnwindSafe(|| recoder.push(frame, time)));
+        let output = catch_unwind(AssertUnwindSafe(|| recoder.get_mut().push(frame, time)));
         let Ok(output) = output else {
             self.recoder = None;
             tracing::warn!("an audio decoder panicked and is restarted");
