@@ -92,7 +92,7 @@ struct Slot {
 
 /// Counts of discarded datagrams, until the worker reports them.
 #[derive(Default)]
-pub(crate) struct Strays {
+pub(crate) struct DiscardedDatagrams {
     pub(crate) unknown_address: u64,
     pub(crate) unknown_session: u64,
     pub(crate) too_many_addresses: u64,
@@ -138,7 +138,7 @@ pub(crate) struct Shard {
     pub(crate) send_queue: SendQueue,
     /// TCP connections to close.
     pub(crate) hangups: Vec<SocketAddr>,
-    pub(crate) strays: Strays,
+    pub(crate) strays: DiscardedDatagrams,
     reachability: Reachability,
 }
 
@@ -167,7 +167,7 @@ impl Shard {
             feeds: Feeds::default(),
             send_queue: SendQueue::default(),
             hangups: Vec::new(),
-            strays: Strays::default(),
+            strays: DiscardedDatagrams::default(),
             reachability: Reachability::default(),
         }
     }
@@ -353,8 +353,10 @@ impl Shard {
     /// others out.
     fn evict_half_open(&mut self, now: Now) -> bool {
         let older = |than: Duration| {
-            let waits = self.half_open.iter();
-            waits.take_while(move |(_, since)| **since + than <= now.instant).map(|(key, _)| *key)
+            let sessions = self.half_open.iter();
+            sessions
+                .take_while(move |(_, since)| **since + than <= now.instant)
+                .map(|(key, _)| *key)
         };
         let is_silent =
             |key: &PeerKey| self.slots.get(key).is_some_and(|it| it.addresses.is_empty());
@@ -477,8 +479,9 @@ impl Shard {
     fn forget(&mut self, key: PeerKey, path: Remote) {
         if self.routes.get(&path).is_some_and(|route| route.key == key) {
             self.routes.remove(&path);
-            if path.0 {
-                self.hangups.push(path.1);
+            let (is_tcp, address) = path;
+            if is_tcp {
+                self.hangups.push(address);
             }
         }
     }

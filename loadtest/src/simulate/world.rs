@@ -13,8 +13,10 @@ const LOCAL_DELAY_US: u64 = 500;
 const REMOTE_DELAY_US: f64 = 5_000.0;
 /// Size of the map, in milliseconds of one-way delay.
 const MAP_MS: (f64, f64) = (110.0, 50.0);
-/// Loss between regions: base, and addition per 100 ms of one-way delay.
-const LOSS: (f64, f64) = (0.001, 0.004);
+/// Loss between regions.
+const BASE_LOSS: f64 = 0.001;
+/// Additional loss per 100 ms of one-way delay.
+const LOSS_PER_100_MS: f64 = 0.004;
 
 /// A node. Its id in the cluster is its index plus one.
 #[derive(Clone, Debug)]
@@ -79,7 +81,8 @@ impl World {
 
     /// Share of packets lost between two nodes.
     pub(super) fn loss(&self, a: usize, b: usize) -> f64 {
-        let loss = |distance: f64| (LOSS.0 + LOSS.1 * distance / 100.0) * self.loss_factor;
+        let loss =
+            |distance: f64| (BASE_LOSS + LOSS_PER_100_MS * distance / 100.0) * self.loss_factor;
         self.distance_ms(a, b).map_or(0.0, loss).min(1.0)
     }
 

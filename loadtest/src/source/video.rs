@@ -131,7 +131,7 @@ impl Video {
     }
 
     /// Generates keyframes on request, as a browser does; without requests only after
-    /// [`ON_REQUEST_GOP_FACTOR`] times the usual interval.
+    /// `ON_REQUEST_GOP_FACTOR` times the usual interval.
     pub fn keyframes_on_request(&mut self) {
         self.gop_factor = ON_REQUEST_GOP_FACTOR;
     }

@@ -3,7 +3,7 @@
 //! The payloads are cached in the frame's slot on the bus ([`FrameSlot::derived`]). Where the
 //! format allows, all but the last have the same size, so they form one GSO batch.
 //!
-//! [`FrameSlot::derived`]: headwater_media::frame::FrameSlot::derived
+//! [`FrameSlot::derived`]: headwater_media::bus::FrameSlot::derived
 
 mod av1;
 mod h264;
@@ -118,12 +118,12 @@ fn packetize(codec: &Codec, frame: &Frame, picture_id: u16, payload_bytes: usize
     Packets { payloads, picture_id }
 }
 
-/// The payloads of an H.264 frame that needs no parameter sets.
+/// For benchmarks: the payloads of an H.264 frame that needs no parameter sets.
 pub(crate) fn h264_payloads(data: &[u8], payload_bytes: usize) -> Vec<Arc<[u8]>> {
     h264::packetize(data, false, &[], payload_bytes)
 }
 
-/// Packetizes `data` as H.264, VP8, VP9 and AV1, both as keyframe and as delta frame.
+/// For fuzzing: packetizes `data` as H.264, VP8, VP9 and AV1, both as keyframe and as delta frame.
 pub(crate) fn packetize_any(data: &[u8], payload_bytes: usize) -> Vec<Arc<[u8]>> {
     let mut payloads = Vec::new();
     for keyframe in [true, false] {

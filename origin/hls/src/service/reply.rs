@@ -27,7 +27,7 @@ const CACHE_MEDIA: HeaderValue = HeaderValue::from_static("public, max-age=3600,
 const CACHE_LIVE: HeaderValue = HeaderValue::from_static("public, max-age=0, must-revalidate");
 /// Shared-cache lifetime of a response to a blocking request, in target durations. RFC 8216bis
 /// (appendix B) recommends six.
-const SHARED_TARGETS: u32 = 6;
+const SHARED_CACHE_TARGET_DURATIONS: u32 = 6;
 const CACHE_NEVER: HeaderValue = HeaderValue::from_static("no-store");
 /// The only origin whose pages may play, with cookies (`[hls] allow_origin`). Process-wide, because
 /// many responses are rendered once for all viewers.
@@ -68,16 +68,16 @@ impl Problem {
         let body = Bytes::from(body.to_string());
         let mut reply = Reply::plain(self.status, Rope::from(body));
         let problem = HeaderValue::from_static("application/problem+json");
-        reply.with(CONTENT_TYPE, problem);
-        reply.with(CACHE_CONTROL, CACHE_NEVER);
+        reply.push_header(CONTENT_TYPE, problem);
+        reply.push_header(CACHE_CONTROL, CACHE_NEVER);
         if let Some(seconds) = self.retry_after {
-            reply.with(RETRY_AFTER, HeaderValue::from(seconds));
+            reply.push_header(RETRY_AFTER, HeaderValue::from(seconds));
         }
         if self.status == StatusCode::UNAUTHORIZED {
-            reply.with(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+            reply.push_header(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
         if self.status == StatusCode::METHOD_NOT_ALLOWED {
-            reply.with(ALLOW, METHODS);
+            reply.push_header(ALLOW, METHODS);
         }
         reply
     }
@@ -124,7 +124,7 @@ impl Reply {
         ALLOWED_ORIGIN.get_or_init(|| origin);
     }
 
-    fn with(&mut self, name: HeaderName, value: HeaderValue) {
+    fn push_header(&mut self, name: HeaderName, value: HeaderValue) {
         debug_assert!(
             self.fields.iter().all(|(known, _)| *known != name),
             "duplicate header {name}"
@@ -169,16 +169,16 @@ impl Reply {
 /// The response to `OPTIONS`.
 pub(super) fn preflight() -> Reply {
     let mut reply = Reply::plain(StatusCode::NO_CONTENT, Rope::default());
-    reply.with(ALLOW, METHODS);
-    reply.with(ACCESS_CONTROL_ALLOW_METHODS, METHODS);
+    reply.push_header(ALLOW, METHODS);
+    reply.push_header(ACCESS_CONTROL_ALLOW_METHODS, METHODS);
     // Allow any header. `*` does not cover `Authorization`, and is taken literally by older
     // browsers and on requests with cookies.
     let allowed = HeaderValue::from_static(
         "Authorization, Content-Type, If-None-Match, Range, CMCD-Object, CMCD-Request, CMCD-Session, \
          CMCD-Status, *",
     );
-    reply.with(ACCESS_CONTROL_ALLOW_HEADERS, allowed);
-    reply.with(ACCESS_CONTROL_MAX_AGE, HeaderValue::from(86_400u32));
+    reply.push_header(ACCESS_CONTROL_ALLOW_HEADERS, allowed);
+    reply.push_header(ACCESS_CONTROL_MAX_AGE, HeaderValue::from(86_400u32));
     reply
 }
 
@@ -192,15 +192,15 @@ pub(super) fn without_body(reply: Reply) -> Reply {
 pub(super) fn playlist(text: Bytes, encoding: Encoding, shared_seconds: Option<u32>) -> Reply {
     let mut reply = Reply::plain(StatusCode::OK, Rope::from(text));
     let mpegurl = HeaderValue::from_static("application/vnd.apple.mpegurl");
-    reply.with(CONTENT_TYPE, mpegurl);
-    reply.with(VARY, HeaderValue::from_static("Accept-Encoding"));
+    reply.push_header(CONTENT_TYPE, mpegurl);
+    reply.push_header(VARY, HeaderValue::from_static("Accept-Encoding"));
     if let Some(token) = encoding.token() {
-        reply.with(CONTENT_ENCODING, HeaderValue::from_static(token));
+        reply.push_header(CONTENT_ENCODING, HeaderValue::from_static(token));
     }
     let cache = shared_seconds.and_then(|seconds| {
         HeaderValue::from_str(&format!("public, max-age=0, s-maxage={seconds}")).ok()
     });
-    reply.with(CACHE_CONTROL, cache.unwrap_or(CACHE_LIVE));
+    reply.push_header(CACHE_CONTROL, cache.unwrap_or(CACHE_LIVE));
     reply
 }
 
@@ -208,7 +208,9 @@ pub(super) fn playlist(text: Bytes, encoding: Encoding, shared_seconds: Option<u
 pub(super) fn blocking(text: Bytes, encoding: Encoding, snapshot: &Snapshot) -> Reply {
     // An ended playlist must not stay cached under the next broadcast's sequence numbers. It still
     // gets one second, because caches forward requests for an uncacheable URL one at a time.
-    let kept = |target: u32| if snapshot.ended { 1 } else { target.saturating_mul(SHARED_TARGETS) };
+    let kept = |target: u32| {
+        if snapshot.ended { 1 } else { target.saturating_mul(SHARED_CACHE_TARGET_DURATIONS) }
+    };
     playlist(text, encoding, snapshot.target_duration_s.map(kept))
 }
 
@@ -232,11 +234,11 @@ pub(super) fn media(rope: &Rope, name: &str, kind: MediaKind, request: &HeaderMa
         MediaKind::Video => "video/mp4",
         MediaKind::Audio => "audio/mp4",
     };
-    reply.with(CONTENT_TYPE, HeaderValue::from_static(mime));
-    reply.with(ACCEPT_RANGES, HeaderValue::from_static("bytes"));
-    reply.with(CACHE_CONTROL, CACHE_MEDIA);
+    reply.push_header(CONTENT_TYPE, HeaderValue::from_static(mime));
+    reply.push_header(ACCEPT_RANGES, HeaderValue::from_static("bytes"));
+    reply.push_header(CACHE_CONTROL, CACHE_MEDIA);
     if let Ok(etag) = HeaderValue::from_str(&etag) {
-        reply.with(ETAG, etag);
+        reply.push_header(ETAG, etag);
     }
     reply
 }
@@ -259,7 +261,7 @@ fn ranged(rope: &Rope, etag: &str, request: &HeaderMap) -> Reply {
         }
     };
     if let Ok(range) = HeaderValue::from_str(&range) {
-        reply.with(CONTENT_RANGE, range);
+        reply.push_header(CONTENT_RANGE, range);
     }
     reply
 }
