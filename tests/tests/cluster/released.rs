@@ -44,6 +44,8 @@ async fn data_in_format_1_opens_and_sequence_numbers_continue() {
     .expect("three origins and a relay");
     let granted = claims::claim(&members[1].client(), "auction/lot-7").await.expect("a response");
     assert_eq!(granted.status, 201, "{}", String::from_utf8_lossy(&granted.body));
+    let has_logged = || async { !members[1].logged("publishing").is_empty() };
+    until("the node logs the publisher", has_logged).await.expect("no timeout");
     let published = members[1].logged("publishing");
     let first = published.first().and_then(|line: &Value| line["first_group"].as_u64());
     assert!(first.is_some_and(|first| first > LAST_SEGMENT), "{first:?}");
