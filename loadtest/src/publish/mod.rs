@@ -72,7 +72,7 @@ pub struct Stream {
     pub srt_latency: Duration,
 }
 
-/// Running publishers.
+/// Running publishers. Dropping them stops them without waiting.
 pub struct Publishers {
     tasks: Vec<JoinHandle<()>>,
     stop: watch::Sender<bool>,
@@ -136,8 +136,9 @@ impl Task {
         }
     }
 
+    /// Whether [`Publishers`] was stopped or dropped; [`Self::stopped`] no longer waits then.
     fn is_stopped(&self) -> bool {
-        *self.stop.borrow()
+        self.stop.has_changed().is_err() || *self.stop.borrow()
     }
 
     async fn stopped(&mut self) {
