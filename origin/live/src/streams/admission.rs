@@ -279,3 +279,35 @@ fn too_many_streams(used: usize) -> PublishError {
 fn count_refusal(reason: &'static str) {
     metrics::counter!("headwater_publish_refused_total", "reason" => reason).increment(1);
 }
+
+#[cfg(test)]
+mod tests {
+    use headwater_media::upstream::NoUpstream;
+
+    use super::*;
+    use crate::clock::Clock;
+    use crate::ownership::Standalone;
+    use crate::sessions::{Role, SessionInfo, Sessions};
+    use crate::streams::StreamsOptions;
+
+    #[tokio::test]
+    async fn a_stream_whose_first_publisher_is_refused_expires() {
+        let (clock, name) = (Clock::start(), StreamName::parse("a").unwrap());
+        let options =
+            StreamsOptions { reconnect_window: Duration::ZERO, ..StreamsOptions::default() };
+        let streams = Streams::new(clock, options, Standalone::new(), NoUpstream);
+        let sessions = Sessions::new(clock, 100);
+        let peer = "127.0.0.1:9".parse().unwrap();
+        let info =
+            SessionInfo { role: Role::Publisher, protocol: "srt", stream: name.clone(), peer };
+        let session = sessions.open(info).unwrap();
+        let request = streams.request(&name, session.id()).unwrap();
+        let mut granted = streams.claim(request).await.unwrap();
+        // Not above the new stream's epoch.
+        granted.grant.epoch = Epoch(0);
+        assert!(streams.start(&name, &session, granted).is_err());
+        streams.sweep();
+        assert!(streams.get(&name).is_none());
+        assert_eq!(streams.shared.table.used_slots(), 0);
+    }
+}

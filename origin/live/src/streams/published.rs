@@ -17,7 +17,8 @@ pub(super) struct Published {
     pub(super) transcoded: TranscodedTracks,
     pub(super) publisher: Option<PublisherControl>,
     pub(super) since: WallTime,
-    /// When the last publisher left.
+    /// Since when it has had no publisher. Set from the start, so that the stream expires if its
+    /// first publisher is refused.
     pub(super) waiting_since: Option<WallTime>,
     /// The publisher has stopped but its groups are still open: if another node takes over, the
     /// cluster decides where they end.
@@ -32,7 +33,7 @@ impl Published {
     pub(super) fn new(core: StreamCore, transcoded: TranscodedTracks, now: WallTime) -> Self {
         let (broadcast, is_inherited) = (core.broadcast().clone(), core.is_inherited());
         let core = Arc::new(Mutex::new(core));
-        let (publisher, waiting_since, is_unsettled) = (None, None, false);
+        let (publisher, waiting_since, is_unsettled) = (None, Some(now), false);
         Self {
             broadcast,
             core,
