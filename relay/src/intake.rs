@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use headwater_media::limits::BusLimits;
 use headwater_media::{
-    Broadcast, BroadcastState, Epoch, Frame, GroupHeader, GroupSeq, StreamName, TrackName,
+    Broadcast, BroadcastState, Epoch, Frame, GroupHeader, GroupSeq, Labels, StreamName, TrackName,
     TrackWriter,
 };
 use tokio::sync::watch;
@@ -268,6 +268,18 @@ impl Intake {
         state: BroadcastState,
         entries: &[TrackEntry],
     ) {
+        self.labeled_tracks(source, epoch, state, entries, &[]);
+    }
+
+    /// Like [`Self::tracks`], with the entries' labels in their order; missing ones are default.
+    pub(crate) fn labeled_tracks(
+        &mut self,
+        source: SourceId,
+        epoch: Epoch,
+        state: BroadcastState,
+        entries: &[TrackEntry],
+        labels: &[Labels],
+    ) {
         self.switch_if_ready(source, epoch);
         let Some(sub) = self.subscription.as_mut().filter(|sub| sub.source == source) else {
             return;
@@ -294,7 +306,7 @@ impl Intake {
             self.floor = self.highest;
             self.broadcast.send_replace(Broadcast::new(self.name.clone(), self.limits));
         }
-        self.take_list(entries);
+        self.take_list(entries, labels);
         if state != BroadcastState::Ended {
             self.broadcast.borrow().set_state(state);
         }
@@ -304,7 +316,7 @@ impl Intake {
         self.turn();
     }
 
-    fn take_list(&mut self, entries: &[TrackEntry]) {
+    fn take_list(&mut self, entries: &[TrackEntry], labels: &[Labels]) {
         let broadcast = self.broadcast.borrow().clone();
         let Some(sub) = &mut self.subscription else { return };
         // Missing from the list, or replaced by a new track of the same name.
@@ -326,7 +338,7 @@ impl Intake {
             .collect();
         self.retain_tracks(|local| !gone.contains(&local.name));
         let Some(sub) = &mut self.subscription else { return };
-        for entry in entries {
+        for (index, entry) in entries.iter().enumerate() {
             if !self.local_tracks.iter().any(|local| local.name == entry.name) {
                 match broadcast.add_track(entry.name.clone(), entry.kind) {
                     Ok(writer) => {
@@ -345,7 +357,7 @@ impl Intake {
                     }
                 }
             }
-            broadcast.label_track(&entry.name, entry.labels.clone());
+            broadcast.label_track(&entry.name, labels.get(index).cloned().unwrap_or_default());
             match sub.tracks.iter_mut().find(|track| track.id == entry.id) {
                 Some(known) => known.finished = entry.finished.or(known.finished),
                 None => sub.tracks.push(ListedTrack::new(entry)),

@@ -1,12 +1,12 @@
 //! Reads and writes the messages of the control stream.
 
-use bytes::{Buf, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use quinn::{ReadError, RecvStream, SendStream, WriteError};
 use tokio::sync::mpsc;
 
 use super::HopError;
 use crate::parent::ANNOUNCED_MAX;
-use crate::wire::{Message, WireError, decode_message, encode_message};
+use crate::wire::{LabeledMessage, Message, WireError, decode_labeled, encode_message};
 
 /// Maximum number of messages waiting to be written; a peer that leaves more unread is
 /// disconnected.
@@ -25,9 +25,9 @@ impl ControlReader {
         Self { stream, buffer: BytesMut::new() }
     }
 
-    pub(super) async fn next(&mut self) -> Result<Message, HopError> {
+    pub(super) async fn next(&mut self) -> Result<LabeledMessage, HopError> {
         loop {
-            match decode_message(&self.buffer) {
+            match decode_labeled(&self.buffer) {
                 Ok((message, length)) => {
                     self.buffer.advance(length);
                     if let Some(message) = message {
@@ -66,18 +66,18 @@ fn write_error(error: WriteError) -> HopError {
 /// Queues messages for the stream's writer.
 #[derive(Clone)]
 pub(super) struct ControlWriter {
-    queue: mpsc::Sender<Message>,
+    queue: mpsc::Sender<Bytes>,
 }
 
 impl ControlWriter {
     /// The queue and the task that writes it, which ends with the last queue handle or the stream.
     pub(super) fn new(mut stream: SendStream) -> (Self, impl Future<Output = HopError>) {
-        let (queue, mut queued) = mpsc::channel::<Message>(QUEUE_MAX);
+        let (queue, mut queued) = mpsc::channel::<Bytes>(QUEUE_MAX);
         let task = async move {
             // Ahead of all media.
             let _ = stream.set_priority(i32::MAX);
             while let Some(message) = queued.recv().await {
-                if let Err(error) = stream.write_chunk(encode_message(&message)).await {
+                if let Err(error) = stream.write_chunk(message).await {
                     return write_error(error);
                 }
             }
@@ -86,7 +86,11 @@ impl ControlWriter {
         (Self { queue }, task)
     }
 
-    pub(super) fn send(&self, message: Message) -> Result<(), HopError> {
+    pub(super) fn send(&self, message: &Message) -> Result<(), HopError> {
+        self.send_encoded(encode_message(message))
+    }
+
+    pub(super) fn send_encoded(&self, message: Bytes) -> Result<(), HopError> {
         self.queue.try_send(message).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => HopError::Stuck,
             mpsc::error::TrySendError::Closed(_) => HopError::Closed,

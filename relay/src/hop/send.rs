@@ -261,7 +261,7 @@ impl TrackSender {
     fn report_dropped(&self, order: u64) {
         let (id, track) = (self.subscription, self.id);
         // A blocked control stream ends the hop on its own.
-        let _ = self.control.send(Message::Dropped { id, track, order });
+        let _ = self.control.send(&Message::Dropped { id, track, order });
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use headwater_media::{Broadcast, BroadcastState, Epoch, Group, Labels, Start, Track};
 use parking_lot::Mutex;
 use quinn::VarInt;
@@ -21,7 +21,7 @@ use crate::parent::{
 use crate::route::StreamPath;
 use crate::wire::{
     FRAME_HEAD_BYTES_MAX, FrameCoder, GroupHead, Message, Position, RefusalCode, StartAt,
-    StreamKind, TRACKS_MAX, TrackEntry, encode_group_end, encode_group_head,
+    StreamKind, TRACKS_MAX, TrackEntry, encode_group_end, encode_group_head, encode_labeled,
 };
 
 /// The tracks of a subscription by id.
@@ -94,7 +94,7 @@ impl Server {
             tokio::select! {
                 message = reader.next() => {
                     let load = self.context.source.load();
-                    self.core.handle(message?, self.context.wall_now(), load)?;
+                    self.core.handle(message?.message, self.context.wall_now(), load)?;
                 }
                 Some(job) = self.jobs.join_next() => {
                     if let Ok(job) = job {
@@ -122,7 +122,7 @@ impl Server {
     fn drain(&mut self) -> Result<(), HopError> {
         while let Some(output) = self.core.poll() {
             match output {
-                ParentOutput::Send(message) => self.control.send(message)?,
+                ParentOutput::Send(message) => self.control.send(&message)?,
                 ParentOutput::Start(subscription) => self.start(subscription),
                 ParentOutput::Update(id, terms) => {
                     if let Some(served) = self.served.get(&id) {
@@ -319,6 +319,7 @@ struct StreamSender {
 /// A track in the child's list.
 struct Listed {
     entry: TrackEntry,
+    labels: Labels,
     track: Track,
     cancel: CancellationToken,
 }
@@ -351,10 +352,9 @@ impl StreamSender {
                 BroadcastState::Ended if !done => BroadcastState::Waiting,
                 other => other,
             };
-            let tracks: Vec<_> = listed.iter().map(|one| one.entry.clone()).collect();
-            let message = self.message(state, tracks, path);
+            let message = self.encode_list(state, &listed, path);
             if last_sent.as_ref() != Some(&message) {
-                if self.control.send(message.clone()).is_err() {
+                if self.control.send_encoded(message.clone()).is_err() {
                     // The reader notices the hop's end; a blocked hop is closed here.
                     let code = VarInt::from_u32(crate::wire::close_code::PROTOCOL);
                     self.context.connection.close(code, b"control stream not read");
@@ -383,11 +383,14 @@ impl StreamSender {
         while senders.join_next().await.is_some() {}
     }
 
-    fn message(&self, state: BroadcastState, tracks: Vec<TrackEntry>, path: StreamPath) -> Message {
+    fn encode_list(&self, state: BroadcastState, listed: &[Listed], path: StreamPath) -> Bytes {
+        let (tracks, labels): (Vec<_>, Vec<_>) =
+            listed.iter().map(|one| (one.entry.clone(), one.labels.clone())).unzip();
         let epoch = epoch_of(&self.broadcast, path.epoch);
         let own = self.context.options.id;
         let route = own.map_or(path.route.clone(), |own| path.route.through(own));
-        Message::Tracks { id: self.wanted.id, epoch, state, tracks, route }
+        let message = Message::Tracks { id: self.wanted.id, epoch, state, tracks, route };
+        encode_labeled(&message, &labels)
     }
 
     /// Updates the list of tracks and starts to send new ones.
@@ -406,7 +409,7 @@ impl StreamSender {
             stays
         });
         for one in listed.iter_mut() {
-            one.entry.labels = Labels::clone(&one.track.labels());
+            one.labels = Labels::clone(&one.track.labels());
         }
         for track in tracks.iter().take(TRACKS_MAX) {
             let wanted = self.wanted.track.as_ref().is_none_or(|name| name == track.name());
@@ -418,9 +421,9 @@ impl StreamSender {
             let (name, kind) = (track.name().clone(), track.kind());
             let labels = Labels::clone(&track.labels());
             let start = start_of(&self.wanted.start, track);
-            let entry = TrackEntry { id, name, kind, finished: None, labels };
+            let entry = TrackEntry { id, name, kind, finished: None };
             let cancel = self.cancel.child_token();
-            listed.push(Listed { entry, track: track.clone(), cancel: cancel.clone() });
+            listed.push(Listed { entry, labels, track: track.clone(), cancel: cancel.clone() });
             let sender = TrackSender {
                 connection: self.context.connection.clone(),
                 gate: self.context.gate.clone(),

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use headwater_media::{Broadcast, GroupSeq, StreamName, TrackName};
+use headwater_media::{Broadcast, GroupSeq, Labels, StreamName, TrackName};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::task::AbortOnDropHandle;
@@ -119,6 +119,8 @@ impl Subscriber {
         mut requested: mpsc::Receiver<(u64, u64)>,
     ) -> Result<Infallible, HopError> {
         let mut groups = JoinSet::new();
+        // Those of the message just handled, until its event is drained.
+        let mut labels = Vec::new();
         self.command(first);
         loop {
             // Only after the commands that created these subscriptions.
@@ -128,11 +130,13 @@ impl Subscriber {
                     self.command(Command::Unsubscribe { source });
                 }
             }
-            self.drain()?;
+            self.drain(&std::mem::take(&mut labels))?;
             let wake_at = tokio::time::Instant::from_std(self.core.wake_at());
             tokio::select! {
-                message = reader.next() => {
-                    self.core.handle(message?, now(), self.context.wall_now())?;
+                received = reader.next() => {
+                    let received = received?;
+                    labels = received.labels;
+                    self.core.handle(received.message, now(), self.context.wall_now())?;
                 }
                 stream = self.context.connection.accept_uni() => {
                     groups.spawn(read::run(stream?, Arc::clone(&self.readers)));
@@ -200,17 +204,17 @@ impl Subscriber {
         Some(subscription)
     }
 
-    fn drain(&mut self) -> Result<(), HopError> {
+    fn drain(&mut self, labels: &[Labels]) -> Result<(), HopError> {
         while let Some(output) = self.core.poll() {
             match output {
-                ChildOutput::Send(message) => self.control.send(message)?,
-                ChildOutput::Event(event) => self.event(event),
+                ChildOutput::Send(message) => self.control.send(&message)?,
+                ChildOutput::Event(event) => self.event(event, labels),
             }
         }
         Ok(())
     }
 
-    fn event(&mut self, event: ChildEvent) {
+    fn event(&mut self, event: ChildEvent, labels: &[Labels]) {
         match event {
             ChildEvent::Tracks { id, epoch, state, tracks, route } => {
                 let Some(subscription) = self.readers.subscription(id) else { return };
@@ -224,7 +228,7 @@ impl Subscriber {
                     route.clone().with_clock_offset(self.known_clock_offset),
                 );
                 self.routes.insert(id, route);
-                intake.tracks(subscription.source, epoch, state, &tracks);
+                intake.labeled_tracks(subscription.source, epoch, state, &tracks, labels);
                 let broadcast = intake.broadcast().borrow().clone();
                 drop(intake);
                 self.forward_keyframe_requests(id, &tracks, &broadcast);

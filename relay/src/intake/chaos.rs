@@ -1,7 +1,7 @@
 //! An intake with random parents: streams out of order, abandoned, cut off and resumed by others.
 #![allow(clippy::disallowed_methods, reason = "tests begin at some time")]
 
-use headwater_media::{Labels, MediaKind};
+use headwater_media::MediaKind;
 use proptest::prelude::*;
 
 use super::*;
@@ -61,13 +61,8 @@ impl Chaos {
             StartAt::Newest => (1, 0, 0),
             StartAt::Positions(at) => (at[0].group.0, at[0].frame, 0),
         };
-        let track = TrackEntry {
-            id: 7,
-            name: TrackName::video(),
-            kind: MediaKind::Video,
-            finished: None,
-            labels: Labels::default(),
-        };
+        let track =
+            TrackEntry { id: 7, name: TrackName::video(), kind: MediaKind::Video, finished: None };
         self.intake.tracks(self.source(), Epoch(1), BroadcastState::Live, &[track]);
     }
 

@@ -1,6 +1,6 @@
 #![allow(clippy::disallowed_methods, reason = "tests begin at some time")]
 
-use headwater_media::{Labels, MediaKind};
+use headwater_media::MediaKind;
 
 use super::*;
 use crate::route::Route;
@@ -21,7 +21,7 @@ struct Fixture {
 }
 
 fn entry(id: u64, name: TrackName, kind: MediaKind) -> TrackEntry {
-    TrackEntry { id, name, kind, finished: None, labels: Labels::default() }
+    TrackEntry { id, name, kind, finished: None }
 }
 
 fn video(id: u64) -> TrackEntry {

@@ -125,8 +125,6 @@ pub struct TrackEntry {
     pub kind: MediaKind,
     /// The total number of its group streams in this subscription, once it has ended.
     pub finished: Option<u64>,
-    /// Its language and video range, from its publisher.
-    pub labels: Labels,
 }
 
 /// A message of the control stream.
@@ -255,6 +253,14 @@ pub enum Message {
     },
 }
 
+/// A message and its trailer of labels, for which the released [`TrackEntry`] has no field.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct LabeledMessage {
+    pub(crate) message: Message,
+    /// One for each entry of a `Tracks` message. Empty for other messages, and from older nodes.
+    pub(crate) labels: Vec<Labels>,
+}
+
 const HELLO: u64 = 1;
 const ANNOUNCE: u64 = 2;
 const UNANNOUNCE: u64 = 3;
@@ -270,11 +276,21 @@ const GOAWAY: u64 = 12;
 const PING: u64 = 13;
 const PONG: u64 = 14;
 
-/// Encodes a message with its type and length.
+/// Encodes a message with its type and length. Tracks get default labels.
 #[must_use]
 pub fn encode_message(message: &Message) -> Bytes {
+    encode_labeled(message, &[])
+}
+
+/// Like [`encode_message`], with the labels of a `Tracks` message's entries, in their order.
+pub(crate) fn encode_labeled(message: &Message, labels: &[Labels]) -> Bytes {
     let mut body = BytesMut::with_capacity(64);
     let kind = put_body(&mut body, message);
+    if let Message::Tracks { tracks, .. } = message {
+        for index in 0..tracks.len() {
+            put_labels(&mut body, labels.get(index).unwrap_or(&Labels::default()));
+        }
+    }
     let mut out = BytesMut::with_capacity(body.len() + 6);
     put_uint(&mut out, kind);
     put_bytes(&mut out, &body);
@@ -332,7 +348,6 @@ fn put_body(out: &mut BytesMut, message: &Message) -> u64 {
                 put_option(out, track.finished, put_uint);
             }
             put_route(out, route);
-            tracks.iter().for_each(|track| put_labels(out, &track.labels));
             TRACKS
         }
         Message::Refused { id, code, epoch, hint } => {
@@ -422,20 +437,37 @@ fn state_number(state: BroadcastState) -> u8 {
 }
 
 /// Decodes the message at the start of `bytes` (none if its type is unknown), and returns the
-/// number of bytes used.
+/// number of bytes used. Track labels are skipped.
 ///
 /// # Errors
 /// [`WireError::Truncated`] until it is complete; any other error is the peer's fault.
 pub fn decode_message(bytes: &[u8]) -> Result<(Option<Message>, usize), WireError> {
+    let (labeled, length) = decode_labeled(bytes)?;
+    Ok((labeled.map(|labeled| labeled.message), length))
+}
+
+/// Like [`decode_message`], with the labels of a `Tracks` message.
+pub(crate) fn decode_labeled(bytes: &[u8]) -> Result<(Option<LabeledMessage>, usize), WireError> {
     let mut input = Input::new(bytes);
     let kind = input.uint()?;
     let body = input.run("message", MESSAGE_BYTES_MAX)?;
-    let message = read_body(kind, &mut Input::new(body)).map_err(|error| match error {
+    let message = read_labeled(kind, &mut Input::new(body)).map_err(|error| match error {
         // A body that ends within a field is malformed, not incomplete.
         WireError::Truncated => WireError::Text("message"),
         other => other,
     })?;
     Ok((message, input.consumed()))
+}
+
+fn read_labeled(kind: u64, input: &mut Input<'_>) -> Result<Option<LabeledMessage>, WireError> {
+    let Some(message) = read_body(kind, input)? else { return Ok(None) };
+    let labels = match &message {
+        Message::Tracks { tracks, .. } if !input.is_empty() => {
+            tracks.iter().map(|_| read_labels(input)).collect::<Result<_, _>>()?
+        }
+        _ => Vec::new(),
+    };
+    Ok(Some(LabeledMessage { message, labels }))
 }
 
 fn read_body(kind: u64, input: &mut Input<'_>) -> Result<Option<Message>, WireError> {
@@ -467,15 +499,13 @@ fn read_body(kind: u64, input: &mut Input<'_>) -> Result<Option<Message>, WireEr
             max_age_ms: input.small("maximum age")?,
         },
         UNSUBSCRIBE => Message::Unsubscribe { id: input.uint()? },
-        TRACKS => {
-            let (id, epoch, state) = (input.uint()?, epoch(input)?, state(input)?);
-            let (mut tracks, route) = (read_tracks(input)?, read_route(input)?);
-            // Older nodes send no labels.
-            if !input.is_empty() {
-                tracks.iter_mut().try_for_each(|track| read_labels(input, &mut track.labels))?;
-            }
-            Message::Tracks { id, epoch, state, tracks, route }
-        }
+        TRACKS => Message::Tracks {
+            id: input.uint()?,
+            epoch: epoch(input)?,
+            state: state(input)?,
+            tracks: read_tracks(input)?,
+            route: read_route(input)?,
+        },
         REFUSED => Message::Refused {
             id: input.uint()?,
             code: RefusalCode::of(input.byte()?),
@@ -560,7 +590,6 @@ fn read_tracks(input: &mut Input<'_>) -> Result<Vec<TrackEntry>, WireError> {
             name: track(input)?,
             kind: if input.flag("kind")? { MediaKind::Audio } else { MediaKind::Video },
             finished: input.option("finished", Input::uint)?,
-            labels: Labels::default(),
         })
     })
 }

@@ -19,13 +19,12 @@ pub(super) fn put_labels(out: &mut BytesMut, labels: &Labels) {
     });
 }
 
-pub(super) fn read_labels(input: &mut Input<'_>, labels: &mut Labels) -> Result<(), WireError> {
+pub(super) fn read_labels(input: &mut Input<'_>) -> Result<Labels, WireError> {
     let language = input.option("language", |input| input.text("language", LANGUAGE_BYTES_MAX))?;
-    labels.language = language.and_then(Language::parse);
-    labels.range = match input.byte()? {
+    let range = match input.byte()? {
         1 => VideoRange::Hlg,
         2 => VideoRange::Pq,
         _ => VideoRange::Sdr,
     };
-    Ok(())
+    Ok(Labels { language: language.and_then(Language::parse), range })
 }

@@ -12,6 +12,7 @@ pub use control::{
     Announced, Load, Message, Position, RefusalCode, StartAt, TrackEntry, decode_message,
     encode_message,
 };
+pub(crate) use control::{LabeledMessage, decode_labeled, encode_labeled};
 pub use group::{
     FrameCoder, GroupDecoder, GroupEvent, GroupHead, StreamKind, encode_group_end,
     encode_group_head,

@@ -226,9 +226,7 @@ fn messages() -> impl Strategy<Value = Message> {
     let entry = (any::<u64>(), tracks(), any::<bool>(), any::<Option<u64>>()).prop_map(
         |(id, name, audio, finished)| {
             let kind = if audio { MediaKind::Audio } else { MediaKind::Video };
-            let language = Language::parse("de").filter(|_| audio);
-            let range = if audio { VideoRange::Sdr } else { VideoRange::Pq };
-            TrackEntry { id, name, kind, finished, labels: Labels { language, range } }
+            TrackEntry { id, name, kind, finished }
         },
     );
     let wall = || any::<i64>().prop_map(WallTime);
@@ -295,6 +293,38 @@ fn messages() -> impl Strategy<Value = Message> {
             load
         }),
     ]
+}
+
+#[test]
+fn labels_are_a_trailer_of_the_track_list() {
+    let entry = |id, name, kind| TrackEntry {
+        id,
+        name: TrackName::parse(name).unwrap(),
+        kind,
+        finished: None,
+    };
+    let message = Message::Tracks {
+        id: 1,
+        epoch: Epoch(2),
+        state: BroadcastState::Live,
+        tracks: vec![entry(0, "v", MediaKind::Video), entry(1, "a", MediaKind::Audio)],
+        route: Route::default(),
+    };
+    let labels = vec![
+        Labels { language: None, range: VideoRange::Pq },
+        Labels { language: Language::parse("de"), range: VideoRange::Sdr },
+    ];
+    let bytes = encode_labeled(&message, &labels);
+    let trailer = b"\x00\x02\x01\x02de\x00";
+    let body = bytes[2..].strip_suffix(trailer).unwrap();
+    let labeled = |labels| Some(LabeledMessage { message: message.clone(), labels });
+    assert_eq!(decode_labeled(&bytes), Ok((labeled(labels), bytes.len())));
+    assert_eq!(decode_message(&bytes), Ok((Some(message.clone()), bytes.len())));
+    assert_eq!(encode_message(&message)[2..], [body, &[0; 4]].concat(), "default labels");
+
+    let mut from_older_node = BytesMut::from(&bytes[..1]);
+    super::input::put_bytes(&mut from_older_node, body);
+    assert_eq!(decode_labeled(&from_older_node), Ok((labeled(Vec::new()), from_older_node.len())));
 }
 
 fn routes() -> impl Strategy<Value = Route> {

@@ -25,6 +25,9 @@ pub struct Rates {
     peak_micros: i64,
     estimate: f64,
     frame_rate: Option<f64>,
+    /// Backs `Snapshot::is_closing`. Stored here because `Snapshot` was released with only public
+    /// fields, and a new one would break its literals.
+    pub(super) closing: bool,
 }
 
 /// Totals over consecutive segments.

@@ -62,10 +62,6 @@ pub struct Snapshot {
     pub target_duration_s: Option<u32>,
     /// The broadcast has ended: no segment will follow.
     pub ended: bool,
-    /// The newest segment with media is complete, but its `EXTINF` is deferred until the next
-    /// segment's first part. Players may never request a part that first appears together with its
-    /// segment's `EXTINF`.
-    pub closing: bool,
     /// The playlist is long enough for delta updates to be useful.
     pub offers_delta: bool,
     /// Bitrates for the multivariant playlist.
@@ -91,11 +87,19 @@ impl Snapshot {
         firsts.all(|part| part.independent)
     }
 
+    /// Whether the newest segment with media is complete, but its `EXTINF` is deferred until the
+    /// next segment's first part. Players may never request a part that first appears together with
+    /// its segment's `EXTINF`.
+    #[must_use]
+    pub fn is_closing(&self) -> bool {
+        self.rates.closing
+    }
+
     /// Whether the playlist lists `segment` as complete, with its `EXTINF`.
     #[must_use]
     pub fn lists_whole(&self, segment: &Segment) -> bool {
         let newest = || self.segments.iter().rfind(|segment| segment.is_listable());
-        let is_closing = || self.closing && newest().is_some_and(|it| it.seq == segment.seq);
+        let is_closing = || self.is_closing() && newest().is_some_and(|it| it.seq == segment.seq);
         segment.is_gap() || !segment.is_open() && !is_closing()
     }
 

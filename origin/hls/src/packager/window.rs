@@ -56,7 +56,7 @@ pub struct Window {
     longest: i64,
     bytes: u64,
     ended: bool,
-    /// See [`Snapshot::closing`].
+    /// See [`Snapshot::is_closing`].
     closing: bool,
     /// `pts - dts` of the newest group's first frame, in microseconds.
     composition_offset: Option<i64>,
@@ -114,7 +114,7 @@ impl Window {
         (self.ended, self.closing) = (true, false);
     }
 
-    /// Whether the newest segment's `EXTINF` is deferred; see [`Snapshot::closing`].
+    /// Whether the newest segment's `EXTINF` is deferred; see [`Snapshot::is_closing`].
     #[must_use]
     pub fn is_closing(&self) -> bool {
         self.closing
@@ -134,14 +134,15 @@ impl Window {
     /// The current state of the rendition.
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
+        let mut rates = self.rates;
+        rates.closing = self.closing;
         Snapshot {
             segments: self.segments.iter().map(|retained| Arc::clone(&retained.segment)).collect(),
             listed_from: self.unlisted,
             target_duration_s: self.target_duration_s,
             ended: self.ended,
-            closing: self.closing,
             offers_delta: self.options.segments >= DELTA_SEGMENTS_MIN,
-            rates: self.rates,
+            rates,
             config: self.config.clone(),
             unsupported: self.unsupported.clone(),
         }
