@@ -5,6 +5,7 @@
 
 #![allow(clippy::disallowed_methods, reason = "driver: timestamps commands")]
 
+mod calls;
 mod control_server;
 mod faults;
 mod feed_server;
@@ -18,6 +19,7 @@ mod recover;
 mod registration;
 mod relay_liveness;
 mod renewal;
+mod shared;
 mod status;
 mod streams;
 #[cfg(test)]
@@ -36,6 +38,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, mpsc, watch as tokio_watch};
 use tokio_util::sync::CancellationToken;
 
+pub use self::calls::CallHandler;
 pub use self::faults::Fault;
 use self::feed_server::Feeds;
 pub use self::open::OpenError;
@@ -43,6 +46,7 @@ pub use self::options::{ClusterOptions, Join, Timings};
 pub use self::propose::{NO_QUORUM, ProposeError};
 pub use self::recover::{RecoverError, Recovered, recover_force};
 use self::registration::Voters;
+pub use self::shared::SharedError;
 pub use self::status::{ClusterStatus, NodeStatus};
 pub use self::streams::ClaimError;
 use self::upstream::Upstream;
@@ -75,6 +79,7 @@ struct Inner {
     /// Shared with the admission check.
     voters_seen: Voters,
     relay_queue: Mutex<Option<mpsc::Receiver<Inbound>>>,
+    call_handler: Mutex<Option<Arc<dyn CallHandler>>>,
     fault: tokio_watch::Sender<Option<Fault>>,
     /// Space on the log's disk; unused on a relay.
     disk_space: Arc<DiskSpace>,
@@ -286,6 +291,8 @@ impl Cluster {
             self.inner.announce_shutdown(upstream).await;
         }
         self.inner.stop.cancel();
+        // It holds a handle to this cluster.
+        self.inner.call_handler.lock().take();
         self.inner.disk_space.set_waiting(false);
         match &self.inner.mode {
             Mode::Origin { raft, .. } => {

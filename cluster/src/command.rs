@@ -134,7 +134,7 @@ pub enum Command {
         /// `None` skips the check.
         expects: Option<u64>,
     },
-    /// Deletes a policy. Not proposed yet.
+    /// Deletes a policy.
     DeletePolicy {
         /// The policy's glob.
         glob: String,

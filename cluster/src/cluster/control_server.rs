@@ -101,7 +101,7 @@ fn author(command: &Command) -> Option<NodeId> {
     match command {
         Command::PutNode(info) => Some(info.id),
         Command::Claim(claim) => Some(claim.node),
-        Command::Extend { node, .. } => Some(*node),
+        Command::Extend { node, .. } | Command::Abandon { node, .. } => Some(*node),
         _ => None,
     }
 }
@@ -141,6 +141,12 @@ async fn handle(cluster: &Inner, peer: &Subject, request: Request) -> Response {
         Request::ActiveRelays(relays) => {
             cluster.record_relay_report(&relays);
             Response::Done
+        }
+        Request::Call { from, for_leader, payload } => {
+            // Origins forward the calls of their relays.
+            let from = if peer.role == Role::Origin { from } else { peer.node };
+            let forward = for_leader && peer.role == Role::Relay;
+            Box::pin(cluster.route_call(from, forward, payload)).await
         }
         Request::Follow { .. } => Response::Failed("a feed has no answer".into()),
     }

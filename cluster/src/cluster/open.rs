@@ -167,6 +167,7 @@ fn new_inner(
         proposals: Semaphore::new(options.proposals_max),
         voters_seen,
         relay_queue: Mutex::new(None),
+        call_handler: Mutex::new(None),
         fault: tokio_watch::Sender::new(None),
         disk_space: Arc::default(),
         stop: CancellationToken::new(),

@@ -133,6 +133,9 @@ impl Upstream {
             Some(live) => live,
             None => self.wait(within).await?,
         };
+        if live.hello.protocol.1 < request.since() {
+            return Some(Response::Failed("the origin is too old for this request".into()));
+        }
         let left = within.saturating_sub(started.elapsed());
         request_on(&live.connection, request, PRIORITY, CONTROL_MAX, left).await.ok()
     }

@@ -38,6 +38,10 @@ pub(crate) enum Request {
     ActiveRelays(Vec<(NodeId, Incarnation)>),
     /// How the receiver gets a stream.
     Arrival { stream: StreamName },
+    /// A call of node `from` for the receiver's [`CallHandler`], or the leader's.
+    ///
+    /// [`CallHandler`]: crate::cluster::CallHandler
+    Call { from: NodeId, for_leader: bool, payload: Vec<u8> },
 }
 
 impl Request {
@@ -47,6 +51,7 @@ impl Request {
         match self {
             Request::Silence { .. } | Request::Follow { .. } | Request::ActiveRelays(_) => 2,
             Request::Arrival { .. } => 3,
+            Request::Call { .. } => 4,
             _ => 1,
         }
     }
@@ -83,6 +88,8 @@ pub(crate) enum Response {
     Silence(Option<u64>),
     /// How a stream is received; `None` if it is not.
     Arrival(Option<Arrival>),
+    /// The answer to a call.
+    Called(Vec<u8>),
 }
 
 /// The only supported version of the join protocol.

@@ -10,9 +10,8 @@
 //! stream and reading every key in the directory: origins form one trust domain. The key is not in
 //! the Raft log, so snapshots and log backups do not contain it.
 //!
-//! Relays are outside that domain and never get the CA key. They do have the directory, including
-//! the keys that verify viewer tokens: if relays run on third-party machines, sign tokens with
-//! EdDSA.
+//! Relays are outside that domain and never get the CA key. They do have the directory, so secrets
+//! in it are encrypted with a key derived from the CA's (`Cluster::seal`).
 
 mod authority;
 mod certificate;

@@ -23,7 +23,7 @@ const KEY: u64 = u64::MAX - 1;
 /// Interval between writes. Any origin quickly replaces what a crash loses.
 const SAVE_INTERVAL: Duration = Duration::from_secs(60);
 /// Interval between writes when the origins or their addresses have changed, since the relay needs
-/// them to reconnect.
+/// them to reconnect; or the shared values, which say who may play.
 const ORIGINS_SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Decides when to write, and writes in the background.
@@ -32,13 +32,21 @@ pub(crate) struct CacheWriter {
     written: Option<Position>,
     at: Instant,
     origins: BTreeMap<NodeId, String>,
+    config_version: u64,
     writing: Option<JoinHandle<()>>,
 }
 
 impl CacheWriter {
     pub(crate) fn new(folder: &Path, now: Instant) -> CacheWriter {
         let path = folder.join(FILE);
-        CacheWriter { path, written: None, at: now, origins: BTreeMap::new(), writing: None }
+        CacheWriter {
+            path,
+            written: None,
+            at: now,
+            origins: BTreeMap::new(),
+            config_version: 0,
+            writing: None,
+        }
     }
 
     /// Saves the latest state if a write is due.
@@ -49,10 +57,13 @@ impl CacheWriter {
         if self.written == Some(at) || since < ORIGINS_SAVE_INTERVAL || busy {
             return;
         }
-        if since < SAVE_INTERVAL && origins(&view) == self.origins {
+        let version = view.config().version;
+        if since < SAVE_INTERVAL && origins(&view) == self.origins && version == self.config_version
+        {
             return;
         }
         self.origins = origins(&view);
+        self.config_version = version;
         self.written = Some(at);
         self.at = now;
         let path = self.path.clone();
@@ -85,7 +96,7 @@ fn replace(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
     #[cfg(unix)]
     {
         use std::os::unix::fs::OpenOptionsExt as _;
-        // The file contains the keys that verify viewer tokens.
+        // The file contains the key of the cluster's HTTPS certificate, and the one for passes.
         options.mode(0o600);
     }
     let mut file = options.open(&new)?;
