@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use http::header::{
     ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG,
-    IF_NONE_MATCH, VARY, X_CONTENT_TYPE_OPTIONS,
+    IF_NONE_MATCH, REFERRER_POLICY, VARY, X_CONTENT_TYPE_OPTIONS,
 };
 use http::{HeaderMap, Response, StatusCode};
 
@@ -26,13 +26,15 @@ static ASSETS: &[Asset] = include!(concat!(env!("OUT_DIR"), "/assets.rs"));
 
 /// Pages load only from this node. hls.js needs blobs for its worker and its media.
 const POLICY: &str = "default-src 'self'; media-src 'self' blob:; worker-src 'self' blob:; \
-                      img-src 'self' data:; base-uri 'none'; frame-ancestors 'self'";
+                      img-src 'self' data:; base-uri 'none'; frame-ancestors 'self'; \
+                      form-action 'self'; object-src 'none'";
 
 /// Pages that fail over to other nodes, and so must be allowed to connect to them.
 const FAILOVER_PAGES: [&str; 2] = ["play.html", "publish.html"];
 const FAILOVER_POLICY: &str = "default-src 'self'; media-src 'self' blob: http: https:; \
                              connect-src 'self' http: https:; worker-src 'self' blob:; \
-                             img-src 'self' data:; base-uri 'none'; frame-ancestors 'self'";
+                             img-src 'self' data:; base-uri 'none'; frame-ancestors 'self'; \
+                             form-action 'self'; object-src 'none'";
 
 /// The embedded file for a request path: `/`, `/publish/{stream}`, `/play/{stream}` or
 /// `/assets/{file}`. Stream names are not validated here.
@@ -87,6 +89,8 @@ pub fn respond(asset: &'static Asset, request: &HeaderMap) -> Response<Bytes> {
             if FAILOVER_PAGES.contains(&asset.path) { FAILOVER_POLICY } else { POLICY },
         ),
         (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        // A page's address may contain a token.
+        (REFERRER_POLICY, "no-referrer"),
     ] {
         headers.insert(name, http::HeaderValue::from_static(value));
     }
@@ -177,6 +181,16 @@ mod tests {
             let policy = policy.to_str().expect("the policy is text");
             assert_eq!(policy.contains("connect-src"), fails_over, "{path}");
             assert!(policy.starts_with("default-src 'self'"), "{path}");
+        }
+    }
+
+    #[test]
+    fn every_page_has_the_security_headers() {
+        for path in ["/", "/publish/a", "/play/a"] {
+            let response = respond(find(path).expect("the page is embedded"), &headers(&[]));
+            assert_eq!(response.headers()[REFERRER_POLICY], "no-referrer", "{path}");
+            let policy = response.headers()[CONTENT_SECURITY_POLICY].to_str().expect("it is text");
+            assert!(policy.ends_with("; form-action 'self'; object-src 'none'"), "{path}");
         }
     }
 

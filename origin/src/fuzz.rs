@@ -16,6 +16,11 @@ pub fn hls_request(text: &str) {
     fuzz_target(path, query);
 }
 
+/// A token, a pass or a query with credentials.
+pub fn credentials(text: &str) {
+    headwater_access::fuzz_target(text);
+}
+
 /// The bytes that an HTTP client sends.
 pub fn http_head(bytes: &[u8]) {
     crate::http::fuzz_target(bytes);

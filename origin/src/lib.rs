@@ -1,6 +1,7 @@
 //! The Headwater node as a library: configuration, command line, HTTP routes and the wiring of the
 //! protocol crates. To embed a node, start at [`node::Node`].
 
+mod access;
 pub mod assets;
 pub mod bridge;
 pub mod cli;
@@ -15,6 +16,7 @@ pub mod logging;
 pub mod metrics;
 pub mod node;
 pub mod ownership;
+mod webhooks;
 pub mod whip;
 
 #[doc(hidden)]

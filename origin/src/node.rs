@@ -2,10 +2,13 @@
 
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
+mod backend;
 mod cluster;
 mod drain;
 mod options;
 mod record;
+mod reload;
+mod tls;
 
 use std::io;
 use std::net::SocketAddr;
@@ -20,27 +23,36 @@ use headwater_cluster::cluster::{Cluster, Fault};
 use headwater_hls::packager::Packager;
 use headwater_hls::service::HlsService;
 use headwater_live::clock::Clock;
+use headwater_live::listen::available;
 use headwater_live::sessions::Sessions;
 use headwater_live::streams::Streams;
 use headwater_media::Broadcast;
 use headwater_relay::pulls::Pulls;
-use headwater_rtmp::{RtmpDeps, RtmpServer};
+use headwater_rtmp::{RtmpDeps, RtmpOptions, RtmpServer};
 use headwater_sfu::{Sfu, SfuError};
 use headwater_srt::{SrtDeps, SrtServer};
+use headwater_tls::HttpsClient;
 use headwater_transcode::audio;
 use headwater_transcode::audio::AudioBridges;
 pub(crate) use record::api_url;
 pub use record::{Record, read_record};
+pub use reload::Reloader;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use self::backend::{AccessCalls, NodeBackend};
 use self::drain::Running;
+use self::tls::TlsListeners;
+use crate::access::SharedAccess;
 use crate::bridge::{Bridge, BridgeParts};
-use crate::config::{Config, RawConfig};
+use crate::config::Config;
 use crate::http::server::HttpServer;
-use crate::http::{Addresses, App, Health, HlsAudio, Quorum, Routes, WebRtcSessions};
+use crate::http::{
+    Addresses, App, Health, HlsAudio, NodeServices, Quorum, Routes, TlsAddresses, WebRtcSessions,
+};
 use crate::ownership::{Clustered, NewsQueue, StreamsHolder};
+use crate::webhooks::Webhooks;
 
 /// Interval of stream expiry and metrics upkeep.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(200);
@@ -57,7 +69,11 @@ pub struct Node {
     http: Option<HttpServer>,
     rtmp: Option<RtmpServer>,
     srt: Option<SrtServer>,
+    tls: TlsListeners,
     addresses: Addresses,
+    services: Arc<NodeServices>,
+    access: Arc<SharedAccess>,
+    webhooks: Arc<Webhooks>,
 }
 
 impl Node {
@@ -68,6 +84,7 @@ impl Node {
     pub async fn bind(config: Config) -> anyhow::Result<Self> {
         crate::metrics::install();
         let values = config.values().clone();
+        let settings = config.access_settings()?;
         let clock = Clock::start();
         let holder = StreamsHolder::default();
         let opening = options::cluster(&config, Arc::new(holder.clone()))?;
@@ -97,6 +114,10 @@ impl Node {
         if values.http.enabled {
             access = access.at(values.http.listen.ip());
         }
+        let client = HttpsClient::default();
+        let backend = Arc::new(NodeBackend::new(cluster.clone(), client.clone()));
+        access.connect(backend.clone());
+        let shared_access = SharedAccess::new(access.clone(), cluster.clone(), settings);
         let app = Arc::new(App {
             cluster,
             quorum: Quorum::default(),
@@ -115,12 +136,17 @@ impl Node {
             config: Arc::new(config),
         });
         let mut errors = BindErrors::default();
-        let http = errors.collect(values.http.enabled.then(|| bind_http(&values)));
+        let http = errors.collect(values.http.enabled.then(|| bind_http(&app.config)));
         let sfu = errors.collect(values.webrtc.enabled.then(|| bind_webrtc(&app)));
-        let rtmp = OptionFuture::from(values.rtmp.enabled.then(|| bind_rtmp(&app))).await;
+        let rtmp = OptionFuture::from(
+            values.rtmp.enabled.then(|| bind_rtmp(&app, "rtmp", values.rtmp.listen)),
+        )
+        .await;
         let rtmp = errors.collect(rtmp);
         let srt = errors.collect(values.srt.enabled.then(|| bind_srt(&app)));
+        let tls = errors.collect(Some(TlsListeners::bind(&app, backend, client.clone()).await));
         errors.check()?;
+        let tls = tls.unwrap_or_default();
         let mut addresses = Addresses::default();
         if let Some(http) = &http {
             addresses.http = Some(http.address()?);
@@ -142,7 +168,44 @@ impl Node {
         addresses.cluster = app.cluster.local_address();
         // Cannot fail: it is only set here.
         let _ = app.addresses.set(addresses.clone());
-        Ok(Self { app, holder, news, http, rtmp, srt, addresses })
+        let webhooks = Webhooks::new(&app, client);
+        let services = Arc::new(NodeServices {
+            reloader: Reloader::new(
+                Arc::clone(&app.config),
+                Arc::clone(&shared_access),
+                Arc::clone(&webhooks),
+            ),
+            certificates: tls.certificates.clone(),
+            addresses: TlsAddresses {
+                https: tls.https.as_ref().map(HttpServer::address).transpose()?,
+                rtmps: tls.rtmps.as_ref().map(RtmpServer::local_addr).transpose()?,
+            },
+        });
+        Ok(Self {
+            app,
+            holder,
+            news,
+            http,
+            rtmp,
+            srt,
+            tls,
+            addresses,
+            services,
+            access: shared_access,
+            webhooks,
+        })
+    }
+
+    /// The bound addresses of HTTPS and RTMPS.
+    #[must_use]
+    pub fn tls_addresses(&self) -> TlsAddresses {
+        self.services.addresses
+    }
+
+    /// Reloads the node's configuration while it runs.
+    #[must_use]
+    pub fn reloader(&self) -> Arc<Reloader> {
+        Arc::clone(&self.services.reloader)
     }
 
     /// The bound addresses.
@@ -162,9 +225,10 @@ impl Node {
     /// # Errors
     /// The data folder cannot be written.
     pub async fn run(self, shutdown: CancellationToken) -> anyhow::Result<()> {
-        let Self { app, holder, news, http, rtmp, srt, addresses } = self;
+        let Self { app, holder, news, http, rtmp, srt, tls, addresses, services, access, webhooks } =
+            self;
         let values = app.config.values();
-        log_startup(&app.config, &addresses);
+        log_startup(&app, &addresses, services.addresses);
         let record = addresses.http.map(|http| record::write(&values.general.data, http));
         let record = record.transpose()?;
         let (drain, force) = (CancellationToken::new(), CancellationToken::new());
@@ -172,6 +236,13 @@ impl Node {
         // Aborted when this function returns.
         let mut background = JoinSet::new();
         let mut players = None;
+        app.cluster.serve_calls(Arc::new(AccessCalls(app.access.clone())));
+        background.spawn(access.run());
+        background.spawn(app.access.clone().run());
+        background.spawn(Arc::clone(&webhooks).report_streams(app.cluster.clone()));
+        for renewal in tls.renewals {
+            background.spawn(renewal);
+        }
         background.spawn(sweep(Arc::clone(&app)));
         background.spawn(Clustered::run(app.cluster.clone(), app.streams.clone(), news));
         background.spawn(Arc::clone(&app.bridge).run());
@@ -185,9 +256,27 @@ impl Node {
             let hls = HlsService::new(packager, app.access.clone(), demand, options::hls(values));
             players = Some(hls.clone());
             background.spawn(close_hls_on_removal(app.cluster.clone(), hls.clone()));
-            let routes = Arc::new(Routes::new(&app, hls));
+            let routes = Routes::new(&app, hls).with_services(services);
+            if let Some(https) = tls.https {
+                let routes = Arc::new(routes.clone().advertising_http3(tls.http3.is_some()));
+                supervise(
+                    &tasks,
+                    &app.health,
+                    &drain,
+                    "https",
+                    https.run(routes, drain.clone(), force.clone()),
+                );
+            }
+            let routes = Arc::new(routes);
+            if let Some(http3) = tls.http3 {
+                let serving = http3.run(Arc::clone(&routes), drain.clone(), force.clone());
+                supervise(&tasks, &app.health, &drain, "http3", serving);
+            }
             let serving = http.run(routes, drain.clone(), force.clone());
             supervise(&tasks, &app.health, &drain, "http", serving);
+        }
+        if let Some(rtmps) = tls.rtmps {
+            supervise(&tasks, &app.health, &drain, "rtmps", rtmps.run(drain.clone()));
         }
         if let Some(rtmp) = rtmp {
             supervise(&tasks, &app.health, &drain, "rtmp", rtmp.run(drain.clone()));
@@ -202,6 +291,7 @@ impl Node {
         }
         shutdown.cancelled().await;
         Running { app, holder, players, record, tasks, drain, force }.drain().await;
+        webhooks.finish().await;
         Ok(())
     }
 }
@@ -300,21 +390,21 @@ fn bind_webrtc(app: &App) -> anyhow::Result<Sfu> {
     })
 }
 
-fn bind_http(values: &RawConfig) -> anyhow::Result<HttpServer> {
-    let options = options::http(values);
+fn bind_http(config: &Config) -> anyhow::Result<HttpServer> {
+    let options = options::http(config);
     HttpServer::bind(options).with_context(|| cannot_listen("http", options.listen))
 }
 
-async fn bind_rtmp(app: &App) -> anyhow::Result<RtmpServer> {
-    let options = options::rtmp(app.config.values());
-    let listen = options.listen;
+async fn bind_rtmp(app: &App, section: &str, listen: SocketAddr) -> anyhow::Result<RtmpServer> {
+    let listen = available(listen);
+    let options = RtmpOptions { listen, ..options::rtmp(&app.config) };
     let deps = RtmpDeps {
         access: Arc::new(app.access.clone()),
         sessions: app.sessions.clone(),
         streams: app.streams.clone(),
         clock: app.clock,
     };
-    RtmpServer::bind(options, deps).await.with_context(|| cannot_listen("rtmp", listen))
+    RtmpServer::bind(options, deps).await.with_context(|| cannot_listen(section, listen))
 }
 
 fn bind_srt(app: &App) -> anyhow::Result<SrtServer> {
@@ -335,11 +425,13 @@ fn cannot_listen(section: &str, address: SocketAddr) -> String {
 }
 
 /// Logs the configuration warnings and the bound addresses.
-fn log_startup(config: &Config, addresses: &Addresses) {
-    for warning in config.warnings() {
+fn log_startup(app: &App, addresses: &Addresses, tls: TlsAddresses) {
+    for warning in app.config.warnings() {
         tracing::warn!("{warning}");
     }
-    if config.values().auth.open {
+    if app.access.is_protected() {
+        // `SharedAccess` has logged what is open to whom.
+    } else if app.access.is_open() {
         tracing::warn!(
             "OPEN TO EVERYBODY: [auth] open = true lets any address publish, play and use the API"
         );
@@ -351,6 +443,12 @@ fn log_startup(config: &Config, addresses: &Addresses) {
     }
     if let Some(http) = addresses.http {
         tracing::info!(address = %http, page = %api_url(http), "http");
+    }
+    if let Some(address) = tls.https {
+        tracing::info!(%address, "https");
+    }
+    if let Some(address) = tls.rtmps {
+        tracing::info!(%address, "rtmps");
     }
     for address in &addresses.webrtc {
         tracing::info!(%address, "webrtc");

@@ -1,260 +1,57 @@
-//! The access check for every publish, play and API request.
+//! Who may publish, play and administer.
 //!
-//! Local clients are allowed; remote clients need `[auth] open = true`, and can never administer
-//! the node or its cluster.
+//! Every entry of a node asks [`Access::authorize`], or [`Access::admit`] for a session, and gets a
+//! [`Grant`] or a [`Refusal`]. Rules, tokens, users and the operator's webhook decide, in that
+//! order. Without any of them, only the node's own machine is allowed, or everybody if
+//! `[auth] open` is set.
 
+mod backend;
+mod claims;
+mod credentials;
+mod deprecated;
+mod describe;
+mod gate;
+mod geo;
+mod identify;
+mod jwks;
+mod leases;
+mod limits;
+mod local;
+pub mod log_limit;
+mod pass;
+pub mod password;
+mod pattern;
+mod policy;
+mod question;
+mod refusal;
 pub mod request;
-
-use std::net::IpAddr;
-
-use headwater_media::StreamName;
-use thiserror::Error;
-
-/// What a caller wants to do.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Action {
-    /// Send media under a stream's name.
-    Publish,
-    /// Receive a stream's media or playlists.
-    Play,
-    /// Read the node's status through the API.
-    Look,
-    /// Change the node or its cluster, or end other clients' sessions.
-    Admin,
-}
-
-/// The client that makes a request.
-#[derive(Clone, Copy, Debug)]
-pub struct Caller<'a> {
-    /// The connection's source address.
-    pub peer: IpAddr,
-    /// The token that it presented, if any.
-    pub token: Option<&'a str>,
-    /// Whether `peer` can be trusted to identify the request's real source.
-    pub nearness: Nearness,
-}
-
-impl<'a> Caller<'a> {
-    /// A caller that is connected directly, without a proxy or browser.
-    #[must_use]
-    pub fn direct(peer: IpAddr, token: Option<&'a str>) -> Self {
-        Self { peer, token, nearness: Nearness::Direct }
-    }
-}
-
-/// How a request relates to the connection that carried it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Nearness {
-    /// The peer itself makes the request.
-    Direct,
-    /// A proxy forwards it for a client that may be anywhere.
-    Proxied,
-    /// Its `Host` is not a name of this machine, as in a DNS rebinding attack on a local browser.
-    ForeignHost,
-    /// Its `Origin` is another site's page. Such pages may publish and play, as CORS announces.
-    ForeignPage,
-}
-
-/// Why a request was denied.
-#[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[non_exhaustive]
-pub enum Denied {
-    /// An admin request that is not direct and local. Denied on open nodes too.
-    #[error(
-        "only clients on the node's own machine may change the node or its cluster: run the command \
-         there, and connect to 127.0.0.1 if the node listens on all addresses"
-    )]
-    NotOperator,
-    /// The address is not loopback and the node is not open.
-    #[error(
-        "{peer} may not {verb} here: this node serves only its own machine (via 127.0.0.1); \
-         set `[auth] open = true` to allow remote clients"
-    )]
-    NotOpen {
-        /// The caller's address.
-        peer: IpAddr,
-        /// The action, as worded in the message.
-        verb: &'static str,
-    },
-    /// A local proxy forwarded the request, and the node is not open.
-    #[error(
-        "a client behind a proxy may not {verb} here: this node serves only its own machine; set \
-         `[auth] open = true` to allow remote clients"
-    )]
-    Proxied {
-        /// The action, as worded in the message.
-        verb: &'static str,
-    },
-    /// The request's `Host` is not a name of this machine, and the node is not open.
-    #[error(
-        "a request for another host name may not {verb} here: this node accepts only localhost, its \
-         machine's own name and loopback addresses; set `[auth] open = true` to allow any name"
-    )]
-    ForeignHost {
-        /// The action, as worded in the message.
-        verb: &'static str,
-    },
-    /// Another site's page tried to read the API, and the node is not open.
-    #[error(
-        "a page from another site may publish and play, but not read status here; set \
-         `[auth] open = true` to allow it"
-    )]
-    ForeignPage,
-}
-
-/// The node's access policy.
-#[derive(Clone, Debug)]
-pub struct Access {
-    open: bool,
-    own: Option<IpAddr>,
-    name: Option<String>,
-}
-
-impl Access {
-    /// Creates a policy. `open` is `[auth] open`: whether remote clients are allowed.
-    #[must_use]
-    pub fn new(open: bool) -> Self {
-        Self { open, own: None, name: None }
-    }
-
-    /// Treats the node's listen address as local, like loopback. Wildcard addresses are ignored: in
-    /// some containers every caller appears to connect from the container's own address.
-    #[must_use]
-    pub fn at(self, listens: IpAddr) -> Self {
-        let own = Some(listens.to_canonical()).filter(|ip| !ip.is_unspecified());
-        Self { own, ..self }
-    }
-
-    /// Treats `host` as a name of this machine, like `localhost`.
-    #[must_use]
-    pub fn named(self, host: String) -> Self {
-        Self { name: Some(host).filter(|host| !host.is_empty()), ..self }
-    }
-
-    /// Whether `host` can only refer to this machine. Other dotless names do not qualify, because
-    /// the network's operator controls how they resolve.
-    #[must_use]
-    pub fn is_own_name(&self, host: &str) -> bool {
-        let host = host.trim_end_matches('.').to_ascii_lowercase();
-        let own = self.name.as_deref().is_some_and(|name| {
-            // `box.example.org` also matches `box`.
-            let short = name.split('.').next().unwrap_or(name);
-            host.eq_ignore_ascii_case(name) || host.eq_ignore_ascii_case(short)
-        });
-        own || host == "localhost" || host.ends_with(".localhost")
-    }
-
-    /// Whether `address` belongs to this machine.
-    #[must_use]
-    pub fn is_own(&self, address: IpAddr) -> bool {
-        // An IPv4 peer of a dual-stack socket appears as ::ffff:127.0.0.1.
-        let address = address.to_canonical();
-        address.is_loopback() || self.own == Some(address)
-    }
-
-    /// Whether remote clients are allowed.
-    #[must_use]
-    pub fn is_open(&self) -> bool {
-        self.open
-    }
-
-    /// Whether `caller` may take `action` on `stream`.
-    ///
-    /// # Errors
-    /// The reason for the denial, with its remedy.
-    pub fn check(
-        &self,
-        caller: Caller<'_>,
-        action: Action,
-        _stream: Option<&StreamName>,
-    ) -> Result<(), Denied> {
-        let verb = match action {
-            Action::Publish => "publish",
-            Action::Play => "play",
-            Action::Look => "read status",
-            Action::Admin => {
-                // Opening a node to viewers must not give them control of its cluster.
-                let near = caller.nearness == Nearness::Direct;
-                let local = near && self.is_own(caller.peer);
-                return if local { Ok(()) } else { Err(Denied::NotOperator) };
-            }
-        };
-        if self.open {
-            return Ok(());
-        }
-        if !self.is_own(caller.peer) {
-            return Err(Denied::NotOpen { peer: caller.peer, verb });
-        }
-        match caller.nearness {
-            Nearness::Proxied => Err(Denied::Proxied { verb }),
-            Nearness::ForeignHost if action != Action::Play => Err(Denied::ForeignHost { verb }),
-            Nearness::ForeignPage if action == Action::Look => Err(Denied::ForeignPage),
-            Nearness::Direct | Nearness::ForeignHost | Nearness::ForeignPage => Ok(()),
-        }
-    }
-}
-
+mod settings;
+pub mod signing;
+mod table;
 #[cfg(test)]
-mod tests {
-    use super::*;
+mod tests;
+mod tickets;
+mod token;
+mod webhook;
 
-    #[test]
-    fn only_loopback_is_allowed_unless_the_node_is_open() {
-        let allowed = |open: bool, peer: &str| {
-            let peer = peer.parse().unwrap();
-            Access::new(open).check(Caller::direct(peer, None), Action::Play, None).is_ok()
-        };
-        for loopback in ["127.0.0.1", "127.8.9.1", "::1", "::ffff:127.0.0.1"] {
-            assert!(allowed(false, loopback), "{loopback}");
-        }
-        for remote in ["10.0.0.1", "192.0.2.1", "::", "2001:db8::1", "::ffff:10.0.0.1"] {
-            assert!(!allowed(false, remote), "{remote}");
-            assert!(allowed(true, remote), "{remote}");
-        }
-    }
+pub use backend::{Backend, url_for_display};
+pub use claims::parse_network;
+pub use credentials::Credentials;
+pub use gate::Access;
+pub use geo::Geo;
+pub use limits::{ClientLimits, client_network};
+pub use local::{Caller, Denied};
+pub use pattern::StreamGlob;
+pub use question::{AccessRequest, Action, Grant, Nearness, Protocol, TokenId};
+pub use refusal::{Reason, Refusal};
+pub use settings::{Audience, Key, Rule, Secret, Settings, User};
+pub use tickets::Ticket;
 
-    #[test]
-    fn a_specific_listen_address_counts_as_local() {
-        let check = |listens: &str, peer: &str| {
-            let access = Access::new(false).at(listens.parse().unwrap());
-            access.check(Caller::direct(peer.parse().unwrap(), None), Action::Admin, None).is_ok()
-        };
-        assert!(check("10.0.0.1", "10.0.0.1") && check("10.0.0.1", "::ffff:10.0.0.1"));
-        assert!(check("10.0.0.1", "127.0.0.1") && !check("10.0.0.1", "10.0.0.2"));
-        for wildcard in ["0.0.0.0", "::"] {
-            assert!(!check(wildcard, "10.0.0.1") && !check(wildcard, wildcard));
-        }
-    }
-
-    #[test]
-    fn loopback_is_not_trusted_for_proxied_or_foreign_requests() {
-        for nearness in [Nearness::Proxied, Nearness::ForeignHost, Nearness::ForeignPage] {
-            let caller = Caller { peer: "::1".parse().unwrap(), token: None, nearness };
-            let check = |open| Access::new(open).check(caller, Action::Look, None);
-            assert!(check(false).unwrap_err().to_string().contains("[auth] open"));
-            assert_eq!(check(true), Ok(()));
-        }
-    }
-
-    #[test]
-    fn pages_of_other_sites_may_publish_and_play_and_no_more() {
-        let caller =
-            Caller { peer: "::1".parse().unwrap(), token: None, nearness: Nearness::ForeignPage };
-        let allowed = |action| Access::new(false).check(caller, action, None).is_ok();
-        assert!(allowed(Action::Publish) && allowed(Action::Play));
-        assert!(!allowed(Action::Look) && !allowed(Action::Admin));
-    }
-
-    #[test]
-    fn remote_callers_cannot_administer_an_open_node() {
-        let check = |peer: &str, nearness| {
-            let caller = Caller { peer: peer.parse().unwrap(), token: None, nearness };
-            Access::new(true).check(caller, Action::Admin, None)
-        };
-        assert_eq!(check("::1", Nearness::Direct), Ok(()));
-        for nearness in [Nearness::Proxied, Nearness::ForeignHost] {
-            assert_eq!(check("::1", nearness), Err(Denied::NotOperator));
-        }
-        assert_eq!(check("10.0.0.1", Nearness::Direct), Err(Denied::NotOperator));
-    }
+/// Parses untrusted text as a token, a pass and a query, for fuzzing.
+#[doc(hidden)]
+pub fn fuzz_target(text: &str) {
+    let _ = token::Token::parse(text).map(|token| token.unverified_claims());
+    let _ = serde_json::from_str::<claims::Claims>(text);
+    let _ = pass::PassKey::new(b"fuzz").read("cam", text);
+    let _ = Credentials::from_query(text);
 }

@@ -1,13 +1,112 @@
 //! Extracts what the access check needs from an HTTP request.
 
 use std::borrow::Cow;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
-use http::header::{AUTHORIZATION, HOST, HeaderValue, ORIGIN};
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use headwater_media::StreamName;
+use http::header::{AUTHORIZATION, HOST, HeaderValue, ORIGIN, USER_AGENT};
 use http::uri::Authority;
 use http::{HeaderMap, Uri};
 
-use crate::{Access, Nearness};
+use crate::{Access, AccessRequest, Action, Credentials, Nearness, Protocol};
+
+/// The parts of an HTTP request that bear on access.
+#[derive(Clone, Copy)]
+pub struct HttpRequest<'a> {
+    /// The connection's source address.
+    pub peer: IpAddr,
+    /// The request's target.
+    pub uri: &'a Uri,
+    /// Its headers.
+    pub headers: &'a HeaderMap,
+}
+
+impl HttpRequest<'_> {
+    /// The question for `access`.
+    #[must_use]
+    pub fn question(
+        self,
+        access: &Access,
+        action: Action,
+        stream: Option<&StreamName>,
+        protocol: Protocol,
+    ) -> AccessRequest {
+        let mut request =
+            AccessRequest::new(action, stream, protocol, self.peer).with(self.credentials());
+        request.address = self.address(access);
+        request.nearness = nearness(self.headers, self.uri, access);
+        request.cross_site = self.is_cross_site();
+        request.user_agent = self.text(&USER_AGENT).unwrap_or_default().to_owned();
+        request
+    }
+
+    /// The client's address: the last in `X-Forwarded-For` that a trusted proxy added.
+    #[must_use]
+    pub fn address(self, access: &Access) -> IpAddr {
+        let lists = self.headers.get_all("x-forwarded-for").iter().rev();
+        let mut hops = lists.flat_map(|list| list.to_str().unwrap_or_default().rsplit(','));
+        let mut address = self.peer.to_canonical();
+        while access.is_proxy(address)
+            && let Some(hop) = hops.next().and_then(parse_hop)
+        {
+            address = hop;
+        }
+        address
+    }
+
+    /// `WWW-Authenticate` for a 401. Browsers would answer `Basic` with a dialog of their own;
+    /// ffmpeg and VLC send a password only if it comes first.
+    #[must_use]
+    pub fn challenge(self, access: &Access) -> HeaderValue {
+        let is_browser = self.text(&USER_AGENT).is_some_and(|agent| agent.starts_with("Mozilla/"));
+        let basic = access.has_users() && !is_browser;
+        HeaderValue::from_static(if basic { "Basic realm=\"headwater\", Bearer" } else { "Bearer" })
+    }
+
+    fn credentials(self) -> Credentials {
+        let mut credentials = Credentials::from_query(self.uri.query().unwrap_or_default());
+        let values = self.headers.get_all(AUTHORIZATION).iter();
+        for (scheme, value) in values.filter_map(|value| value.to_str().ok()?.split_once(' ')) {
+            let value = value.trim();
+            let login = match scheme.to_ascii_lowercase().as_str() {
+                "basic" => {
+                    String::from_utf8(BASE64_STANDARD.decode(value).unwrap_or_default()).ok()
+                }
+                // MediaMTX's form for encoders that have only a token field.
+                "bearer" if value.contains(':') => Some(value.to_owned()),
+                "bearer" => {
+                    credentials.add_token(value);
+                    None
+                }
+                _ => continue,
+            };
+            if let Some((user, password)) = login.as_deref().and_then(|it| it.split_once(':')) {
+                (credentials.user, credentials.password) =
+                    (Some(user.into()), Some(password.into()));
+            }
+            credentials.in_header = true;
+        }
+        credentials
+    }
+
+    fn is_cross_site(self) -> bool {
+        let host = self.uri.authority().map(Authority::as_str).or(self.text(&HOST));
+        let page = self.text(&ORIGIN).map(|origin| origin.split_once("://").map(|(_, host)| host));
+        self.headers.contains_key(ORIGIN) && page.flatten().is_none_or(|page| Some(page) != host)
+    }
+
+    fn text(&self, name: &http::HeaderName) -> Option<&str> {
+        self.headers.get(name)?.to_str().ok()
+    }
+}
+
+/// An entry of `X-Forwarded-For`; some load balancers add the port.
+fn parse_hop(text: &str) -> Option<IpAddr> {
+    let with_port = || text.trim().parse::<SocketAddr>().ok().map(|it| it.ip());
+    text.trim().parse().ok().or_else(with_port).map(|ip: IpAddr| ip.to_canonical())
+}
 
 /// Classifies a request by its proxy, `Host` and `Origin` headers.
 pub fn nearness(headers: &HeaderMap, uri: &Uri, access: &Access) -> Nearness {

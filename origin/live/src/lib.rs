@@ -10,7 +10,6 @@ mod deprecated;
 pub mod ingest;
 pub mod layers;
 pub mod listen;
-pub mod log_limit;
 pub mod ownership;
 pub mod recode;
 pub mod sessions;

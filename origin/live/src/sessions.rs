@@ -2,10 +2,11 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use dashmap::DashMap;
+use headwater_access::Ticket;
 use headwater_media::{SessionId, StreamName, WallTime};
 use parking_lot::Mutex;
 use thiserror::Error;
@@ -107,6 +108,18 @@ pub enum OpenError {
     NoRandomness,
 }
 
+/// A change that [`Sessions::observe`] reports.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SessionChange {
+    /// The session has connected.
+    Started,
+    /// A session that had connected has ended.
+    Ended,
+}
+
+/// Gets the change, the session and its subject. Must not block.
+type Observer = Box<dyn Fn(SessionChange, &SessionSnapshot, Option<&str>) + Send + Sync>;
+
 /// All sessions of the node. Clones are cheap and share their state.
 #[derive(Clone)]
 pub struct Sessions {
@@ -125,6 +138,7 @@ struct Shared {
     viewers: DashMap<StreamName, usize>,
     /// Recent dismissals, newest last.
     dismissals: Mutex<VecDeque<(SessionId, Dismissal)>>,
+    observer: OnceLock<Observer>,
 }
 
 impl Shared {
@@ -137,17 +151,26 @@ impl Shared {
     }
 
     fn connect(&self, id: SessionId) {
-        let new_viewer = self.sessions.get_mut(&id).and_then(|mut entry| {
+        let connected = self.sessions.get_mut(&id).and_then(|mut entry| {
             let was_connected = std::mem::replace(&mut entry.connected, true);
-            (!was_connected && entry.info.role == Role::Viewer).then(|| entry.info.stream.clone())
+            (!was_connected).then(|| entry.clone())
         });
-        if let Some(stream) = new_viewer {
-            *self.viewers.entry(stream).or_default() += 1;
+        let Some(entry) = connected else { return };
+        self.report(SessionChange::Started, id, &entry);
+        if entry.info.role == Role::Viewer {
+            *self.viewers.entry(entry.info.stream).or_default() += 1;
+        }
+    }
+
+    fn report(&self, change: SessionChange, id: SessionId, entry: &Entry) {
+        if let Some(observer) = self.observer.get().filter(|_| entry.connected) {
+            observer(change, &entry.snapshot(id), entry.subject.as_deref());
         }
     }
 
     fn remove(&self, id: SessionId) {
         let Some((_, entry)) = self.sessions.remove(&id) else { return };
+        self.report(SessionChange::Ended, id, &entry);
         if entry.connected && entry.info.role == Role::Viewer {
             self.viewers.remove_if_mut(&entry.info.stream, |_, count| {
                 *count -= 1;
@@ -158,8 +181,10 @@ impl Shared {
     }
 }
 
+#[derive(Clone)]
 struct Entry {
     info: SessionInfo,
+    subject: Option<String>,
     since: WallTime,
     connected: bool,
     counters: Arc<SessionCounters>,
@@ -183,6 +208,7 @@ impl Sessions {
             sessions: DashMap::new(),
             viewers: DashMap::new(),
             dismissals: Mutex::default(),
+            observer: OnceLock::new(),
         };
         Self { shared: Arc::new(shared) }
     }
@@ -203,13 +229,49 @@ impl Sessions {
     pub fn open_pending(&self, info: SessionInfo) -> Result<SessionHandle, OpenError> {
         let mut random = [0; 16];
         getrandom::fill(&mut random).map_err(|_| OpenError::NoRandomness)?;
-        let id = SessionId::from_random(random);
+        self.insert(SessionId::from_random(random), info, None)
+    }
+
+    /// Like [`Self::open_pending`], for a client that access control has admitted. The session is
+    /// kicked when its grant ends.
+    ///
+    /// # Errors
+    /// The limit is reached.
+    pub fn open_admitted(
+        &self,
+        info: SessionInfo,
+        ticket: Ticket,
+    ) -> Result<SessionHandle, OpenError> {
+        self.insert(ticket.session(), info, Some(ticket))
+    }
+
+    /// Calls `observer` whenever a session starts or ends. Only the first call has an effect.
+    pub fn observe(
+        &self,
+        observer: impl Fn(SessionChange, &SessionSnapshot, Option<&str>) + Send + Sync + 'static,
+    ) {
+        self.shared.observer.get_or_init(|| Box::new(observer));
+    }
+
+    /// Whose session it is, if its grant names a subject.
+    #[must_use]
+    pub fn subject(&self, id: SessionId) -> Option<String> {
+        self.shared.sessions.get(&id)?.subject.clone()
+    }
+
+    fn insert(
+        &self,
+        id: SessionId,
+        info: SessionInfo,
+        ticket: Option<Ticket>,
+    ) -> Result<SessionHandle, OpenError> {
         let counters = Arc::new(SessionCounters::default());
-        let kicked = CancellationToken::new();
+        let kicked = ticket.as_ref().map(Ticket::ended).unwrap_or_default();
         let since = self.shared.clock.now();
         let info = SessionInfo { peer: unmapped(info.peer), ..info };
         let entry = Entry {
             info: info.clone(),
+            subject: ticket.as_ref().and_then(|it| it.grant().subject()).map(str::to_owned),
             since,
             connected: false,
             counters: Arc::clone(&counters),
@@ -226,7 +288,7 @@ impl Sessions {
         }
         self.shared.sessions.insert(id, entry);
         gauge(&info).increment(1.0);
-        Ok(SessionHandle { registry: self.clone(), id, info, counters, kicked })
+        Ok(SessionHandle { registry: self.clone(), id, info, counters, kicked, ticket })
     }
 
     /// Every session, oldest first.
@@ -303,6 +365,7 @@ pub struct SessionHandle {
     info: SessionInfo,
     counters: Arc<SessionCounters>,
     kicked: CancellationToken,
+    ticket: Option<Ticket>,
 }
 
 impl SessionHandle {
@@ -323,7 +386,13 @@ impl SessionHandle {
         self.registry.shared.connect(self.id);
     }
 
-    /// Cancelled when an operator kicks the session.
+    /// Why the session's grant has ended, if it has.
+    #[must_use]
+    pub fn grant_ended(&self) -> Option<String> {
+        self.ticket.as_ref()?.cause().map(ToString::to_string)
+    }
+
+    /// Cancelled when an operator kicks the session, or its grant ends.
     #[must_use]
     pub fn kicked(&self) -> CancellationToken {
         self.kicked.clone()

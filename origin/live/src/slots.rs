@@ -197,13 +197,7 @@ impl Slots {
 
 /// The network that one client may control: an IPv4 address, or an IPv6 /64.
 pub fn network(peer: SocketAddr) -> IpAddr {
-    match peer.ip().to_canonical() {
-        IpAddr::V6(address) => {
-            let [a, b, c, d, ..] = address.segments();
-            IpAddr::from([a, b, c, d, 0, 0, 0, 0])
-        }
-        address => address,
-    }
+    headwater_access::client_network(peer.ip())
 }
 
 #[cfg(test)]

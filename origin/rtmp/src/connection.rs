@@ -7,15 +7,14 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use headwater_access::{Action, Caller};
+use headwater_access::log_limit::LogLimit;
+use headwater_access::{AccessRequest, Action, Credentials, Protocol};
 use headwater_live::ingest::{EndReason, Publisher, PushError, RawFrame, TrackId};
-use headwater_live::log_limit::LogLimit;
 use headwater_live::sessions::{Role, SessionHandle, SessionInfo};
 use headwater_live::slots::Idle;
 use headwater_live::streams::PublishError;
 use headwater_media::{Codec, StreamName, WallTime};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
@@ -86,8 +85,9 @@ struct Live {
     bad_since: WallTime,
 }
 
-pub(super) struct Connection {
-    stream: TcpStream,
+/// `S` is a TCP connection, with or without TLS.
+pub(super) struct Connection<S> {
+    stream: S,
     peer: SocketAddr,
     /// Marks the connection as evictable while it is not publishing.
     idle: Idle,
@@ -99,9 +99,9 @@ pub(super) struct Connection {
     received: metrics::Counter,
 }
 
-impl Connection {
+impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     pub(super) fn new(
-        stream: TcpStream,
+        stream: S,
         peer: SocketAddr,
         idle: Idle,
         options: Arc<RtmpOptions>,
@@ -109,7 +109,10 @@ impl Connection {
         shutdown: CancellationToken,
     ) -> Self {
         let seed = deps.clock.now().micros().unsigned_abs();
-        let session = Session::new(options.session_limits(), seed);
+        let mut session = Session::new(options.session_limits(), seed);
+        if let Some(nonce) = deps.access.rtmp_challenge(peer.ip()) {
+            session.require_login(nonce);
+        }
         let received = metrics::counter!("headwater_rtmp_received_bytes_total");
         Self { stream, peer, idle, options, deps, shutdown, session, live: None, received }
     }
@@ -195,7 +198,11 @@ impl Connection {
         if output.is_empty() {
             return Ok(());
         }
-        match timeout(self.options.idle_timeout, self.stream.write_all(&output)).await {
+        let write = async {
+            self.stream.write_all(&output).await?;
+            self.stream.flush().await
+        };
+        match timeout(self.options.idle_timeout, write).await {
             Ok(written) => Ok(written?),
             Err(_) => Err(End::Timeout("The client does not read.")),
         }
@@ -260,8 +267,8 @@ impl Connection {
     async fn publish(&mut self, request: PublishRequest) -> Result<(), End> {
         // Not evictable while the cluster decides. A refused client is closed anyway.
         self.idle.set_busy();
-        let PublishRequest { name, token } = request;
-        match self.open(&name, token.as_deref()).await {
+        let name = request.name;
+        match self.open(&name, Credentials::from_query(self.session.query())).await {
             Ok(live) => {
                 metrics::counter!("headwater_rtmp_publishes_total", "result" => "accepted")
                     .increment(1);
@@ -290,25 +297,31 @@ impl Connection {
     async fn open(
         &self,
         name: &StreamName,
-        token: Option<&str>,
+        credentials: Credentials,
     ) -> Result<Live, (Refusal, String)> {
         let deps = &self.deps;
-        deps.access
-            .check(Caller::direct(self.peer.ip(), token), Action::Publish, Some(name))
-            .map_err(|denied| (Refusal::Denied, denied.to_string()))?;
+        let request =
+            AccessRequest::new(Action::Publish, Some(name), Protocol::Rtmp, self.peer.ip());
+        let ticket = deps.access.admit(request.with(credentials)).await.map_err(|refusal| {
+            let is_temporary = refusal.retry_after().is_some();
+            (if is_temporary { Refusal::Unavailable } else { Refusal::Denied }, refusal.to_string())
+        })?;
         let info = SessionInfo {
             role: Role::Publisher,
             protocol: "rtmp",
             stream: name.clone(),
             peer: self.peer,
         };
-        let handle =
-            deps.sessions.open(info).map_err(|full| (Refusal::Unavailable, full.to_string()))?;
+        let handle = deps
+            .sessions
+            .open_admitted(info, ticket)
+            .map_err(|full| (Refusal::Unavailable, full.to_string()))?;
         let publisher = deps
             .streams
             .publish(name, &handle)
             .await
             .map_err(|error| (refusal_of(&error), error.to_string()))?;
+        handle.connected();
         let ended = publisher.ended();
         Ok(Live {
             name: name.clone(),
@@ -360,6 +373,9 @@ impl Connection {
     }
 
     fn ended_by_server(&self) -> End {
+        if let Some(why) = self.live.as_ref().and_then(|live| live.handle.grant_ended()) {
+            return End::Ended(Some(Refusal::Denied), why);
+        }
         match self.live.as_ref().and_then(|live| live.publisher.reason()) {
             Some(reason) => end_of(reason),
             None => End::Ended(None, String::from("The server ended the session.")),

@@ -1,8 +1,8 @@
 //! RTMP and Enhanced RTMP ingest: `rtmp://HOST/{app}/{key}` publishes the stream `{app}/{key}`.
 //!
 //! [`session`] is the sans-I/O protocol, built on [`handshake`], [`chunk`] and [`amf0`]. [`flv`]
-//! parses tags and [`tracks`] turns them into frames. [`RtmpServer`] drives them. Playback and
-//! RTMPS are not supported.
+//! parses tags and [`tracks`] turns them into frames. [`RtmpServer`] drives them. Playback is
+//! not supported.
 
 pub mod amf0;
 pub mod chunk;
@@ -11,6 +11,7 @@ mod deprecated;
 pub mod error;
 pub mod flv;
 pub mod handshake;
+mod login;
 #[cfg(test)]
 mod mutation_tests;
 mod options;

@@ -5,10 +5,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use headwater_access::log_limit::LogLimit;
 use headwater_live::listen;
 use headwater_live::slots::{Idle, Open, Slots};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{Id, JoinError, JoinSet};
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::ServerConfig;
 use tokio_util::sync::CancellationToken;
 
 use super::connection::Connection;
@@ -20,11 +23,14 @@ const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 /// Grace period before a connection that is not publishing may be evicted.
 const EVICTION_GRACE: Duration = Duration::from_secs(2);
 
+static TLS_FAILURES: LogLimit = LogLimit::new();
+
 /// A bound listener.
 pub struct RtmpServer {
     listener: TcpListener,
     options: Arc<RtmpOptions>,
     deps: RtmpDeps,
+    tls: Option<TlsAcceptor>,
 }
 
 impl RtmpServer {
@@ -34,7 +40,13 @@ impl RtmpServer {
     /// If the address cannot be bound.
     pub async fn bind(options: RtmpOptions, deps: RtmpDeps) -> io::Result<Self> {
         let listener = listen::tcp(options.listen)?;
-        Ok(Self { listener, options: Arc::new(options), deps })
+        Ok(Self { listener, options: Arc::new(options), deps, tls: None })
+    }
+
+    /// Serves RTMPS.
+    #[must_use]
+    pub fn with_tls(self, config: Arc<ServerConfig>) -> Self {
+        Self { tls: Some(config.into()), ..self }
     }
 
     /// The bound address.
@@ -85,6 +97,9 @@ impl RtmpServer {
         tasks: &mut JoinSet<()>,
         shutdown: &CancellationToken,
     ) {
+        if self.tls.is_some() && self.deps.access.count_handshake(peer.ip()).is_err() {
+            return;
+        }
         if !slots.has_room(0) {
             metrics::counter!("headwater_rtmp_connections_refused_total", "reason" => "limit")
                 .increment(1);
@@ -96,17 +111,24 @@ impl RtmpServer {
         }
         metrics::counter!("headwater_rtmp_connections_total").increment(1);
         let idle = Idle::new();
-        let connection = Connection::new(
-            stream,
-            peer,
-            idle.clone(),
-            Arc::clone(&self.options),
-            self.deps.clone(),
-            shutdown.clone(),
-        );
+        let (options, deps, tls) = (Arc::clone(&self.options), self.deps.clone(), self.tls.clone());
+        let (own_idle, shutdown) = (idle.clone(), shutdown.clone());
         let task = tasks.spawn(async move {
             let _open = Open::new(metrics::gauge!("headwater_rtmp_connections"));
-            connection.run().await;
+            let Some(tls) = tls else {
+                return Connection::new(stream, peer, own_idle, options, deps, shutdown).run().await;
+            };
+            let handshake = tokio::time::timeout(options.handshake_timeout, tls.accept(stream));
+            let Some(handshake) = shutdown.run_until_cancelled(handshake).await else { return };
+            match handshake.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+                Ok(stream) => Box::pin(Connection::new(stream, peer, own_idle, options, deps, shutdown).run()).await,
+                Err(error) => {
+                    metrics::counter!("headwater_tls_handshake_failures_total", "protocol" => "rtmps").increment(1);
+                    if TLS_FAILURES.may_log() {
+                        tracing::info!(%peer, %error, "RTMPS handshake failed: use rtmps:// and a name in the certificate");
+                    }
+                }
+            }
         });
         slots.insert(peer, idle, task);
     }

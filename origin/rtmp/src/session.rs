@@ -12,7 +12,7 @@ use super::chunk::{ChunkLimits, ChunkReader, Message};
 use super::error::RtmpError;
 use super::handshake::Handshake;
 use super::reply::{Replies, kind, user_control};
-use super::target;
+use super::{login, target};
 
 /// Maximum `createStream` commands per connection. Encoders need one.
 const STREAMS_MAX: u32 = 16;
@@ -113,6 +113,10 @@ pub struct Session {
     state: State,
     app: String,
     tc_url: String,
+    /// The query of the latest publish request.
+    query: String,
+    /// Set if clients must log in at `connect`.
+    nonce: Option<String>,
     streams: u32,
     commands: u32,
     aggregate: Option<Aggregate>,
@@ -141,6 +145,8 @@ impl Session {
             state: State::New,
             app: String::new(),
             tc_url: String::new(),
+            query: String::new(),
+            nonce: None,
             streams: 0,
             commands: 0,
             aggregate: None,
@@ -148,6 +154,17 @@ impl Session {
             unacknowledged: 0,
             ack_window: ACK_WINDOW_DEFAULT,
         }
+    }
+
+    /// Makes clients without credentials log in at `connect`, with this nonce.
+    pub fn require_login(&mut self, nonce: String) {
+        self.nonce = Some(nonce);
+    }
+
+    /// The queries of the stream key and the server URL, which carry the credentials.
+    #[must_use]
+    pub fn query(&self) -> &str {
+        &self.query
     }
 
     /// Bytes to send, in order.
@@ -405,6 +422,13 @@ impl Session {
             self.replies.error(transaction, "NetConnection.Connect.Rejected", &why);
             return Ok(Some(Event::Close(why)));
         }
+        let query = target::query("", app, tc_url);
+        if let Some(challenge) = self.nonce.as_ref().and_then(|it| login::rejection(&query, it)) {
+            self.state = State::Closed;
+            self.replies.error(transaction, "NetConnection.Connect.Rejected", &challenge);
+            let why = "asked for a user and a password; an encoder that has them connects again";
+            return Ok(Some(Event::Close(why.into())));
+        }
         self.app = app.to_owned();
         self.tc_url = tc_url.to_owned();
         self.state = State::Idle { published: false };
@@ -431,6 +455,7 @@ impl Session {
         match name {
             Ok(name) => {
                 let token = target::token(key, &self.app, &self.tc_url);
+                self.query = target::query(key, &self.app, &self.tc_url);
                 Ok(Some(Event::Publish(PublishRequest { name, token })))
             }
             Err(why) => {

@@ -41,6 +41,16 @@ pub fn token(key: &str, app: &str, tc_url: &str) -> Option<String> {
     [key, app, tc_url].into_iter().find_map(token_of)
 }
 
+/// The queries of the key, the app and the URL, joined. A repeated one is left out.
+pub(crate) fn query(key: &str, app: &str, tc_url: &str) -> String {
+    let queries = [key, app, tc_url].into_iter().filter_map(|text| text.split_once('?'));
+    // ffmpeg splits the URL at any slash, even in the query. Encoders append a second `?`.
+    let mut queries: Vec<_> =
+        queries.map(|(_, it)| it.trim_end_matches('/').replace('?', "&")).collect();
+    queries.dedup();
+    queries.join("&")
+}
+
 fn path(text: &str) -> &str {
     text.split_once('?').map_or(text, |(path, _)| path).trim_matches('/')
 }

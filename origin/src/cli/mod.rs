@@ -6,12 +6,14 @@ mod cluster;
 mod live;
 mod serve;
 mod table;
+mod token;
 mod tree;
 
 use std::io::{ErrorKind, Write as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use anyhow::Context as _;
 use clap::{Args, Parser, Subcommand};
 use headwater_media::{SessionId, StreamName};
 
@@ -36,7 +38,7 @@ enum Command {
     Serve(ServeArgs),
     /// Run a node with a built-in test stream and print its player URL
     Demo(ServeArgs),
-    /// Check a configuration file and report every error with its key and line
+    /// Check a configuration file, report every error, and say what is open to whom
     Check {
         /// The file
         file: PathBuf,
@@ -44,6 +46,11 @@ enum Command {
     /// Show the configuration reference
     #[command(subcommand)]
     Config(ConfigCommand),
+    /// Make a running node read its [auth] and [[webhooks]] again
+    Reload(FindArgs),
+    /// Make keys, and sign, show and revoke tokens
+    #[command(subcommand)]
+    Token(token::TokenCommand),
     /// Create, grow, inspect and repair a cluster
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
@@ -215,18 +222,35 @@ fn print_error(line: &str) {
 
 fn run(cli: Cli) -> anyhow::Result<()> {
     match cli.command.unwrap_or(Command::Serve(cli.serve)) {
-        Command::Serve(args) => serve::serve(args.config()?, false),
-        Command::Demo(args) => serve::serve(args.config()?, true),
-        Command::Check { file } => {
-            let config = Config::load(Some(&file), &[])?;
-            for warning in config.warnings() {
-                print_error(&format!("warning: {warning}"));
-            }
-            print(&format!("{} is fine\n", file.display()))
-        }
+        Command::Serve(args) => serve::serve(args, false),
+        Command::Demo(args) => serve::serve(args, true),
+        Command::Check { file } => check(&file),
+        Command::Reload(find) => reload(&find),
+        Command::Token(command) => token::run(command),
         Command::Config(ConfigCommand::Default) => print(&default_file()),
         Command::Cluster(command) => cluster::run(command),
         Command::Streams { name, json, find } => live::streams(&find, name.as_ref(), json),
         Command::Kick { session, json, find } => live::kick(&find, session, json),
     }
+}
+
+fn check(file: &Path) -> anyhow::Result<()> {
+    let config = Config::load(Some(file), &[])?;
+    for (section, files) in [("http.tls", config.https_files()), ("rtmp.tls", config.rtmps_files())]
+    {
+        files.map(|files| files.check()).transpose().context(section)?;
+    }
+    let access = config.access_settings()?.describe().join("\n");
+    for warning in config.warnings() {
+        print_error(&format!("warning: {warning}"));
+    }
+    print(&format!("{} is fine\n{access}\n", file.display()))
+}
+
+fn reload(find: &FindArgs) -> anyhow::Result<()> {
+    let answer = client::call(find, http::Method::POST, "/api/v1/node/reload")?;
+    for key in client::list(&answer, "needs_restart").iter().filter_map(|key| key.as_str()) {
+        print_error(&format!("warning: {key} changes only with a restart"));
+    }
+    print("reloaded\n")
 }

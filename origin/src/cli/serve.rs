@@ -1,15 +1,17 @@
 //! `headwater serve`: runs a node and handles signals.
 
 use std::io::IsTerminal as _;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-use crate::config::{Config, Demo};
+use super::ServeArgs;
+use crate::config::Demo;
 use crate::demo::{self, DemoOptions};
-use crate::node::{Node, api_url};
+use crate::node::{Node, Reloader, api_url};
 use crate::{fd_limit, logging};
 
 /// Signals within this time of the first count as one.
@@ -17,7 +19,8 @@ const SIGNAL_DEBOUNCE: Duration = Duration::from_millis(500);
 
 /// Runs a node, with the test stream if `demo` is set. SIGTERM or SIGINT drains it; a second signal
 /// exits immediately.
-pub(super) fn serve(config: Config, demo: bool) -> anyhow::Result<()> {
+pub(super) fn serve(args: ServeArgs, demo: bool) -> anyhow::Result<()> {
+    let config = args.config()?;
     let _log = logging::install(&config.values().log)?;
     fd_limit::raise(config.values());
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -27,6 +30,8 @@ pub(super) fn serve(config: Config, demo: bool) -> anyhow::Result<()> {
     let result = runtime.block_on(async {
         let mut signals = Signals::new()?;
         let node = Node::bind(config).await?;
+        let reloader = node.reloader();
+        reloader.load_with(move || args.config());
         let shutdown = CancellationToken::new();
         if demo {
             start_demo(&node, shutdown.clone());
@@ -34,18 +39,18 @@ pub(super) fn serve(config: Config, demo: bool) -> anyhow::Result<()> {
         let mut running = std::pin::pin!(node.run(shutdown.clone()));
         tokio::select! {
             ended = &mut running => return ended,
-            name = signals.next() => tracing::info!("{name}: draining; a second signal exits immediately"),
+            name = signals.next(&reloader) => tracing::info!("{name}: draining; a second signal exits immediately"),
         }
         shutdown.cancel();
         // `timeout` and similar tools signal both the process and its group.
         let again = async {
             let rest = async {
                 loop {
-                    signals.next().await;
+                    signals.next(&reloader).await;
                 }
             };
             let _ = tokio::time::timeout(SIGNAL_DEBOUNCE, rest).await;
-            signals.next().await
+            signals.next(&reloader).await
         };
         tokio::select! {
             ended = running => ended,
@@ -110,7 +115,8 @@ impl Signals {
         })
     }
 
-    async fn next(&mut self) -> &'static str {
+    /// The next signal that stops the node.
+    async fn next(&mut self, reloader: &Arc<Reloader>) -> &'static str {
         loop {
             tokio::select! {
                 _ = self.terminate.recv() => return "SIGTERM",
@@ -120,9 +126,8 @@ impl Signals {
             if self.has_terminal {
                 return "SIGHUP";
             }
-            tracing::warn!(
-                "SIGHUP: reloading is not supported; restart the node to change its configuration"
-            );
+            // It logs its result.
+            tokio::spawn(Arc::clone(reloader).reload());
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use super::extended::{ExtendedConfig, HttpTls};
 use super::read::{Origin, Reading};
 use super::schema::RawConfig;
 use super::value::Value;
@@ -15,8 +16,11 @@ pub(super) fn bind(reading: &mut Reading) {
     // Other nodes cannot connect to a wildcard address unless `advertise` is set.
     let is_reachable = !ip.is_unspecified() || reading.raw.cluster.advertise.is_some();
     let cluster = free("cluster.listen") && is_reachable;
-    let raw = &mut reading.raw;
+    let (https, rtmps) = (free("http.tls.listen"), free("rtmp.tls.listen"));
+    let (raw, extended) = (&mut reading.raw, &mut reading.extended);
     for (moves, listen) in [
+        (https, &mut extended.http_tls.listen),
+        (rtmps, &mut extended.rtmp_tls.listen),
         (http, &mut raw.http.listen),
         (webrtc, &mut raw.webrtc.listen),
         (srt, &mut raw.srt.listen),
@@ -67,6 +71,60 @@ pub(super) fn check(reading: &mut Reading) {
         cluster_address(reading, &raw);
     }
     join_settings(reading, &raw);
+    tls_settings(reading, &raw);
+    auth_settings(reading, &raw);
+}
+
+/// Checks that each TLS listener has exactly one source for its certificate.
+fn tls_settings(reading: &mut Reading, raw: &RawConfig) {
+    let extended = reading.extended.clone();
+    let (https, rtmps) = (&extended.http_tls, &extended.rtmp_tls);
+    let needs_one = "needs http.tls.certificate or http.tls.acme.domains";
+    let moved = https.listen.port() != HttpTls::default().listen.port();
+    for (is_wrong, key, message) in [
+        (
+            https.certificate.is_some() && !extended.acme.domains.is_empty(),
+            "http.tls.certificate",
+            "give this or http.tls.acme.domains, not both",
+        ),
+        (
+            https.key.is_some() && https.certificate.is_none(),
+            "http.tls.key",
+            "needs http.tls.certificate",
+        ),
+        (
+            rtmps.key.is_some() && rtmps.certificate.is_none(),
+            "rtmp.tls.key",
+            "needs rtmp.tls.certificate",
+        ),
+        (https.http3 && !extended.has_https(), "http.tls.http3", needs_one),
+        (moved && !extended.has_https(), "http.tls.listen", needs_one),
+        (extended.has_https() && !raw.http.enabled, "http.enabled", "must be true for [http.tls]"),
+        (
+            rtmps.enabled && rtmps.certificate.is_none() && !extended.has_https(),
+            "rtmp.tls.certificate",
+            "RTMPS needs this, or a certificate in [http.tls]",
+        ),
+    ] {
+        if is_wrong {
+            reading.error(reading.origin(key), key, message.into());
+        }
+    }
+}
+
+fn auth_settings(reading: &mut Reading, raw: &RawConfig) {
+    let ExtendedConfig { auth, keys, users, rules, .. } = reading.extended.clone();
+    if auth.geo.is_none() && rules.iter().any(|rule| !rule.countries.is_empty()) {
+        let message = "`countries` needs a MaxMind DB file in auth.geo".into();
+        reading.error(reading.origin("auth.rules"), "auth.rules", message);
+    }
+    let takes_credentials =
+        !keys.is_empty() || !users.is_empty() || !auth.jwks.is_empty() || auth.webhook.is_some();
+    if raw.auth.open && takes_credentials {
+        let warning = "auth.open is true: streams that no rule matches, and reading the API, need \
+                       no credentials; remove it to protect everything";
+        reading.warnings.push(warning.into());
+    }
 }
 
 /// Rejects timings that would cause needless elections or false failure detection.
@@ -179,15 +237,19 @@ fn out_of_order<T: Value>(reading: &mut Reading, one: (&str, &str, T), other: (&
 
 /// Adds an error for each pair of listeners on the same port.
 fn collisions(reading: &mut Reading, raw: &RawConfig, workers: u16) {
+    let ExtendedConfig { http_tls: https, rtmp_tls: rtmps, .. } = reading.extended.clone();
     let tcp = [
         ("http.listen", raw.http.enabled, raw.http.listen, 1),
         ("webrtc.listen", raw.webrtc.enabled, raw.webrtc.listen, workers),
         ("rtmp.listen", raw.rtmp.enabled, raw.rtmp.listen, 1),
+        ("http.tls.listen", reading.extended.has_https(), https.listen, 1),
+        ("rtmp.tls.listen", rtmps.enabled, rtmps.listen, 1),
     ];
     let udp = [
         ("webrtc.listen", raw.webrtc.enabled, raw.webrtc.listen, workers),
         ("srt.listen", raw.srt.enabled, raw.srt.listen, 1),
         ("cluster.listen", raw.cluster.enabled, raw.cluster.listen, 1),
+        ("http.tls.listen", https.http3, https.listen, 1),
     ];
     for (transport, listeners) in [("TCP", &tcp[..]), ("UDP", &udp[..])] {
         for (index, (key, on, address, ports)) in listeners.iter().enumerate() {
@@ -232,6 +294,9 @@ mod tests {
             ("[media]\nwindow = \"5s\"", 2, "media.window"),
             ("[limits]\ntrack_bytes = \"1MiB\"", 2, "limits.track_bytes"),
             ("[http]\nenabled = false", 2, "http.enabled"),
+            ("[http.tls]\nhttp3 = true", 2, "http.tls.http3"),
+            ("[http.tls]\ncertificate = \"a\"\nlisten = \"[::]:8080\"", 3, "http.tls.listen"),
+            ("[[auth.rules]]\nstreams = \"a\"\ncountries = [\"de\"]", 1, "auth.rules"),
             ("\n[http]\nlisten = \"0.0.0.0:1935\"", 3, "http.listen"),
             ("[webrtc]\nlisten = \"0.0.0.0:8890\"", 2, "webrtc.listen"),
             ("[srt]\nlisten = \"0.0.0.0:4443\"", 2, "srt.listen"),

@@ -1,21 +1,29 @@
 //! The node's configuration, from a TOML file, flags and `HEADWATER_*` variables. Everything is
 //! validated before any listener is bound.
 
+mod access;
+mod access_values;
 mod check;
 mod cluster;
 mod confusables;
-mod glob;
+mod extended;
 mod ice;
 mod page_origin;
 mod read;
 mod schema;
+mod tables;
 mod value;
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
+pub use access_values::{AcmeChallenge, Country, Domain, EventName, HttpUrl};
 pub use cluster::{BaseUrl, HostPort};
-pub use glob::StreamGlob;
+pub use extended::{
+    Acme, AuthKey, AuthRule, AuthUser, ExtendedAuth, ExtendedConfig, ExtendedHls, ExtendedLimits,
+    HttpTls, RtmpTls, Webhook,
+};
+pub use headwater_access::StreamGlob;
 pub use ice::IceServer;
 pub use page_origin::PageOrigin;
 pub use read::{ConfigError, ConfigErrors, FlagValue, Origin, Reading};
@@ -32,6 +40,7 @@ pub use value::{
 #[derive(Clone, PartialEq, Debug)]
 pub struct Config {
     values: RawConfig,
+    extended: ExtendedConfig,
     warnings: Vec<String>,
     given: BTreeSet<String>,
 }
@@ -62,13 +71,15 @@ impl Config {
         reading.flags(flags);
         reading.variables(variables);
         let given = reading.given();
+        reading.extended.rtmp_tls.enabled |=
+            reading.has_rtmp_tls && !given.contains("rtmp.tls.enabled");
         check::bind(&mut reading);
         if cross_check {
             check::check(&mut reading);
         }
-        let Reading { raw, mut errors, warnings, .. } = reading;
+        let Reading { raw, extended, mut errors, warnings, .. } = reading;
         if errors.is_empty() {
-            return Ok(Self { values: raw, warnings, given });
+            return Ok(Self { values: raw, extended, warnings, given });
         }
         errors.sort_by_key(|error| match error.origin {
             Origin::Line(line) => line,
@@ -83,14 +94,22 @@ impl Config {
     /// # Errors
     /// Values conflict with each other.
     pub fn from_raw(raw: RawConfig) -> Result<Self, ConfigErrors> {
+        Self::from_parts(raw, ExtendedConfig::default())
+    }
+
+    /// Like [`Self::from_raw`], with the keys that are not in [`RawConfig`].
+    ///
+    /// # Errors
+    /// Values conflict with each other.
+    pub fn from_parts(raw: RawConfig, extended: ExtendedConfig) -> Result<Self, ConfigErrors> {
         let mut reading = Reading::default();
-        let given = different(&raw, &RawConfig::default());
-        reading.raw = raw;
+        let given = different((&raw, &extended), (&reading.raw, &reading.extended));
+        (reading.raw, reading.extended) = (raw, extended);
         check::bind(&mut reading);
         check::check(&mut reading);
-        let Reading { raw, errors, warnings, .. } = reading;
+        let Reading { raw, extended, errors, warnings, .. } = reading;
         if errors.is_empty() {
-            Ok(Self { values: raw, warnings, given })
+            Ok(Self { values: raw, extended, warnings, given })
         } else {
             Err(ConfigErrors { file: String::new(), errors })
         }
@@ -142,6 +161,17 @@ impl Config {
         &self.values
     }
 
+    /// The values that are not in [`RawConfig`].
+    #[must_use]
+    pub fn extended(&self) -> &ExtendedConfig {
+        &self.extended
+    }
+
+    /// The keys whose value differs in `other`, apart from repeated sections.
+    pub(crate) fn differences(&self, other: &Self) -> BTreeSet<String> {
+        different((&self.values, &self.extended), (&other.values, &other.extended))
+    }
+
     /// Whether a key such as `cluster.listen` was set by file, flag or variable.
     #[must_use]
     pub fn is_given(&self, key: &str) -> bool {
@@ -179,9 +209,15 @@ fn workers(values: &RawConfig) -> usize {
 }
 
 /// The full names of the keys whose values differ.
-fn different(one: &RawConfig, other: &RawConfig) -> BTreeSet<String> {
+fn different<'a>(
+    one: (&'a RawConfig, &'a ExtendedConfig),
+    other: (&'a RawConfig, &'a ExtendedConfig),
+) -> BTreeSet<String> {
+    let sections = |(raw, extended): (&'a RawConfig, &'a ExtendedConfig)| {
+        raw.sections().into_iter().chain(extended.sections())
+    };
     let mut keys = BTreeSet::new();
-    for (one, other) in one.sections().into_iter().zip(other.sections()) {
+    for (one, other) in sections(one).zip(sections(other)) {
         let changed = one.keys().into_iter().zip(other.keys()).filter(|(a, b)| a.value != b.value);
         keys.extend(changed.map(|(key, _)| read::full_key(one.name(), key.name)));
     }
@@ -237,7 +273,25 @@ mod tests {
         let text = default_file();
         let config = Config::read(Some(("default", &text)), &[], []).unwrap();
         assert_eq!(*config.values(), RawConfig::default());
+        assert_eq!(*config.extended(), ExtendedConfig::default());
         assert!(config.warnings().is_empty());
+    }
+
+    #[test]
+    fn nested_and_repeated_sections_come_from_the_file_or_from_variables() {
+        let text = "[rtmp.tls]\n[[auth.users]]\nname = 'a'\npassword = 'hidden'\nplay = '**'";
+        let variables = [
+            ("HEADWATER_HTTP__TLS__ACME__DOMAINS", "a.example, b.example"),
+            ("HEADWATER_AUTH__KEYS", "[{ secret = 'hidden' }]"),
+        ];
+        let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let config = Config::read(Some(("f", text)), &[], variables).unwrap();
+        let extended = config.extended();
+        assert!(extended.has_https() && extended.rtmp_tls.enabled);
+        assert_eq!((extended.acme.domains.len(), extended.keys.len()), (2, 1));
+        assert_eq!(config.access_settings().unwrap().users[0].play.len(), 1);
+        assert!(config.warnings()[0].contains("shorter than 32 bytes"));
+        assert!(!format!("{config:?}").contains("hidden"));
     }
 
     #[test]

@@ -7,7 +7,9 @@ use std::fmt;
 use toml::de::{DeTable, DeValue};
 
 use super::confusables;
+use super::extended::ExtendedConfig;
 use super::schema::{RawConfig, Section, SetError};
+use super::tables::TABLES;
 use super::value::Input;
 
 /// Where a key's value was set.
@@ -96,7 +98,10 @@ pub struct Reading {
     pub errors: Vec<ConfigError>,
     /// The warnings so far.
     pub warnings: Vec<String>,
+    pub(super) extended: ExtendedConfig,
     origins: HashMap<String, Origin>,
+    /// Whether `[rtmp.tls]` or one of its keys was given.
+    pub(super) has_rtmp_tls: bool,
 }
 
 const VARIABLE_PREFIX: &str = "HEADWATER_";
@@ -127,21 +132,7 @@ impl Reading {
             self.error(Origin::Line(line), &key_at(text, line), message);
         }
         let broken: Vec<_> = self.errors.iter().map(|error| error.origin.clone()).collect();
-        for (key, value) in table.get_ref() {
-            let line = line_of(text, key.span().start);
-            let name = key.get_ref().as_ref();
-            match value.get_ref() {
-                DeValue::Table(inner) if self.is_section(name) => {
-                    self.section(name, inner, text);
-                }
-                DeValue::Table(_) => self.unknown_section(Origin::Line(line), name),
-                _ if self.is_section(name) => {
-                    let message = format!("this is a section, write [{name}]");
-                    self.error(Origin::Line(line), name, message);
-                }
-                value => self.set(Origin::Line(line), "", name, Input::Toml(value)),
-            }
-        }
+        self.section("", table.get_ref(), text);
         // On a line with a syntax error, drop the follow-on errors.
         let mut later = self.errors.split_off(broken.len());
         later.retain(|error| !broken.contains(&error.origin));
@@ -169,7 +160,18 @@ impl Reading {
                 continue;
             };
             let origin = Origin::Variable(name.clone());
-            match path.split_once("__") {
+            let path = path.replace("__", ".");
+            match path.rsplit_once('.') {
+                _ if TABLES.contains(&path.as_str()) => match DeValue::parse(value.trim()) {
+                    Ok(list) => {
+                        self.tables(&path, list.get_ref(), origin.clone(), &|_| origin.clone())
+                    }
+                    Err(_) => {
+                        let message =
+                            "expected a TOML list of tables such as [{ key = \"value\" }]";
+                        self.error(origin, &path, message.into());
+                    }
+                },
                 Some((section, key)) if self.is_section(section) => {
                     self.set(origin, section, key, Input::Text(&value));
                 }
@@ -186,7 +188,14 @@ impl Reading {
     }
 
     fn is_section(&self, name: &str) -> bool {
-        !name.is_empty() && self.raw.sections().iter().any(|section| section.name() == name)
+        self.section_names().contains(&name)
+    }
+
+    fn section_names(&self) -> Vec<&'static str> {
+        let nested = self.extended.sections().map(Section::name);
+        let nested = nested.into_iter().filter(|name| name.contains('.'));
+        let names = self.raw.sections().into_iter().map(Section::name);
+        names.filter(|name| !name.is_empty()).chain(nested).collect()
     }
 
     fn is_top_level_key(&self, name: &str) -> bool {
@@ -194,41 +203,71 @@ impl Reading {
     }
 
     fn section(&mut self, section: &str, table: &DeTable<'_>, text: &str) {
+        self.has_rtmp_tls |= section == "rtmp.tls";
+        let locate = |offset| Origin::Line(line_of(text, offset));
         for (key, value) in table {
-            let origin = Origin::Line(line_of(text, key.span().start));
-            self.set(origin, section, key.get_ref(), Input::Toml(value.get_ref()));
+            let (origin, path) = (locate(key.span().start), full_key(section, key.get_ref()));
+            match value.get_ref() {
+                value if TABLES.contains(&path.as_str()) => {
+                    self.tables(&path, value, origin, &locate)
+                }
+                DeValue::Table(inner) if self.is_section(&path) => self.section(&path, inner, text),
+                DeValue::Table(_) => self.unknown_section(origin, &path),
+                _ if self.is_section(&path) => {
+                    self.error(origin, &path, format!("this is a section, write [{path}]"));
+                }
+                value => self.set(origin, section, key.get_ref(), Input::Toml(value)),
+            }
         }
     }
 
     fn set(&mut self, origin: Origin, section: &str, key: &str, input: Input<'_>) {
-        let path = full_key(section, key);
-        let Some(target) = self.raw.section_mut(section) else {
+        self.has_rtmp_tls |= section == "rtmp.tls";
+        let parts =
+            self.raw.section_mut(section).into_iter().chain(self.extended.section_mut(section));
+        let parts: Vec<_> = parts.collect();
+        if parts.is_empty() {
             return self.unknown_section(origin, section);
-        };
-        let message = match target.set(key, input) {
-            Ok(()) => {
-                self.origins.insert(path, origin);
-                return;
-            }
-            Err(SetError::NotAllowed(message)) => message,
-            Err(SetError::UnknownKey) => {
-                let names: Vec<_> = target.keys().iter().map(|known| known.name).collect();
-                unknown("key", key, &names)
-            }
-        };
-        self.error(origin, &path, message);
+        }
+        let tables = TABLES.map(|name| name.rsplit_once('.').unwrap_or(("", name)));
+        let tables: Vec<_> = tables.iter().filter(|it| it.0 == section).map(|it| it.1).collect();
+        let path = full_key(section, key);
+        match set_key(parts, &tables, key, input) {
+            Ok(()) => self.note_origin(&path, origin),
+            Err(message) => self.error(origin, &path, message),
+        }
+    }
+
+    pub(super) fn note_origin(&mut self, key: &str, origin: Origin) {
+        self.origins.insert(key.to_owned(), origin);
     }
 
     fn unknown_section(&mut self, origin: Origin, name: &str) {
-        let sections = self.raw.sections();
-        let names: Vec<_> = sections.iter().map(|s| s.name()).filter(|n| !n.is_empty()).collect();
-        let message = unknown("section", name, &names);
+        let message = unknown("section", name, &[&self.section_names()[..], &TABLES].concat());
         self.error(origin, name, message);
     }
 
     pub(super) fn error(&mut self, origin: Origin, key: &str, message: String) {
         self.errors.push(ConfigError { origin, key: key.to_owned(), message });
     }
+}
+
+/// Sets a key in whichever part of a section has it. `tables` are further names to suggest.
+pub(super) fn set_key(
+    parts: Vec<&mut dyn Section>,
+    tables: &[&str],
+    key: &str,
+    input: Input<'_>,
+) -> Result<(), String> {
+    let mut names = Vec::new();
+    for part in parts {
+        match part.set(key, input) {
+            Ok(()) => return Ok(()),
+            Err(SetError::NotAllowed(message)) => return Err(message),
+            Err(SetError::UnknownKey) => names.extend(part.keys().iter().map(|known| known.name)),
+        }
+    }
+    Err(unknown("key", key, &[&names[..], tables].concat()))
 }
 
 /// A key with its section, such as `http.listen`.
@@ -319,7 +358,17 @@ mod tests {
             ("[cluster]\nrole = \"king\"", 2, "cluster.role", "one of \"origin\", \"relay\""),
             ("[cluster]\nhttp = [\"a\"]", 2, "cluster.http", "a list of up to 8 URLs"),
             ("[cluster]\nheartbeat = \"1ms\"", 2, "cluster.heartbeat", "between 10ms and 5s"),
-            ("[http.tls]\ncert = \"x\"", 1, "http.tls", "unknown key"),
+            ("[http.tls]\ncert = \"x\"", 2, "http.tls.cert", "unknown key"),
+            ("[http.tsl]", 1, "http.tsl", "did you mean http.tls?"),
+            ("[http.tls.acme]\ndomains = [\"*.a.org\"]", 2, "http.tls.acme.domains", "wildcards"),
+            ("[auth.keys]\nsecret = \"x\"", 1, "auth.keys", "write [[auth.keys]]"),
+            ("[[auth.user]]\nname = \"a\"", 1, "auth.user", "did you mean users?"),
+            ("\n[[auth.keys]]\nid = \"a\"", 2, "auth.keys", "either `public` or `secret`"),
+            ("[[auth.keys]]\npublic = \"key.pem\"", 1, "auth.keys", "BEGIN PUBLIC KEY"),
+            ("[[auth.users]]\nname = \"a\"", 1, "auth.users", "`password` is missing"),
+            ("[[auth.users]]\npassword = 1234", 2, "auth.users.password", "the value is not"),
+            ("[[auth.rules]]\nstreams = \"a\"\nplay = \"all\"", 3, "auth.rules.play", "anyone"),
+            ("[[webhooks]]\nurl = \"a.org/key\"", 2, "webhooks.url", "the value is not"),
             ("[webrtc]\nworkers = -1", 2, "webrtc.workers", "a whole number"),
             ("[webrtc]\nworkers = 1000", 2, "webrtc.workers", "between 0 and 256"),
             ("[webrtc]\npublic_addresses = [\"a\"]", 2, "webrtc.public_addresses", "list of IP"),

@@ -5,14 +5,14 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use headwater_access::StreamGlob;
 use headwater_cluster::id::{NodeName, Region};
 use headwater_cluster::identity::JoinToken;
 use headwater_media::StreamName;
 
 use super::cluster::{BaseUrl, HostPort};
-use super::glob::StreamGlob;
+use super::extended::{ExtendedConfig, example_tables};
 use super::ice::IceServer;
-use super::page_origin::PageOrigin;
 use super::value::{
     BitRate, ByteSize, HlsAudio, Input, LogFilter, LogFormat, NodeRole, Passphrase,
     SecondPublisher, Value,
@@ -54,7 +54,7 @@ pub trait Section {
     fn set(&mut self, key: &str, input: Input<'_>) -> Result<(), SetError>;
 }
 
-fn read<T: Value>(input: Input<'_>) -> Result<T, SetError> {
+pub(super) fn read<T: Value>(input: Input<'_>) -> Result<T, SetError> {
     T::read(input).ok_or_else(|| refusal::<T>(input, &T::allowed()))
 }
 
@@ -64,7 +64,7 @@ fn refusal<T: Value>(input: Input<'_>, allowed: &str) -> SetError {
 }
 
 /// Checks that a value is within its bounds.
-fn within<T: Value + PartialOrd>(
+pub(super) fn within<T: Value + PartialOrd>(
     value: T,
     (low, high): (T, T),
     input: Input<'_>,
@@ -80,6 +80,7 @@ fn within<T: Value + PartialOrd>(
 macro_rules! section {
     (
         $(#[doc = $section_doc:literal])*
+        $(#[non_exhaustive$($extensible:tt)?])?
         $name:ident [$path:literal] {
             $(
                 $(#[doc = $doc:literal])*
@@ -88,6 +89,7 @@ macro_rules! section {
         }
     ) => {
         $(#[doc = $section_doc])*
+        $(#[non_exhaustive$($extensible)?])?
         #[derive(Clone, PartialEq, Debug)]
         pub struct $name {
             $($(#[doc = $doc])* pub $key: $ty,)*
@@ -131,8 +133,10 @@ macro_rules! section {
     };
 }
 
+pub(super) use section;
+
 /// The dual-stack wildcard address.
-const fn all_interfaces(port: u16) -> SocketAddr {
+pub(super) const fn all_interfaces(port: u16) -> SocketAddr {
     SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), port)
 }
 
@@ -140,7 +144,7 @@ const fn ms(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
-const fn secs(count: u64) -> Duration {
+pub(super) const fn secs(count: u64) -> Duration {
     Duration::from_secs(count)
 }
 
@@ -345,18 +349,14 @@ section! {
         /// How long the playlists and media of an ended stream stay available, so that its viewers
         /// see the end. Longer holds memory longer.
         ended_linger: Duration = secs(60), in (ms(0), secs(3_600));
-        /// The only origin, such as "https://www.example.org", whose pages may play from this node
-        /// with cookies (`withCredentials`, `crossorigin="use-credentials"`). Empty: pages of any
-        /// origin may play, without cookies.
-        allow_origin: Option<PageOrigin> = None;
     }
 }
 
 section! {
-    /// Who may publish, play and administer.
+    /// Who may publish, play and administer. `headwater check` says it in words.
     Auth ["auth"] {
-        /// true: any client from any address. false: only this machine, over loopback or the
-        /// specific address that the node listens on.
+        /// true: any client from any address, except for streams that a rule matches. false: only
+        /// this machine, until there is a key, user, rule or webhook; then whom those allow.
         open: bool = false;
     }
 }
@@ -391,7 +391,7 @@ section! {
         /// disconnected.
         publisher_bitrate: BitRate = BitRate::mbps(100), in (BitRate(100_000), BitRate::mbps(10_000));
         /// Open HTTP connections; local clients may open a few more. At the limit an idle
-        /// connection is evicted.
+        /// connection is evicted. With HTTPS, each of the two listeners gets half.
         http_connections: u32 = 20_000, in (1, 10_000_000);
         /// Maximum time from connecting until the first request's header is complete.
         http_header_timeout: Duration = secs(10), in (ms(100), secs(300));
@@ -424,7 +424,8 @@ section! {
         srt_connections: u32 = 1_000, in (1, 100_000);
         /// SRT handshakes answered per second.
         srt_handshakes: u32 = 400, in (1, 100_000);
-        /// RTMP connections. At the limit a connection that is not publishing is evicted.
+        /// RTMP connections. At the limit a connection that is not publishing is evicted. With
+        /// RTMPS, each of the two listeners gets half.
         rtmp_connections: u32 = 1_000, in (1, 100_000);
         /// Connections with other nodes; each pair of nodes has up to four.
         cluster_connections: u32 = 4_096, in (16, 100_000);
@@ -516,23 +517,42 @@ pub fn default_file() -> String {
          # Environment variables override this file: HEADWATER_HTTP__LISTEN sets http.listen;\n\
          # their lists are comma-separated.\n",
     );
-    let config = RawConfig::default();
+    let (config, extended) = (RawConfig::default(), ExtendedConfig::default());
+    let more = extended.sections();
     for section in config.sections() {
-        text.push('\n');
-        for line in section.doc() {
-            text.push_str(&format!("#{line}\n"));
-        }
-        if !section.name().is_empty() {
-            text.push_str(&format!("[{}]\n", section.name()));
-        }
-        for key in section.keys() {
-            for line in key.doc {
-                text.push_str(&format!("#{line}\n"));
+        let name = section.name();
+        text += &heading(section);
+        text += &keys(section);
+        for other in &more {
+            if other.name() == name {
+                text += &keys(*other);
+            } else if other.name().split('.').next() == Some(name) {
+                text += &(heading(*other) + &keys(*other));
             }
-            text.push_str(&format!("{} = {}\n", key.name, key.value));
+        }
+    }
+    for table in example_tables() {
+        text += &format!("\n{}# [[{}]]\n", comment(table.doc()), table.name());
+        for key in table.keys() {
+            text += &format!("{}# {} = {}\n", comment(key.doc), key.name, key.value);
         }
     }
     text
+}
+
+fn comment(doc: &[&str]) -> String {
+    doc.iter().map(|line| format!("#{line}\n")).collect()
+}
+
+fn heading(section: &dyn Section) -> String {
+    let name = section.name();
+    let header = if name.is_empty() { String::new() } else { format!("[{name}]\n") };
+    format!("\n{}{header}", comment(section.doc()))
+}
+
+fn keys(section: &dyn Section) -> String {
+    let line = |key: KeyDoc| format!("{}{} = {}\n", comment(key.doc), key.name, key.value);
+    section.keys().into_iter().map(line).collect()
 }
 
 #[cfg(test)]

@@ -40,6 +40,11 @@ impl<'a> Input<'a> {
         }
     }
 
+    /// Like [`Self::items`]; one string counts as a list of one.
+    pub(super) fn one_or_more(self) -> Option<Vec<&'a str>> {
+        self.items().or_else(|| Some(vec![self.text()?]))
+    }
+
     /// The value for an error message, truncated.
     pub(crate) fn shown(self) -> String {
         let text = match self {
@@ -362,6 +367,8 @@ macro_rules! keywords {
         }
     };
 }
+
+pub(super) use keywords;
 
 keywords! {
     /// What happens to a second publisher of a live stream.

@@ -46,6 +46,12 @@ pub(super) fn full() -> Vec<u8> {
     )
 }
 
+/// The response to plain HTTP on the HTTPS port.
+pub(super) fn needs_tls() -> Vec<u8> {
+    let detail = "this port speaks HTTPS: start the URL with https://";
+    response(StatusCode::BAD_REQUEST, "needs-https", "HTTPS needed", detail, "")
+}
+
 /// The replacement for `written` if it is one of hyper's bare error responses.
 fn replacement_for(written: &[u8], header_bytes_max: u32) -> Option<Vec<u8>> {
     // Every response passes through here, so check cheaply for `HTTP/1.1 4xx` first.

@@ -1,8 +1,11 @@
 //! Error responses that several routes share.
 
+use headwater_access::request::HttpRequest;
+use headwater_access::{Access, Refusal};
 use headwater_live::sessions::OpenError;
 use headwater_media::StreamName;
 use http::StatusCode;
+use http::header::WWW_AUTHENTICATE;
 
 use super::Problem;
 
@@ -77,4 +80,18 @@ pub(super) fn unsupported_media_type(detail: impl Into<String>) -> Problem {
 /// 400 for a body that cannot be read or parsed.
 pub(super) fn malformed_body(detail: impl Into<String>) -> Problem {
     Problem::new(StatusCode::BAD_REQUEST, "malformed-body", "Malformed body", detail)
+}
+
+/// The response to a refusal by access control.
+pub(super) fn refused(refusal: &Refusal, request: HttpRequest<'_>, access: &Access) -> Problem {
+    let status = StatusCode::from_u16(refusal.status()).unwrap_or(StatusCode::FORBIDDEN);
+    let (slug, title) = refusal.problem();
+    let problem = Problem::new(status, slug, title, refusal.to_string());
+    match refusal.retry_after() {
+        Some(seconds) => problem.retry_after(seconds),
+        None if status == StatusCode::UNAUTHORIZED => {
+            problem.with_header(WWW_AUTHENTICATE, request.challenge(access))
+        }
+        None => problem,
+    }
 }

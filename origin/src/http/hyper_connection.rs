@@ -1,4 +1,4 @@
-//! Serves a connection with hyper after the direct path has handed it over.
+//! Serves a connection with hyper after the direct path or the TLS handshake has handed it over.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::convert::Infallible;
@@ -13,7 +13,7 @@ use http::Request;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
-use tokio::net::TcpStream;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 
 use super::early_errors::ErrorRewriter;
@@ -37,14 +37,14 @@ enum TimerPhase {
 
 /// Serves a connection until it closes. `unread` was already read from the socket.
 pub(super) async fn serve<S: Service>(
-    stream: TcpStream,
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     unread: Bytes,
     peer: SocketAddr,
+    local: Option<Local>,
     builder: &auto::Builder<TokioExecutor>,
     server: ServerContext<'_, S>,
 ) -> CloseCause {
     let options = server.options;
-    let local = stream.local_addr().map(Local).ok();
     let has_request = Arc::new(AtomicBool::new(false));
     let requests = Arc::new(Requests::new(server.idle.clone()));
     let bodies = Arc::new(Bodies::new(options.write_timeout));

@@ -8,6 +8,7 @@ mod early_errors;
 mod errors;
 pub mod health;
 mod hls_audio;
+pub(crate) mod http3;
 mod hyper_connection;
 mod idle;
 mod params;
@@ -17,6 +18,7 @@ mod routes;
 pub mod server;
 mod service;
 mod stall;
+mod tls;
 pub mod webrtc;
 
 use std::net::SocketAddr;
@@ -26,19 +28,18 @@ pub use api::Quorum;
 use arc_swap::ArcSwapOption;
 pub use body::SDP_BYTES_MAX;
 pub(crate) use direct::fuzz_target;
-use headwater_access::{Access, Action, Caller};
+use headwater_access::{Access, Action, Grant, Protocol};
 use headwater_cluster::cluster::Cluster;
 use headwater_hls::packager::Packager;
 use headwater_live::clock::Clock;
 use headwater_live::sessions::Sessions;
 use headwater_live::streams::Streams;
-use headwater_media::{StreamName, WallTime};
+use headwater_media::WallTime;
 use headwater_sfu::Sfu;
+use headwater_tls::Certificates;
 use headwater_transcode::audio::AudioBridges;
 pub use health::Health;
 pub use hls_audio::HlsAudio;
-use http::StatusCode;
-use http::header::{HeaderValue, WWW_AUTHENTICATE};
 use http::request::Parts;
 pub use problem::Problem;
 pub use routes::Routes;
@@ -49,6 +50,7 @@ use crate::bridge::Bridge;
 use crate::config::Config;
 #[doc(hidden)]
 pub use crate::deprecated::http::*;
+use crate::node::Reloader;
 
 /// The bound listener addresses; `None` for disabled listeners.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -99,30 +101,37 @@ pub struct App {
     pub started: WallTime,
 }
 
+/// The bound addresses of the TLS listeners; `None` for disabled ones.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TlsAddresses {
+    /// HTTPS, TCP; with HTTP/3 also UDP.
+    pub https: Option<SocketAddr>,
+    /// RTMPS, TCP.
+    pub rtmps: Option<SocketAddr>,
+}
+
+/// Request extension: what routes need of the node besides [`App`], whose fields are fixed.
+pub(crate) struct NodeServices {
+    pub(crate) reloader: Arc<Reloader>,
+    /// Answers ACME's challenges.
+    pub(crate) certificates: Option<Arc<Certificates>>,
+    pub(crate) addresses: TlsAddresses,
+}
+
 impl App {
-    /// Authorizes a request. All routes check access here.
-    ///
-    /// # Errors
-    /// 401 without a token, 403 with one.
-    fn allow(
+    /// Authorizes a request to the API.
+    async fn allow(
         &self,
         peer: SocketAddr,
         parts: &Parts,
         action: Action,
-        stream: Option<&StreamName>,
-    ) -> Result<(), Problem> {
-        let token = params::token(parts);
-        let nearness =
-            headwater_access::request::nearness(&parts.headers, &parts.uri, &self.access);
-        let caller = Caller { peer: peer.ip(), token: token.as_deref(), nearness };
-        self.access.check(caller, action, stream).map_err(|denied| {
-            let problem =
-                |status| Problem::new(status, "not-allowed", "Not allowed", denied.to_string());
-            match token {
-                Some(_) => problem(StatusCode::FORBIDDEN),
-                None => problem(StatusCode::UNAUTHORIZED)
-                    .with_header(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer")),
-            }
-        })
+    ) -> Result<Grant, Problem> {
+        let http = params::for_access(peer, parts);
+        let question = http.question(&self.access, action, None, Protocol::Api);
+        self.access
+            .authorize(&question)
+            .await
+            .map_err(|it| errors::refused(&it, http, &self.access))
     }
 }

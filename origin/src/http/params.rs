@@ -6,11 +6,11 @@ use std::str::FromStr;
 use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
 use headwater_access::Access;
-use headwater_access::request::{bearer, percent_decoded};
+use headwater_access::request::{HttpRequest, percent_decoded};
 use headwater_media::{SessionId, StreamName};
 use http::header::{CONNECTION, HOST, HeaderValue};
 use http::request::Parts;
-use http::{HeaderMap, Request, StatusCode, Version};
+use http::{HeaderMap, Request, StatusCode, Uri, Version};
 
 use super::Problem;
 use super::errors::no_such_session;
@@ -29,9 +29,13 @@ fn invalid_name(detail: String) -> Problem {
     Problem::new(StatusCode::BAD_REQUEST, "invalid-stream-name", title, detail)
 }
 
-/// The client's address, for display and fair sharing; never for authorization. Only a proxy on
-/// this machine is trusted, and only for the `X-Forwarded-For` entry that it appended.
+/// The client's address, for display and fair sharing; never for authorization. Besides `[auth]
+/// proxies`, a proxy on this machine is trusted for the `X-Forwarded-For` entry that it appended.
 pub(super) fn client(peer: SocketAddr, headers: &HeaderMap, access: &Access) -> SocketAddr {
+    if access.is_proxy(peer.ip()) && headers.contains_key("x-forwarded-for") {
+        let request = HttpRequest { peer: peer.ip(), uri: &Uri::default(), headers };
+        return SocketAddr::new(request.address(access), 0);
+    }
     if !access.is_own(peer.ip()) {
         return peer;
     }
@@ -55,7 +59,7 @@ pub(super) fn host<B>(request: &Request<B>) -> Result<(), Problem> {
     };
     let problem = Problem::new(StatusCode::BAD_REQUEST, "invalid-host", "Invalid host", detail);
     Err(match request.version() {
-        Version::HTTP_2 => problem,
+        Version::HTTP_2 | Version::HTTP_3 => problem,
         _ => problem.with_header(CONNECTION, HeaderValue::from_static("close")),
     })
 }
@@ -107,9 +111,9 @@ pub(super) fn session(text: &str) -> Result<SessionId, Problem> {
     text.parse().map_err(|_| no_such_session())
 }
 
-/// The token of a request: `Authorization: Bearer`, else `?token=`.
-pub(super) fn token(parts: &Parts) -> Option<String> {
-    bearer(&parts.headers).map(str::to_owned).or_else(|| query(parts, "token"))
+/// The request as access control sees it.
+pub(super) fn for_access(peer: SocketAddr, parts: &Parts) -> HttpRequest<'_> {
+    HttpRequest { peer: peer.ip(), uri: &parts.uri, headers: &parts.headers }
 }
 
 /// Parses the query parameter `key`, if present. `expected` describes it in the error.
@@ -134,34 +138,7 @@ pub(super) fn query(parts: &Parts, key: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use http::header::AUTHORIZATION;
-
     use super::*;
-
-    fn parts(uri: &str, authorization: Option<&str>) -> Parts {
-        let mut request = Request::builder().uri(uri);
-        if let Some(value) = authorization {
-            request = request.header(AUTHORIZATION, value);
-        }
-        request.body(()).unwrap().into_parts().0
-    }
-
-    #[test]
-    fn a_token_comes_from_the_header_else_from_the_query() {
-        for (uri, header, expected) in [
-            ("/a", None, None),
-            ("/a?token=x", None, Some("x")),
-            ("/a?b=1&token=x%2By%20z", None, Some("x+y z")),
-            ("/a?token=x", Some("Bearer y"), Some("y")),
-            ("/a?token=x", Some("bearer  y "), Some("y")),
-            ("/a?token=x", Some("Basic y"), Some("x")),
-            ("/a?token=%", None, Some("%")),
-            ("/a?token=%zz%+1", None, Some("%zz% 1")),
-            ("/a?tokens=x", None, None),
-        ] {
-            assert_eq!(token(&parts(uri, header)).as_deref(), expected, "{uri} {header:?}");
-        }
-    }
 
     #[test]
     fn a_host_is_a_name_or_an_address_with_or_without_a_port() {

@@ -9,7 +9,7 @@ use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use dashmap::{DashMap, Entry};
-use headwater_access::Action;
+use headwater_access::request::nearness;
 use headwater_live::slots::network;
 use http_body::Body as _;
 
@@ -39,7 +39,7 @@ impl ResponseLimit {
     }
 }
 
-/// Replaces the response with 503 if it exceeds the budget. Operators are exempt.
+/// Replaces the response with 503 if it exceeds the budget. The node's own machine is exempt.
 pub(super) async fn enforce(
     State(limit): State<ResponseLimit>,
     request: Request,
@@ -47,8 +47,10 @@ pub(super) async fn enforce(
 ) -> Response {
     let (parts, body) = request.into_parts();
     let client = parts.extensions.get::<Peer>().and_then(|Peer(peer)| {
-        let is_operator = limit.app.allow(*peer, &parts, Action::Admin, None).is_ok();
-        (!is_operator).then(|| network(params::client(*peer, &parts.headers, &limit.app.access)))
+        let access = &limit.app.access;
+        let is_operator =
+            access.is_operator(peer.ip(), nearness(&parts.headers, &parts.uri, access));
+        (!is_operator).then(|| network(params::client(*peer, &parts.headers, access)))
     });
     let response = next.run(Request::from_parts(parts, body)).await;
     match client {

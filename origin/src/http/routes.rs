@@ -9,11 +9,15 @@ use axum::extract::State;
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use axum::{Extension, Router};
-use headwater_access::Action;
+use axum::{BoxError, Extension, Router};
+use bytes::Bytes;
+use headwater_access::request::HttpRequest;
+use headwater_access::{Access, Action};
 use headwater_hls::service as hls;
 use headwater_hls::service::{HlsService, Reply, SharedWriter};
-use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CACHE_CONTROL, CONTENT_TYPE, HeaderValue, SERVER};
+use http::header::{
+    ACCESS_CONTROL_ALLOW_ORIGIN, ALT_SVC, CACHE_CONTROL, CONTENT_TYPE, HeaderValue, SERVER,
+};
 use http::request::Parts;
 use http::{HeaderMap, Method, Request, StatusCode, Uri};
 use hyper::body::Incoming;
@@ -24,7 +28,7 @@ use super::health::Report;
 use super::params::PathParam;
 use super::response_budget::{self, ResponseLimit};
 use super::service::{Peer, Service};
-use super::{App, Problem, api, params, webrtc};
+use super::{App, NodeServices, Problem, api, errors, http3, params, webrtc};
 use crate::assets;
 
 /// `Server` of every response.
@@ -32,28 +36,74 @@ const SERVER_VALUE: HeaderValue =
     HeaderValue::from_static(concat!("headwater/", env!("CARGO_PKG_VERSION")));
 
 /// The service behind the listener.
+#[derive(Clone)]
 pub struct Routes {
     router: Router,
     hls: HlsService,
+    access: Access,
+    services: Option<Arc<NodeServices>>,
+    advertises_http3: bool,
 }
 
 impl Routes {
     /// Builds all routes.
     #[must_use]
     pub fn new(app: &Arc<App>, hls: HlsService) -> Self {
-        let origin = app.config.values().hls.allow_origin.as_ref();
+        let origin = app.config.extended().hls.allow_origin.as_ref();
         if let Some(origin) = origin.and_then(|it| HeaderValue::from_str(it.as_str()).ok()) {
             Reply::allow_origin(origin);
         }
-        Self { router: router(app), hls }
+        Self {
+            router: router(app),
+            hls,
+            access: app.access.clone(),
+            services: None,
+            advertises_http3: false,
+        }
+    }
+
+    pub(crate) fn with_services(self, services: Arc<NodeServices>) -> Self {
+        Self { services: Some(services), ..self }
+    }
+
+    /// Whether responses carry `Alt-Svc`.
+    pub(crate) fn advertising_http3(self, advertises_http3: bool) -> Self {
+        Self { advertises_http3, ..self }
+    }
+
+    /// Answers a request that carries the [`Peer`] extension.
+    pub(super) async fn respond<B>(&self, request: Request<B>) -> Response
+    where
+        B: http_body::Body<Data = Bytes, Error: Into<BoxError>> + Send + Sync + 'static,
+    {
+        let alternative = self.advertises_http3.then(|| http3::alt_svc(&request)).flatten();
+        let mut response = match params::fields(&request).and_then(|()| params::host(&request)) {
+            Ok(()) => self.route(request).await,
+            Err(problem) => problem.into_response(),
+        };
+        response.headers_mut().insert(SERVER, SERVER_VALUE);
+        response.headers_mut().extend(alternative.map(|value| (ALT_SVC, value)));
+        response
     }
 
     /// `/hls/` bypasses the router, since thousands of requests wait there at once.
-    async fn route(&self, request: Request<Incoming>) -> Response {
-        if request.uri().path().starts_with("/hls/")
-            && let Some(peer) = request.extensions().get::<Peer>()
-        {
-            return self.hls.handle(&request, peer.0.ip()).await.map(Body::new);
+    async fn route<B>(&self, mut request: Request<B>) -> Response
+    where
+        B: http_body::Body<Data = Bytes, Error: Into<BoxError>> + Send + Sync + 'static,
+    {
+        if let Some(Peer(peer)) = request.extensions().get() {
+            if request.uri().path().starts_with("/hls/") {
+                return self.hls.handle(&request, peer.ip()).await.map(Body::new);
+            }
+            let http =
+                HttpRequest { peer: peer.ip(), uri: request.uri(), headers: request.headers() };
+            if let Err(refusal) = self.access.count_request(|| http.address(&self.access)) {
+                let problem = errors::refused(&refusal, http, &self.access);
+                return ([(ACCESS_CONTROL_ALLOW_ORIGIN, "*")], problem).into_response();
+            }
+        }
+        if let Some(services) = &self.services {
+            request.extensions_mut().insert(Arc::clone(services));
         }
         let answer = self.router.clone().oneshot(request.map(Body::new)).await;
         answer.unwrap_or_else(|never| match never {})
@@ -83,12 +133,7 @@ impl Service for Routes {
     }
 
     async fn call(self: Arc<Self>, request: Request<Incoming>) -> Response {
-        let mut response = match params::fields(&request).and_then(|()| params::host(&request)) {
-            Ok(()) => self.route(request).await,
-            Err(problem) => problem.into_response(),
-        };
-        response.headers_mut().insert(SERVER, SERVER_VALUE);
-        response
+        self.respond(request).await
     }
 }
 
@@ -107,6 +152,7 @@ pub(super) fn router(app: &Arc<App>) -> Router {
         .route("/play/{*stream}", get(stream_page))
         .route("/assets/{*file}", get(page))
         .route("/favicon.ico", get(page))
+        .route("/.well-known/acme-challenge/{token}", get(acme_challenge))
         .fallback(fallback)
         .method_not_allowed_fallback(wrong_method)
         .with_state(Arc::clone(app))
@@ -146,18 +192,40 @@ async fn metrics(
     Extension(Peer(peer)): Extension<Peer>,
     parts: Parts,
 ) -> Result<Response, Problem> {
-    app.allow(peer, &parts, Action::Look, None)?;
+    app.allow(peer, &parts, Action::Look).await?;
     metrics::gauge!("headwater_hls_viewers").set(hls::viewers_in_all(&app.packager) as f64);
     let headers =
         [(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8"), (CACHE_CONTROL, "no-store")];
     Ok((headers, crate::metrics::render()).into_response())
 }
 
-/// A page whose path contains a stream name.
-async fn stream_page(path: PathParam, uri: Uri, headers: HeaderMap) -> Result<Response, Problem> {
+/// A page whose path contains a stream name, or the status that it polls.
+async fn stream_page(
+    State(app): State<Arc<App>>,
+    Extension(Peer(peer)): Extension<Peer>,
+    path: PathParam,
+    parts: Parts,
+) -> Result<Response, Problem> {
     let name = params::path(path)?;
+    if let Some(name) = name.strip_suffix("/-/status") {
+        let action =
+            if parts.uri.path().starts_with("/publish/") { Action::Publish } else { Action::Play };
+        return Ok(
+            api::page_status::respond(&app, peer, &parts, action, &params::stream(name)?).await
+        );
+    }
     params::stream(name.strip_suffix('/').unwrap_or(&name))?;
-    page(uri, headers).await
+    page(parts.uri, parts.headers).await
+}
+
+/// ACME's `http-01` challenge.
+async fn acme_challenge(
+    services: Option<Extension<Arc<NodeServices>>>,
+    token: PathParam,
+    uri: Uri,
+) -> Result<String, Problem> {
+    let answer = || services?.certificates.as_ref()?.http_challenge(&token.ok()?);
+    answer().ok_or_else(|| not_found(&uri))
 }
 
 async fn page(uri: Uri, headers: HeaderMap) -> Result<Response, Problem> {

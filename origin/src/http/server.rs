@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use headwater_access::Access;
 use headwater_live::listen;
 use headwater_live::slots::{Idle, Open, Slots};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
@@ -12,12 +14,13 @@ use hyper_util::server::conn::auto;
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
+use tokio_rustls::rustls::ServerConfig;
 use tokio_util::sync::CancellationToken;
 
 use super::direct::Ended;
 use super::service::{CloseCause, HEADER_BYTES_MAX, ServerContext, ShutdownSignal};
 pub use super::service::{HttpOptions, Local, Peer, Service};
-use super::{direct, early_errors, hyper_connection};
+use super::{direct, early_errors, hyper_connection, tls};
 
 /// Concurrent streams per HTTP/2 connection. A player uses about ten; a shared proxy opens more
 /// connections.
@@ -42,6 +45,7 @@ const ACCEPT_FAILURES_PER_LOG: u64 = 200;
 pub struct HttpServer {
     listener: TcpListener,
     options: HttpOptions,
+    tls: Option<(Arc<ServerConfig>, Access)>,
 }
 
 impl HttpServer {
@@ -50,7 +54,12 @@ impl HttpServer {
     /// # Errors
     /// The address cannot be bound.
     pub fn bind(options: HttpOptions) -> io::Result<Self> {
-        Ok(Self { listener: listen::tcp(options.listen)?, options })
+        Ok(Self { listener: listen::tcp(options.listen)?, options, tls: None })
+    }
+
+    /// Serves HTTPS. `access` limits each client's handshakes.
+    pub(crate) fn with_tls(self, config: Arc<ServerConfig>, access: Access) -> Self {
+        Self { tls: Some((config, access)), ..self }
     }
 
     /// The bound address.
@@ -69,7 +78,11 @@ impl HttpServer {
         drain: CancellationToken,
         force: CancellationToken,
     ) {
-        let mut slots = Slots::new("http", self.options.connections, IDLE_GRACE);
+        let mut slots = Slots::new(
+            if self.tls.is_some() { "https" } else { "http" },
+            self.options.connections,
+            IDLE_GRACE,
+        );
         let shutdown = Arc::new(ShutdownSignal::default());
         let mut tasks = JoinSet::new();
         let builder = Arc::new(self.builder());
@@ -95,9 +108,16 @@ impl HttpServer {
                 }
             };
             failures = 0;
+            if self
+                .tls
+                .as_ref()
+                .is_some_and(|(_, access)| access.count_handshake(peer.ip()).is_err())
+            {
+                continue;
+            }
             let spare = if peer.ip().is_loopback() { LOOPBACK_RESERVE } else { 0 };
             if !slots.has_room(spare) {
-                refuse(&stream);
+                refuse(&stream, self.tls.is_some());
                 continue;
             }
             let idle = Idle::new();
@@ -108,6 +128,7 @@ impl HttpServer {
                 peer,
                 idle: idle.clone(),
                 options: self.options,
+                tls: self.tls.as_ref().map(|(config, _)| Arc::clone(config)),
             };
             slots.insert(peer, idle, tasks.spawn(connection.serve(stream)));
         }
@@ -142,10 +163,10 @@ impl HttpServer {
     }
 }
 
-/// Sends 503 in one non-blocking write.
-fn refuse(stream: &TcpStream) {
+/// Sends 503 in one non-blocking write, unless that would take a TLS handshake.
+fn refuse(stream: &TcpStream, is_tls: bool) {
     metrics::counter!("headwater_http_connections_refused_total").increment(1);
-    if let Err(error) = SockRef::from(stream).send(&early_errors::full()) {
+    if !is_tls && let Err(error) = SockRef::from(stream).send(&early_errors::full()) {
         tracing::debug!(%error, "cannot send 503 to a refused HTTP client");
     }
 }
@@ -157,10 +178,64 @@ struct Connection<S> {
     peer: SocketAddr,
     idle: Idle,
     options: HttpOptions,
+    tls: Option<Arc<ServerConfig>>,
 }
 
 impl<S: Service> Connection<S> {
+    fn context(&self) -> ServerContext<'_, S> {
+        let Self { service, options, shutdown, idle, .. } = self;
+        ServerContext { service, options, shutdown, idle }
+    }
+
     /// Serves on the direct path until a request is not plain, then with hyper.
+    async fn serve_plain(&self, stream: TcpStream) -> CloseCause {
+        match direct::serve(stream, self.peer, self.context()).await {
+            Ended::Hyper(stream, unread) => {
+                let local = stream.local_addr().map(Local).ok();
+                // Boxed: hyper's state takes several KiB, and most connections never need it.
+                Box::pin(hyper_connection::serve(
+                    stream,
+                    unread,
+                    self.peer,
+                    local,
+                    &self.builder,
+                    self.context(),
+                ))
+                .await
+            }
+            Ended::Closed(cause) => cause,
+        }
+    }
+
+    async fn serve_tls(&self, config: Arc<ServerConfig>, stream: TcpStream) -> CloseCause {
+        let local = stream.local_addr().map(Local).ok();
+        let handshake =
+            tokio::time::timeout(self.options.header_timeout, tls::accept(config, stream));
+        let handshake = tokio::select! {
+            handshake = handshake => handshake,
+            () = self.shutdown.begun() => return CloseCause::Normal,
+        };
+        match handshake {
+            Ok(Ok(stream)) => {
+                hyper_connection::serve(
+                    stream,
+                    Bytes::new(),
+                    self.peer,
+                    local,
+                    &self.builder,
+                    self.context(),
+                )
+                .await
+            }
+            Ok(Err(error)) => {
+                metrics::counter!("headwater_tls_handshake_failures_total", "protocol" => "https")
+                    .increment(1);
+                CloseCause::Failed(error)
+            }
+            Err(_) => CloseCause::HeaderTimeout,
+        }
+    }
+
     async fn serve(self, stream: TcpStream) {
         let (peer, options) = (self.peer, self.options);
         let user_timeout = SockRef::from(&stream).set_tcp_user_timeout(Some(options.write_timeout));
@@ -168,19 +243,9 @@ impl<S: Service> Connection<S> {
             tracing::debug!(%error, "cannot set TCP_NODELAY or TCP_USER_TIMEOUT");
         }
         let _open = Open::new(metrics::gauge!("headwater_http_connections"));
-        let context = || ServerContext {
-            service: &self.service,
-            options: &self.options,
-            shutdown: &self.shutdown,
-            idle: &self.idle,
-        };
-        let cause = match direct::serve(stream, peer, context()).await {
-            // Boxed: hyper's state takes several KiB, and most connections never need it.
-            Ended::Hyper(stream, unread) => {
-                Box::pin(hyper_connection::serve(stream, unread, peer, &self.builder, context()))
-                    .await
-            }
-            Ended::Closed(cause) => cause,
+        let cause = match self.tls.clone() {
+            Some(config) => Box::pin(self.serve_tls(config, stream)).await,
+            None => self.serve_plain(stream).await,
         };
         match cause {
             CloseCause::Normal => {}

@@ -3,7 +3,19 @@
 use metrics::{KeyName, Recorder, Unit};
 
 /// Name and description, sorted by name.
-const HELP: [(&str, &str); 130] = [
+const HELP: [(&str, &str); 142] = [
+    ("headwater_access_jwks_fetches_total", "Fetches of JSON Web Key Sets, by result."),
+    ("headwater_access_limited_total", "Requests refused by a limit per client, by limit."),
+    (
+        "headwater_access_refused_total",
+        "Requests refused by access control, by protocol and reason.",
+    ),
+    ("headwater_access_sessions_ended_total", "Sessions ended with their grant, by reason."),
+    (
+        "headwater_access_table_full_total",
+        "Clients or verdicts that a full table could not track, by table.",
+    ),
+    ("headwater_access_uncounted_total", "Updates for max_sessions that did not reach the leader."),
     ("headwater_audio_bridge_errors_total", "Audio packets that could not be transcoded."),
     ("headwater_audio_bridges", "Running audio transcodes."),
     ("headwater_audio_bridges_refused_total", "Audio transcodes refused by a limit."),
@@ -51,6 +63,7 @@ const HELP: [(&str, &str); 130] = [
         "headwater_cluster_unreserved_groups_total",
         "Groups whose numbers were used before the cluster had reserved them.",
     ),
+    ("headwater_config_reloads_total", "Reloads of the configuration, by result."),
     (
         "headwater_connections_made_way_total",
         "Idle connections evicted for new ones because their listener was full.",
@@ -174,7 +187,15 @@ const HELP: [(&str, &str); 130] = [
     ("headwater_srt_sent_bytes_total", "Bytes of media sent by SRT."),
     ("headwater_srt_socket_errors_total", "Errors of the SRT socket."),
     ("headwater_streams", "Streams that are live or waiting for their publisher."),
+    ("headwater_tls_acme_orders_total", "Certificate orders by ACME, by result."),
+    (
+        "headwater_tls_certificate_expiry_seconds",
+        "Unix time at which the certificate expires, by section.",
+    ),
+    ("headwater_tls_handshake_failures_total", "Failed TLS handshakes, by protocol."),
+    ("headwater_tls_reload_failures_total", "Changed certificate files that could not be used."),
     ("headwater_ts_lost_total", "Losses found in MPEG-TS, by reason."),
+    ("headwater_webhook_events_total", "Events for [[webhooks]], by result."),
     ("headwater_webrtc_bad_frames_total", "WHIP frames that could not be reassembled."),
     ("headwater_webrtc_drops_total", "Frames and packets dropped by WebRTC sessions, by reason."),
     ("headwater_webrtc_nacks_total", "Retransmission requests (RTCP NACK), by kind of session."),

@@ -37,10 +37,16 @@ pub(super) fn count(limit: u32) -> usize {
     usize::try_from(limit).unwrap_or(usize::MAX)
 }
 
-pub(super) fn http(values: &RawConfig) -> HttpOptions {
+/// A listener's share of a connection limit that it may have to split with a TLS listener.
+fn share(connections: usize, is_split: bool) -> usize {
+    if is_split { connections.div_ceil(2) } else { connections }
+}
+
+pub(super) fn http(config: &Config) -> HttpOptions {
+    let values = config.values();
     HttpOptions {
         listen: available(values.http.listen),
-        connections: fd_limit::connection_limits(values).0,
+        connections: share(fd_limit::connection_limits(values).0, config.extended().has_https()),
         header_timeout: values.limits.http_header_timeout,
         write_timeout: values.limits.http_write_timeout,
         idle_timeout: values.limits.http_idle_timeout,
@@ -74,13 +80,15 @@ pub(super) fn audio(values: &RawConfig) -> AudioOptions {
     }
 }
 
-pub(super) fn rtmp(values: &RawConfig) -> RtmpOptions {
+pub(super) fn rtmp(config: &Config) -> RtmpOptions {
+    let values = config.values();
+    let is_split = values.rtmp.enabled && config.extended().rtmp_tls.enabled;
     let defaults = RtmpOptions::default();
     // A message is one frame plus a small header; other messages are buffered alongside it.
     let message_bytes = values.limits.frame_bytes.bytes().min(RTMP_MESSAGE_BYTES_MAX);
     RtmpOptions {
         listen: available(values.rtmp.listen),
-        connections: fd_limit::connection_limits(values).1,
+        connections: share(fd_limit::connection_limits(values).1, is_split),
         message_bytes,
         buffered_bytes: message_bytes + defaults.buffered_bytes / 4,
         ..defaults
@@ -393,7 +401,7 @@ mod tests {
     fn every_key_reaches_its_components() {
         let parts: [(Component, &[&str]); 13] = [
             (
-                |config| format!("{:?}", http(config.values())),
+                |config| format!("{:?}", http(config)),
                 &[
                     "http.listen = \"127.0.0.1:1\"",
                     "limits.http_connections = 1",
@@ -420,7 +428,7 @@ mod tests {
                 &["hls.part_target = \"100ms\"", "limits.audio_bridges = 1"],
             ),
             (
-                |config| format!("{:?}", rtmp(config.values())),
+                |config| format!("{:?}", rtmp(config)),
                 &[
                     "rtmp.listen = \"127.0.0.1:1\"",
                     "limits.rtmp_connections = 1",

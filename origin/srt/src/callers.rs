@@ -4,8 +4,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use headwater_access::{Access, AccessRequest, Action, Credentials, Protocol};
 use headwater_live::ingest::Publisher;
-use headwater_live::sessions::SessionHandle;
+use headwater_live::sessions::{Role, SessionHandle, SessionInfo, Sessions};
 use headwater_live::streams::Streams;
 use headwater_media::Broadcast;
 
@@ -18,7 +19,6 @@ const DEFAULT_STREAM_TAKEOVER_AFTER: Duration = Duration::from_secs(2);
 
 /// A caller whose handshake is not answered yet.
 pub(super) struct PendingCaller {
-    pub(super) peer: SocketAddr,
     pub(super) key_length: u8,
     pub(super) user: Option<String>,
     pub(super) handle: Arc<SessionHandle>,
@@ -45,13 +45,21 @@ impl Refusal {
     }
 }
 
-/// Parses a stream id. The flag is true if there was none and the default stream is used.
+/// What a caller asks for.
+pub(super) struct Request {
+    pub(super) id: StreamId,
+    credentials: Credentials,
+    /// It sent no stream id, so `id` names the default stream.
+    is_default: bool,
+}
+
+/// Parses a stream id.
 pub(super) fn parse_request(
     stream_id: &[u8],
     options: &SrtOptions,
     streams: &Streams,
-) -> Result<(StreamId, bool), Refusal> {
-    match (StreamId::parse(stream_id), &options.default_stream) {
+) -> Result<Request, Refusal> {
+    match (StreamId::parse_with_credentials(stream_id), &options.default_stream) {
         (Err(StreamIdError::Missing), Some(stream)) => {
             let is_live = match streams.silence(stream) {
                 Some(silence) => silence < DEFAULT_STREAM_TAKEOVER_AFTER,
@@ -62,10 +70,35 @@ pub(super) fn parse_request(
                     format!("{stream} is already live: to play it, set streamid=read:{stream}");
                 return Err(Refusal::new(409, detail));
             }
-            Ok((StreamId::publishing(stream.clone()), true))
+            let id = StreamId::publishing(stream.clone());
+            Ok(Request { id, credentials: Credentials::default(), is_default: true })
         }
-        (request, _) => Ok((request.map_err(|error| Refusal::new(error.status(), error))?, false)),
+        (Ok((id, credentials)), _) => Ok(Request { id, credentials, is_default: false }),
+        (Err(error), _) => Err(Refusal::new(error.status(), error)),
     }
+}
+
+/// Asks access control, opens the caller's session and looks up its stream.
+pub(super) async fn admit(
+    (access, sessions, streams): (&Access, &Sessions, &Streams),
+    request: Request,
+    peer: SocketAddr,
+    key_length: u8,
+) -> Result<(PendingCaller, Grant), Refusal> {
+    let Request { id, credentials, is_default } = request;
+    let (action, role) = match id.mode {
+        Mode::Publish => (Action::Publish, Role::Publisher),
+        Mode::Request => (Action::Play, Role::Viewer),
+    };
+    let question = AccessRequest::new(action, Some(&id.stream), Protocol::Srt, peer.ip());
+    let ticket = access.admit(question.with(credentials)).await.map_err(|refusal| {
+        // SRT has no 1429; 1402 is "overload".
+        Refusal::new(if refusal.status() == 429 { 402 } else { refusal.status() }, refusal)
+    })?;
+    let info = SessionInfo { role, protocol: "srt", stream: id.stream.clone(), peer };
+    let handle = sessions.open_admitted(info, ticket).map_err(|full| Refusal::new(503, full))?;
+    let grant = if is_default { Grant::Default } else { resolve(streams, &id, &handle).await? };
+    Ok((PendingCaller { key_length, user: id.user, handle: Arc::new(handle) }, grant))
 }
 
 /// Starts publishing the requested stream, or looks it up for playback.

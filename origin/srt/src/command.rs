@@ -12,7 +12,7 @@ pub(super) enum Command {
     /// End a session.
     Close(ConnId, String),
     /// The stream lookup for a pending caller has finished.
-    Decided(ConnId, Box<PendingCaller>, Result<Grant, Refusal>),
+    Decided(ConnId, Result<Box<(PendingCaller, Grant)>, Refusal>),
     /// The claim of the default stream has finished.
     Claimed(ConnId, Result<Grant, Refusal>),
 }

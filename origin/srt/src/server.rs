@@ -10,11 +10,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use headwater_access::{Access, Action, Caller};
+use headwater_access::Access;
+use headwater_access::log_limit::LogLimit;
 use headwater_live::clock::Clock;
 use headwater_live::ingest::Publisher;
 use headwater_live::recode::{NewRecoder, no_recoder};
-use headwater_live::sessions::{Role, SessionHandle, SessionInfo, Sessions};
+use headwater_live::sessions::{SessionHandle, Sessions};
 use headwater_live::streams::Streams;
 use headwater_media::{Broadcast, SessionId};
 use metrics::Counter;
@@ -44,6 +45,8 @@ const TIMER_GRANULARITY: Duration = Duration::from_millis(1);
 const IDLE: Duration = Duration::from_secs(3_600);
 /// Interval between metric updates.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+
+static REFUSALS: LogLimit = LogLimit::new();
 
 /// The node services that the listener uses.
 #[derive(Clone)]
@@ -301,45 +304,25 @@ impl Driver {
         stream_id: &[u8],
         key_length: u8,
     ) -> Result<(), Refusal> {
-        let (request, is_default) =
-            callers::parse_request(stream_id, &self.options, &self.deps.streams)?;
-        let (action, role) = match request.mode {
-            Mode::Publish => (Action::Publish, Role::Publisher),
-            Mode::Request => (Action::Play, Role::Viewer),
-        };
-        let token = request.token.as_deref();
-        self.deps
-            .access
-            .check(Caller::direct(peer.ip(), token), action, Some(&request.stream))
-            .map_err(|denied| Refusal::new(if token.is_none() { 401 } else { 403 }, denied))?;
-        if role == Role::Viewer && self.deps.streams.is_draining() {
+        let request = callers::parse_request(stream_id, &self.options, &self.deps.streams)?;
+        let is_reader = request.id.mode == Mode::Request;
+        if is_reader && self.deps.streams.is_draining() {
             return Err(Refusal::new(503, "the node is shutting down: connect to another node"));
         }
         let limit = self.options.connections_max;
-        if role == Role::Viewer && self.readers() >= limit - limit / 4 {
+        if is_reader && self.readers() >= limit - limit / 4 {
             let detail =
                 "too many SRT readers: the remaining connections are reserved for publishers";
             return Err(Refusal::new(503, detail));
         }
-        let info = SessionInfo { role, protocol: "srt", stream: request.stream.clone(), peer };
-        let handle = self.deps.sessions.open(info).map_err(|full| Refusal::new(503, full))?;
-        let caller = PendingCaller {
-            peer,
-            key_length,
-            user: request.user.clone(),
-            handle: Arc::new(handle),
-        };
-        if is_default {
-            self.decided(id, caller, Ok(Grant::Default));
-            return Ok(());
-        }
-        // The lookup may query the cluster; the handshake stays pending meanwhile.
-        let (streams, commands) = (self.deps.streams.clone(), self.commands.clone());
+        // The webhook and the cluster may be asked; the handshake stays pending meanwhile.
+        let (deps, commands) = (self.deps.clone(), self.commands.clone());
         self.pending.insert(id, peer);
         tokio::spawn(async move {
-            let grant = callers::resolve(&streams, &request, &caller.handle).await;
+            let services = (&deps.access, &deps.sessions, &deps.streams);
+            let admitted = callers::admit(services, request, peer, key_length).await;
             // Fails only if the driver has stopped.
-            let _ = commands.send(Command::Decided(id, Box::new(caller), grant)).await;
+            let _ = commands.send(Command::Decided(id, admitted.map(Box::new))).await;
         });
         Ok(())
     }
@@ -350,16 +333,16 @@ impl Driver {
     }
 
     /// Accepts or refuses a caller after its stream lookup.
-    fn decided(&mut self, id: ConnId, caller: PendingCaller, grant: Result<Grant, Refusal>) {
-        let PendingCaller { peer, key_length, user, handle } = caller;
-        self.pending.remove(&id);
-        let grant = match grant {
-            Ok(grant) => grant,
+    fn decided(&mut self, id: ConnId, admitted: Result<Box<(PendingCaller, Grant)>, Refusal>) {
+        let Some(peer) = self.pending.remove(&id) else { return };
+        let (PendingCaller { key_length, user, handle }, grant) = match admitted {
+            Ok(admitted) => *admitted,
             Err(refusal) => return self.refuse(id, peer, &refusal),
         };
         if !self.listener.accept(Instant::now(), id) {
             return;
         }
+        handle.connected();
         let session = handle.id();
         let (activity, ended) = match grant {
             Grant::Play(broadcast) => (self.play(id, broadcast, &handle), CancellationToken::new()),
@@ -435,7 +418,9 @@ impl Driver {
 
     fn refuse(&mut self, id: ConnId, peer: SocketAddr, refusal: &Refusal) {
         let code = 1_000 + refusal.status;
-        tracing::info!(%peer, code, reason = refusal.detail, "SRT caller refused");
+        if REFUSALS.may_log() {
+            tracing::info!(%peer, code, reason = refusal.detail, "SRT caller refused");
+        }
         self.listener.reject(Instant::now(), id, refusal.status);
     }
 
@@ -508,15 +493,16 @@ impl Driver {
                     }
                 }
             }
-            Command::Decided(id, caller, grant) => self.decided(id, *caller, grant),
+            Command::Decided(id, admitted) => self.decided(id, admitted),
             Command::Claimed(id, grant) => self.claimed(id, grant),
             Command::Close(id, why) => {
                 let reason = self.sessions.get(&id).and_then(|session| match &session.activity {
                     Activity::Publish { ingest, .. } => ingest.publisher().reason(),
                     Activity::Play { .. } | Activity::AwaitingDefault { .. } => None,
                 });
-                let why = reason.map_or(why, |reason| reason.to_string());
-                self.close(id, &why);
+                let lapsed =
+                    self.sessions.get(&id).and_then(|session| session.handle.grant_ended());
+                self.close(id, &lapsed.or(reason.map(|it| it.to_string())).unwrap_or(why));
             }
         }
     }

@@ -4,8 +4,11 @@
 //!   and `m` defaults to `request`.
 //! - The short form, `publish:auction/lot-7[:token]` or `read:auction/lot-7[:token]`.
 //!
+//! A password is `u=NAME,s=PASSWORD` or `publish:auction/lot-7:NAME:PASSWORD`, as for MediaMTX.
+//!
 //! An id that starts with `%23` is percent-decoded, which ffmpeg 5 fails to do.
 
+use headwater_access::Credentials;
 use headwater_media::StreamName;
 use headwater_media::id::StreamNameError;
 use thiserror::Error;
@@ -31,7 +34,7 @@ pub struct StreamId {
     pub stream: StreamName,
     /// The access token.
     pub token: Option<String>,
-    /// The user name (key `u`); for logs only.
+    /// The user name (key `u`).
     pub user: Option<String>,
 }
 
@@ -86,8 +89,10 @@ pub enum StreamIdError {
     /// `t` is not `stream`.
     #[error("type {0:?} is not supported: only t=stream (or none)")]
     Type(String),
-    /// More than `publish:NAME:TOKEN`.
-    #[error("too many parts: the short form is publish:NAME or publish:NAME:TOKEN")]
+    /// More than `publish:NAME:USER:PASSWORD`.
+    #[error(
+        "too many parts: the short form is publish:NAME, publish:NAME:TOKEN or publish:NAME:USER:PASSWORD"
+    )]
     Parts,
 }
 
@@ -115,6 +120,13 @@ impl StreamId {
     /// # Errors
     /// If it does not name exactly one stream and one direction.
     pub fn parse(bytes: &[u8]) -> Result<Self, StreamIdError> {
+        Self::parse_with_credentials(bytes).map(|(id, _)| id)
+    }
+
+    /// Like [`Self::parse`], with the password too.
+    pub(super) fn parse_with_credentials(
+        bytes: &[u8],
+    ) -> Result<(Self, Credentials), StreamIdError> {
         if bytes.len() > STREAM_ID_BYTES_MAX {
             return Err(StreamIdError::TooLong(bytes.len()));
         }
@@ -138,14 +150,15 @@ impl StreamId {
         }
     }
 
-    fn from_pairs(pairs: &str) -> Result<Self, StreamIdError> {
+    fn from_pairs(pairs: &str) -> Result<(Self, Credentials), StreamIdError> {
         let (mut mode, mut resource, mut token) = (None, None, None);
-        let (mut kind, mut user) = (None, None);
+        let (mut kind, mut user, mut password) = (None, None, None);
         // Blackmagic encoders send their stream key as `u` and no mode. Their device name may
         // contain commas.
         let is_blackmagic = pairs.split(',').any(|pair| pair.starts_with("bmd_uuid="));
         for pair in pairs.split(',').filter(|pair| !pair.is_empty()) {
-            let unusable = || StreamIdError::Pair(pair.chars().take(40).collect());
+            // Quote only the start: it may be part of a token or password.
+            let unusable = || StreamIdError::Pair(pair.chars().take(4).collect());
             let (key, value) = match pair.split_once('=') {
                 Some(both) => both,
                 None if is_blackmagic => continue,
@@ -158,7 +171,8 @@ impl StreamId {
                 "t" => ("t", &mut kind),
                 "u" => ("u", &mut user),
                 "token" => ("token", &mut token),
-                // Ignore `s`, `h` and other services' keys.
+                "s" => ("s", &mut password),
+                // Ignore `h` and other services' keys.
                 _ => continue,
             };
             if field.replace(value).is_some() {
@@ -177,31 +191,46 @@ impl StreamId {
         if let Some(other) = kind.filter(|kind| *kind != "stream") {
             return Err(StreamIdError::Type(other.to_owned()));
         }
-        let stream = StreamName::parse(resource.ok_or(StreamIdError::NoResource)?)?;
-        let filled = |value: &&str| !value.is_empty();
-        Ok(Self {
-            mode,
-            stream,
-            token: token.filter(filled).map(str::to_owned),
-            user: user.filter(filled).map(str::to_owned),
-        })
+        Self::from_fields(mode, resource.ok_or(StreamIdError::NoResource)?, token, user, password)
     }
 
-    fn from_short(text: &str) -> Result<Self, StreamIdError> {
+    /// `resource` is the name, which may have a query instead of the other fields.
+    fn from_fields(
+        mode: Mode,
+        resource: &str,
+        token: Option<&str>,
+        user: Option<&str>,
+        password: Option<&str>,
+    ) -> Result<(Self, Credentials), StreamIdError> {
+        let (name, query) = resource.split_once('?').unwrap_or((resource, ""));
+        let is_query = |token: &&str| token.starts_with("jwt=") || token.starts_with("token=");
+        let credentials = match token.filter(is_query).unwrap_or(query) {
+            "" => Credentials::new(token, user, password),
+            query => Credentials::from_query(query),
+        };
+        let [token, user] =
+            [token, user].map(|it| it.filter(|it| !it.is_empty()).map(str::to_owned));
+        Ok((Self { mode, stream: StreamName::parse(name)?, token, user }, credentials))
+    }
+
+    fn from_short(text: &str) -> Result<(Self, Credentials), StreamIdError> {
         // Quote only the start: a token may follow.
         let unknown = || StreamIdError::Form(text.chars().take(12).collect());
-        let mut parts = text.splitn(4, ':');
+        let mut parts = text.split(':');
         let mode = match parts.next() {
             Some("publish") => Mode::Publish,
             Some("read" | "request" | "play") => Mode::Request,
             _ => return Err(unknown()),
         };
-        let stream = StreamName::parse(parts.next().ok_or_else(unknown)?)?;
-        let token = parts.next().filter(|token| !token.is_empty()).map(str::to_owned);
-        if parts.next().is_some() {
-            return Err(StreamIdError::Parts);
+        match parts.collect::<Vec<_>>()[..] {
+            [] => Err(unknown()),
+            [name] => Self::from_fields(mode, name, None, None, None),
+            [name, token] => Self::from_fields(mode, name, Some(token), None, None),
+            [name, user, password] => {
+                Self::from_fields(mode, name, None, Some(user), Some(password))
+            }
+            _ => Err(StreamIdError::Parts),
         }
-        Ok(Self { mode, stream, token, user: None })
     }
 }
 
@@ -272,7 +301,7 @@ mod tests {
             (b"publish:", 400, "may not be empty"),
             (b"publish:/cam", 400, "segment"),
             (b"publish:a%2Fb", 400, "segment"),
-            (b"publish:cam:token:more", 400, "too many parts"),
+            (b"publish:cam:user:password:more", 400, "too many parts"),
             (b"#!::m=publish", 400, "stream is missing"),
             (b"#!::", 400, "stream is missing"),
             (b"#!::r=,m=publish", 400, "may not be empty"),

@@ -77,11 +77,11 @@ async fn a_load_balancers_options_check_succeeds() {
 
 #[tokio::test]
 async fn pages_of_one_configured_origin_play_with_cookies() {
-    let node = Running::start("credentials", |raw| {
-        let origin = headwater::config::Input::Text("https://www.example.org");
-        raw.hls.allow_origin = headwater::config::Value::read(origin).unwrap();
-    })
-    .await;
+    let mut extended = headwater::config::ExtendedConfig::default();
+    let origin = headwater::config::Input::Text("https://www.example.org");
+    extended.hls.allow_origin = headwater::config::Value::read(origin).unwrap();
+    let raw = crate::support::config("credentials", |_| {}).values().clone();
+    let node = Running::with(headwater::config::Config::from_parts(raw, extended).unwrap()).await;
     for method in ["OPTIONS", "GET"] {
         let response = node.send(request(method, "/hls/a/index.m3u8", &[], "")).await;
         let allowed = response.header("access-control-allow-origin");
@@ -96,10 +96,14 @@ async fn routes_match_the_openapi_document() {
     let node = Running::start("openapi", |_| {}).await;
     let document = node.get("/api/v1/openapi.json").await.json();
     let paths = document["paths"].as_object().unwrap();
-    assert_eq!(paths.len(), 12);
+    assert_eq!(paths.len(), 14);
     let id = "0".repeat(32);
     for (path, operations) in paths {
-        let real = path.replace("{stream}", "a/b").replace("{session}", &id).replace("{node}", "b");
+        let real = path
+            .replace("{stream}", "a/b")
+            .replace("{session}", &id)
+            .replace("{node}", "b")
+            .replace("{jti}", "c");
         for method in ["GET", "POST", "PUT", "PATCH", "DELETE"] {
             let described = operations.get(method.to_lowercase());
             let response = node.send(request(method, &real, &[], "")).await;
@@ -133,7 +137,9 @@ async fn a_session_is_listed_by_stream_and_kicked_by_id() {
 
     let described = |schema: &str| fields(&document["components"]["schemas"][schema]["properties"]);
     assert_eq!(fields(&response), described("Stream"));
-    assert_eq!(fields(&response["publisher"]), described("Session"));
+    let mut session = described("Session");
+    session.retain(|field| field != "subject");
+    assert_eq!(fields(&response["publisher"]), session);
     assert_eq!(fields(&node.get("/api/v1/node").await.json()), described("Node"));
     let tree = node.get("/api/v1/cluster/tree/a/b").await.json();
     assert_eq!(fields(&tree), described("Tree"));

@@ -73,7 +73,11 @@ impl Running {
 
     /// Starts a node with an existing data directory.
     pub(crate) async fn restart(name: &str, change: impl FnOnce(&mut RawConfig)) -> Self {
-        let config = config(name, change);
+        Self::with(config(name, change)).await
+    }
+
+    /// Starts a node with this configuration.
+    pub(crate) async fn with(config: Config) -> Self {
         let began = std::time::Instant::now();
         let node = loop {
             // The previous node's last task may still hold the directory lock.

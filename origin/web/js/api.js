@@ -72,6 +72,54 @@ export function messageOf(error) {
   return error instanceof Error ? error.message : String(error);
 }
 
+/** Statuses of a refusal that a retry with the same credentials does not overcome. */
+export const DENIED = [401, 403];
+
+/** @param {unknown} error */
+function detailOf(error) {
+  return error instanceof NodeError ? String(error.members.detail ?? '') : '';
+}
+
+/**
+ * Whether the node has no access control and serves only its own machine: no credentials help.
+ * @param {unknown} error
+ */
+export function isNodeClosed(error) {
+  return detailOf(error).includes('[auth] open');
+}
+
+/** Reconnect attempts at a token's `max_sessions`: about half a minute. */
+const SESSION_LIMIT_TRIES = 8;
+
+/**
+ * Whether a reconnect may have been refused only because the lost session still counts.
+ * @param {unknown} error
+ * @param {number} tries
+ */
+export function awaitsOwnSlot(error, tries) {
+  return tries < SESSION_LIMIT_TRIES && hasStatus(error, 403) && detailOf(error).includes('max_sessions');
+}
+
+/**
+ * Like `messageOf`, but a refusal is given as one sentence.
+ * @param {unknown} error
+ */
+export function causeOf(error) {
+  const detail = detailOf(error);
+  if (!detail || !hasStatus(error, ...DENIED) || isNodeClosed(error)) return messageOf(error);
+  return `Access denied: ${detail}.`;
+}
+
+/**
+ * The message for a viewer or publisher: the cause, and the remedy if a token is missing or invalid.
+ * @param {unknown} error
+ */
+export function adviceFor(error) {
+  if (!hasStatus(error, 401) || isNodeClosed(error)) return causeOf(error);
+  if (tokenOfPage()) return `${causeOf(error)} Ask for a new link.`;
+  return 'This stream needs a token: open it with a link that contains “?token=”.';
+}
+
 /** @type {Partial<Record<string, string>>} */
 const BY_PROBLEM_TYPE = {
   'stream-not-found': 'The stream is not live.',
@@ -141,14 +189,29 @@ export async function json(path, options = {}) {
   return response.json();
 }
 
+/** The `?token=` or `?jwt=` in the page's address. */
+export function tokenOfPage() {
+  const query = new URLSearchParams(window.location.search);
+  return query.get('token') || query.get('jwt');
+}
+
 /**
- * The absolute URL of `path`, with the page's `?token=` and `query` added.
+ * The path of a page's status, which needs the same rights as playing or publishing.
+ * @param {'play' | 'publish'} page
+ * @param {string} stream
+ */
+export function statusPath(page, stream) {
+  return `/${page}/${stream}/-/status`;
+}
+
+/**
+ * The absolute URL of `path`, with the page's token and `query` added.
  * @param {string} path
  * @param {Record<string, string>} query
  */
 export function withToken(path, query = {}) {
   const url = new URL(path, window.location.href);
-  const token = new URLSearchParams(window.location.search).get('token');
+  const token = tokenOfPage();
   if (token) url.searchParams.set('token', token);
   for (const [key, value] of Object.entries(query)) url.searchParams.set(key, value);
   return url.href;

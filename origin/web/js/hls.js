@@ -1,7 +1,7 @@
 // LL-HLS player: uses hls.js if the browser has Media Source Extensions, native HLS otherwise.
 // Failover between nodes is in `loader.js`.
 import { playVideo } from './autoplay.js';
-import { NodeError, firstOf, json, messageOf } from './api.js';
+import { DENIED, NodeError, adviceFor, firstOf, hasStatus, json, messageOf, statusPath, withToken } from './api.js';
 import { nodeTime } from './clock.js';
 import { BurntInClock, percentile } from './latency.js';
 import { following } from './loader.js';
@@ -10,11 +10,15 @@ import { retryDelay } from './webrtc.js';
 
 /** @import Hls from 'hls.js' */
 /** @import { Servers } from './servers.js' */
-/** @import { Latency, PlayerPhase, PlayerStats, Stream } from './types.js' */
+/** @import { Latency, PageStatus, PlayerPhase, PlayerStats } from './types.js' */
 
 const NO_LIBRARY = 'This browser needs hls.js, which this build lacks: install Node.js, run '
   + '“npm ci” in origin/web, and rebuild.';
 const ENDED_POLL_MS = 2000;
+/** The start of the URIs in a protected stream's multivariant playlist: the viewer's pass. */
+const PASS = /^-\/~[^/\s]+\//m;
+/** A refused pass is renewed once; a second refusal within this time is final. */
+const RENEWAL_MS = 60_000;
 /** hls.js 1.7 may append to a buffer that is still updating. A slow machine needs many retries. */
 const APPEND_TRIES = 20;
 /** When a failed rendition is tried again: its publisher may only have paused it. */
@@ -73,8 +77,9 @@ export class HlsPlayer {
   startupMs = null;
   reconnects = 0;
   stalls = 0;
+  #folder;
   #path;
-  #api;
+  #statusPath;
   #video;
   #onChange;
   /** @type {AbortController | null} */
@@ -96,8 +101,9 @@ export class HlsPlayer {
    * @param {Servers} servers
    */
   constructor(stream, video, onChange, servers) {
-    this.#path = `/hls/${stream}/index.m3u8`;
-    this.#api = `/api/v1/streams/${stream}`;
+    this.#folder = `/hls/${stream}/`;
+    this.#path = `${this.#folder}index.m3u8`;
+    this.#statusPath = statusPath('play', stream);
     this.#video = video;
     this.#onChange = onChange;
     this.route = new Route(servers, onChange);
@@ -135,13 +141,14 @@ export class HlsPlayer {
     }
     let tries = 0;
     let played = false;
+    let renewedAt = -Infinity;
     this.route.start();
     this.#setPhase('connecting', '');
     while (!run.signal.aborted) {
       try {
         this.#startedAt = performance.now();
         const multivariant = await this.route.request(this.#path, { signal: run.signal });
-        const kinds = kindsIn(await multivariant.text());
+        const playlist = await multivariant.text();
         if (this.phase === 'waiting') this.#setPhase('connecting', '');
         this.startupMs = null;
         this.burntInClock.clear();
@@ -150,11 +157,16 @@ export class HlsPlayer {
           ? this.#playWithLibrary(Library, run.signal) : this.#playNatively(run.signal);
         const attempt = new AbortController();
         const until = firstOf([run.signal, attempt.signal]);
-        const newTrack = kinds.length < TRACK_KINDS.length ? [this.#waitForNewTrack(kinds, until)] : [];
+        const newTrack = kindsIn(playlist).length < TRACK_KINDS.length ? [this.#waitForNewTrack(playlist, until)] : [];
         const reason = await Promise.race([end, ...newTrack]).finally(() => attempt.abort());
         played = this.startupMs !== null;
         if (run.signal.aborted) break;
-        if (reason === 'ended') {
+        if (reason instanceof NodeError) {
+          if (performance.now() - renewedAt < RENEWAL_MS) throw reason;
+          // The multivariant playlist gives a new pass, or says what is wrong with the token.
+          renewedAt = performance.now();
+          this.#setPhase('retrying', 'Reconnecting');
+        } else if (reason === 'ended') {
           this.#setPhase('ended', 'The stream has ended');
           await this.#waitUntilLive(run.signal);
         } else {
@@ -164,6 +176,11 @@ export class HlsPlayer {
         }
       } catch (error) {
         if (run.signal.aborted) break;
+        if (hasStatus(error, ...DENIED)) {
+          this.stop();
+          this.#setPhase('failed', adviceFor(error));
+          return;
+        }
         const waiting = error instanceof NodeError
           && error.status === 404 && error.slug !== 'codec-not-in-hls';
         this.#setPhase(waiting ? 'waiting' : 'retrying',
@@ -191,13 +208,13 @@ export class HlsPlayer {
    * Plays with hls.js until the stream ends or fails unrecoverably.
    * @param {typeof Hls} Library
    * @param {AbortSignal} signal
-   * @returns {Promise<string>} the reason
+   * @returns {Promise<string | NodeError>} the reason, or the node's refusal
    */
   #playWithLibrary(Library, signal) {
     return new Promise((resolve) => {
       signal.addEventListener('abort', () => resolve('stopped'), { once: true });
       const hls = new Library({
-        loader: following(Library.DefaultConfig.loader, this.route),
+        loader: following(Library.DefaultConfig.loader, this.route, resolve),
         appendErrorMaxRetry: APPEND_TRIES,
         errorPenaltyExpireMs: RENDITION_RETRY_MS,
       });
@@ -249,15 +266,16 @@ export class HlsPlayer {
 
   /**
    * Resolves with a message when the stream gains a kind of track that it lacked.
-   * @param {typeof TRACK_KINDS} kinds those that it has
+   * @param {string} playlist the multivariant playlist in use
    * @param {AbortSignal} signal
    */
-  async #waitForNewTrack(kinds, signal) {
+  async #waitForNewTrack(playlist, signal) {
+    const kinds = kindsIn(playlist);
     for (;;) {
       await pause(this.#trackPollMs, signal);
       if (signal.aborted) return 'stopped';
       try {
-        const now = await this.route.request(this.#path, { signal, cache: 'no-store' });
+        const now = await this.#reload(playlist, signal);
         const added = kindsIn(await now.text()).find((kind) => !kinds.includes(kind));
         if (added) {
           // Back off, so that a flapping track does not keep restarting playback.
@@ -270,31 +288,47 @@ export class HlsPlayer {
     }
   }
 
+  /**
+   * Requests the multivariant playlist again, below its pass if possible: a new pass would count
+   * towards the token's `max_sessions` and displace the one in use.
+   * @param {string} playlist
+   * @param {AbortSignal} signal
+   */
+  async #reload(playlist, signal) {
+    const [pass] = playlist.match(PASS) ?? [];
+    try {
+      if (pass) return await this.route.request(`${this.#folder}${pass}index.m3u8`, { signal, anonymous: true });
+    } catch (error) {
+      if (!hasStatus(error, 404)) throw error;
+    }
+    return this.route.request(this.#path, { signal, cache: 'no-store' });
+  }
+
   /** @param {AbortSignal} signal */
   async #waitUntilLive(signal) {
     while (!signal.aborted) {
       await pause(ENDED_POLL_MS, signal);
       try {
         if (await this.#isStreamLive(signal)) return;
-      } catch {
+      } catch (error) {
+        if (hasStatus(error, ...DENIED)) throw error;
         // Not live yet, or unreachable: poll again.
       }
     }
   }
 
   /**
-   * Asks the API of the page's node. If that fails or lacks the stream, checks the playlists of the
+   * Asks the page's node. If that fails or lacks the stream, checks the playlists of the
    * current node: requesting them makes it pull the stream from its owner.
    * @param {AbortSignal} signal
    */
   async #isStreamLive(signal) {
-    const status = /** @type {Stream | null} */ (await json(this.#api).catch(() => null));
-    if (status) return status.state === 'live';
+    const status = /** @type {PageStatus | null} */ (await json(withToken(this.#statusPath)).catch(() => null));
+    if (status?.state) return status.state === 'live';
     const multivariant = await this.route.request(this.#path, { signal, cache: 'no-store' });
     const [name] = (await multivariant.text()).match(/^[^#\s].*$/m) ?? [];
     if (!name) return false;
-    const base = this.#path.slice(0, this.#path.lastIndexOf('/') + 1);
-    const media = await this.route.request(base + name, { signal, cache: 'no-store' });
+    const media = await this.route.request(this.#folder + name, { signal, cache: 'no-store', anonymous: true });
     return !(await media.text()).includes('#EXT-X-ENDLIST');
   }
 

@@ -1,10 +1,12 @@
 // An hls.js loader with failover: requests go to the current node and are resent to the next one if
 // it dies. hls.js sees a single server, since URLs and bytes are the same on every node.
+import { DENIED, NodeError } from './api.js';
 import { backOff, pause } from './servers.js';
 
 /** @import { HlsConfig, Loader, LoaderCallbacks, LoaderConfiguration } from 'hls.js' */
 /** @import { LoaderContext, NullableNetworkDetails } from 'hls.js' */
 /** @import { Route, Server } from './servers.js' */
+/** @import { Problem } from './types.js' */
 
 /**
  * Warm-up after a failover. The new node may only now start pulling the stream from its owner, so
@@ -24,14 +26,17 @@ const GATEWAY = [502, 504];
 const FAILOVER_PROBLEMS = ['shutting-down', 'too-many-waiting'];
 
 /**
+ * The problem document of a failed request; empty if it has none.
  * @param {NullableNetworkDetails} xhr
- * @returns {string}
+ * @returns {Problem}
  */
-function slugOf(xhr) {
+function problemOf(xhr) {
+  if (!(xhr instanceof XMLHttpRequest)) return {};
   try {
-    return xhr instanceof XMLHttpRequest ? JSON.parse(xhr.responseText).type : '';
+    const { response } = xhr;
+    return JSON.parse(typeof response === 'string' ? response : new TextDecoder().decode(response)) ?? {};
   } catch {
-    return '';
+    return {};
   }
 }
 
@@ -94,8 +99,9 @@ export function since(text, from) {
  * Wraps hls.js's default loader so that it follows `route`.
  * @param {HlsConfig['loader']} Base
  * @param {Route} route
+ * @param {(error: NodeError) => void} onDenied called when the current node responds with 401 or 403
  */
-export function following(Base, route) {
+export function following(Base, route, onDenied) {
   /**
    * The segment range that hls.js knows of each rendition, by playlist path.
    * @type {Map<string, {first: number, last: number}>}
@@ -246,13 +252,16 @@ export function following(Base, route) {
      * @param {Server} server
      */
     async #onError(error, details, server) {
+      const problem = problemOf(details);
+      const slug = problem.type ?? '';
       const unreachable = error.code === 0 || GATEWAY.includes(error.code)
-        || (error.code === 503 && FAILOVER_PROBLEMS.includes(slugOf(details)));
+        || (error.code === 503 && FAILOVER_PROBLEMS.includes(slug));
       if (server !== route.server || (error.code === 404 && this.#warmingUp)) {
         this.#tryNextServer(server);
         return;
       }
       if (!unreachable) route.noteActivity();
+      if (DENIED.includes(error.code)) onDenied(new NodeError(error.code, slug, 'Access denied.', null, problem));
       if (!route.several || !unreachable || this.#tries >= TRIES_MAX) {
         const callbacks = this.#finish();
         if (this.context) callbacks?.onError(error, this.context, details, this.stats);

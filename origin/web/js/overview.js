@@ -1,5 +1,6 @@
 // The overview page: the node's live streams and its publishing URLs.
-import { NodeError, json, messageOf, validName } from './api.js';
+import { NodeError, messageOf, validName } from './api.js';
+import { api, askToSignIn, isSigningIn, startSignIn } from './signin.js';
 import { treePicture } from './tree.js';
 import { bitrate, copy, element, find, lasted, milliseconds, showNote, showPill } from './ui.js';
 
@@ -138,7 +139,7 @@ async function showTree() {
   treeView.section.hidden = stream === null;
   if (stream === null) return;
   try {
-    const tree = /** @type {Tree} */ (await json(`/api/v1/cluster/tree/${stream}?coming=all`));
+    const tree = /** @type {Tree} */ (await api(`/api/v1/cluster/tree/${stream}?coming=all`));
     if (treeView.stream !== stream) return;
     model.tree = tree;
     const hops = tree.depth === 1 ? 'one hop' : `${tree.depth} hops`;
@@ -238,9 +239,9 @@ function show(streams) {
 }
 
 async function refresh() {
-  if (!document.hidden) {
+  if (!document.hidden && !isSigningIn()) {
     try {
-      const { streams } = /** @type {{streams: Stream[]}} */ (await json('/api/v1/streams'));
+      const { streams } = /** @type {{streams: Stream[]}} */ (await api('/api/v1/streams'));
       const live = streams.filter(({ state: phase }) => phase === 'live').length;
       show(streams.slice().sort((a, b) => a.name.localeCompare(b.name)));
       showPill(state, live === 0 ? 'Ready' : `${live} live`, 'good');
@@ -248,15 +249,20 @@ async function refresh() {
       if (treeView.stream !== null) await showTree();
     } catch (error) {
       const refused = error instanceof NodeError && error.status !== 0;
-      showPill(state, refused ? 'Refused' : 'Unreachable', 'bad');
+      if (askToSignIn(error)) showPill(state, 'Signed out');
+      else showPill(state, refused ? 'Refused' : 'Unreachable', 'bad');
       // Keep the last list while the node is unreachable.
       if (refused) show([]);
       empty.hidden = true;
-      showNote(errorNote, messageOf(error));
+      showNote(errorNote, isSigningIn() ? '' : messageOf(error));
     }
     if (errorNote.parentElement) errorNote.parentElement.hidden = errorNote.hidden;
   }
-  setTimeout(refresh, REFRESH_MS);
+}
+
+async function keepRefreshing() {
+  await refresh();
+  setTimeout(keepRefreshing, REFRESH_MS);
 }
 
 function showAddresses() {
@@ -292,7 +298,7 @@ function showAddresses() {
 
 async function showNodeInfo() {
   try {
-    const info = /** @type {NodeInfo} */ (await json('/api/v1/node'));
+    const info = /** @type {NodeInfo} */ (await api('/api/v1/node'));
     model.node = info;
     const name = info.name ?? info.id ?? '';
     find('#node').textContent = `${info.role ?? 'node'} ${name}`.trim();
@@ -316,6 +322,10 @@ find('#publish').addEventListener('submit', (event) => {
 });
 nameInput.addEventListener('input', showAddresses);
 document.addEventListener('visibilitychange', () => { if (!document.hidden) showNodeInfo(); });
+startSignIn(() => {
+  showNodeInfo();
+  refresh();
+});
 showAddresses();
 showNodeInfo();
-refresh();
+keepRefreshing();

@@ -1,11 +1,11 @@
 // The player page: WHEP and LL-HLS side by side.
 //
 // Query parameters: `whep=0|1` and `hls=0|1` (autostart, on by default), `muted=0|1`,
-// `hlsjs=defaults` (no catch-up or seek to live), `log=1` (keep every latency sample), `token=…`,
-// `servers=URL,URL` (nodes to play from; by default, the cluster of the page's node).
+// `hlsjs=defaults` (no catch-up or seek to live), `log=1` (keep every latency sample), `token=…` or
+// `jwt=…`, `servers=URL,URL` (nodes to play from; by default, the cluster of the page's node).
 import { keepScreenOn } from './awake.js';
 import { playVideo } from './autoplay.js';
-import { streamOfPage, validName } from './api.js';
+import { statusPath, streamOfPage, validName } from './api.js';
 import { followClock } from './clock.js';
 import { HlsPlayer } from './hls.js';
 import { offerQuality } from './quality.js';
@@ -212,7 +212,7 @@ function main() {
   window.headwater = {
     page: 'play', stream, panels, servers, whep: whep.player, hls: hls.player,
   };
-  servers.follow();
+  servers.follow(statusPath('play', stream));
   followClock(servers.list[0].url);
   const measure = async () => {
     await Promise.all(Object.values(panels).map((panel) => panel.measure().catch(console.error)));

@@ -2,8 +2,8 @@
 //
 // Query parameters: `source=camera|screen|pattern`, `camera=front|back`, `codec`, `width`,
 // `height`, `fps`, `bitrate`, `layers=1|2|3` (simulcast), `audio=0|1`, `clock=0|1` (the pattern's
-// barcode), `autostart=1`, `token=…`.
-import { streamOfPage, validName } from './api.js';
+// barcode), `autostart=1`, `token=…` or `jwt=…`.
+import { statusPath, streamOfPage, validName } from './api.js';
 import { keepScreenOn } from './awake.js';
 import { followClock } from './clock.js';
 import { startPattern } from './pattern.js';
@@ -275,7 +275,7 @@ if (!unsupported) applyQuery();
 show();
 measure();
 followClock(window.location.origin);
-servers.follow();
+servers.follow(statusPath('publish', stream));
 if (unsupported || !validName(stream)) {
   showNote(note, unsupported || 'That is not a valid stream name.');
   find('#figures').hidden = false;

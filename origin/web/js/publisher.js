@@ -1,10 +1,12 @@
 // WHIP client: publishes, reconnects, fails over to other nodes, and collects stats.
-import { NodeError, UNAVAILABLE, hasStatus, json, messageOf, withToken } from './api.js';
+import {
+  DENIED, NodeError, UNAVAILABLE, adviceFor, awaitsOwnSlot, hasStatus, json, statusPath, withToken,
+} from './api.js';
 import { KICKED, Session, UNREACHED, codecOf, lost, pathOf, retryDelay } from './webrtc.js';
 import { PROBE_MS, lives, pause } from './servers.js';
 
 /** @import { Servers } from './servers.js' */
-/** @import { Encoding, PublisherPhase, PublisherStats, StreamStatus } from './types.js' */
+/** @import { Encoding, PageStatus, PublisherPhase, PublisherStats } from './types.js' */
 
 const TAKEN_OVER = 'Someone else has taken the stream over.';
 /** Timeout of the request for the stream's current publisher. */
@@ -159,9 +161,10 @@ export class Publisher {
       } catch (error) {
         if (run.signal.aborted) break;
         // A 409 on a retry is temporary: the node may still have our previous session.
-        const refused = hasStatus(error, 400, 401, 403, 415, 422)
+        const refused = hasStatus(error, 400, 415, 422)
+          || (hasStatus(error, ...DENIED) && !(published && awaitsOwnSlot(error, tries)))
           || (hasStatus(error, 409) && this.reconnects === 0 && tries === 0);
-        this.#setPhase(refused ? 'failed' : 'retrying', messageOf(error));
+        this.#setPhase(refused ? 'failed' : 'retrying', adviceFor(error));
         if (refused) {
           this.#run = null;
           return;
@@ -211,16 +214,14 @@ export class Publisher {
    */
   async #isReplaced(signal) {
     while (!signal.aborted) {
-      const url = `${this.#server.url}/api/v1/streams/${this.#stream}`;
-      const status = /** @type {StreamStatus | null} */ (
-        await json(url, { signal: AbortSignal.timeout(QUERY_TIMEOUT_MS) })
-          .catch((error) => (error.slug === 'stream-not-found' ? error.members : null)));
+      const url = withToken(this.#server.url + statusPath('publish', this.#stream));
+      const status = /** @type {PageStatus | null} */ (
+        await json(url, { signal: AbortSignal.timeout(QUERY_TIMEOUT_MS) }).catch(() => null));
       if (!status) return null;
-      // Remote callers see only a prefix of the id.
-      const other = status.publisher?.id ?? status.publisher_elsewhere;
-      if (!other || this.#ids.some((own) => own.startsWith(other))) return false;
-      if (performance.now() > this.#orphanUntil || (status.publisher?.frames_in ?? 0) > 0) return true;
-      if (status.publisher) return false;
+      const other = status.publisher;
+      if (!other || this.#ids.some((own) => own.startsWith(other.id))) return false;
+      if (performance.now() > this.#orphanUntil || other.sending) return true;
+      if (other.sending === false) return false;
       // Only the node that has the session knows whether it is sending.
       await pause(4 * TAKEOVER_POLL_MS, signal);
     }

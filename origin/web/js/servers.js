@@ -1,8 +1,8 @@
 // Node selection and failover. Every node of a cluster serves the same streams under the same URLs,
 // so a player can switch nodes at any time.
-import { UNAVAILABLE, firstOf, hasStatus, json, request, withToken } from './api.js';
+import { DENIED, UNAVAILABLE, firstOf, hasStatus, json, request, withToken } from './api.js';
 
-/** @import { Cluster, ClusterNode } from './types.js' */
+/** @import { ClusterNode, PageStatus } from './types.js' */
 
 /**
  * @typedef {object} Server
@@ -149,13 +149,17 @@ export class Servers {
     return this.list.length > 1;
   }
 
-  /** Polls the page's own node for the cluster's nodes and their names. */
-  async follow() {
+  /**
+   * Polls the page's own node for the cluster's nodes and their names, until access is denied.
+   * @param {string} path of the page's status
+   */
+  async follow(path) {
     for (;;) {
       try {
-        this.#merge(/** @type {Cluster} */ (await json('/api/v1/cluster')));
-      } catch {
-        // The route is restricted to operators, or the node is down: keep the list.
+        this.#merge(/** @type {PageStatus} */ (await json(withToken(path, { nodes: '1' }))));
+      } catch (error) {
+        if (hasStatus(error, ...DENIED)) return;
+        // The node is down: keep the list.
       }
       await pause(REFRESH_MS);
     }
@@ -164,13 +168,13 @@ export class Servers {
   /**
    * Adds new nodes in random order, so that a failed node's viewers spread over the others. Nodes
    * in the region of the page's node come first.
-   * @param {Cluster} cluster
+   * @param {PageStatus} status
    */
-  #merge({ this: own, nodes }) {
-    const region = nodes?.find((node) => node.id === own)?.region;
-    for (const node of shuffled(nodes ?? []).filter((one) => one.id === own || this.#filter(one))) {
+  #merge({ nodes = [] }) {
+    const region = nodes.find((node) => node.this)?.region;
+    for (const node of shuffled(nodes).filter((one) => one.this || this.#filter(one))) {
       const bases = (node.http ?? []).map((one) => baseOf(one)).filter((base) => base !== null);
-      if (node.id === own) bases.unshift(window.location.origin);
+      if (node.this) bases.unshift(window.location.origin);
       const known = this.list.find(({ url }) => bases.includes(url));
       if (known) {
         known.name = node.name;
@@ -462,16 +466,16 @@ export class Route {
   /**
    * Fetches `path` from the current node, with failover.
    * @param {string} path
-   * @param {RequestInit} options
+   * @param {RequestInit & {anonymous?: boolean}} options `anonymous` omits the page's token
    */
-  async request(path, options = {}) {
+  async request(path, { anonymous = false, ...options } = {}) {
     for (let tries = 0; ; tries += 1) {
       const server = this.#server;
       const { leaving } = this;
       const done = this.trackRequest();
       try {
         const signal = firstOf([leaving, ...(options.signal ? [options.signal] : [])]);
-        const response = await request(this.url(path), { ...options, signal });
+        const response = await request(anonymous ? server.url + path : this.url(path), { ...options, signal });
         this.noteActivity();
         return response;
       } catch (error) {

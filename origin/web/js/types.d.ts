@@ -18,16 +18,10 @@ export interface Track {
   bitrate: number;
 }
 
-/** Who publishes a stream; also part of the problem `stream-not-found`. */
-export interface StreamStatus {
-  publisher?: { id: string; protocol: string; frames_in: number } | null;
-  /** The session id of a publisher on another node. */
-  publisher_elsewhere?: string | null;
-}
-
-export interface Stream extends StreamStatus {
+export interface Stream {
   name: string;
   state: string;
+  publisher?: { protocol: string } | null;
   since?: string;
   viewers: number;
   hls_viewers?: number;
@@ -44,7 +38,6 @@ export interface NodeInfo {
 }
 
 export interface ClusterNode {
-  id: number;
   name: string;
   role: string;
   region: string;
@@ -53,13 +46,18 @@ export interface ClusterNode {
   http?: string[];
 }
 
-export interface Cluster {
-  /** The id of the node that responds. */
-  this: number;
-  nodes?: ClusterNode[];
+/** `/play/NAME/-/status` and `/publish/NAME/-/status`. */
+export interface PageStatus {
+  /** Null if the stream is not on the node that responds. */
+  state: string | null;
+  /** Only for publishers. `id` is a prefix; `sending` is null for a session on another node. */
+  publisher: { id: string; sending: boolean | null } | null;
+  /** Only with `?nodes=1`. `this` marks the node that responds. */
+  nodes?: (ClusterNode & { this: boolean })[];
 }
 
 export interface TreeNode extends ClusterNode {
+  id: number;
   /** The planned parent and its fallback. */
   parent: number | null;
   second: number | null;

@@ -1,5 +1,5 @@
 // WHIP and WHEP signalling: offer and answer, trickle ICE, and teardown.
-import { NodeError, firstOf, messageOf, problem, request } from './api.js';
+import { NodeError, firstOf, messageOf, problem, request, withToken } from './api.js';
 
 const ANSWER_TIMEOUT_MS = 20_000;
 /** Timeout of the request that asks why a session ended. */
@@ -154,7 +154,7 @@ export class Session {
     }
     this.#sending = true;
     try {
-      const response = await fetch(this.#location, {
+      const response = await fetch(withToken(this.#location), {
         method: 'PATCH',
         headers: { 'content-type': 'application/trickle-ice-sdpfrag', 'if-match': this.#etag },
         body: `${lines.join('\r\n')}\r\n`,
@@ -188,14 +188,14 @@ export class Session {
   async fetchEndReason() {
     if (!this.#location) return null;
     const options = { method: 'DELETE', signal: AbortSignal.timeout(QUERY_TIMEOUT_MS) };
-    const answer = await fetch(this.#location, options).catch(() => null);
+    const answer = await fetch(withToken(this.#location), options).catch(() => null);
     return answer && !answer.ok ? (await problem(answer)).slug : null;
   }
 
   async #delete() {
     const location = this.#location;
     this.#location = null;
-    if (location) await fetch(location, { method: 'DELETE', keepalive: true }).catch(() => {});
+    if (location) await fetch(withToken(location), { method: 'DELETE', keepalive: true }).catch(() => {});
   }
 }
 

@@ -1,6 +1,8 @@
 // WHEP player: waits for the stream, reconnects, switches nodes when its own dies or drains, and
 // collects stats.
-import { NodeError, UNAVAILABLE, firstOf, hasStatus, messageOf, request, withToken } from './api.js';
+import {
+  DENIED, NodeError, UNAVAILABLE, adviceFor, awaitsOwnSlot, firstOf, hasStatus, messageOf, request, withToken,
+} from './api.js';
 import { playVideo } from './autoplay.js';
 import { nodeTime } from './clock.js';
 import { Hold } from './hold.js';
@@ -190,6 +192,7 @@ export class WhepPlayer {
     let moves = 0;
     let wait = false;
     let connected = false;
+    let hadSession = false;
     let unreached = '';
     while (!run.signal.aborted) {
       if (wait) this.#setPhase('waiting', 'Waiting for the stream to start');
@@ -202,6 +205,7 @@ export class WhepPlayer {
         moves = 0;
         wait = false;
         connected = true;
+        hadSession = true;
         if (this.#next) {
           connected = false;
         } else if (reason !== 'moved') {
@@ -239,8 +243,10 @@ export class WhepPlayer {
             wait = true;
             continue;
           }
-        } else if (hasStatus(error, 400, 401, 403, 415)) {
-          this.#setPhase('failed', messageOf(error));
+        } else if (hadSession && awaitsOwnSlot(error, tries)) {
+          this.#setPhase('retrying', 'Reconnecting');
+        } else if (hasStatus(error, 400, 415, ...DENIED)) {
+          this.#setPhase('failed', adviceFor(error));
           this.#run = null;
           this.route.stop();
           this.#close();

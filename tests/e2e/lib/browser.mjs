@@ -16,7 +16,7 @@ const DISABLED_FEATURES = ['WebRtcHideLocalIpsWithMdns', 'WebUIOmniboxPopup', 'W
 const AUDIBLE = 0.01;
 
 const FLAGS = [
-  '--no-sandbox', '--disable-gpu', '--disable-quic', '--no-first-run',
+  '--no-sandbox', '--disable-gpu', '--no-first-run',
   '--disable-background-networking', '--disable-component-update', '--disable-sync',
   '--disable-dev-shm-usage', '--autoplay-policy=no-user-gesture-required',
   '--use-fake-ui-for-media-stream', '--use-fake-device-for-media-stream',
@@ -25,10 +25,16 @@ const FLAGS = [
   '--disable-backgrounding-occluded-windows',
 ];
 
-/** With `nice`, the browser runs at a lower priority than the node and the publishers. */
-export async function launch({ nice = false } = {}) {
+/**
+ * With `nice`, the browser runs at a lower priority than the node and the publishers. With `quic`, it uses HTTP/3 for
+ * `quic.host` (with port) and trusts the key whose SHA-256 hash is `quic.spki` (Base64).
+ */
+export async function launch({ nice = false, quic = null } = {}) {
   const executablePath = nice ? path.join(import.meta.dirname, 'chromium-nice') : '/usr/bin/chromium';
-  return chromium.launch({ executablePath, headless: true, args: FLAGS });
+  const quicFlags = quic
+    ? ['--enable-quic', `--origin-to-force-quic-on=${quic.host}`, `--ignore-certificate-errors-spki-list=${quic.spki}`]
+    : ['--disable-quic'];
+  return chromium.launch({ executablePath, headless: true, args: [...FLAGS, ...quicFlags] });
 }
 
 /** Opens a page in a new context; its console goes to `tests/out/{name}.console.log`. */

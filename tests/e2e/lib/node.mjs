@@ -32,7 +32,7 @@ function freeUdp(port) {
 }
 
 /** The first of `count` consecutive ports that are free for TCP and UDP. */
-async function ports(count = 1) {
+export async function ports(count = 1) {
   for (;;) {
     const first = nextPort;
     nextPort += count;

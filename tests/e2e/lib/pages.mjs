@@ -10,6 +10,7 @@ const TYPES = { '.html': 'text/html; charset=utf-8', '.css': 'text/css', '.js': 
 
 function fileOf(route) {
   if (route === '/') return 'index.html';
+  if (route.endsWith('/-/status')) return null;
   if (route.startsWith('/publish/')) return 'publish.html';
   if (route.startsWith('/play/')) return 'play.html';
   if (route === '/favicon.ico') return 'img/logo.svg';

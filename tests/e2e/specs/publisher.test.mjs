@@ -73,8 +73,8 @@ test('a page stops at once when another takes over its stream, on any node', asy
     await until('the page is live', async () => await phase(page) === 'live');
     await node.live('a');
     if (pages.length === 1) {
-      // As behind a proxy that blocks the API: the session's own response must be enough.
-      await page.route('**/api/v1/streams/**', (route) => route.fulfill({ status: 403, body: 'Forbidden' }));
+      // As behind a proxy that blocks the status: the session's own response must be enough.
+      await page.route('**/-/status*', (route) => route.fulfill({ status: 403, body: 'Forbidden' }));
       continue;
     }
     const last = pages.at(-2);

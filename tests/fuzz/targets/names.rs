@@ -1,4 +1,4 @@
-//! Stream names, SRT stream ids, HTTP request heads, HLS paths and queries, the configuration.
+//! Stream names, SRT stream ids, HTTP request heads, HLS paths and queries, tokens, the configuration.
 #![no_main]
 
 use headwater::config::Config;
@@ -14,5 +14,6 @@ fuzz_target!(|data: &[u8]| {
         assert_eq!(name.as_str(), text);
     }
     headwater::fuzz::hls_request(text);
+    headwater::fuzz::credentials(text);
     drop(Config::read(Some(("fuzz.toml", text)), &[], []));
 });

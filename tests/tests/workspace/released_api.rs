@@ -216,3 +216,35 @@ const _: () = {
     { use headwater_sfu::bench::{Fanout, Sealing, packetize_h264}; }
     { use headwater_sfu::fuzz::{access_unit, datagram, fragment, offer}; }
 };
+
+/// Full literals of released structs: a new field breaks them, so keep new state elsewhere.
+#[test]
+fn released_struct_literals_compile() {
+    use std::time::Duration;
+
+    use headwater::config::{Auth, Hls, HlsAudio};
+    use headwater::packager::Rates;
+    use headwater::packager::snapshot::Snapshot;
+    use headwater_media::{MediaKind, TrackName};
+    use headwater_relay::wire::TrackEntry;
+
+    let name = TrackName::parse("video").unwrap();
+    let _ = TrackEntry { id: 0, name, kind: MediaKind::Video, finished: None };
+    let _ = Snapshot {
+        segments: Vec::new(),
+        listed_from: 0,
+        target_duration_s: None,
+        ended: false,
+        offers_delta: false,
+        rates: Rates::default(),
+        config: None,
+        unsupported: None,
+    };
+    let _ = Hls {
+        part_target: Duration::from_millis(200),
+        audio: HlsAudio::Both,
+        segments: 10,
+        ended_linger: Duration::from_secs(60),
+    };
+    let _ = Auth { open: false };
+}

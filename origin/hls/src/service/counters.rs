@@ -8,7 +8,7 @@ use metrics::Counter;
 use super::path::Route;
 
 /// The status codes that this service returns.
-const STATUSES: [u16; 11] = [200, 204, 206, 304, 400, 401, 403, 404, 405, 416, 503];
+const STATUSES: [u16; 12] = [200, 204, 206, 304, 400, 401, 403, 404, 405, 416, 429, 503];
 
 /// The counters of all routes.
 #[derive(Default)]

@@ -2,6 +2,7 @@
 //!
 //! There is no router in front of the service, because thousands of requests wait in it at a time.
 
+mod admission;
 mod audience;
 mod body;
 mod counters;

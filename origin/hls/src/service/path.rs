@@ -7,14 +7,18 @@ use headwater_media::StreamName;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Target {
     pub(super) stream: StreamName,
+    /// The pass in `-/~{pass}/…`.
+    pub(super) pass: Option<String>,
     pub(super) resource: Resource,
 }
 
 /// The requested resource within a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Resource {
-    /// `index.m3u8`
+    /// `index.m3u8`, or `-/~{pass}/index.m3u8` for a player that has a pass
     Multivariant,
+    /// `-/~{pass}/valid`: a cache asks whether a pass holds.
+    PassCheck,
     /// `-/{rendition}/index.m3u8`
     Playlist { rendition: String },
     /// `-/{rendition}/init-{n}.mp4`
@@ -30,6 +34,7 @@ impl Resource {
     pub(super) fn route(&self) -> Route {
         match self {
             Self::Multivariant => Route::Multivariant,
+            Self::PassCheck => Route::Pass,
             Self::Playlist { .. } => Route::Playlist,
             Self::Init { .. } => Route::Init,
             Self::Segment { .. } => Route::Segment,
@@ -46,13 +51,14 @@ pub(super) enum Route {
     Init,
     Segment,
     Part,
+    Pass,
     /// A path that matches no route.
     Unknown,
 }
 
 impl Route {
     /// Number of variants.
-    pub(super) const COUNT: usize = 6;
+    pub(super) const COUNT: usize = 7;
 
     /// The value of the `route` label.
     pub(super) fn name(self) -> &'static str {
@@ -62,6 +68,7 @@ impl Route {
             Self::Init => "init",
             Self::Segment => "segment",
             Self::Part => "part",
+            Self::Pass => "pass",
             Self::Unknown => "unknown",
         }
     }
@@ -90,15 +97,23 @@ impl Target {
         }
         // Clients may percent-encode unreserved characters (RFC 3986 §2.4).
         let rest = &*percent_decoded(rest);
-        let (name, resource) = match rest.split_once("/-/") {
-            Some((name, inner)) => (name, Resource::parse(inner).ok_or(PathError::Unknown)?),
+        let (name, pass, resource) = match rest.split_once("/-/") {
+            Some((name, inner)) => {
+                match inner.strip_prefix('~').and_then(|it| it.split_once('/')) {
+                    Some((pass, "valid")) => (name, Some(pass), Some(Resource::PassCheck)),
+                    Some((pass, "index.m3u8")) => (name, Some(pass), Some(Resource::Multivariant)),
+                    Some((pass, inner)) => (name, Some(pass), Resource::parse(inner)),
+                    None => (name, None, Resource::parse(inner)),
+                }
+            }
             None => {
                 let name = rest.strip_suffix("/index.m3u8").ok_or(PathError::Unknown)?;
-                (name, Resource::Multivariant)
+                (name, None, Some(Resource::Multivariant))
             }
         };
+        let resource = resource.ok_or(PathError::Unknown)?;
         let stream = StreamName::parse(name).map_err(|error| PathError::Name(error.to_string()))?;
-        Ok(Self { stream, resource })
+        Ok(Self { stream, pass: pass.map(str::to_owned), resource })
     }
 }
 
@@ -132,7 +147,6 @@ fn number(text: &str) -> Option<u64> {
 /// The query of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Query {
-    pub(super) token: Option<String>,
     pub(super) msn: Option<u64>,
     pub(super) part: Option<u64>,
     pub(super) skip: bool,
@@ -150,7 +164,6 @@ impl Query {
                 "_HLS_part" => directive(&mut read.part, name, value)?,
                 // `v2` also allows skipping date ranges, which are never listed: treat it as `YES`.
                 "_HLS_skip" => read.skip = matches!(value, "YES" | "v2"),
-                "token" => read.token = Some(value.to_owned()),
                 _ => {}
             }
         }
@@ -239,11 +252,10 @@ mod tests {
     #[test]
     fn directives_are_read_and_bad_ones_refused() {
         let read = Query::parse("x=1&_HLS_msn=12&_HLS_part=3&_HLS_skip=v2&token=a%2eb%zz");
-        let token = Some("a.b%zz".to_owned());
-        assert_eq!(read, Ok(Query { token, msn: Some(12), part: Some(3), skip: true }));
+        assert_eq!(read, Ok(Query { msn: Some(12), part: Some(3), skip: true }));
         assert_eq!(Query::parse(""), Ok(Query::default()));
         let escaped = Query::parse("%5FHLS_msn=%31%32&_HLS%5fskip=Y%45S");
-        assert_eq!(escaped, Ok(Query { token: None, msn: Some(12), part: None, skip: true }));
+        assert_eq!(escaped, Ok(Query { msn: Some(12), part: None, skip: true }));
         for bad in [
             "_HLS_msn",
             "_HLS_msn=",

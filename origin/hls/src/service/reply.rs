@@ -132,6 +132,14 @@ impl Reply {
         self.fields.push((name, value));
     }
 
+    /// Replaces the value of a header that the response has.
+    pub(super) fn with_header(mut self, name: &HeaderName, value: HeaderValue) -> Self {
+        if let Some((_, known)) = self.fields.iter_mut().find(|(known, _)| known == name) {
+            *known = value;
+        }
+        self
+    }
+
     /// The status code.
     #[must_use]
     pub fn status(&self) -> StatusCode {
@@ -179,6 +187,18 @@ pub(super) fn preflight() -> Reply {
     );
     reply.push_header(ACCESS_CONTROL_ALLOW_HEADERS, allowed);
     reply.push_header(ACCESS_CONTROL_MAX_AGE, HeaderValue::from(86_400u32));
+    reply
+}
+
+/// Keeps a response out of shared caches: its URL alone does not entitle a client to it.
+pub(super) fn private(reply: Reply) -> Reply {
+    reply.with_header(&CACHE_CONTROL, HeaderValue::from_static("private, no-store"))
+}
+
+/// Tells a cache that a pass holds. It may rely on that for two seconds.
+pub(super) fn pass_holds() -> Reply {
+    let mut reply = Reply::plain(StatusCode::NO_CONTENT, Rope::default());
+    reply.push_header(CACHE_CONTROL, HeaderValue::from_static("public, max-age=2"));
     reply
 }
 

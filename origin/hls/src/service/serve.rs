@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use headwater_access::request::bearer;
-use headwater_access::{Access, Action, Caller, Nearness};
-use headwater_media::{BroadcastState, MediaKind, StreamName};
+use headwater_access::Access;
+use headwater_access::request::HttpRequest;
+use headwater_media::{BroadcastState, MediaKind};
 use http::header::{IF_NONE_MATCH, IF_RANGE, RANGE};
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 
+use super::admission::{self, Identified};
 use super::audience;
 use super::body::HlsBody;
 use super::counters::Counters;
@@ -28,7 +29,7 @@ use super::wait::{Check, WaitError, WaitSlots, sleep_in_slot, wait_until};
 use super::wait_queue::{WaitQueues, Want};
 use crate::packager::multivariant::{self, AudioChoice, Entry, Labelled};
 use crate::packager::snapshot::{Find, Reload, Snapshot};
-use crate::packager::{Flavour, Packager, Rendition, StreamRenditions};
+use crate::packager::{Encoding, Flavour, Packager, Rendition, StreamRenditions};
 
 /// Settings of the HLS service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +72,8 @@ struct RequestParts<'a> {
     headers: &'a HeaderMap,
     /// False for `HEAD`, which does not count towards viewers.
     body: bool,
+    /// Set if the URL alone does not entitle the client to the response.
+    client: Option<&'a Identified>,
 }
 
 /// Serves `/hls/`. Clones are cheap and share their state.
@@ -123,12 +126,15 @@ impl HlsService {
         let (uri, headers) = (request.uri(), request.headers());
         let reply = match *request.method() {
             Method::OPTIONS => reply::preflight(),
-            Method::GET => self.get(target, RequestParts { uri, headers, body: true }, peer).await,
+            Method::GET => {
+                self.get(target, RequestParts { uri, headers, body: true, client: None }, peer)
+                    .await
+            }
             Method::HEAD => {
                 // Ranges apply to GET only (RFC 9110, 14.2).
                 let mut headers = headers.clone();
                 headers.remove(RANGE);
-                let parts = RequestParts { uri, headers: &headers, body: false };
+                let parts = RequestParts { uri, headers: &headers, body: false, client: None };
                 reply::without_body(self.get(target, parts, peer).await)
             }
             _ => Problem::new(
@@ -154,7 +160,9 @@ impl HlsService {
     ) -> Option<Duration> {
         let headers = request.headers();
         let conditions = [RANGE, IF_RANGE, IF_NONE_MATCH];
+        // `reply` counts the requests of each client.
         if request.method() != Method::GET
+            || self.access.limits_requests()
             || conditions.iter().any(|name| headers.contains_key(name))
         {
             return None;
@@ -170,17 +178,15 @@ impl HlsService {
             Resource::Part { rendition, msn, part } => {
                 (rendition, Want::Part { msn: *msn, part: *part })
             }
-            Resource::Multivariant | Resource::Init { .. } | Resource::Segment { .. } => {
-                return None;
-            }
+            _ => return None,
         };
-        let token = bearer(headers).or(query.token.as_deref());
-        // An open node lets any client play, so skip the header inspection.
-        let nearness = match self.access.is_open() {
-            true => Nearness::Proxied,
-            false => headwater_access::request::nearness(headers, request.uri(), &self.access),
-        };
-        self.authorize(Caller { peer, token, nearness }, &target.stream).ok()?;
+        if !admission::is_entitled(
+            &self.access,
+            &target,
+            HttpRequest { peer, uri: request.uri(), headers },
+        ) {
+            return None;
+        }
         let stream = self.stream(&target).ok()?;
         let rendition = match want {
             // This signals demand; waiting for a transcode to start is left to `reply`.
@@ -202,28 +208,32 @@ impl HlsService {
         parts: RequestParts<'_>,
         peer: IpAddr,
     ) -> Reply {
-        let RequestParts { uri, headers, .. } = parts;
-        let answer = async {
-            let target = target.map_err(bad_path)?;
-            let query = Query::parse(uri.query().unwrap_or(""));
-            let token = bearer(headers)
-                .or_else(|| query.as_ref().ok().and_then(|query| query.token.as_deref()));
-            let nearness = headwater_access::request::nearness(headers, uri, &self.access);
-            self.authorize(Caller { peer, token, nearness }, &target.stream)?;
-            let query = query.map_err(|why| bad_request("invalid-directive", why))?;
-            self.answer(&target, &query, parts).await
+        let http = HttpRequest { peer, uri: parts.uri, headers: parts.headers };
+        if let Err(refusal) = self.access.count_request(|| http.address(&self.access)) {
+            return admission::refused(&refusal);
+        }
+        let target = match target {
+            Ok(target) => target,
+            Err(error) => return bad_path(error).into_reply(),
         };
-        answer.await.unwrap_or_else(Problem::into_reply)
-    }
-
-    fn authorize(&self, caller: Caller<'_>, name: &StreamName) -> Result<(), Problem> {
-        self.access.check(caller, Action::Play, Some(name)).map_err(|why| {
-            let status = match caller.token {
-                Some(_) => StatusCode::FORBIDDEN,
-                None => StatusCode::UNAUTHORIZED,
-            };
-            Problem::new(status, "not-allowed", "Not allowed", why.to_string())
-        })
+        let mut client = None;
+        if !admission::is_entitled(&self.access, &target, http) {
+            // Boxed, so that the thousands of requests that wait stay small.
+            match Box::pin(admission::identify(&self.access, &target, http)).await {
+                Ok(identified) => client = Some(Box::new(identified)),
+                Err(refused) => return refused,
+            }
+        }
+        let parts = RequestParts { client: client.as_deref(), ..parts };
+        let reply = match Query::parse(parts.uri.query().unwrap_or("")) {
+            Ok(query) => self.answer(&target, &query, parts).await,
+            Err(why) => Err(bad_request("invalid-directive", why)),
+        };
+        match reply {
+            Ok(reply) if client.is_some() => reply::private(reply),
+            Ok(reply) => reply,
+            Err(problem) => problem.into_reply(),
+        }
     }
 
     /// Finds the stream, pulling it if another node owns it. A stream that has ended here may have
@@ -271,11 +281,13 @@ impl HlsService {
     ) -> Result<Reply, Problem> {
         let headers = parts.headers;
         let stream = match target.resource {
+            Resource::PassCheck => return Ok(reply::pass_holds()),
             Resource::Multivariant => self.newest_stream(target).await?,
             _ => self.stream(target)?,
         };
         match &target.resource {
-            Resource::Multivariant => self.multivariant(&stream, headers).await,
+            Resource::PassCheck => Ok(reply::pass_holds()),
+            Resource::Multivariant => self.multivariant(&stream, target, parts).await,
             Resource::Playlist { .. } if query.part.is_some() && query.msn.is_none() => {
                 let why = "_HLS_part needs _HLS_msn: add the part's media sequence number";
                 Err(bad_request("invalid-directive", why))
@@ -316,7 +328,8 @@ impl HlsService {
     async fn multivariant(
         &self,
         stream: &StreamRenditions,
-        headers: &HeaderMap,
+        target: &Target,
+        parts: RequestParts<'_>,
     ) -> Result<Reply, Problem> {
         let wanted = self.wanted(stream);
         let watch = vec![stream.changes()];
@@ -345,7 +358,19 @@ impl HlsService {
         let entries: Vec<Labelled> = list.iter().filter_map(entry).collect();
         let text = multivariant::render_labelled(&entries, self.options.audio)
             .ok_or_else(|| nothing_to_list(&list, stream.broadcast()))?;
-        let (text, encoding) = stream.multivariant(text, reply::accepted(headers));
+        if target.pass.is_some() {
+            return Ok(reply::playlist(
+                admission::relative_to(&text, "").into(),
+                Encoding::Identity,
+                None,
+            ));
+        }
+        // A pass may take one of the token's sessions, which `HEAD` must not.
+        if let Some(client) = parts.client.filter(|_| parts.body) {
+            let text = Box::pin(client.add_pass(&self.access, text)).await?;
+            return Ok(reply::playlist(text.into(), Encoding::Identity, None));
+        }
+        let (text, encoding) = stream.multivariant(text, reply::accepted(parts.headers));
         Ok(reply::playlist(text, encoding, None))
     }
 

@@ -1,7 +1,9 @@
 //! The JSON API under `/api/v1`: the node, its streams and its sessions.
 
+mod access;
 mod cluster;
 mod measure;
+pub(super) mod page_status;
 mod quorum;
 mod tree;
 mod view;
@@ -26,15 +28,17 @@ use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CACHE_CONTROL, CONTENT_TYPE};
 use http::request::Parts;
 pub use quorum::Quorum;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 pub use tree::{ArrivalView, HopView, LoadView, TreeNodeView, TreeView};
 pub use view::{
     ClusterNodeView, ClusterView, JoinTokenView, NodeView, ResolutionView, SessionList,
     SessionView, StreamList, StreamView, TrackView,
 };
 
+use self::view::{SubjectSession, SubjectSessionList};
 use super::params::PathParam;
 use super::service::Peer;
-use super::{App, Problem, body, errors, params};
+use super::{App, NodeServices, Problem, body, errors, params};
 #[doc(hidden)]
 pub use crate::deprecated::http::api::*;
 
@@ -53,6 +57,7 @@ pub(super) fn router() -> Router<Arc<App>> {
         .route("/api/v1/sessions/{session}", delete(kick))
         .route("/api/v1/cluster/tree", put(tree::set))
         .route("/api/v1/cluster/tree/{*stream}", get(tree::tree))
+        .merge(access::router())
         .merge(cluster::router())
 }
 
@@ -69,9 +74,9 @@ impl FromRequestParts<Arc<App>> for Reader {
     async fn from_request_parts(parts: &mut Parts, app: &Arc<App>) -> Result<Self, Response> {
         let peer = Extension::<Peer>::from_request_parts(parts, app).await;
         let Extension(Peer(peer)) = peer.map_err(IntoResponse::into_response)?;
-        let may = |action| app.allow(peer, parts, action, None);
-        may(Action::Look).map_err(IntoResponse::into_response)?;
-        Ok(Self { app: Arc::clone(app), is_operator: may(Action::Admin).is_ok() })
+        let grant =
+            app.allow(peer, parts, Action::Look).await.map_err(IntoResponse::into_response)?;
+        Ok(Self { app: Arc::clone(app), is_operator: grant.is_admin() })
     }
 }
 
@@ -87,7 +92,7 @@ impl FromRequestParts<Arc<App>> for Operator {
     async fn from_request_parts(parts: &mut Parts, app: &Arc<App>) -> Result<Self, Response> {
         let peer = Extension::<Peer>::from_request_parts(parts, app).await;
         let Extension(Peer(peer)) = peer.map_err(IntoResponse::into_response)?;
-        let allowed = app.allow(peer, parts, Action::Admin, None);
+        let allowed = app.allow(peer, parts, Action::Admin).await;
         allowed.map_err(IntoResponse::into_response)?;
         Ok(Self { app: Arc::clone(app), peer })
     }
@@ -117,8 +122,11 @@ async fn openapi() -> Response {
     ([(CONTENT_TYPE, "application/json")], OPENAPI).into_response()
 }
 
-async fn node(Reader { app, .. }: Reader) -> Result<Response, Problem> {
-    Ok(json(NodeView {
+async fn node(
+    Reader { app, .. }: Reader,
+    services: Option<Extension<Arc<NodeServices>>>,
+) -> Result<Response, Problem> {
+    let mut view = serde_json::json!(NodeView {
         version: env!("CARGO_PKG_VERSION"),
         role: match app.cluster.role() {
             ClusterRole::Origin => "origin",
@@ -134,7 +142,14 @@ async fn node(Reader { app, .. }: Reader) -> Result<Response, Problem> {
         listeners: app.addresses.get().cloned().unwrap_or_default(),
         streams: app.streams.list().len(),
         sessions: app.sessions.list().len(),
-    }))
+    });
+    let tls = services.map(|services| services.addresses).unwrap_or_default();
+    if let Some(Value::Object(listeners)) = view.get_mut("listeners") {
+        for (name, address) in [("https", tls.https), ("rtmps", tls.rtmps)] {
+            listeners.extend(address.map(|address| (name.to_owned(), address.to_string().into())));
+        }
+    }
+    Ok(json(view))
 }
 
 async fn streams(Reader { app, is_operator }: Reader) -> Result<Response, Problem> {
@@ -175,8 +190,11 @@ async fn sessions(Reader { app, is_operator }: Reader, parts: Parts) -> Result<R
     all.retain(|session| wanted.as_ref().is_none_or(|name| session.info.stream == *name));
     let total = all.len();
     let sessions = all.into_iter().take(limit);
-    let sessions = sessions.map(|one| SessionView::of(one, is_operator)).collect();
-    Ok(json(SessionList { sessions, total }))
+    let sessions = sessions.map(|one| SubjectSession {
+        subject: app.sessions.subject(one.id).filter(|_| is_operator),
+        session: SessionView::of(one, is_operator),
+    });
+    Ok(json(SubjectSessionList { sessions: sessions.collect(), total }))
 }
 
 async fn kick(Operator { app, peer }: Operator, path: PathParam) -> Result<StatusCode, Problem> {

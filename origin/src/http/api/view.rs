@@ -208,6 +208,22 @@ pub struct SessionView {
     pub frames_dropped: u64,
 }
 
+/// [`SessionList`] with each session's subject.
+#[derive(Serialize)]
+pub(super) struct SubjectSessionList {
+    pub(super) sessions: Vec<SubjectSession>,
+    pub(super) total: usize,
+}
+
+#[derive(Serialize)]
+pub(super) struct SubjectSession {
+    #[serde(flatten)]
+    pub(super) session: SessionView,
+    /// Whose session it is; only for operators.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) subject: Option<String>,
+}
+
 /// The prefix of a session id that is safe to show to anyone.
 pub(super) fn short(id: SessionId) -> String {
     let mut id = id.to_string();

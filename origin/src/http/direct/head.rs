@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::header::{
     ACCEPT_ENCODING, AUTHORIZATION, CONNECTION, CONTENT_LENGTH, EXPECT, FORWARDED, HOST, HeaderMap,
     HeaderName, HeaderValue, IF_NONE_MATCH, IF_RANGE, ORIGIN, RANGE, TRANSFER_ENCODING, UPGRADE,
-    VIA,
+    USER_AGENT, VIA,
 };
 use http::{Method, Request, Uri};
 
@@ -19,7 +19,7 @@ pub(super) const HEAD_BYTES_MAX: usize = 8 << 10;
 
 /// The headers that can affect a response. Browsers send twice as many; the rest are dropped to
 /// save memory while the request waits.
-static RELEVANT_HEADERS: [HeaderName; 18] = [
+static RELEVANT_HEADERS: [HeaderName; 19] = [
     HOST,
     CONNECTION,
     ORIGIN,
@@ -28,6 +28,7 @@ static RELEVANT_HEADERS: [HeaderName; 18] = [
     IF_RANGE,
     IF_NONE_MATCH,
     AUTHORIZATION,
+    USER_AGENT,
     CONTENT_LENGTH,
     TRANSFER_ENCODING,
     UPGRADE,

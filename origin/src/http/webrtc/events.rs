@@ -113,8 +113,7 @@ pub(super) async fn answer(
         _ => return Err(reply::wrong_method(methods)),
     }
     let id = params::session(session)?;
-    request.allow(stream)?;
-    request.check_session(stream, id)?;
+    request.allow_session(stream, id).await?;
     match request.parts.method {
         Method::POST => return subscribe(request, stream, id, body).await,
         Method::DELETE if request.app.webrtc.delete_feed(id) => {

@@ -194,8 +194,7 @@ pub(super) async fn answer(
         _ => return Err(reply::wrong_method(METHODS)),
     }
     let id = params::session(session)?;
-    request.allow(stream)?;
-    request.check_session(stream, id)?;
+    request.allow_session(stream, id).await?;
     let broadcast =
         request.app.streams.get(stream).ok_or_else(|| errors::no_such_stream(stream))?;
     let selector = request.app.webrtc.selector(id).ok_or_else(|| {

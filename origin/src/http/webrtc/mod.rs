@@ -17,8 +17,8 @@ use axum::extract::{Path, State};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{MethodRouter, any};
 use axum::{Extension, Router};
-use headwater_access::{Action, Nearness};
-use headwater_live::log_limit::LogLimit;
+use headwater_access::log_limit::LogLimit;
+use headwater_access::{AccessRequest, Action, Nearness, Refusal};
 use headwater_live::sessions::{Dismissal, Role, SessionInfo};
 use headwater_media::{SessionId, StreamName};
 use headwater_sfu::{CloseReason, PatchOutcome, Sfu, SfuError};
@@ -153,7 +153,8 @@ impl Request {
                     let response = reply::options(ENDPOINT_METHODS, accept);
                     // TURN credentials are only for authorized clients (RFC 9725 §4.6).
                     let servers = &self.app.config.values().webrtc.ice_servers;
-                    let visible = if self.allow(&stream).is_ok() { &servers[..] } else { &[] };
+                    let is_allowed = !servers.is_empty() && self.app.access.authorize(&self.question(&stream)).await.is_ok();
+                    let visible = if is_allowed { &servers[..] } else { &[] };
                     reply::with_servers(response, visible)
                 }
                 Method::POST => self.offer(&stream, body).await.inspect_err(|problem| {
@@ -177,8 +178,7 @@ impl Request {
                 Ok(reply::options(SESSION_METHODS, accept))
             }
             Method::GET | Method::HEAD => {
-                self.allow(&stream)?;
-                self.check_session(&stream, params::session(session)?)?;
+                self.allow_session(&stream, params::session(session)?).await?;
                 Ok(StatusCode::NO_CONTENT.into_response())
             }
             Method::PATCH => self.patch(&stream, params::session(session)?, body).await,
@@ -201,8 +201,22 @@ impl Request {
         headwater_access::request::nearness(headers, uri, &self.app.access) == Nearness::Proxied
     }
 
-    fn allow(&self, stream: &StreamName) -> Result<(), Problem> {
-        self.app.allow(self.peer, &self.parts, self.protocol.action(), Some(stream))
+    fn question(&self, stream: &StreamName) -> AccessRequest {
+        let (http, protocol) =
+            (params::for_access(self.peer, &self.parts), headwater_access::Protocol::WebRtc);
+        http.question(&self.app.access, self.protocol.action(), Some(stream), protocol)
+    }
+
+    fn refused(&self, refusal: &Refusal) -> Problem {
+        errors::refused(refusal, params::for_access(self.peer, &self.parts), &self.app.access)
+    }
+
+    /// Authorizes a request about a session, and checks that the session is open.
+    async fn allow_session(&self, stream: &StreamName, session: SessionId) -> Result<(), Problem> {
+        let mut question = self.question(stream);
+        question.session = Some(session);
+        self.app.access.authorize_session(&question).await.map_err(|it| self.refused(&it))?;
+        self.check_session(stream, session)
     }
 
     fn sfu(&self) -> Result<Arc<Sfu>, Problem> {
@@ -222,13 +236,14 @@ impl Request {
 
     /// `POST`: an offer for a new session.
     async fn offer(&self, stream: &StreamName, body: Body) -> Result<Response, Problem> {
-        self.allow(stream)?;
+        let ticket =
+            self.app.access.admit(self.question(stream)).await.map_err(|it| self.refused(&it))?;
         media_type(&self.parts.headers, SDP)?;
         let offer = self.text(body).await?;
         self.not_draining()?;
         match self.protocol {
-            Protocol::Whip => whip::publish(self, stream, &offer).await,
-            Protocol::Whep => whep::play(self, stream, &offer).await,
+            Protocol::Whip => whip::publish(self, stream, &offer, ticket).await,
+            Protocol::Whep => whep::play(self, stream, &offer, ticket).await,
         }
     }
 
@@ -296,8 +311,7 @@ impl Request {
         session: SessionId,
         body: Body,
     ) -> Result<Response, Problem> {
-        self.allow(stream)?;
-        self.check_session(stream, session)?;
+        self.allow_session(stream, session).await?;
         media_type(&self.parts.headers, FRAGMENT)
             .map_err(|problem| problem.with_header(reply::ACCEPT_PATCH, reply::FRAGMENT_VALUE))?;
         let tags = entity_tags(&self.parts.headers)?;
@@ -326,8 +340,7 @@ impl Request {
 
     /// `DELETE`: ends the session.
     async fn delete(&self, stream: &StreamName, session: SessionId) -> Result<Response, Problem> {
-        self.allow(stream)?;
-        self.check_session(stream, session)?;
+        self.allow_session(stream, session).await?;
         self.app.webrtc.remove(session);
         let sfu = self.sfu()?;
         // Spawned so that it completes even if the client disconnects.

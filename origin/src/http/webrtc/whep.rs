@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use axum::response::Response;
 use futures_util::future::{OptionFuture, join_all, select_all};
+use headwater_access::Ticket;
 use headwater_live::clock::Clock;
 use headwater_live::layers::{LayerHysteresis, keeps_up, pixels};
 use headwater_live::sessions::{Role, SessionHandle};
@@ -43,6 +44,7 @@ pub(super) async fn play(
     request: &Request,
     stream: &StreamName,
     offer: &str,
+    ticket: Ticket,
 ) -> Result<Response, Problem> {
     let app = &request.app;
     let sfu = request.sfu()?;
@@ -69,7 +71,7 @@ pub(super) async fn play(
         return Err(errors::nothing_to_play(stream, &warnings.unwrap_or_default()));
     }
     let info = request.session_info(Role::Viewer, stream);
-    let session = app.sessions.open_pending(info).map_err(errors::session_limit)?;
+    let session = app.sessions.open_admitted(info, ticket).map_err(errors::session_limit)?;
     let id = session.id();
     let audio = audio(app, &broadcast).await;
     let video = choose(&broadcast, MediaKind::Video);

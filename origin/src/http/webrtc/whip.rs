@@ -3,6 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use axum::response::Response;
+use headwater_access::Ticket;
 use headwater_live::ingest::{EndReason, PublisherControl};
 use headwater_live::ownership::ClaimError;
 use headwater_live::sessions::{Role, SessionHandle};
@@ -21,13 +22,14 @@ pub(super) async fn publish(
     request: &Request,
     stream: &StreamName,
     offer: &str,
+    ticket: Ticket,
 ) -> Result<Response, Problem> {
     let app = &request.app;
     let sfu = request.sfu()?;
     // An early check, before the SFU creates a session. The claim checks again.
     let availability = app.streams.may_publish(stream).map_err(refused)?;
     let info = request.session_info(Role::Publisher, stream);
-    let session = app.sessions.open(info).map_err(errors::session_limit)?;
+    let session = app.sessions.open_admitted(info, ticket).map_err(errors::session_limit)?;
     let id = session.id();
     let sink = WhipSink::new(app.clock, offer);
     // Claim the stream only after the offer is accepted: under the "replace" policy, a broken offer
@@ -71,6 +73,7 @@ impl PendingClaim {
     /// Claims the stream. The returned handle signals when and why the publisher must stop.
     async fn claim(self, app: &App) -> Result<PublisherControl, PublishError> {
         let publisher = app.streams.publish(&self.stream, &self.session).await?;
+        self.session.connected();
         let control = publisher.control();
         self.sink.begin(publisher, self.session, &self.sdp);
         Ok(control)

@@ -3,15 +3,14 @@
 use std::fmt;
 
 use headwater_media::StreamName;
-
-use super::value::{Input, Value, quoted_list};
+use serde::{Deserialize, Serialize};
 
 /// Maximum pattern length, well above the longest stream name.
 const BYTES_MAX: usize = 1_024;
 
 /// A glob for stream names: `*` matches any characters except `/`, `**` any at all. The whole name
 /// must match: `auction/*` matches `auction/lot-7`, `auction/**` also `auction/a/b`.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct StreamGlob(String);
 
 impl StreamGlob {
@@ -84,15 +83,9 @@ impl fmt::Debug for StreamGlob {
     }
 }
 
-impl Value for Vec<StreamGlob> {
-    fn allowed() -> String {
-        "a list of patterns of stream names such as [\"auction/*\"]".into()
-    }
-    fn read(input: Input<'_>) -> Option<Self> {
-        input.items()?.into_iter().map(StreamGlob::parse).collect()
-    }
-    fn render(&self) -> String {
-        quoted_list(self.iter().map(|glob| &glob.0))
+impl fmt::Display for StreamGlob {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
     }
 }
 
@@ -139,8 +132,6 @@ mod tests {
         for bad in ["", "/a", "a/", "a//b", "a b", "***", "ä", "a?"] {
             assert!(StreamGlob::parse(bad).is_none(), "{bad}");
         }
-        let list = Vec::<StreamGlob>::read(Input::Text("auction/*, demo")).unwrap();
-        assert_eq!(list.render(), "[\"auction/*\", \"demo\"]");
     }
 
     #[test]

@@ -1,0 +1,217 @@
+//! What a token allows: our claims, and those of MediaMTX and LiveKit.
+
+use std::net::IpAddr;
+
+use headwater_media::StreamName;
+use ipnet::IpNet;
+use serde::Deserialize;
+
+use crate::pattern::StreamGlob;
+use crate::question::{AccessRequest, Action, Grant, TokenId, short_hash};
+use crate::refusal::{Reason, Refusal};
+use crate::settings::Settings;
+
+/// How far the signer's clock may be ahead, in seconds.
+const CLOCK_SKEW: f64 = 5.0;
+/// Maximum size of a compiled MediaMTX path expression.
+const REGEX_BYTES_MAX: usize = 64 << 10;
+
+/// One text, or a list of them.
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "a text or a list of texts")]
+enum Texts {
+    One(String),
+    Many(Vec<String>),
+}
+
+fn texts(claim: Option<&Texts>) -> &[String] {
+    match claim {
+        None => &[],
+        Some(Texts::One(text)) => std::slice::from_ref(text),
+        Some(Texts::Many(list)) => list,
+    }
+}
+
+/// An id, which some back ends write as a number.
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "a text or a number")]
+pub(crate) enum Id {
+    Text(String),
+    Number(i64),
+}
+
+impl Id {
+    pub(crate) fn text(&self) -> String {
+        match self {
+            Self::Text(text) => text.clone(),
+            Self::Number(number) => number.to_string(),
+        }
+    }
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Claims {
+    exp: Option<f64>,
+    nbf: Option<f64>,
+    iss: Option<String>,
+    aud: Option<Texts>,
+    sub: Option<Id>,
+    jti: Option<Id>,
+    publish: Option<Texts>,
+    play: Option<Texts>,
+    api: Option<bool>,
+    admin: Option<bool>,
+    preview: Option<bool>,
+    max_sessions: Option<u32>,
+    networks: Option<Texts>,
+    countries: Option<Texts>,
+    mediamtx_permissions: Option<Permissions>,
+    video: Option<LiveKitGrant>,
+}
+
+/// MediaMTX's permissions, which some identity providers can only write as a text.
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "a list of MediaMTX permissions")]
+enum Permissions {
+    List(Vec<Permission>),
+    Json(String),
+}
+
+#[derive(Deserialize)]
+struct Permission {
+    action: String,
+    /// Empty for every stream; after `~`, a regular expression.
+    #[serde(default)]
+    path: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct LiveKitGrant {
+    room: Option<String>,
+    room_join: Option<bool>,
+    can_publish: Option<bool>,
+    can_subscribe: Option<bool>,
+}
+
+impl Claims {
+    /// The grant for `request`, given that `token` is authentic. `now` is in Unix seconds.
+    pub(crate) fn grant(
+        &self,
+        token: &str,
+        request: &AccessRequest,
+        settings: &Settings,
+        now: u64,
+    ) -> Result<Grant, Refusal> {
+        let expires = self.validate(settings, now)?;
+        if !self.allows(request.action, request.stream.as_ref()) {
+            let why = format!("the token does not allow to {}", request.wanted());
+            return Err(Reason::NoRight.because(why));
+        }
+        let networks = texts(self.networks.as_ref()).iter().map(|text| parse_network(text));
+        let networks = networks.collect::<Option<_>>().ok_or_else(|| {
+            Reason::TokenMalformed.because("the token's networks are not like 198.51.100.0/24")
+        })?;
+        let [subject, jti] = [&self.sub, &self.jti].map(|id| id.as_ref().map(Id::text));
+        let holder = match (&subject, &jti) {
+            (Some(subject), _) => ["sub", subject],
+            (None, Some(jti)) => ["jti", jti],
+            // Without the signature, of which ES256 has two valid forms.
+            (None, None) => ["token", token.rsplit_once('.').map_or(token, |(signed, _)| signed)],
+        };
+        Ok(Grant {
+            expires: Some(expires),
+            token: jti.as_deref().map(TokenId::of),
+            max_sessions: self.max_sessions.map(|max| (short_hash(&holder), max)),
+            networks,
+            countries: texts(self.countries.as_ref()).to_vec(),
+            preview: self.preview == Some(true),
+            admin: self.admin == Some(true),
+            public: false,
+            subject,
+        })
+    }
+
+    /// Checks the times, the issuer and the audience, and returns the expiry.
+    fn validate(&self, settings: &Settings, now: u64) -> Result<u64, Refusal> {
+        let no_expiry = || Reason::TokenMalformed.because("the token has no expiry (exp)");
+        let expires = self.exp.ok_or_else(no_expiry)? as u64;
+        if expires <= now {
+            let why = format!("the token expired {} s ago", now - expires);
+            return Err(Reason::TokenExpired.because(why));
+        }
+        if let Some(early) = self.nbf.map(|nbf| nbf - now as f64).filter(|it| *it > CLOCK_SKEW) {
+            let why = format!("the token is not yet valid: it starts in {early:.0} s");
+            return Err(Reason::TokenNotYetValid.because(why));
+        }
+        if settings.issuer.is_some() && settings.issuer != self.iss {
+            return Err(Reason::TokenWrongKey.because("the token has another issuer (iss)"));
+        }
+        if settings.audience.as_ref().is_some_and(|own| !texts(self.aud.as_ref()).contains(own)) {
+            return Err(Reason::TokenWrongKey.because("the token is for another audience (aud)"));
+        }
+        Ok(expires)
+    }
+
+    fn allows(&self, action: Action, stream: Option<&StreamName>) -> bool {
+        let matches = |patterns: &Option<Texts>| {
+            let mut globs = texts(patterns.as_ref()).iter().filter_map(|it| StreamGlob::parse(it));
+            stream.is_some_and(|stream| globs.any(|glob| glob.matches(stream)))
+        };
+        let ours = match action {
+            Action::Publish => matches(&self.publish),
+            Action::Play => matches(&self.play),
+            Action::Look => self.api == Some(true) || self.admin == Some(true),
+            Action::Admin => self.admin == Some(true),
+        };
+        let name = stream.map_or("", StreamName::as_str);
+        ours || self.mediamtx_permissions.as_ref().is_some_and(|it| it.allows(action, name))
+            || self.video.as_ref().is_some_and(|it| it.allows(action, name))
+    }
+}
+
+impl Permissions {
+    fn allows(&self, action: Action, stream: &str) -> bool {
+        let any = |list: &[Permission]| list.iter().any(|it| it.allows(action, stream));
+        match self {
+            Self::List(list) => any(list),
+            Self::Json(text) => serde_json::from_str::<Vec<_>>(text).is_ok_and(|list| any(&list)),
+        }
+    }
+}
+
+impl Permission {
+    fn allows(&self, action: Action, stream: &str) -> bool {
+        match (action, self.action.as_str()) {
+            (Action::Look, "api" | "metrics") => true,
+            (Action::Publish, "publish") | (Action::Play, "read") => self.covers(stream),
+            _ => false,
+        }
+    }
+
+    fn covers(&self, stream: &str) -> bool {
+        let Some(expression) = self.path.strip_prefix('~') else {
+            return self.path.is_empty() || self.path == stream;
+        };
+        let regex = regex_lite::RegexBuilder::new(expression).size_limit(REGEX_BYTES_MAX).build();
+        regex.is_ok_and(|regex| regex.is_match(stream))
+    }
+}
+
+impl LiveKitGrant {
+    /// The room is the stream. LiveKit allows what a token does not mention.
+    fn allows(&self, action: Action, stream: &str) -> bool {
+        let right = match action {
+            Action::Publish => self.can_publish,
+            Action::Play => self.can_subscribe,
+            Action::Look | Action::Admin => return false,
+        };
+        self.room_join == Some(true) && self.room.as_deref() == Some(stream) && right != Some(false)
+    }
+}
+
+/// Parses a network, or a single address.
+#[must_use]
+pub fn parse_network(text: &str) -> Option<IpNet> {
+    text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))
+}

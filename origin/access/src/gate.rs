@@ -1,0 +1,434 @@
+//! [`Access`]: the one place where every entry of a node asks.
+#![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
+
+use std::collections::HashSet;
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use arc_swap::{ArcSwap, ArcSwapOption};
+use headwater_media::{SessionId, StreamName};
+
+use crate::backend::{Backend, Call};
+use crate::identify::{Identifier, Verdict, random, unix_now};
+use crate::limits::{ClientLimits, Clients, Rate};
+use crate::local::{Caller, Machine};
+use crate::pass::{Pass, PassKey, Personal};
+use crate::policy::Policy;
+use crate::question::{AccessRequest, Action, Grant, Nearness, Protocol, TokenId};
+use crate::refusal::{Reason, Refusal};
+use crate::settings::{Audience, Settings};
+use crate::tickets::{Ticket, Tickets, too_many_sessions};
+use crate::{jwks, password};
+
+/// How often key sets are checked for being due.
+const JWKS_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The node's access control. Clones share their settings, sessions and counters.
+#[derive(Clone)]
+pub struct Access {
+    pub(crate) machine: Machine,
+    pub(crate) policy: Arc<ArcSwap<Policy>>,
+    pass_key: Arc<ArcSwapOption<PassKey>>,
+    identifier: Arc<Identifier>,
+    pub(crate) tickets: Arc<Tickets>,
+}
+
+impl Access {
+    /// Access without keys, users or rules. `open` is `[auth] open`: whether remote clients are
+    /// allowed.
+    #[must_use]
+    pub fn new(open: bool) -> Self {
+        let identifier = Arc::new(Identifier::new());
+        let policy = Policy::new(Settings { open, ..Settings::default() }, &[]);
+        // A cluster replaces it with the key that all its nodes have.
+        let pass_key = random::<32>().ok().map(|secret| PassKey::new(&secret));
+        Self {
+            machine: Machine::default(),
+            policy: Arc::new(ArcSwap::from_pointee(policy)),
+            pass_key: Arc::new(ArcSwapOption::from_pointee(pass_key)),
+            tickets: Arc::new(Tickets::new(Arc::clone(&identifier))),
+            identifier,
+        }
+    }
+
+    /// Treats the node's listen address as local, like loopback. Wildcard addresses are ignored: in
+    /// some containers every caller appears to connect from the container's own address.
+    #[must_use]
+    pub fn at(mut self, listens: IpAddr) -> Self {
+        self.machine.address = Some(listens.to_canonical()).filter(|ip| !ip.is_unspecified());
+        self
+    }
+
+    /// Treats `host` as a name of this machine, like `localhost`.
+    #[must_use]
+    pub fn named(mut self, host: String) -> Self {
+        self.machine.name = Some(host).filter(|host| !host.is_empty());
+        self
+    }
+
+    /// Connects it to the network and the cluster. Only the first call has an effect.
+    pub fn connect(&self, backend: Arc<dyn Backend>) {
+        self.identifier.backend.get_or_init(|| backend);
+    }
+
+    /// Replaces the settings. Open sessions and passes stay valid.
+    pub fn configure(&self, settings: Settings) {
+        let policy = Policy::new(settings, &self.policy.load().key_sets);
+        self.policy.store(Arc::new(policy));
+        self.identifier.verdicts.clear();
+    }
+
+    /// Sets the secret that signs HLS passes.
+    pub fn set_pass_secret(&self, secret: &[u8]) {
+        self.pass_key.store(Some(Arc::new(PassKey::new(secret))));
+    }
+
+    /// Replaces the revoked tokens. Their sessions end within a second.
+    pub fn set_revoked(&self, tokens: HashSet<TokenId>) {
+        self.tickets.revoked.store(Arc::new(tokens));
+    }
+
+    /// Ends sessions on time, and keeps leases and key sets fresh. Never returns.
+    pub async fn run(self) {
+        let refresh = async {
+            loop {
+                let policy = self.policy.load_full();
+                for set in &policy.key_sets {
+                    let Some(backend) = self.identifier.backend.get() else { break };
+                    set.refresh(&**backend, jwks::REFRESH_INTERVAL).await;
+                }
+                tokio::time::sleep(JWKS_CHECK_INTERVAL).await;
+            }
+        };
+        tokio::join!(self.tickets.end_lapsed(), self.tickets.keep_leases(), refresh);
+    }
+
+    /// Whether `host` can only refer to this machine.
+    #[must_use]
+    pub fn is_own_name(&self, host: &str) -> bool {
+        self.machine.is_own_name(host)
+    }
+
+    /// Whether `address` belongs to this machine.
+    #[must_use]
+    pub fn is_own(&self, address: IpAddr) -> bool {
+        self.machine.is_own(address)
+    }
+
+    /// Whether `[auth] open` is in force.
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        self.policy.load().settings.open
+    }
+
+    /// Whether a key, user, rule or webhook is in force.
+    #[must_use]
+    pub fn is_protected(&self) -> bool {
+        self.policy.load().is_protected
+    }
+
+    /// Whether the client is on the node's own machine, and so may administer it.
+    #[must_use]
+    pub fn is_operator(&self, peer: IpAddr, nearness: Nearness) -> bool {
+        self.machine.check(false, Caller { peer, token: None, nearness }, Action::Admin).is_ok()
+    }
+
+    /// Decides a request.
+    ///
+    /// # Errors
+    /// The refusal, which has been counted.
+    pub async fn authorize(&self, request: &AccessRequest) -> Result<Grant, Refusal> {
+        let policy = self.policy.load_full();
+        // Boxed, so that the many requests that never get here stay small.
+        let verdict = Box::pin(self.decide(&policy, request)).await;
+        verdict.map_err(|refusal| self.refuse(request, refusal))
+    }
+
+    /// Decides a request that opens a session.
+    ///
+    /// # Errors
+    /// As [`Self::authorize`], or a limit on sessions is reached.
+    pub async fn admit(&self, mut request: AccessRequest) -> Result<Ticket, Refusal> {
+        let policy = self.policy.load_full();
+        let (limits, address) = (&policy.settings.limits, request.address);
+        let admitted = Box::pin(async {
+            if policy.is_protected {
+                self.clients().take(limits, Rate::Handshakes, address, Instant::now())?;
+            }
+            let id = SessionId::from_random(random()?);
+            request.session = Some(id);
+            let grant = self.decide(&policy, &request).await?;
+            let lease = grant.limits_sessions().then(|| Tickets::new_lease(&grant, address, false));
+            let lease = lease.transpose()?;
+            self.clients().open_session(limits, address, Instant::now())?;
+            let ticket = self.tickets.issue(id, grant, lease, &request);
+            if let Some(lease) = lease {
+                self.tickets.acquire(lease).await?;
+            }
+            Ok(ticket)
+        });
+        let admitted = admitted.await;
+        admitted.map_err(|refusal| self.refuse(&request, refusal))
+    }
+
+    /// Decides a request about the open session `request.session`. Its own client is allowed even
+    /// if the key of its token has been withdrawn since.
+    ///
+    /// # Errors
+    /// As [`Self::authorize`].
+    pub async fn authorize_session(&self, request: &AccessRequest) -> Result<(), Refusal> {
+        if self.is_protected() && self.tickets.is_from_owner(request) {
+            return Ok(());
+        }
+        self.authorize(request).await.map(drop)
+    }
+
+    async fn decide(&self, policy: &Policy, request: &AccessRequest) -> Verdict {
+        let Some(anonymous) = self.without_credentials(policy, request)? else {
+            let grant = self.identifier.identify(policy, request).await?;
+            return self.within_limits(policy, request, grant);
+        };
+        let may_get_more = request.action == Action::Look && !anonymous.admin;
+        if may_get_more && policy.is_protected && !request.credentials.is_empty() {
+            // An open node shows addresses to an operator who has signed in.
+            let identified = self.identifier.identify(policy, request).await;
+            return identified
+                .and_then(|grant| self.within_limits(policy, request, grant))
+                .or(Ok(anonymous));
+        }
+        Ok(anonymous)
+    }
+
+    /// The verdict if credentials do not matter; `None` if they decide.
+    pub(crate) fn without_credentials(
+        &self,
+        policy: &Policy,
+        request: &AccessRequest,
+    ) -> Result<Option<Grant>, Refusal> {
+        if policy.is_protected && matches!(request.action, Action::Publish | Action::Play) {
+            return policy.apply_rules(request);
+        }
+        let AccessRequest { peer, nearness, .. } = *request;
+        let caller = Caller { peer, token: None, nearness };
+        match self.machine.check(policy.settings.open, caller, request.action) {
+            Ok(()) => Ok(Some(Grant {
+                admin: self.is_operator(peer, nearness),
+                public: true,
+                ..Grant::default()
+            })),
+            Err(denied) if !policy.is_protected => Err(Reason::NoRight.because(denied.to_string())),
+            // Browsers add a remembered password, and their address, to any site's requests.
+            Err(_)
+                if request.action == Action::Admin
+                    && request.cross_site
+                    && request.credentials.token.is_none() =>
+            {
+                Err(Reason::NoRight
+                    .because("a page of another site needs a token to administer the node"))
+            }
+            Err(_) => Ok(None),
+        }
+    }
+
+    pub(crate) fn within_limits(
+        &self,
+        policy: &Policy,
+        request: &AccessRequest,
+        grant: Grant,
+    ) -> Verdict {
+        self.tickets.check(grant.expires, grant.token, unix_now())?;
+        policy.check_location(&grant.networks, &grant.countries, request.address)?;
+        match grant.max_sessions {
+            Some((_, 0)) => Err(too_many_sessions(0)),
+            _ => Ok(grant),
+        }
+    }
+
+    /// Counts a refusal. A client that keeps sending bad credentials gets a limit's refusal.
+    fn refuse(&self, request: &AccessRequest, refusal: Refusal) -> Refusal {
+        count(request.protocol, &refusal);
+        let reason = refusal.reason;
+        if reason.is_about_token() || matches!(reason, Reason::Webhook | Reason::WebhookFailed) {
+            let limits = self.limits();
+            if let Err(limit) =
+                self.clients().take(&limits, Rate::Refusals, request.address, Instant::now())
+            {
+                return limit;
+            }
+        }
+        Refusal { anonymous: request.credentials.is_empty(), ..refusal }
+    }
+
+    /// Whether this client may play `stream` without credentials or a pass, and caches may share
+    /// the response. Cheap, for every HLS request.
+    pub fn is_public(
+        &self,
+        stream: &StreamName,
+        peer: IpAddr,
+        nearness: impl FnOnce() -> Nearness,
+    ) -> bool {
+        let policy = self.policy.load();
+        if policy.is_protected {
+            return policy.is_public(stream);
+        }
+        let caller = || Caller { peer, token: None, nearness: nearness() };
+        policy.settings.open || self.machine.check(false, caller(), Action::Play).is_ok()
+    }
+
+    /// The pass for an HLS viewer with `grant`; `None` if the stream needs none.
+    ///
+    /// # Errors
+    /// The token's `max_sessions` is reached.
+    pub async fn issue_pass(
+        &self,
+        request: &AccessRequest,
+        grant: &Grant,
+    ) -> Result<Option<String>, Refusal> {
+        let (Some(stream), false) = (&request.stream, grant.public) else { return Ok(None) };
+        let (policy, now) = (self.policy.load_full(), unix_now());
+        let settings = &policy.settings;
+        let is_short = grant.expires.is_some_and(|at| at <= now + settings.short_lived.as_secs());
+        let mut pass = Pass::shared(now);
+        if settings.strict || is_short || grant.preview || grant.limits_sessions() {
+            let lease = Tickets::new_lease(grant, request.address, true)?;
+            if grant.limits_sessions() {
+                self.tickets.acquire(lease).await.map_err(|it| self.refuse(request, it))?;
+            }
+            pass.expires = grant.expires.unwrap_or(pass.expires);
+            pass.personal = Some(Personal { token: grant.token, lease });
+        }
+        let no_key = || Reason::Unavailable.because("the system's random number generator failed");
+        Ok(Some(self.pass_key.load_full().ok_or_else(no_key)?.write(stream.as_str(), &pass)))
+    }
+
+    /// Checks the pass in an HLS address.
+    ///
+    /// # Errors
+    /// It is forged or has ended. The refusal is not counted; [`Self::count_pass_refusal`] does it.
+    pub fn check_pass(&self, stream: &StreamName, pass: &str) -> Result<(), Refusal> {
+        let policy = self.policy.load();
+        let start_again = |why| {
+            Reason::Pass
+                .because(format!("{why}: start again at /hls/{stream}/index.m3u8, with a token"))
+        };
+        let key = self.pass_key.load();
+        let pass = key.as_ref().and_then(|key| key.read(stream.as_str(), pass));
+        let pass = pass.ok_or_else(|| start_again("the pass in this address is invalid"))?;
+        if policy.rule(Action::Play, Some(stream)).1 == Audience::Nobody {
+            return Err(Reason::NoRight.because(format!("nobody may play {stream}")));
+        }
+        match pass.personal {
+            None if pass.expires <= unix_now() || policy.settings.strict => {
+                Err(start_again("the pass in this address has expired"))
+            }
+            None => Ok(()),
+            Some(Personal { token, lease }) => {
+                self.tickets.check(Some(pass.expires), token, unix_now())?;
+                if lease.max > 0 { self.tickets.note_player(lease) } else { Ok(()) }
+            }
+        }
+    }
+
+    /// Counts a refusal of [`Self::check_pass`] that is sent to the client.
+    pub fn count_pass_refusal(&self, refusal: &Refusal) {
+        count(Protocol::Hls, refusal);
+    }
+
+    /// Counts a TLS handshake of `peer`.
+    ///
+    /// # Errors
+    /// `[limits] client_handshakes` is reached.
+    pub fn count_handshake(&self, peer: IpAddr) -> Result<(), Refusal> {
+        if self.is_proxy(peer) {
+            return Ok(());
+        }
+        self.clients().take(&self.limits(), Rate::Handshakes, peer, Instant::now())
+    }
+
+    /// Counts an HTTP request of the client at `address`.
+    ///
+    /// # Errors
+    /// `[limits] client_requests` is reached.
+    pub fn count_request(&self, address: impl FnOnce() -> IpAddr) -> Result<(), Refusal> {
+        let limits = self.limits();
+        if limits.requests == 0 {
+            return Ok(());
+        }
+        self.clients().take(&limits, Rate::Requests, address(), Instant::now())
+    }
+
+    /// Whether `[limits] client_requests` is set.
+    #[must_use]
+    pub fn limits_requests(&self) -> bool {
+        self.limits().requests > 0
+    }
+
+    /// Whether `peer` is one of `[auth] proxies`.
+    #[must_use]
+    pub fn is_proxy(&self, peer: IpAddr) -> bool {
+        let peer = peer.to_canonical();
+        self.policy.load().settings.proxies.iter().any(|network| network.contains(&peer))
+    }
+
+    /// Whether clients can log in with a password.
+    pub(crate) fn has_users(&self) -> bool {
+        !self.policy.load().settings.users.is_empty()
+    }
+
+    /// The nonce with which to ask an RTMP client at `peer` to log in (`authmod=adobe`). `None`
+    /// unless that is the only way to publish: the challenge comes before the stream key, and locks
+    /// out clients with other credentials.
+    #[must_use]
+    pub fn rtmp_challenge(&self, peer: IpAddr) -> Option<String> {
+        let policy = self.policy.load();
+        let settings = &policy.settings;
+        let is_open = |rule| settings.audiences(rule).1 == Audience::Anyone;
+        let has_open_streams = settings.rules.iter().map(Some).chain([None]).any(is_open);
+        let can_answer = settings
+            .users
+            .iter()
+            .any(|it| !it.publish.is_empty() && password::is_plain(&it.password.0));
+        if !can_answer || settings.takes_tokens() || has_open_streams {
+            return None;
+        }
+        self.identifier.nonce(peer.to_canonical(), 0)
+    }
+
+    /// Answers a call that `node` sent through its [`Backend`].
+    pub async fn answer(&self, node: u64, call: &[u8]) -> Vec<u8> {
+        let answer = match serde_json::from_slice(call) {
+            Ok(Call::Identify(request)) => {
+                let policy = self.policy.load_full();
+                let verdict = Box::pin(self.identifier.identify(&policy, &request)).await;
+                serde_json::to_vec(&verdict)
+            }
+            Ok(Call::Leases(update)) => serde_json::to_vec(&self.tickets.apply(node, &update)),
+            Err(error) => Err(error),
+        };
+        // The caller reports an empty answer as unreadable.
+        answer.unwrap_or_default()
+    }
+
+    fn clients(&self) -> &Clients {
+        &self.identifier.clients
+    }
+
+    fn limits(&self) -> ClientLimits {
+        self.policy.load().settings.limits
+    }
+}
+
+fn count(protocol: Protocol, refusal: &Refusal) {
+    let (protocol, reason) = (protocol.name(), refusal.reason.label());
+    tracing::debug!(protocol, reason, "access refused");
+    metrics::counter!("headwater_access_refused_total", "protocol" => protocol, "reason" => reason)
+        .increment(1);
+}
+
+impl fmt::Debug for Access {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Access").field("open", &self.is_open()).finish_non_exhaustive()
+    }
+}

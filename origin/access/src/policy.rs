@@ -1,0 +1,113 @@
+//! The settings in force, with their keys parsed, and what the rules say about a request.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use headwater_media::StreamName;
+use ipnet::IpNet;
+
+use crate::jwks::KeySet;
+use crate::question::{AccessRequest, Action, Grant};
+use crate::refusal::{Reason, Refusal};
+use crate::settings::{Audience, Rule, Settings};
+use crate::token::{Token, Verifier};
+
+pub(crate) struct Policy {
+    pub(crate) settings: Settings,
+    pub(crate) is_protected: bool,
+    keys: Vec<Verifier>,
+    pub(crate) key_sets: Vec<Arc<KeySet>>,
+}
+
+impl Policy {
+    /// Key sets that `before` has already fetched are kept.
+    pub(crate) fn new(settings: Settings, before: &[Arc<KeySet>]) -> Self {
+        let keys = settings.keys.iter().filter_map(|key| {
+            Verifier::new(key).inspect_err(|error| tracing::error!(error, "skipping a key")).ok()
+        });
+        let key_sets = settings.jwks.iter().map(|url| {
+            let known = before.iter().find(|set| set.url == *url).cloned();
+            known.unwrap_or_else(|| Arc::new(KeySet::new(url.clone())))
+        });
+        let (keys, key_sets) = (keys.collect(), key_sets.collect());
+        Self { is_protected: settings.is_protected(), keys, key_sets, settings }
+    }
+
+    pub(crate) fn verifies(&self, token: &Token<'_>) -> bool {
+        self.keys.iter().any(|key| token.is_signed_by(key))
+            || self.key_sets.iter().any(|set| set.verifies(token))
+    }
+
+    /// The rule for `stream`, and who may take `action` on it.
+    pub(crate) fn rule(
+        &self,
+        action: Action,
+        stream: Option<&StreamName>,
+    ) -> (Option<&Rule>, Audience) {
+        let matches = |rule: &&Rule| stream.is_some_and(|stream| rule.streams.matches(stream));
+        let rule = self.settings.rules.iter().find(matches);
+        let (play, publish) = self.settings.audiences(rule);
+        (rule, if action == Action::Play { play } else { publish })
+    }
+
+    /// Whether every client may play `stream`, wherever it is.
+    pub(crate) fn is_public(&self, stream: &StreamName) -> bool {
+        let (rule, audience) = self.rule(Action::Play, Some(stream));
+        let anywhere = |rule: &Rule| rule.networks.is_empty() && rule.countries.is_empty();
+        audience == Audience::Anyone && rule.is_none_or(anywhere)
+    }
+
+    /// Applies the rules to a publish or play request. `None` if it needs credentials.
+    pub(crate) fn apply_rules(&self, request: &AccessRequest) -> Result<Option<Grant>, Refusal> {
+        let (rule, audience) = self.rule(request.action, request.stream.as_ref());
+        if audience == Audience::Nobody {
+            return Err(Reason::NoRight.because(format!("nobody may {}", request.wanted())));
+        }
+        let located = rule.map_or(Ok(()), |rule| {
+            self.check_location(&rule.networks, &rule.countries, request.address)
+        });
+        match (located, request.action) {
+            (Ok(()), _) if audience == Audience::Anyone => {
+                let public = request.stream.as_ref().is_some_and(|it| self.is_public(it));
+                Ok(Some(Grant { public, ..Grant::default() }))
+            }
+            (Ok(()), _) => Ok(None),
+            // Encoders with credentials may be anywhere.
+            (Err(_), Action::Publish)
+                if audience == Audience::Token || !request.credentials.is_empty() =>
+            {
+                Ok(None)
+            }
+            (Err(refusal), _) => Err(refusal),
+        }
+    }
+
+    /// Checks that `address` is in one of `networks` and one of `countries`; an empty list allows
+    /// all.
+    pub(crate) fn check_location(
+        &self,
+        networks: &[IpNet],
+        countries: &[String],
+        address: IpAddr,
+    ) -> Result<(), Refusal> {
+        let refuse = |why: String| Err(Reason::Location.because(why));
+        if !networks.is_empty() && !networks.iter().any(|network| network.contains(&address)) {
+            return refuse(format!("the network of {address} is not allowed"));
+        }
+        if countries.is_empty() {
+            return Ok(());
+        }
+        let Some(geo) = &self.settings.geo else {
+            return refuse(
+                "access depends on the country, but this node has no [auth] geo file".into(),
+            );
+        };
+        match geo.country(address) {
+            Some(country) if countries.iter().any(|it| it.eq_ignore_ascii_case(&country)) => Ok(()),
+            Some(country) => refuse(format!("not available in your country ({country})")),
+            None => {
+                refuse(format!("access depends on the country, and that of {address} is unknown"))
+            }
+        }
+    }
+}

@@ -1,0 +1,296 @@
+//! The grants of open sessions: ends them at their expiry or revocation, and keeps their leases.
+#![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
+
+use std::collections::HashSet;
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+use arc_swap::ArcSwap;
+use dashmap::DashMap;
+use headwater_media::SessionId;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+
+use crate::backend::Call;
+use crate::identify::{Identifier, random, unix_now};
+use crate::leases::{Lease, LeaseUpdate, Leases, RENEW_INTERVAL};
+use crate::limits::client_network;
+use crate::question::{AccessRequest, Grant, TokenId, hash, short_hash};
+use crate::refusal::{Reason, Refusal};
+use crate::table::{Expiring, Table};
+
+/// A session outlives its grant by at most this long.
+const EXPIRY_INTERVAL: Duration = Duration::from_millis(500);
+/// A session that has just closed elsewhere has freed its slot within this time.
+const RELEASE_DELAY: Duration = Duration::from_millis(300);
+/// Leases per call, well below the cluster's message limit.
+const LEASES_PER_CALL: usize = 2_000;
+/// Counted HLS players that a node tracks, and for how long after their last request.
+const PLAYERS_MAX: usize = 200_000;
+const PLAYER_MEMORY: Duration = Duration::from_secs(60);
+
+/// A session's grant. Keep it for as long as the session is open.
+pub struct Ticket {
+    id: SessionId,
+    entry: Arc<Entry>,
+    tickets: Arc<Tickets>,
+}
+
+struct Entry {
+    grant: Grant,
+    address: IpAddr,
+    /// A hash of the credentials, if the client will repeat them.
+    credentials: Option<[u8; 32]>,
+    lease: Option<Lease>,
+    ended: CancellationToken,
+    cause: OnceLock<Refusal>,
+}
+
+impl Ticket {
+    /// The session's id, which the webhook was told.
+    #[must_use]
+    pub fn session(&self) -> SessionId {
+        self.id
+    }
+
+    /// What the session may do.
+    #[must_use]
+    pub fn grant(&self) -> &Grant {
+        &self.entry.grant
+    }
+
+    /// Cancelled when the grant ends.
+    #[must_use]
+    pub fn ended(&self) -> CancellationToken {
+        self.entry.ended.clone()
+    }
+
+    /// Why the grant ended, if it has.
+    #[must_use]
+    pub fn cause(&self) -> Option<&Refusal> {
+        self.entry.cause.get()
+    }
+}
+
+impl Drop for Ticket {
+    fn drop(&mut self) {
+        let tickets = &self.tickets;
+        tickets.open.remove(&self.id);
+        tickets.identifier.clients.close_session(self.entry.address);
+        if let Some(lease) = self.entry.lease {
+            tickets.released.lock().push(lease);
+            tickets.has_released.notify_one();
+        }
+    }
+}
+
+/// An HLS player whose sessions are counted.
+struct Player {
+    lease: Lease,
+    seen: Instant,
+    is_refused: bool,
+}
+
+impl Expiring for Player {
+    fn is_stale(&self, now: Instant) -> bool {
+        now >= self.seen + PLAYER_MEMORY
+    }
+}
+
+pub(crate) struct Tickets {
+    identifier: Arc<Identifier>,
+    pub(crate) revoked: ArcSwap<HashSet<TokenId>>,
+    /// Bounded by `[limits] sessions`.
+    open: DashMap<SessionId, Arc<Entry>>,
+    players: Table<u64, Player>,
+    released: Mutex<Vec<Lease>>,
+    has_released: Notify,
+    /// Used while this node is the leader.
+    leases: Mutex<Leases>,
+}
+
+impl Tickets {
+    pub(crate) fn new(identifier: Arc<Identifier>) -> Self {
+        Self {
+            identifier,
+            revoked: ArcSwap::default(),
+            open: DashMap::new(),
+            players: Table::new("players", PLAYERS_MAX),
+            released: Mutex::default(),
+            has_released: Notify::new(),
+            leases: Mutex::default(),
+        }
+    }
+
+    /// Refuses a grant that has expired or whose token is revoked.
+    pub(crate) fn check(
+        &self,
+        expires: Option<u64>,
+        token: Option<TokenId>,
+        now: u64,
+    ) -> Result<(), Refusal> {
+        if expires.is_some_and(|at| at <= now) {
+            return Err(Reason::TokenExpired.because("the token has expired"));
+        }
+        if token.is_some_and(|id| self.revoked.load().contains(&id)) {
+            return Err(Reason::TokenRevoked.because("the token was revoked"));
+        }
+        Ok(())
+    }
+
+    /// Registers a session that was counted for its address.
+    pub(crate) fn issue(
+        self: &Arc<Self>,
+        id: SessionId,
+        grant: Grant,
+        lease: Option<Lease>,
+        request: &AccessRequest,
+    ) -> Ticket {
+        let credentials = &request.credentials;
+        let entry = Arc::new(Entry {
+            grant,
+            address: request.address,
+            credentials: credentials.in_header.then(|| hash(&credentials.fields())),
+            lease,
+            ended: CancellationToken::new(),
+            cause: OnceLock::new(),
+        });
+        self.open.insert(id, Arc::clone(&entry));
+        Ticket { id, entry, tickets: Arc::clone(self) }
+    }
+
+    /// Whether the request comes from the client that opened its session. Clients do not repeat
+    /// credentials that were in the URL; the session's secret URL then stands for them.
+    pub(crate) fn is_from_owner(&self, request: &AccessRequest) -> bool {
+        let Some(entry) = request.session.and_then(|id| self.open.get(&id)) else { return false };
+        entry.cause.get().is_none()
+            && entry.credentials.is_none_or(|known| known == hash(&request.credentials.fields()))
+    }
+
+    /// A new lease for `grant`; its `max` is 0 if sessions are not counted.
+    pub(crate) fn new_lease(
+        grant: &Grant,
+        address: IpAddr,
+        is_replaceable: bool,
+    ) -> Result<Lease, Refusal> {
+        let (holder, max) = grant.max_sessions.unwrap_or_default();
+        // With the holder, so that the pass does not reveal the address.
+        let client = short_hash(&[&holder.to_string(), &client_network(address).to_string()]);
+        Ok(Lease { holder, max, session: u64::from_be_bytes(random()?), client, is_replaceable })
+    }
+
+    /// Takes one of the holder's slots.
+    pub(crate) async fn acquire(&self, lease: Lease) -> Result<(), Refusal> {
+        let update = || LeaseUpdate { acquire: Some(lease), ..LeaseUpdate::default() };
+        if self.send(update()).await.is_empty() {
+            return Ok(());
+        }
+        tokio::time::sleep(RELEASE_DELAY).await;
+        if self.send(update()).await.is_empty() {
+            Ok(())
+        } else {
+            Err(too_many_sessions(lease.max))
+        }
+    }
+
+    /// Keeps an HLS player's lease alive, and refuses a player that has lost it.
+    pub(crate) fn note_player(&self, lease: Lease) -> Result<(), Refusal> {
+        let now = Instant::now();
+        let new = || Player { lease, seen: now, is_refused: false };
+        let is_refused = self.players.with(lease.session, now, new, |player| {
+            player.seen = now;
+            player.is_refused
+        });
+        if is_refused { Err(too_many_sessions(lease.max)) } else { Ok(()) }
+    }
+
+    /// Applies a node's update on the leader.
+    pub(crate) fn apply(&self, node: u64, update: &LeaseUpdate) -> Vec<u64> {
+        let is_serving = |node| self.identifier.backend.get().is_none_or(|it| it.is_serving(node));
+        self.leases.lock().update(node, update, is_serving, Instant::now())
+    }
+
+    /// Sends an update to the leader, and returns the refused sessions. Without a leader nobody is
+    /// refused: the next renewals end the surplus.
+    async fn send(&self, update: LeaseUpdate) -> Vec<u64> {
+        let Some(backend) = self.identifier.backend.get() else { return self.apply(0, &update) };
+        let answer = backend.ask_leader(Call::Leases(update).encode()).await;
+        let refused =
+            answer.and_then(|it| serde_json::from_slice(&it).map_err(|it| it.to_string()));
+        refused.unwrap_or_else(|error| {
+            metrics::counter!("headwater_access_uncounted_total").increment(1);
+            tracing::debug!(error, "cannot count sessions at the leader");
+            Vec::new()
+        })
+    }
+
+    /// Ends sessions whose grant has ended.
+    pub(crate) async fn end_lapsed(&self) {
+        loop {
+            tokio::time::sleep(EXPIRY_INTERVAL).await;
+            let now = unix_now();
+            self.end_if(|entry| self.check(entry.grant.expires, entry.grant.token, now).err());
+        }
+    }
+
+    fn end_if(&self, cause: impl Fn(&Entry) -> Option<Refusal>) {
+        for entry in self.open.iter().filter(|entry| entry.cause.get().is_none()) {
+            let Some(cause) = cause(&entry) else { continue };
+            let (session, subject) = (entry.key(), entry.grant.subject());
+            tracing::info!(%session, subject, %cause, "ending a session");
+            metrics::counter!("headwater_access_sessions_ended_total", "reason" => cause.reason.label())
+                .increment(1);
+            entry.cause.get_or_init(|| cause);
+            entry.ended.cancel();
+        }
+    }
+
+    /// Releases the leases of closed sessions at once, and renews the others regularly.
+    pub(crate) async fn keep_leases(&self) {
+        let mut renewed = Instant::now();
+        loop {
+            let due = tokio::time::timeout_at(
+                (renewed + RENEW_INTERVAL).into(),
+                self.has_released.notified(),
+            );
+            // Either is a reason to go on.
+            let _ = due.await;
+            let released = std::mem::take(&mut *self.released.lock());
+            for release in released.chunks(LEASES_PER_CALL) {
+                self.send(LeaseUpdate { release: release.to_vec(), ..LeaseUpdate::default() })
+                    .await;
+            }
+            if renewed.elapsed() >= RENEW_INTERVAL {
+                self.renew(std::mem::replace(&mut renewed, Instant::now())).await;
+            }
+        }
+    }
+
+    /// Renews the leases of open sessions, and of the players seen `since`.
+    async fn renew(&self, since: Instant) {
+        self.leases.lock().sweep(Instant::now());
+        let mut leases: Vec<_> = self.open.iter().filter_map(|entry| entry.lease).collect();
+        leases.extend(self.players.entries.iter().filter(|it| it.seen >= since).map(|it| it.lease));
+        for renew in leases.chunks(LEASES_PER_CALL) {
+            let update = LeaseUpdate { renew: renew.to_vec(), ..LeaseUpdate::default() };
+            let refused: HashSet<_> = self.send(update).await.into_iter().collect();
+            for lease in renew {
+                if let Some(mut player) = self.players.entries.get_mut(&lease.session) {
+                    player.is_refused = refused.contains(&lease.session);
+                }
+            }
+            self.end_if(|entry| {
+                let lost = entry.lease.filter(|lease| refused.contains(&lease.session));
+                lost.map(|lease| too_many_sessions(lease.max))
+            });
+        }
+    }
+}
+
+pub(crate) fn too_many_sessions(max: u32) -> Refusal {
+    Reason::MaxSessions.because(format!(
+        "too many sessions: the token allows {max} at a time (max_sessions); close another player"
+    ))
+}

@@ -1,0 +1,88 @@
+//! Asks the operator's service, with the fields that MediaMTX sends.
+
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::backend::Backend;
+use crate::claims::Id;
+use crate::log_limit::LogLimit;
+use crate::question::{AccessRequest, Action, Grant, Protocol};
+use crate::refusal::{Reason, Refusal};
+
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The optional body of a response that allows.
+#[derive(Default, Deserialize)]
+struct Answer {
+    /// Seconds.
+    expires_in: Option<f64>,
+    subject: Option<Id>,
+    admin: Option<bool>,
+}
+
+pub(crate) async fn ask(
+    backend: &dyn Backend,
+    url: &str,
+    request: &AccessRequest,
+    now: u64,
+) -> Result<Grant, Refusal> {
+    let (status, body) = backend.fetch(url, Some(question(request))).await.map_err(failed)?;
+    match status {
+        200..=299 => {}
+        400..=499 => {
+            let why = format!("the operator's service does not allow to {}", request.wanted());
+            return Err(Reason::Webhook.because(why));
+        }
+        _ => return Err(failed(format!("status {status}"))),
+    }
+    // The status alone decides, unless the body is an object, whose limits must not get lost.
+    let answer: Answer = match serde_json::from_slice(&body) {
+        Ok(object @ Value::Object(_)) => serde_json::from_value(object)
+            .map_err(|_| failed("expires_in, subject or admin has the wrong type".into()))?,
+        _ => Answer::default(),
+    };
+    let admin = answer.admin == Some(true);
+    if request.action == Action::Admin && !admin {
+        let why =
+            "the operator's service does not allow to administer: its answer lacks \"admin\": true";
+        return Err(Reason::Webhook.because(why));
+    }
+    Ok(Grant {
+        subject: answer.subject.as_ref().map(Id::text),
+        expires: answer.expires_in.map(|seconds| now.saturating_add(seconds.ceil() as u64)),
+        admin,
+        ..Grant::default()
+    })
+}
+
+/// Logs that the webhook gave no usable answer, and refuses.
+pub(crate) fn failed(cause: String) -> Refusal {
+    static FAILURES: LogLimit = LogLimit::new();
+    if FAILURES.may_log() {
+        tracing::warn!(cause, "[auth] webhook failed, so a client was refused");
+    }
+    Reason::WebhookFailed.because(format!("the operator's service (webhook) failed: {cause}"))
+}
+
+fn question(request: &AccessRequest) -> Vec<u8> {
+    let [token, user, password] = request.credentials.fields();
+    let question = json!({
+        "user": user,
+        "password": password,
+        "token": token,
+        "ip": request.address,
+        "action": match request.action {
+            Action::Publish => "publish",
+            Action::Play => "read",
+            Action::Look | Action::Admin => "api",
+        },
+        "path": request.stream.as_ref().map_or("", |stream| stream.as_str()),
+        "protocol": if request.protocol == Protocol::Api { "" } else { request.protocol.name() },
+        "id": request.session.map(|id| id.to_string()),
+        "query": request.credentials.query,
+        "userAgent": request.user_agent,
+    });
+    question.to_string().into_bytes()
+}

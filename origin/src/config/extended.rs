@@ -1,0 +1,239 @@
+//! Keys that are not in [`RawConfig`](super::RawConfig). Programs build its sections as literals,
+//! so they cannot grow; these can.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use headwater_access::{Audience, ClientLimits, Secret, Settings, StreamGlob};
+use ipnet::IpNet;
+
+use super::access_values::{AcmeChallenge, Country, Domain, EventName, HttpUrl};
+use super::page_origin::PageOrigin;
+use super::schema::{KeyDoc, Section, SetError, all_interfaces, read, secs, section, within};
+use super::value::{Input, Value};
+
+section! {
+    /// HTTPS with HTTP/1.1 and HTTP/2. It is on once there is a `certificate`, or `domains` in
+    /// [http.tls.acme].
+    #[non_exhaustive]
+    HttpTls ["http.tls"] {
+        /// TCP address and port; with `http3` also UDP.
+        listen: SocketAddr = all_interfaces(8443);
+        /// File with the certificate chain in PEM. It is read again when it changes.
+        certificate: Option<PathBuf> = None;
+        /// File with the private key in PEM. Empty: it is in the certificate's file.
+        key: Option<PathBuf> = None;
+        /// Whether HTTP/3 is served too.
+        http3: bool = false;
+    }
+}
+
+section! {
+    /// A certificate that is obtained and renewed by ACME, which accepts the issuer's terms. Nodes
+    /// with the same `domains` and `directory` share one.
+    #[non_exhaustive]
+    Acme ["http.tls.acme"] {
+        /// The host names in the certificate.
+        domains: Vec<Domain> = Vec::new();
+        /// The account's contact address.
+        email: Option<String> = None;
+        /// The issuer's directory. SSL_CERT_FILE adds trusted roots for it.
+        directory: HttpUrl = HttpUrl::lets_encrypt();
+        /// "tls-alpn-01" needs port 443 to reach `http.tls.listen`, "http-01" needs port 80 to reach
+        /// `http.listen`. "any" tries them in this order.
+        challenge: AcmeChallenge = AcmeChallenge::Any;
+    }
+}
+
+section! {
+    /// RTMPS, for publishing.
+    #[non_exhaustive]
+    RtmpTls ["rtmp.tls"] {
+        /// Whether the listener is enabled. If this key is missing, the section alone enables it.
+        enabled: bool = false;
+        /// TCP address and port.
+        listen: SocketAddr = all_interfaces(1936);
+        /// File with the certificate chain in PEM. Empty: the certificate of [http.tls].
+        certificate: Option<PathBuf> = None;
+        /// File with the private key in PEM. Empty: it is in the certificate's file.
+        key: Option<PathBuf> = None;
+    }
+}
+
+section! {
+    /// Further keys of `[hls]`.
+    #[non_exhaustive]
+    ExtendedHls ["hls"] {
+        /// The only origin, such as "https://www.example.org", whose pages may play from this node
+        /// with cookies (`withCredentials`, `crossorigin="use-credentials"`). Empty: pages of any
+        /// origin may play, without cookies.
+        allow_origin: Option<PageOrigin> = None;
+    }
+}
+
+section! {
+    /// Further keys of `[auth]`.
+    #[non_exhaustive]
+    ExtendedAuth ["auth"] {
+        /// true: every HLS viewer gets a personal pass, which ends with the token. false: viewers
+        /// share a pass, which any cache can serve and which lasts 12 to 24 hours.
+        strict: bool = false;
+        /// A token that expires within this time gets a personal pass even without `strict`.
+        short_lived: Duration = Settings::default().short_lived, in (secs(0), secs(86_400));
+        /// URLs of JSON Web Key Sets whose keys verify tokens.
+        jwks: Vec<HttpUrl> = Vec::new();
+        /// The `iss` that tokens must have. Empty: any.
+        issuer: Option<String> = None;
+        /// The `aud` that tokens must have. Empty: any.
+        audience: Option<String> = None;
+        /// URL of your service, which is asked where no token or user decides.
+        webhook: Option<HttpUrl> = None;
+        /// How long its answers are reused.
+        webhook_cache: Duration = Settings::default().webhook_cache, in (secs(0), secs(3_600));
+        /// MaxMind DB file with the countries of addresses, for `countries` in rules and tokens.
+        geo: Option<PathBuf> = None;
+        /// Networks of your proxies and CDN. Their X-Forwarded-For gives the client's address for
+        /// rules, tokens and limits.
+        proxies: Vec<IpNet> = Vec::new();
+    }
+}
+
+section! {
+    /// Further keys of `[limits]`.
+    #[non_exhaustive]
+    ExtendedLimits ["limits"] {
+        /// Open sessions per client address (per /64 for IPv6). 0, here and below: no limit.
+        client_sessions: u32 = ClientLimits::default().sessions;
+        /// HTTP requests per second and client address. An LL-HLS player makes about twenty.
+        client_requests: u32 = ClientLimits::default().requests;
+        /// TLS handshakes, and new sessions on a protected node, per second and client address.
+        client_handshakes: u32 = ClientLimits::default().handshakes;
+        /// Wrong passwords per minute and client address.
+        client_failed_logins: u32 = ClientLimits::default().failed_logins;
+        /// Invalid tokens and refusals by the webhook per minute and client address.
+        client_refusals: u32 = ClientLimits::default().refusals;
+    }
+}
+
+section! {
+    /// A key that verifies tokens; repeat the section for more. `headwater token new-key` makes one.
+    #[non_exhaustive]
+    AuthKey ["auth.keys"] {
+        /// A name for your own use.
+        id: Option<String> = None;
+        /// A public key in PEM, for EdDSA, ES256 or RS256.
+        public: Option<String> = None;
+        /// Instead of `public`: an HS256 secret. Relays never get it.
+        secret: Option<Secret> = None;
+    }
+}
+
+section! {
+    /// A user with a password; repeat the section for more.
+    #[non_exhaustive]
+    AuthUser ["auth.users"] {
+        /// The log-in name.
+        name: Option<String> = None;
+        /// What `headwater token hash-password` prints, or the password itself.
+        password: Option<Secret> = None;
+        /// Patterns of the streams that the user may publish (`*` does not match `/`, `**` does).
+        publish: Vec<StreamGlob> = Vec::new();
+        /// Patterns of the streams that the user may play.
+        play: Vec<StreamGlob> = Vec::new();
+        /// Whether the user may read the API.
+        api: bool = false;
+        /// Whether the user may also change the node and its cluster.
+        admin: bool = false;
+        /// Networks from which the user may connect. Empty: anywhere.
+        networks: Vec<IpNet> = Vec::new();
+    }
+}
+
+section! {
+    /// A rule; repeat the section for more. The first whose pattern matches a stream applies.
+    #[non_exhaustive]
+    AuthRule ["auth.rules"] {
+        /// One or more patterns of stream names.
+        streams: Vec<StreamGlob> = Vec::new();
+        /// Who may play: "anyone", "token" (whom a token, user or the webhook allows) or "nobody".
+        /// Empty: "token".
+        play: Option<Audience> = None;
+        /// Who may publish, in the same words.
+        publish: Option<Audience> = None;
+        /// Networks in which viewers must be. Empty: anywhere.
+        networks: Vec<IpNet> = Vec::new();
+        /// Countries in which viewers must be, such as "DE"; needs `auth.geo`. Empty: anywhere.
+        countries: Vec<Country> = Vec::new();
+    }
+}
+
+section! {
+    /// A service that is told of events; repeat the section for more.
+    #[non_exhaustive]
+    Webhook ["webhooks"] {
+        /// Where events are posted.
+        url: Option<HttpUrl> = None;
+        /// Any of "stream.started", "stream.ended", "session.started", "session.ended". Empty: all.
+        events: Vec<EventName> = Vec::new();
+        /// Patterns of the streams whose events are sent. Empty: all.
+        streams: Vec<StreamGlob> = Vec::new();
+        /// Signs each event in the Headwater-Signature header. Empty: no signature.
+        secret: Option<Secret> = None;
+    }
+}
+
+/// The keys that are not in [`RawConfig`](super::RawConfig).
+#[derive(Clone, PartialEq, Debug, Default)]
+#[non_exhaustive]
+pub struct ExtendedConfig {
+    /// `[http.tls]`
+    pub http_tls: HttpTls,
+    /// `[http.tls.acme]`
+    pub acme: Acme,
+    /// `[rtmp.tls]`
+    pub rtmp_tls: RtmpTls,
+    /// `[hls]`
+    pub hls: ExtendedHls,
+    /// `[auth]`
+    pub auth: ExtendedAuth,
+    /// `[limits]`
+    pub limits: ExtendedLimits,
+    /// `[[auth.keys]]`
+    pub keys: Vec<AuthKey>,
+    /// `[[auth.users]]`
+    pub users: Vec<AuthUser>,
+    /// `[[auth.rules]]`
+    pub rules: Vec<AuthRule>,
+    /// `[[webhooks]]`
+    pub webhooks: Vec<Webhook>,
+}
+
+impl ExtendedConfig {
+    /// Whether HTTPS is on.
+    #[must_use]
+    pub fn has_https(&self) -> bool {
+        self.http_tls.certificate.is_some() || !self.acme.domains.is_empty()
+    }
+
+    /// The sections that occur once.
+    pub(super) fn sections(&self) -> [&dyn Section; 6] {
+        [&self.http_tls, &self.acme, &self.rtmp_tls, &self.hls, &self.auth, &self.limits]
+    }
+
+    pub(super) fn section_mut(&mut self, name: &str) -> Option<&mut dyn Section> {
+        let Self { http_tls, acme, rtmp_tls, hls, auth, limits, .. } = self;
+        let all: [&mut dyn Section; 6] = [http_tls, acme, rtmp_tls, hls, auth, limits];
+        all.into_iter().find(|section| section.name() == name)
+    }
+}
+
+/// One of each section that can be repeated.
+pub(super) fn example_tables() -> [Box<dyn Section>; 4] {
+    [
+        Box::new(AuthKey::default()),
+        Box::new(AuthUser::default()),
+        Box::new(AuthRule::default()),
+        Box::new(Webhook::default()),
+    ]
+}

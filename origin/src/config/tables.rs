@@ -1,0 +1,125 @@
+//! Reads and validates the sections that can be repeated, such as `[[auth.keys]]`.
+
+use headwater_access::{Key, password};
+use toml::de::DeValue;
+
+use super::extended::{AuthKey, AuthRule, AuthUser, Webhook};
+use super::read::{Origin, Reading, full_key, set_key};
+use super::schema::Section;
+use super::value::Input;
+
+/// Their full names.
+pub(super) const TABLES: [&str; 4] = ["auth.keys", "auth.users", "auth.rules", "webhooks"];
+
+/// RFC 7518 §3.2 asks for as many bytes as the hash has.
+const SECRET_BYTES_MIN: usize = 32;
+
+/// A section that can be repeated.
+trait Table: Section + Default {
+    /// What is wrong with the section as a whole.
+    fn validate(&self, earlier: &[Self], warnings: &mut Vec<String>) -> Result<(), String>;
+}
+
+impl Reading {
+    /// Replaces the sections called `name`. `locate` gives the origin of a byte offset.
+    pub(super) fn tables(
+        &mut self,
+        name: &str,
+        value: &DeValue<'_>,
+        origin: Origin,
+        locate: &dyn Fn(usize) -> Origin,
+    ) {
+        match name {
+            "auth.keys" => self.extended.keys = self.list(value, origin, locate),
+            "auth.users" => self.extended.users = self.list(value, origin, locate),
+            "auth.rules" => self.extended.rules = self.list(value, origin, locate),
+            _ => self.extended.webhooks = self.list(value, origin, locate),
+        }
+    }
+
+    fn list<T: Table>(
+        &mut self,
+        value: &DeValue<'_>,
+        origin: Origin,
+        locate: &dyn Fn(usize) -> Origin,
+    ) -> Vec<T> {
+        let (name, mut list) = (T::default().name(), Vec::new());
+        let items = value.as_array().and_then(|items| {
+            let tables = items.iter().map(|it| Some((it.span().start, it.get_ref().as_table()?)));
+            tables.collect::<Option<Vec<_>>>()
+        });
+        let Some(items) = items else {
+            self.error(origin, name, format!("this is a list of sections, write [[{name}]]"));
+            return list;
+        };
+        for (start, table) in items {
+            let (mut item, errors_before) = (T::default(), self.errors.len());
+            for (key, value) in table {
+                if let Err(message) =
+                    set_key(vec![&mut item], &[], key.get_ref(), Input::Toml(value.get_ref()))
+                {
+                    self.error(locate(key.span().start), &full_key(name, key.get_ref()), message);
+                }
+            }
+            if self.errors.len() == errors_before
+                && let Err(message) = item.validate(&list, &mut self.warnings)
+            {
+                self.error(locate(start), name, message);
+            }
+            list.push(item);
+        }
+        self.note_origin(name, origin);
+        list
+    }
+}
+
+impl AuthKey {
+    /// `None` unless exactly one of `public` and `secret` is set.
+    pub(super) fn key(&self) -> Option<Key> {
+        self.public.clone().map(Key::Public).xor(self.secret.clone().map(Key::Secret))
+    }
+}
+
+impl Table for AuthKey {
+    fn validate(&self, _: &[Self], warnings: &mut Vec<String>) -> Result<(), String> {
+        self.key().ok_or("give either `public` or `secret`")?.validate()?;
+        if self.secret.as_ref().is_some_and(|secret| secret.0.len() < SECRET_BYTES_MIN) {
+            warnings.push(format!(
+                "auth.keys: a secret is shorter than {SECRET_BYTES_MIN} bytes, so it can be guessed \
+                 from a token; `headwater token new-key` makes a good key"
+            ));
+        }
+        Ok(())
+    }
+}
+
+impl Table for AuthUser {
+    fn validate(&self, earlier: &[Self], _: &mut Vec<String>) -> Result<(), String> {
+        let name = self.name.as_ref().ok_or("`name` is missing")?;
+        if name.contains(':') {
+            return Err("a name cannot contain a colon".into());
+        }
+        if earlier.iter().any(|user| user.name == self.name) {
+            return Err(format!("there is already a user {name:?}"));
+        }
+        Ok(password::validate(&self.password.as_ref().ok_or("`password` is missing")?.0)?)
+    }
+}
+
+impl Table for AuthRule {
+    fn validate(&self, _: &[Self], _: &mut Vec<String>) -> Result<(), String> {
+        match self.streams.is_empty() {
+            true => Err("`streams` is missing; \"**\" matches every stream".into()),
+            false => Ok(()),
+        }
+    }
+}
+
+impl Table for Webhook {
+    fn validate(&self, _: &[Self], warnings: &mut Vec<String>) -> Result<(), String> {
+        for event in self.events.iter().filter(|event| event.is_reserved()) {
+            warnings.push(format!("webhooks.events: this version never sends {event}"));
+        }
+        self.url.as_ref().map(drop).ok_or_else(|| "`url` is missing".into())
+    }
+}

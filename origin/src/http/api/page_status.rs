@@ -1,0 +1,94 @@
+//! `/play/{stream}/-/status` and `/publish/{stream}/-/status`: what the built-in pages need to
+//! know, for clients that may play or publish the stream but not read the API.
+
+use std::net::SocketAddr;
+
+use axum::response::{IntoResponse, Response};
+use headwater_access::{Action, Protocol};
+use headwater_media::StreamName;
+use http::header::ACCESS_CONTROL_ALLOW_ORIGIN;
+use http::request::Parts;
+use serde::Serialize;
+
+use super::{json, view};
+use crate::http::{App, errors, params};
+
+#[derive(Serialize)]
+struct PageStatus {
+    /// `live`, `waiting` or `ended`; none if the stream is not on this node.
+    state: Option<&'static str>,
+    /// Only for publishers.
+    publisher: Option<Publisher>,
+    /// Only with `?nodes=1`: the list is long, and players poll the state.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    nodes: Option<Vec<Node>>,
+}
+
+#[derive(Serialize)]
+struct Publisher {
+    /// The prefix of its session id.
+    id: String,
+    /// Whether it has sent a frame; none if it is connected to another node.
+    sending: Option<bool>,
+}
+
+#[derive(Serialize)]
+struct Node {
+    /// Whether it is the responding node.
+    this: bool,
+    name: String,
+    role: &'static str,
+    region: String,
+    state: &'static str,
+    /// Base URLs at which viewers reach it.
+    http: Vec<String>,
+}
+
+/// Responds to a client that may do `action` with `stream`. Allows cross-origin requests, since
+/// pages fail over to other nodes.
+pub(in crate::http) async fn respond(
+    app: &App,
+    peer: SocketAddr,
+    parts: &Parts,
+    action: Action,
+    stream: &StreamName,
+) -> Response {
+    let http = params::for_access(peer, parts);
+    let question = http.question(&app.access, action, Some(stream), Protocol::WebRtc);
+    let allowed =
+        app.access.authorize(&question).await.map_err(|it| errors::refused(&it, http, &app.access));
+    let response = allowed.map(|_| {
+        json(PageStatus {
+            state: app.streams.get(stream).map(|broadcast| view::state_name(broadcast.state())),
+            publisher: if action == Action::Publish { publisher(app, stream) } else { None },
+            nodes: params::query(parts, "nodes").map(|_| nodes(app)),
+        })
+    });
+    ([(ACCESS_CONTROL_ALLOW_ORIGIN, "*")], response).into_response()
+}
+
+fn publisher(app: &App, stream: &StreamName) -> Option<Publisher> {
+    let id = app.streams.snapshot(stream).and_then(|snapshot| snapshot.publisher);
+    let session = id.and_then(|id| app.sessions.of(stream).into_iter().find(|one| one.id == id));
+    if let Some(session) = session {
+        let sending = Some(session.frames_in > 0);
+        return Some(Publisher { id: view::short(session.id), sending });
+    }
+    let id = app.streams.publisher_elsewhere(stream)?;
+    Some(Publisher { id: view::short(id), sending: None })
+}
+
+fn nodes(app: &App) -> Vec<Node> {
+    let status = app.cluster.status();
+    let view = app.cluster.view().borrow().clone();
+    let this = status.this;
+    let nodes = status.nodes.into_iter().map(|node| Node {
+        this: node.id == this,
+        http: view.node(node.id).map(|record| record.info.http.clone()).unwrap_or_default(),
+        name: node.name,
+        role: node.role,
+        region: node.region,
+        state: node.state,
+    });
+    nodes.collect()
+}

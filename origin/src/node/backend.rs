@@ -1,0 +1,118 @@
+//! Connects access control and ACME to the network and the cluster.
+
+use std::pin::Pin;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use headwater_access::{Access, Backend};
+use headwater_cluster::cluster::{CallHandler, Cluster};
+use headwater_cluster::command::{NodeState, Role};
+use headwater_cluster::id::NodeId;
+use headwater_tls::{HttpsClient, Store};
+use http::Request;
+use http::header::CONTENT_TYPE;
+use tokio::sync::Semaphore;
+
+/// Calls of each kind in flight. They share a connection with the cluster's own requests.
+const CALLS_MAX: usize = 24;
+
+pub(super) struct NodeBackend {
+    cluster: Cluster,
+    client: HttpsClient,
+    origin_calls: Semaphore,
+    leader_calls: Semaphore,
+}
+
+impl NodeBackend {
+    pub(super) fn new(cluster: Cluster, client: HttpsClient) -> Self {
+        // An origin answers itself.
+        let origin_calls =
+            if cluster.role() == Role::Relay { CALLS_MAX } else { Semaphore::MAX_PERMITS };
+        Self {
+            cluster,
+            client,
+            origin_calls: Semaphore::new(origin_calls),
+            leader_calls: Semaphore::new(CALLS_MAX),
+        }
+    }
+
+    fn state(&self, node: u64) -> Option<NodeState> {
+        self.cluster.view().borrow().node(NodeId(node)).map(|record| record.state())
+    }
+}
+
+#[async_trait]
+impl Backend for NodeBackend {
+    async fn fetch(&self, url: &str, json: Option<Vec<u8>>) -> Result<(u16, Vec<u8>), String> {
+        let request = match json {
+            Some(json) => {
+                Request::post(url).header(CONTENT_TYPE, "application/json").body(json.into())
+            }
+            None => Request::get(url).body(Bytes::new()),
+        };
+        let response = self.client.send(request.map_err(|error| error.to_string())?).await;
+        let response = response.map_err(|error| format!("{error:#}"))?;
+        Ok((response.status().as_u16(), response.into_body().into()))
+    }
+
+    async fn ask_origin(&self, call: Vec<u8>) -> Result<Vec<u8>, String> {
+        let _slot = self.origin_calls.acquire().await;
+        self.cluster.call_origin(call).await
+    }
+
+    async fn ask_leader(&self, call: Vec<u8>) -> Result<Vec<u8>, String> {
+        let _slot = self.leader_calls.acquire().await;
+        self.cluster.call_leader(call).await
+    }
+
+    fn is_serving(&self, node: u64) -> bool {
+        self.state(node) == Some(NodeState::Up)
+    }
+}
+
+#[async_trait]
+impl Store for NodeBackend {
+    fn get(&self, name: &str) -> Option<Bytes> {
+        self.cluster.view().borrow().shared(name).cloned()
+    }
+
+    async fn replace(&self, name: &str, old: Option<Bytes>, new: Bytes) -> anyhow::Result<bool> {
+        let mut is_replaced = false;
+        let change = |current: Option<&Bytes>| {
+            is_replaced = current == old.as_ref() || current == Some(&new);
+            if is_replaced { Some(new.clone()) } else { current.cloned() }
+        };
+        self.cluster.change_shared(name, change).await?;
+        Ok(is_replaced)
+    }
+
+    fn seal(&self, plain: &[u8]) -> Option<Bytes> {
+        self.cluster.seal(plain)
+    }
+
+    fn unseal(&self, sealed: &[u8]) -> Option<Vec<u8>> {
+        self.cluster.unseal(sealed)
+    }
+
+    fn writer(&self) -> Option<u64> {
+        (self.cluster.role() == Role::Origin).then(|| self.cluster.node().0)
+    }
+
+    fn is_alive(&self, node: u64) -> bool {
+        self.state(node).is_some_and(|state| state != NodeState::Down)
+    }
+}
+
+/// Answers other nodes' questions about credentials and sessions.
+pub(super) struct AccessCalls(pub(super) Access);
+
+impl CallHandler for AccessCalls {
+    fn answer(
+        &self,
+        from: NodeId,
+        payload: Vec<u8>,
+    ) -> Pin<Box<dyn Future<Output = Vec<u8>> + Send>> {
+        let access = self.0.clone();
+        Box::pin(async move { access.answer(from.0, &payload).await })
+    }
+}

@@ -1,0 +1,139 @@
+//! `[[webhooks]]`: tells the operator's services when streams and sessions start and end.
+
+mod delivery;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use bytes::Bytes;
+use headwater_access::signing::random_text;
+use headwater_cluster::cluster::Cluster;
+use headwater_cluster::view::View;
+use headwater_live::clock::Clock;
+use headwater_live::sessions::{SessionChange, SessionSnapshot};
+use headwater_media::StreamName;
+use headwater_tls::HttpsClient;
+use serde_json::{Value, json};
+use tokio_util::task::TaskTracker;
+
+use self::delivery::Receiver;
+use crate::config::Webhook;
+use crate::http::App;
+
+/// Maximum wait for queued events when the node stops.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub(crate) struct Webhooks {
+    receivers: ArcSwap<Vec<Arc<Receiver>>>,
+    client: HttpsClient,
+    clock: Clock,
+    node: u64,
+    tasks: TaskTracker,
+}
+
+impl Webhooks {
+    /// Starts reporting the node's sessions.
+    pub(crate) fn new(app: &App, client: HttpsClient) -> Arc<Self> {
+        let (receivers, tasks) = (ArcSwap::default(), TaskTracker::new());
+        let webhooks = Arc::new(Self {
+            receivers,
+            client,
+            clock: app.clock,
+            node: app.cluster.node().0,
+            tasks,
+        });
+        webhooks.configure(&app.config.extended().webhooks);
+        let observer = Arc::clone(&webhooks);
+        app.sessions.observe(move |change, session, subject| {
+            observer.report_session(change, session, subject)
+        });
+        webhooks
+    }
+
+    /// Replaces the receivers. Events that are queued are still delivered.
+    pub(crate) fn configure(&self, webhooks: &[Webhook]) {
+        let known = self.receivers.load();
+        let receiver = |webhook| match known.iter().find(|it| it.webhook() == webhook) {
+            Some(receiver) => Arc::clone(receiver),
+            None => Arc::new(Receiver::start(webhook, &self.client, self.clock, &self.tasks)),
+        };
+        self.receivers.store(Arc::new(webhooks.iter().map(receiver).collect()));
+    }
+
+    /// Gives queued events a moment to leave.
+    pub(crate) async fn finish(&self) {
+        self.receivers.store(Arc::default());
+        self.tasks.close();
+        if tokio::time::timeout(FINISH_TIMEOUT, self.tasks.wait()).await.is_err() {
+            tracing::warn!("the node stops before all webhook events are delivered");
+        }
+    }
+
+    /// Reports streams as the cluster records them, so a failover is neither an end nor a start.
+    pub(crate) async fn report_streams(self: Arc<Self>, cluster: Cluster) {
+        let mut views = cluster.view();
+        let mut before = views.borrow_and_update().clone();
+        while views.changed().await.is_ok() {
+            let now = views.borrow_and_update().clone();
+            if !self.receivers.load().is_empty() {
+                self.report_changes(&cluster, &before, &now);
+            }
+            before = now;
+        }
+    }
+
+    /// A stream's owner reports it; if that has died, the leader does.
+    fn report_changes(&self, cluster: &Cluster, before: &View, now: &View) {
+        for (event, owned, other) in
+            [("stream.ended", before, now), ("stream.started", now, before)]
+        {
+            for (name, record) in owned.owned_streams() {
+                let owner = record.claimant;
+                let is_own =
+                    (owner.node, owner.incarnation) == (cluster.node(), cluster.incarnation());
+                let is_orphan =
+                    event == "stream.ended" && !now.is_alive(owner.node, owner.incarnation);
+                let has_changed = other.stream(name).is_none_or(|it| it.owner().is_none());
+                if has_changed && (is_own || is_orphan && cluster.is_leader()) {
+                    self.send(event, name, name.as_str(), || Value::Null);
+                }
+            }
+        }
+    }
+
+    fn report_session(
+        &self,
+        change: SessionChange,
+        session: &SessionSnapshot,
+        subject: Option<&str>,
+    ) {
+        let event = match change {
+            SessionChange::Started => "session.started",
+            SessionChange::Ended => "session.ended",
+        };
+        let (id, info) = (session.id.to_string(), &session.info);
+        self.send(event, &info.stream, &id, || {
+            json!({
+                "id": id, "role": info.role.as_str(), "protocol": info.protocol,
+                "ip": info.peer.ip(), "subject": subject, "since": session.since.to_rfc3339_millis(),
+                "bytes_in": session.bytes_in, "bytes_out": session.bytes_out,
+            })
+        });
+    }
+
+    /// Queues an event. Those with the same `topic` arrive in order.
+    fn send(&self, event: &str, stream: &StreamName, topic: &str, session: impl FnOnce() -> Value) {
+        let receivers = self.receivers.load();
+        let mut receivers = receivers.iter().filter(|it| it.wants(event, stream)).peekable();
+        if receivers.peek().is_none() {
+            return;
+        }
+        let body = json!({
+            "id": random_text(12).ok(), "event": event, "time": self.clock.now().to_rfc3339_millis(),
+            "node": self.node, "stream": stream.as_str(), "session": session(),
+        });
+        let body = Bytes::from(body.to_string());
+        receivers.for_each(|receiver| receiver.queue(topic, body.clone()));
+    }
+}

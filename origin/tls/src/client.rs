@@ -1,0 +1,88 @@
+//! The HTTP and HTTPS client for webhooks, key sets and ACME.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::anyhow;
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use bytes::Bytes;
+use http::header::{AUTHORIZATION, HeaderValue, USER_AGENT};
+use http::uri::Uri;
+use http::{Request, Response};
+use http_body_util::{BodyExt as _, Full, Limited};
+use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
+use hyper_util::client::legacy::Client;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::{TokioExecutor, TokioTimer};
+use rustls::{ClientConfig, RootCertStore};
+use tokio::sync::OnceCell;
+
+use crate::provider;
+
+/// Far more than any key set, certificate chain or webhook answer.
+const RESPONSE_BYTES_MAX: usize = 256 << 10;
+
+type Pool = Client<HttpsConnector<HttpConnector>, Full<Bytes>>;
+
+/// Trusts the system's roots and those in `SSL_CERT_FILE`, which it reads at its first request.
+/// Clones share their connections.
+#[derive(Clone, Default)]
+pub struct HttpsClient(Arc<OnceCell<Pool>>);
+
+impl HttpsClient {
+    /// Sends a request and reads the response, without following redirects. The caller limits the
+    /// time. A user and password in the URL become `Authorization: Basic`.
+    ///
+    /// # Errors
+    /// There is no complete response, or it is too large. The message does not contain the URL.
+    pub async fn send(&self, request: Request<Bytes>) -> anyhow::Result<Response<Bytes>> {
+        let pool =
+            self.0.get_or_try_init(|| async { tokio::task::spawn_blocking(new_pool).await? });
+        let pool = pool.await?;
+        let mut request = request.map(Full::new);
+        let agent = HeaderValue::from_static(concat!("headwater/", env!("CARGO_PKG_VERSION")));
+        request.headers_mut().insert(USER_AGENT, agent);
+        move_login_to_header(&mut request)?;
+        let (head, body) = pool.request(request).await?.into_parts();
+        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
+        let body = body.map_err(|error| anyhow!("cannot read the response: {error}"))?;
+        Ok(Response::from_parts(head, body.to_bytes()))
+    }
+}
+
+fn move_login_to_header<B>(request: &mut Request<B>) -> anyhow::Result<()> {
+    let mut parts = request.uri().clone().into_parts();
+    let Some(authority) = parts.authority.take() else { return Ok(()) };
+    let Some((login, host)) = authority.as_str().rsplit_once('@') else { return Ok(()) };
+    let login: Vec<u8> = percent_encoding::percent_decode_str(login).collect();
+    let basic = format!("Basic {}", BASE64_STANDARD.encode(login));
+    request.headers_mut().insert(AUTHORIZATION, basic.try_into()?);
+    parts.authority = Some(host.parse()?);
+    *request.uri_mut() = Uri::from_parts(parts)?;
+    Ok(())
+}
+
+fn new_pool() -> anyhow::Result<Pool> {
+    let mut found = rustls_native_certs::load_native_certs();
+    for error in &found.errors {
+        tracing::warn!(%error, "cannot read some trusted root certificates");
+    }
+    if std::env::var_os("SSL_CERT_FILE").is_some() {
+        // The library then reads that file alone.
+        let system =
+            rustls_native_certs::load_certs_from_paths(None, Some(Path::new("/etc/ssl/certs")));
+        found.certs.extend(system.certs);
+    }
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(found.certs);
+    let config =
+        ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
+    let config = config.with_root_certificates(roots).with_no_client_auth();
+    let mut tcp = HttpConnector::new();
+    tcp.enforce_http(false);
+    tcp.set_nodelay(true);
+    let connector = HttpsConnectorBuilder::new().with_tls_config(config).https_or_http();
+    let connector = connector.enable_http1().wrap_connector(tcp);
+    Ok(Client::builder(TokioExecutor::new()).pool_timer(TokioTimer::new()).build(connector))
+}

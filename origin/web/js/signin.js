@@ -1,0 +1,117 @@
+// The overview's sign-in. Credentials stay in this tab and are sent only in a header.
+import { NodeError, causeOf, hasStatus, isNodeClosed, json, tokenOfPage } from './api.js';
+import { find, showNote } from './ui.js';
+
+const STORAGE_KEY = 'headwater.authorization';
+/** Other characters are invalid in a header. */
+const TOKEN = /^[!-~]+$/;
+const BAD_TOKEN = 'That is not a token: it contains spaces or special characters.';
+
+const form = find('#sign-in', HTMLFormElement);
+const note = find('#sign-in-note');
+const signOut = find('#sign-out');
+const [token, user, password] = ['#token', '#user', '#password'].map((id) => find(id, HTMLInputElement));
+
+/** The value of the `Authorization` header; empty if signed out. */
+let authorization = '';
+
+/** @param {string} value */
+function remember(value) {
+  authorization = value;
+  signOut.hidden = !value;
+  try {
+    if (value) sessionStorage.setItem(STORAGE_KEY, value);
+    else sessionStorage.removeItem(STORAGE_KEY);
+  } catch {
+    // Storage is blocked: the sign-in lasts until the next page load.
+  }
+}
+
+function stored() {
+  try {
+    return sessionStorage.getItem(STORAGE_KEY) ?? '';
+  } catch {
+    return '';
+  }
+}
+
+/**
+ * Fetches a JSON document with the operator's credentials.
+ * @param {string} path
+ * @param {string} credentials
+ */
+export function api(path, credentials = authorization) {
+  return json(path, credentials ? { headers: { accept: 'application/json', authorization: credentials } } : {});
+}
+
+/** Whether the page shows the form instead of the overview. */
+export function isSigningIn() {
+  return !form.hidden;
+}
+
+/** @param {boolean} shown */
+function showForm(shown) {
+  form.hidden = !shown;
+  find('#overview').hidden = shown;
+}
+
+/**
+ * Shows the form if other credentials may overcome `error`, and returns whether it did.
+ * @param {unknown} error
+ */
+export function askToSignIn(error) {
+  const isRefused = hasStatus(error, 401) || (authorization !== '' && hasStatus(error, 403));
+  if (!isRefused || isNodeClosed(error)) return false;
+  if (isSigningIn()) return true;
+  showNote(note, authorization ? causeOf(error) : '');
+  remember('');
+  showForm(true);
+  token.focus();
+  return true;
+}
+
+/** The form's credentials as a header value. Throws if they are incomplete. */
+function entered() {
+  const text = token.value.trim();
+  if (text && !TOKEN.test(text)) throw new Error(BAD_TOKEN);
+  if (text) return `Bearer ${text}`;
+  if (!user.value.trim()) throw new Error('Enter a token, or a user and a password.');
+  const bytes = new TextEncoder().encode(`${user.value.trim()}:${password.value}`);
+  return `Basic ${btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''))}`;
+}
+
+/**
+ * Takes credentials from the page's address or from storage, and activates the form.
+ * @param {() => void} onSignIn
+ */
+export function startSignIn(onSignIn) {
+  const given = tokenOfPage();
+  if (given) {
+    const url = new URL(window.location.href);
+    for (const name of ['token', 'jwt']) url.searchParams.delete(name);
+    window.history.replaceState(null, '', url);
+  }
+  remember(given && TOKEN.test(given) ? `Bearer ${given}` : stored());
+
+  form.addEventListener('submit', async (event) => {
+    event.preventDefault();
+    showNote(note, '');
+    try {
+      const credentials = entered();
+      await api('/api/v1/node', credentials);
+      remember(credentials);
+    } catch (error) {
+      showNote(note, causeOf(error));
+      // A refused token would take precedence over a password at the next attempt.
+      if (error instanceof NodeError && error.slug === 'token-invalid') token.value = '';
+      return;
+    }
+    form.reset();
+    showForm(false);
+    onSignIn();
+  });
+  signOut.addEventListener('click', () => {
+    remember('');
+    window.location.reload();
+  });
+}

@@ -1,0 +1,168 @@
+// The built-in pages on a node with access control: tokens in their address, the overview's sign-in, and HTTP/3.
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { X509Certificate, createHash, createHmac } from 'node:crypto';
+import fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { after, test } from 'node:test';
+import { launch, open, read, waitForFrames } from '../lib/browser.mjs';
+import { publishPattern, useFixture } from '../lib/fixture.mjs';
+import { ports } from '../lib/node.mjs';
+import { OUT, until } from '../lib/wait.mjs';
+
+const STREAM = 'paid/show';
+const SECRET = 'a-secret-that-only-this-test-uses-0123456789';
+const PASSWORD = 'pässword: ✓';
+const PLAYERS = ['whep', 'hls'];
+/** Long enough for a shared pass. */
+const WEEK_S = 7 * 24 * 3600;
+/** Long enough for both players to start on a slow machine. */
+const SHORT_S = 10;
+/** The node's own machine needs no sign-in, unless it is behind a proxy. */
+const REMOTE = { extraHTTPHeaders: { 'x-forwarded-for': '192.0.2.7' } };
+
+function sign(claims, seconds = WEEK_S) {
+  const encode = (value) => Buffer.from(JSON.stringify(value)).toString('base64url');
+  const exp = Math.ceil(Date.now() / 1000) + seconds;
+  const signed = `${encode({ alg: 'HS256', typ: 'JWT', kid: 'k' })}.${encode({ ...claims, exp })}`;
+  return `${signed}.${createHmac('sha256', SECRET).update(signed).digest('base64url')}`;
+}
+const viewerToken = (seconds) => sign({ play: [STREAM] }, seconds);
+
+const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'headwater-e2e-tls-'));
+after(() => fs.rmSync(folder, { recursive: true, force: true }));
+const [certificate, key] = ['cert.pem', 'key.pem'].map((name) => path.join(folder, name));
+execFileSync('openssl', ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes',
+  '-days', '2', '-subj', '/CN=127.0.0.1', '-addext', 'subjectAltName=IP:127.0.0.1',
+  '-keyout', key, '-out', certificate], { stdio: 'pipe' });
+const tlsHost = `127.0.0.1:${await ports()}`;
+
+const fixture = useFixture('tokens', { env: {
+  HEADWATER_AUTH__KEYS: `[{id="k",secret="${SECRET}"}]`,
+  HEADWATER_AUTH__USERS: `[{name="ops",password="${PASSWORD}",admin=true}]`,
+  HEADWATER_HTTP__TLS__LISTEN: tlsHost,
+  HEADWATER_HTTP__TLS__CERTIFICATE: certificate,
+  HEADWATER_HTTP__TLS__KEY: key,
+  HEADWATER_HTTP__TLS__HTTP3: 'true',
+} });
+
+let publishing;
+/** Publishes the stream that all tests share, once. */
+function publish() {
+  const query = { token: sign({ publish: [STREAM] }), width: '320', height: '180', bitrate: '300000' };
+  publishing ??= publishPattern(fixture, STREAM, query);
+  return publishing;
+}
+
+const bothPlay = (page) => Promise.all(PLAYERS.map((which) => waitForFrames(page, which, { frames: 10 })));
+
+/** Waits until a player or the publisher has given up, and checks its message. */
+async function assertFails(page, which, message) {
+  await until(`${which} gives up`, async () => (await read(page, which)).phase === 'failed');
+  assert.match((await read(page, which)).message, message);
+}
+
+/** The page's finished requests whose URL contains `part`. */
+function requestsOf(page, part) {
+  return page.evaluate((text) => performance.getEntriesByType('resource').filter(({ name }) => name.includes(text))
+    .map(({ name, nextHopProtocol, responseStatus }) => ({ name, nextHopProtocol, responseStatus })), part);
+}
+
+const screenshot = (page, name) => page.screenshot({ path: path.join(OUT, `tokens-${name}.png`), fullPage: true });
+
+async function close(page) {
+  assert.deepEqual(page.failures, []);
+  await page.context().close();
+}
+
+test('pages publish and play with the token in their address, and media requests do not carry it', async () => {
+  const publisher = await publish();
+  const token = viewerToken();
+  const page = await fixture.open('play', `/play/${STREAM}?jwt=${token}`);
+  await bothPlay(page);
+  for (const one of [publisher, page]) {
+    assert.equal((await requestsOf(one, '/-/status'))[0]?.responseStatus, 200);
+    assert.deepEqual(await requestsOf(one, '/api/'), []);
+  }
+  const media = await requestsOf(page, `/hls/${STREAM}/-/~`);
+  assert.ok(media.some(({ name }) => name.includes('.m4s')), 'media lies below a pass');
+  assert.deepEqual(media.filter(({ name }) => name.includes(token)), []);
+
+  // A refused pass is renewed, but only once.
+  let renewals = 0;
+  page.on('request', (request) => { if (request.url().includes(`/hls/${STREAM}/index.m3u8`)) renewals += 1; });
+  const json = { type: 'not-allowed', detail: 'the pass in this address has expired' };
+  await page.route(/\/-\/~/, (route) => route.fulfill({ status: 403, json }));
+  await assertFails(page, 'hls', /the pass in this address has expired/);
+  assert.equal(renewals, 2, 'one request by the page, one by hls.js');
+  await close(page);
+});
+
+test('without the right token, the pages say why and give up', async () => {
+  await publish();
+  const page = await fixture.open('refused', `/play/${STREAM}`);
+  for (const which of PLAYERS) await assertFails(page, which, /needs a token/);
+  await screenshot(page, 'missing');
+  await page.goto(`${fixture.node.url}/play/other?token=${viewerToken()}`);
+  for (const which of PLAYERS) await assertFails(page, which, /^Access denied: /);
+  await page.goto(`${fixture.node.url}/publish/other?source=pattern&autostart=1&width=320&height=180`);
+  await assertFails(page, 'publisher', /needs a token/);
+  await close(page);
+});
+
+test('a token that expires stops both players', async () => {
+  await publish();
+  const page = await fixture.open('expiry', `/play/${STREAM}?token=${viewerToken(SHORT_S)}`);
+  await bothPlay(page);
+  for (const which of PLAYERS) await assertFails(page, which, /the token has expired/);
+  await screenshot(page, 'expired');
+  await close(page);
+});
+
+test('an operator signs in to the overview from elsewhere', async () => {
+  await publish();
+  const page = await fixture.open('overview', '/', REMOTE);
+  const signIn = page.getByRole('button', { name: 'Sign in' });
+  const card = page.locator('.stream', { hasText: STREAM });
+  await signIn.waitFor();
+  await screenshot(page, 'sign-in');
+  await page.setViewportSize({ width: 360, height: 740 });
+  await page.locator('#user').fill('ops');
+  await page.locator('#password').fill('wrong');
+  await signIn.click();
+  await page.getByRole('alert').getByText('wrong user or password').waitFor();
+  await screenshot(page, 'sign-in-phone');
+  assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= window.innerWidth));
+
+  await page.locator('#password').fill(PASSWORD);
+  await signIn.click();
+  await card.waitFor();
+  await page.reload();
+  await card.waitFor();
+  await screenshot(page, 'signed-in-phone');
+  await page.getByRole('button', { name: 'Sign out' }).click();
+  await signIn.waitFor();
+  assert.equal(await page.evaluate(() => sessionStorage.length), 0);
+
+  await page.goto(`${fixture.node.url}/?token=${viewerToken()}`);
+  await page.getByRole('alert').getByText('Access denied').waitFor();
+  await page.goto(`${fixture.node.url}/?token=${sign({ admin: true })}`);
+  await card.waitFor();
+  assert.equal(await page.evaluate(() => window.location.search), '');
+  assert.equal(await page.locator('a[href*="?"]').count(), 0, 'no link carries credentials');
+  await close(page);
+});
+
+test('LL-HLS plays over HTTP/3', async (t) => {
+  await publish();
+  const { publicKey } = new X509Certificate(fs.readFileSync(certificate));
+  const spki = createHash('sha256').update(publicKey.export({ type: 'spki', format: 'der' })).digest('base64');
+  const browser = await launch({ quic: { host: tlsHost, spki } });
+  t.after(() => browser.close());
+  const page = await open(browser, 'tokens-h3', `https://${tlsHost}/play/${STREAM}?whep=0&token=${viewerToken()}`);
+  await waitForFrames(page, 'hls', { frames: 10 });
+  const media = (await requestsOf(page, '.m4s')).filter(({ responseStatus }) => responseStatus === 200);
+  assert.deepEqual([...new Set(media.map(({ nextHopProtocol }) => nextHopProtocol))], ['h3']);
+  await close(page);
+});
