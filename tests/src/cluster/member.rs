@@ -24,6 +24,8 @@ const WEBRTC_PORTS: u16 = 8;
 
 /// The file that holds a node's fake clock offset.
 const CLOCK: &str = "clock";
+/// A node's configuration file, if it has one.
+const CONFIG: &str = "headwater.toml";
 
 /// Waits until `condition` holds.
 ///
@@ -195,6 +197,14 @@ impl Member {
         Ok(std::fs::rename(new, file)?)
     }
 
+    /// Writes its configuration file, for its next start or reload.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn configure(&self, text: &str) -> anyhow::Result<()> {
+        Ok(std::fs::write(self.folder.join(CONFIG), text)?)
+    }
+
     /// Its data directory.
     #[must_use]
     pub fn data(&self) -> PathBuf {
@@ -243,6 +253,10 @@ impl Member {
         arguments.push(binary()?.to_string_lossy().into_owned());
         arguments.extend(["serve".to_owned(), "--data".to_owned()]);
         arguments.push(self.data().to_string_lossy().into_owned());
+        let config = self.folder.join(CONFIG);
+        if config.exists() {
+            arguments.extend(["-c".to_owned(), config.to_string_lossy().into_owned()]);
+        }
         if let Some((address, token)) = join {
             arguments.extend(["--join".to_owned(), address.to_string()]);
             arguments.extend(["--join-token".to_owned(), token.to_owned()]);
