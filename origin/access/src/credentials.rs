@@ -65,6 +65,12 @@ impl Credentials {
         credentials
     }
 
+    /// Adds the user and password of `login`, if it has them.
+    #[must_use]
+    pub fn or_login(self, login: Self) -> Self {
+        Self { user: self.user.or(login.user), password: self.password.or(login.password), ..self }
+    }
+
     pub(crate) fn add_token(&mut self, token: &str) {
         match &self.token {
             _ if token.is_empty() => {}

@@ -12,13 +12,25 @@ impl Settings {
     pub fn describe(&self) -> Vec<String> {
         let mut lines = Vec::new();
         if self.is_protected() {
-            lines.extend(self.rules.iter().map(|rule| self.describe_streams(Some(rule))));
-            lines.push(self.describe_streams(None));
+            for (index, rule) in self.rules.iter().enumerate() {
+                let earlier =
+                    self.rules.iter().take(index).find(|it| it.streams.covers(&rule.streams));
+                lines.push(match earlier {
+                    Some(earlier) => format!(
+                        "The rule for {} NEVER APPLIES: move it before the one for {}.",
+                        rule.streams, earlier.streams
+                    ),
+                    None => self.describe_streams(Some(rule)),
+                });
+            }
+            if !self.rules.iter().any(|rule| rule.streams.to_string() == "**") {
+                lines.push(self.describe_streams(None));
+            }
             lines.extend(self.describe_tokens());
             lines.extend(self.users.iter().map(describe_user));
             lines.extend(self.webhook.iter().map(|url| {
                 format!(
-                    "The webhook at {} decides where no token or user does.",
+                    "The webhook at {} decides where no token or user does, also who may read the API.",
                     url_for_display(&url.0)
                 )
             }));

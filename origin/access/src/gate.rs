@@ -374,7 +374,8 @@ impl Access {
 
     /// Whether clients can log in with a password.
     pub(crate) fn has_users(&self) -> bool {
-        !self.policy.load().settings.users.is_empty()
+        let settings = &self.policy.load().settings;
+        !settings.users.is_empty() || settings.origin_has_users
     }
 
     /// The nonce with which to ask an RTMP client at `peer` to log in (`authmod=adobe`). `None`

@@ -28,6 +28,14 @@ impl StreamGlob {
     pub fn matches(&self, name: &StreamName) -> bool {
         glob_matches(self.0.as_bytes(), name.as_str().as_bytes())
     }
+
+    /// Whether it matches whatever `other` does, judged by names that no literal would match.
+    pub(crate) fn covers(&self, other: &Self) -> bool {
+        ["q7z", "x3j/k9v"].into_iter().all(|deep| {
+            let example = other.0.replace("**", deep).replace('*', "w5y");
+            StreamName::parse(&example).is_ok_and(|name| self.matches(&name))
+        })
+    }
 }
 
 /// A backtracking point: a wildcard and the pattern after it.

@@ -117,6 +117,8 @@ pub struct Settings {
     pub(crate) origin_checks_credentials: bool,
     /// Origins have a webhook, which also decides requests without credentials.
     pub(crate) origin_has_webhook: bool,
+    /// Origins have users, so clients must be offered to log in.
+    pub(crate) origin_has_users: bool,
     /// Proxies whose `X-Forwarded-For` is believed.
     #[serde(skip)]
     pub proxies: Vec<IpNet>,
@@ -144,6 +146,7 @@ impl Default for Settings {
             webhook_cache: Duration::from_secs(10),
             origin_checks_credentials: false,
             origin_has_webhook: false,
+            origin_has_users: false,
             proxies: Vec::new(),
             geo: None,
             limits: ClientLimits::default(),
@@ -192,28 +195,30 @@ impl Settings {
         public.remove_signing_secrets();
         // A relay may be unable to reach a key set.
         public.origin_checks_credentials |= !self.users.is_empty() || !self.jwks.is_empty();
+        public.origin_has_users = !self.users.is_empty();
         public.origin_has_webhook = self.webhook.is_some();
         public
     }
 
-    /// Adds the settings of an origin. Keys and users add up; for the rest, what is set here wins.
+    /// Adds the settings of an origin. Keys, users and rules add up, and `open` needs both; for the
+    /// rest, what is set here wins.
     pub fn inherit(&mut self, other: Self) {
         if !self.is_protected() {
             (self.open, self.short_lived) = (other.open, other.short_lived);
         }
+        self.open &= other.open;
         self.strict |= other.strict;
         add_new(&mut self.keys, other.keys, |one, other| one == other);
         add_new(&mut self.jwks, other.jwks, |one, other| one == other);
         add_new(&mut self.users, other.users, |one, other| one.name == other.name);
         self.issuer = self.issuer.take().or(other.issuer);
         self.audience = self.audience.take().or(other.audience);
-        if self.rules.is_empty() {
-            self.rules = other.rules;
-        }
+        add_new(&mut self.rules, other.rules, |one, other| one.streams == other.streams);
         if self.webhook.is_none() {
             (self.webhook, self.webhook_cache) = (other.webhook, other.webhook_cache);
         }
         self.origin_checks_credentials |= other.origin_checks_credentials;
+        self.origin_has_users |= other.origin_has_users;
         self.origin_has_webhook |= other.origin_has_webhook;
     }
 }

@@ -57,6 +57,14 @@ pub fn sign(key: &str, claims: &Value) -> Result<String, &'static str> {
         .map_err(|_| "the key cannot sign: RSA needs at least 2048 bits, and ES256 the curve P-256")
 }
 
+/// The token in a text such as a link or a header. It may be damaged.
+#[must_use]
+pub fn find_token(text: &str) -> Option<&str> {
+    let mut words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c));
+    // `{"` in Base64.
+    words.find(|word| word.starts_with("eyJ") && word.contains('.'))
+}
+
 /// A token's header and claims, without verifying it.
 ///
 /// # Errors

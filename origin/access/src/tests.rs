@@ -162,18 +162,14 @@ fn geo() -> Geo {
 
 #[tokio::test]
 async fn the_first_matching_rule_applies() {
-    let rule = |streams, play, country: &[&str]| Rule {
-        play: Some(play),
-        countries: country.iter().map(|it| (*it).to_owned()).collect(),
-        ..Rule::new(StreamGlob::parse(streams).unwrap())
-    };
+    let only_in = |country: &str, rule| Rule { countries: vec![country.into()], ..rule };
     let access = access(|settings| {
         settings.geo = Some(geo());
         settings.rules = vec![
-            rule("public/closed", Audience::Nobody, &[]),
-            rule("public/**", Audience::Anyone, &[]),
-            rule("de", Audience::Anyone, &["DE"]),
-            rule("fr", Audience::Token, &["FR"]),
+            rule("public/closed", Audience::Nobody),
+            rule("public/**", Audience::Anyone),
+            only_in("DE", rule("de", Audience::Anyone)),
+            only_in("FR", rule("fr", Audience::Token)),
         ];
     });
     let all = token(json!({ "play": ["**"] }));
@@ -296,4 +292,48 @@ fn relays_and_descriptions_get_no_secret() {
     ] {
         assert!(!shown.contains(SECRET) && !shown.contains("right"), "{shown}");
     }
+}
+
+fn rule(streams: &str, play: Audience) -> Rule {
+    Rule { play: Some(play), ..Rule::new(StreamGlob::parse(streams).unwrap()) }
+}
+
+#[test]
+fn a_rule_that_an_earlier_one_hides_is_pointed_out() {
+    for (first, second, is_hidden) in [
+        ("**", "paid/**", true),
+        ("a/*", "a/b", true),
+        ("a/*", "a/**", false),
+        ("a/b", "a/*", false),
+    ] {
+        let rules = vec![rule(first, Audience::Anyone), rule(second, Audience::Token)];
+        let lines = Settings { rules, ..Settings::default() }.describe();
+        assert_eq!(lines[1].contains("NEVER APPLIES"), is_hidden, "{lines:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_relays_own_rule_opens_nothing_that_an_origin_protects() {
+    for is_origin_open in [false, true] {
+        let rules = vec![rule("paid/**", Audience::Token)];
+        let mut origin = Settings { open: is_origin_open, rules, ..Settings::default() };
+        with_operator(&mut origin);
+        let relay = access(|settings| {
+            (settings.open, settings.rules) = (true, vec![rule("internal/**", Audience::Nobody)]);
+            settings.inherit(origin.for_relays());
+        });
+        assert_eq!(refusal(&relay, Action::Play, "paid/a", "").await, Some(Reason::NoCredentials));
+        assert_eq!(refusal(&relay, Action::Play, "other", "").await.is_none(), is_origin_open);
+        assert!(relay.has_users());
+    }
+}
+
+#[test]
+fn a_token_is_found_in_a_link_or_a_header() {
+    let token = signed(SECRET, json!({}));
+    for text in [format!("https://a.example/play/b?token={token}&hls=0"), format!("Bearer {token}")]
+    {
+        assert_eq!(signing::find_token(&text), Some(token.as_str()));
+    }
+    assert_eq!(signing::find_token("eyJustAnId"), None);
 }

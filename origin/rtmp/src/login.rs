@@ -7,7 +7,8 @@ use headwater_access::Credentials;
 
 /// Encoders search the rejection for these exact words.
 const LOG_IN: &str = "[ AccessManager.Reject ] : [ code=403 need auth; authmod=adobe ] : \
-                      this server needs a user and a password";
+                      this server needs a user and a password, in the encoder's log-in fields \
+                      or after the server's URL (?user=NAME&pass=PASSWORD), not after the key";
 
 /// The description with which to reject a `connect` that has this query; `None` to accept it.
 pub(crate) fn rejection(query: &str, nonce: &str) -> Option<String> {

@@ -6,7 +6,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use anyhow::{Context as _, Error, ensure};
+use anyhow::{Context as _, Error};
 use clap::{Args, Subcommand, ValueEnum};
 use headwater_access::{StreamGlob, parse_network, password, signing};
 use headwater_media::WallTime;
@@ -158,10 +158,7 @@ fn new_key(algorithm: Algorithm, out: Option<&Path>) -> anyhow::Result<()> {
         }
         Algorithm::Hs256 => {
             let secret = signing::random_text(32).map_err(Error::msg)?;
-            (
-                format!("{secret}\n"),
-                format!("secret = \"{}\"", if out.is_some() { &secret } else { "THE KEY" }),
-            )
+            (format!("{secret}\n"), format!("secret = \"{secret}\""))
         }
     };
     let now = rfc3339(unix_now().try_into()?);
@@ -206,8 +203,9 @@ fn expiry(claims: &Value) -> Option<i64> {
 }
 
 fn show(token: &str) -> anyhow::Result<()> {
-    let (header, claims) =
-        signing::inspect(token).map_err(Error::msg).context("this is no token")?;
+    let (header, claims) = signing::inspect(signing::find_token(token).unwrap_or(token))
+        .map_err(Error::msg)
+        .context("this is no token")?;
     let now = i64::try_from(unix_now())?;
     let (expires, expired) = (expiry(&claims).map(rfc3339), expiry(&claims).map(|at| at <= now));
     print_json(
@@ -215,21 +213,22 @@ fn show(token: &str) -> anyhow::Result<()> {
     )
 }
 
-fn revoke(token: &str, find: &FindArgs) -> anyhow::Result<()> {
-    let (jti, query) = match signing::inspect(token) {
-        Ok((_, claims)) => {
-            let jti =
-                claims.get("jti").context("this token has no jti: withdraw its key instead")?;
-            let jti = jti.as_str().map_or_else(|| jti.to_string(), str::to_owned);
-            (jti, expiry(&claims).map(|at| format!("?expires={}", at.max(0))).unwrap_or_default())
-        }
-        Err(why) => {
-            // Every token starts like this.
-            ensure!(!token.starts_with("eyJ"), "this token is damaged: {why}");
-            (token.to_owned(), String::new())
-        }
-    };
+fn revoke(given: &str, find: &FindArgs) -> anyhow::Result<()> {
+    let (mut jti, mut query) = (given.to_owned(), String::new());
+    let token = signing::find_token(given);
+    if let Some(token) = token {
+        let (_, claims) =
+            signing::inspect(token).map_err(Error::msg).context("this token is damaged")?;
+        let id = claims.get("jti").context("this token has no jti: withdraw its key instead")?;
+        jti = id.as_str().map_or_else(|| id.to_string(), str::to_owned);
+        query.extend(expiry(&claims).map(|at| format!("?expires={}", at.max(0))));
+    }
     let escaped: String = jti.bytes().map(|byte| format!("%{byte:02X}")).collect();
     client::call(find, Method::DELETE, &format!("/api/v1/tokens/{escaped}{query}"))?;
-    print(&format!("revoked {jti}\n"))
+    if token.is_none() {
+        print_error(
+            "note: this affects only tokens with that jti; a subject (sub) cannot be revoked",
+        );
+    }
+    print(&format!("revoked the jti {jti}\n"))
 }

@@ -83,6 +83,9 @@ impl AuthKey {
 impl Table for AuthKey {
     fn validate(&self, _: &[Self], warnings: &mut Vec<String>) -> Result<(), String> {
         self.key().ok_or("give either `public` or `secret`")?.validate()?;
+        if self.secret.as_ref().is_some_and(|secret| !secret.0.contains(char::is_alphanumeric)) {
+            return Err("the secret is a placeholder: `headwater token new-key` makes a key".into());
+        }
         if self.secret.as_ref().is_some_and(|secret| secret.0.len() < SECRET_BYTES_MIN) {
             warnings.push(format!(
                 "auth.keys: a secret is shorter than {SECRET_BYTES_MIN} bytes, so it can be guessed \

@@ -4,7 +4,7 @@
 //!   and `m` defaults to `request`.
 //! - The short form, `publish:auction/lot-7[:token]` or `read:auction/lot-7[:token]`.
 //!
-//! A password is `u=NAME,s=PASSWORD` or `publish:auction/lot-7:NAME:PASSWORD`, as for MediaMTX.
+//! A password is `u=NAME,s=PASSWORD` or `publish:auction/lot-7:NAME:PASSWORD[:QUERY]`, as for MediaMTX.
 //!
 //! An id that starts with `%23` is percent-decoded, which ffmpeg 5 fails to do.
 
@@ -206,7 +206,9 @@ impl StreamId {
         let is_query = |token: &&str| token.starts_with("jwt=") || token.starts_with("token=");
         let credentials = match token.filter(is_query).unwrap_or(query) {
             "" => Credentials::new(token, user, password),
-            query => Credentials::from_query(query),
+            query => {
+                Credentials::from_query(query).or_login(Credentials::new(None, user, password))
+            }
         };
         let [token, user] =
             [token, user].map(|it| it.filter(|it| !it.is_empty()).map(str::to_owned));
@@ -229,6 +231,13 @@ impl StreamId {
             [name, user, password] => {
                 Self::from_fields(mode, name, None, Some(user), Some(password))
             }
+            [name, user, password, query] if query.contains('=') => Self::from_fields(
+                mode,
+                &format!("{name}?{query}"),
+                None,
+                Some(user),
+                Some(password),
+            ),
             _ => Err(StreamIdError::Parts),
         }
     }
@@ -287,6 +296,18 @@ mod tests {
         }
         let with_user = StreamId::parse(b"#!::u=ann,r=cam,m=publish").unwrap();
         assert_eq!(with_user.user.as_deref(), Some("ann"));
+    }
+
+    #[test]
+    fn a_password_may_be_followed_by_a_query() {
+        let credentials = |id: &str| StreamId::parse_with_credentials(id.as_bytes()).unwrap().1;
+        let login = Credentials::new(None, Some("studio"), Some("secret"));
+        assert_eq!(credentials("publish:cam:studio:secret"), login);
+        assert_eq!(credentials("#!::r=cam,u=studio,s=secret"), login);
+        assert_eq!(
+            credentials("publish:cam:studio:secret:a=b"),
+            Credentials::from_query("a=b").or_login(login)
+        );
     }
 
     #[test]

@@ -79,7 +79,8 @@ impl CertificateFiles {
 
     fn read(&self) -> Contents {
         let read = |file: &Path| {
-            std::fs::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))
+            let shown = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
+            std::fs::read(file).map_err(|error| format!("cannot read {}: {error}", shown.display()))
         };
         Ok((read(&self.certificate)?, read(&self.key)?))
     }

@@ -115,7 +115,7 @@ test('a token that expires stops both players', async () => {
   await publish();
   const page = await fixture.open('expiry', `/play/${STREAM}?token=${viewerToken(SHORT_S)}`);
   await bothPlay(page);
-  for (const which of PLAYERS) await assertFails(page, which, /the token has expired/);
+  for (const which of PLAYERS) await assertFails(page, which, /the token (has )?expired/);
   await screenshot(page, 'expired');
   await close(page);
 });

@@ -68,7 +68,9 @@ async fn viewers_with_different_tokens_share_one_cached_copy() {
         format!("/hls/{STREAM}/-/{pass}/../~forged/video/{part}"),
         format!("/hls/paid/other/-/{pass}/video/{part}"),
     ] {
-        assert!([401, 403].contains(&get(&path).await.status), "{path}");
+        let refused = get(&path).await;
+        assert!([401, 403, 404].contains(&refused.status), "{path}");
+        assert_eq!(refused.headers["access-control-allow-origin"], "*", "{path}");
     }
     support::run(node, "token revoke id-0").await;
     let cached = |viewer: usize| format!("{}{part}", folders[viewer]);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::response::Response;
 use axum::routing::{delete, post};
 use axum::{Extension, Router};
-use headwater_access::TokenId;
+use headwater_access::{TokenId, signing};
 use headwater_cluster::cluster::SharedError;
 use http::StatusCode;
 use http::request::Parts;
@@ -31,6 +31,9 @@ async fn revoke(
     parts: Parts,
 ) -> Result<StatusCode, Problem> {
     let jti = path.map_err(|_| invalid("the token's id is not UTF-8".into()))?.0;
+    if signing::find_token(&jti).is_some() {
+        return Err(invalid("this is a whole token: send its jti claim".into()));
+    }
     let expires: Option<u64> =
         params::number(&parts, "expires", "the token's exp, in Unix seconds")?;
     let now = u64::try_from(app.clock.now().0 / 1_000_000).unwrap_or(0);
@@ -44,8 +47,7 @@ async fn revoke(
             Problem::new(StatusCode::CONFLICT, "limit-reached", "Limit reached", detail)
         }
     })?;
-    // The caller may have sent the whole token by mistake, so it is not logged.
-    tracing::info!(%peer, "revoked a token");
+    tracing::info!(%peer, ?jti, "revoked a token");
     Ok(StatusCode::NO_CONTENT)
 }
 
