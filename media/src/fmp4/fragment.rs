@@ -258,3 +258,13 @@ fn row(w: &mut BytesMut, columns: u32, sample: &Sample) {
         w.put_i32(sample.composition);
     }
 }
+
+/// The decode time of the first frame, from the start of a fragment that [`fragment`] wrote.
+#[must_use]
+pub fn decode_time(fragment: &[u8]) -> Option<u64> {
+    // Skips the header of `moof`, `mfhd`, and the header of `traf`; then `tfhd`.
+    let tfhd = fragment.get(8 + 16 + 8..)?;
+    let tfdt = tfhd.get(u32::from_be_bytes(*tfhd.first_chunk()?).try_into().ok()?..)?;
+    let time = tfdt.get(4..)?.strip_prefix(b"tfdt\x01\0\0\0")?;
+    Some(u64::from_be_bytes(*time.first_chunk()?))
+}

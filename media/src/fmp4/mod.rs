@@ -20,7 +20,7 @@ use thiserror::Error;
 use crate::codec::CodecError;
 use crate::time::ClockRate;
 
-pub use fragment::{Fragment, fragment};
+pub use fragment::{Fragment, decode_time, fragment};
 pub use init::init_section;
 
 /// The `track_ID` of every track, since each track has its own files.

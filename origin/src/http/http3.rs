@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use h3::error::Code;
 use h3::server::{RequestResolver, RequestStream};
 use h3_quinn::quinn::crypto::rustls::QuicServerConfig;
 use h3_quinn::quinn::{self, Endpoint, EndpointConfig, Incoming, TokioRuntime, TransportConfig};
@@ -168,8 +169,11 @@ impl Connection {
             self.routes.respond(request.map(|()| Full::new(body))).await.into_parts();
         timeout(write_timeout, stream.send_response(Response::from_parts(head, ()))).await??;
         while !is_head && let Some(frame) = body.frame().await {
-            if let Ok(data) = frame?.into_data() {
-                timeout(write_timeout, stream.send_data(data)).await??;
+            // Dropping the stream would end the response as if it were complete.
+            let frame = frame.inspect_err(|_| stream.stop_stream(Code::H3_INTERNAL_ERROR))?;
+            if let Ok(data) = frame.into_data() {
+                let sent = timeout(write_timeout, stream.send_data(data)).await;
+                sent.inspect_err(|_| stream.stop_stream(Code::H3_REQUEST_CANCELLED))??;
             }
         }
         Ok(timeout(write_timeout, stream.finish()).await??)

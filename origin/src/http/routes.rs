@@ -86,13 +86,16 @@ impl Routes {
         response
     }
 
-    /// `/hls/` bypasses the router, since thousands of requests wait there at once.
+    /// HLS and DASH bypass the router, since thousands of requests wait there at once.
     async fn route<B>(&self, mut request: Request<B>) -> Response
     where
         B: http_body::Body<Data = Bytes, Error: Into<BoxError>> + Send + Sync + 'static,
     {
         if let Some(Peer(peer)) = request.extensions().get() {
-            if request.uri().path().starts_with("/hls/") {
+            if is_media(request.uri().path()) {
+                if let Some(growing) = self.hls.handle_growing(&request, peer.ip()) {
+                    return growing.map(Body::new);
+                }
                 return self.hls.handle(&request, peer.ip()).await.map(Body::new);
             }
             let http =
@@ -112,7 +115,8 @@ impl Routes {
 
 impl Service for Routes {
     fn takes(&self, path: &str) -> bool {
-        path.starts_with("/hls/")
+        // The direct path sends only responses of known length.
+        is_media(path) && !self.hls.is_growing(path)
     }
 
     async fn answer(&self, request: &Request<()>, peer: SocketAddr) -> Reply {
@@ -135,6 +139,11 @@ impl Service for Routes {
     async fn call(self: Arc<Self>, request: Request<Incoming>) -> Response {
         self.respond(request).await
     }
+}
+
+fn is_media(path: &str) -> bool {
+    // `/dash/whip` and `/dash/whep` are endpoints of a stream called `dash`.
+    path.starts_with("/hls/") || path.starts_with("/dash/") && path.ends_with(".mpd")
 }
 
 /// The routes served by axum.

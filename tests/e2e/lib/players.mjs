@@ -1,4 +1,4 @@
-// Serves and opens the page (`players/`) that plays HLS with a third-party player or the browser's native one.
+// Serves and opens the page (`players/`) that plays HLS or DASH with a third-party player or the browser's native one.
 import fs from 'node:fs';
 import http from 'node:http';
 import path from 'node:path';
@@ -10,6 +10,7 @@ const FILES = {
   '/': path.join(HERE, 'players/index.html'),
   '/page.js': path.join(HERE, 'players/page.js'),
   '/players/hls.js': path.join(HERE, 'node_modules/hls.js/dist/hls.min.js'),
+  '/players/dash.js': path.join(HERE, 'node_modules/dashjs/dist/modern/umd/dash.all.min.js'),
   '/players/shaka.js': path.join(HERE, 'node_modules/shaka-player/dist/shaka-player.compiled.js'),
   '/players/video.js': path.join(HERE, 'node_modules/video.js/dist/video.min.js'),
 };

@@ -2,7 +2,7 @@
 import { BurntInClock } from '/assets/js/latency.js';
 
 const LIBRARIES = { 'hls.js': 'hls.js', shaka: 'shaka.js', 'video.js': 'video.js', 'video.js (segments)': 'video.js',
-  native: null };
+  'dash.js': 'dash.js', native: null };
 
 const STARTERS = {
   'hls.js': (video, url, fail) => {
@@ -10,6 +10,11 @@ const STARTERS = {
     player.on('hlsError', (_, { details, fatal }) => fail(`${details}${fatal ? ', fatal' : ''}`));
     player.loadSource(url);
     player.attachMedia(video);
+  },
+  'dash.js': (video, url, fail) => {
+    const player = window.dashjs.MediaPlayer().create();
+    player.on('error', ({ error }) => fail(`error ${error.code} ${error.message}`));
+    player.initialize(video, url, true);
   },
   shaka: async (video, url, fail) => {
     const player = new window.shaka.Player();
@@ -65,8 +70,9 @@ async function play(name, url) {
   } catch (error) {
     fail(`start: ${error.code ?? error.message}`);
   }
-  // `autoplay` is not enough: a player may have replaced the element's source.
-  video.play().catch(() => {});
+  // `autoplay` is not enough: a player may have replaced the element's source. dash.js never updates its manifest if
+  // it misses the `play` event.
+  if (name !== 'dash.js') video.play().catch(() => {});
 }
 
 /** The record so far, as plain data. */

@@ -58,6 +58,11 @@ async fn viewers_with_different_tokens_share_one_cached_copy() {
         assert_eq!(parts, PARTS);
     }
 
+    let manifest = get(&format!("/dash/{STREAM}/manifest.mpd?token={}", key.viewer("dash"))).await;
+    let location =
+        manifest.text().unwrap().split("Location>").nth(1).unwrap().trim_end_matches("</");
+    assert_eq!(get(location).await.status, 200, "DASH has a pass too");
+
     // The cache has all of this now, but not for strangers.
     let pass = folders[0].split('/').find(|element| element.starts_with('~')).unwrap();
     for path in [

@@ -53,7 +53,7 @@ struct Matrix<'a> {
     segment: String,
 }
 
-const ENTRIES: [&str; 13] = [
+const ENTRIES: [&str; 14] = [
     "WHIP",
     "WHEP",
     "SRT, publish",
@@ -67,6 +67,7 @@ const ENTRIES: [&str; 13] = [
     "API, read",
     "metrics",
     "API, change",
+    "DASH, manifest",
 ];
 
 impl Matrix<'_> {
@@ -120,7 +121,8 @@ impl Matrix<'_> {
             9 => read(&format!("/publish/{own}/-/status")).await,
             10 => read("/api/v1/streams").await,
             11 => read("/metrics").await,
-            _ => http("DELETE", "/api/v1/tokens/unused", Bytes::new()).await,
+            12 => http("DELETE", "/api/v1/tokens/unused", Bytes::new()).await,
+            _ => read(&format!("/dash/{STREAM}/manifest.mpd")).await,
         }
     }
 }
@@ -244,6 +246,7 @@ async fn no_route_in_the_source_serves_a_client_without_credentials() {
         paths.extend(file.contains('/').then(|| format!("/hls/{STREAM}/-/{file}")));
     }
     paths.extend([PLAYLIST.to_owned(), "/hls/paid%2Fcam/index.m3u8".to_owned()]);
+    paths.extend(["", "-/~forged/"].map(|pass| format!("/dash/{STREAM}/{pass}manifest.mpd")));
     for route in paths {
         let fill = |part| match part {
             "{*stream}" | "{*path}" => STREAM,

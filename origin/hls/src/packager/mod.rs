@@ -1,14 +1,16 @@
-//! The packager: turns the tracks of a broadcast into LL-HLS renditions.
+//! The packager: turns the tracks of a broadcast into renditions for LL-HLS and DASH.
 //!
 //! `parts` cuts groups into parts, `window` retains segments, `snapshot` answers lookups, and
-//! `playlist` and `multivariant` render text: all pure functions of the frames. `rendition` and
+//! `playlist`, `multivariant` and `manifest` render text: all pure functions of the frames. `rendition` and
 //! `stream` drive them with one task per track, started with the stream so that the first viewer
 //! finds a full playlist.
 
 mod audience;
 mod compress;
+pub(crate) mod manifest;
 pub mod multivariant;
 pub mod parts;
+pub(crate) mod periods;
 pub mod playlist;
 mod rates;
 mod rendition;

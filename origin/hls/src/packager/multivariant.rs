@@ -56,9 +56,9 @@ pub struct Entry {
 pub(crate) struct Labelled {
     entry: Entry,
     /// `LANGUAGE`, for audio.
-    language: Option<Language>,
+    pub(super) language: Option<Language>,
     /// `VIDEO-RANGE`.
-    range: VideoRange,
+    pub(super) range: VideoRange,
 }
 
 /// Bitrate assumed for video until it is measured, in bits per second.
@@ -122,11 +122,7 @@ pub fn render(entries: &[Entry], audio: AudioChoice) -> Option<String> {
 
 /// Like [`render`], with languages and video ranges from the tracks' labels.
 pub(crate) fn render_labelled(entries: &[Labelled], choice: AudioChoice) -> Option<String> {
-    let (audio, video): (Vec<_>, Vec<_>) = entries.iter().partition(|e| e.codec.audio().is_some());
-    let chosen: Vec<_> = audio.iter().copied().filter(|e| choice.lists(&e.codec)).collect();
-    // If the configured codec is unavailable (no transcode), list the audio that exists.
-    let audio = if chosen.is_empty() { audio } else { chosen };
-    let groups = groups(&audio);
+    let (video, groups) = select(entries, choice);
     let mut out = String::from("#EXTM3U\n#EXT-X-VERSION:9\n");
     if video.is_empty() {
         // Players switch variants by bandwidth, so other languages must not be variants.
@@ -140,12 +136,10 @@ pub(crate) fn render_labelled(entries: &[Labelled], choice: AudioChoice) -> Opti
             media(&mut out, group, entry, at == 0);
         }
     }
-    let main_camera = video.first().map(|main| main.name.source_name());
-    let layers = || video.iter().filter(|entry| Some(entry.name.source_name()) == main_camera);
     // All variants declare the highest frame rate. hls.js never switches up to a lower frame rate,
     // even if the difference is one frame dropped during measurement.
-    let rate = layers().filter_map(|entry| entry.frame_rate).reduce(f64::max);
-    for entry in layers() {
+    let rate = video.iter().filter_map(|entry| entry.frame_rate).reduce(f64::max);
+    for entry in &video {
         if groups.is_empty() {
             variant(&mut out, entry, rate, None);
         }
@@ -156,7 +150,22 @@ pub(crate) fn render_labelled(entries: &[Labelled], choice: AudioChoice) -> Opti
     Some(out)
 }
 
-type Group<'a> = (&'static str, Vec<&'a Labelled>);
+/// The main camera's layers, and the audio to offer.
+pub(super) fn select(
+    entries: &[Labelled],
+    choice: AudioChoice,
+) -> (Vec<&Labelled>, Vec<Group<'_>>) {
+    let (audio, mut video): (Vec<_>, Vec<_>) =
+        entries.iter().partition(|e| e.codec.audio().is_some());
+    let chosen: Vec<_> = audio.iter().copied().filter(|e| choice.lists(&e.codec)).collect();
+    // If the configured codec is unavailable (no transcode), list the audio that exists.
+    let audio = if chosen.is_empty() { audio } else { chosen };
+    let main_camera = video.first().map(|main| main.name.source_name());
+    video.retain(|entry| Some(entry.name.source_name()) == main_camera);
+    (video, groups(&audio))
+}
+
+pub(super) type Group<'a> = (&'static str, Vec<&'a Labelled>);
 
 /// Groups audio renditions by codec, AAC first. All groups must have the same members (RFC 8216
 /// §4.3.4.1.1), so Opus, which fewer players support, is omitted if a language exists only as AAC.

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use headwater_media::fmp4::decode_time;
 use headwater_media::{
-    ConfigVersion, DiscontinuitySeq, GroupSeq, MediaDuration, TrackConfig, WallTime,
+    ConfigVersion, DiscontinuitySeq, GroupSeq, MediaDuration, MediaTime, TrackConfig, WallTime,
 };
 
 use super::parts::Part;
@@ -60,6 +61,19 @@ impl Segment {
             SegmentState::Complete(duration) | SegmentState::Gap(duration) => duration.micros(),
             SegmentState::Open => self.parts.iter().map(|part| part.duration.micros()).sum(),
         }
+    }
+
+    /// Its first frame's decode time, once it has a part.
+    pub(crate) fn start(&self) -> Option<MediaTime> {
+        let ticks = decode_time(self.parts.first()?.data.pieces().first()?)?;
+        Some(MediaTime::new(ticks.try_into().ok()?, self.init.config.rate))
+    }
+
+    /// Whether it continues `before`: the next number, the same timeline and init section.
+    pub(crate) fn follows(&self, before: &Self) -> bool {
+        self.seq.0 == before.seq.0 + 1
+            && self.discontinuity == before.discontinuity
+            && self.init.version == before.init.version
     }
 
     /// Whether it is still growing.

@@ -236,7 +236,7 @@ impl Snapshot {
         match (segment.state, self.segments.get(at + 1)) {
             (SegmentState::Open, _) if !self.ended => Find::Wait,
             (SegmentState::Complete(_), None) if !self.ended => Find::Wait,
-            (SegmentState::Complete(_), Some(next)) if follows(segment, next) => {
+            (SegmentState::Complete(_), Some(next)) if next.follows(segment) => {
                 match next.parts.first() {
                     Some(part) => found(next, part),
                     None if next.is_open() && !self.ended => Find::Wait,
@@ -280,12 +280,6 @@ impl Snapshot {
         let wanted = |segment: &&Arc<Segment>| segment.init.version.0 == version;
         self.segments.iter().rev().find(wanted).map(|segment| segment.init.data.clone())
     }
-}
-
-fn follows(segment: &Segment, next: &Segment) -> bool {
-    next.seq.0 == segment.seq.0 + 1
-        && next.discontinuity == segment.discontinuity
-        && next.init.version == segment.init.version
 }
 
 fn found(segment: &Segment, part: &Part) -> Find<FoundPart> {

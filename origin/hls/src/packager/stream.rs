@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::audience::Audience;
 use super::compress::{Encoding, Latest};
+use super::periods::Periods;
 use super::playlist::{Report, Siblings};
 use super::rendition::Rendition;
 use super::snapshot::Snapshot;
@@ -58,6 +59,8 @@ pub struct StreamRenditions {
     since: tokio::time::Instant,
     list: ArcSwap<Vec<Arc<Rendition>>>,
     changes: watch::Sender<u64>,
+    /// Where DASH periods have begun.
+    pub(crate) periods: Mutex<Periods>,
     /// Video, then audio.
     audience: Mutex<[Option<Audience>; 2]>,
     multivariant: Latest,
@@ -314,6 +317,7 @@ impl Packager {
             list: ArcSwap::from_pointee(Vec::new()),
             changes: watch::channel(0).0,
             audience: Mutex::default(),
+            periods: Mutex::default(),
             multivariant: Latest::default(),
             part_target: AtomicI64::new(0),
             audio_requested: AtomicU64::new(0),

@@ -1,6 +1,6 @@
 //! Decides who gets a response under `/hls/`, and whether caches may share it.
 //!
-//! Credentials are checked at the multivariant playlist, whose URIs then carry a pass.
+//! Credentials are checked at the multivariant playlist or the manifest, whose URIs then carry a pass.
 
 use headwater_access::request::{HttpRequest, nearness};
 use headwater_access::{Access, AccessRequest, Action, Grant, Protocol, Refusal};
@@ -40,7 +40,9 @@ pub(super) async fn identify(
     let grant = access.authorize(&request).await;
     let grant =
         grant.map_err(|it| refused(&it).with_header(&WWW_AUTHENTICATE, http.challenge(access)))?;
-    if grant.limits_sessions() && target.resource != Resource::Multivariant {
+    if grant.limits_sessions()
+        && !matches!(target.resource, Resource::Multivariant | Resource::Manifest)
+    {
         let why =
             format!("a token with max_sessions must start at /hls/{}/index.m3u8", target.stream);
         return Err(
@@ -51,15 +53,18 @@ pub(super) async fn identify(
 }
 
 impl Identified {
+    /// The client's pass, unless the stream needs none.
+    pub(super) async fn pass(&self, access: &Access) -> Result<Option<String>, Problem> {
+        access.issue_pass(&self.request, &self.grant).await.map_err(|it| problem(&it))
+    }
+
     /// Puts the client's pass into the URIs of a multivariant playlist.
     pub(super) async fn add_pass(
         &self,
         access: &Access,
         playlist: String,
     ) -> Result<String, Problem> {
-        let pass =
-            access.issue_pass(&self.request, &self.grant).await.map_err(|it| problem(&it))?;
-        let Some(pass) = pass else { return Ok(playlist) };
+        let Some(pass) = self.pass(access).await? else { return Ok(playlist) };
         Ok(relative_to(&playlist, &format!("-/~{pass}/")))
     }
 }

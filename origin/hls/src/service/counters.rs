@@ -35,8 +35,14 @@ impl Counters {
             Some(counter) => counter.get_or_init(|| responses(route, status)).increment(clients),
             None => responses(route, status).increment(clients),
         }
+        self.count_bytes(route, bytes.saturating_mul(clients));
+    }
+
+    /// Counts bytes of a body whose response is already counted.
+    pub(super) fn count_bytes(&self, route: Route, bytes: u64) {
+        let Some(counters) = self.0.get(route as usize) else { return };
         let sent = || metrics::counter!("headwater_hls_sent_bytes_total", "route" => route.name());
-        counters.bytes.get_or_init(sent).increment(bytes.saturating_mul(clients));
+        counters.bytes.get_or_init(sent).increment(bytes);
     }
 }
 

@@ -17,7 +17,8 @@ pub(super) fn bad_path(error: PathError) -> Problem {
             StatusCode::NOT_FOUND,
             "not-found",
             "Not found",
-            "unknown path: start from the playlist at /hls/{stream}/index.m3u8",
+            "unknown path: start from the playlist at /hls/{stream}/index.m3u8, or from \
+             /dash/{stream}/manifest.mpd",
         ),
     }
 }

@@ -1,4 +1,5 @@
-//! LL-HLS over HTTP (RFC 8216bis): playlists, init sections, segments and parts.
+//! LL-HLS over HTTP (RFC 8216bis): playlists, init sections, segments and parts; and the DASH
+//! manifest over the same media.
 //!
 //! There is no router in front of the service, because thousands of requests wait in it at a time.
 
@@ -6,8 +7,10 @@ mod admission;
 mod audience;
 mod body;
 mod counters;
+mod dash;
 mod demand;
 mod errors;
+mod growing;
 #[doc(hidden)]
 pub mod http1;
 mod negotiate;
@@ -25,6 +28,7 @@ mod wait_queue;
 pub use audience::{viewers, viewers_in_all};
 pub use body::HlsBody;
 pub use demand::{AudioCodec, Demand, NoDemand};
+pub use growing::{GrowingBody, Truncated};
 pub use reply::Reply;
 pub use serve::{HlsOptions, HlsService};
 pub use shared_writer::SharedWriter;

@@ -17,6 +17,8 @@ pub(super) struct Target {
 pub(super) enum Resource {
     /// `index.m3u8`, or `-/~{pass}/index.m3u8` for a player that has a pass
     Multivariant,
+    /// `manifest.mpd` or `-/~{pass}/manifest.mpd`, below `/dash/`
+    Manifest,
     /// `-/~{pass}/valid`: a cache asks whether a pass holds.
     PassCheck,
     /// `-/{rendition}/index.m3u8`
@@ -34,6 +36,7 @@ impl Resource {
     pub(super) fn route(&self) -> Route {
         match self {
             Self::Multivariant => Route::Multivariant,
+            Self::Manifest => Route::Manifest,
             Self::PassCheck => Route::Pass,
             Self::Playlist { .. } => Route::Playlist,
             Self::Init { .. } => Route::Init,
@@ -52,13 +55,14 @@ pub(super) enum Route {
     Segment,
     Part,
     Pass,
+    Manifest,
     /// A path that matches no route.
     Unknown,
 }
 
 impl Route {
     /// Number of variants.
-    pub(super) const COUNT: usize = 7;
+    pub(super) const COUNT: usize = 8;
 
     /// The value of the `route` label.
     pub(super) fn name(self) -> &'static str {
@@ -69,6 +73,7 @@ impl Route {
             Self::Segment => "segment",
             Self::Part => "part",
             Self::Pass => "pass",
+            Self::Manifest => "manifest",
             Self::Unknown => "unknown",
         }
     }
@@ -88,9 +93,10 @@ pub(super) enum PathError {
 const PATH_BYTES_MAX: usize = 2_048;
 
 impl Target {
-    /// Parses a path that begins with `/hls/`.
+    /// Parses a path that begins with `/hls/` or `/dash/`.
     pub(super) fn parse(path: &str) -> Result<Self, PathError> {
-        let rest = path.strip_prefix("/hls/").ok_or(PathError::Unknown)?;
+        let dash = path.strip_prefix("/dash/");
+        let rest = path.strip_prefix("/hls/").or(dash).ok_or(PathError::Unknown)?;
         if rest.len() > PATH_BYTES_MAX {
             let why = format!("a path under /hls/ has at most {PATH_BYTES_MAX} characters");
             return Err(PathError::Name(why));
@@ -98,6 +104,11 @@ impl Target {
         // Clients may percent-encode unreserved characters (RFC 3986 §2.4).
         let rest = &*percent_decoded(rest);
         let (name, pass, resource) = match rest.split_once("/-/") {
+            _ if dash.is_some() => {
+                let rest = rest.strip_suffix("/manifest.mpd").ok_or(PathError::Unknown)?;
+                let (name, pass) = rest.split_once("/-/~").unzip();
+                (name.unwrap_or(rest), pass, Some(Resource::Manifest))
+            }
             Some((name, inner)) => {
                 match inner.strip_prefix('~').and_then(|it| it.split_once('/')) {
                     Some((pass, "valid")) => (name, Some(pass), Some(Resource::PassCheck)),

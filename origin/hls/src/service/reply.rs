@@ -224,6 +224,14 @@ pub(super) fn playlist(text: Bytes, encoding: Encoding, shared_seconds: Option<u
     reply
 }
 
+/// A DASH manifest. It tells the time, so no cache may keep it.
+pub(super) fn manifest(text: Bytes) -> Reply {
+    let mut reply = Reply::plain(StatusCode::OK, Rope::from(text));
+    reply.push_header(CONTENT_TYPE, HeaderValue::from_static("application/dash+xml"));
+    reply.push_header(CACHE_CONTROL, CACHE_LIVE);
+    reply
+}
+
 /// The response to a blocking playlist reload.
 pub(super) fn blocking(text: Bytes, encoding: Encoding, snapshot: &Snapshot) -> Reply {
     // An ended playlist must not stay cached under the next broadcast's sequence numbers. It still
@@ -250,17 +258,26 @@ pub(super) fn media(rope: &Rope, name: &str, kind: MediaKind, request: &HeaderMa
     if reply.status == StatusCode::RANGE_NOT_SATISFIABLE {
         return reply;
     }
-    let mime = match kind {
-        MediaKind::Video => "video/mp4",
-        MediaKind::Audio => "audio/mp4",
-    };
-    reply.push_header(CONTENT_TYPE, HeaderValue::from_static(mime));
+    reply.push_header(CONTENT_TYPE, media_type(kind));
     reply.push_header(ACCEPT_RANGES, HeaderValue::from_static("bytes"));
     reply.push_header(CACHE_CONTROL, CACHE_MEDIA);
     if let Ok(etag) = HeaderValue::from_str(&etag) {
         reply.push_header(ETAG, etag);
     }
     reply
+}
+
+/// The head of a media response whose length is not known yet.
+pub(super) fn growing(kind: MediaKind) -> Reply {
+    let mut reply = Reply::plain(StatusCode::OK, Rope::default());
+    reply.fields.retain(|(name, _)| name != CONTENT_LENGTH);
+    reply.push_header(CONTENT_TYPE, media_type(kind));
+    reply.push_header(CACHE_CONTROL, CACHE_MEDIA);
+    reply
+}
+
+fn media_type(kind: MediaKind) -> HeaderValue {
+    HeaderValue::from_static(if kind == MediaKind::Video { "video/mp4" } else { "audio/mp4" })
 }
 
 fn ranged(rope: &Rope, etag: &str, request: &HeaderMap) -> Reply {

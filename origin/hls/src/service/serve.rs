@@ -67,24 +67,24 @@ const BLOCKING_TIMEOUT_TARGETS: u32 = 3;
 
 /// The parts of a request, besides its target, that affect the response.
 #[derive(Clone, Copy)]
-struct RequestParts<'a> {
+pub(super) struct RequestParts<'a> {
     uri: &'a Uri,
     headers: &'a HeaderMap,
     /// False for `HEAD`, which does not count towards viewers.
-    body: bool,
+    pub(super) body: bool,
     /// Set if the URL alone does not entitle the client to the response.
-    client: Option<&'a Identified>,
+    pub(super) client: Option<&'a Identified>,
 }
 
 /// Serves `/hls/`. Clones are cheap and share their state.
 #[derive(Clone)]
 pub struct HlsService {
-    packager: Packager,
-    access: Access,
+    pub(super) packager: Packager,
+    pub(super) access: Access,
     demand: Arc<dyn Demand>,
-    options: HlsOptions,
-    waiting: Arc<WaitSlots>,
-    counters: Arc<Counters>,
+    pub(super) options: HlsOptions,
+    pub(super) waiting: Arc<WaitSlots>,
+    pub(super) counters: Arc<Counters>,
     queues: Arc<WaitQueues>,
 }
 
@@ -114,7 +114,7 @@ impl HlsService {
         self.packager.wake();
     }
 
-    /// Handles a request whose path begins with `/hls/`. Dropping the future cancels any wait.
+    /// Handles a request whose path begins with `/hls/` or `/dash/`. Dropping the future cancels any wait.
     pub async fn handle<B>(&self, request: &Request<B>, peer: IpAddr) -> Response<HlsBody> {
         self.reply(request, peer).await.into_response()
     }
@@ -282,12 +282,14 @@ impl HlsService {
         let headers = parts.headers;
         let stream = match target.resource {
             Resource::PassCheck => return Ok(reply::pass_holds()),
-            Resource::Multivariant => self.newest_stream(target).await?,
+            Resource::Multivariant | Resource::Manifest => self.newest_stream(target).await?,
             _ => self.stream(target)?,
         };
         match &target.resource {
             Resource::PassCheck => Ok(reply::pass_holds()),
             Resource::Multivariant => self.multivariant(&stream, target, parts).await,
+            // Boxed, so that the thousands of requests that wait stay small.
+            Resource::Manifest => Box::pin(self.manifest(&stream, target, parts)).await,
             Resource::Playlist { .. } if query.part.is_some() && query.msn.is_none() => {
                 let why = "_HLS_part needs _HLS_msn: add the part's media sequence number";
                 Err(bad_request("invalid-directive", why))
@@ -325,12 +327,11 @@ impl HlsService {
         }
     }
 
-    async fn multivariant(
+    /// The renditions that a starting player can use, once they are ready.
+    pub(super) async fn entries(
         &self,
         stream: &StreamRenditions,
-        target: &Target,
-        parts: RequestParts<'_>,
-    ) -> Result<Reply, Problem> {
+    ) -> Result<Vec<Labelled>, Problem> {
         let wanted = self.wanted(stream);
         let watch = vec![stream.changes()];
         let waited = wait_until(&self.waiting, watch, |changes| {
@@ -355,9 +356,18 @@ impl HlsService {
             let entry = is_active(stream, rendition).then(entry).flatten();
             entry.map(|entry| Labelled::new(entry, stream.broadcast()))
         };
-        let entries: Vec<Labelled> = list.iter().filter_map(entry).collect();
+        Ok(list.iter().filter_map(entry).collect())
+    }
+
+    async fn multivariant(
+        &self,
+        stream: &StreamRenditions,
+        target: &Target,
+        parts: RequestParts<'_>,
+    ) -> Result<Reply, Problem> {
+        let entries = self.entries(stream).await?;
         let text = multivariant::render_labelled(&entries, self.options.audio)
-            .ok_or_else(|| nothing_to_list(&list, stream.broadcast()))?;
+            .ok_or_else(|| nothing_to_list(&stream.list(), stream.broadcast()))?;
         if target.pass.is_some() {
             return Ok(reply::playlist(
                 admission::relative_to(&text, "").into(),
@@ -396,7 +406,7 @@ impl HlsService {
 
     /// Finds a rendition by name. Starts its transcode if needed, and waits for that or for a track
     /// that was only just announced.
-    async fn rendition(
+    pub(super) async fn rendition(
         &self,
         stream: &StreamRenditions,
         name: &str,
@@ -579,7 +589,7 @@ impl HlsService {
         }
     }
 
-    fn blocking_timeout(&self, snapshot: &Snapshot) -> Duration {
+    pub(super) fn blocking_timeout(&self, snapshot: &Snapshot) -> Duration {
         match snapshot.target_duration_s.filter(|_| snapshot.is_ready()) {
             Some(target) => Duration::from_secs(target.into()) * BLOCKING_TIMEOUT_TARGETS,
             None => self.options.ready_timeout,

@@ -2,6 +2,7 @@
 #![allow(clippy::disallowed_methods, reason = "tests read the clock")]
 
 mod batches;
+mod dash;
 mod on_demand_audio;
 mod pulled;
 mod segment_reload;
