@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Instant;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use thiserror::Error;
@@ -11,6 +12,7 @@ use crate::bus::{Track, TrackShared, TrackWriter};
 use crate::codec::MediaKind;
 use crate::id::{StreamName, TrackName};
 use crate::limits::BusLimits;
+use crate::rendition::{PlannedRendition, RenditionRequest, Requests};
 use crate::track::Labels;
 
 /// Whether a broadcast has a publisher.
@@ -49,11 +51,13 @@ struct Shared {
     name: StreamName,
     limits: BusLimits,
     tracks: ArcSwap<Vec<Track>>,
-    /// Sent again when the tracks or their labels change.
+    /// Sent again when the tracks, their labels or the planned renditions change.
     changes: watch::Sender<BroadcastState>,
     clock_ahead_micros: Arc<AtomicI64>,
     /// See [`Broadcast::left_out`].
     left_out: ArcSwapOption<String>,
+    renditions: ArcSwap<Vec<PlannedRendition>>,
+    rendition_requests: watch::Sender<Requests>,
 }
 
 impl Broadcast {
@@ -64,7 +68,17 @@ impl Broadcast {
         let tracks = ArcSwap::from_pointee(Vec::new());
         let clock_ahead_micros = Arc::default();
         let left_out = ArcSwapOption::empty();
-        let shared = Shared { name, limits, tracks, changes, clock_ahead_micros, left_out };
+        let (renditions, rendition_requests) = Default::default();
+        let shared = Shared {
+            name,
+            limits,
+            tracks,
+            changes,
+            clock_ahead_micros,
+            left_out,
+            renditions,
+            rendition_requests,
+        };
         Self { shared: Arc::new(shared) }
     }
 
@@ -179,6 +193,46 @@ impl Broadcast {
         })
     }
 
+    /// The video renditions that the owner can transcode, largest first.
+    #[must_use]
+    pub fn renditions(&self) -> Arc<Vec<PlannedRendition>> {
+        self.shared.renditions.load_full()
+    }
+
+    /// Looks up a planned rendition by name.
+    #[must_use]
+    pub fn rendition(&self, name: &str) -> Option<PlannedRendition> {
+        self.shared.renditions.load().iter().find(|it| it.name.as_str() == name).cloned()
+    }
+
+    /// Replaces the planned renditions, and wakes watchers if they changed.
+    pub fn plan_renditions(&self, renditions: Vec<PlannedRendition>) {
+        self.shared.changes.send_if_modified(|_| {
+            let changed = **self.shared.renditions.load() != renditions;
+            if changed {
+                self.shared.renditions.store(Arc::new(renditions));
+            }
+            changed
+        });
+    }
+
+    /// Starts a planned rendition, or keeps it running. Repeat it every few seconds.
+    pub fn request_rendition(&self, request: RenditionRequest) {
+        self.shared.rendition_requests.send_if_modified(|requests| requests.add(request));
+    }
+
+    /// The requests that still hold.
+    #[must_use]
+    pub fn rendition_requests(&self, now: Instant) -> Vec<RenditionRequest> {
+        self.shared.rendition_requests.borrow().current(now)
+    }
+
+    /// Wakes at requests for renditions, but not at their renewals.
+    #[must_use]
+    pub fn watch_rendition_requests(&self) -> RequestWatch {
+        RequestWatch { requests: self.shared.rendition_requests.subscribe() }
+    }
+
     /// Sets the state; [`BroadcastState::Ended`] is final. Only the stream directory should call
     /// this.
     pub fn set_state(&self, state: BroadcastState) {
@@ -218,5 +272,17 @@ impl BroadcastWatch {
     /// false once all handles on the broadcast have been dropped.
     pub async fn changed(&mut self) -> bool {
         self.changes.changed().await.is_ok()
+    }
+}
+
+/// See [`Broadcast::watch_rendition_requests`].
+pub struct RequestWatch {
+    requests: watch::Receiver<Requests>,
+}
+
+impl RequestWatch {
+    /// As [`BroadcastWatch::changed`].
+    pub async fn changed(&mut self) -> bool {
+        self.requests.changed().await.is_ok()
     }
 }

@@ -23,7 +23,7 @@ use self::track::{ListedTrack, LocalTrack, Turn};
 #[doc(hidden)]
 pub use crate::deprecated::intake::*;
 use crate::route::StreamPath;
-use crate::wire::{Position, TrackEntry};
+use crate::wire::{Position, TrackEntry, Trailer};
 
 /// Maximum number of group streams of one track that wait for their turn; beyond it, the oldest go
 /// first. More than a window has: after a long outage all missed groups arrive at once, and one
@@ -268,17 +268,17 @@ impl Intake {
         state: BroadcastState,
         entries: &[TrackEntry],
     ) {
-        self.labeled_tracks(source, epoch, state, entries, &[]);
+        self.tracks_with_trailer(source, epoch, state, entries, &Trailer::default());
     }
 
-    /// Like [`Self::tracks`], with the entries' labels in their order; missing ones are default.
-    pub(crate) fn labeled_tracks(
+    /// Like [`Self::tracks`], with the planned renditions and the entries' labels; missing ones are default.
+    pub(crate) fn tracks_with_trailer(
         &mut self,
         source: SourceId,
         epoch: Epoch,
         state: BroadcastState,
         entries: &[TrackEntry],
-        labels: &[Labels],
+        trailer: &Trailer,
     ) {
         self.switch_if_ready(source, epoch);
         let Some(sub) = self.subscription.as_mut().filter(|sub| sub.source == source) else {
@@ -293,6 +293,7 @@ impl Intake {
             return;
         }
         self.fence = sub.epoch;
+        sub.renditions.clone_from(&trailer.renditions);
         let lacks = sub.route.as_ref().is_some_and(|route| !route.flowing);
         if lacks && state != BroadcastState::Ended {
             // The parent lacks the stream at present, so its list is outdated or empty.
@@ -306,7 +307,9 @@ impl Intake {
             self.floor = self.highest;
             self.broadcast.send_replace(Broadcast::new(self.name.clone(), self.limits));
         }
-        self.take_list(entries, labels);
+        // First, so that a transcoded track is never taken for a published one.
+        self.update_renditions();
+        self.take_list(entries, &trailer.labels);
         if state != BroadcastState::Ended {
             self.broadcast.borrow().set_state(state);
         }

@@ -6,7 +6,7 @@ use tokio::sync::mpsc;
 
 use super::HopError;
 use crate::parent::ANNOUNCED_MAX;
-use crate::wire::{LabeledMessage, Message, WireError, decode_labeled, encode_message};
+use crate::wire::{Message, Received, WireError, decode_received, encode_message};
 
 /// Maximum number of messages waiting to be written; a peer that leaves more unread is
 /// disconnected.
@@ -25,9 +25,9 @@ impl ControlReader {
         Self { stream, buffer: BytesMut::new() }
     }
 
-    pub(super) async fn next(&mut self) -> Result<LabeledMessage, HopError> {
+    pub(super) async fn next(&mut self) -> Result<Received, HopError> {
         loop {
-            match decode_labeled(&self.buffer) {
+            match decode_received(&self.buffer) {
                 Ok((message, length)) => {
                     self.buffer.advance(length);
                     if let Some(message) = message {

@@ -7,6 +7,7 @@
 mod control;
 mod priority_gate;
 mod read;
+mod rendition_requests;
 mod send;
 mod serve;
 mod subscribe;

@@ -14,14 +14,15 @@ use tokio_util::sync::CancellationToken;
 
 use super::control::{ControlReader, ControlWriter};
 use super::send::TrackSender;
-use super::{Context, Counted, Hold, HopError, ServeCommand};
+use super::{Context, Counted, Hold, HopError, ServeCommand, rendition_requests};
 use crate::parent::{
     FetchRequest, Parent, ParentOptions, ParentOutput, Refusal, Subscription, Terms,
 };
 use crate::route::StreamPath;
 use crate::wire::{
-    FRAME_HEAD_BYTES_MAX, FrameCoder, GroupHead, Message, Position, RefusalCode, StartAt,
-    StreamKind, TRACKS_MAX, TrackEntry, encode_group_end, encode_group_head, encode_labeled,
+    FRAME_HEAD_BYTES_MAX, FrameCoder, GroupHead, Message, Position, Received, RefusalCode, StartAt,
+    StreamKind, TRACKS_MAX, TrackEntry, Trailer, encode_group_end, encode_group_head,
+    encode_with_trailer,
 };
 
 /// The tracks of a subscription by id.
@@ -30,6 +31,7 @@ type TrackTable = Arc<Mutex<HashMap<u64, Track>>>;
 /// A subscription that is being sent.
 struct Served {
     stream: headwater_media::StreamName,
+    broadcast: Broadcast,
     cancel: CancellationToken,
     terms: watch::Sender<Terms>,
     tracks: TrackTable,
@@ -92,10 +94,17 @@ impl Server {
         let mut announced = self.context.source.announced();
         loop {
             tokio::select! {
-                message = reader.next() => {
-                    let load = self.context.source.load();
-                    self.core.handle(message?.message, self.context.wall_now(), load)?;
-                }
+                received = reader.next() => match received? {
+                    Received::Message(message, _) => {
+                        let load = self.context.source.load();
+                        self.core.handle(message, self.context.wall_now(), load)?;
+                    }
+                    Received::RenditionRequest(id, wanted) => {
+                        if let Some(served) = self.served.get(&id) {
+                            rendition_requests::record(&served.broadcast, wanted);
+                        }
+                    }
+                },
                 Some(job) = self.jobs.join_next() => {
                     if let Ok(job) = job {
                         self.finished(job);
@@ -172,6 +181,7 @@ impl Server {
         let (terms, terms_seen) = watch::channel(wanted.terms);
         let served = Served {
             stream: wanted.stream.clone(),
+            broadcast: found.broadcast.clone(),
             cancel: self.all.child_token(),
             terms,
             tracks: TrackTable::default(),
@@ -390,7 +400,8 @@ impl StreamSender {
         let own = self.context.options.id;
         let route = own.map_or(path.route.clone(), |own| path.route.through(own));
         let message = Message::Tracks { id: self.wanted.id, epoch, state, tracks, route };
-        encode_labeled(&message, &labels)
+        let renditions = self.broadcast.renditions().to_vec();
+        encode_with_trailer(&message, &Trailer { labels, renditions })
     }
 
     /// Updates the list of tracks and starts to send new ones.

@@ -4,19 +4,22 @@ use std::collections::HashMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use headwater_media::{Broadcast, GroupSeq, Labels, StreamName, TrackName};
+use headwater_media::{Broadcast, GroupSeq, StreamName, TrackName};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::control::{ControlReader, ControlWriter};
 use super::read::{self, ActiveSubscription, FetchReply, ReadContext};
-use super::{Context, FetchError, HopError, HopStatus, PendingUnsubscribes, PulledStream, now};
+use super::{
+    Context, FetchError, HopError, HopStatus, PendingUnsubscribes, PulledStream, now,
+    rendition_requests,
+};
 use crate::child::{Child, ChildEvent, ChildOptions, ChildOutput};
 use crate::intake::SourceId;
-use crate::parent::{FETCHES_MAX, Refusal};
+use crate::parent::{FETCHES_MAX, ProtocolError, Refusal};
 use crate::route::Route;
-use crate::wire::{RefusalCode, TrackEntry};
+use crate::wire::{Received, RefusalCode, TrackEntry, Trailer};
 
 /// Smaller changes of the parent's clock offset are ignored: it serves to report delays, in
 /// milliseconds.
@@ -82,6 +85,7 @@ pub(super) async fn run(
         control,
         keyframe_requests,
         forwarders: HashMap::new(),
+        rendition_forwarders: HashMap::new(),
         routes: HashMap::new(),
         known_clock_offset: None,
         unsubscribes,
@@ -103,6 +107,8 @@ struct Subscriber {
     keyframe_requests: mpsc::Sender<(u64, u64)>,
     /// The tasks that forward keyframe requests of a subscription's track.
     forwarders: HashMap<(u64, u64), AbortOnDropHandle<()>>,
+    /// The tasks that forward rendition requests, by subscription.
+    rendition_forwarders: HashMap<u64, (Broadcast, AbortOnDropHandle<()>)>,
     /// The route of each subscription, as reported by the parent.
     routes: HashMap<u64, Route>,
     /// The clock offset that the intakes know.
@@ -119,8 +125,8 @@ impl Subscriber {
         mut requested: mpsc::Receiver<(u64, u64)>,
     ) -> Result<Infallible, HopError> {
         let mut groups = JoinSet::new();
-        // Those of the message just handled, until its event is drained.
-        let mut labels = Vec::new();
+        // That of the message just handled, until its event is drained.
+        let mut trailer = Trailer::default();
         self.command(first);
         loop {
             // Only after the commands that created these subscriptions.
@@ -130,13 +136,15 @@ impl Subscriber {
                     self.command(Command::Unsubscribe { source });
                 }
             }
-            self.drain(&std::mem::take(&mut labels))?;
+            self.drain(&std::mem::take(&mut trailer))?;
             let wake_at = tokio::time::Instant::from_std(self.core.wake_at());
             tokio::select! {
                 received = reader.next() => {
-                    let received = received?;
-                    labels = received.labels;
-                    self.core.handle(received.message, now(), self.context.wall_now())?;
+                    let Received::Message(message, its_trailer) = received? else {
+                        return Err(ProtocolError::Unexpected.into());
+                    };
+                    trailer = its_trailer;
+                    self.core.handle(message, now(), self.context.wall_now())?;
                 }
                 stream = self.context.connection.accept_uni() => {
                     groups.spawn(read::run(stream?, Arc::clone(&self.readers)));
@@ -199,22 +207,23 @@ impl Subscriber {
         let subscription = self.readers.subscriptions.lock().remove(&id)?;
         self.ids.remove(&subscription.source);
         self.forwarders.retain(|(of, _), _| *of != id);
+        self.rendition_forwarders.remove(&id);
         self.routes.remove(&id);
         subscription.pulled.intake.lock().stop(subscription.source);
         Some(subscription)
     }
 
-    fn drain(&mut self, labels: &[Labels]) -> Result<(), HopError> {
+    fn drain(&mut self, trailer: &Trailer) -> Result<(), HopError> {
         while let Some(output) = self.core.poll() {
             match output {
                 ChildOutput::Send(message) => self.control.send(&message)?,
-                ChildOutput::Event(event) => self.event(event, labels),
+                ChildOutput::Event(event) => self.event(event, trailer),
             }
         }
         Ok(())
     }
 
-    fn event(&mut self, event: ChildEvent, labels: &[Labels]) {
+    fn event(&mut self, event: ChildEvent, trailer: &Trailer) {
         match event {
             ChildEvent::Tracks { id, epoch, state, tracks, route } => {
                 let Some(subscription) = self.readers.subscription(id) else { return };
@@ -228,10 +237,11 @@ impl Subscriber {
                     route.clone().with_clock_offset(self.known_clock_offset),
                 );
                 self.routes.insert(id, route);
-                intake.labeled_tracks(subscription.source, epoch, state, &tracks, labels);
+                intake.tracks_with_trailer(subscription.source, epoch, state, &tracks, trailer);
                 let broadcast = intake.broadcast().borrow().clone();
                 drop(intake);
                 self.forward_keyframe_requests(id, &tracks, &broadcast);
+                self.forward_rendition_requests(id, broadcast);
                 subscription.pulled.changed.notify_one();
             }
             ChildEvent::Refused(id, refusal) => {
@@ -335,6 +345,14 @@ impl Subscriber {
                     while requested.changed().await.is_ok() && queue.send(key).await.is_ok() {}
                 }))
             });
+        }
+    }
+
+    fn forward_rendition_requests(&mut self, id: u64, broadcast: Broadcast) {
+        if self.rendition_forwarders.get(&id).is_none_or(|(known, _)| !known.is(&broadcast)) {
+            let forward = rendition_requests::forward(broadcast.clone(), id, self.control.clone());
+            let task = AbortOnDropHandle::new(tokio::spawn(forward));
+            self.rendition_forwarders.insert(id, (broadcast, task));
         }
     }
 

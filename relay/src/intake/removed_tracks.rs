@@ -38,6 +38,18 @@ impl Intake {
         self.owner_age.is_new(epoch) && local.is_older_than(epoch)
     }
 
+    /// Takes the parent's planned renditions. The previous owner's stay while one of their tracks does.
+    pub(super) fn update_renditions(&self) {
+        let Some(sub) = &self.subscription else { return };
+        let broadcast = self.broadcast.borrow();
+        let is_kept = |local: &LocalTrack| {
+            self.may_return(local, sub.epoch) && broadcast.rendition(local.name.as_str()).is_some()
+        };
+        if !sub.renditions.is_empty() || !self.local_tracks.iter().any(is_kept) {
+            broadcast.plan_renditions(sub.renditions.clone());
+        }
+    }
+
     /// Notes a new group, and removes tracks whose grace period is over.
     pub(super) fn note_group(&mut self, header: &GroupHeader) {
         self.owner_age.note(header);
@@ -53,6 +65,7 @@ impl Intake {
             self.local_tracks.iter().filter(is_expired).map(|local| local.name.clone()).collect();
         if !gone.is_empty() {
             self.retain_tracks(|local| !gone.contains(&local.name));
+            self.update_renditions();
         }
     }
 

@@ -1,7 +1,7 @@
 //! The subscription that an intake follows, and the status of the stream that the node reports to
 //! its children.
 
-use headwater_media::Epoch;
+use headwater_media::{Epoch, PlannedRendition};
 use tokio::sync::watch;
 
 use super::track::{ListedTrack, LocalTrack};
@@ -17,6 +17,7 @@ pub(super) struct Subscription {
     /// The parent has reported the end of the stream.
     pub(super) ended: bool,
     pub(super) tracks: Vec<ListedTrack>,
+    pub(super) renditions: Vec<PlannedRendition>,
     /// As reported by the parent; none before its first list.
     pub(super) route: Option<Route>,
     /// The parent does not answer at present.
@@ -47,6 +48,7 @@ impl Subscription {
             epoch: Epoch(0),
             ended: false,
             tracks: Vec::new(),
+            renditions: Vec::new(),
             route: None,
             is_silent: false,
             ignored_by_epoch: false,

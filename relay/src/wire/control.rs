@@ -5,13 +5,15 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use headwater_media::{
-    BroadcastState, Epoch, GroupSeq, Labels, MediaKind, StreamName, TrackName, WallTime,
+    BroadcastState, Epoch, GroupSeq, Labels, MediaKind, PlannedRendition, StreamName, TrackName,
+    WallTime,
 };
 
 use crate::route::{ROUTE_NODES_MAX, Route};
 
 use super::input::{put_bytes, put_len, put_option};
 use super::labels::{put_labels, read_labels};
+use super::renditions::{WantedRendition, put_planned, put_wanted, read_planned, read_wanted};
 use super::{
     Input, MESSAGE_BYTES_MAX, TEXT_BYTES_MAX, TRACKS_MAX, WireError, put_text, put_uint, zigzag,
 };
@@ -253,12 +255,21 @@ pub enum Message {
     },
 }
 
-/// A message and its trailer of labels, for which the released [`TrackEntry`] has no field.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct LabeledMessage {
-    pub(crate) message: Message,
-    /// One for each entry of a `Tracks` message. Empty for other messages, and from older nodes.
+/// What follows a `Tracks` message, for which the released [`Message`] has no fields. Empty for other
+/// messages, and from older nodes.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Trailer {
+    /// One for each entry.
     pub(crate) labels: Vec<Labels>,
+    pub(crate) renditions: Vec<PlannedRendition>,
+}
+
+/// Anything that arrives on the control stream.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Received {
+    Message(Message, Trailer),
+    /// Child: the renditions that viewers of a subscription need.
+    RenditionRequest(u64, Vec<WantedRendition>),
 }
 
 const HELLO: u64 = 1;
@@ -275,25 +286,39 @@ const FETCH: u64 = 11;
 const GOAWAY: u64 = 12;
 const PING: u64 = 13;
 const PONG: u64 = 14;
+const RENDITION_REQUEST: u64 = 15;
 
 /// Encodes a message with its type and length. Tracks get default labels.
 #[must_use]
 pub fn encode_message(message: &Message) -> Bytes {
-    encode_labeled(message, &[])
+    encode_with_trailer(message, &Trailer::default())
 }
 
-/// Like [`encode_message`], with the labels of a `Tracks` message's entries, in their order.
-pub(crate) fn encode_labeled(message: &Message, labels: &[Labels]) -> Bytes {
+/// Like [`encode_message`], with the trailer of a `Tracks` message.
+pub(crate) fn encode_with_trailer(message: &Message, trailer: &Trailer) -> Bytes {
     let mut body = BytesMut::with_capacity(64);
     let kind = put_body(&mut body, message);
     if let Message::Tracks { tracks, .. } = message {
         for index in 0..tracks.len() {
-            put_labels(&mut body, labels.get(index).unwrap_or(&Labels::default()));
+            put_labels(&mut body, trailer.labels.get(index).unwrap_or(&Labels::default()));
         }
+        put_planned(&mut body, &trailer.renditions);
     }
+    framed(kind, &body)
+}
+
+/// Encodes a [`Received::RenditionRequest`].
+pub(crate) fn encode_rendition_request(id: u64, wanted: &[WantedRendition]) -> Bytes {
+    let mut body = BytesMut::new();
+    put_uint(&mut body, id);
+    put_wanted(&mut body, wanted);
+    framed(RENDITION_REQUEST, &body)
+}
+
+fn framed(kind: u64, body: &[u8]) -> Bytes {
     let mut out = BytesMut::with_capacity(body.len() + 6);
     put_uint(&mut out, kind);
-    put_bytes(&mut out, &body);
+    put_bytes(&mut out, body);
     out.freeze()
 }
 
@@ -442,16 +467,18 @@ fn state_number(state: BroadcastState) -> u8 {
 /// # Errors
 /// [`WireError::Truncated`] until it is complete; any other error is the peer's fault.
 pub fn decode_message(bytes: &[u8]) -> Result<(Option<Message>, usize), WireError> {
-    let (labeled, length) = decode_labeled(bytes)?;
-    Ok((labeled.map(|labeled| labeled.message), length))
+    Ok(match decode_received(bytes)? {
+        (Some(Received::Message(message, _)), length) => (Some(message), length),
+        (_, length) => (None, length),
+    })
 }
 
-/// Like [`decode_message`], with the labels of a `Tracks` message.
-pub(crate) fn decode_labeled(bytes: &[u8]) -> Result<(Option<LabeledMessage>, usize), WireError> {
+/// Like [`decode_message`], with all that a [`Message`] cannot hold.
+pub(crate) fn decode_received(bytes: &[u8]) -> Result<(Option<Received>, usize), WireError> {
     let mut input = Input::new(bytes);
     let kind = input.uint()?;
     let body = input.run("message", MESSAGE_BYTES_MAX)?;
-    let message = read_labeled(kind, &mut Input::new(body)).map_err(|error| match error {
+    let message = read_received(kind, &mut Input::new(body)).map_err(|error| match error {
         // A body that ends within a field is malformed, not incomplete.
         WireError::Truncated => WireError::Text("message"),
         other => other,
@@ -459,15 +486,21 @@ pub(crate) fn decode_labeled(bytes: &[u8]) -> Result<(Option<LabeledMessage>, us
     Ok((message, input.consumed()))
 }
 
-fn read_labeled(kind: u64, input: &mut Input<'_>) -> Result<Option<LabeledMessage>, WireError> {
+fn read_received(kind: u64, input: &mut Input<'_>) -> Result<Option<Received>, WireError> {
+    if kind == RENDITION_REQUEST {
+        return Ok(Some(Received::RenditionRequest(input.uint()?, read_wanted(input)?)));
+    }
     let Some(message) = read_body(kind, input)? else { return Ok(None) };
-    let labels = match &message {
-        Message::Tracks { tracks, .. } if !input.is_empty() => {
-            tracks.iter().map(|_| read_labels(input)).collect::<Result<_, _>>()?
+    let mut trailer = Trailer::default();
+    if let Message::Tracks { tracks, .. } = &message
+        && !input.is_empty()
+    {
+        trailer.labels = tracks.iter().map(|_| read_labels(input)).collect::<Result<_, _>>()?;
+        if !input.is_empty() {
+            trailer.renditions = read_planned(input)?;
         }
-        _ => Vec::new(),
-    };
-    Ok(Some(LabeledMessage { message, labels }))
+    }
+    Ok(Some(Received::Message(message, trailer)))
 }
 
 fn read_body(kind: u64, input: &mut Input<'_>) -> Result<Option<Message>, WireError> {
@@ -546,7 +579,7 @@ fn stream(input: &mut Input<'_>) -> Result<StreamName, WireError> {
 /// Eight segments of 64 bytes and their separators.
 const STREAM_NAME_BYTES_MAX: usize = 8 * 64 + 7;
 
-fn track(input: &mut Input<'_>) -> Result<TrackName, WireError> {
+pub(super) fn track(input: &mut Input<'_>) -> Result<TrackName, WireError> {
     let name = input.text("track name", TEXT_BYTES_MAX)?;
     TrackName::parse(name).map_err(|_| WireError::Text("track name"))
 }

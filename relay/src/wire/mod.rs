@@ -7,17 +7,21 @@ mod control;
 mod group;
 mod input;
 mod labels;
+mod renditions;
 
 pub use control::{
     Announced, Load, Message, Position, RefusalCode, StartAt, TrackEntry, decode_message,
     encode_message,
 };
-pub(crate) use control::{LabeledMessage, decode_labeled, encode_labeled};
+pub(crate) use control::{
+    Received, Trailer, decode_received, encode_rendition_request, encode_with_trailer,
+};
 pub use group::{
     FrameCoder, GroupDecoder, GroupEvent, GroupHead, StreamKind, encode_group_end,
     encode_group_head,
 };
 pub use input::{Input, put_text, put_uint, zigzag};
+pub(crate) use renditions::WantedRendition;
 
 use thiserror::Error;
 

@@ -314,17 +314,47 @@ fn labels_are_a_trailer_of_the_track_list() {
         Labels { language: None, range: VideoRange::Pq },
         Labels { language: Language::parse("de"), range: VideoRange::Sdr },
     ];
-    let bytes = encode_labeled(&message, &labels);
-    let trailer = b"\x00\x02\x01\x02de\x00";
+    let labeled = Trailer { labels, renditions: Vec::new() };
+    let bytes = encode_with_trailer(&message, &labeled);
+    let trailer = b"\x00\x02\x01\x02de\x00\x00";
     let body = bytes[2..].strip_suffix(trailer).unwrap();
-    let labeled = |labels| Some(LabeledMessage { message: message.clone(), labels });
-    assert_eq!(decode_labeled(&bytes), Ok((labeled(labels), bytes.len())));
+    let with = |trailer| Some(Received::Message(message.clone(), trailer));
+    assert_eq!(decode_received(&bytes), Ok((with(labeled.clone()), bytes.len())));
     assert_eq!(decode_message(&bytes), Ok((Some(message.clone()), bytes.len())));
-    assert_eq!(encode_message(&message)[2..], [body, &[0; 4]].concat(), "default labels");
+    assert_eq!(encode_message(&message)[2..], [body, &[0; 5]].concat(), "default labels");
 
     let mut from_older_node = BytesMut::from(&bytes[..1]);
     super::input::put_bytes(&mut from_older_node, body);
-    assert_eq!(decode_labeled(&from_older_node), Ok((labeled(Vec::new()), from_older_node.len())));
+    assert_eq!(
+        decode_received(&from_older_node),
+        Ok((with(Trailer::default()), from_older_node.len()))
+    );
+
+    let rendition = headwater_media::PlannedRendition {
+        name: TrackName::parse("r").unwrap(),
+        resolution: headwater_media::codec::Resolution { width: 64, height: 36 },
+        bitrate: 100,
+        version: headwater_media::ConfigVersion(7),
+        is_listed: true,
+        problem: Some(headwater_media::RenditionProblem::NeedsFfmpeg),
+    };
+    let planned = Trailer { renditions: vec![rendition], ..labeled };
+    let longer = encode_with_trailer(&message, &planned);
+    assert_eq!(
+        longer[2..],
+        [&bytes[2..bytes.len() - 1], &[1, 1, b'r', 64, 36, 100, 7, 1, 2]].concat()
+    );
+    assert_eq!(decode_received(&longer), Ok((with(planned), longer.len())));
+}
+
+#[test]
+fn a_rendition_request_is_skipped_by_older_decoders() {
+    let [age, backlog] = [5, 100].map(std::time::Duration::from_millis);
+    let wanted = vec![WantedRendition { name: TrackName::parse("r").unwrap(), age, backlog }];
+    let bytes = encode_rendition_request(3, &wanted);
+    assert_eq!(bytes[..], [15, 6, 3, 1, 1, b'r', 5, 100]);
+    assert_eq!(decode_received(&bytes), Ok((Some(Received::RenditionRequest(3, wanted)), 8)));
+    assert_eq!(decode_message(&bytes), Ok((None, 8)));
 }
 
 fn routes() -> impl Strategy<Value = Route> {

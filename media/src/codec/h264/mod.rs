@@ -11,6 +11,7 @@ mod vui;
 pub use access_units::{AccessUnits, has_first_slice, is_keyframe};
 pub use sets::ParameterSets;
 pub use sps::Sps;
+pub use vui::Colors;
 
 #[doc(hidden)]
 pub use crate::deprecated::h264::*;
@@ -81,6 +82,13 @@ impl H264Config {
     pub fn reorder_is_open(&self) -> bool {
         let sps = self.sps.first().and_then(|set| Sps::parse(set).ok());
         self.reorder_frames > 0 && sps.is_some_and(|sps| !sps.reorder_declared)
+    }
+
+    /// The colour description of its first SPS.
+    #[must_use]
+    pub fn colors(&self) -> Colors {
+        let parsed = self.sps.first().and_then(|set| Sps::parse_all(set).ok());
+        parsed.map(|(.., colors)| colors).unwrap_or_default()
     }
 
     /// The configuration of these parameter sets (NAL units without start codes); the first SPS

@@ -1,6 +1,6 @@
 //! The H.264 sequence parameter set (ITU-T H.264 §7.3.2.1.1).
 
-use super::vui::{self, Vui};
+use super::vui::{self, Colors, Vui};
 use crate::codec::bits::BitReader;
 use crate::codec::nal::{PARAMETER_SET_BYTES_MAX, unescape};
 use crate::codec::{CodecError, FrameRate, PixelAspect, Resolution, check_eq, check_max};
@@ -67,6 +67,10 @@ impl Sps {
     }
 
     pub(super) fn parse_with_numbering(unit: &[u8]) -> Result<(Self, NumberingFormat), CodecError> {
+        Self::parse_all(unit).map(|(sps, numbering, _)| (sps, numbering))
+    }
+
+    pub(super) fn parse_all(unit: &[u8]) -> Result<(Self, NumberingFormat, Colors), CodecError> {
         check_max("length of H.264 SPS", unit.len(), PARAMETER_SET_BYTES_MAX)?;
         check_eq("NAL unit type of H.264 SPS", super::unit_type(unit), super::nal_type::SPS)?;
         let rbsp = unescape(unit, PARAMETER_SET_BYTES_MAX);
@@ -118,6 +122,7 @@ impl Sps {
                 order_type,
                 order_bits,
             },
+            vui.colors,
         ))
     }
 }

@@ -4,8 +4,19 @@ use crate::codec::aspect::{self, PixelAspect};
 use crate::codec::bits::BitReader;
 use crate::codec::{CodecError, FrameRate};
 
+/// How samples stand for colours.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct Colors {
+    /// Luma runs from 0 to 255, not from 16 to 235.
+    pub full_range: bool,
+    /// `matrix_coefficients` of ITU-T H.273, if stated: 1 is BT.709, 5 and 6 are BT.601.
+    pub matrix: Option<u8>,
+}
+
 #[derive(Default)]
 pub(super) struct Vui {
+    pub(super) colors: Colors,
     pub(super) pixels: Option<PixelAspect>,
     pub(super) frame_rate: Option<FrameRate>,
     pub(super) fixed_frame_rate: bool,
@@ -19,9 +30,11 @@ pub(super) fn parse(r: &mut BitReader<'_>) -> Result<Vui, CodecError> {
         r.skip(1)?; // overscan_appropriate_flag
     }
     if r.flag()? {
-        r.skip(4)?; // video_format, video_full_range_flag
+        r.skip(3)?; // video_format
+        vui.colors.full_range = r.flag()?;
         if r.flag()? {
-            r.skip(24)?;
+            r.skip(16)?; // colour_primaries, transfer_characteristics
+            vui.colors.matrix = Some(r.byte(8)?);
         }
     }
     if r.flag()? {
