@@ -85,8 +85,9 @@ const hls = (node, stream) => `${node.url}/hls/${stream}/index.m3u8`;
 /** Each takes `(name, fixture, stream)`, starts playing, and returns an object with `seen` and `stop`. */
 export const PLAYERS = {
   ...Object.fromEntries(IN_BROWSERS.map((player) => [player, async (name, { node, browser, players }, stream) => {
-    const page = await openPlayer(browser, players, player);
-    await page.evaluate(([which, url]) => { window.play(which, url); }, [player, hls(node, stream)]);
+    const setup = player === 'hls.js' ? 'hls.js (tuned)' : player;
+    const page = await openPlayer(browser, players, setup);
+    await page.evaluate(([which, url]) => { window.play(which, url); }, [setup, hls(node, stream)]);
     return { seen: () => page.evaluate(() => window.counts()), stop: () => page.context().close() };
   }])),
   vlc: (name, { node }, stream) => new Vlc(name, hls(node, stream)),

@@ -226,6 +226,8 @@ export class HlsPlayer {
         this.#bytes += stats?.loaded ?? 0;
         if (!this.#useDefaults) this.#seekToLiveEdge(hls);
       });
+      // hls.js 1.7 stops loading audio for good if a part arrives between this event and its audio timer's next tick.
+      hls.on(Library.Events.INIT_PTS_FOUND, () => Reflect.get(hls, 'audioStreamController')?.tick());
       hls.on(Library.Events.ERROR, (_, { fatal, details, response }) => {
         if (details === Library.ErrorDetails.AUDIO_TRACK_LOAD_ERROR && response?.code === 404) {
           // hls.js would retry forever, and video stalls without its audio track.

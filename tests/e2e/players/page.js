@@ -1,26 +1,40 @@
 // Starts one player in this page and records its frames, requests and errors for `lib/starts.mjs` and the matrix.
 import { BurntInClock } from '/assets/js/latency.js';
 
-const LIBRARIES = { 'hls.js': 'hls.js', shaka: 'shaka.js', 'video.js': 'video.js', 'video.js (segments)': 'video.js',
+const LIBRARIES = { 'hls.js': 'hls.js', 'hls.js (tuned)': 'hls.js', shaka: 'shaka.js', 'video.js': 'video.js', 'video.js (segments)': 'video.js',
   'dash.js': 'dash.js', native: null };
 
+/** Some define `window.choose`, which switches to the rendition of a height as their own logic would: keeping the buffer. */
 const STARTERS = {
-  'hls.js': (video, url, fail) => {
+  'hls.js': (video, url, fail, tuned) => {
     const player = new window.Hls();
     player.on('hlsError', (_, { details, fatal }) => fail(`${details}${fatal ? ', fatal' : ''}`));
+    // The one line that `docs/play.md` adds to its defaults.
+    if (tuned) player.on('hlsInitPtsFound', () => player.audioStreamController.tick());
     player.loadSource(url);
     player.attachMedia(video);
+    window.choose = (lines) => { player.loadLevel = player.levels.findIndex(({ height }) => height === lines); };
   },
+  'hls.js (tuned)': (video, url, fail) => STARTERS['hls.js'](video, url, fail, true),
   'dash.js': (video, url, fail) => {
     const player = window.dashjs.MediaPlayer().create();
     player.on('error', ({ error }) => fail(`error ${error.code} ${error.message}`));
     player.initialize(video, url, true);
+    window.choose = (lines) => {
+      player.updateSettings({ streaming: { abr: { autoSwitchBitrate: { video: false } } } });
+      const { id } = player.getRepresentationsByType('video').find(({ height }) => height === lines);
+      player.setRepresentationForTypeById('video', id, false);
+    };
   },
   shaka: async (video, url, fail) => {
     const player = new window.shaka.Player();
     player.addEventListener('error', ({ detail }) => fail(`error ${detail.code} ${JSON.stringify(detail.data)}`));
     await player.attach(video);
     await player.load(url);
+    window.choose = (lines) => {
+      player.configure({ abr: { enabled: false } });
+      player.selectVariantTrack(player.getVariantTracks().find(({ height }) => height === lines), false);
+    };
   },
   'video.js': (video, url, fail, options) => {
     const player = window.videojs(video, options);
