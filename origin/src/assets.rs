@@ -26,7 +26,7 @@ static ASSETS: &[Asset] = include!(concat!(env!("OUT_DIR"), "/assets.rs"));
 
 /// Pages load only from this node. hls.js needs blobs for its worker and its media.
 const POLICY: &str = "default-src 'self'; media-src 'self' blob:; worker-src 'self' blob:; \
-                      img-src 'self' data:; base-uri 'none'; frame-ancestors 'self'; \
+                      img-src 'self' data: blob:; base-uri 'none'; frame-ancestors 'self'; \
                       form-action 'self'; object-src 'none'";
 
 /// Pages that fail over to other nodes, and so must be allowed to connect to them.

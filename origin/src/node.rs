@@ -34,6 +34,7 @@ use headwater_srt::{SrtDeps, SrtServer};
 use headwater_tls::HttpsClient;
 use headwater_transcode::audio;
 use headwater_transcode::audio::AudioBridges;
+use headwater_transcode::video::{self, Thumbnails};
 pub(crate) use record::api_url;
 pub use record::{Record, read_record};
 pub use reload::Reloader;
@@ -176,6 +177,7 @@ impl Node {
                 Arc::clone(&webhooks),
             ),
             certificates: tls.certificates.clone(),
+            thumbnails: Thumbnails::new(&options::video(&app.config)),
             addresses: TlsAddresses {
                 https: tls.https.as_ref().map(HttpServer::address).transpose()?,
                 rtmps: tls.rtmps.as_ref().map(RtmpServer::local_addr).transpose()?,
@@ -247,6 +249,9 @@ impl Node {
         background.spawn(Clustered::run(app.cluster.clone(), app.streams.clone(), news));
         background.spawn(Arc::clone(&app.bridge).run());
         background.spawn(audio::resume_bridges(app.streams.clone(), app.bridges.clone()));
+        let config = Arc::clone(&app.config);
+        let ladder_of = move |stream: &_| options::ladder(&config, stream);
+        background.spawn(video::run(app.streams.clone(), options::video(&app.config), ladder_of));
         if let Some(http) = http {
             let packager = app.packager.clone();
             let following = packager.clone();

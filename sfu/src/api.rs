@@ -9,6 +9,7 @@ use headwater_media::{SessionId, StreamName, Track};
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::sync::{mpsc, oneshot};
 
+use crate::bandwidth::Bandwidth;
 use crate::config::{SfuConfig, candidate_addresses};
 use crate::engine::Engine;
 use crate::error::{CloseReason, SfuError};
@@ -133,12 +134,14 @@ impl Sfu {
         self.request(worker, |reply| Command::SwitchVideo { session, track, reply }).await?
     }
 
-    /// Turns keyframe-only mode on or off for a viewer. The mode keeps audio intact on a link too
-    /// slow for the stream. Full video resumes from the last keyframe.
-    ///
-    /// # Errors
-    /// The viewer does not exist or receives no video.
-    pub async fn set_keyframes_only(
+    /// A viewer's bandwidth estimate, for choosing its layer.
+    #[must_use]
+    pub fn bandwidth(&self, session: SessionId) -> Option<Bandwidth> {
+        self.shared.bandwidth(session)
+    }
+
+    /// For [`Self::thin`].
+    pub(crate) async fn set_keyframes_only(
         &self,
         session: SessionId,
         keyframes_only: bool,

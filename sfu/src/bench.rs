@@ -44,7 +44,7 @@ impl Fanout {
                 ssrc: n as u32,
                 rtx_ssrc: Some(!(n as u32)),
                 mid: String::from("0"),
-                extensions: ExtensionIds { mid: Some(4), playout_delay: Some(12) },
+                extensions: ExtensionIds { mid: Some(4), playout_delay: Some(12), transport: None },
                 cname: String::from("bench"),
                 rate_hz: 90_000,
             };
@@ -70,7 +70,8 @@ impl Fanout {
         self.now += Duration::from_millis(33);
         let mut bytes = 0;
         for (stream, srtp, path) in &mut self.viewers {
-            let mut out = Egress { srtp, send_queue: &mut self.send_queue, path: *path };
+            let mut out =
+                Egress { srtp, send_queue: &mut self.send_queue, path: *path, estimator: None };
             let frame = FrameOut {
                 packets: &self.packets,
                 from: 0,

@@ -12,8 +12,8 @@ impl Sfu {
         self.switch_video(session, track).await
     }
 
-    /// See [`Self::set_keyframes_only`].
-    #[deprecated(note = "use `set_keyframes_only`")]
+    /// Sends a viewer only keyframes, or all frames again.
+    #[deprecated(note = "the SFU drops the video that a link cannot carry; see `bandwidth`")]
     pub async fn thin(&self, session: SessionId, keyframes_only: bool) -> Result<(), SfuError> {
         self.set_keyframes_only(session, keyframes_only).await
     }

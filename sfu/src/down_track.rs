@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use headwater_media::codec::Codec;
-use headwater_media::{ClockRate, MediaKind, Track, TrackConfig, WallTime};
+use headwater_media::{ClockRate, MediaKind, Track, TrackConfig};
 use str0m::Rtc;
 use str0m::format::{Codec as Wire, PayloadParams};
 use str0m::media::Mid;
@@ -16,6 +16,8 @@ use crate::keyframe_replay::KeyframeReplay;
 use crate::loss::LossEstimator;
 use crate::rtp_clock::RtpClock;
 use crate::sdp;
+
+const KEYFRAME_ONLY_INTERVAL_MICROS: i64 = 900_000;
 
 /// One track as sent to one viewer.
 pub(crate) struct DownTrack {
@@ -32,9 +34,10 @@ pub(crate) struct DownTrack {
     config: Option<(Arc<TrackConfig>, Option<PayloadTypes>)>,
     /// Frames are dropped until the next keyframe.
     pub(crate) waits_for_keyframe: bool,
+    /// Set only by the deprecated `Sfu::thin`.
     pub(crate) keyframes_only: bool,
-    /// Wall-clock time of the last frame sent in keyframe-only mode.
-    pub(crate) last_keyframe: Option<WallTime>,
+    /// The PTS of the last frame sent in that mode, in microseconds.
+    last_keyframe: Option<i64>,
     pub(crate) replay: KeyframeReplay,
     pub(crate) loss: LossEstimator,
     /// Restart from the newest keyframe.
@@ -73,6 +76,9 @@ impl DownTrack {
     /// Switches to another track, starting at a keyframe.
     pub(crate) fn switch_track(&mut self, track: Track) {
         self.clock.change_track();
+        if let Some(stream) = &mut self.stream {
+            stream.forget_sent();
+        }
         self.waits_for_keyframe = track.kind() == MediaKind::Video;
         (self.track, self.config, self.ended) = (track, None, false);
     }
@@ -85,8 +91,14 @@ impl DownTrack {
         self.track.kind() == MediaKind::Video
     }
 
-    pub(crate) fn is_audio_or_keyframe_only(&self) -> bool {
-        self.keyframes_only || !self.is_video()
+    /// Limits keyframe-only mode to about one frame per second: some streams are all keyframes.
+    pub(crate) fn is_too_soon(&mut self, micros: i64) -> bool {
+        let is_soon = |last: i64| (0..KEYFRAME_ONLY_INTERVAL_MICROS).contains(&(micros - last));
+        if self.keyframes_only && self.last_keyframe.is_some_and(is_soon) {
+            return true;
+        }
+        self.last_keyframe = Some(micros).filter(|_| self.keyframes_only);
+        false
     }
 
     /// Creates the RTP stream that the answer described.
@@ -103,6 +115,7 @@ impl DownTrack {
             extensions: ExtensionIds {
                 mid: negotiated.id_of(Extension::RtpMid),
                 playout_delay: negotiated.id_of(Extension::PlayoutDelay),
+                transport: negotiated.id_of(Extension::TransportSequenceNumber),
             },
             cname: cname.to_owned(),
             rate_hz: self.rate.hz(),

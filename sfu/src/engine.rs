@@ -68,7 +68,6 @@ impl Engine {
     }
 
     /// A str0m instance for a viewer. We write the RTP packets and handle the feedback ourselves.
-    /// Transport-wide congestion control is not negotiated, as nothing would read it.
     pub(crate) fn viewer(&self, now: Instant) -> Rtc {
         self.base()
             .set_stats_interval(None)
@@ -76,6 +75,7 @@ impl Engine {
             .set_rtcp_report_interval_video(NEVER)
             .set_rtp_mode(true)
             .enable_raw_packets(true)
+            .set_extension(3, Extension::TransportSequenceNumber)
             .set_extension(4, Extension::RtpMid)
             .set_extension(12, Extension::PlayoutDelay)
             .build(now)

@@ -27,8 +27,8 @@ struct Feed {
 }
 
 impl Feed {
-    /// The frames from the start of the newest independent group to the reader's position. Empty if
-    /// there is no such group; `None` if the feed has not started.
+    /// The frames from the newest keyframe to the reader's position. Empty if there is no such
+    /// keyframe; `None` if the feed has not started.
     fn frames_since_keyframe(&self) -> Option<Vec<FrameRef>> {
         let (current, end) = self.position.as_ref()?;
         let window = self.track.window();
@@ -44,8 +44,23 @@ impl Feed {
         let frames = groups.iter().rev().flat_map(|(group, end)| {
             (0..*end).map(|index| FrameRef { group: Arc::clone(group), index })
         });
-        Some(frames.collect())
+        let mut frames: Vec<_> = frames.collect();
+        frames.drain(..frames.iter().rposition(is_keyframe).unwrap_or(0));
+        Some(frames)
     }
+
+    /// Whether the track's newest keyframe is still ahead of the reader.
+    fn is_before_keyframe(&self) -> bool {
+        let Some(((current, end), newest)) = self.position.as_ref().zip(self.track.newest()) else {
+            return false;
+        };
+        let from = if newest.seq() == current.seq() { *end } else { 0 };
+        (from..newest.len()).any(|index| newest.frame(index).is_some_and(|frame| frame.keyframe))
+    }
+}
+
+fn is_keyframe(frame: &FrameRef) -> bool {
+    frame.frame().is_some_and(|frame| frame.keyframe)
 }
 
 /// An action for the worker, which runs the readers.
@@ -154,9 +169,9 @@ impl Feeds {
         Some((event, subscribers))
     }
 
-    /// The frames from the start of the newest independent group to the position of the
-    /// subscriber's feed. Empty if there are more than `frames_max`, too many for a fast start.
-    /// `None` if the feed has not started, as it will then deliver these frames itself.
+    /// The frames from the newest keyframe to the position of the subscriber's feed. Empty if there
+    /// are more than `frames_max`, too many for a fast start. `None` if the feed is about to deliver a
+    /// keyframe itself.
     pub(crate) fn backlog(
         &self,
         subscriber: Subscriber,
@@ -164,7 +179,7 @@ impl Feeds {
         payload_bytes: usize,
     ) -> Option<Vec<(FrameRef, Arc<LocalPackets>)>> {
         let feed = self.feeds.values().find(|feed| feed.viewers.contains(&subscriber))?;
-        let frames = feed.frames_since_keyframe()?;
+        let frames = feed.frames_since_keyframe().filter(|_| !feed.is_before_keyframe())?;
         if frames.len() > frames_max {
             return Some(Vec::new());
         }

@@ -8,6 +8,7 @@
 //! Outgoing media is written by `egress`. HTTP and authorization are in `origin`.
 
 mod api;
+mod bandwidth;
 #[doc(hidden)]
 pub mod bench;
 mod config;
@@ -44,8 +45,10 @@ mod viewer;
 mod worker;
 
 pub use api::{PatchOutcome, Sfu};
+pub use bandwidth::Bandwidth;
 pub use config::SfuConfig;
 pub use error::{CloseReason, SfuError};
 pub use frames::{IncomingCodec, IncomingFrame, PlayTracks, PublisherSink, SinkClosed, TrackSlot};
+pub use sdp::OfferedCodecs;
 pub use shard::Answer;
 pub use stats::{DropReason, SessionKind, SessionStats};

@@ -12,8 +12,11 @@ const CATCH_UP: u64 = 4;
 const CATCH_UP_MS: u64 = 1_500;
 /// Minimum rate for a backlog, in bytes per second: with static video it is mostly one keyframe.
 const CATCH_UP_MIN: u64 = 1_000_000;
-/// Time over which a keyframe is spread in keyframe-only mode.
-const SPREAD_MS: u64 = 500;
+/// On a limited link: the longest burst, the longest burst of retransmissions, and the longest queue
+/// of video.
+const LIMITED_BURST_MS: u64 = 20;
+const RESEND_MS: u64 = 100;
+const QUEUE_MS: u64 = 700;
 /// Maximum burst: browsers' socket buffers hold 64 KiB.
 const BURST_BYTES: i64 = 40 << 10;
 /// Budget needed before sending resumes, about 1 ms worth, so that packets go out in batches.
@@ -29,12 +32,13 @@ pub(crate) struct Pacer {
     /// Bytes per second, and when a reduced rate expires.
     rate: u64,
     until: Option<Instant>,
+    limit: Option<u64>,
 }
 
 impl Pacer {
     /// A full bucket.
     pub(crate) fn new(now: Instant) -> Self {
-        Self { budget: BURST_BYTES, at: now, rate: BYTES_PER_SECOND, until: None }
+        Self { budget: BURST_BYTES, at: now, rate: BYTES_PER_SECOND, until: None, limit: None }
     }
 
     /// Sets the rate for a backlog of `bytes` that covers `span` of media time.
@@ -49,11 +53,35 @@ impl Pacer {
         self.until = Some(self.at + Duration::from_micros(micros));
     }
 
-    /// Sets the rate for one large frame of `bytes` on a slow link.
-    pub(crate) fn spread(&mut self, bytes: usize) {
-        let rate = (bytes as u64).saturating_mul(1_000) / SPREAD_MS;
-        self.rate = rate.clamp(1, BYTES_PER_SECOND);
-        self.until = Some(self.at + 2 * Duration::from_millis(SPREAD_MS));
+    /// Sets the bytes per second that the link carries, if it has shown a limit.
+    pub(crate) fn set_limit(&mut self, limit: Option<u64>) {
+        self.limit = limit.map(|limit| limit.max(1));
+    }
+
+    /// Whether a retransmission may be sent now, ahead of queued video.
+    pub(crate) fn allows_resend(&self) -> bool {
+        self.limit.is_none_or(|limit| self.budget > -((limit * RESEND_MS / 1_000) as i64))
+    }
+
+    /// Counts a retransmission. Only a limited link delays video for it.
+    pub(crate) fn resent(&mut self, bytes: u64) {
+        self.budget -= self.limit.map_or(0, |_| bytes.cast_signed());
+    }
+
+    /// Whether sending `bytes` within the limit takes so long that frames must be dropped.
+    pub(crate) fn is_overloaded_by(&self, bytes: impl FnOnce() -> usize) -> bool {
+        self.limit.is_some_and(|limit| bytes() as u64 > limit * QUEUE_MS / 1_000)
+    }
+
+    /// Bytes per second, and the longest burst.
+    fn bucket(&self) -> (u64, i64) {
+        let Some(limit) = self.limit else { return (self.rate, BURST_BYTES) };
+        (self.rate.min(limit), ((limit * LIMITED_BURST_MS / 1_000) as i64).clamp(1, BURST_BYTES))
+    }
+
+    /// The time of the last [`Self::refill`].
+    pub(crate) fn refilled_at(&self) -> Instant {
+        self.at
     }
 
     /// Restores the default rate.
@@ -63,9 +91,10 @@ impl Pacer {
 
     pub(crate) fn refill(&mut self, now: Instant) {
         let micros = now.saturating_duration_since(self.at).as_micros();
-        let bytes = micros.saturating_mul(u128::from(self.rate)) / 1_000_000;
+        let (rate, burst) = self.bucket();
+        let bytes = micros.saturating_mul(u128::from(rate)) / 1_000_000;
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
-        self.budget = self.budget.saturating_add(bytes).min(BURST_BYTES);
+        self.budget = self.budget.saturating_add(bytes).min(burst);
         self.at = self.at.max(now);
         if self.until.is_some_and(|until| now >= until) {
             self.caught_up();
@@ -74,9 +103,10 @@ impl Pacer {
 
     /// When sending may resume.
     pub(crate) fn ready(&self) -> Instant {
-        let missing = QUANTUM_BYTES.saturating_sub(self.budget);
+        let (rate, burst) = self.bucket();
+        let missing = QUANTUM_BYTES.min(burst / 2 + 1).saturating_sub(self.budget);
         let missing = u64::try_from(missing).unwrap_or_default();
-        self.at + Duration::from_micros(missing.saturating_mul(1_000_000) / self.rate)
+        self.at + Duration::from_micros(missing.saturating_mul(1_000_000) / rate)
     }
 }
 
@@ -124,9 +154,9 @@ mod tests {
         assert!((55..=85).contains(&took), "{took} ms");
         pacer.refill(start + Duration::from_secs(1));
         assert_eq!(pacer.rate, BYTES_PER_SECOND, "the reduced rate expires");
-        pacer.spread(200_000);
-        let took = time_to_send(&mut pacer, 160_000, start + Duration::from_secs(1)).as_millis();
-        assert!((270..=420).contains(&took), "{took} ms, including the initial burst");
+        pacer.set_limit(Some(50_000));
+        let took = time_to_send(&mut pacer, 100_000, start + Duration::from_secs(1)).as_millis();
+        assert!((1_950..=2_050).contains(&took), "{took} ms on a limited link");
         // A backlog of one frame is sent at the default rate.
         pacer.catch_up(100_000, Duration::ZERO);
         assert_eq!(pacer.rate, BYTES_PER_SECOND);

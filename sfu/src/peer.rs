@@ -473,7 +473,7 @@ impl Peer {
                 let keys = keys::take();
                 match &mut self.role {
                     Role::Viewer(viewer) => {
-                        viewer.connected(&mut self.rtc, &self.crypto, keys.as_ref())?;
+                        viewer.connected(&mut self.rtc, &self.crypto, keys.as_ref(), now)?;
                         self.path = self
                             .path
                             .filter(|(tcp, _)| *tcp || self.consent.is_handshake_verified());

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use headwater_media::{SessionId, StreamName};
 
+use crate::bandwidth::Bandwidth;
 use crate::error::SfuError;
 use crate::stats::{SessionCounters, SessionKind, SessionStats};
 
@@ -201,6 +202,10 @@ impl Shared {
     pub(crate) fn session_stats(&self, session: SessionId) -> Option<SessionStats> {
         let table = self.table();
         table.get(&session).map(|s| SessionStats::read(session, s.kind, s.worker, &s.counters))
+    }
+
+    pub(crate) fn bandwidth(&self, session: SessionId) -> Option<Bandwidth> {
+        self.table().get(&session).map(|s| Bandwidth::new(Arc::clone(&s.counters)))
     }
 }
 

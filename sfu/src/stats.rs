@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicI32, AtomicU32, AtomicU64, Ordering};
 
 use headwater_media::SessionId;
+use tokio::sync::watch;
 
 /// A session's role.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -58,6 +59,9 @@ pub(crate) struct SessionCounters {
     pub(crate) reports: AtomicU64,
     pub(crate) connected: AtomicU32,
     pub(crate) drops: [AtomicU64; DROP_REASONS],
+    /// See [`crate::Bandwidth`]. The node writes `video_wanted`.
+    pub(crate) video_estimate: watch::Sender<Option<u32>>,
+    pub(crate) video_wanted: AtomicU32,
 }
 
 impl SessionCounters {

@@ -15,12 +15,13 @@ use headwater_media::{Codec, Track, WallTime};
 use str0m::Rtc;
 use str0m::crypto::CryptoProvider;
 use str0m::rtp::RtpWrite;
-use str0m::rtp::rtcp::Rtcp;
+use str0m::rtp::rtcp::{Rtcp, Twcc};
 
+use crate::bandwidth::Estimator;
 use crate::config::SfuConfig;
 use crate::down_track::DownTrack;
 use crate::egress::keys::SrtpKeys;
-use crate::egress::stream::{Egress, FrameOut, Sent};
+use crate::egress::stream::{Egress, FrameOut, Sent, Stream};
 use crate::egress::{Path, SendQueue, SrtpSender, rtcp};
 use crate::error::CloseReason;
 use crate::metrics;
@@ -33,8 +34,8 @@ use crate::stats::{DropReason, SessionCounters, SessionKind};
 /// Timestamp spacing of backlog frames.
 const BACKLOG_STEP_MICROS: i64 = 1_000;
 
-/// Minimum frame interval in keyframe-only mode, since some streams are all keyframes.
-const KEYFRAME_ONLY_INTERVAL_MICROS: i64 = 900_000;
+/// Packets that are read from one feedback message, which can claim 65,535 in a few bytes.
+const REPORTED_PACKETS_MAX: usize = 2_048;
 
 /// Maximum pending retransmissions. The viewer will repeat NACKs that are dropped.
 const RESENDS_MAX: usize = 512;
@@ -90,6 +91,8 @@ pub(crate) struct Viewer {
     cname: String,
     origin: Origin,
     pacer: Pacer,
+    /// Set if the viewer sends transport-wide feedback on its video.
+    estimator: Option<Box<Estimator>>,
     /// Set once the viewer is connected.
     srtp: Option<SrtpSender>,
     /// The viewer is connected and waiting for its backlog.
@@ -120,6 +123,7 @@ impl Viewer {
             cname: format!("{seed:016x}"),
             origin: Origin::default(),
             pacer: Pacer::new(now.instant),
+            estimator: None,
             srtp: None,
             needs_backlog: false,
             must_renegotiate: false,
@@ -141,6 +145,7 @@ impl Viewer {
         rtc: &mut Rtc,
         crypto: &CryptoProvider,
         keys: Option<&SrtpKeys>,
+        now: Now,
     ) -> Result<(), CloseReason> {
         let srtp = keys.and_then(|keys| SrtpSender::new(crypto, keys).ok());
         if srtp.is_none() {
@@ -150,6 +155,10 @@ impl Viewer {
         for down_track in &mut self.down_tracks {
             down_track.open(rtc, &self.config, &self.cname);
         }
+        let can_probe =
+            |it: &DownTrack| it.is_video() && it.stream.as_ref().is_some_and(Stream::can_probe);
+        self.estimator =
+            self.down_tracks.iter().any(can_probe).then(|| Box::new(Estimator::new(now.instant)));
         self.needs_backlog = true;
         Ok(())
     }
@@ -172,7 +181,9 @@ impl Viewer {
             Rtcp::Fir(fir) => {
                 fir.reports.iter().for_each(|entry| self.keyframe_requested(*entry.ssrc, now))
             }
+            Rtcp::Twcc(report) => self.estimate(report, now.instant),
             Rtcp::ReceiverReport(report) => {
+                let has_video = self.down_tracks.iter().any(DownTrack::is_video);
                 for block in report.reports.iter() {
                     let Some(down_track) = self.down_track_by_ssrc(*block.ssrc) else { continue };
                     let (is_video, loss) =
@@ -180,10 +191,7 @@ impl Viewer {
                     if let Some(stream) = &mut down_track.stream {
                         stream.acknowledged();
                     }
-                    // Keyframe-only video has too few packets, so audio loss counts as well.
-                    let counts = is_video
-                        || self.down_tracks.iter().all(DownTrack::is_audio_or_keyframe_only);
-                    if let Some(loss) = loss.filter(|_| counts) {
+                    if let Some(loss) = loss.filter(|_| is_video || !has_video) {
                         self.counters.loss_per_mille.store(loss, Ordering::Relaxed);
                         self.counters.reports.fetch_add(1, Ordering::Relaxed);
                     }
@@ -196,18 +204,43 @@ impl Viewer {
         }
     }
 
+    /// Updates the bandwidth estimate from transport-wide feedback.
+    fn estimate(&mut self, report: &Twcc, now: Instant) {
+        let Some(estimator) = &mut self.estimator else { return };
+        // Any instant serves as the zero of the viewer's clock.
+        let packets = report.clone().into_iter(now, estimator.next_number().into());
+        let micros = |at: Instant| at.saturating_duration_since(now).as_micros() as i64;
+        let packets =
+            packets.take(REPORTED_PACKETS_MAX).map(|(number, _, at)| (*number, at.map(micros)));
+        estimator.feedback(packets, self.counters.video_wanted.load(Ordering::Relaxed), now);
+        let estimate = estimator.video_bitrate();
+        if *self.counters.video_estimate.borrow() != estimate {
+            self.counters.video_estimate.send_replace(estimate);
+        }
+    }
+
+    /// Whether more video is queued than the link carries in time. A keyframe does not count against the
+    /// frames that follow it: it may be most of a stream that fits.
+    fn is_congested(&self, next: &FrameRef) -> bool {
+        let is_keyframe = |frame: &FrameRef| frame.frame().is_some_and(|frame| frame.keyframe);
+        let counted = self.queue.iter().filter(|it| is_keyframe(next) || !is_keyframe(&it.frame));
+        let unsent = counted.flat_map(|it| it.packets.payloads.iter().skip(it.progress.sent));
+        self.pacer.is_overloaded_by(|| unsent.map(|payload| payload.len()).sum())
+    }
+
     fn down_track_by_ssrc(&mut self, ssrc: u32) -> Option<&mut DownTrack> {
         self.down_tracks.iter_mut().find(|it| it.has_ssrc(ssrc))
     }
 
     /// Handles a PLI or FIR.
     fn keyframe_requested(&mut self, ssrc: u32, now: Now) {
+        let is_congested = self.estimator.as_ref().is_some_and(|it| it.pace(now.instant).is_some());
         let Some(down_track) = self.down_track_by_ssrc(ssrc) else { return };
-        // A keyframe-only viewer asks constantly, and extra keyframes cost all other viewers.
         if !down_track.keyframes_only {
             down_track.track.request_keyframe();
         }
-        if down_track.is_video() && down_track.replay.requested(now.instant) {
+        // On a congested link a backlog would only be dropped again.
+        if down_track.is_video() && down_track.replay.requested(now.instant) && !is_congested {
             // The encoder ignores requests, but its last keyframe is still on the bus.
             down_track.restart = true;
             self.needs_backlog = self.srtp.is_some();
@@ -236,10 +269,7 @@ impl Viewer {
         if std::mem::replace(&mut down_track.keyframes_only, keyframes_only) == keyframes_only {
             return;
         }
-        if let Some(stream) = &mut down_track.stream {
-            stream.set_keyframes_only(keyframes_only);
-        }
-        (down_track.waits_for_keyframe, down_track.last_keyframe) = (true, None);
+        down_track.waits_for_keyframe = true;
         self.queue.retain(|queued| queued.track_index != track_index || queued.progress.sent > 0);
         if !keyframes_only {
             down_track.restart = true;
@@ -278,10 +308,7 @@ impl Viewer {
         let micros = newest.zip(oldest).map_or(0, |(newest, oldest)| newest.micros_since(oldest));
         let span = Duration::from_micros(micros.max(0).unsigned_abs());
         let sizes = backlog.iter().filter_map(|(frame, _)| Some(frame.frame()?.payload.len()));
-        match down_track.keyframes_only {
-            true => self.pacer.spread(sizes.sum()),
-            false => self.pacer.catch_up(sizes.sum(), span),
-        }
+        self.pacer.catch_up(sizes.sum(), span);
         for (remaining, (frame, packets)) in (0..backlog.len()).rev().zip(backlog) {
             let offset = (remaining as i64).saturating_neg() * BACKLOG_STEP_MICROS;
             let compressed = newest.filter(|_| remaining > 0).map(|w| w.plus_micros(offset));
@@ -292,6 +319,7 @@ impl Viewer {
 
     /// Whether to send a new frame. Video starts at a keyframe, also after a viewer fell behind.
     fn admits(&mut self, view: &FrameView<'_>) -> bool {
+        let is_congested = self.is_congested(view.frame);
         let Some(down_track) = self.down_tracks.get_mut(view.track_index) else { return false };
         if self.srtp.is_none() || self.needs_backlog {
             return false;
@@ -300,22 +328,17 @@ impl Viewer {
             down_track.replay.keyframe_sent();
         }
         if down_track.waits_for_keyframe {
-            if !view.frame.frame().is_some_and(|frame| frame.keyframe) {
+            let keyframe = view.frame.frame().filter(|frame| frame.keyframe);
+            if keyframe.is_none_or(|frame| down_track.is_too_soon(frame.pts.micros())) {
                 return false;
             }
             down_track.waits_for_keyframe = down_track.keyframes_only;
         }
-        if down_track.keyframes_only {
-            let wall = wall_time(view.frame);
-            let since =
-                wall.zip(down_track.last_keyframe).map(|(wall, last)| wall.micros_since(last));
-            let soon =
-                since.is_some_and(|since| (0..KEYFRAME_ONLY_INTERVAL_MICROS).contains(&since));
-            // The previous keyframe may still be queued.
-            if soon || self.queue.iter().any(|queued| queued.track_index == view.track_index) {
-                return false;
-            }
-            down_track.last_keyframe = wall;
+        if is_congested && down_track.is_video() {
+            down_track.waits_for_keyframe = true;
+            self.counters.count_drop(DropReason::SlowViewer, 1);
+            metrics::dropped(DropReason::SlowViewer, 1);
+            return false;
         }
         if self.queue.len() >= self.config.viewer_queue_frames {
             self.skip();
@@ -373,14 +396,18 @@ impl Viewer {
     ) -> Result<(), CloseReason> {
         let view = view.filter(|view| self.admits(view));
         let Some(mut srtp) = self.srtp.take() else { return Ok(()) };
-        let mut out = Egress { srtp: &mut srtp, send_queue, path };
+        let mut estimator = self.estimator.take();
+        self.pacer.set_limit(estimator.as_ref().and_then(|it| it.pace(now.instant)));
+        let mut out =
+            Egress { srtp: &mut srtp, send_queue, path, estimator: estimator.as_deref_mut() };
         let mut sent = self.resend(&mut out, now);
         let outcome = self.send(rtc, &mut out, view, &mut sent, now);
+        sent += self.pad(&mut out, now);
         // Reports go last, so that the first one follows the first frame.
         for stream in self.down_tracks.iter_mut().filter_map(|it| it.stream.as_mut()) {
             sent += stream.report(&mut out, now.instant, now.wall);
         }
-        self.srtp = Some(srtp);
+        (self.srtp, self.estimator) = (Some(srtp), estimator);
         self.counters.packets_out.fetch_add(sent.packets, Ordering::Relaxed);
         self.counters.bytes_out.fetch_add(sent.bytes, Ordering::Relaxed);
         outcome
@@ -391,11 +418,35 @@ impl Viewer {
         let mut sent = Sent::default();
         let round_trip = Duration::from_micros(self.counters.rtt_micros.load(Ordering::Relaxed));
         for (ssrc, sequence) in std::mem::take(&mut self.nacked) {
-            if let Some(stream) = self.down_track_by_ssrc(ssrc).and_then(|it| it.stream.as_mut()) {
-                sent += stream.resend(out, sequence, now.instant, round_trip);
+            if self.pacer.allows_resend()
+                && let Some(stream) =
+                    self.down_track_by_ssrc(ssrc).and_then(|it| it.stream.as_mut())
+            {
+                let resent = stream.resend(out, sequence, now.instant, round_trip);
+                self.pacer.resent(resent.bytes);
+                sent += resent;
             }
         }
         metrics::resent(sent.packets);
+        sent
+    }
+
+    /// Sends the padding that a probe needs. While video is queued, that is the probe.
+    fn pad(&mut self, out: &mut Egress<'_>, now: Now) -> Sent {
+        let mut sent = Sent::default();
+        while out.estimator.as_mut().is_some_and(|it| it.needs_padding(now.instant))
+            && self.queue.is_empty()
+        {
+            let video = self
+                .down_tracks
+                .iter_mut()
+                .find(|it| it.is_video())
+                .and_then(|it| it.stream.as_mut());
+            match video.map(|stream| stream.pad(out, now.instant)) {
+                Some(padding) if padding.packets > 0 => sent += padding,
+                _ => break,
+            }
+        }
         sent
     }
 
@@ -431,9 +482,6 @@ impl Viewer {
                 *sent += self.write(rtc, out, &view, &mut progress, now)?;
             }
             if progress.sent < view.packets.payloads.len() {
-                if self.down_tracks.get(view.track_index).is_some_and(|it| it.keyframes_only) {
-                    self.pacer.spread(view.frame.frame().map_or(0, |frame| frame.payload.len()));
-                }
                 self.queue.push_back(view.queued(progress));
             }
         }
@@ -558,7 +606,8 @@ impl Viewer {
         let streams = self.down_tracks.iter().filter_map(|it| it.stream.as_ref());
         let report = streams.filter_map(|stream| stream.report_at()).min();
         let pacer = (!self.queue.is_empty()).then(|| self.pacer.ready());
-        report.into_iter().chain(pacer).min()
+        let probe = self.estimator.as_ref().and_then(|it| it.deadline(self.pacer.refilled_at()));
+        report.into_iter().chain(pacer).chain(probe).min()
     }
 }
 

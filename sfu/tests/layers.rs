@@ -63,6 +63,7 @@ async fn a_viewer_switches_layers_without_a_gap() {
 }
 
 #[tokio::test]
+#[allow(deprecated, reason = "released programs call it")]
 async fn keyframe_only_mode_sends_only_keyframes_until_it_is_turned_off() {
     let server = sfu(|_| {});
     let broadcast = broadcast();
@@ -76,13 +77,13 @@ async fn keyframe_only_mode_sends_only_keyframes_until_it_is_turned_off() {
     let mut got = Vec::new();
     for n in 1..=150 {
         match n {
-            40 => server.set_keyframes_only(session(1), true).await.unwrap(),
+            40 => server.thin(session(1), true).await.unwrap(),
             // This request must not reach the publisher.
             65 => {
                 let mut writer = client.rtc.writer(mids[0]).unwrap();
                 writer.request_keyframe(None, KeyframeRequestKind::Pli).unwrap();
             }
-            100 => server.set_keyframes_only(session(1), false).await.unwrap(),
+            100 => server.thin(session(1), false).await.unwrap(),
             _ => {}
         }
         video.write(n % 30 == 0);
@@ -97,5 +98,5 @@ async fn keyframe_only_mode_sends_only_keyframes_until_it_is_turned_off() {
     assert!(keyframes[0].1.is_keyframe());
     assert!(within(100, 151).count() >= 58, "full video resumes from the last keyframe");
     assert!(!requests.has_changed().unwrap());
-    assert!(server.set_keyframes_only(session(3), true).await.is_err());
+    assert!(server.thin(session(3), true).await.is_err());
 }

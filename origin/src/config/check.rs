@@ -2,6 +2,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use headwater_transcode::video::{BUILT_IN_ENCODER, is_installed};
+
 use super::extended::{ExtendedConfig, HttpTls};
 use super::read::{Origin, Reading};
 use super::schema::RawConfig;
@@ -35,6 +37,7 @@ pub(super) fn bind(reading: &mut Reading) {
 
 /// Adds an error for each pair of conflicting values.
 pub(super) fn check(reading: &mut Reading) {
+    transcode_settings(reading);
     let raw = reading.raw.clone();
     if raw.media.max_group > raw.media.window {
         out_of_order(
@@ -109,6 +112,18 @@ fn tls_settings(reading: &mut Reading, raw: &RawConfig) {
         if is_wrong {
             reading.error(reading.origin(key), key, message.into());
         }
+    }
+}
+
+fn transcode_settings(reading: &mut Reading) {
+    let keys = &reading.extended.transcode;
+    let is_needed = keys.encoder.as_str() != BUILT_IN_ENCODER
+        || reading.origin("transcode.ffmpeg") != Origin::Default;
+    if is_needed && !is_installed(&keys.ffmpeg) {
+        let program = keys.ffmpeg.display();
+        reading.warnings.push(format!(
+            "transcode.ffmpeg: there is no program {program}; install ffmpeg, or give its path"
+        ));
     }
 }
 

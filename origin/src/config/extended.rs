@@ -6,10 +6,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use headwater_access::{Audience, ClientLimits, Secret, Settings, StreamGlob};
+use headwater_transcode::video::{Rung, VideoOptions};
 use ipnet::IpNet;
 
 use super::access_values::{AcmeChallenge, Country, Domain, EventName, HttpUrl};
 use super::page_origin::PageOrigin;
+use super::rendition_values::{EncoderName, When};
 use super::schema::{KeyDoc, Section, SetError, all_interfaces, read, secs, section, within};
 use super::value::{Input, Value};
 
@@ -113,6 +115,8 @@ section! {
         client_failed_logins: u32 = ClientLimits::default().failed_logins;
         /// Invalid tokens and refusals by the webhook per minute and client address.
         client_refusals: u32 = ClientLimits::default().refusals;
+        /// Video renditions that this node transcodes at once.
+        renditions: u32 = 64, in (1, 10_000);
     }
 }
 
@@ -183,6 +187,35 @@ section! {
     }
 }
 
+section! {
+    /// How video is transcoded, for `[[renditions]]` and for WebRTC viewers.
+    #[non_exhaustive]
+    Transcode ["transcode"] {
+        /// Whether video that a WebRTC viewer cannot play, such as H.264 with B-frames or H.265, is
+        /// transcoded for it. That takes about half a core for 720p30.
+        repair: bool = VideoOptions::default().repair;
+        /// "openh264", which is built in, or one of ffmpeg's H.264 encoders, such as "libx264",
+        /// "h264_nvenc" or "h264_vaapi".
+        encoder: EncoderName = EncoderName::built_in();
+        /// The ffmpeg program, for its encoders and for sources other than ordinary H.264.
+        ffmpeg: PathBuf = VideoOptions::default().ffmpeg;
+    }
+}
+
+section! {
+    /// Smaller renditions of a stream's video; repeat the section for more. The first whose pattern
+    /// matches a stream applies.
+    #[non_exhaustive]
+    Renditions ["renditions"] {
+        /// One or more patterns of stream names.
+        streams: Vec<StreamGlob> = Vec::new();
+        /// Sizes such as "480p", or with a bitrate, "480p@1Mbps". Those above the source are left out.
+        ladder: Vec<Rung> = Vec::new();
+        /// "watched": transcode a rendition while it has viewers. "always": also without.
+        when: When = When::Watched;
+    }
+}
+
 /// The keys that are not in [`RawConfig`](super::RawConfig).
 #[derive(Clone, PartialEq, Debug, Default)]
 #[non_exhaustive]
@@ -199,6 +232,10 @@ pub struct ExtendedConfig {
     pub auth: ExtendedAuth,
     /// `[limits]`
     pub limits: ExtendedLimits,
+    /// `[transcode]`
+    pub transcode: Transcode,
+    /// `[[renditions]]`
+    pub renditions: Vec<Renditions>,
     /// `[[auth.keys]]`
     pub keys: Vec<AuthKey>,
     /// `[[auth.users]]`
@@ -217,23 +254,32 @@ impl ExtendedConfig {
     }
 
     /// The sections that occur once.
-    pub(super) fn sections(&self) -> [&dyn Section; 6] {
-        [&self.http_tls, &self.acme, &self.rtmp_tls, &self.hls, &self.auth, &self.limits]
+    pub(super) fn sections(&self) -> [&dyn Section; 7] {
+        [
+            &self.http_tls,
+            &self.acme,
+            &self.rtmp_tls,
+            &self.hls,
+            &self.auth,
+            &self.limits,
+            &self.transcode,
+        ]
     }
 
     pub(super) fn section_mut(&mut self, name: &str) -> Option<&mut dyn Section> {
-        let Self { http_tls, acme, rtmp_tls, hls, auth, limits, .. } = self;
-        let all: [&mut dyn Section; 6] = [http_tls, acme, rtmp_tls, hls, auth, limits];
+        let Self { http_tls, acme, rtmp_tls, hls, auth, limits, transcode, .. } = self;
+        let all: [&mut dyn Section; 7] = [http_tls, acme, rtmp_tls, hls, auth, limits, transcode];
         all.into_iter().find(|section| section.name() == name)
     }
 }
 
 /// One of each section that can be repeated.
-pub(super) fn example_tables() -> [Box<dyn Section>; 4] {
+pub(super) fn example_tables() -> [Box<dyn Section>; 5] {
     [
         Box::new(AuthKey::default()),
         Box::new(AuthUser::default()),
         Box::new(AuthRule::default()),
         Box::new(Webhook::default()),
+        Box::new(Renditions::default()),
     ]
 }

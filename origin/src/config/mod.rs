@@ -10,6 +10,7 @@ mod extended;
 mod ice;
 mod page_origin;
 mod read;
+mod rendition_values;
 mod schema;
 mod tables;
 mod value;
@@ -21,12 +22,13 @@ pub use access_values::{AcmeChallenge, Country, Domain, EventName, HttpUrl};
 pub use cluster::{BaseUrl, HostPort};
 pub use extended::{
     Acme, AuthKey, AuthRule, AuthUser, ExtendedAuth, ExtendedConfig, ExtendedHls, ExtendedLimits,
-    HttpTls, RtmpTls, Webhook,
+    HttpTls, Renditions, RtmpTls, Transcode, Webhook,
 };
 pub use headwater_access::StreamGlob;
 pub use ice::IceServer;
 pub use page_origin::PageOrigin;
 pub use read::{ConfigError, ConfigErrors, FlagValue, Origin, Reading};
+pub use rendition_values::{EncoderName, When};
 pub use schema::{
     Auth, Cluster, Demo, General, Hls, Http, Ingest, KeyDoc, Limits, Log, Media, RawConfig, Relay,
     Rtmp, Section, SetError, Srt, WebRtc, default_file,

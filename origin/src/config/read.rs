@@ -193,7 +193,8 @@ impl Reading {
 
     fn section_names(&self) -> Vec<&'static str> {
         let nested = self.extended.sections().map(Section::name);
-        let nested = nested.into_iter().filter(|name| name.contains('.'));
+        let is_new = |name: &&str| self.raw.sections().iter().all(|known| known.name() != *name);
+        let nested = nested.into_iter().filter(is_new);
         let names = self.raw.sections().into_iter().map(Section::name);
         names.filter(|name| !name.is_empty()).chain(nested).collect()
     }

@@ -3,16 +3,19 @@
 use headwater_access::{Key, password};
 use toml::de::DeValue;
 
-use super::extended::{AuthKey, AuthRule, AuthUser, Webhook};
+use super::extended::{AuthKey, AuthRule, AuthUser, Renditions, Webhook};
 use super::read::{Origin, Reading, full_key, set_key};
 use super::schema::Section;
 use super::value::Input;
 
 /// Their full names.
-pub(super) const TABLES: [&str; 4] = ["auth.keys", "auth.users", "auth.rules", "webhooks"];
+pub(super) const TABLES: [&str; 5] =
+    ["auth.keys", "auth.users", "auth.rules", "webhooks", "renditions"];
 
 /// RFC 7518 §3.2 asks for as many bytes as the hash has.
 const SECRET_BYTES_MIN: usize = 32;
+/// Each rendition is a track, and `[limits] tracks` is 16 by default.
+const RUNGS_MAX: usize = 8;
 
 /// A section that can be repeated.
 trait Table: Section + Default {
@@ -33,6 +36,7 @@ impl Reading {
             "auth.keys" => self.extended.keys = self.list(value, origin, locate),
             "auth.users" => self.extended.users = self.list(value, origin, locate),
             "auth.rules" => self.extended.rules = self.list(value, origin, locate),
+            "renditions" => self.extended.renditions = self.list(value, origin, locate),
             _ => self.extended.webhooks = self.list(value, origin, locate),
         }
     }
@@ -124,5 +128,22 @@ impl Table for Webhook {
             warnings.push(format!("webhooks.events: this version never sends {event}"));
         }
         self.url.as_ref().map(drop).ok_or_else(|| "`url` is missing".into())
+    }
+}
+
+impl Table for Renditions {
+    fn validate(&self, _: &[Self], _: &mut Vec<String>) -> Result<(), String> {
+        if self.streams.is_empty() {
+            return Err("`streams` is missing; \"**\" matches every stream".into());
+        }
+        if self.ladder.len() > RUNGS_MAX {
+            return Err(format!("a ladder has at most {RUNGS_MAX} sizes"));
+        }
+        let mut lines: Vec<_> = self.ladder.iter().map(|rung| rung.lines()).collect();
+        lines.sort_unstable();
+        match lines.windows(2).find(|pair| pair[0] == pair[1]) {
+            Some(pair) => Err(format!("the ladder has {}p twice", pair[0])),
+            None => Ok(()),
+        }
     }
 }

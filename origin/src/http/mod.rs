@@ -38,6 +38,7 @@ use headwater_media::WallTime;
 use headwater_sfu::Sfu;
 use headwater_tls::Certificates;
 use headwater_transcode::audio::AudioBridges;
+use headwater_transcode::video::Thumbnails;
 pub use health::Health;
 pub use hls_audio::HlsAudio;
 use http::request::Parts;
@@ -117,6 +118,7 @@ pub(crate) struct NodeServices {
     /// Answers ACME's challenges.
     pub(crate) certificates: Option<Arc<Certificates>>,
     pub(crate) addresses: TlsAddresses,
+    pub(crate) thumbnails: Thumbnails,
 }
 
 impl App {

@@ -3,7 +3,7 @@
 use metrics::{KeyName, Recorder, Unit};
 
 /// Name and description, sorted by name.
-const HELP: [(&str, &str); 142] = [
+const HELP: [(&str, &str); 146] = [
     ("headwater_access_jwks_fetches_total", "Fetches of JSON Web Key Sets, by result."),
     ("headwater_access_limited_total", "Requests refused by a limit per client, by limit."),
     (
@@ -160,6 +160,8 @@ const HELP: [(&str, &str); 142] = [
     ("headwater_relay_subscriptions", "Streams being sent to other nodes, counted once per node."),
     ("headwater_relay_switches_total", "Parent switches, by reason."),
     ("headwater_relay_tracks_refused_total", "Tracks of other nodes that could not be added here."),
+    ("headwater_renditions", "Video renditions that this node is transcoding."),
+    ("headwater_renditions_suspended_total", "Video renditions suspended for a time, by reason."),
     ("headwater_rtmp_accept_errors_total", "Failures to accept an RTMP connection."),
     ("headwater_rtmp_connections", "Open RTMP connections."),
     ("headwater_rtmp_connections_closed_total", "RTMP connections closed, by reason."),
@@ -194,10 +196,12 @@ const HELP: [(&str, &str); 142] = [
     ),
     ("headwater_tls_handshake_failures_total", "Failed TLS handshakes, by protocol."),
     ("headwater_tls_reload_failures_total", "Changed certificate files that could not be used."),
+    ("headwater_transcoder_restarts_total", "Video decoders and encoders replaced, by stage."),
     ("headwater_ts_lost_total", "Losses found in MPEG-TS, by reason."),
     ("headwater_webhook_events_total", "Events for [[webhooks]], by result."),
     ("headwater_webrtc_bad_frames_total", "WHIP frames that could not be reassembled."),
     ("headwater_webrtc_drops_total", "Frames and packets dropped by WebRTC sessions, by reason."),
+    ("headwater_webrtc_layer_switches_total", "Switches of a WHEP viewer to another layer."),
     ("headwater_webrtc_nacks_total", "Retransmission requests (RTCP NACK), by kind of session."),
     ("headwater_webrtc_packets_received_total", "Datagrams received by WebRTC."),
     ("headwater_webrtc_packets_resent_total", "Packets retransmitted to viewers."),

@@ -22,9 +22,10 @@ use headwater_rtmp::RtmpOptions;
 use headwater_sfu::SfuConfig;
 use headwater_srt::SrtOptions;
 use headwater_transcode::audio::AudioOptions;
+use headwater_transcode::video::{Ladder, VideoOptions};
 
 use crate::bridge::TreeOverrides;
-use crate::config::{Config, HlsAudio, HostPort, RawConfig, SecondPublisher};
+use crate::config::{Config, HlsAudio, HostPort, RawConfig, SecondPublisher, When};
 use crate::fd_limit;
 use crate::http::SDP_BYTES_MAX;
 use crate::http::server::HttpOptions;
@@ -78,6 +79,24 @@ pub(super) fn audio(values: &RawConfig) -> AudioOptions {
         bridges_max: count(values.limits.audio_bridges),
         ..AudioOptions::default()
     }
+}
+
+pub(super) fn video(config: &Config) -> VideoOptions {
+    let (keys, mut options) = (config.extended(), VideoOptions::default());
+    options.ffmpeg.clone_from(&keys.transcode.ffmpeg);
+    options.encoder = keys.transcode.encoder.as_str().to_owned();
+    options.repair = keys.transcode.repair;
+    options.renditions_max = count(keys.limits.renditions);
+    options
+}
+
+/// The ladder of the first `[[renditions]]` that matches `stream`.
+pub(super) fn ladder(config: &Config, stream: &StreamName) -> Ladder {
+    let mut sections = config.extended().renditions.iter();
+    let section = sections.find(|it| it.streams.iter().any(|pattern| pattern.matches(stream)));
+    section
+        .map(|it| Ladder { rungs: it.ladder.clone(), always: it.when == When::Always })
+        .unwrap_or_default()
 }
 
 pub(super) fn rtmp(config: &Config) -> RtmpOptions {

@@ -74,7 +74,10 @@ impl Reloader {
         for warning in config.warnings() {
             tracing::warn!("{warning}");
         }
+        let ladders_differ =
+            self.started_with.extended().renditions != config.extended().renditions;
         let changed = self.started_with.differences(&config).into_iter();
+        let changed = changed.chain(ladders_differ.then(|| "renditions".to_owned()));
         Ok(changed.filter(|key| !RELOADED.iter().any(|start| key.starts_with(start))).collect())
     }
 }

@@ -97,7 +97,8 @@ struct Input {
 fn choose(broadcast: &Broadcast) -> Vec<(Track, Arc<TrackConfig>)> {
     let tracks = broadcast.tracks();
     let chosen = |kind: MediaKind| {
-        let of_kind = tracks.iter().filter(|track| track.kind() == kind);
+        let is_published = |track: &&Track| broadcast.rendition(track.name().as_str()).is_none();
+        let of_kind = tracks.iter().filter(|track| track.kind() == kind).filter(is_published);
         let carried = of_kind.filter_map(|track| {
             let config = track.config()?;
             Muxer::new([&*config]).is_ok().then(|| (track.clone(), config))

@@ -1,4 +1,5 @@
-//! Transcodes a broadcast's audio for outputs that cannot carry the published codec.
+//! Transcodes a broadcast's audio and video for viewers that cannot play them as published.
 
 pub mod audio;
 mod deprecated;
+pub mod video;

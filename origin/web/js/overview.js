@@ -1,6 +1,7 @@
 // The overview page: the node's live streams and its publishing URLs.
 import { NodeError, messageOf, validName } from './api.js';
 import { api, askToSignIn, isSigningIn, startSignIn } from './signin.js';
+import { refreshThumbnails, thumbnailOf } from './thumbnails.js';
 import { treePicture } from './tree.js';
 import { bitrate, copy, element, find, lasted, milliseconds, showNote, showPill } from './ui.js';
 
@@ -41,9 +42,11 @@ const CODECS = { h264: 'H.264', h265: 'H.265', opus: 'Opus' };
 const STATES = { live: ['Live', 'bad'], waiting: ['Publisher away', 'busy'], ended: ['Ended', ''] };
 /** @type {Partial<Record<string, string>>} */
 const PROTOCOLS = { demo: 'Demo' };
+/** @type {Partial<Record<string, string>>} */
+const RENDITION_STATES = { running: 'transcoding', idle: 'on demand' };
 
 /**
- * Labels for a stream's protocol and tracks, without the tracks that the node derives.
+ * Labels for a stream's protocol, its published tracks and its renditions.
  * @param {Stream} stream
  */
 function tagsOf(stream) {
@@ -58,8 +61,14 @@ function tagsOf(stream) {
     if (track.kind === 'video' && track.bitrate > 0) parts.push(bitrate(track.bitrate));
     tags.push(parts.join(' '));
   }
+  for (const { name, state: phase } of stream.renditions ?? []) {
+    tags.push(`${name.replace('video-', '')} ${RENDITION_STATES[phase] ?? 'unavailable'}`);
+  }
   return tags;
 }
+
+/** @param {Stream} stream */
+const hasVideo = ({ tracks }) => tracks?.some(({ kind }) => kind === 'video');
 
 /** @param {Stream} stream */
 function secondsLive(stream) {
@@ -78,7 +87,8 @@ function card(stream) {
     facts.push(viewers === 1 ? '1 viewer' : `${viewers} viewers`);
   }
   const [text, tone] = STATES[stream.state] ?? [stream.state, ''];
-  return element('li', { class: 'card pad stream' },
+  return element('li', { class: 'card pad stream', 'data-stream': stream.name },
+    ...(hasVideo(stream) ? [element('div', { class: 'thumbnail' }, element('img', { alt: '' }))] : []),
     element('div', { class: 'row' },
       element('div', {},
         element('div', { class: 'name' }, element('a', { href: play }, stream.name)),
@@ -207,7 +217,7 @@ function inUse() {
  * @param {ChildNode} fresh
  */
 function patch(old, fresh) {
-  if (old.isEqualNode(fresh)) return;
+  if (old.isEqualNode(fresh) || old instanceof HTMLImageElement) return;
   const [oldChildren, newChildren] = [[...old.childNodes], [...fresh.childNodes]];
   const sameShape = oldChildren.length === newChildren.length
     && old.cloneNode().isEqualNode(fresh.cloneNode());
@@ -238,12 +248,27 @@ function show(streams) {
   [...controls].find((control) => control.isEqualNode(focused))?.focus({ preventScroll: true });
 }
 
+/** Puts the thumbnails into the cards. Returns the streams whose cards are on screen. */
+function showThumbnails() {
+  const onScreen = [];
+  for (const item of list.children) {
+    const [stream, image] = [item.getAttribute('data-stream') ?? '', item.querySelector('img')];
+    const url = thumbnailOf(stream);
+    if (image && url && image.src !== url) image.src = url;
+    const { top, bottom } = item.getBoundingClientRect();
+    if (bottom > 0 && top < window.innerHeight) onScreen.push(stream);
+  }
+  return onScreen;
+}
+
 async function refresh() {
   if (!document.hidden && !isSigningIn()) {
     try {
       const { streams } = /** @type {{streams: Stream[]}} */ (await api('/api/v1/streams'));
       const live = streams.filter(({ state: phase }) => phase === 'live').length;
       show(streams.slice().sort((a, b) => a.name.localeCompare(b.name)));
+      const withVideo = streams.filter(hasVideo).map(({ name }) => name);
+      refreshThumbnails(withVideo, showThumbnails().filter((name) => withVideo.includes(name)), showThumbnails);
       showPill(state, live === 0 ? 'Ready' : `${live} live`, 'good');
       showNote(errorNote, '');
       if (treeView.stream !== null) await showTree();

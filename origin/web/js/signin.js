@@ -1,5 +1,5 @@
 // The overview's sign-in. Credentials stay in this tab and are sent only in a header.
-import { NodeError, causeOf, hasStatus, isNodeClosed, json, tokenOfPage } from './api.js';
+import { NodeError, causeOf, hasStatus, isNodeClosed, json, request, tokenOfPage } from './api.js';
 import { find, showNote } from './ui.js';
 
 const STORAGE_KEY = 'headwater.authorization';
@@ -42,6 +42,14 @@ function stored() {
  */
 export function api(path, credentials = authorization) {
   return json(path, credentials ? { headers: { accept: 'application/json', authorization: credentials } } : {});
+}
+
+/**
+ * Fetches something other than JSON with the user's credentials.
+ * @param {string} path
+ */
+export function fetchSignedIn(path) {
+  return request(path, authorization ? { headers: { authorization } } : {});
 }
 
 /** Whether the page shows the form instead of the overview. */

@@ -26,6 +26,7 @@ export interface Stream {
   viewers: number;
   hls_viewers?: number;
   tracks?: Track[];
+  renditions?: { name: string, state: string }[];
   warnings?: string[];
 }
 

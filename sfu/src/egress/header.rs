@@ -20,6 +20,8 @@ pub(crate) struct ExtensionIds {
     pub(crate) mid: Option<u8>,
     /// `playout-delay`.
     pub(crate) playout_delay: Option<u8>,
+    /// `transport-wide-cc`.
+    pub(crate) transport: Option<u8>,
 }
 
 /// An RTP header.
@@ -34,6 +36,8 @@ pub(crate) struct Header<'a> {
     pub(crate) mid: Option<(u8, &'a str)>,
     /// Id of the playout-delay extension, if zero delay is signalled.
     pub(crate) no_delay: Option<u8>,
+    /// Id and value of the transport-wide sequence number.
+    pub(crate) transport: Option<(u8, u16)>,
 }
 
 impl Header<'_> {
@@ -58,13 +62,16 @@ impl Header<'_> {
             return;
         }
         at.put(&ONE_BYTE_PROFILE.to_be_bytes());
-        // Two values of at most 16 bytes: far below 65,536 words.
+        // Three values of at most 16 bytes: far below 65,536 words.
         at.put(&(extensions.div_ceil(4) as u16).to_be_bytes());
         if let Some((id, mid)) = self.mid() {
             at.value(id, mid.as_bytes());
         }
         if let Some(id) = self.no_delay() {
             at.value(id, &PLAYOUT_DELAY_NONE);
+        }
+        if let Some((id, number)) = self.transport() {
+            at.value(id, &number.to_be_bytes());
         }
         // Padding (RFC 8285 §4.2).
         at.0.fill(0);
@@ -73,6 +80,11 @@ impl Header<'_> {
     fn extension_bytes(&self) -> usize {
         self.mid().map_or(0, |(_, mid)| 1 + mid.len())
             + self.no_delay().map_or(0, |_| 1 + PLAYOUT_DELAY_NONE.len())
+            + self.transport().map_or(0, |_| 1 + size_of::<u16>())
+    }
+
+    fn transport(&self) -> Option<(u8, u16)> {
+        self.transport.filter(|(id, _)| fits(*id, size_of::<u16>()))
     }
 
     fn mid(&self) -> Option<(u8, &str)> {
@@ -119,6 +131,7 @@ mod tests {
             ssrc: 0x0a0b_0c0d,
             mid: None,
             no_delay: None,
+            transport: None,
         }
     }
 
@@ -140,6 +153,8 @@ mod tests {
         assert_eq!(written(&mid)[12..], [0xbe, 0xde, 0, 1, 0x30, b'0', 0, 0]);
         let both = Header { mid: Some((3, "0")), no_delay: Some(12), ..header() };
         assert_eq!(written(&both)[12..], [0xbe, 0xde, 0, 2, 0x30, b'0', 0xc2, 0, 0, 0, 0, 0]);
+        let numbered = Header { transport: Some((5, 0x0102)), ..header() };
+        assert_eq!(written(&numbered)[12..], [0xbe, 0xde, 0, 1, 0x51, 1, 2, 0]);
     }
 
     #[test]

@@ -9,8 +9,8 @@ use crate::packetize::LocalPackets;
 
 /// Initial and maximum retransmission budget: about one keyframe.
 const BUDGET_MAX_BYTES: i64 = 256 << 10;
-/// Budget ratio in keyframe-only mode, which sends few bytes.
-const KEYFRAME_ONLY_RATIO: f32 = 3.0;
+/// How many of the last ranges padding is taken from.
+const PADDING_CHOICES: usize = 16;
 
 /// Limits of duplicate NACK suppression: packets tracked, and the highest round-trip time that is
 /// trusted, since the viewer controls that figure.
@@ -65,8 +65,6 @@ pub(crate) struct RtxBuffer {
     /// Bytes that may be retransmitted; grows by `ratio` of the bytes sent.
     budget: i64,
     ratio: f32,
-    /// Use [`KEYFRAME_ONLY_RATIO`] instead of `ratio`.
-    keyframes_only: bool,
 }
 
 impl RtxBuffer {
@@ -81,28 +79,28 @@ impl RtxBuffer {
             age_max,
             budget: BUDGET_MAX_BYTES,
             ratio,
-            keyframes_only: false,
         }
     }
 
-    /// Turns the larger budget of keyframe-only mode on or off.
-    pub(crate) fn set_keyframes_only(&mut self, keyframes_only: bool) {
-        self.keyframes_only = keyframes_only;
-        if keyframes_only {
-            // A link this bad has already used up its budget.
-            self.budget = BUDGET_MAX_BYTES;
-        }
+    /// The largest of the last few packets, to send again as padding.
+    pub(crate) fn padding(&self) -> Option<(SentRange, usize, u64)> {
+        let size = |range: &&SentRange| range.packets.payloads.get(range.from).map(|it| it.len());
+        let range = self.ranges.iter().rev().take(PADDING_CHOICES).max_by_key(size)?;
+        Some((range.clone(), range.from, range.first))
     }
 
     /// Records packets that were just sent.
     pub(crate) fn record(&mut self, range: SentRange, bytes: usize) {
-        let ratio = if self.keyframes_only { KEYFRAME_ONLY_RATIO } else { self.ratio };
-        let earned = (bytes as f32 * ratio) as i64;
+        let earned = (bytes as f32 * self.ratio) as i64;
         self.budget = self.budget.saturating_add(earned).min(BUDGET_MAX_BYTES);
         self.expire(range.at);
         self.packets += range.count;
         self.ranges.push_back(range);
         while self.packets > self.packets_max && self.drop_oldest() {}
+    }
+
+    pub(crate) fn clear(&mut self) {
+        while self.drop_oldest() {}
     }
 
     fn expire(&mut self, now: Instant) {
@@ -233,13 +231,6 @@ mod tests {
         assert_eq!(taken(&mut rtx_buffer, 10), 0);
         rtx_buffer.record(range(4, 4, now), 50_000);
         assert!((4..=6).contains(&taken(&mut rtx_buffer, 100)), "then a tenth of what is sent");
-        rtx_buffer.set_keyframes_only(true);
-        assert_eq!(taken(&mut rtx_buffer, 10_000), 263, "keyframe-only mode refills the budget");
-        rtx_buffer.record(range(8, 4, now), 4_000);
-        assert!((11..=13).contains(&taken(&mut rtx_buffer, 100)), "then three times what is sent");
-        rtx_buffer.set_keyframes_only(false);
-        rtx_buffer.record(range(12, 4, now), 40_000);
-        assert!((3..=5).contains(&taken(&mut rtx_buffer, 100)));
     }
 
     #[test]

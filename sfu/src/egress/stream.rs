@@ -10,6 +10,7 @@ use super::rtcp::{self, SenderInfo};
 use super::rtx::{HeaderFields, Retransmission, RtxBuffer, SentRange};
 use super::send_queue::{Path, SendQueue};
 use super::srtp::SrtpSender;
+use crate::bandwidth::Estimator;
 use crate::packetize::LocalPackets;
 
 /// Size of the original sequence number that starts an RTX payload (RFC 4588 §4).
@@ -59,9 +60,22 @@ pub(crate) struct Egress<'a> {
     pub(crate) srtp: &'a mut SrtpSender,
     pub(crate) send_queue: &'a mut SendQueue,
     pub(crate) path: Path,
+    /// Numbers the packets, if the viewer sends transport-wide feedback.
+    pub(crate) estimator: Option<&'a mut Estimator>,
 }
 
 impl Egress<'_> {
+    /// The next transport-wide number with the id of its extension, if that was negotiated.
+    fn number(
+        &mut self,
+        id: Option<u8>,
+        payload: &[u8],
+        is_audio: bool,
+        now: Instant,
+    ) -> Option<(u8, u16)> {
+        Some((id?, self.estimator.as_mut()?.sent(payload.len() + OVERHEAD_BYTES, is_audio, now)))
+    }
+
     /// Writes a packet, encrypted under its extended sequence number. Returns the datagram's size.
     fn packet(&mut self, header: &Header<'_>, payload: &[u8], sequence: u64) -> usize {
         let header_bytes = header.bytes();
@@ -153,10 +167,16 @@ impl Stream {
             mid: !self.ssrc_known,
             no_delay: self.no_delay(frame),
         };
+        let rtx = types.rtx.filter(|_| self.identity.rtx_ssrc.is_some());
+        // An identical retransmission cannot have a new number.
+        let transport =
+            self.identity.extensions.transport.filter(|_| rtx.is_some() || !frame.video);
         let mut next = frame.from;
         while let Some(payload) = payloads.get(next).filter(|_| *budget > 0) {
             let header =
                 self.header(fields, frame.time, self.sequence, frame.video && next == last);
+            let header =
+                Header { transport: out.number(transport, payload, !frame.video, now), ..header };
             sent.add(out.packet(&header, payload, self.sequence));
             *budget -= (payload.len() + OVERHEAD_BYTES) as i64;
             self.sequence += 1;
@@ -169,7 +189,6 @@ impl Stream {
         self.report_at.get_or_insert(now);
         // Audio is not retransmitted: it would arrive too late.
         if frame.video && next > frame.from {
-            let rtx = types.rtx.filter(|_| self.identity.rtx_ssrc.is_some());
             let range = SentRange {
                 first,
                 packets: Arc::clone(frame.packets),
@@ -186,12 +205,6 @@ impl Stream {
         (next, sent)
     }
 
-    /// Turns on or off the larger retransmission budget that keyframe-only mode needs under heavy
-    /// loss.
-    pub(crate) fn set_keyframes_only(&mut self, keyframes_only: bool) {
-        self.rtx_buffer.set_keyframes_only(keyframes_only);
-    }
-
     /// Retransmits a packet if it is still buffered.
     pub(crate) fn resend(
         &mut self,
@@ -200,10 +213,36 @@ impl Stream {
         now: Instant,
         round_trip: Duration,
     ) -> Sent {
+        let packet = self.rtx_buffer.take(sequence, now, round_trip);
+        packet.map(|packet| self.repeat(out, packet, now)).unwrap_or_default()
+    }
+
+    /// Retransmits nothing that was sent so far: a keyframe follows.
+    pub(crate) fn forget_sent(&mut self) {
+        self.rtx_buffer.clear();
+    }
+
+    /// Sends a recent packet again by RTX, to probe the link.
+    pub(crate) fn pad(&mut self, out: &mut Egress<'_>, now: Instant) -> Sent {
+        let packet = self
+            .rtx_buffer
+            .padding()
+            .filter(|(range, ..)| matches!(range.mode, Retransmission::Rtx { .. }));
+        packet.map(|packet| self.repeat(out, packet, now)).unwrap_or_default()
+    }
+
+    /// Whether the viewer's feedback on this stream can be used, and the link be probed.
+    pub(crate) fn can_probe(&self) -> bool {
+        self.identity.rtx_ssrc.is_some() && self.identity.extensions.transport.is_some()
+    }
+
+    fn repeat(
+        &mut self,
+        out: &mut Egress<'_>,
+        (range, index, original): (SentRange, usize, u64),
+        now: Instant,
+    ) -> Sent {
         let mut sent = Sent::default();
-        let Some((range, index, original)) = self.rtx_buffer.take(sequence, now, round_trip) else {
-            return sent;
-        };
         let Some(payload) = range.packets.payloads.get(index) else { return sent };
         let marker = index + 1 == range.packets.payloads.len();
         match (range.mode, self.identity.rtx_ssrc) {
@@ -217,7 +256,8 @@ impl Stream {
                 body.extend_from_slice(payload);
                 let fields = HeaderFields { payload_type, mid: !self.ssrc_known, no_delay: None };
                 let header = self.header(fields, range.time, self.rtx_sequence, marker);
-                let header = Header { ssrc, ..header };
+                let transport = out.number(self.identity.extensions.transport, &body, false, now);
+                let header = Header { ssrc, transport, ..header };
                 sent.add(out.packet(&header, &body, self.rtx_sequence));
                 self.rtx_sequence += 1;
             }
@@ -236,6 +276,7 @@ impl Stream {
             ssrc: self.identity.ssrc,
             mid: mid.map(|id| (id, self.identity.mid.as_str())),
             no_delay: fields.no_delay,
+            transport: None,
         }
     }
 

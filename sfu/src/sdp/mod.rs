@@ -16,6 +16,28 @@ use headwater_media::{MediaKind, Track};
 
 use crate::error::SfuError;
 
+/// The video codecs that a viewer's offer can receive.
+#[derive(Clone, Copy, Debug)]
+pub struct OfferedCodecs(formats::Codecs);
+
+impl OfferedCodecs {
+    /// Those of its first video m-line. `None` without one, or if the offer is malformed.
+    #[must_use]
+    pub fn of(offer: &str) -> Option<Self> {
+        let offer = Offer::parse(offer, usize::MAX).ok()?;
+        let receives =
+            |line: &&Line| line.is(MediaKind::Video) && !line.rejected && line.direction.receives();
+        offer.lines.iter().find(receives).map(|line| Self(line.codecs))
+    }
+
+    /// Whether `codec` is among them and WebRTC can carry it.
+    #[must_use]
+    pub fn contains(self, codec: &Codec) -> bool {
+        let reorders = matches!(codec, Codec::H264(config) if config.reorder_frames > 0);
+        !reorders && self.0.fits(Some(codec), MediaKind::Video)
+    }
+}
+
 /// The assignment of tracks to a viewer's m-lines.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct ViewerPlan {

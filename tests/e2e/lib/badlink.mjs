@@ -67,12 +67,16 @@ export async function badLink(target, { lossPercent, jitterMs, seed = 7 }) {
   };
 }
 
-/** Drops media packets (over 300 bytes) sent from ports `first` to `last` until `restore` is called. */
-export function lossyDown(first, last, lossPercent) {
-  const table = `inet ${TABLE}_down`;
-  nft(`add table ${table}`, `add chain ${table} in { type filter hook input priority 0; }`,
-    `add rule ${table} in udp sport ${first}-${last} udp length > 300 numgen random mod 100 < ${lossPercent} drop`);
-  return { restore: () => nft(`delete table ${table}`) };
+/** Limits what UDP ports `first` to `last` send to `kbps` in all, behind a queue of `queueMs`, until `restore` is called. */
+export function narrowDown(first, last, kbps, queueMs = 300) {
+  const tc = (...lines) => execFileSync('tc', ['-batch', '-'], { input: `${lines.join('\n')}\n` });
+  const ports = Array.from({ length: last - first + 1 }, (_, i) => first + i);
+  tc('qdisc add dev lo root handle 1: htb',
+    'class add dev lo parent 1: classid 1:1 htb rate 10gbit quantum 60000',
+    `qdisc add dev lo parent 1:1 tbf rate ${kbps}kbit burst 3000 latency ${queueMs}ms`,
+    ...ports.map((port) => (
+      `filter add dev lo parent 1: protocol ip u32 match ip protocol 17 0xff match ip sport ${port} 0xffff flowid 1:1`)));
+  return { restore: () => tc('qdisc del dev lo root') };
 }
 
 /** Drops all UDP packets until `restore` is called. */

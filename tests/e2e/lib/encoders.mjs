@@ -63,3 +63,11 @@ export function publishWhip(name, node, stream, options = {}) {
   return new Program(name, FFMPEG_WHIP, [...source(options), ...video(options), ...opus,
     '-f', 'whip', `${node.url}/whip/${stream}`]);
 }
+
+/** Publishes with the encoder options `codec`, by SRT if the stream's name begins with `srt/`, and else by RTMP. */
+export function publishAs(name, node, stream, codec, options = {}) {
+  const target = stream.startsWith('srt/')
+    ? ['-f', 'mpegts', `srt://127.0.0.1:${node.ports.srt}?mode=caller&streamid=publish:${stream}`]
+    : ['-f', 'flv', `rtmp://127.0.0.1:${node.ports.rtmp}/${stream}`];
+  return new Program(name, FFMPEG_WHIP, [...source(options), '-pix_fmt', 'yuv420p', ...codec.split(' '), ...aac, ...target]);
+}

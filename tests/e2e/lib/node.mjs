@@ -46,10 +46,10 @@ export async function ports(count = 1) {
 
 /**
  * Starts a node and waits until it is ready. `env` adds or overrides settings; `join` is a node whose cluster it
- * joins. It listens on loopback, except for the protocols in `everywhere`, which listen on all addresses.
+ * joins, with `relay` as a relay. It listens on loopback, except for the protocols in `everywhere`, which listen on all addresses.
  */
 export async function startNode(name, { env = {}, args = [], command = 'serve', join = null,
-  everywhere = [] } = {}) {
+  relay = false, everywhere = [] } = {}) {
   const at = { http: await ports(), webrtc: await ports(WEBRTC_PORTS), srt: await ports(),
     rtmp: await ports(), cluster: await ports() };
   const data = fs.mkdtempSync(path.join(os.tmpdir(), 'headwater-e2e-'));
@@ -57,7 +57,7 @@ export async function startNode(name, { env = {}, args = [], command = 'serve', 
     (section) => [`HEADWATER_${section.toUpperCase()}__LISTEN`,
       `${everywhere.includes(section) ? '0.0.0.0' : '127.0.0.1'}:${at[section]}`]));
   const member = join && { HEADWATER_CLUSTER__JOIN: `127.0.0.1:${join.ports.cluster}`,
-    HEADWATER_JOIN_TOKEN: joinToken(join) };
+    HEADWATER_JOIN_TOKEN: joinToken(join, relay), ...(relay && { HEADWATER_CLUSTER__ROLE: 'relay' }) };
   const program = new Program(name, BINARY, [command, '--data', data, ...args],
     { RUST_LOG: process.env.RUST_LOG ?? 'info', ...listen, ...member, ...env });
   const url = `http://127.0.0.1:${at.http}`;
@@ -94,8 +94,8 @@ export async function startNode(name, { env = {}, args = [], command = 'serve', 
 }
 
 /** A token with which one node may join the cluster of `node`. */
-function joinToken(node) {
-  const args = ['cluster', 'join-token', '--api', node.url];
+function joinToken(node, relay) {
+  const args = ['cluster', 'join-token', '--api', node.url, ...(relay ? ['--role', 'relay'] : [])];
   return execFileSync(BINARY, args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] }).trim();
 }
 

@@ -28,7 +28,7 @@ pub struct Recorder {
     clients: Vec<Client>,
     /// Number of viewers, at least one per node.
     viewers: usize,
-    _tasks: JoinSet<()>,
+    tasks: JoinSet<()>,
 }
 
 impl Recorder {
@@ -59,7 +59,16 @@ impl Recorder {
                 tasks.spawn(reader.run());
             }
         }
-        Self { ledger, stream: stream.to_owned(), clients, viewers, _tasks: tasks }
+        Self { ledger, stream: stream.to_owned(), clients, viewers, tasks }
+    }
+
+    /// Also records the rendition `name` on `node`.
+    pub fn follow(&mut self, node: usize, name: &'static str) {
+        let (folder, client) =
+            (format!("/hls/{}/-/{name}", self.stream), self.clients[node].clone());
+        let reader =
+            Reader { node, rendition: name, folder, client, ledger: Arc::clone(&self.ledger) };
+        self.tasks.spawn(reader.run());
     }
 
     /// The number of recorded nodes.

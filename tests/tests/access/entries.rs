@@ -53,7 +53,7 @@ struct Matrix<'a> {
     segment: String,
 }
 
-const ENTRIES: [&str; 14] = [
+const ENTRIES: [&str; 15] = [
     "WHIP",
     "WHEP",
     "SRT, publish",
@@ -68,6 +68,7 @@ const ENTRIES: [&str; 14] = [
     "metrics",
     "API, change",
     "DASH, manifest",
+    "thumbnail",
 ];
 
 impl Matrix<'_> {
@@ -122,7 +123,8 @@ impl Matrix<'_> {
             10 => read("/api/v1/streams").await,
             11 => read("/metrics").await,
             12 => http("DELETE", "/api/v1/tokens/unused", Bytes::new()).await,
-            _ => read(&format!("/dash/{STREAM}/manifest.mpd")).await,
+            13 => read(&format!("/dash/{STREAM}/manifest.mpd")).await,
+            _ => read(&format!("/api/v1/streams/{STREAM}/-/thumbnail.jpg")).await,
         }
     }
 }

@@ -34,6 +34,7 @@ mod partition;
 mod quorum;
 mod relay;
 mod released;
+mod renditions;
 mod slow_disk;
 mod tree;
 

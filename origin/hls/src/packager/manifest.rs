@@ -6,14 +6,16 @@
 use std::fmt::Write as _;
 
 use headwater_media::codec::VideoRange;
-use headwater_media::{ClockRate, MediaTime, WallTime};
+use headwater_media::{ClockRate, ConfigVersion, MediaTime, PlannedRendition, WallTime};
 
-use super::multivariant::{AudioChoice, Labelled, select};
-use super::periods::{Period, Periods};
+use super::multivariant::{AudioChoice, Entry, Labelled, select};
+use super::periods::{Period, Periods, with_media};
 use super::snapshot::{Segment, Snapshot};
 
 /// How often players fetch the manifest. They learn of a new segment this late.
 pub(crate) const UPDATE_MICROS: i64 = 1_000_000;
+/// A rendition that is not being transcoded is listed from this far behind the live edge.
+pub(crate) const PROMISED_MICROS: i64 = 3_500_000;
 /// The latency to ask for: an update, its delays, and a few parts.
 const LATENCY_MICROS: i64 = 2_400_000;
 const LATENCY_PARTS: i64 = 3;
@@ -37,11 +39,12 @@ pub(crate) struct Request<'a> {
 /// `None` while there is no segment.
 pub(crate) fn render(
     renditions: &[(&Labelled, &Snapshot)],
-    periods: &mut Periods,
+    ladder: &[Rung<'_>],
+    known: &mut Periods,
     request: &Request<'_>,
 ) -> Option<String> {
     let snapshots: Vec<_> = renditions.iter().map(|(_, snapshot)| *snapshot).collect();
-    let periods = periods.split(&snapshots);
+    let periods = known.split(&snapshots);
     let newest = || {
         periods
             .last()
@@ -80,8 +83,9 @@ pub(crate) fn render(
          <PlaybackRate min=\"0.96\" max=\"1.04\"/>\n  </ServiceDescription>",
         latency / 1_000
     );
-    for period in &periods {
-        write_period(&mut out, period, renditions);
+    for (at, period) in periods.iter().enumerate() {
+        let is_live = at + 1 == periods.len();
+        write_period(&mut out, period, &representations((period, is_live), renditions, ladder));
     }
     // Otherwise dash.js asks a third party for the time.
     let _ = writeln!(
@@ -96,16 +100,93 @@ fn period_of(micros: i64) -> String {
     format!("PT{}S", micros as f64 / 1e6)
 }
 
-fn write_period(out: &mut String, period: &Period<'_>, renditions: &[(&Labelled, &Snapshot)]) {
+/// A rendition within a period.
+struct Representation<'a> {
+    entry: Labelled,
+    /// That of its init section.
+    version: ConfigVersion,
+    /// For a transcoded rendition, these are its source's.
+    snapshot: &'a Snapshot,
+    segments: &'a [&'a Segment],
+}
+
+/// A transcoded rendition.
+pub(crate) struct Rung<'a> {
+    pub(crate) plan: &'a PlannedRendition,
+    /// What it has so far, also from earlier runs.
+    pub(crate) snapshot: Option<&'a Snapshot>,
+    pub(crate) is_running: bool,
+}
+
+impl Rung<'_> {
+    /// Its part of a period in which its source has `segments`: the newest run of segments that it has
+    /// and, at the live edge, those that it will have when a player asks for them.
+    fn representation<'a>(
+        &self,
+        snapshot: &'a Snapshot,
+        segments: &'a [&'a Segment],
+        is_live: bool,
+    ) -> Option<Representation<'a>> {
+        let (first, last) = (segments.first()?, segments.last()?);
+        let own = self.snapshot.into_iter().flat_map(|own| with_media(own.listed()));
+        let own: Vec<_> = own.filter(|it| (first.seq..=last.seq).contains(&it.seq)).collect();
+        let run = &own
+            [own.windows(2).rposition(|pair| !pair[1].follows(pair[0])).map_or(0, |at| at + 1)..];
+        let from = |seq| &segments[segments.partition_point(|it| it.seq < seq)..];
+        let entry = Labelled::without_labels(Entry::planned(self.plan));
+        // The plan changes shortly before the next period can be listed.
+        if is_live && u64::from(self.plan.version.0) <= last.seq.0 {
+            let promised_from = last.start()?.micros() + last.micros() - PROMISED_MICROS;
+            let promised = segments
+                .iter()
+                .rfind(|it| it.start().is_some_and(|at| at.micros() <= promised_from));
+            let oldest = run.first().filter(|_| self.is_running).or(promised).unwrap_or(first);
+            return Some(Representation {
+                entry,
+                version: self.plan.version,
+                snapshot,
+                segments: from(oldest.seq),
+            });
+        }
+        let oldest = run.first()?;
+        let segments = from(oldest.seq).get(..run.len())?;
+        let entry = entry.with_codec(oldest.init.config.codec.clone());
+        Some(Representation { entry, version: oldest.init.version, snapshot, segments })
+    }
+}
+
+/// A period's representations: the renditions that have segments in it, and the ladder of `video`.
+fn representations<'a>(
+    (period, is_live): (&'a Period<'a>, bool),
+    renditions: &[(&Labelled, &'a Snapshot)],
+    ladder: &[Rung<'_>],
+) -> Vec<Representation<'a>> {
+    let mut all = Vec::new();
+    for ((entry, snapshot), segments) in renditions.iter().zip(&period.segments) {
+        let Some(first) = segments.first() else { continue };
+        let own = entry.with_codec(first.init.config.codec.clone());
+        all.push(Representation { entry: own, version: first.init.version, snapshot, segments });
+        if entry.name.as_str() == "video" {
+            all.extend(
+                ladder.iter().filter_map(|rung| rung.representation(snapshot, segments, is_live)),
+            );
+        }
+    }
+    all
+}
+
+fn write_period(out: &mut String, period: &Period<'_>, all: &[Representation<'_>]) {
     let _ = writeln!(out, "  <Period id=\"{}\" start=\"{}\">", period.id, period_of(period.start));
-    let present =
-        renditions.iter().zip(&period.segments).filter(|(_, segments)| !segments.is_empty());
     let (audio, video): (Vec<_>, Vec<_>) =
-        present.partition(|((entry, _), _)| entry.codec.audio().is_some());
-    // Layers are switched by bandwidth; each audio track is a choice of its own.
-    for (id, set) in [video.as_slice()].into_iter().chain(audio.chunks(1)).enumerate() {
-        let Some(((first, _), _)) = set.first() else { continue };
-        let kind = if id == 0 { "video" } else { "audio" };
+        all.iter().partition(|it| it.entry.codec.audio().is_some());
+    // Layers of one codec are switched by bandwidth; each audio track is a choice of its own.
+    let codec = video.first().map(|first| first.entry.codec.name());
+    let (video, ladder): (Vec<_>, Vec<_>) =
+        video.into_iter().partition(|it| Some(it.entry.codec.name()) == codec);
+    let sets = [video.as_slice()].into_iter().chain(audio.chunks(1)).chain([ladder.as_slice()]);
+    for (id, set) in sets.enumerate() {
+        let Some(first) = set.first().map(|first| &first.entry) else { continue };
+        let kind = if first.codec.audio().is_some() { "audio" } else { "video" };
         let language =
             first.language.as_ref().map(|it| format!(" lang=\"{it}\"")).unwrap_or_default();
         let _ = writeln!(
@@ -123,32 +204,27 @@ fn write_period(out: &mut String, period: &Period<'_>, renditions: &[(&Labelled,
                 "      <SupplementalProperty schemeIdUri=\"{scheme}\" value=\"{code}\"/>"
             );
         }
-        if id <= 1 {
+        if id <= 1 || kind == "video" {
             out.push_str("      <Role schemeIdUri=\"urn:mpeg:dash:role:2011\" value=\"main\"/>\n");
         }
-        for ((entry, snapshot), segments) in set {
-            write_representation(out, entry, snapshot, period.start, segments);
+        for representation in set {
+            write_representation(out, representation, period.start);
         }
         out.push_str("    </AdaptationSet>\n");
     }
     out.push_str("  </Period>\n");
 }
 
-fn write_representation(
-    out: &mut String,
-    entry: &Labelled,
-    snapshot: &Snapshot,
-    start: i64,
-    segments: &[&Segment],
-) {
+fn write_representation(out: &mut String, representation: &Representation<'_>, start: i64) {
+    let Representation { entry, version, snapshot, segments } = representation;
     let Some(first) = segments.first() else { return };
     let (name, config) = (&entry.name, &first.init.config);
-    let (bandwidth, codecs) = (entry.peak.max(entry.average), config.codec.codecs_string());
+    let (bandwidth, codecs) = (entry.peak.max(entry.average), entry.codec.codecs_string());
     let _ = write!(
         out,
         "      <Representation id=\"{name}\" codecs=\"{codecs}\" bandwidth=\"{bandwidth}\""
     );
-    if let Some(size) = config.codec.display_size() {
+    if let Some(size) = entry.codec.display_size() {
         let _ = write!(out, " width=\"{}\" height=\"{}\"", size.width, size.height);
     }
     if let Some((hz, channels)) = config.codec.audio() {
@@ -169,11 +245,11 @@ fn write_representation(
          availabilityTimeComplete=\"false\">\n          <SegmentTimeline>",
         config.rate.hz(),
         first.seq,
-        first.init.version,
+        version,
     );
     let mut usual = i64::from(target) * i64::from(config.rate.hz());
     let mut previous_end = None;
-    for segment in segments {
+    for segment in *segments {
         let Some(time) = segment.start().map(MediaTime::ticks) else { break };
         let so_far: i64 = segment.parts.iter().map(|part| part.duration.ticks()).sum();
         // A growing segment will probably be as long as the one before.

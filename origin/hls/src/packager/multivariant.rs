@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 use std::ops::Deref;
 
 use headwater_media::codec::VideoRange;
-use headwater_media::{Broadcast, Codec, Language, Track, TrackName};
+use headwater_media::{Broadcast, Codec, Language, PlannedRendition, Track, TrackName};
 
 use super::snapshot::Snapshot;
 
@@ -65,6 +65,8 @@ pub(crate) struct Labelled {
 const VIDEO_FLOOR: u64 = 100_000;
 /// The same for audio.
 const AUDIO_FLOOR: u64 = 16_000;
+/// The peak bitrate of a transcoded segment, against the encoder's target.
+const PLANNED_PEAK_PERCENT: u64 = 115;
 
 impl Entry {
     /// Describes a rendition. `None` before its first group, or if HLS cannot carry its codec.
@@ -87,6 +89,13 @@ impl Entry {
             codec,
         })
     }
+
+    /// Describes a rendition that is not being transcoded yet.
+    pub(crate) fn planned(plan: &PlannedRendition) -> Self {
+        let average = u64::from(plan.bitrate);
+        let peak = average * PLANNED_PEAK_PERCENT / 100;
+        Self { name: plan.name.clone(), codec: plan.codec(), peak, average, frame_rate: None }
+    }
 }
 
 impl Labelled {
@@ -100,7 +109,12 @@ impl Labelled {
         Self { entry, language, range }
     }
 
-    fn without_labels(entry: Entry) -> Self {
+    /// A copy with an earlier codec of the rendition.
+    pub(super) fn with_codec(&self, codec: Codec) -> Self {
+        Self { entry: Entry { codec, ..self.entry.clone() }, ..self.clone() }
+    }
+
+    pub(super) fn without_labels(entry: Entry) -> Self {
         Self { language: None, range: entry.codec.range(), entry }
     }
 }
@@ -117,17 +131,21 @@ impl Deref for Labelled {
 #[must_use]
 pub fn render(entries: &[Entry], audio: AudioChoice) -> Option<String> {
     let entries: Vec<_> = entries.iter().cloned().map(Labelled::without_labels).collect();
-    render_labelled(&entries, audio)
+    render_labelled(&entries, audio, false)
 }
 
 /// Like [`render`], with languages and video ranges from the tracks' labels.
-pub(crate) fn render_labelled(entries: &[Labelled], choice: AudioChoice) -> Option<String> {
+pub(crate) fn render_labelled(
+    entries: &[Labelled],
+    choice: AudioChoice,
+    no_captions: bool,
+) -> Option<String> {
     let (video, groups) = select(entries, choice);
     let mut out = String::from("#EXTM3U\n#EXT-X-VERSION:9\n");
     if video.is_empty() {
         // Players switch variants by bandwidth, so other languages must not be variants.
         for entry in groups.iter().filter_map(|(_, members)| members.first()) {
-            variant(&mut out, entry, None, None);
+            variant(&mut out, entry, None, None, false);
         }
         return (!groups.is_empty()).then_some(out);
     }
@@ -141,10 +159,10 @@ pub(crate) fn render_labelled(entries: &[Labelled], choice: AudioChoice) -> Opti
     let rate = video.iter().filter_map(|entry| entry.frame_rate).reduce(f64::max);
     for entry in &video {
         if groups.is_empty() {
-            variant(&mut out, entry, rate, None);
+            variant(&mut out, entry, rate, None, no_captions);
         }
         for group in &groups {
-            variant(&mut out, entry, rate, Some(group));
+            variant(&mut out, entry, rate, Some(group), no_captions);
         }
     }
     Some(out)
@@ -217,7 +235,13 @@ fn media(out: &mut String, group: &str, entry: &Labelled, default: bool) {
     let _ = writeln!(out, ",URI=\"-/{}/index.m3u8\"", entry.name);
 }
 
-fn variant(out: &mut String, entry: &Labelled, rate: Option<f64>, group: Option<&Group<'_>>) {
+fn variant(
+    out: &mut String,
+    entry: &Labelled,
+    rate: Option<f64>,
+    group: Option<&Group<'_>>,
+    no_captions: bool,
+) {
     let members = || group.iter().flat_map(|(_, members)| members);
     let peak = entry.peak + members().map(|member| member.peak).max().unwrap_or(0);
     let average = entry.average + members().map(|member| member.average).max().unwrap_or(0);
@@ -246,6 +270,9 @@ fn variant(out: &mut String, entry: &Labelled, rate: Option<f64>, group: Option<
     }
     if let Some((group, _)) = group {
         let _ = write!(out, ",AUDIO=\"{group}\"");
+    }
+    if no_captions {
+        out.push_str(",CLOSED-CAPTIONS=NONE");
     }
     let _ = writeln!(out, "\n-/{}/index.m3u8", entry.name);
 }
@@ -290,7 +317,7 @@ mod tests {
         let mut entries =
             [entry("audio-aac", aac()), entry("video", vp9())].map(Labelled::without_labels);
         entries[0].language = Language::parse("eng");
-        let text = render_labelled(&entries, AudioChoice::Aac).unwrap();
+        let text = render_labelled(&entries, AudioChoice::Aac, false).unwrap();
         assert!(
             text.contains("NAME=\"audio\",DEFAULT=YES,AUTOSELECT=YES,LANGUAGE=\"en\""),
             "{text}"

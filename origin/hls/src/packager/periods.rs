@@ -29,7 +29,7 @@ pub(crate) struct Period<'a> {
     pub(crate) segments: Vec<Vec<&'a Segment>>,
 }
 
-fn with_media(segments: &[Arc<Segment>]) -> impl Iterator<Item = &Segment> + Clone {
+pub(super) fn with_media(segments: &[Arc<Segment>]) -> impl Iterator<Item = &Segment> + Clone {
     segments.iter().map(|segment| &**segment).filter(|segment| !segment.parts.is_empty())
 }
 

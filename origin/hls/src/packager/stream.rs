@@ -168,12 +168,24 @@ impl StreamRenditions {
         // Never decreases, even if the rendition with the longest parts is removed.
         let before = self.part_target.fetch_max(parts.unwrap_or(0), Ordering::Relaxed);
         let part_target_micros = before.max(parts.unwrap_or(0));
-        let others = list.iter().filter(|other| other.name() != name);
+        let planned = self.broadcast.renditions();
+        let is_published =
+            |other: &&Arc<Rendition>| planned.iter().all(|plan| plan.name != *other.name());
+        let others = list.iter().filter(|other| other.name() != name).filter(is_published);
         let reports: Vec<_> = others.filter_map(|other| other.report()).collect();
         // An idle transcoded rendition would report a stale position.
         let edge = reports.iter().map(|report| report.last_msn).max().unwrap_or(0);
         let is_live = |report: &Report| report.last_msn + STALE_SEGMENTS > edge;
-        Siblings { reports: reports.into_iter().filter(is_live).collect(), part_target_micros }
+        let mut reports: Vec<_> = reports.into_iter().filter(is_live).collect();
+        for plan in planned.iter().filter(|plan| plan.is_offered() && plan.name != *name) {
+            // One that does not run catches up with its source as soon as a player asks for it.
+            let runs = self.broadcast.track(&plan.name).is_some();
+            let own = self.get(plan.name.as_str()).filter(|_| runs).and_then(|own| own.report());
+            let report = own.or_else(|| self.get("video")?.report());
+            reports
+                .extend(report.map(|report| Report { rendition: plan.name.to_string(), ..report }));
+        }
+        Siblings { reports, part_target_micros }
     }
 
     /// Whether audio has stopped while video continues. Publishers may pause audio without

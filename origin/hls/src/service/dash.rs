@@ -3,10 +3,11 @@
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use headwater_media::{MediaKind, WallTime};
+use headwater_media::{MediaKind, TrackName, WallTime};
 
 use super::errors::nothing_to_list;
 use super::path::Target;
+use super::renditions::FAR_BACKLOG;
 use super::reply::{self, Problem, Reply};
 use super::serve::{HlsService, RequestParts};
 use crate::packager::{StreamRenditions, manifest};
@@ -19,10 +20,22 @@ impl HlsService {
         parts: RequestParts<'_>,
     ) -> Result<Reply, Problem> {
         let entries = self.entries(stream).await?;
-        let mut versions = Vec::new();
-        for entry in manifest::selection(&entries, self.options.audio) {
+        let (mut versions, mut ladder) = (Vec::new(), Vec::new());
+        let selection = manifest::selection(&entries, self.options.audio);
+        let has_source = selection.iter().any(|entry| entry.name == TrackName::video());
+        for entry in selection {
+            // Listing a transcoded rendition does not start it.
+            if let Some(plan) =
+                stream.broadcast().rendition(entry.name.as_str()).filter(|_| has_source)
+            {
+                ladder.push((stream.get(plan.name.as_str()).map(|own| own.version()), plan));
+                continue;
+            }
             // As for a media playlist, this keeps transcoded audio running.
-            versions.push((entry, self.rendition(stream, entry.name.as_str()).await?.version()));
+            versions.push((
+                entry,
+                self.rendition(stream, entry.name.as_str(), FAR_BACKLOG).await?.version(),
+            ));
         }
         let pass = match parts.client.filter(|_| parts.body) {
             Some(client) => client.pass(&self.access).await?,
@@ -38,7 +51,13 @@ impl HlsService {
         let request = manifest::Request { folder: &folder, has_pass: pass.is_some(), now };
         let renditions: Vec<_> =
             versions.iter().map(|(entry, version)| (*entry, version.snapshot())).collect();
-        let text = manifest::render(&renditions, &mut stream.periods.lock(), &request);
+        let ladder = ladder.iter().map(|(version, plan)| manifest::Rung {
+            plan,
+            snapshot: version.as_ref().map(|version| version.snapshot()),
+            is_running: stream.broadcast().track(&plan.name).is_some(),
+        });
+        let ladder: Vec<_> = ladder.collect();
+        let text = manifest::render(&renditions, &ladder, &mut stream.periods.lock(), &request);
         let text = text.ok_or_else(|| nothing_to_list(&stream.list(), stream.broadcast()))?;
         if parts.body {
             stream.note_served(MediaKind::Video, Instant::now(), manifest::UPDATE_MICROS);

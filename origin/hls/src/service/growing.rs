@@ -14,11 +14,13 @@ use http::{Method, Request, Response, StatusCode, Version};
 use http_body::{Body, Frame};
 
 use super::path::{Resource, Route, Target};
+use super::readiness::is_being_transcoded;
+use super::renditions::{self, FAR_BACKLOG};
 use super::serve::HlsService;
 use super::wait::{Check, wait_until};
 use super::{admission, reply};
 use crate::packager::snapshot::SegmentState;
-use crate::packager::{Rendition, Rope};
+use crate::packager::{Rendition, Rope, StreamRenditions};
 
 /// The segment will not be completed. The response must be aborted, so that no cache keeps it.
 #[derive(Debug)]
@@ -63,7 +65,7 @@ impl HlsService {
         request: &Request<B>,
         peer: IpAddr,
     ) -> Option<Response<GrowingBody>> {
-        let (target, rendition, msn) = self.open_segment(request.uri().path())?;
+        let (target, stream, rendition, msn) = self.open_segment(request.uri().path())?;
         let http = HttpRequest { peer, uri: request.uri(), headers: request.headers() };
         // HTTP/1.0 cannot tell an aborted response from a complete one.
         let is_plain = request.method() == Method::GET
@@ -75,6 +77,7 @@ impl HlsService {
         {
             return None;
         }
+        renditions::request(&stream, Some(rendition.name().as_str()), FAR_BACKLOG);
         self.counters.count(Route::Segment, StatusCode::OK, 0);
         let head = reply::growing(rendition.kind()).into_response();
         let parts = stream::try_unfold(
@@ -93,16 +96,21 @@ impl HlsService {
         Some(head.map(|_| GrowingBody(pieces.boxed())))
     }
 
-    fn open_segment(&self, path: &str) -> Option<(Target, Arc<Rendition>, u64)> {
+    fn open_segment(
+        &self,
+        path: &str,
+    ) -> Option<(Target, Arc<StreamRenditions>, Arc<Rendition>, u64)> {
         // Most requests are for playlists and parts, and must not pay for parsing.
         if path.strip_suffix(".m4s")?.rsplit('/').next()?.contains('.') {
             return None;
         }
         let target = Target::parse(path).ok()?;
         let Resource::Segment { rendition, msn } = &target.resource else { return None };
-        let (rendition, msn) = (self.packager.get(&target.stream)?.get(rendition)?, *msn);
-        let is_open = rendition.version().snapshot().find(msn)?.is_open();
-        is_open.then_some((target, rendition, msn))
+        let stream = self.packager.get(&target.stream)?;
+        let (rendition, msn) = (stream.get(rendition)?, *msn);
+        let is_open = rendition.version().snapshot().find(msn).is_some_and(|it| it.is_open());
+        (is_open || is_being_transcoded(&stream, &rendition, msn))
+            .then_some((target, stream, rendition, msn))
     }
 
     /// Waits for part `index` of segment `msn`; `None` if the segment is complete without it.
@@ -119,6 +127,9 @@ impl HlsService {
                 Some((Some(part), _)) => Check::Done(Ok(Some(part.data.clone()))),
                 Some((None, SegmentState::Complete(_))) => Check::Done(Ok(None)),
                 Some((None, SegmentState::Open)) => Check::Wait(self.blocking_timeout(snapshot)),
+                None if snapshot.segments.last().is_none_or(|last| last.seq.0 < msn) => {
+                    Check::Wait(self.options.ready_timeout)
+                }
                 Some((None, SegmentState::Gap(_))) | None => Check::Done(Err(Truncated)),
             }
         };

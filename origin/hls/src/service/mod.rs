@@ -6,6 +6,7 @@
 mod admission;
 mod audience;
 mod body;
+mod captions;
 mod counters;
 mod dash;
 mod demand;
@@ -16,6 +17,7 @@ pub mod http1;
 mod negotiate;
 mod path;
 mod readiness;
+mod renditions;
 mod reply;
 mod serve;
 #[doc(hidden)]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use headwater_media::{BroadcastState, MediaKind};
+use headwater_media::{BroadcastState, MediaKind, TrackName};
 use http::StatusCode;
 
 use super::demand::AudioCodec;
@@ -68,6 +68,19 @@ pub(super) fn is_active(stream: &StreamRenditions, rendition: &Rendition) -> boo
     let broadcast = stream.broadcast();
     broadcast.state() == BroadcastState::Ended
         || (broadcast.track(rendition.name()).is_some() && stream.keeps_up(rendition))
+}
+
+/// Whether `rendition` is a transcoded one that has yet to begin segment `msn`, which its source has.
+pub(super) fn is_being_transcoded(
+    stream: &StreamRenditions,
+    rendition: &Rendition,
+    msn: u64,
+) -> bool {
+    let broadcast = stream.broadcast();
+    let source = broadcast.track(&TrackName::video()).and_then(|source| source.newest());
+    broadcast.rendition(rendition.name().as_str()).is_some_and(|plan| plan.problem.is_none())
+        && source.is_some_and(|newest| msn <= newest.seq().0)
+        && rendition.version().snapshot().segments.last().is_none_or(|last| last.seq.0 < msn)
 }
 
 /// Returns the rendition unless it has stopped, in which case the error makes its player restart

@@ -15,6 +15,7 @@ use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use super::admission::{self, Identified};
 use super::audience;
 use super::body::HlsBody;
+use super::captions;
 use super::counters::Counters;
 use super::demand::{AudioCodec, Demand};
 use super::errors::{
@@ -22,7 +23,10 @@ use super::errors::{
     stream_pending, too_far, wait_failed,
 };
 use super::path::{PathError, Query, Resource, Route, Target};
-use super::readiness::{is_active, is_settled, require_active, require_rendition, stopped};
+use super::readiness::{
+    is_active, is_being_transcoded, is_settled, require_active, require_rendition, stopped,
+};
+use super::renditions::{self, FAR_BACKLOG, NEAR_BACKLOG};
 use super::reply::{self, Problem, Reply};
 use super::shared_writer::SharedWriter;
 use super::wait::{Check, WaitError, WaitSlots, sleep_in_slot, wait_until};
@@ -190,7 +194,9 @@ impl HlsService {
         let stream = self.stream(&target).ok()?;
         let rendition = match want {
             // This signals demand; waiting for a transcode to start is left to `reply`.
-            Want::Playlist { .. } => self.rendition(&stream, rendition).now_or_never()?.ok()?,
+            Want::Playlist { .. } => {
+                self.rendition(&stream, rendition, NEAR_BACKLOG).now_or_never()?.ok()?
+            }
             Want::Part { .. } => stream.get(rendition)?,
         };
         let waits = self.queues.enqueue(&stream, &rendition, want, writer);
@@ -295,7 +301,8 @@ impl HlsService {
                 Err(bad_request("invalid-directive", why))
             }
             Resource::Playlist { rendition } => {
-                let rendition = self.rendition(&stream, rendition).await?;
+                let backlog = if query.msn.is_some() { NEAR_BACKLOG } else { FAR_BACKLOG };
+                let rendition = self.rendition(&stream, rendition, backlog).await?;
                 self.playlist(&stream, &rendition, query, parts).await
             }
             Resource::Init { rendition, version } => {
@@ -333,6 +340,7 @@ impl HlsService {
         stream: &StreamRenditions,
     ) -> Result<Vec<Labelled>, Problem> {
         let wanted = self.wanted(stream);
+        renditions::request(stream, None, FAR_BACKLOG);
         let watch = vec![stream.changes()];
         let waited = wait_until(&self.waiting, watch, |changes| {
             let list = stream.list();
@@ -353,10 +361,14 @@ impl HlsService {
         let list = stream.list();
         let entry = |rendition: &Arc<Rendition>| {
             let entry = || Entry::of(rendition.name(), rendition.version().snapshot());
-            let entry = is_active(stream, rendition).then(entry).flatten();
-            entry.map(|entry| Labelled::new(entry, stream.broadcast()))
+            let is_published = stream.broadcast().rendition(rendition.name().as_str()).is_none();
+            (is_published && is_active(stream, rendition)).then(entry).flatten()
         };
-        Ok(list.iter().filter_map(entry).collect())
+        // Again: a stream that has just started had no plan above.
+        renditions::request(stream, None, FAR_BACKLOG);
+        let ladder = renditions::entries(stream).into_iter().filter(|_| !stream.video_stalled());
+        let entries = list.iter().filter_map(entry).chain(ladder);
+        Ok(entries.map(|entry| Labelled::new(entry, stream.broadcast())).collect())
     }
 
     async fn multivariant(
@@ -366,8 +378,12 @@ impl HlsService {
         parts: RequestParts<'_>,
     ) -> Result<Reply, Problem> {
         let entries = self.entries(stream).await?;
-        let text = multivariant::render_labelled(&entries, self.options.audio)
-            .ok_or_else(|| nothing_to_list(&stream.list(), stream.broadcast()))?;
+        let text = multivariant::render_labelled(
+            &entries,
+            self.options.audio,
+            captions::are_ruled_out(stream, &entries),
+        )
+        .ok_or_else(|| nothing_to_list(&stream.list(), stream.broadcast()))?;
         if target.pass.is_some() {
             return Ok(reply::playlist(
                 admission::relative_to(&text, "").into(),
@@ -405,13 +421,16 @@ impl HlsService {
     }
 
     /// Finds a rendition by name. Starts its transcode if needed, and waits for that or for a track
-    /// that was only just announced.
+    /// that was only just announced. The player is `backlog` behind the live edge.
     pub(super) async fn rendition(
         &self,
         stream: &StreamRenditions,
         name: &str,
+        backlog: Duration,
     ) -> Result<Arc<Rendition>, Problem> {
+        let is_planned = renditions::request(stream, Some(name), backlog);
         let codec = match stream.get(name) {
+            _ if is_planned => None,
             Some(rendition) if rendition.kind() == MediaKind::Video || stream.audio_stalled() => {
                 return require_active(stream, rendition);
             }
@@ -421,7 +440,7 @@ impl HlsService {
         let broadcast = stream.broadcast();
         let is_transcoded = |codec: AudioCodec| name.ends_with(&format!("-{}", codec.name()));
         let want = |codec| self.demand.want(broadcast.name(), codec, is_transcoded(codec));
-        let on_demand = codec.is_some_and(want);
+        let on_demand = is_planned || codec.is_some_and(want);
         if codec.is_some() && stream.note_audio_request() {
             // Apple's players leave low-latency mode when a rendition in the multivariant playlist
             // is no longer reported.
@@ -516,13 +535,19 @@ impl HlsService {
         has: impl Fn(&Snapshot) -> bool,
     ) -> Result<Arc<Rendition>, Problem> {
         let current = stream.get(name);
+        // DASH players request no playlist.
+        let is_planned = renditions::request(stream, Some(name), FAR_BACKLOG);
         if let Some(current) = current.as_ref().filter(|it| has(it.version().snapshot())) {
             return Ok(Arc::clone(current));
         }
-        match stream.previous(name, has).or(current) {
+        let previous = stream.previous(name, has);
+        if is_planned && previous.is_none() {
+            return Box::pin(self.rendition(stream, name, FAR_BACKLOG)).await;
+        }
+        match previous.or(current) {
             Some(source) => Ok(source),
             None if self.is_backfilling(stream) => {
-                let pending = self.rendition(stream, name);
+                let pending = self.rendition(stream, name, FAR_BACKLOG);
                 let found = tokio::time::timeout(REMOTE_MEDIA_TIMEOUT, pending).await;
                 found.unwrap_or_else(|_| require_rendition(stream, name))
             }
@@ -578,6 +603,9 @@ impl HlsService {
                 Find::Gone if !is_past(version.snapshot()) && self.is_backfilling(stream) => {
                     Check::Wait(REMOTE_MEDIA_TIMEOUT)
                 }
+                Find::Gone if is_being_transcoded(stream, rendition, group) => {
+                    Check::Wait(self.options.ready_timeout)
+                }
                 Find::Gone if is_ahead(version.snapshot()) => Check::Wait(REMOTE_MEDIA_TIMEOUT),
                 Find::Gone => Check::Done(gone()),
             }
@@ -611,7 +639,17 @@ fn codec_of(rendition: &Rendition) -> Option<AudioCodec> {
 /// Whether a transcoded rendition has yet to catch up with the others. After a restart it still
 /// lists stale segments from its previous run.
 fn is_behind(stream: &StreamRenditions, rendition: &Rendition) -> bool {
-    if codec_named(rendition.name().as_str()).is_none() {
+    let (broadcast, name) = (stream.broadcast(), rendition.name());
+    if broadcast.rendition(name.as_str()).is_some() {
+        let has_whole = |one: &Rendition| one.version().snapshot().has_whole_segment();
+        let source = stream.get("video");
+        let is_starting = broadcast.track(name).is_none()
+            || (!has_whole(rendition)
+                && source.is_some_and(|source| rendition.last_msn() < source.last_msn()));
+        if is_starting && broadcast.state() != BroadcastState::Ended {
+            return true;
+        }
+    } else if codec_named(name.as_str()).is_none() {
         return false;
     }
     let list = stream.list();

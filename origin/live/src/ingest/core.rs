@@ -327,8 +327,9 @@ impl StreamCore {
             let mut outputs =
                 session.tracks.iter().filter_map(|track| self.outputs.get(track.output));
             !outputs.any(|output| output.name.as_str() == name)
+                && self.broadcast.rendition(name).is_none()
         };
-        let numbered = (2..=session.tracks.len() + 1).map(|number| format!("{base_name}-{number}"));
+        let numbered = (2..=session.tracks.len() + 2).map(|number| format!("{base_name}-{number}"));
         let name = std::iter::once(base_name.clone()).chain(numbered).find(free);
         let name = name.and_then(|name| TrackName::parse(&name).ok()).ok_or(PushError::NoTrack)?;
         let output = match self.outputs.iter().position(|output| output.name == name) {

@@ -221,7 +221,9 @@ impl Streams {
         let (mut core, transcoded) = match self.shared.upstream.detach(name) {
             Some((broadcast, mut writers)) if broadcast.state() != BroadcastState::Ended => {
                 let is_transcoded = |writer: &mut TrackWriter| {
-                    TRANSCODED_TRACKS.contains(&writer.track().name().as_str())
+                    let track = writer.track();
+                    let name = track.name().as_str();
+                    TRANSCODED_TRACKS.contains(&name) || broadcast.rendition(name).is_some()
                 };
                 let transcoded = writers.extract_if(.., is_transcoded).collect();
                 (StreamCore::adopt(broadcast, ingest, writers), transcoded)

@@ -1,4 +1,4 @@
-//! The writers of a stream's transcoded audio tracks. The registry owns them, not the transcoder,
+//! The writers of a stream's transcoded tracks. The registry owns them, not the transcoder,
 //! so that on a change of owner they are cut and handed over like the published tracks.
 
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::clock::Clock;
 use crate::ingest::{GapMarker, apply_cuts, write_gap_marker};
 use crate::ownership::PauseDetector;
 
-/// The names of the tracks that an owner transcodes from the published ones.
+/// The names of the audio tracks that an owner transcodes from the published ones.
 pub const TRANSCODED_TRACKS: [&str; 2] = ["audio-opus", "audio-aac"];
 
 /// The transcoded tracks of one broadcast. Clones are cheap and share their state.
@@ -143,6 +143,18 @@ impl TranscodedTracks {
         pending.map(|output| output.name.clone()).collect()
     }
 
+    /// Whether the broadcast has ended or moved to another node.
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        self.shared.state.lock().is_closed
+    }
+
+    /// Whether a group was published on this node.
+    #[must_use]
+    pub fn is_from_here(&self, source: &GroupHeader) -> bool {
+        self.shared.state.lock().since.is_some_and(|since| source.epoch >= since)
+    }
+
     /// Returns a writer for a track, which is created if necessary.
     ///
     /// # Errors
@@ -152,7 +164,9 @@ impl TranscodedTracks {
         if state.is_closed {
             return Err(AddTrackError::Ended);
         }
-        let add = || self.shared.broadcast.add_track(name.clone(), MediaKind::Audio);
+        let is_audio = TRANSCODED_TRACKS.contains(&name.as_str());
+        let kind = if is_audio { MediaKind::Audio } else { MediaKind::Video };
+        let add = || self.shared.broadcast.add_track(name.clone(), kind);
         match state.tracks.iter_mut().find(|output| output.name == *name) {
             Some(output) => {
                 output.is_pending = false;
@@ -258,6 +272,11 @@ impl TranscodedWriter {
             writer.map_or(Ok(()), |writer| writer.append(frame))
         };
         self.with(append).unwrap_or(Ok(()))
+    }
+
+    /// Ends the open group as incomplete, which playlists list as a gap.
+    pub fn abort_group(&self) {
+        self.with(|output, _| output.writer.as_mut().map(TrackWriter::abort_group));
     }
 
     /// Ends the open group.

@@ -5,6 +5,7 @@ mod cluster;
 mod measure;
 pub(super) mod page_status;
 mod quorum;
+mod thumbnail;
 mod tree;
 mod view;
 
@@ -13,7 +14,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::body::Body;
-use axum::extract::FromRequestParts;
+use axum::extract::{FromRequestParts, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get, put};
 use axum::{Extension, Json, Router};
@@ -35,7 +36,9 @@ pub use view::{
     SessionView, StreamList, StreamView, TrackView,
 };
 
-use self::view::{SubjectSession, SubjectSessionList};
+use self::view::{
+    RenditionView, StreamWithRenditions, StreamsWithRenditions, SubjectSession, SubjectSessionList,
+};
 use super::params::PathParam;
 use super::service::Peer;
 use super::{App, NodeServices, Problem, body, errors, params};
@@ -159,18 +162,39 @@ async fn streams(Reader { app, is_operator }: Reader) -> Result<Response, Proble
         .iter()
         .filter_map(|one| view_of(&app, one.name(), &sessions, is_operator))
         .collect();
-    Ok(json(StreamList { streams }))
+    Ok(json(StreamsWithRenditions { streams }))
 }
 
 /// Allows cross-origin requests: a publishing page that failed over to this node must learn which
 /// session has its stream.
-async fn stream(reader: Reader, path: PathParam) -> Response {
-    ([(ACCESS_CONTROL_ALLOW_ORIGIN, "*")], stream_for(&reader, path)).into_response()
+async fn stream(
+    State(app): State<Arc<App>>,
+    Extension(Peer(peer)): Extension<Peer>,
+    path: PathParam,
+    mut parts: Parts,
+) -> Response {
+    let path = params::path(path);
+    if let Some(name) = path.as_ref().ok().and_then(|path| path.strip_suffix(thumbnail::SUFFIX))
+        && let Some(services) = parts.extensions.get::<Arc<NodeServices>>()
+    {
+        let respond = async {
+            thumbnail::respond(&app, &services.thumbnails, (peer, &parts), &params::stream(name)?)
+                .await
+        };
+        return respond.await.into_response();
+    }
+    match Reader::from_request_parts(&mut parts, &app).await {
+        Ok(reader) => {
+            ([(ACCESS_CONTROL_ALLOW_ORIGIN, "*")], path.and_then(|path| stream_for(&reader, &path)))
+                .into_response()
+        }
+        Err(refusal) => refusal,
+    }
 }
 
-fn stream_for(reader: &Reader, path: PathParam) -> Result<Response, Problem> {
+fn stream_for(reader: &Reader, path: &str) -> Result<Response, Problem> {
     let Reader { app, is_operator } = reader;
-    let name = params::stream(&params::path(path)?)?;
+    let name = params::stream(path)?;
     // Players poll this after a stream ends, so skip the session lookup then.
     let is_here = app.streams.get(&name).is_some();
     let sessions = SessionIndex::of(if is_here { app.sessions.of(&name) } else { Vec::new() });
@@ -238,10 +262,14 @@ fn view_of(
     name: &StreamName,
     sessions: &SessionIndex,
     is_operator: bool,
-) -> Option<StreamView> {
+) -> Option<StreamWithRenditions> {
     let snapshot = app.streams.snapshot(name)?;
     let publisher = snapshot.publisher.and_then(|id| sessions.publishers.get(&id)).cloned();
-    Some(StreamView {
+    let planned = snapshot.broadcast.renditions();
+    let problems = planned.iter().filter_map(|plan| {
+        Some(format!("the rendition {} is unavailable: {}", plan.name, plan.problem?.advice()))
+    });
+    let stream = StreamView {
         name: name.to_string(),
         state: view::state_name(snapshot.broadcast.state()),
         since: snapshot.since.to_rfc3339_millis(),
@@ -250,6 +278,9 @@ fn view_of(
         viewers: sessions.viewers.get(name).copied().unwrap_or(0),
         hls_viewers: hls::viewers(&app.packager, name),
         tracks: snapshot.broadcast.tracks().iter().map(TrackView::of).collect(),
-        warnings: snapshot.warnings,
-    })
+        warnings: snapshot.warnings.into_iter().chain(problems).collect(),
+    };
+    let renditions =
+        planned.iter().map(|plan| RenditionView::of(plan, &snapshot.broadcast)).collect();
+    Some(StreamWithRenditions { stream, renditions })
 }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use headwater_cluster::cluster::NodeStatus;
 use headwater_live::sessions::SessionSnapshot;
-use headwater_media::{BroadcastState, MediaKind, SessionId, Track};
+use headwater_media::{Broadcast, BroadcastState, MediaKind, PlannedRendition, SessionId, Track};
 use serde::Serialize;
 
 use super::measure::measure;
@@ -107,6 +107,47 @@ pub struct StreamView {
     pub tracks: Vec<TrackView>,
     /// Warnings for the operator.
     pub warnings: Vec<String>,
+}
+
+/// [`StreamList`] with each stream's renditions.
+#[derive(Serialize)]
+pub(super) struct StreamsWithRenditions {
+    pub(super) streams: Vec<StreamWithRenditions>,
+}
+
+#[derive(Serialize)]
+pub(super) struct StreamWithRenditions {
+    #[serde(flatten)]
+    pub(super) stream: StreamView,
+    pub(super) renditions: Vec<RenditionView>,
+}
+
+/// A video rendition that the stream's owner can transcode.
+#[derive(Serialize)]
+pub(super) struct RenditionView {
+    name: String,
+    /// `ladder`, or `repair` for one that only WebRTC viewers get.
+    purpose: &'static str,
+    /// `running`, `idle`, or its problem.
+    state: &'static str,
+    resolution: ResolutionView,
+    bitrate: u32,
+}
+
+impl RenditionView {
+    pub(super) fn of(plan: &PlannedRendition, broadcast: &Broadcast) -> Self {
+        let state = if broadcast.track(&plan.name).is_some() { "running" } else { "idle" };
+        Self {
+            name: plan.name.to_string(),
+            purpose: if plan.is_listed { "ladder" } else { "repair" },
+            state: plan.problem.map_or(state, |problem| problem.as_str()),
+            resolution: ResolutionView {
+                width: plan.resolution.width,
+                height: plan.resolution.height,
+            },
+            bitrate: plan.bitrate,
+        }
+    }
 }
 
 /// A video resolution.

@@ -1,34 +1,23 @@
-//! Chooses a WHEP session's video layer, and implements the "Video Layer Selection" extension.
+//! Chooses a WHEP session's video layer: a published one, or a rendition that the owner transcodes.
 //!
-//! `GET …/layer` and the `layers` event list the layers; `POST …/layer` sets a preference. A
-//! layer's `rid` is its rendition name, which is the same on every node and in HLS.
+//! A layer's `rid` is its rendition name, which is the same on every node and in HLS.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
-
-use axum::body::Body;
-use axum::response::{IntoResponse as _, Response};
-use headwater_live::layers::{keeps_up, newest, pixels, resolution};
+use headwater_live::layers::{keeps_up, newest, resolution};
 use headwater_media::codec::Resolution;
-use headwater_media::{Broadcast, Codec, StreamName, Track};
-use http::{Method, StatusCode};
+use headwater_media::{Broadcast, Codec, MediaKind, PlannedRendition, Track, TrackName};
+use headwater_sfu::OfferedCodecs;
+use headwater_transcode::video::needs_repair;
+use http::StatusCode;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use super::{JSON, Request, media_type, reply};
-use crate::http::{Problem, errors, params};
+use crate::http::Problem;
 
-/// The extension's `Link` relation.
-const RELATION: &str = "urn:ietf:params:whep:ext:core:layer";
-/// The last path segment of the extension's URL.
-pub(super) const PATH: &str = "layer";
-const METHODS: &str = "GET, POST, OPTIONS";
-
-/// The `Link` header value that advertises layer selection for the session at `location`.
-pub(super) fn link(location: &str) -> String {
-    format!("<{location}/{PATH}>; rel=\"{RELATION}\"")
-}
+/// A viewer keeps its layer until that exceeds the bandwidth estimate by this many percent. The
+/// estimate is further below the link's capacity.
+const TOLERANCE_PERCENT: u64 = 10;
 
 /// A player's layer preference. The extension's other fields select layers within one encoding,
 /// which is not supported.
@@ -45,45 +34,97 @@ pub(super) struct Preference {
 }
 
 impl Preference {
-    fn matches(&self, track: &Track) -> bool {
-        let size = resolution(track);
+    fn matches(&self, layer: &Layer) -> bool {
         let fits = |max: Option<u32>, size: u32| max.is_none_or(|max| size <= max);
-        self.rid.as_deref().is_none_or(|rid| rid == track.name().as_str())
-            && fits(self.max_width, size.width)
-            && fits(self.max_height, size.height)
+        self.rid.as_deref().is_none_or(|rid| rid == layer.name.as_str())
+            && fits(self.max_width, layer.size.width)
+            && fits(self.max_height, layer.size.height)
     }
+}
+
+/// An encoding of a camera that a viewer can play.
+#[derive(Clone)]
+pub(super) struct Layer {
+    pub(super) name: TrackName,
+    size: Resolution,
+    /// Bits per second; never 0.
+    pub(super) bitrate: u64,
+    /// The publisher is still sending it.
+    pub(super) active: bool,
+    /// It has a track only while viewers request it.
+    pub(super) is_transcoded: bool,
+}
+
+/// Ignores bitrate, so that bitrate changes cause no events.
+impl PartialEq for Layer {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.name, self.size, self.active) == (&other.name, other.size, other.active)
+    }
+}
+
+/// The layers of `camera` for a viewer that offers `codecs`, largest first.
+fn layers_of(broadcast: &Broadcast, camera: &str, codecs: Option<OfferedCodecs>) -> Vec<Layer> {
+    let (tracks, planned) = (broadcast.tracks(), broadcast.renditions());
+    let is_offered =
+        |codec: &Codec| codecs.map_or_else(|| is_supported(codec), |it| it.contains(codec));
+    let is_usable = |plan: &&PlannedRendition| {
+        plan.name.source_name() == camera && plan.problem.is_none() && is_offered(&plan.codec())
+    };
+    let can_repair = planned.iter().any(|plan| is_usable(&plan));
+    let published = tracks.iter().filter(|track| {
+        let plays = |codec: &Codec| is_offered(codec) && !(can_repair && needs_repair(codec));
+        track.name().source_name() == camera
+            && !track.is_finished()
+            && planned.iter().all(|plan| plan.name != *track.name())
+            && track.config().is_some_and(|config| plays(&config.codec))
+    });
+    let published = published.map(|track| Layer {
+        name: track.name().clone(),
+        size: resolution(track),
+        bitrate: bitrate(track),
+        active: keeps_up(track, &tracks),
+        is_transcoded: false,
+    });
+    let mut layers: Vec<_> = published.collect();
+    let needs_repair = layers.is_empty();
+    let transcoded = planned.iter().filter(is_usable).filter(|plan| plan.is_listed || needs_repair);
+    layers.extend(transcoded.map(|plan| Layer {
+        name: plan.name.clone(),
+        size: plan.resolution,
+        bitrate: u64::from(plan.bitrate).max(1),
+        active:
+            broadcast.track(&TrackName::video()).is_some_and(|source| keeps_up(&source, &tracks)),
+        is_transcoded: true,
+    }));
+    layers.sort_by_key(|layer| {
+        std::cmp::Reverse(u64::from(layer.size.width) * u64::from(layer.size.height))
+    });
+    layers
+}
+
+/// The layer that a new session gets: the largest active one of the first camera that has one.
+pub(super) fn first_layer(broadcast: &Broadcast, codecs: Option<OfferedCodecs>) -> Option<Layer> {
+    let tracks = broadcast.tracks();
+    let mut cameras = tracks.iter().filter(|track| track.kind() == MediaKind::Video);
+    cameras.find_map(|track| {
+        layers_of(broadcast, track.name().source_name(), codecs)
+            .into_iter()
+            .find(|layer| layer.active)
+    })
 }
 
 /// Layer selection state for a session's video.
 pub(super) struct LayerSelector {
     /// The m-line index.
     line: usize,
+    codecs: Option<OfferedCodecs>,
     current: Mutex<Track>,
     preference: watch::Sender<Preference>,
-    /// How many sizes below the largest the viewer's link sustains.
-    steps_down: AtomicUsize,
-}
-
-/// A layer as reported to players.
-#[derive(Clone)]
-pub(super) struct Layer {
-    track: Track,
-    size: Resolution,
-    /// The publisher is still sending it.
-    active: bool,
-}
-
-/// Ignores bitrate, so that bitrate changes cause no events.
-impl PartialEq for Layer {
-    fn eq(&self, other: &Self) -> bool {
-        self.track.is(&other.track) && (self.size, self.active) == (other.size, other.active)
-    }
 }
 
 impl LayerSelector {
-    pub(super) fn new(line: usize, track: Track) -> Self {
-        let (preference, steps_down) = (watch::Sender::default(), AtomicUsize::new(0));
-        Self { line, current: Mutex::new(track), preference, steps_down }
+    pub(super) fn new(line: usize, track: Track, codecs: Option<OfferedCodecs>) -> Self {
+        Self { line, codecs, current: Mutex::new(track), preference: watch::Sender::default() }
     }
 
     /// The layer being sent.
@@ -100,133 +141,64 @@ impl LayerSelector {
         self.preference.subscribe()
     }
 
-    /// Caps the selection at `by` sizes below the largest.
-    pub(super) fn set_steps_down(&self, by: usize) {
-        self.steps_down.store(by, Ordering::Relaxed);
-    }
-
-    /// The number of layer sizes below the largest.
-    pub(super) fn smaller_sizes(&self, broadcast: &Broadcast) -> usize {
-        sizes(&self.tracks(broadcast)).len().saturating_sub(1)
-    }
-
-    /// The layer to send now: the largest active one that matches the preference and fits the link.
-    /// Failing that, ignores the preferred `rid`, then the link, then the size limits.
-    pub(super) fn choose(&self, broadcast: &Broadcast) -> Option<Track> {
+    /// The layer to send now: the largest active one that matches the preference and fits the link's
+    /// `estimate`. Failing that, ignores the preferred `rid`, then the link, then the size limits.
+    pub(super) fn choose<'a>(
+        &self,
+        layers: &'a [Layer],
+        estimate: Option<u32>,
+    ) -> Option<&'a Layer> {
         let (preference, current) = (self.preference.borrow().clone(), self.current());
-        let layers = self.tracks(broadcast);
-        let active: Vec<_> = layers.iter().filter(|track| keeps_up(track, &layers)).collect();
-        let sizes = sizes(&layers);
-        let limit = sizes.get(self.steps_down.load(Ordering::Relaxed)).or(sizes.last()).copied();
         let any_rid = Preference { rid: None, ..preference.clone() };
-        let matching = |preference| {
-            active.iter().copied().filter(move |track| Preference::matches(preference, track))
+        let active = || layers.iter().filter(|layer| layer.active);
+        let fits = |layer: &&Layer| {
+            let percent = 100 + if layer.name == *current.name() { TOLERANCE_PERCENT } else { 0 };
+            estimate.is_none_or(|estimate| layer.bitrate <= u64::from(estimate) * percent / 100)
         };
-        let largest = |preference| {
-            let fitting = matching(preference).filter(|track| Some(pixels(track)) <= limit);
-            // On a tie, keep the current layer.
-            fitting.max_by_key(|track| (pixels(track), track.is(&current)))
-        };
-        let chosen = largest(&preference).or_else(|| largest(&any_rid));
-        let chosen = chosen.or_else(|| matching(&any_rid).min_by_key(|track| pixels(track)));
-        chosen.or_else(|| active.last().copied()).cloned()
+        let largest =
+            |preference: &Preference| active().filter(fits).find(|layer| preference.matches(layer));
+        let lightest =
+            || active().filter(|layer| any_rid.matches(layer)).min_by_key(|layer| layer.bitrate);
+        largest(&preference)
+            .or_else(|| largest(&any_rid))
+            .or_else(lightest)
+            .or_else(|| active().next_back())
     }
 
     /// The layers available to the session, largest first.
     pub(super) fn layers(&self, broadcast: &Broadcast) -> Vec<Layer> {
-        let tracks = self.tracks(broadcast);
-        let layer = |track: &Track| Layer {
-            track: track.clone(),
-            size: resolution(track),
-            active: keeps_up(track, &tracks),
-        };
-        tracks.iter().map(layer).collect()
+        layers_of(broadcast, self.current().name().source_name(), self.codecs)
     }
 
     /// Layers in the extension's JSON format, keyed by m-line index.
     pub(super) fn describe(&self, layers: &[Layer]) -> Value {
-        let described = layers.iter().map(|Layer { track, size, active }| {
-            let name = track.name().as_str();
-            let mut layer = json!({ "rid": name, "width": size.width, "height": size.height });
+        let described = layers.iter().map(|Layer { name, size, bitrate, active, .. }| {
+            let mut layer =
+                json!({ "rid": name.as_str(), "width": size.width, "height": size.height });
             // The extension marks an inactive layer by omitting its bitrate.
             if *active && let Some(layer) = layer.as_object_mut() {
-                layer.insert("bitrate".to_owned(), bitrate(track).into());
+                layer.insert("bitrate".to_owned(), (*bitrate).into());
             }
             layer
         });
         json!({ self.line.to_string(): described.collect::<Vec<_>>() })
     }
 
-    /// The current track and its other encodings in the same codec, largest first.
-    fn tracks(&self, broadcast: &Broadcast) -> Vec<Track> {
-        let current = self.current();
-        let codec = |track: &Track| track.config().map(|config| config.codec.name());
-        let wanted = codec(&current);
-        let mut tracks = broadcast.tracks().to_vec();
-        tracks.retain(|track| {
-            let is_supported = track.config().is_some_and(|config| is_supported(&config.codec));
-            let same = track.name().source_name() == current.name().source_name()
-                && codec(track) == wanted;
-            is_supported && !track.is_finished() && same
-        });
-        tracks.sort_by_key(|track| std::cmp::Reverse(pixels(track)));
-        tracks
-    }
-}
-
-/// The distinct pixel counts of `layers`, which must be sorted.
-fn sizes(layers: &[Track]) -> Vec<u64> {
-    let mut sizes: Vec<_> = layers.iter().map(pixels).collect();
-    sizes.dedup();
-    sizes
-}
-
-/// Handles `…/{session}/layer`.
-pub(super) async fn answer(
-    request: &Request,
-    stream: &StreamName,
-    session: &str,
-    body: Body,
-) -> Result<Response, Problem> {
-    match request.parts.method {
-        Method::OPTIONS => return Ok(reply::options(METHODS, Some((reply::ACCEPT_POST, JSON)))),
-        Method::GET | Method::POST => {}
-        _ => return Err(reply::wrong_method(METHODS)),
-    }
-    let id = params::session(session)?;
-    request.allow_session(stream, id).await?;
-    let broadcast =
-        request.app.streams.get(stream).ok_or_else(|| errors::no_such_stream(stream))?;
-    let selector = request.app.webrtc.selector(id).ok_or_else(|| {
-        let detail = "the session has no video";
-        Problem::new(StatusCode::NOT_FOUND, "layer-not-found", "Layer not found", detail)
-    })?;
-    if request.parts.method == Method::GET {
-        return Ok(axum::Json(selector.describe(&selector.layers(&broadcast))).into_response());
-    }
-    media_type(&request.parts.headers, JSON)?;
-    let text = request.text(body).await?;
-    let preference: Preference = serde_json::from_str(&text).map_err(|error| {
-        let detail = format!("send a JSON object such as {{\"maxHeight\": 720}} or {{\"rid\": \"video-360p\"}}: {error}");
-        errors::malformed_body(detail)
-    })?;
-    selector.set_preference(preference, &broadcast)?;
-    Ok(StatusCode::OK.into_response())
-}
-
-impl LayerSelector {
     /// Stores the preference if an active layer satisfies it.
-    fn set_preference(&self, preference: Preference, broadcast: &Broadcast) -> Result<(), Problem> {
+    pub(super) fn set_preference(
+        &self,
+        preference: Preference,
+        broadcast: &Broadcast,
+    ) -> Result<(), Problem> {
         let line = self.line.to_string();
         let here = preference.media_id.as_ref().is_none_or(|index| *index == line);
-        let layers = self.tracks(broadcast);
-        if here && layers.iter().any(|track| preference.matches(track) && keeps_up(track, &layers))
-        {
+        let layers = self.layers(broadcast);
+        if here && layers.iter().any(|layer| preference.matches(layer) && layer.active) {
             self.preference.send_replace(preference);
             return Ok(());
         }
         let detail = if here {
-            let names: Vec<_> = layers.iter().map(|track| track.name().as_str()).collect();
+            let names: Vec<_> = layers.iter().map(|layer| layer.name.as_str()).collect();
             format!("no such layer is being sent; the stream has: {}", names.join(", "))
         } else {
             format!("video is at mediaId \"{line}\"")
@@ -264,8 +236,8 @@ mod tests {
     use headwater_media::codec::vp8::Vp8Config;
     use headwater_media::limits::BusLimits;
     use headwater_media::{
-        ClockRate, ConfigVersion, DiscontinuitySeq, Epoch, GroupSeq, MediaKind, MediaTime,
-        PartPlan, TrackConfig, TrackName, TrackWriter, WallTime,
+        ClockRate, ConfigVersion, DiscontinuitySeq, Epoch, GroupSeq, MediaTime, PartPlan,
+        StreamName, TrackConfig, TrackWriter, WallTime,
     };
 
     use super::*;
@@ -295,7 +267,18 @@ mod tests {
             for height in heights {
                 let name = format!("video-{height}p");
                 let writer = self.writers.iter_mut().find(|it| it.track().name().as_str() == name);
-                writer.unwrap().begin_group(Self::header(*height, self.seconds)).unwrap();
+                let (writer, header) = (writer.unwrap(), Self::header(*height, self.seconds));
+                // A kilobit per line.
+                let frame = headwater_media::Frame {
+                    pts: header.start,
+                    dts: header.start,
+                    duration: headwater_media::MediaDuration::new(3_000, ClockRate::VIDEO),
+                    keyframe: true,
+                    capture: header.wall,
+                    payload: vec![0; *height as usize * 125].into(),
+                };
+                writer.begin_group(header).unwrap();
+                writer.append(frame).unwrap();
             }
             self.seconds += 1;
         }
@@ -321,6 +304,11 @@ mod tests {
             }
         }
 
+        fn chosen(&self, selector: &LayerSelector, estimate: Option<u32>) -> Track {
+            let layers = selector.layers(&self.broadcast);
+            self.broadcast.track(&selector.choose(&layers, estimate).unwrap().name).unwrap()
+        }
+
         fn track(&self, height: u32) -> Track {
             self.broadcast.track(&TrackName::parse(&format!("video-{height}p")).unwrap()).unwrap()
         }
@@ -333,8 +321,8 @@ mod tests {
     #[test]
     fn a_player_gets_the_largest_layer_matching_its_preference() {
         let layers = Layers::new(&[360, 1_080, 720]);
-        let selector = LayerSelector::new(1, layers.track(720));
-        let chosen = || selector.choose(&layers.broadcast).unwrap();
+        let selector = LayerSelector::new(1, layers.track(720), None);
+        let chosen = || layers.chosen(&selector, None);
         assert!(chosen().is(&layers.track(1_080)));
         for (text, height) in [
             (r#"{"maxHeight": 720}"#, 720),
@@ -346,17 +334,16 @@ mod tests {
             selector.set_preference(preference(text), &layers.broadcast).unwrap();
             assert!(chosen().is(&layers.track(height)), "{text}");
         }
-        selector.set_steps_down(1);
+        let at = |estimate| layers.chosen(&selector, Some(estimate)).name().to_string();
         assert_eq!(
-            (selector.smaller_sizes(&layers.broadcast), chosen().name().as_str()),
-            (2, "video-720p")
+            [at(1_000_000), at(700_000), at(600_000), at(1)],
+            ["video-720p", "video-720p", "video-360p", "video-360p"]
         );
-        selector.set_steps_down(5);
-        assert!(chosen().is(&layers.track(360)));
+        selector.set_current(layers.track(360));
+        assert_eq!(at(700_000), "video-360p", "only the current layer may exceed the estimate");
         selector.set_preference(preference(r#"{"rid": "video-720p"}"#), &layers.broadcast).unwrap();
-        assert!(chosen().is(&layers.track(360)), "the link limit overrides the preference");
+        assert_eq!(at(400_000), "video-360p", "the link limit overrides the preference");
         selector.set_preference(Preference::default(), &layers.broadcast).unwrap();
-        selector.set_steps_down(0);
         let temporal = serde_json::from_str::<Preference>(r#"{"maxTemporalLayerId": 1}"#);
         assert!(temporal.is_err(), "layers within one encoding cannot be chosen");
         for text in [r#"{"rid": "h"}"#, r#"{"maxHeight": 100}"#, r#"{"mediaId": "0"}"#] {
@@ -370,12 +357,12 @@ mod tests {
     fn a_stopped_layer_is_avoided_until_it_resumes() {
         let mut layers = Layers::new(&[360, 720]);
         let (small, large) = (layers.track(360), layers.track(720));
-        let selector = LayerSelector::new(0, large.clone());
+        let selector = LayerSelector::new(0, large.clone(), None);
         selector.set_preference(preference(r#"{"rid": "video-720p"}"#), &layers.broadcast).unwrap();
         layers.advance(&[360]);
-        assert!(selector.choose(&layers.broadcast).unwrap().is(&large), "a short pause");
+        assert!(layers.chosen(&selector, None).is(&large), "a short pause");
         layers.advance(&[360]);
-        assert!(selector.choose(&layers.broadcast).unwrap().is(&small));
+        assert!(layers.chosen(&selector, None).is(&small));
         let described = selector.describe(&selector.layers(&layers.broadcast));
         assert_eq!(described["0"][0]["rid"], "video-720p");
         assert!(
@@ -384,7 +371,7 @@ mod tests {
         );
         selector.set_current(small);
         layers.advance(&[360, 720]);
-        assert!(selector.choose(&layers.broadcast).unwrap().is(&large));
+        assert!(layers.chosen(&selector, None).is(&large));
     }
 
     #[test]
@@ -394,8 +381,8 @@ mod tests {
             layers.broadcast.add_track(TrackName::parse("video-2").unwrap(), MediaKind::Video);
         other.as_mut().unwrap().begin_group(Layers::header(1_080, 0)).unwrap();
         for current in layers.broadcast.tracks().iter() {
-            let selector = LayerSelector::new(0, current.clone());
-            assert!(selector.choose(&layers.broadcast).unwrap().is(current), "{}", current.name());
+            let selector = LayerSelector::new(0, current.clone(), None);
+            assert!(layers.chosen(&selector, None).is(current), "{}", current.name());
         }
     }
 

@@ -2,8 +2,9 @@
 //! entity tags, `PATCH` and `DELETE`.
 
 mod events;
+mod layer_requests;
+mod layer_switch;
 mod layers;
-mod link_quality;
 mod reply;
 mod sessions;
 mod whep;
@@ -168,7 +169,7 @@ impl Request {
         };
         if let (Protocol::Whep, Some((session, rest))) = (self.protocol, session.split_once('/')) {
             return match rest {
-                layers::PATH => layers::answer(self, &stream, session, body).await,
+                layer_requests::PATH => layer_requests::answer(self, &stream, session, body).await,
                 _ => events::answer(self, &stream, session, rest, body).await,
             };
         }
@@ -264,7 +265,7 @@ impl Request {
         let servers = &self.app.config.values().webrtc.ice_servers;
         let extensions = match self.protocol {
             Protocol::Whip => Vec::new(),
-            Protocol::Whep => vec![events::link(&location), layers::link(&location)],
+            Protocol::Whep => vec![events::link(&location), layer_requests::link(&location)],
         };
         reply::created(&location, self.prefer_local_address(sdp), etag, servers, &extensions)
     }

@@ -6,28 +6,32 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use axum::response::Response;
-use futures_util::future::{OptionFuture, join_all, select_all};
+use futures_util::future::{BoxFuture, OptionFuture, join_all, select_all};
 use headwater_access::Ticket;
 use headwater_live::clock::Clock;
-use headwater_live::layers::{LayerHysteresis, keeps_up, pixels};
+use headwater_live::layers::{LayerHysteresis, keeps_up};
 use headwater_live::sessions::{Role, SessionHandle};
 use headwater_media::{
-    Broadcast, BroadcastState, Codec, MediaKind, SessionId, StreamName, Track, WallTime,
+    Broadcast, BroadcastState, MediaKind, SessionId, StreamName, Track, TrackName, WallTime,
 };
-use headwater_sfu::{CloseReason, PlayTracks, SessionStats, Sfu};
+use headwater_sfu::{Bandwidth, CloseReason, OfferedCodecs, PlayTracks, SessionStats, Sfu};
 use headwater_transcode::audio::{AudioTarget, Listening};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, Interval};
 
-use super::layers::{self, LayerSelector};
-use super::link_quality::LinkQuality;
-use super::{Request, sfu_problem};
+use super::layers::{self, Layer, LayerSelector, first_layer};
+use super::{Request, layer_switch, sfu_problem};
 use crate::http::{App, Problem, errors, params};
 
 /// `?wait=` is clamped to this.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// Maximum wait for a new stream's first track, and for the other tracks after the first.
 const TRACKS_WAIT: Duration = Duration::from_secs(3);
+/// Maximum wait for the owner to plan a rendition of video that the viewer cannot play.
+const PLAN_WAIT: Duration = Duration::from_millis(300);
+/// Maximum wait for a keyframe of a lighter or requested layer, and of a heavier one.
+const KEYFRAME_WAIT_SHORT: Duration = Duration::from_millis(2_500);
+const KEYFRAME_WAIT_LONG: Duration = Duration::from_secs(12);
 /// Video stalled this long while another track continues is unlikely to resume soon.
 const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often a session's counters are updated.
@@ -73,8 +77,8 @@ pub(super) async fn play(
     let info = request.session_info(Role::Viewer, stream);
     let session = app.sessions.open_admitted(info, ticket).map_err(errors::session_limit)?;
     let id = session.id();
-    let audio = audio(app, &broadcast).await;
-    let video = choose(&broadcast, MediaKind::Video);
+    let codecs = OfferedCodecs::of(offer);
+    let (audio, video) = tokio::join!(audio(app, &broadcast), video(&broadcast, codecs));
     let tracks =
         PlayTracks { video: video.clone(), audio: audio.as_ref().map(|(track, _)| track.clone()) };
     let answer = sfu.play(offer, id, stream, tracks).await.map_err(sfu_problem)?;
@@ -83,19 +87,18 @@ pub(super) async fn play(
     }
     // An audio-only session needs no layer selection.
     let current = answer.video_line.zip(video);
-    let selector = current.map(|(line, track)| Arc::new(LayerSelector::new(line, track)));
+    let selector = current.map(|(line, track)| Arc::new(LayerSelector::new(line, track, codecs)));
     app.webrtc.insert(id, stream.clone(), "whep", selector.clone());
-    let (climb, link, missing) = (LayerHysteresis::default(), LinkQuality::default(), answer.lacks);
-    let (keyframes_only, stalled_since) = (false, None);
     let playback = Playback {
         broadcast,
+        codecs,
+        bandwidth: sfu.bandwidth(id),
         selector,
-        climb,
-        link,
-        keyframes_only,
-        stalled_since,
+        climb: LayerHysteresis::default(),
+        switch: None,
+        stalled_since: None,
         audio,
-        missing,
+        missing: answer.lacks,
     };
     tokio::spawn(supervise(
         Arc::clone(app),
@@ -145,21 +148,40 @@ fn age(tracks: &[Track], clock: Clock) -> Duration {
     Duration::from_micros(u64::try_from(micros).unwrap_or_default())
 }
 
-/// The track to send: the largest active, WebRTC-compatible layer of the first source, the first on
-/// a tie. Falls back to the first track of this kind, so that the SFU can report why it is
-/// unsuitable.
-fn choose(broadcast: &Broadcast, kind: MediaKind) -> Option<Track> {
+/// The video to send, transcoded if necessary. Falls back to the first video track, so that the SFU
+/// can report why it is unsuitable.
+async fn video(broadcast: &Broadcast, codecs: Option<OfferedCodecs>) -> Option<Track> {
+    let first = broadcast.tracks().iter().find(|track| track.kind() == MediaKind::Video).cloned();
+    if codecs.is_none() || first.is_none() {
+        return first;
+    }
+    let mut changes = broadcast.watch();
+    // A stream that has only just started has no plan yet.
+    let planned = async {
+        while first_layer(broadcast, codecs).is_none()
+            && broadcast.renditions().is_empty()
+            && changes.changed().await
+        {}
+    };
+    let _ = tokio::time::timeout(PLAN_WAIT, planned).await;
+    let Some(layer) = first_layer(broadcast, codecs) else { return first };
+    let started = tokio::time::timeout(TRACKS_WAIT, layer_switch::started(broadcast, &layer)).await;
+    // On a slow machine the viewer sees the rendition catch up.
+    started
+        .ok()
+        .or_else(|| broadcast.track(&layer.name).filter(|it| it.config().is_some()))
+        .or(first)
+}
+
+/// The first audio track that WebRTC carries, or else the first.
+fn published_audio(broadcast: &Broadcast) -> Option<Track> {
     let tracks = broadcast.tracks();
+    let audio = || tracks.iter().filter(|track| track.kind() == MediaKind::Audio);
     let fits = |track: &&Track| {
-        track.kind() == kind
-            && track.config().is_some_and(|config| layers::is_supported(&config.codec))
+        track.config().is_some_and(|config| layers::is_supported(&config.codec))
             && keeps_up(track, &tracks)
     };
-    let first = tracks.iter().find(fits).map(|track| track.name().source_name());
-    let is_first_source = |track: &&Track| Some(track.name().source_name()) == first;
-    let found =
-        tracks.iter().filter(fits).filter(is_first_source).rev().max_by_key(|track| pixels(track));
-    found.or_else(|| tracks.iter().find(|track| track.kind() == kind)).cloned()
+    audio().find(fits).or_else(|| audio().next()).cloned()
 }
 
 /// An audio track, and the handle that keeps its transcoder running.
@@ -170,20 +192,19 @@ type Audio = (Track, Option<Listening>);
 async fn audio(app: &App, broadcast: &Broadcast) -> Option<Audio> {
     match app.bridges.track(broadcast, AudioTarget::Opus, TRACKS_WAIT).await {
         Some(audio) => Some(audio),
-        None => choose(broadcast, MediaKind::Audio).map(|track| (track, None)),
+        None => published_audio(broadcast).map(|track| (track, None)),
     }
 }
 
-/// Whether keyframe-only mode is useful: some streams have no keyframe for minutes after the first.
-fn has_keyframes(track: &Track) -> bool {
-    track.window().iter().filter(|group| group.header().independent).nth(1).is_some()
+/// Whether a session could receive this audio track, which can always be transcoded.
+fn is_playable(track: &Track) -> bool {
+    !track.is_finished() && track.config().is_some()
 }
 
-/// Whether a session could receive this track. Audio can always be transcoded.
-fn is_playable(track: &Track) -> bool {
-    let is_supported =
-        |codec: &Codec| track.kind() == MediaKind::Audio || layers::is_supported(codec);
-    !track.is_finished() && track.config().is_some_and(|config| is_supported(&config.codec))
+/// A switch that waits for its layer's keyframe.
+struct Switch {
+    layer: TrackName,
+    due: BoxFuture<'static, Track>,
 }
 
 /// The media that a session receives.
@@ -191,9 +212,10 @@ struct Playback {
     broadcast: Broadcast,
     /// Set if the session receives video.
     selector: Option<Arc<LayerSelector>>,
+    codecs: Option<OfferedCodecs>,
+    bandwidth: Option<Bandwidth>,
     climb: LayerHysteresis,
-    link: LinkQuality,
-    keyframes_only: bool,
+    switch: Option<Switch>,
     /// Since when the video has been stalled while another track continues.
     stalled_since: Option<Instant>,
     audio: Option<Audio>,
@@ -229,8 +251,16 @@ impl Playback {
         if self.stalled_since.is_some_and(|since| now - since >= STALL_TIMEOUT) {
             return Some("the publisher has stopped this video track; reconnect for another");
         }
-        let is_there =
-            |kind| choose(&self.broadcast, kind).is_some_and(|track| is_playable(&track));
+        let is_there = |kind| match kind {
+            MediaKind::Video => self.available_video().is_some(),
+            MediaKind::Audio => {
+                published_audio(&self.broadcast).is_some_and(|track| is_playable(&track))
+            }
+        };
+        // Another layer of the same camera needs no new session.
+        let has_layers =
+            || self.selector.as_ref().is_some_and(|it| !it.layers(&self.broadcast).is_empty());
+        let video = video.filter(|track| track.is_finished() && !has_layers());
         let audio = self.audio.as_ref().map(|(track, _)| track);
         let ended = video.iter().chain(audio).filter(|track| track.is_finished());
         let mut kinds = ended.map(Track::kind).chain(self.missing.iter().copied());
@@ -241,54 +271,66 @@ impl Playback {
             .then_some("the stream has more tracks now; reconnect to receive them")
     }
 
-    /// Whether the video is stalled while a track continues that the session cannot switch to:
-    /// another camera, or another codec.
+    /// The video that a new session would get. A rendition is started for it.
+    fn available_video(&self) -> Option<Track> {
+        let layer = first_layer(&self.broadcast, self.codecs)?;
+        layer_switch::request(&self.broadcast, &layer.name);
+        layer_switch::live_track(&self.broadcast, &layer)
+    }
+
+    /// Whether the video is stalled while a camera continues that the session cannot switch to.
     fn has_stopped(&self, selector: &LayerSelector) -> bool {
-        let tracks = self.broadcast.tracks();
-        let is_active = |track: &Track| keeps_up(track, &tracks);
-        let current = selector.current();
-        let layer = selector.choose(&self.broadcast);
-        let other = choose(&self.broadcast, current.kind());
-        let other = other.is_some_and(|it| !it.is(&current) && is_playable(&it) && is_active(&it));
-        !is_active(&current) && !layer.is_some_and(|layer| is_active(&layer)) && other
+        !keeps_up(&selector.current(), &self.broadcast.tracks())
+            && selector.layers(&self.broadcast).iter().all(|layer| !layer.active)
+            && self.available_video().is_some()
     }
 
-    /// Adapts the layer limit and keyframe-only mode to the viewer's packet loss.
-    async fn adapt(&mut self, sfu: &Weak<Sfu>, session: SessionId, stats: &SessionStats) {
-        let Some(selector) = self.selector.as_ref().filter(|_| stats.connected) else { return };
-        let (smaller_sizes, now) =
-            (selector.smaller_sizes(&self.broadcast), Instant::now().into_std());
-        let limit = self.link.update(stats.loss, stats.reports, smaller_sizes, now);
-        selector.set_steps_down(limit.steps_down);
-        let keyframes_only = limit.keyframes_only && has_keyframes(&selector.current());
-        if keyframes_only != self.keyframes_only
-            && let Some(sfu) = sfu.upgrade()
-            && sfu.set_keyframes_only(session, keyframes_only).await.is_ok()
-        {
-            self.keyframes_only = keyframes_only;
-            tracing::info!(%session, keyframes_only, "keyframe-only mode changed");
-        }
-    }
-
-    /// Switches to the selected layer. If `requested`, the player asked for it and no upgrade delay
-    /// applies.
-    async fn update_layer(&mut self, sfu: &Weak<Sfu>, session: SessionId, requested: bool) {
+    /// Begins or cancels a switch to the layer that fits now. If `requested`, the player asked for it
+    /// and no upgrade delay applies.
+    fn update_layer(&mut self, requested: bool) {
         let Some(selector) = &self.selector else { return };
-        let current = selector.current();
-        let Some(layer) = selector.choose(&self.broadcast).filter(|layer| !layer.is(&current))
-        else {
+        let (current, layers) = (selector.current(), selector.layers(&self.broadcast));
+        layer_switch::request(&self.broadcast, current.name());
+        let estimate = self.bandwidth.as_ref().and_then(|bandwidth| {
+            let top = layers.iter().map(|layer| layer.bitrate).max().unwrap_or(0);
+            bandwidth.set_wanted(top.try_into().unwrap_or(u32::MAX));
+            bandwidth.video_bitrate()
+        });
+        let is_other = |layer: &&Layer| layer.name != *current.name() || current.is_finished();
+        let Some(layer) = selector.choose(&layers, estimate).filter(is_other) else {
+            self.switch = None;
             return self.climb.reset();
         };
-        let stopped = !keeps_up(&current, &self.broadcast.tracks());
-        if !requested
-            && !self.climb.should_switch(&current, &layer, stopped, Instant::now().into_std())
+        self.switch.take_if(|switch| switch.layer != layer.name);
+        let stopped = current.is_finished() || !keeps_up(&current, &self.broadcast.tracks());
+        let published =
+            self.broadcast.track(&layer.name).filter(|_| !layer.is_transcoded && !requested);
+        let now = Instant::now().into_std();
+        if self.switch.is_some()
+            || published.is_some_and(|to| !self.climb.should_switch(&current, &to, stopped, now))
         {
             return;
         }
-        let Some(sfu) = sfu.upgrade() else { return };
+        let is_lighter =
+            layers.iter().any(|it| it.name == *current.name() && it.bitrate > layer.bitrate);
+        let patience = match (stopped, requested || is_lighter) {
+            (true, _) => Duration::ZERO,
+            (false, true) => KEYFRAME_WAIT_SHORT,
+            (false, false) => KEYFRAME_WAIT_LONG,
+        };
+        let due =
+            Box::pin(layer_switch::at_keyframe(self.broadcast.clone(), layer.clone(), patience));
+        self.switch = Some(Switch { layer: layer.name.clone(), due });
+    }
+
+    async fn switch_to(&mut self, sfu: &Weak<Sfu>, session: SessionId, layer: Track) {
+        self.switch = None;
+        let (Some(sfu), Some(selector)) = (sfu.upgrade(), &self.selector) else { return };
         match sfu.switch_video(session, layer.clone()).await {
             Ok(()) => {
-                tracing::debug!(%session, layer = %layer.name(), "switched the viewer's layer");
+                let estimate = self.bandwidth.as_ref().and_then(Bandwidth::video_bitrate);
+                tracing::debug!(%session, layer = %layer.name(), estimate, "switched the viewer's layer");
+                metrics::counter!("headwater_webrtc_layer_switches_total").increment(1);
                 selector.set_current(layer);
             }
             // Retried on the next tick.
@@ -313,6 +355,8 @@ async fn supervise(
     let mut connected = false;
     let reason = loop {
         let preferred = OptionFuture::from(preferences.as_mut().map(watch::Receiver::changed));
+        let estimated = OptionFuture::from(playback.bandwidth.as_mut().map(Bandwidth::changed));
+        let due = OptionFuture::from(playback.switch.as_mut().map(|switch| &mut switch.due));
         tokio::select! {
             () = kicked.cancelled() => {
                 if let Some(sfu) = sfu.upgrade() {
@@ -321,16 +365,17 @@ async fn supervise(
                 break Some(CloseReason::Requested);
             }
             reason = &mut closed => break reason.ok(),
-            Some(Ok(())) = preferred => playback.update_layer(&sfu, id, true).await,
+            Some(Ok(())) = preferred => playback.update_layer(true),
+            Some(()) = estimated => playback.update_layer(false),
+            Some(layer) = due => playback.switch_to(&sfu, id, layer).await,
             _ = ticks.tick() => {
-                playback.update_layer(&sfu, id, false).await;
+                playback.update_layer(false);
                 playback.keep_transcoding(&app, &session.info().stream);
                 if let Some(why) = playback.reconnect_reason(Instant::now()) && let Some(sfu) = sfu.upgrade() {
                     sfu.close(id, CloseReason::Renegotiate(why.into())).await;
                 }
                 let stats = sfu.upgrade().and_then(|sfu| sfu.session(id));
                 if let Some(stats) = stats {
-                    playback.adapt(&sfu, id, &stats).await;
                     count(&stats, &session);
                     if stats.connected && !std::mem::replace(&mut connected, true) {
                         session.connected();
@@ -369,8 +414,8 @@ mod tests {
     use headwater_media::codec::vp8::Vp8Config;
     use headwater_media::limits::BusLimits;
     use headwater_media::{
-        ClockRate, ConfigVersion, DiscontinuitySeq, Epoch, GroupSeq, MediaTime, PartPlan,
-        TrackConfig, TrackName, WallTime,
+        ClockRate, Codec, ConfigVersion, DiscontinuitySeq, Epoch, GroupSeq, MediaTime, PartPlan,
+        TrackConfig,
     };
 
     use super::*;
@@ -409,8 +454,8 @@ mod tests {
             writer.begin_group(header(Codec::Vp8(Vp8Config { resolution }), WallTime(0))).unwrap();
             writers.push(writer);
         }
-        let chosen = choose(&broadcast, MediaKind::Video).unwrap();
-        assert_eq!(chosen.name().as_str(), "video-640p", "and not another camera");
+        let chosen = first_layer(&broadcast, None).unwrap();
+        assert_eq!(chosen.name.as_str(), "video-640p", "and not another camera");
 
         let mut playback = playback(&broadcast, None);
         playback.missing.push(MediaKind::Audio);
@@ -429,10 +474,11 @@ mod tests {
     fn playback(broadcast: &Broadcast, current: Option<Track>) -> Playback {
         Playback {
             broadcast: broadcast.clone(),
-            selector: current.map(|track| Arc::new(LayerSelector::new(0, track))),
+            selector: current.map(|track| Arc::new(LayerSelector::new(0, track, None))),
             climb: LayerHysteresis::default(),
-            link: LinkQuality::default(),
-            keyframes_only: false,
+            codecs: None,
+            bandwidth: None,
+            switch: None,
             stalled_since: None,
             audio: None,
             missing: Vec::new(),

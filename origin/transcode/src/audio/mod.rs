@@ -344,7 +344,7 @@ pub async fn resume_bridges(streams: Streams, bridges: AudioBridges) {
     while changes.changed().await.is_ok() {
         for (broadcast, tracks, name) in streams.pending_transcodes() {
             let target = AudioTarget::ALL.into_iter().find(|target| target.track_name() == name);
-            if target.and_then(|target| bridges.listen(&broadcast, target)).is_none() {
+            if target.is_some_and(|target| bridges.listen(&broadcast, target).is_none()) {
                 tracks.close(&name);
             }
         }

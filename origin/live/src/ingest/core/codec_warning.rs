@@ -14,20 +14,20 @@ pub(super) fn codec_warning(codec: &Codec) -> Option<&'static str> {
              encoder to 8 bits and 4:2:0 (ffmpeg: -pix_fmt yuv420p)",
         ),
         Codec::H264(config) if config.reorder_frames > 0 => Some(
-            "the video may have B-frames, which WebRTC cannot carry: it plays only over LL-HLS \
-             and SRT; set the encoder's B-frames to 0 (ffmpeg: -bf 0 or -tune zerolatency)",
+            "the video may have B-frames, so WebRTC viewers need it transcoded, which costs CPU and \
+             latency; set the encoder's B-frames to 0 (ffmpeg: -bf 0 or -tune zerolatency)",
         ),
         Codec::H264(config) if is_interlaced(config) => Some(
-            "the video may be interlaced, which browsers show with combing, and some not at all \
-             over WebRTC; set the encoder to progressive",
+            "the video may be interlaced, which browsers show with combing unless it is \
+             transcoded; set the encoder to progressive",
         ),
         Codec::H265(_) => Some(
-            "H.265 plays only over LL-HLS and SRT, since browsers do not accept it over WebRTC; \
-             publish H.264 for WebRTC viewers",
+            "WebRTC viewers need H.265 transcoded, which takes ffmpeg and costs CPU and latency; \
+             publish H.264 to avoid that",
         ),
         Codec::Vp8(_) => Some(
             "VP8 plays only over WebRTC, since HLS does not support it; publish H.264, VP9 or AV1 \
-             for LL-HLS viewers",
+             for LL-HLS viewers, or configure [[renditions]]",
         ),
         _ => None,
     }

@@ -1,0 +1,58 @@
+//! Starts the transcoded renditions that players ask for, and lists them before they run.
+#![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
+
+use std::time::{Duration, Instant};
+
+use headwater_media::{BroadcastState, PlannedRendition, RenditionRequest};
+
+use super::readiness::is_active;
+use crate::packager::StreamRenditions;
+use crate::packager::manifest::{PROMISED_MICROS, UPDATE_MICROS};
+use crate::packager::multivariant::Entry;
+
+/// How far behind the live edge a player is that sends blocking playlist requests. The less a
+/// rendition must catch up, the sooner such a player can switch to it.
+pub(super) const NEAR_BACKLOG: Duration = Duration::from_millis(300);
+/// The same for all others, which have seconds of buffer or are just starting. It covers what a DASH
+/// manifest has promised, until the player has the next one.
+pub(super) const FAR_BACKLOG: Duration =
+    Duration::from_micros((PROMISED_MICROS + UPDATE_MICROS).unsigned_abs());
+
+/// Requests the rendition `name`, and the lowest, which players start with and fall back to. Returns
+/// whether `name` is a planned rendition.
+pub(super) fn request(stream: &StreamRenditions, name: Option<&str>, backlog: Duration) -> bool {
+    let (broadcast, planned) = (stream.broadcast(), stream.broadcast().renditions());
+    let request = |plan: &PlannedRendition, backlog| {
+        broadcast.request_rendition(RenditionRequest {
+            name: plan.name.clone(),
+            at: Instant::now(),
+            backlog,
+        });
+    };
+    let named =
+        planned.iter().find(|plan| Some(plan.name.as_str()) == name && plan.problem.is_none());
+    named.inspect(|plan| request(plan, backlog));
+    let lowest = planned.iter().rfind(|plan| plan.is_offered());
+    lowest.inspect(|plan| request(plan, FAR_BACKLOG));
+    named.is_some() && broadcast.state() != BroadcastState::Ended
+}
+
+/// The entries of the ladder: as measured for renditions that run, else as planned.
+pub(super) fn entries(stream: &StreamRenditions) -> Vec<Entry> {
+    let entry = |plan: &PlannedRendition| {
+        let running = stream
+            .get(plan.name.as_str())
+            .filter(|it| is_active(stream, it))
+            .map(|it| it.version());
+        let running = running.filter(|version| version.snapshot().has_whole_segment());
+        running
+            .and_then(|version| Entry::of(&plan.name, version.snapshot()))
+            .unwrap_or_else(|| Entry::planned(plan))
+    };
+    let broadcast = stream.broadcast();
+    let can_play = |plan: &&PlannedRendition| {
+        plan.is_offered()
+            && (broadcast.state() != BroadcastState::Ended || broadcast.track(&plan.name).is_some())
+    };
+    broadcast.renditions().iter().filter(can_play).map(entry).collect()
+}

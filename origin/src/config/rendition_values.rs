@@ -1,0 +1,62 @@
+//! The value types of `[transcode]` and `[[renditions]]`.
+
+use headwater_transcode::video::{BUILT_IN_ENCODER, Rung};
+
+use super::value::{Input, Value, keywords, quoted, quoted_list};
+
+impl Value for Vec<Rung> {
+    fn allowed() -> String {
+        "a list such as [\"720p\", \"480p@1Mbps\", \"240p@300kbps\"], with even sizes from 72p to \
+         2160p and bitrates from 30kbps to 50Mbps"
+            .into()
+    }
+    fn read(input: Input<'_>) -> Option<Self> {
+        input.one_or_more()?.into_iter().map(|text| text.parse().ok()).collect()
+    }
+    fn render(&self) -> String {
+        quoted_list(self.iter())
+    }
+}
+
+keywords! {
+    /// When a ladder's renditions are transcoded.
+    When {
+        /// While they have viewers.
+        Watched = "watched",
+        /// While the stream is live.
+        Always = "always",
+    }
+}
+
+/// The name of an H.264 encoder.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct EncoderName(String);
+
+impl EncoderName {
+    pub(super) fn built_in() -> Self {
+        Self(BUILT_IN_ENCODER.into())
+    }
+
+    /// The name.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl Value for EncoderName {
+    fn allowed() -> String {
+        "\"openh264\", or an H.264 encoder of ffmpeg such as \"libx264\", \"h264_nvenc\" or \"h264_vaapi\"".into()
+    }
+    fn read(input: Input<'_>) -> Option<Self> {
+        let name = input.text()?;
+        let is_word = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+        (is_word
+            && ([BUILT_IN_ENCODER, "libx264", "libopenh264"].contains(&name)
+                || name.starts_with("h264_")))
+        .then(|| Self(name.to_owned()))
+    }
+    fn render(&self) -> String {
+        quoted(&self.0)
+    }
+}

@@ -1,0 +1,68 @@
+//! `GET /api/v1/streams/{stream}/-/thumbnail.jpg`.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use axum::response::{IntoResponse as _, Response};
+use headwater_access::{Action, Protocol};
+use headwater_media::{Broadcast, MediaKind, StreamName};
+use headwater_transcode::video::{ThumbnailError, Thumbnails};
+use http::StatusCode;
+use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE};
+use http::request::Parts;
+
+use crate::http::{App, Problem, errors, params};
+
+/// What follows the stream's name.
+pub(super) const SUFFIX: &str = "/-/thumbnail.jpg";
+/// Maximum wait for the first keyframe of a stream that is new on this node, and its polling interval.
+const KEYFRAME_WAIT: (Duration, Duration) = (Duration::from_secs(2), Duration::from_millis(50));
+
+/// A thumbnail shows the video, so reading the API is not enough: the client must be an operator or
+/// be allowed to play the stream.
+pub(super) async fn respond(
+    app: &App,
+    thumbnails: &Thumbnails,
+    (peer, parts): (SocketAddr, &Parts),
+    stream: &StreamName,
+) -> Result<Response, Problem> {
+    let http = params::for_access(peer, parts);
+    // Only a likely operator is asked about first: every refusal is counted.
+    let may_operate =
+        peer.ip().to_canonical().is_loopback() || parts.headers.contains_key(AUTHORIZATION);
+    if !may_operate || app.allow(peer, parts, Action::Admin).await.is_err() {
+        let question = http.question(&app.access, Action::Play, Some(stream), Protocol::Hls);
+        app.access
+            .authorize(&question)
+            .await
+            .map_err(|it| errors::refused(&it, http, &app.access))?;
+    }
+    let broadcast = app.streams.find(stream).ok_or_else(|| errors::no_such_stream(stream))?;
+    let arrived = async {
+        while awaits_video(&broadcast) {
+            tokio::time::sleep(KEYFRAME_WAIT.1).await;
+        }
+    };
+    // Without a keyframe, the error below says so.
+    let _ = tokio::time::timeout(KEYFRAME_WAIT.0, arrived).await;
+    let jpeg = thumbnails.get(&broadcast).await.map_err(|error| {
+        let status = match error {
+            ThumbnailError::NoKeyframe => StatusCode::NOT_FOUND,
+            _ => StatusCode::SERVICE_UNAVAILABLE,
+        };
+        Problem::new(status, "no-thumbnail", "No thumbnail", error.to_string())
+    })?;
+    let headers = [
+        (CONTENT_TYPE, "image/jpeg"),
+        (CACHE_CONTROL, "private, max-age=2"),
+        (ACCESS_CONTROL_ALLOW_ORIGIN, "*"),
+    ];
+    Ok((headers, jpeg).into_response())
+}
+
+fn awaits_video(broadcast: &Broadcast) -> bool {
+    let tracks = broadcast.tracks();
+    let video = tracks.iter().find(|track| track.kind() == MediaKind::Video);
+    tracks.is_empty()
+        || video.is_some_and(|track| track.window().iter().all(|group| group.is_empty()))
+}

@@ -1,0 +1,163 @@
+//! Encodes pictures as H.264 without B-frames, one frame for each: with openh264 or with ffmpeg.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use headwater_media::{PlannedRendition, TrackConfig};
+use openh264::OpenH264API;
+use openh264::encoder::{
+    BitRate, Complexity, EncoderConfig, FrameRate, Level, Profile, QpRange, RateControlMode,
+    VuiConfig,
+};
+
+use super::ffmpeg::{Ffmpeg, Input};
+use super::picture::{Colors, Picture};
+use super::{BUILT_IN_ENCODER, TranscodeError, VideoOptions};
+
+/// ffmpeg makes a keyframe where the timestamp, in frames, is a multiple of this. Its encoders
+/// control the bitrate by the frame rate, and ignore the jump.
+const KEYFRAME_TICKS: i64 = 1 << 14;
+/// The range of the quantizer. No frame may be skipped, so only its upper end can hold the bitrate.
+const QP: (u8, u8) = (12, 51);
+
+/// An encoder for one size and bitrate.
+pub(super) enum Encoder {
+    /// With the frames that were not yet received.
+    BuiltIn(Box<openh264::encoder::Encoder>, VecDeque<Bytes>),
+    /// With the next frame's timestamp.
+    Ffmpeg(Box<Ffmpeg>, i64),
+}
+
+impl Encoder {
+    pub(super) fn new(
+        options: &VideoOptions,
+        plan: &PlannedRendition,
+        source: &TrackConfig,
+    ) -> Result<Self, TranscodeError> {
+        let fps = f64::from(source.rate.hz()) / f64::from(source.parts.frame_ticks.max(1));
+        let fps = fps.round().clamp(1.0, 240.0) as u32;
+        let colors = Colors::of(&source.codec);
+        if options.encoder != BUILT_IN_ENCODER {
+            let input = Input { tag: *b"I420", size: plan.resolution, ticks_per_second: fps };
+            let (before, after) = ffmpeg_arguments(&options.encoder, plan, fps, colors);
+            let child = Ffmpeg::start(&options.ffmpeg, &input, (before, &after))?;
+            return Ok(Self::Ffmpeg(Box::new(child), 0));
+        }
+        // openh264 plans for 60 fps at most.
+        let planned_fps = fps.min(60);
+        let vui = if colors.is_bt709 { VuiConfig::bt709() } else { VuiConfig::bt601() };
+        let config = EncoderConfig::new()
+            .max_frame_rate(FrameRate::from_hz(planned_fps as f32))
+            .bitrate(BitRate::from_bps(plan.bitrate / fps * planned_fps))
+            .rate_control_mode(RateControlMode::Bitrate)
+            .profile(Profile::Baseline)
+            .level(match plan.level() {
+                31 => Level::Level_3_1,
+                32 => Level::Level_3_2,
+                42 => Level::Level_4_2,
+                _ => Level::Level_5_2,
+            })
+            .vui(vui.full_range(colors.full_range))
+            .complexity(Complexity::Medium)
+            .skip_frames(false)
+            .qp(QpRange::new(QP.0, QP.1))
+            .scene_change_detect(false)
+            .num_threads(1);
+        let mut encoder =
+            openh264::encoder::Encoder::with_api_config(OpenH264API::from_source(), config)?;
+        silence(&mut encoder);
+        Ok(Self::BuiltIn(Box::new(encoder), VecDeque::new()))
+    }
+
+    /// Takes the next picture, which must have the planned size.
+    pub(super) fn send(&mut self, picture: &Picture, keyframe: bool) -> Result<(), TranscodeError> {
+        match self {
+            Self::BuiltIn(encoder, ready) => {
+                if keyframe {
+                    encoder.force_intra_frame();
+                }
+                ready.push_back(encoder.encode(picture)?.to_vec().into());
+            }
+            Self::Ffmpeg(child, ticks) => {
+                if keyframe {
+                    *ticks += (-*ticks).rem_euclid(KEYFRAME_TICKS);
+                }
+                child.send(*ticks, picture.data().clone());
+                *ticks += 1;
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends the input, so that all frames come out.
+    pub(super) fn finish(&mut self) {
+        if let Self::Ffmpeg(child, _) = self {
+            child.finish();
+        }
+    }
+
+    /// See [`Ffmpeg::expect_output`].
+    pub(super) fn expect_output(&mut self) {
+        if let Self::Ffmpeg(child, _) = self {
+            child.expect_output();
+        }
+    }
+
+    /// Waits for the next frame, in Annex B. Cancel-safe.
+    pub(super) async fn receive(&mut self) -> Result<Bytes, TranscodeError> {
+        match self {
+            Self::BuiltIn(_, ready) => match ready.pop_front() {
+                Some(frame) => Ok(frame),
+                None => std::future::pending().await,
+            },
+            Self::Ffmpeg(child, _) => Ok(child.receive().await?.data),
+        }
+    }
+}
+
+/// Keeps openh264 from writing a warning about `skip_frames` into the node's log. The crate turns its
+/// messages off only after that one.
+#[allow(unsafe_code, reason = "the crate has no safe way to set this option in time")]
+fn silence(encoder: &mut openh264::encoder::Encoder) {
+    let mut level = openh264_sys2::WELS_LOG_QUIET;
+    // SAFETY: this option reads one `int` during the call, and is allowed before initialization.
+    unsafe {
+        encoder
+            .raw_api()
+            .set_option(openh264_sys2::ENCODER_OPTION_TRACE_LEVEL, (&raw mut level).cast())
+    };
+}
+
+/// The arguments for the input and for the output.
+fn ffmpeg_arguments(
+    encoder: &str,
+    plan: &PlannedRendition,
+    fps: u32,
+    colors: Colors,
+) -> (&'static str, String) {
+    let filter = if encoder == "h264_vaapi" { ",format=nv12,hwupload" } else { "" };
+    let (before, own) = match encoder {
+        "libx264" => (
+            "",
+            "-preset veryfast -tune zerolatency -profile:v baseline -sc_threshold 0 -forced-idr 1",
+        ),
+        "h264_nvenc" => {
+            ("", "-preset p4 -tune ll -profile:v baseline -delay 0 -zerolatency 1 -forced-idr 1")
+        }
+        "h264_vaapi" => (
+            "-init_hw_device vaapi=gpu -filter_hw_device gpu",
+            "-profile:v constrained_baseline -async_depth 1",
+        ),
+        _ => ("", ""),
+    };
+    let (bitrate, range) = (plan.bitrate, colors.range_name());
+    let matrix = if colors.is_bt709 { "bt709" } else { "smpte170m" };
+    // With NUT the parameter sets are global; `dump_extra` repeats them before each keyframe.
+    let after = format!(
+        "-c:v {encoder} {own} -bf 0 -g {KEYFRAME_TICKS} -b:v {bitrate} -maxrate {bitrate} -bufsize {bitrate} \
+         -vf setparams=range={range}:colorspace={matrix}:color_primaries={matrix}:color_trc={matrix}{filter} \
+         -enc_time_base 1:{fps} \
+         -force_key_frames expr:lt(mod(round(t*{fps}),{KEYFRAME_TICKS}),1) -bsf:v dump_extra"
+    );
+    (before, after)
+}

@@ -1,0 +1,229 @@
+//! A rendition's thread: scales and encodes pictures, and writes them to the rendition's track.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use fast_image_resize::Resizer;
+use headwater_live::streams::TranscodedWriter;
+use headwater_media::bus::FrameRef;
+use headwater_media::codec::{CodecError, h264};
+use headwater_media::{Codec, ConfigVersion, Frame, GroupHeader, PlannedRendition, TrackConfig};
+use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
+
+use super::encoder::Encoder;
+use super::ffmpeg::IN_FLIGHT_MAX;
+use super::ladder::Rung;
+use super::timing::TimedPicture;
+use super::{TranscodeError, Transcoder};
+
+/// Minimum time from a keyframe to one that a viewer requested. Each costs all viewers bitrate.
+const KEYFRAME_SPACING_MICROS: i64 = 500_000;
+/// Failures in a row, without a frame, after which the rendition is given up.
+const FAILURES_MAX: u32 = 2;
+/// Polling interval while writing is paused until the node confirms that it owns the stream.
+const PAUSED_INTERVAL: Duration = Duration::from_millis(10);
+
+/// How the supervisor ends a rendition's thread.
+#[derive(Default)]
+pub(super) struct Control {
+    /// Stop before the next group.
+    pub(super) is_idle: AtomicBool,
+    /// Stop now.
+    pub(super) cancel: CancellationToken,
+}
+
+/// What a rendition's thread works with.
+pub(super) struct Setup {
+    pub(super) transcoder: Arc<Transcoder>,
+    pub(super) rung: Rung,
+    /// See [`Rung::plan`].
+    pub(super) first_version: ConfigVersion,
+    pub(super) writer: TranscodedWriter,
+    pub(super) keyframe_requests: watch::Receiver<u64>,
+    pub(super) control: Arc<Control>,
+}
+
+/// An encoder, for one configuration of the source.
+struct Session {
+    encoder: Encoder,
+    plan: PlannedRendition,
+    source: Arc<TrackConfig>,
+    units: h264::AccessUnits,
+    config: Option<Arc<TrackConfig>>,
+    /// The scaled pictures that are in the encoder.
+    in_flight: VecDeque<TimedPicture>,
+}
+
+struct Encoding {
+    setup: Setup,
+    resizer: Resizer,
+    session: Option<Session>,
+    /// The source frame of the last picture, unless the rest of its group is skipped.
+    previous: Option<FrameRef>,
+    /// The same for the last frame written.
+    written: Option<FrameRef>,
+    last_keyframe_micros: i64,
+    failures: u32,
+}
+
+/// Encodes `pictures` until [`Control`] says otherwise.
+pub(super) async fn run(
+    setup: Setup,
+    pictures: mpsc::Receiver<TimedPicture>,
+) -> Result<(), TranscodeError> {
+    let mut encoding = Encoding {
+        setup,
+        resizer: Resizer::new(),
+        session: None,
+        previous: None,
+        written: None,
+        last_keyframe_micros: 0,
+        failures: 0,
+    };
+    let cancel = encoding.setup.control.cancel.clone();
+    let outcome = cancel.run_until_cancelled(encoding.run(pictures)).await;
+    encoding.end_group();
+    outcome.unwrap_or(Ok(()))
+}
+
+impl Encoding {
+    async fn run(
+        &mut self,
+        mut pictures: mpsc::Receiver<TimedPicture>,
+    ) -> Result<(), TranscodeError> {
+        loop {
+            let session = &mut self.session;
+            let has_room = session.as_ref().is_none_or(|it| it.in_flight.len() < IN_FLIGHT_MAX);
+            if !has_room && let Some(session) = session {
+                session.encoder.expect_output();
+            }
+            let encoded = async { Some(session.as_mut()?.encoder.receive().await) };
+            tokio::select! {
+                biased;
+                Some(encoded) = encoded => self.take(encoded).await?,
+                picture = pictures.recv(), if has_room => {
+                    let picture = picture.ok_or(TranscodeError::NoDecoder)?;
+                    if picture.source.index == 0 && self.setup.control.is_idle.load(Ordering::Relaxed) {
+                        return self.drain().await;
+                    }
+                    self.encode(picture).await?;
+                }
+            }
+            // Lets a cancellation through while there is a backlog.
+            tokio::task::yield_now().await;
+        }
+    }
+
+    async fn encode(&mut self, mut timed: TimedPicture) -> Result<(), TranscodeError> {
+        let (source, is_first) = (timed.source.clone(), timed.source.index == 0);
+        let header = source.group.header();
+        let follows = |it: FrameRef| (it.group.seq(), it.index + 1) == (header.seq, source.index);
+        let continues = self.previous.take().is_some_and(follows);
+        if !(continues || is_first && self.setup.writer.wants(header)) {
+            return Ok(());
+        }
+        if self.session.as_ref().is_none_or(|session| session.source != header.config) {
+            self.drain().await?;
+            let plan = self.setup.rung.plan(&header.config, self.setup.first_version);
+            let plan = plan.ok_or(CodecError::Unsupported("a rendition of this frame size"))?;
+            self.session = Some(Session {
+                encoder: Encoder::new(&self.setup.transcoder.options, &plan, &header.config)?,
+                plan,
+                source: Arc::clone(&header.config),
+                units: h264::AccessUnits::default(),
+                config: None,
+                in_flight: VecDeque::new(),
+            });
+        }
+        let (requests, micros) = (&mut self.setup.keyframe_requests, timed.pts.micros());
+        let keyframe = is_first
+            || (micros - self.last_keyframe_micros >= KEYFRAME_SPACING_MICROS
+                && requests.has_changed().unwrap_or(false));
+        if keyframe {
+            requests.mark_unchanged();
+            self.last_keyframe_micros = micros;
+        }
+        let Some(session) = &mut self.session else { return Ok(()) };
+        timed.picture = timed.picture.scaled(session.plan.resolution, &mut self.resizer)?;
+        session.encoder.send(&timed.picture, keyframe)?;
+        session.in_flight.push_back(timed);
+        self.previous = Some(source);
+        Ok(())
+    }
+
+    /// Writes the frames that are in the encoder, and ends it.
+    async fn drain(&mut self) -> Result<(), TranscodeError> {
+        while let Some(session) = self.session.as_mut().filter(|it| !it.in_flight.is_empty()) {
+            session.encoder.finish();
+            let encoded = session.encoder.receive().await;
+            self.take(encoded).await?;
+        }
+        self.session = None;
+        Ok(())
+    }
+
+    /// Writes an encoded frame, or replaces an encoder that has failed.
+    async fn take(&mut self, encoded: Result<Bytes, TranscodeError>) -> Result<(), TranscodeError> {
+        let error = match encoded {
+            Ok(frame) => return self.write(&frame).await,
+            Err(error) => error,
+        };
+        metrics::counter!("headwater_transcoder_restarts_total", "stage" => "encoder").increment(1);
+        self.failures += 1;
+        let Some(session) = self.session.as_mut().filter(|_| self.failures <= FAILURES_MAX) else {
+            return Err(error);
+        };
+        tracing::warn!(%error, "restarting the video encoder");
+        session.encoder =
+            Encoder::new(&self.setup.transcoder.options, &session.plan, &session.source)?;
+        let mut again = session.in_flight.iter();
+        again.try_for_each(|timed| session.encoder.send(&timed.picture, timed.source.index == 0))
+    }
+
+    async fn write(&mut self, annex_b: &[u8]) -> Result<(), TranscodeError> {
+        while self.setup.writer.must_wait() {
+            tokio::time::sleep(PAUSED_INTERVAL).await;
+        }
+        let Some(session) = &mut self.session else { return Ok(()) };
+        let Some(timed) = session.in_flight.pop_front() else { return Ok(()) };
+        let unit = session.units.annex_b(annex_b)?;
+        if let Some(codec) = unit.config_changed.filter(|_| session.config.is_none()) {
+            let (version, codec) = (session.plan.version, Codec::H264(codec));
+            session.config = Some(Arc::new(TrackConfig { version, codec, ..*session.source }));
+        }
+        if timed.source.index == 0 {
+            let config = session.config.clone().filter(|_| unit.keyframe);
+            let config = config
+                .ok_or(CodecError::Unsupported("an encoder that ignores keyframe requests"))?;
+            let source = timed.source.group.header();
+            // In an open GOP, pictures are shown before the source's keyframe.
+            let earlier =
+                timed.source.frame().map_or(0, |first| timed.pts.since(first.pts).micros());
+            let wall = source.wall.plus_micros(earlier);
+            let header = GroupHeader { independent: true, config, wall, ..source.clone() };
+            self.end_group();
+            self.setup.writer.begin_group(header)?;
+        }
+        let Some(&Frame { dts, duration, .. }) = timed.source.frame() else { return Ok(()) };
+        let (pts, capture, keyframe, payload) =
+            (timed.pts, timed.capture, unit.keyframe, unit.payload);
+        self.setup.writer.append(Frame { pts, dts, duration, keyframe, capture, payload })?;
+        (self.written, self.failures) = (Some(timed.source), 0);
+        Ok(())
+    }
+
+    /// Ends the open group; as a gap if it lacks frames.
+    fn end_group(&mut self) {
+        match self.written.take() {
+            Some(last) if last.group.final_len() == Some(last.index + 1) => {
+                self.setup.writer.end_group()
+            }
+            Some(_) => self.setup.writer.abort_group(),
+            None => {}
+        }
+    }
+}

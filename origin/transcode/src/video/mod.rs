@@ -1,0 +1,129 @@
+//! Video renditions: H.264 copies of a stream's `video` track, in the sizes of its ladder and for
+//! WebRTC viewers that cannot play the source.
+//!
+//! The owner plans them (`supervisor`) and transcodes those that viewers request. One thread decodes
+//! the source (`decoding`), and one per rendition scales and encodes (`encoding`).
+
+mod decoder;
+mod decoding;
+mod encoder;
+mod encoding;
+mod ffmpeg;
+mod ladder;
+mod nut;
+mod overload;
+mod picture;
+mod supervisor;
+mod thread;
+mod thumbnail;
+mod timing;
+
+use std::collections::HashMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use headwater_live::streams::{Streams, TranscodedTracks};
+use headwater_media::{Broadcast, StreamName};
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+use tokio_util::task::AbortOnDropHandle;
+
+pub use self::ffmpeg::is_installed;
+pub use self::ladder::{Ladder, Rung, needs_repair};
+use self::overload::Overload;
+use self::supervisor::Supervisor;
+pub use self::thumbnail::{ThumbnailError, Thumbnails};
+
+/// The value of `[transcode] encoder` that needs no ffmpeg.
+pub const BUILT_IN_ENCODER: &str = "openh264";
+
+/// Settings of the video transcoder.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct VideoOptions {
+    /// `[transcode] ffmpeg`: a path, or a name to look up in `PATH`.
+    pub ffmpeg: PathBuf,
+    /// `[transcode] encoder`: [`BUILT_IN_ENCODER`], or one of ffmpeg's H.264 encoders.
+    pub encoder: String,
+    /// `[transcode] repair`: whether sources that WebRTC viewers cannot play get a rendition.
+    pub repair: bool,
+    /// `[limits] renditions`: maximum renditions transcoded at once.
+    pub renditions_max: usize,
+}
+
+impl Default for VideoOptions {
+    fn default() -> Self {
+        Self {
+            ffmpeg: "ffmpeg".into(),
+            encoder: BUILT_IN_ENCODER.into(),
+            repair: true,
+            renditions_max: 64,
+        }
+    }
+}
+
+/// Why a decoder or an encoder has stopped.
+#[derive(Debug, thiserror::Error)]
+enum TranscodeError {
+    #[error("openh264: {0}")]
+    OpenH264(#[from] openh264::Error),
+    #[error("ffmpeg: {0}")]
+    Ffmpeg(String),
+    #[error("{0}")]
+    Codec(#[from] headwater_media::codec::CodecError),
+    #[error("{0}")]
+    Write(#[from] headwater_media::bus::WriteError),
+    #[error("cannot scale a frame: {0}")]
+    Scale(String),
+    #[error("{0}")]
+    Io(#[from] std::io::Error),
+    #[error("openh264 cannot start at this keyframe, as in an open GOP: install ffmpeg")]
+    NeedsFfmpeg,
+    #[error("the decoder has failed")]
+    NoDecoder,
+}
+
+/// What all streams of a node share.
+struct Transcoder {
+    options: VideoOptions,
+    /// One for each running rendition.
+    permits: Arc<Semaphore>,
+    overload: Mutex<Overload>,
+}
+
+impl Transcoder {
+    fn new(options: VideoOptions) -> Arc<Self> {
+        let permits = Arc::new(Semaphore::new(options.renditions_max));
+        Arc::new(Self { options, permits, overload: Mutex::default() })
+    }
+}
+
+/// Plans and transcodes the renditions of every stream that this node owns, until it is dropped.
+pub async fn run(
+    streams: Streams,
+    options: VideoOptions,
+    ladder_of: impl Fn(&StreamName) -> Ladder,
+) {
+    let transcoder = Transcoder::new(options);
+    let mut running: HashMap<StreamName, (TranscodedTracks, AbortOnDropHandle<()>)> =
+        HashMap::new();
+    let mut changes = streams.watch();
+    loop {
+        running.retain(|_, (tracks, _)| !tracks.is_closed());
+        let is_new = |broadcast: &Broadcast| !running.contains_key(broadcast.name());
+        for broadcast in streams.list().into_iter().filter(is_new).collect::<Vec<_>>() {
+            let Some(tracks) = streams.transcoded_tracks(&broadcast) else { continue };
+            let name = broadcast.name().clone();
+            let supervisor = Supervisor::new(
+                Arc::clone(&transcoder),
+                broadcast,
+                tracks.clone(),
+                ladder_of(&name),
+            );
+            running.insert(name, (tracks, AbortOnDropHandle::new(tokio::spawn(supervisor.run()))));
+        }
+        if changes.changed().await.is_err() {
+            return;
+        }
+    }
+}

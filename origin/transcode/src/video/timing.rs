@@ -1,0 +1,67 @@
+//! Gives decoded pictures the source's groups and timestamps.
+//!
+//! The n-th picture in display order takes the place of the n-th source frame in decoding order: its
+//! group, DTS and duration. So a rendition has the same segments and parts as its source, also if
+//! that has B-frames. Where a picture is lost, the one before is repeated.
+
+use std::collections::VecDeque;
+
+use headwater_media::bus::FrameRef;
+use headwater_media::{GroupSeq, MediaTime, WallTime};
+
+use super::picture::Picture;
+
+/// A frame's group and index, which order the frames of a track.
+pub(super) type Position = (GroupSeq, u32);
+
+pub(super) fn position(frame: &FrameRef) -> Position {
+    (frame.group.seq(), frame.index)
+}
+
+/// A picture to encode.
+#[derive(Clone)]
+pub(super) struct TimedPicture {
+    /// The source frame whose place it takes.
+    pub(super) source: FrameRef,
+    pub(super) pts: MediaTime,
+    pub(super) capture: WallTime,
+    pub(super) picture: Picture,
+}
+
+/// The frames that are in the decoder.
+#[derive(Default)]
+pub(super) struct Timing {
+    /// In decoding order.
+    frames: VecDeque<FrameRef>,
+    /// In display order.
+    times: VecDeque<(MediaTime, WallTime)>,
+    last: Option<Picture>,
+}
+
+impl Timing {
+    pub(super) fn len(&self) -> usize {
+        self.frames.len()
+    }
+
+    /// Notes a frame that the decoder gets.
+    pub(super) fn add(&mut self, source: FrameRef) {
+        let Some(frame) = source.frame() else { return };
+        let at = self.times.partition_point(|(pts, _)| pts.ticks() <= frame.pts.ticks());
+        self.times.insert(at, (frame.pts, frame.capture));
+        self.frames.push_back(source);
+    }
+
+    /// Takes the picture that is shown at `ticks`. Returns it, after stand-ins for any that were
+    /// skipped.
+    pub(super) fn decoded(&mut self, ticks: i64, picture: Option<Picture>) -> Vec<TimedPicture> {
+        let due = self.times.partition_point(|(pts, _)| pts.ticks() <= ticks);
+        let before = self.last.clone().or_else(|| picture.clone());
+        self.last = picture.or_else(|| before.clone());
+        let frames = self.frames.drain(..due).zip(self.times.drain(..due));
+        let timed = frames.filter_map(|(source, (pts, capture))| {
+            let picture = if pts.ticks() == ticks { self.last.clone() } else { before.clone() }?;
+            Some(TimedPicture { source, pts, capture, picture })
+        });
+        timed.collect()
+    }
+}

@@ -1,0 +1,99 @@
+// Transcoded renditions in real players: repairs for WebRTC, and switches over a ladder.
+// `E2E_QUIET=1` also fails on a freeze between running renditions, and tests two viewers on one link for a minute.
+import assert from 'node:assert/strict';
+import path from 'node:path';
+import { after, before, test } from 'node:test';
+import { assertAdapts, assertShare } from '../lib/adaptation.mjs';
+import { open, waitForFrames } from '../lib/browser.mjs';
+import { publishAs } from '../lib/encoders.mjs';
+import { playAll, useFixture } from '../lib/fixture.mjs';
+import { startNode } from '../lib/node.mjs';
+import { openPlayer, servePlayers } from '../lib/players.mjs';
+import { summary } from '../lib/starts.mjs';
+import { OUT, report, until } from '../lib/wait.mjs';
+
+const X264 = '-c:v libx264 -preset veryfast -g 60 -sc_threshold 0 -threads 1 -rc-lookahead 5';
+const LADDER_SOURCE = `${X264} -tune zerolatency -b:v 1200k -maxrate 1200k -bufsize 1200k`;
+
+const fixture = useFixture('renditions', { env: {
+  HEADWATER_RENDITIONS: '[{streams="ladder/*",ladder=["270p@550k","180p@220k"]}]',
+} });
+let players;
+before(async () => { players = await servePlayers(); });
+after(() => players?.stop());
+
+const publish = (stream, codec, options) => (
+  fixture.keep(publishAs(`renditions-${stream.replace('/', '-')}`, fixture.node, stream, codec, options)));
+const states = async (stream) => (await fixture.node.api(`/api/v1/streams/${stream}`)).renditions.map(({ state }) => state);
+
+test('B-frames, H.265 and AV1 play by WHEP without any configuration', async () => {
+  const h265 = '-c:v libx265 -preset ultrafast -x265-params keyint=60:log-level=error';
+  const sources = [['srt/b-frames', X264], ['rtmp/b-frames', X264], ['srt/h265', h265], ['rtmp/h265', h265],
+    ['rtmp/av1', '-c:v libsvtav1 -preset 12 -g 60 -svtav1-params lp=1:pred-struct=1']];
+  for (const [stream, codec] of sources) {
+    const encoder = publish(stream, codec, { size: '320x180' });
+    await fixture.node.live(stream);
+    const page = await playAll(fixture, stream, { hls: false, size: [320, 180] });
+    assert.deepEqual(await states(stream), [stream.endsWith('av1') ? 'idle' : 'running'], 'Chromium plays AV1 itself');
+    await page.context().close();
+    await encoder.stop();
+  }
+});
+
+test('HLS and DASH players switch down and up over a ladder', async () => {
+  const runs = [['hls.js', 'hls'], ['shaka', 'hls'], ['dash.js', 'dash'], ...(process.env.E2E_QUIET ? [['shaka', 'dash']] : [])];
+  for (const [player, format] of runs) {
+    // A stream for each, so that every player has to start the middle rendition.
+    const stream = `ladder/${player}-${format}`;
+    const encoder = publish(stream, LADDER_SOURCE);
+    await fixture.node.live(stream);
+    const page = await openPlayer(fixture.browser, players, player);
+    const url = `${fixture.node.url}/${format}/${stream}/${format === 'hls' ? 'index.m3u8' : 'manifest.mpd'}`;
+    await page.evaluate((given) => window.play(...given), [player, url]);
+    const counts = () => page.evaluate(() => window.counts());
+    const show = async (lines) => {
+      await page.evaluate((height) => window.choose(height), lines);
+      await until(`${player} shows ${lines}p`, async () => (await counts()).size.endsWith(`x${lines}`), 60_000);
+    };
+    await until(`${player} plays`, async () => (await counts()).video > 60, 60_000);
+    await show(360);
+    const switchOver = async (what, sizes) => {
+      await page.evaluate(() => { window.seen.frames.splice(0, window.seen.frames.length - 1); });
+      for (const lines of sizes) await show(lines);
+      const { freezes, errors } = summary(await page.evaluate(() => window.report()));
+      report(`switches-${player}-${format}-${what}`, { freezes, errors });
+      assert.deepEqual(errors.filter((error) => !/^buffer(Stalled|Nudge|Seek)/.test(error)), []);
+      return freezes;
+    };
+    await switchOver('starting', [270, 180, 360]);
+    if (process.env.E2E_QUIET) assert.deepEqual(await switchOver('running', [270, 180, 270, 360, 180, 360]), []);
+    await page.context().close();
+    await encoder.stop();
+  }
+});
+
+test("a relay's WHEP viewer follows its link down and up the ladder", async () => {
+  const stream = 'ladder/whep';
+  const relay = await startNode('renditions-relay', { join: fixture.node, args: ['--name', 'relay'], relay: true });
+  try {
+    publish(stream, LADDER_SOURCE);
+    await fixture.node.live(stream);
+    const play = async (name) => {
+      const page = await open(fixture.browser, `renditions-${name}`, `${relay.url}/play/${stream}?hls=0`);
+      await waitForFrames(page, 'whep');
+      return page;
+    };
+    const page = await play('whep');
+    await assertAdapts('ladder', relay, page, [640, 320]);
+    if (process.env.E2E_QUIET) await assertShare('ladder', relay, [page, await play('second')], 1500);
+
+    const overview = await fixture.open('overview', '/');
+    await overview.getByText('270p ').first().waitFor();
+    await until('the thumbnail is shown', () => overview.evaluate((name) => (
+      document.querySelector(`[data-stream="${name}"] img`).naturalWidth === 640), stream));
+    await overview.screenshot({ path: path.join(OUT, 'renditions.png') });
+    assert.deepEqual(overview.failures, []);
+  } finally {
+    await relay.kill();
+  }
+});
