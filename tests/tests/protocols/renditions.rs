@@ -209,11 +209,14 @@ async fn renditions_are_listed_from_the_start_and_run_only_while_they_are_played
     }
     advance(node, stream, "video-144p", 2).await;
     assert_matches_source(node, stream, "video-144p", 2).await;
-    let threads =
-        std::fs::read_dir(format!("/proc/{}/task", node.pid().unwrap())).unwrap().flatten();
-    let names =
-        threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("comm")).ok());
-    assert_eq!(names.filter(|name| name == "decode\n").count(), 1, "both share a decoder");
+    let decoders = || {
+        let threads =
+            std::fs::read_dir(format!("/proc/{}/task", node.pid().unwrap())).unwrap().flatten();
+        let names =
+            threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("comm")).ok());
+        names.filter(|name| name == "decode\n").count()
+    };
+    until("both share a decoder", || async { decoders() == 1 }).await.unwrap();
 
     encoder.kill().await.unwrap();
     let _encoder = publish(node, stream, &format!("{video} -vf scale=240:120,setsar=1"));

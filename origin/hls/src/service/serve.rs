@@ -644,8 +644,7 @@ fn is_behind(stream: &StreamRenditions, rendition: &Rendition) -> bool {
         let has_whole = |one: &Rendition| one.version().snapshot().has_whole_segment();
         let source = stream.get("video");
         let is_starting = broadcast.track(name).is_none()
-            || (!has_whole(rendition)
-                && source.is_some_and(|source| rendition.last_msn() < source.last_msn()));
+            || (!has_whole(rendition) && source.is_some_and(|source| has_whole(&source)));
         if is_starting && broadcast.state() != BroadcastState::Ended {
             return true;
         }

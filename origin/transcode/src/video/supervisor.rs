@@ -22,8 +22,9 @@ use super::ladder::{Ladder, Rung};
 use super::overload::Lag;
 use super::{BUILT_IN_ENCODER, TranscodeError, Transcoder, decoder, ffmpeg, thread};
 
-/// How long a rendition with a problem is not offered.
-const RETRY_AFTER: Duration = Duration::from_secs(30);
+/// How long a rendition with a problem is not offered: at first, and at most. The time doubles while
+/// the problem recurs, since each new try makes the other renditions lag.
+const SUSPENSION: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(480));
 /// A rendition lags if it is this far behind its source, and this many frames: decoders hold a few.
 const LAG_MIN: (Duration, u32) = (Duration::from_secs(1), 20);
 /// Decoded pictures that wait for a rendition's thread.
@@ -44,6 +45,12 @@ impl Drop for Running {
     }
 }
 
+struct Suspension {
+    problem: RenditionProblem,
+    until: Instant,
+    length: Duration,
+}
+
 pub(super) struct Supervisor {
     transcoder: Arc<Transcoder>,
     broadcast: Broadcast,
@@ -55,7 +62,7 @@ pub(super) struct Supervisor {
     /// The source's configuration and its rungs, and whether they need an ffmpeg that is missing.
     rungs: Option<(Arc<TrackConfig>, Vec<Rung>, bool)>,
     running: HashMap<TrackName, Running>,
-    problems: HashMap<TrackName, (RenditionProblem, Instant)>,
+    problems: HashMap<TrackName, Suspension>,
     threads: JoinSet<(TrackName, Result<(), TranscodeError>)>,
     decoding: SharedDecoding,
 }
@@ -108,9 +115,9 @@ impl Supervisor {
         };
         let first = || ConfigVersion(newest.seq().0.try_into().unwrap_or(u32::MAX));
         let first_version = *self.first_version.get_or_insert_with(first);
-        self.problems.retain(|_, (_, since)| now.duration_since(*since) < RETRY_AFTER);
+        self.problems.retain(|_, last| now < last.until + 2 * last.length);
         self.stop_overloaded(source, now);
-        let planned = self.plan(&newest.header().config, first_version);
+        let planned = self.plan(&newest.header().config, first_version, now);
         let requests = self.broadcast.rendition_requests(now);
         // Before a track is added: the plan tells transcoded tracks from published ones.
         let inherited = self.tracks.pending();
@@ -153,6 +160,7 @@ impl Supervisor {
         &mut self,
         source: &Arc<TrackConfig>,
         first_version: ConfigVersion,
+        now: Instant,
     ) -> Vec<(Rung, PlannedRendition)> {
         let options = &self.transcoder.options;
         self.rungs.take_if(|(known, ..)| !Arc::ptr_eq(known, source));
@@ -171,7 +179,8 @@ impl Supervisor {
         all.dedup_by_key(|rung| rung.lines());
         let plan = |rung: Rung| {
             let mut plan = rung.plan(source, first_version)?;
-            let problem = self.problems.get(&plan.name).map(|(problem, _)| *problem);
+            let problem =
+                self.problems.get(&plan.name).filter(|it| now < it.until).map(|it| it.problem);
             let is_full = self.transcoder.permits.available_permits() == 0
                 && !self.running.contains_key(&plan.name);
             let problem = problem.or(is_full.then_some(RenditionProblem::Overloaded));
@@ -259,7 +268,12 @@ impl Supervisor {
         metrics::counter!("headwater_renditions_suspended_total", "reason" => problem.as_str())
             .increment(1);
         tracing::warn!(stream = %self.broadcast.name(), rendition = %name, "the rendition is suspended: {}", problem.advice());
-        self.problems.insert(name.clone(), (problem, Instant::now()));
+        let length = self
+            .problems
+            .get(name)
+            .map_or(SUSPENSION.0, |last| (2 * last.length).min(SUSPENSION.1));
+        self.problems
+            .insert(name.clone(), Suspension { problem, until: Instant::now() + length, length });
     }
 }
 
