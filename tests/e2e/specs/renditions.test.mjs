@@ -47,6 +47,9 @@ test('HLS and DASH players switch down and up over a ladder', async () => {
     const stream = `ladder/${player}-${format}`;
     const encoder = publish(stream, LADDER_SOURCE);
     await fixture.node.live(stream);
+    // Shaka cannot start until the audio has a complete segment, which is a moment after the video.
+    await until('the audio has a segment', async () => (
+      (await (await fetch(`${fixture.node.url}/hls/${stream}/-/audio/index.m3u8`)).text()).includes('#EXTINF')));
     const page = await openPlayer(fixture.browser, players, player);
     const url = `${fixture.node.url}/${format}/${stream}/${format === 'hls' ? 'index.m3u8' : 'manifest.mpd'}`;
     await page.evaluate((given) => window.play(...given), [player, url]);
