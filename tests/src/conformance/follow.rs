@@ -243,8 +243,9 @@ impl Reader {
 
     fn hint(&mut self, before: &Playlist, after: &Playlist, hint: &str, response: &Response) {
         let (next, _) = before.next_part();
-        let publisher_left =
-            after.segments.iter().any(|segment| segment.gap && segment.msn >= next);
+        // A publisher that returns with other settings before the first gap leaves a discontinuity.
+        let publisher_left = after.discontinuities() > before.discontinuities()
+            || after.segments.iter().any(|segment| segment.gap && segment.msn >= next);
         if after.ended || publisher_left && response.status == 404 {
             return;
         }
