@@ -47,9 +47,6 @@ test('HLS and DASH players switch down and up over a ladder', async () => {
     const stream = `ladder/${player}-${format}`;
     const encoder = publish(stream, LADDER_SOURCE);
     await fixture.node.live(stream);
-    // Shaka cannot start until the audio has a complete segment, which is a moment after the video.
-    await until('the audio has a segment', async () => (
-      (await (await fetch(`${fixture.node.url}/hls/${stream}/-/audio/index.m3u8`)).text()).includes('#EXTINF')));
     const page = await openPlayer(fixture.browser, players, player);
     const url = `${fixture.node.url}/${format}/${stream}/${format === 'hls' ? 'index.m3u8' : 'manifest.mpd'}`;
     await page.evaluate((given) => window.play(...given), [player, url]);
@@ -69,8 +66,11 @@ test('HLS and DASH players switch down and up over a ladder', async () => {
       assert.deepEqual(errors.filter((error) => /fatal|^error|^media element/.test(error)), []);
       return freezes;
     };
-    await switchOver('starting', [270, 180, 360]);
-    if (process.env.E2E_QUIET) assert.deepEqual(await switchOver('running', [270, 180, 270, 360, 180, 360]), []);
+    const freezes = await switchOver('starting', [270, 180, 360]);
+    if (process.env.E2E_QUIET) {
+      freezes.push(...await switchOver('running', [270, 180, 270, 360, 180, 360]));
+      assert.deepEqual(freezes, []);
+    }
     await page.context().close();
     await encoder.stop();
   }

@@ -194,6 +194,8 @@ async fn renditions_are_listed_from_the_start_and_run_only_while_they_are_played
     );
     let source = text(node, &format!("/hls/{stream}/-/video/index.m3u8")).await.unwrap();
     assert!(source.contains("RENDITION-REPORT:URI=\"../video-144p/"), "{source}");
+    let source = Playlist::parse(&source).unwrap();
+    assert!(source.part_hold_back > Some(source.target_duration), "or players freeze at a switch");
     advance(node, stream, "video", 1).await;
     assert_eq!(states(node, stream).await, ["video-144p idle", "video-96p running"]);
 

@@ -58,6 +58,9 @@ pub(crate) fn render(
     let target = snapshots.iter().filter_map(|it| it.target_duration_s).max()?;
     let part = snapshots.iter().map(|it| it.part_target_micros()).max()?;
     let latency = LATENCY_MICROS + LATENCY_PARTS * part;
+    // Shaka starts a segment less than this behind the live edge. At a switch it loads the newest
+    // segment again, which must not be the one that is playing.
+    let delay = latency + if ladder.is_empty() { 0 } else { i64::from(target) * 1_000_000 };
     let depth =
         snapshots.first()?.listed().iter().map(|it| it.micros()).sum::<i64>().max(3 * latency);
     let end = match snapshots.iter().all(|it| it.ended) {
@@ -72,7 +75,7 @@ pub(crate) fn render(
          timeShiftBufferDepth=\"{}\" suggestedPresentationDelay=\"{}\" minBufferTime=\"PT1S\" \
          maxSegmentDuration=\"PT{target}.5S\">\n  <BaseURL>/hls/{folder}</BaseURL>\n",
         period_of(depth),
-        period_of(latency),
+        period_of(delay),
     );
     if request.has_pass {
         let _ = writeln!(out, "  <Location>/dash/{folder}manifest.mpd</Location>");

@@ -43,6 +43,9 @@ pub struct Siblings {
     pub reports: Vec<Report>,
     /// The longest part target of all renditions, in microseconds.
     pub part_target_micros: i64,
+    /// Whether the stream has a ladder. Its players hold back one segment more: at a switch they
+    /// load the newest segment again, and a browser that already plays it freezes until the next.
+    pub has_ladder: bool,
 }
 
 /// The number of segments that a delta update skips; `None` instead of zero.
@@ -68,7 +71,7 @@ pub fn skippable(snapshot: &Snapshot) -> Option<usize> {
 
 impl From<Vec<Report>> for Siblings {
     fn from(reports: Vec<Report>) -> Self {
-        Self { reports, part_target_micros: 0 }
+        Self { reports, ..Self::default() }
     }
 }
 
@@ -143,7 +146,8 @@ fn header(out: &mut String, snapshot: &Snapshot, target: i64, siblings: &Sibling
     }
     // Add a microsecond, because clients compute three part targets in floating point.
     let longest = part_target.max(siblings.part_target_micros);
-    let hold_back = Seconds(hold_back_micros(longest) + 1);
+    let for_switches = if siblings.has_ladder { target * 1_000_000 } else { 0 };
+    let hold_back = Seconds(hold_back_micros(longest) + for_switches + 1);
     line(out, format_args!(",PART-HOLD-BACK={hold_back}"));
     line(out, format_args!("#EXT-X-PART-INF:PART-TARGET={}", Seconds(part_target)));
     if let Some(first) = snapshot.listed().first() {

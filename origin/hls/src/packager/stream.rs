@@ -3,7 +3,7 @@
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -66,6 +66,7 @@ pub struct StreamRenditions {
     multivariant: Latest,
     /// The longest part target of any rendition so far, in microseconds.
     part_target: AtomicI64,
+    had_ladder: AtomicBool,
     /// The second of `age` in which audio was last requested, plus one.
     audio_requested: AtomicU64,
     /// The previous broadcast's renditions, while they linger.
@@ -185,7 +186,10 @@ impl StreamRenditions {
             reports
                 .extend(report.map(|report| Report { rendition: plan.name.to_string(), ..report }));
         }
-        Siblings { reports, part_target_micros }
+        // Never reverts either.
+        let has_ladder = planned.iter().any(|plan| plan.is_listed);
+        let has_ladder = self.had_ladder.fetch_or(has_ladder, Ordering::Relaxed) || has_ladder;
+        Siblings { reports, part_target_micros, has_ladder }
     }
 
     /// Whether audio has stopped while video continues. Publishers may pause audio without
@@ -332,6 +336,7 @@ impl Packager {
             periods: Mutex::default(),
             multivariant: Latest::default(),
             part_target: AtomicI64::new(0),
+            had_ladder: AtomicBool::default(),
             audio_requested: AtomicU64::new(0),
             previous: ArcSwapOption::empty(),
         });

@@ -44,20 +44,16 @@ pub(super) fn is_settled(
     ((all_ready && players_can_start(stream)) || old) && wanted.iter().all(has)
 }
 
-/// Whether players can start, or never will. They need one complete video segment (audio, if there
-/// is no playable video), and retry only after a second.
+/// Whether players can start, or never will. They need a complete segment of video and one of
+/// audio, and retry only after a second, or not at all.
 fn players_can_start(stream: &StreamRenditions) -> bool {
     let list = stream.list();
     let plays = |one: &&Arc<Rendition>| {
         one.version().snapshot().unsupported.is_none() && is_active(stream, one)
     };
-    let mut playable = list.iter().filter(plays);
-    let video = playable.clone().find(|one| one.kind() == MediaKind::Video);
-    let leader = video.or_else(|| playable.next()).or(list.first());
-    leader.is_none_or(|leader| {
-        let version = leader.version();
-        version.snapshot().has_whole_segment() || version.snapshot().unsupported.is_some()
-    })
+    let first = |kind| list.iter().filter(plays).find(|one| one.kind() == kind);
+    let firsts = [MediaKind::Video, MediaKind::Audio].into_iter().filter_map(first);
+    firsts.map(|one| one.version()).all(|version| version.snapshot().has_whole_segment())
 }
 
 /// Whether a rendition is still being produced, or ended together with its stream.
