@@ -12,7 +12,7 @@ use openh264::decoder::{DecoderConfig, Flush};
 use super::TranscodeError;
 use super::ffmpeg::{Ffmpeg, Input};
 use super::ladder::{is_interlaced, is_plain_h264};
-use super::picture::{Colors, Picture};
+use super::raw_frame::{Colors, RawFrame};
 
 /// openh264 decodes larger frames, but not in real time.
 const BUILT_IN_PIXELS_MAX: u64 = 1_920 * 1_088;
@@ -24,8 +24,8 @@ const REORDER_MAX: usize = 16;
 const FIRST_TICKS: i64 = 900_000;
 const TEMPORAL_DELIMITER: [u8; 2] = [0x12, 0];
 
-/// A frame in display order: its PTS in ticks, and its picture unless that was lost.
-pub(super) type Decoded = (i64, Option<Picture>);
+/// A frame in display order: its PTS in ticks, and its raw frame unless that was lost.
+pub(super) type Decoded = (i64, Option<RawFrame>);
 
 /// A decoder for one codec configuration.
 pub(super) struct Decoder {
@@ -110,7 +110,7 @@ impl Decoder {
         }
     }
 
-    /// Waits for the next picture. ffmpeg skips those that it cannot decode. Cancel-safe.
+    /// Waits for the next raw frame. ffmpeg skips those that it cannot decode. Cancel-safe.
     pub(super) async fn receive(&mut self) -> Result<Decoded, TranscodeError> {
         match &mut self.engine {
             Engine::BuiltIn(decoder) => match decoder.ready.pop_front() {
@@ -120,7 +120,7 @@ impl Decoder {
             Engine::Ffmpeg(child, size, offset) => {
                 let packet = child.receive().await?;
                 let ticks = (packet.seconds * f64::from(ClockRate::VIDEO.hz())).round() as i64;
-                Ok((ticks + offset.unwrap_or(0), Picture::new(*size, packet.data)))
+                Ok((ticks + offset.unwrap_or(0), RawFrame::new(*size, packet.data)))
             }
         }
     }
@@ -151,13 +151,13 @@ fn elementary(codec: &Codec, frame: &Frame) -> Result<Bytes, TranscodeError> {
     Ok(data.into())
 }
 
-/// openh264. It returns no timestamps, so each picture gets the lowest that is waiting.
+/// openh264. It returns no timestamps, so each raw frame gets the lowest that is waiting.
 struct BuiltIn {
     decoder: openh264::decoder::Decoder,
     /// Highest first.
     waiting: Vec<i64>,
     ready: VecDeque<Decoded>,
-    /// Pictures are lost until the next keyframe.
+    /// Raw frames are lost until the next keyframe.
     has_failed: bool,
 }
 
@@ -177,19 +177,19 @@ impl BuiltIn {
             *self = Self { ready, ..Self::new()? };
         }
         self.waiting.insert(self.waiting.partition_point(|known| *known > pts), pts);
-        let picture = match (!self.has_failed).then(|| self.decoder.decode(data)) {
+        let raw_frame = match (!self.has_failed).then(|| self.decoder.decode(data)) {
             Some(Ok(None)) if self.waiting.len() <= REORDER_MAX => return Ok(()),
-            Some(Ok(Some(picture))) => Picture::copy_of(&picture),
+            Some(Ok(Some(raw_frame))) => RawFrame::copy_of(&raw_frame),
             _ => None,
         };
-        self.has_failed |= picture.is_none();
-        self.ready.extend(self.waiting.pop().map(|pts| (pts, picture)));
+        self.has_failed |= raw_frame.is_none();
+        self.ready.extend(self.waiting.pop().map(|pts| (pts, raw_frame)));
         Ok(())
     }
 
     fn flush(&mut self) -> Result<(), TranscodeError> {
         let held = self.decoder.flush_remaining()?;
-        let mut held = held.iter().map(Picture::copy_of);
+        let mut held = held.iter().map(RawFrame::copy_of);
         self.ready.extend(self.waiting.drain(..).rev().map(|pts| (pts, held.next().flatten())));
         Ok(())
     }

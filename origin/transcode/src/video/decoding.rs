@@ -1,6 +1,6 @@
-//! A decoding thread: reads the source, and passes its pictures to the renditions' threads.
+//! A decoding thread: reads the source, and passes its raw frames to the renditions' threads.
 //!
-//! A rendition that starts needs pictures from a keyframe in the past, so it gets a thread of its
+//! A rendition that starts needs raw frames from a keyframe in the past, so it gets a thread of its
 //! own. When that has caught up with the stream's first thread, it hands the rendition over and ends.
 
 use std::sync::Arc;
@@ -13,15 +13,15 @@ use tokio::sync::mpsc;
 
 use super::decoder::{Decoded, Decoder, needs_ffmpeg};
 use super::ffmpeg::{self, IN_FLIGHT_MAX};
-use super::timing::{Position, TimedPicture, Timing, position};
+use super::timing::{Position, TimedRawFrame, Timing, position};
 use super::{BUILT_IN_ENCODER, TranscodeError, Transcoder};
 
-/// Failures in a row, without a new picture, after which the renditions are given up.
+/// Failures in a row, without a new raw frame, after which the renditions are given up.
 const FAILURES_MAX: u32 = 3;
 
 /// The way to one rendition's thread.
 struct Output {
-    pictures: mpsc::Sender<TimedPicture>,
+    raw_frames: mpsc::Sender<TimedRawFrame>,
     /// What it has got so far.
     last: Option<Position>,
 }
@@ -31,7 +31,7 @@ struct Output {
 pub(super) struct SharedDecoding(Arc<Mutex<Option<First>>>);
 
 struct First {
-    /// The newest picture that it has begun to pass on.
+    /// The newest raw frame that it has begun to pass on.
     position: Position,
     handed_over: Vec<Output>,
 }
@@ -47,7 +47,7 @@ pub(super) struct Decoding {
     /// With the header of the group that it started at.
     decoder: Option<(Decoder, GroupHeader)>,
     timing: Timing,
-    /// The group of the newest keyframe whose picture was passed on, or else the first group.
+    /// The group of the newest keyframe whose raw frame was passed on, or else the first group.
     restart_at: GroupSeq,
     newest: Option<Position>,
     failures: u32,
@@ -55,12 +55,12 @@ pub(super) struct Decoding {
 }
 
 impl Decoding {
-    /// Decodes from the group `start` on, for the rendition that reads `pictures`.
+    /// Decodes from the group `start` on, for the rendition that reads `raw_frames`.
     pub(super) fn new(
         transcoder: Arc<Transcoder>,
         shared: SharedDecoding,
         (source, start): (Track, GroupSeq),
-        pictures: mpsc::Sender<TimedPicture>,
+        raw_frames: mpsc::Sender<TimedRawFrame>,
     ) -> Self {
         Self {
             // Its decoder is the faster one.
@@ -70,7 +70,7 @@ impl Decoding {
             source,
             shared,
             is_first: false,
-            outputs: vec![Output { pictures, last: None }],
+            outputs: vec![Output { raw_frames, last: None }],
             decoder: None,
             timing: Timing::default(),
             restart_at: start,
@@ -88,7 +88,8 @@ impl Decoding {
             }
             let (decoder, outputs) = (&mut self.decoder, &self.outputs);
             let decoded = async { Some(decoder.as_mut()?.0.receive().await) };
-            let closed = OptionFuture::from(outputs.first().map(|output| output.pictures.closed()));
+            let closed =
+                OptionFuture::from(outputs.first().map(|output| output.raw_frames.closed()));
             let step = tokio::select! {
                 biased;
                 Some(decoded) = decoded => match decoded {
@@ -117,7 +118,7 @@ impl Decoding {
     }
 
     fn has_outputs(&mut self) -> bool {
-        self.outputs.retain(|output| !output.pictures.is_closed());
+        self.outputs.retain(|output| !output.raw_frames.is_closed());
         if self.outputs.is_empty() && self.is_first {
             let mut first = self.shared.0.lock();
             self.outputs.extend(first.iter_mut().flat_map(|first| first.handed_over.drain(..)));
@@ -163,7 +164,7 @@ impl Decoding {
         Ok(())
     }
 
-    /// The last picture stands in for those that the decoder still holds.
+    /// The last raw frame stands in for those that the decoder still holds.
     async fn drop_decoder(&mut self) {
         if self.decoder.take().is_some() {
             self.pass_on((i64::MAX, None)).await;
@@ -171,7 +172,7 @@ impl Decoding {
         }
     }
 
-    /// Decodes again from the last keyframe, so that no picture is missing. If that has not helped
+    /// Decodes again from the last keyframe, so that no raw frame is missing. If that has not helped
     /// before, goes on with the next group.
     fn recover(&mut self, error: &TranscodeError) -> Result<(), TranscodeError> {
         metrics::counter!("headwater_transcoder_restarts_total", "stage" => "decoder").increment(1);
@@ -190,8 +191,8 @@ impl Decoding {
         self.cursor = self.source.read(Start::At(at, 0));
     }
 
-    async fn pass_on(&mut self, (ticks, picture): Decoded) {
-        for timed in self.timing.decoded(ticks, picture) {
+    async fn pass_on(&mut self, (ticks, raw_frame): Decoded) {
+        for timed in self.timing.decoded(ticks, raw_frame) {
             let at = position(&timed.source);
             if timed.source.frame().is_some_and(|frame| frame.keyframe) {
                 self.restart_at = at.0;
@@ -209,7 +210,7 @@ impl Decoding {
             for output in self.outputs.iter_mut().filter(|output| output.last < Some(at)) {
                 output.last = Some(at);
                 // `has_outputs` removes a rendition that has stopped.
-                let _ = output.pictures.send(timed.clone()).await;
+                let _ = output.raw_frames.send(timed.clone()).await;
             }
             if !self.is_first {
                 self.join_first(at);

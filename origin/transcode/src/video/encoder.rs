@@ -1,4 +1,4 @@
-//! Encodes pictures as H.264 without B-frames, one frame for each: with openh264 or with ffmpeg.
+//! Encodes raw frames as H.264 without B-frames, one frame for each: with openh264 or with ffmpeg.
 
 use std::collections::VecDeque;
 
@@ -11,7 +11,7 @@ use openh264::encoder::{
 };
 
 use super::ffmpeg::{Ffmpeg, Input};
-use super::picture::{Colors, Picture};
+use super::raw_frame::{Colors, RawFrame};
 use super::{BUILT_IN_ENCODER, TranscodeError, VideoOptions};
 
 /// ffmpeg makes a keyframe where the timestamp, in frames, is a multiple of this. Its encoders
@@ -69,20 +69,24 @@ impl Encoder {
         Ok(Self::BuiltIn(Box::new(encoder), VecDeque::new()))
     }
 
-    /// Takes the next picture, which must have the planned size.
-    pub(super) fn send(&mut self, picture: &Picture, keyframe: bool) -> Result<(), TranscodeError> {
+    /// Takes the next raw frame, which must have the planned size.
+    pub(super) fn send(
+        &mut self,
+        raw_frame: &RawFrame,
+        keyframe: bool,
+    ) -> Result<(), TranscodeError> {
         match self {
             Self::BuiltIn(encoder, ready) => {
                 if keyframe {
                     encoder.force_intra_frame();
                 }
-                ready.push_back(encoder.encode(picture)?.to_vec().into());
+                ready.push_back(encoder.encode(raw_frame)?.to_vec().into());
             }
             Self::Ffmpeg(child, ticks) => {
                 if keyframe {
                     *ticks += (-*ticks).rem_euclid(KEYFRAME_TICKS);
                 }
-                child.send(*ticks, picture.data().clone());
+                child.send(*ticks, raw_frame.data().clone());
                 *ticks += 1;
             }
         }

@@ -1,4 +1,4 @@
-//! A rendition's thread: scales and encodes pictures, and writes them to the rendition's track.
+//! A rendition's thread: scales and encodes raw frames, and writes them to the rendition's track.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use super::encoder::Encoder;
 use super::ffmpeg::IN_FLIGHT_MAX;
 use super::ladder::Rung;
-use super::timing::TimedPicture;
+use super::timing::TimedRawFrame;
 use super::{TranscodeError, Transcoder};
 
 /// Minimum time from a keyframe to one that a viewer requested. Each costs all viewers bitrate.
@@ -54,15 +54,15 @@ struct Session {
     source: Arc<TrackConfig>,
     units: h264::AccessUnits,
     config: Option<Arc<TrackConfig>>,
-    /// The scaled pictures that are in the encoder.
-    in_flight: VecDeque<TimedPicture>,
+    /// The scaled raw frames that are in the encoder.
+    in_flight: VecDeque<TimedRawFrame>,
 }
 
 struct Encoding {
     setup: Setup,
     resizer: Resizer,
     session: Option<Session>,
-    /// The source frame of the last picture, unless the rest of its group is skipped.
+    /// The source frame of the last raw frame, unless the rest of its group is skipped.
     previous: Option<FrameRef>,
     /// The same for the last frame written.
     written: Option<FrameRef>,
@@ -70,10 +70,10 @@ struct Encoding {
     failures: u32,
 }
 
-/// Encodes `pictures` until [`Control`] says otherwise.
+/// Encodes `raw_frames` until [`Control`] says otherwise.
 pub(super) async fn run(
     setup: Setup,
-    pictures: mpsc::Receiver<TimedPicture>,
+    raw_frames: mpsc::Receiver<TimedRawFrame>,
 ) -> Result<(), TranscodeError> {
     let mut encoding = Encoding {
         setup,
@@ -85,7 +85,7 @@ pub(super) async fn run(
         failures: 0,
     };
     let cancel = encoding.setup.control.cancel.clone();
-    let outcome = cancel.run_until_cancelled(encoding.run(pictures)).await;
+    let outcome = cancel.run_until_cancelled(encoding.run(raw_frames)).await;
     encoding.end_group();
     outcome.unwrap_or(Ok(()))
 }
@@ -93,7 +93,7 @@ pub(super) async fn run(
 impl Encoding {
     async fn run(
         &mut self,
-        mut pictures: mpsc::Receiver<TimedPicture>,
+        mut raw_frames: mpsc::Receiver<TimedRawFrame>,
     ) -> Result<(), TranscodeError> {
         loop {
             let session = &mut self.session;
@@ -105,12 +105,12 @@ impl Encoding {
             tokio::select! {
                 biased;
                 Some(encoded) = encoded => self.take(encoded).await?,
-                picture = pictures.recv(), if has_room => {
-                    let picture = picture.ok_or(TranscodeError::NoDecoder)?;
-                    if picture.source.index == 0 && self.setup.control.is_idle.load(Ordering::Relaxed) {
+                raw_frame = raw_frames.recv(), if has_room => {
+                    let raw_frame = raw_frame.ok_or(TranscodeError::NoDecoder)?;
+                    if raw_frame.source.index == 0 && self.setup.control.is_idle.load(Ordering::Relaxed) {
                         return self.drain().await;
                     }
-                    self.encode(picture).await?;
+                    self.encode(raw_frame).await?;
                 }
             }
             // Lets a cancellation through while there is a backlog.
@@ -118,7 +118,7 @@ impl Encoding {
         }
     }
 
-    async fn encode(&mut self, mut timed: TimedPicture) -> Result<(), TranscodeError> {
+    async fn encode(&mut self, mut timed: TimedRawFrame) -> Result<(), TranscodeError> {
         let (source, is_first) = (timed.source.clone(), timed.source.index == 0);
         let header = source.group.header();
         let follows = |it: FrameRef| (it.group.seq(), it.index + 1) == (header.seq, source.index);
@@ -148,8 +148,8 @@ impl Encoding {
             self.last_keyframe_micros = micros;
         }
         let Some(session) = &mut self.session else { return Ok(()) };
-        timed.picture = timed.picture.scaled(session.plan.resolution, &mut self.resizer)?;
-        session.encoder.send(&timed.picture, keyframe)?;
+        timed.raw_frame = timed.raw_frame.scaled(session.plan.resolution, &mut self.resizer)?;
+        session.encoder.send(&timed.raw_frame, keyframe)?;
         session.in_flight.push_back(timed);
         self.previous = Some(source);
         Ok(())
@@ -181,7 +181,7 @@ impl Encoding {
         session.encoder =
             Encoder::new(&self.setup.transcoder.options, &session.plan, &session.source)?;
         let mut again = session.in_flight.iter();
-        again.try_for_each(|timed| session.encoder.send(&timed.picture, timed.source.index == 0))
+        again.try_for_each(|timed| session.encoder.send(&timed.raw_frame, timed.source.index == 0))
     }
 
     async fn write(&mut self, annex_b: &[u8]) -> Result<(), TranscodeError> {
@@ -200,7 +200,7 @@ impl Encoding {
             let config = config
                 .ok_or(CodecError::Unsupported("an encoder that ignores keyframe requests"))?;
             let source = timed.source.group.header();
-            // In an open GOP, pictures are shown before the source's keyframe.
+            // In an open GOP, some frames are shown before the source's keyframe.
             let earlier =
                 timed.source.frame().map_or(0, |first| timed.pts.since(first.pts).micros());
             let wall = source.wall.plus_micros(earlier);

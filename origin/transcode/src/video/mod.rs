@@ -12,7 +12,7 @@ mod ffmpeg;
 mod ladder;
 mod nut;
 mod overload;
-mod picture;
+mod raw_frame;
 mod supervisor;
 mod thread;
 mod thumbnail;

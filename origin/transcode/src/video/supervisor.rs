@@ -27,8 +27,8 @@ use super::{BUILT_IN_ENCODER, TranscodeError, Transcoder, decoder, ffmpeg, threa
 const SUSPENSION: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(480));
 /// A rendition lags if it is this far behind its source, and this many frames: decoders hold a few.
 const LAG_MIN: (Duration, u32) = (Duration::from_secs(1), 20);
-/// Decoded pictures that wait for a rendition's thread.
-const PICTURES_QUEUED: usize = 4;
+/// Raw frames that wait for a rendition's thread.
+const RAW_FRAMES_QUEUED: usize = 4;
 
 /// A rendition that is being transcoded. Dropping it stops its thread.
 struct Running {
@@ -207,10 +207,10 @@ impl Supervisor {
             RenditionProblem::Failed
         })?;
         let track = self.broadcast.track(name).ok_or(RenditionProblem::Failed)?;
-        let (pictures, queued) = mpsc::channel(PICTURES_QUEUED);
+        let (raw_frames, queued) = mpsc::channel(RAW_FRAMES_QUEUED);
         let from = (source.clone(), first_group(source, &writer, backlog));
         let decoding =
-            Decoding::new(Arc::clone(&self.transcoder), self.decoding.clone(), from, pictures);
+            Decoding::new(Arc::clone(&self.transcoder), self.decoding.clone(), from, raw_frames);
         // It logs its failure, and the renditions' threads end with it.
         drop(thread::spawn("decode", decoding.run()));
         let control = Arc::<Control>::default();

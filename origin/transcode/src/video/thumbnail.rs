@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use tokio::sync::{OnceCell, Semaphore};
 
 use super::decoder::{Decoder, needs_ffmpeg};
-use super::picture::{Colors, Picture};
+use super::raw_frame::{Colors, RawFrame};
 use super::{TranscodeError, VideoOptions, ffmpeg, ladder, thread};
 
 /// The shorter side of a thumbnail, unless the video is smaller.
@@ -118,16 +118,17 @@ async fn jpeg(group: &Group, ffmpeg: Option<PathBuf>) -> Result<Bytes, Transcode
         decoder.finish()?;
         decoder.receive().await?.1.ok_or(TranscodeError::NeedsFfmpeg)
     };
-    let mut picture = Err(TranscodeError::NoDecoder);
+    let mut raw_frame = Err(TranscodeError::NoDecoder);
     if !needs_ffmpeg(codec) {
-        picture = decode(Decoder::built_in(codec)?).await;
+        raw_frame = decode(Decoder::built_in(codec)?).await;
     }
-    if let Some(program) = ffmpeg.filter(|_| picture.is_err()) {
-        picture = decode(Decoder::ffmpeg(codec, &program)?).await;
+    if let Some(program) = ffmpeg.filter(|_| raw_frame.is_err()) {
+        raw_frame = decode(Decoder::ffmpeg(codec, &program)?).await;
     }
     let size = codec.display_size().and_then(|size| ladder::scaled(size, LINES));
     let size = size.ok_or_else(|| TranscodeError::Scale("its size is out of range".into()))?;
-    let pixels = full_range_pixels(&picture?.scaled(size, &mut Resizer::new())?, Colors::of(codec));
+    let pixels =
+        full_range_pixels(&raw_frame?.scaled(size, &mut Resizer::new())?, Colors::of(codec));
     let mut out = Vec::new();
     let encoder = jpeg_encoder::Encoder::new(&mut out, QUALITY);
     let encoded = encoder.encode(&pixels, size.width as u16, size.height as u16, ColorType::Ycbcr);
@@ -136,15 +137,15 @@ async fn jpeg(group: &Group, ffmpeg: Option<PathBuf>) -> Result<Bytes, Transcode
 }
 
 /// Y, Cb and Cr of each pixel, from 0 to 255 as in JPEG.
-fn full_range_pixels(picture: &Picture, colors: Colors) -> Vec<u8> {
-    let (width, _) = picture.dimensions();
+fn full_range_pixels(raw_frame: &RawFrame, colors: Colors) -> Vec<u8> {
+    let (width, _) = raw_frame.dimensions();
     let (black, luma_span, chroma_span) =
         if colors.full_range { (0.0, 255.0, 255.0) } else { (16.0, 219.0, 224.0) };
     let luma = |value: u8| ((f32::from(value) - black) * 255.0 / luma_span) as u8;
     let chroma = |value: u8| ((f32::from(value) - 128.0) * 255.0 / chroma_span + 128.0) as u8;
-    let pixels = picture.y().iter().enumerate().flat_map(|(at, y)| {
+    let pixels = raw_frame.y().iter().enumerate().flat_map(|(at, y)| {
         let shared = at / width / 2 * (width / 2) + at % width / 2;
-        [luma(*y), chroma(picture.u()[shared]), chroma(picture.v()[shared])]
+        [luma(*y), chroma(raw_frame.u()[shared]), chroma(raw_frame.v()[shared])]
     });
     pixels.collect()
 }

@@ -1,15 +1,15 @@
-//! Gives decoded pictures the source's groups and timestamps.
+//! Gives decoded frames the source's groups and timestamps.
 //!
-//! The n-th picture in display order takes the place of the n-th source frame in decoding order: its
+//! The n-th raw frame in display order takes the place of the n-th source frame in decoding order: its
 //! group, DTS and duration. So a rendition has the same segments and parts as its source, also if
-//! that has B-frames. Where a picture is lost, the one before is repeated.
+//! that has B-frames. Where a raw frame is lost, the one before is repeated.
 
 use std::collections::VecDeque;
 
 use headwater_media::bus::FrameRef;
 use headwater_media::{GroupSeq, MediaTime, WallTime};
 
-use super::picture::Picture;
+use super::raw_frame::RawFrame;
 
 /// A frame's group and index, which order the frames of a track.
 pub(super) type Position = (GroupSeq, u32);
@@ -18,14 +18,14 @@ pub(super) fn position(frame: &FrameRef) -> Position {
     (frame.group.seq(), frame.index)
 }
 
-/// A picture to encode.
+/// A raw frame to encode.
 #[derive(Clone)]
-pub(super) struct TimedPicture {
+pub(super) struct TimedRawFrame {
     /// The source frame whose place it takes.
     pub(super) source: FrameRef,
     pub(super) pts: MediaTime,
     pub(super) capture: WallTime,
-    pub(super) picture: Picture,
+    pub(super) raw_frame: RawFrame,
 }
 
 /// The frames that are in the decoder.
@@ -35,7 +35,7 @@ pub(super) struct Timing {
     frames: VecDeque<FrameRef>,
     /// In display order.
     times: VecDeque<(MediaTime, WallTime)>,
-    last: Option<Picture>,
+    last: Option<RawFrame>,
 }
 
 impl Timing {
@@ -51,16 +51,20 @@ impl Timing {
         self.frames.push_back(source);
     }
 
-    /// Takes the picture that is shown at `ticks`. Returns it, after stand-ins for any that were
+    /// Takes the raw frame that is shown at `ticks`. Returns it, after stand-ins for any that were
     /// skipped.
-    pub(super) fn decoded(&mut self, ticks: i64, picture: Option<Picture>) -> Vec<TimedPicture> {
+    pub(super) fn decoded(
+        &mut self,
+        ticks: i64,
+        raw_frame: Option<RawFrame>,
+    ) -> Vec<TimedRawFrame> {
         let due = self.times.partition_point(|(pts, _)| pts.ticks() <= ticks);
-        let before = self.last.clone().or_else(|| picture.clone());
-        self.last = picture.or_else(|| before.clone());
+        let before = self.last.clone().or_else(|| raw_frame.clone());
+        self.last = raw_frame.or_else(|| before.clone());
         let frames = self.frames.drain(..due).zip(self.times.drain(..due));
         let timed = frames.filter_map(|(source, (pts, capture))| {
-            let picture = if pts.ticks() == ticks { self.last.clone() } else { before.clone() }?;
-            Some(TimedPicture { source, pts, capture, picture })
+            let raw_frame = if pts.ticks() == ticks { self.last.clone() } else { before.clone() }?;
+            Some(TimedRawFrame { source, pts, capture, raw_frame })
         });
         timed.collect()
     }

@@ -12,7 +12,7 @@ use super::TranscodeError;
 
 /// 8-bit YUV 4:2:0 with even sides: three planes without padding. Cheap to clone.
 #[derive(Clone)]
-pub(super) struct Picture {
+pub(super) struct RawFrame {
     size: Resolution,
     data: Bytes,
 }
@@ -20,7 +20,7 @@ pub(super) struct Picture {
 /// Video from this size on that states no matrix is BT.709, as players assume; smaller video BT.601.
 const HD_LINES: u32 = 720;
 
-/// How the pictures decoded from a source stand for colours.
+/// How the raw frames decoded from a source stand for colours.
 #[derive(Clone, Copy)]
 pub(super) struct Colors {
     pub(super) full_range: bool,
@@ -56,13 +56,13 @@ fn luma_bytes(size: Resolution) -> usize {
     size.width as usize * size.height as usize
 }
 
-impl Picture {
+impl RawFrame {
     /// `None` unless `data` has the length that `size` needs.
     pub(super) fn new(size: Resolution, data: Bytes) -> Option<Self> {
         (data.len() == Self::bytes(size)).then_some(Self { size, data })
     }
 
-    /// The length of a picture's data.
+    /// The length of a raw frame's data.
     pub(super) fn bytes(size: Resolution) -> usize {
         luma_bytes(size) * 3 / 2
     }
@@ -91,7 +91,7 @@ impl Picture {
         [luma, blue, red]
     }
 
-    /// The picture at another size, which must have even sides.
+    /// The raw frame at another size, which must have even sides.
     pub(super) fn scaled(
         &self,
         size: Resolution,
@@ -119,7 +119,7 @@ impl Picture {
     }
 }
 
-impl YUVSource for Picture {
+impl YUVSource for RawFrame {
     fn dimensions(&self) -> (usize, usize) {
         (self.size.width as usize, self.size.height as usize)
     }
