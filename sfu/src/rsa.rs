@@ -25,10 +25,16 @@ const EXPORTER_LABEL: &str = "EXTRACTOR-dtls_srtp";
 const IDLE: Duration = Duration::from_secs(60);
 /// The extension `encrypt_then_mac` (RFC 7366). OpenSSL and mbedTLS offer it, browsers never do.
 const ENCRYPT_THEN_MAC: u16 = 22;
+/// OpenSSL fragments even a hello this short unless it is told the MTU; browsers never do.
+const SHORT_HELLO_BYTES: usize = 512;
 
 /// Whether a client's first datagram suggests that it may have an RSA key.
 pub(crate) fn may_be_needed(datagram: &[u8]) -> bool {
-    extensions(datagram).is_some_and(|mut list| {
+    let Some((length, fragment)) = client_hello(datagram) else { return false };
+    if fragment.len() < length {
+        return length < SHORT_HELLO_BYTES;
+    }
+    extensions(fragment).is_some_and(|mut list| {
         std::iter::from_fn(|| {
             let kind = take_u16(&mut list)?;
             let length = take_u16(&mut list)?;
@@ -38,15 +44,24 @@ pub(crate) fn may_be_needed(datagram: &[u8]) -> bool {
     })
 }
 
-/// The extensions of an unfragmented `ClientHello` (RFC 6347 §4.2.1, RFC 5246 §7.4.1.2).
-fn extensions(mut hello: &[u8]) -> Option<&[u8]> {
+/// The whole length of a `ClientHello`, and the fragment of it in `datagram` (RFC 6347 §4.2.2).
+fn client_hello(mut datagram: &[u8]) -> Option<(usize, &[u8])> {
     const HANDSHAKE: u8 = 22;
     const CLIENT_HELLO: u8 = 1;
-    let record = take(&mut hello, 13)?;
-    let message = take(&mut hello, 12)?;
+    let record = take(&mut datagram, 13)?;
+    let message = take(&mut datagram, 12)?;
     if record.first() != Some(&HANDSHAKE) || message.first() != Some(&CLIENT_HELLO) {
         return None;
     }
+    let length = |at: usize| {
+        let bytes = message.iter().skip(at).take(3);
+        bytes.fold(0, |length, byte| length << 8 | usize::from(*byte))
+    };
+    Some((length(1), take(&mut datagram, length(9))?))
+}
+
+/// The extensions of a `ClientHello` (RFC 6347 §4.2.1, RFC 5246 §7.4.1.2).
+fn extensions(mut hello: &[u8]) -> Option<&[u8]> {
     take(&mut hello, 34)?;
     for _ in ["session", "cookie"] {
         let length = take(&mut hello, 1)?.first().copied()?;
@@ -314,13 +329,21 @@ mod tests {
     fn possible_rsa_clients_are_detected_from_the_client_hello() {
         let hello = |extension: u8| {
             let mut hello = vec![22, 0xfe, 0xff, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
-            hello.extend([1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
+            hello.extend([1, 0, 0, 53, 0, 0, 0, 0, 0, 0, 0, 53]);
             hello.resize(hello.len() + 34, 0);
             hello.extend([0, 0, 0, 2, 0xc0, 0x2b, 1, 0, 0, 9]);
             hello.extend([0, 23, 0, 0, 0, extension, 0, 1, 0]);
             hello
         };
         assert!(may_be_needed(&hello(22)) && !may_be_needed(&hello(10)));
+        // The first fragment of a hello with this length.
+        let of = |length: u16| {
+            let mut fragment = hello(10);
+            fragment[15..17].copy_from_slice(&length.to_be_bytes());
+            fragment
+        };
+        assert!(may_be_needed(&of(237)), "GStreamer with OpenSSL 3.0.22");
+        assert!(!may_be_needed(&of(1_400)), "a browser with a post-quantum key share");
         let whole = hello(22);
         for length in 0..whole.len() {
             assert!(!may_be_needed(&whole[..length]), "{length}");

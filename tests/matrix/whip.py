@@ -2,11 +2,7 @@
 
 Usage: whip.py URL WIDTH HEIGHT FPS; ends the session when it is terminated.
 """
-import hashlib
-import re
 import signal
-import ssl
-import subprocess
 import sys
 import urllib.error
 import urllib.parse
@@ -30,12 +26,6 @@ PIPELINE = """
 """
 
 
-def certificate():
-    """An ECDSA certificate and its key, instead of the RSA one that GStreamer generates before 1.28."""
-    command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=whip -keyout - -out -"
-    return subprocess.run(command.split(), check=True, capture_output=True, text=True).stdout
-
-
 class Publisher:
     """One session, from the offer to its end."""
 
@@ -48,8 +38,6 @@ class Publisher:
         self.pipeline = Gst.parse_launch(
             PIPELINE.format(width=width, height=height, fps=fps, keyframes=2 * int(fps)))
         self.rtc = self.pipeline.get_by_name("rtc")
-        self.certificate = certificate()
-        self.pipeline.connect("deep-element-added", self.element_added)
         # Keep a reference: GStreamer 1.22 returns the agent without adding one.
         self.agent = self.rtc.get_property("ice-agent")
         # Loopback is left out of the candidates otherwise.
@@ -57,11 +45,6 @@ class Publisher:
         self.rtc.connect("on-negotiation-needed", self.make_offer)
         self.rtc.connect("notify::ice-gathering-state", self.gathered)
         self.rtc.connect("notify::connection-state", self.connection_changed)
-
-    def element_added(self, pipeline, container, element):
-        factory = element.get_factory()
-        if factory and factory.get_name() == "dtlssrtpdec":
-            element.set_property("pem", self.certificate)
 
     def make_offer(self, rtc):
         rtc.emit("create-offer", None, Gst.Promise.new_with_change_func(self.offer_created))
@@ -80,9 +63,6 @@ class Publisher:
     def post(self):
         """Sends the offer, which has all candidates."""
         offer = self.rtc.get_property("local-description").sdp.as_text()
-        own = re.search("-----BEGIN CERT.*?-----END CERTIFICATE-----", self.certificate, re.DOTALL)[0]
-        digest = hashlib.sha256(ssl.PEM_cert_to_DER_cert(own)).hexdigest().upper()
-        offer = re.sub("(?<=fingerprint:sha-256 )[0-9A-F:]+", ":".join(re.findall("..", digest)), offer)
         request = urllib.request.Request(
             self.url, data=offer.encode(), headers={"Content-Type": "application/sdp"}, method="POST")
         try:
