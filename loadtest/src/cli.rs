@@ -44,13 +44,21 @@ enum Command {
     Compare {
         /// What to compare
         #[command(subcommand)]
-        what: compare::Command,
+        what: Compare,
         /// Writes the figures as JSON
         #[arg(long, value_name = "FILE")]
         json: Option<PathBuf>,
     },
     /// Simulates a cluster with up to a thousand relays and a million viewers
     Simulate(Box<SimulateArgs>),
+}
+
+#[derive(Debug, Subcommand)]
+enum Compare {
+    #[command(flatten)]
+    Started(compare::Command),
+    /// WebRTC viewers of a node, and of any WHIP and WHEP server that runs on this machine
+    Whep(Box<compare::AgainstWhep>),
 }
 
 #[derive(Debug, clap::Args)]
@@ -114,7 +122,12 @@ async fn command(command: Command) -> anyhow::Result<bool> {
             load
         }
         Command::Compare { what, json } => {
-            let compared = Box::pin(compare::run(&what, interrupt())).await?;
+            let compared = match &what {
+                Compare::Started(what) => Box::pin(compare::run(what, interrupt())).await?,
+                Compare::Whep(what) => {
+                    Box::pin(compare::unless_stopped(what.run(), interrupt())).await?
+                }
+            };
             println!("{compared}");
             if let Some(file) = &json {
                 write(file, serde_json::to_string_pretty(&compared)?)?;

@@ -111,6 +111,22 @@ fn a_missed_limit_is_reported_and_fails_the_run() {
 }
 
 #[test]
+fn a_running_server_is_compared_with_a_node() {
+    let begin = first_port();
+    let other = Node::start(&program(), free_ports(begin, 20).unwrap(), 200).unwrap();
+    let (url, pid, port) = (other.url(), other.pid(), begin + 20);
+    let line = format!(
+        "compare whep --server {url} --pid {pid} --port {port} --whep 2 --rounds 1 --ramp 0s --hold 1s"
+    );
+    let program = program();
+    let arguments: Vec<_> =
+        line.split(' ').chain(["--headwater", program.to_str().unwrap()]).collect();
+    let (code, text, progress) = run(&arguments);
+    assert_eq!(code, Some(0), "{text}\n{progress}");
+    assert!(text.contains(&url) && text.contains("cpu_us_per_packet"), "{text}");
+}
+
+#[test]
 fn a_server_that_does_not_respond_is_named() {
     let server = "http://127.0.0.1:1";
     let (code, _, problem) = run(&["run", "--server", server, "--publish", "whip:1"]);

@@ -9,6 +9,7 @@ pub mod node;
 mod playlist;
 mod rounds;
 mod send_baseline;
+mod whep;
 
 use clap::Subcommand;
 
@@ -17,6 +18,7 @@ pub use figures::{Comparison, Figure, Limit, Spread};
 pub use janus::AgainstJanus;
 pub use playlist::AgainstNginx;
 pub use rounds::Rounds;
+pub(crate) use whep::AgainstWhep;
 
 /// What to compare.
 #[derive(Debug, Subcommand)]
@@ -41,6 +43,13 @@ pub async fn run(command: &Command, stop: impl Future<Output = ()>) -> anyhow::R
             Command::Headwater(options) => binaries::run(options).await,
         }
     };
+    unless_stopped(compared, stop).await
+}
+
+pub(crate) async fn unless_stopped(
+    compared: impl Future<Output = anyhow::Result<Comparison>>,
+    stop: impl Future<Output = ()>,
+) -> anyhow::Result<Comparison> {
     tokio::select! {
         compared = compared => compared,
         () = stop => Err(anyhow::anyhow!("stopped before there were figures")),
