@@ -97,6 +97,13 @@ pub(super) async fn run(cluster: Arc<Inner>, keep_alive: Duration) {
     }
 }
 
+/// Waits while this node leads a single-node cluster.
+pub(super) async fn until_not_alone(cluster: &Inner) {
+    let mut view = cluster.view.clone();
+    view.mark_unchanged();
+    while is_alone(cluster) && view.changed().await.is_ok() {}
+}
+
 /// Whether this node leads a single-node cluster.
 fn is_alone(cluster: &Inner) -> bool {
     let me = cluster.identity.node();

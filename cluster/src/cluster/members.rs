@@ -8,6 +8,7 @@ use std::time::Duration;
 use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver as _;
 
+use super::liveness::until_not_alone;
 use super::{Inner, Mode};
 use crate::command::NodeState;
 use crate::id::NodeId;
@@ -28,6 +29,7 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) async fn run(cluster: Arc<Inner>) {
     let mut view = cluster.view.clone();
     loop {
+        until_not_alone(&cluster).await;
         tokio::time::sleep(POLL_INTERVAL_MIN).await;
         tokio::select! {
             () = tokio::time::sleep(POLL_INTERVAL) => {}

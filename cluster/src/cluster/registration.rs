@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::Inner;
+use super::liveness::until_not_alone;
 use crate::command::{Answer, Command, NodeInfo, Role};
 use crate::endpoint::{Admit, Alpn};
 use crate::id::NodeId;
@@ -56,7 +57,9 @@ pub(super) async fn run(cluster: Arc<Inner>, info: NodeInfo) {
         let seen = view.borrow_and_update().clone();
         update_links(&cluster, &seen);
         let registered = seen.node(info.id).is_some_and(|node| node.info == info);
-        if !registered {
+        if registered {
+            until_not_alone(&cluster).await;
+        } else {
             register(&cluster, &info).await;
         }
         tokio::select! {

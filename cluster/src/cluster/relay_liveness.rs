@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use super::Inner;
 use super::feed_server::Feeds;
-use super::liveness::reaches_quorum;
+use super::liveness::{reaches_quorum, until_not_alone};
 use crate::command::Role;
 use crate::control::messages::Request;
 use crate::id::NodeId;
@@ -55,6 +55,7 @@ pub(super) async fn run(cluster: Arc<Inner>, feeds: Arc<Feeds>, keep_alive: Dura
         if leads {
             propose_states(&cluster, &feeds, &monitor, now);
         }
+        until_not_alone(&cluster).await;
     }
 }
 

@@ -206,6 +206,12 @@ impl Streams {
         all
     }
 
+    /// Whether no stream is published here or pulled.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.shared.table.streams.is_empty()
+    }
+
     /// The names of the streams that are published here, and of those that are pulled.
     #[must_use]
     pub fn names(&self) -> (Vec<StreamName>, Vec<StreamName>) {

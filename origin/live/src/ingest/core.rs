@@ -98,6 +98,10 @@ struct Session {
     abandoned_checked: bool,
 }
 
+fn end_micros(outputs: &[OutputTrack]) -> Option<i64> {
+    outputs.iter().filter_map(OutputTrack::end_micros).max()
+}
+
 impl StreamCore {
     pub(crate) fn new(broadcast: Broadcast, options: IngestOptions) -> Self {
         Self {
@@ -293,7 +297,7 @@ impl StreamCore {
 
     /// The end of the media on any track, in microseconds.
     fn end_micros(&self) -> Option<i64> {
-        self.outputs.iter().filter_map(OutputTrack::end_micros).max()
+        end_micros(&self.outputs)
     }
 
     fn session(&mut self, epoch: Epoch) -> Option<&mut Session> {
@@ -417,13 +421,13 @@ impl StreamCore {
         now: WallTime,
     ) -> Result<(), PushError> {
         self.check_first_keyframe(epoch, track, now);
-        let floor = self.end_micros().unwrap_or(0);
         let limit = self.broadcast.limits().frame_bytes;
         let bitrate = self.options.publisher_bitrate_bps;
-        let session = self.session(epoch).ok_or(PushError::NoTrack)?;
+        let session = self.session.as_mut().filter(|_| epoch == self.epoch);
+        let session = session.ok_or(PushError::NoTrack)?;
         // The first frame's DTS is slightly before its PTS.
-        let floor =
-            if session.resume_point.is_some() { floor + RESUME_DISTANCE_MICROS } else { floor };
+        let distance = if session.resume_point.is_some() { RESUME_DISTANCE_MICROS } else { 0 };
+        let floor = || end_micros(&self.outputs).unwrap_or(0) + distance;
         let size = frame.payload.len();
         if size > limit {
             return Err(PushError::FrameTooLarge { size, limit });

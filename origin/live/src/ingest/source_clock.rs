@@ -144,14 +144,14 @@ impl SourceClock {
     }
 
     /// Maps a frame of `track`; times are in microseconds. `repeated`: its payload equals the
-    /// previous frame's. `floor`: the end of the media already on the timeline.
+    /// previous frame's. `floor`: finds the end of the media already on the timeline.
     pub(super) fn map(
         &mut self,
         track: usize,
         (pts, dts): (i64, i64),
         repeated: bool,
         now: WallTime,
-        floor: i64,
+        floor: impl FnOnce() -> i64,
     ) -> Result<Verdict, PushError> {
         let invalid =
             |timestamp: i64| !(-TIMESTAMP_MAX_MICROS..=TIMESTAMP_MAX_MICROS).contains(&timestamp);
@@ -176,7 +176,7 @@ impl SourceClock {
                 let lead = self.lead(timestamp, offset) - clock.lead;
                 let jumps_ahead = [step, ahead, lead].iter().all(|it| *it > JUMP_AHEAD_MICROS);
                 if step < -JUMP_BACK_MICROS || jumps_ahead {
-                    self.offset_after_jump(track, timestamp, floor)?
+                    self.offset_after_jump(track, timestamp, floor())?
                 } else if is_audio && step < if clock.is_uneven { -AUDIO_JITTER_MICROS } else { 0 }
                 {
                     return Ok(Verdict::Drop("late"));
@@ -188,7 +188,7 @@ impl SourceClock {
                     offset
                 }
             }
-            _ => self.first_offset(timestamp, floor),
+            _ => self.first_offset(timestamp, floor()),
         };
         let lead = self.lead(timestamp, offset);
         let mut tie = 0;
@@ -356,7 +356,7 @@ mod tests {
             repeated: bool,
         ) -> Result<Result<i64, &'static str>, PushError> {
             let times = (timestamp, timestamp);
-            let verdict = self.clock.map(track, times, repeated, self.now, self.floor)?;
+            let verdict = self.clock.map(track, times, repeated, self.now, || self.floor)?;
             Ok(match verdict {
                 Verdict::Accept(offset) => Ok(timestamp + offset),
                 Verdict::Drop(reason) => Err(reason),

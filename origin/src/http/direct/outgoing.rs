@@ -4,8 +4,10 @@ use std::io::IoSlice;
 
 use bytes::Bytes;
 
-/// Maximum slices per write. An HLS part has one per frame and a few more.
-const PIECES_MAX: usize = 64;
+/// Slices that fit on the stack: enough for a playlist or a part, which has one per frame.
+const PIECES_FEW: usize = 16;
+/// Maximum slices per write, enough for a segment (`IOV_MAX`).
+const PIECES_MAX: usize = 1_024;
 
 /// A response being sent.
 pub(super) struct Outgoing<'a> {
@@ -41,7 +43,10 @@ impl<'a> Outgoing<'a> {
 
     /// Calls `take` with the next unsent slices.
     pub(super) fn with<R>(&self, take: impl FnOnce(&[IoSlice<'_>]) -> R) -> R {
-        let mut slices = [IoSlice::new(&[]); PIECES_MAX];
+        if self.body.len() >= self.pieces_sent + PIECES_FEW {
+            return take(&self.remaining().take(PIECES_MAX).map(IoSlice::new).collect::<Vec<_>>());
+        }
+        let mut slices = [IoSlice::new(&[]); PIECES_FEW];
         let mut count = 0;
         for (slot, piece) in slices.iter_mut().zip(self.remaining()) {
             *slot = IoSlice::new(piece);
@@ -78,7 +83,8 @@ mod tests {
 
     #[test]
     fn partial_writes_send_every_byte_once_in_order() {
-        let pieces = (0..200_u8).map(|n| Bytes::from(vec![n; usize::from(n % 7) + 1]));
+        let pieces = (0..=255_u8).cycle().take(PIECES_MAX + 100);
+        let pieces = pieces.map(|n| Bytes::from(vec![n; usize::from(n % 7) + 1]));
         let body: Vec<Bytes> = pieces.collect();
         let head = b"head";
         let expected = [&head[..], &body.concat()].concat();
