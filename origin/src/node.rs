@@ -57,6 +57,8 @@ use crate::webhooks::Webhooks;
 
 /// Interval of stream expiry and metrics upkeep.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(200);
+/// The same on a node without streams.
+const EMPTY_SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A system clock step larger than this is logged.
 const CLOCK_STEP_MICROS: i64 = 2_000_000;
@@ -334,8 +336,13 @@ fn supervise(
 async fn sweep(app: Arc<App>) {
     let mut ticks = tokio::time::interval(SWEEP_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let mut warned = false;
+    let (mut warned, mut changes) = (false, app.streams.watch());
     loop {
+        changes.mark_unchanged();
+        if app.streams.is_empty() {
+            // Either is a reason to go on.
+            let _ = tokio::time::timeout(EMPTY_SWEEP_INTERVAL, changes.changed()).await;
+        }
         ticks.tick().await;
         let off = app.clock.off_by();
         if !warned && off.abs() > CLOCK_STEP_MICROS {
@@ -386,7 +393,9 @@ impl BindErrors {
 
 fn bind_webrtc(app: &App) -> anyhow::Result<Sfu> {
     let listen = app.config.values().webrtc.listen;
-    Sfu::start(options::sfu(&app.config)).map_err(|error| match error {
+    let load_max = app.config.extended().limits.webrtc_load;
+    let started = Sfu::start(options::sfu(&app.config)).inspect(|sfu| sfu.limit_load(load_max));
+    started.map_err(|error| match error {
         // A worker's port may differ from the configured one.
         SfuError::Bind { address, source } => {
             anyhow::Error::new(source).context(cannot_listen("webrtc", address))

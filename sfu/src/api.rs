@@ -82,6 +82,12 @@ impl Sfu {
         self.workers.iter().any(|worker| worker.commands.is_closed())
     }
 
+    /// Refuses further viewers once they would keep every worker busy for more than `percent` of its
+    /// time. 0, the default, is no limit.
+    pub fn limit_load(&self, percent: u32) {
+        self.shared.limit_load(percent);
+    }
+
     /// The addresses the workers are bound to.
     #[must_use]
     pub fn addresses(&self) -> Vec<SocketAddr> {
@@ -117,7 +123,7 @@ impl Sfu {
         stream: &StreamName,
         tracks: PlayTracks,
     ) -> Result<Answer, SfuError> {
-        let worker = self.shared.viewer_worker(stream);
+        let worker = self.shared.viewer_worker(stream)?;
         let _pending = self.shared.pending_offer(worker);
         let offer = offer.to_owned();
         let make = |reply| Command::Play { offer, session, tracks, reply };

@@ -6,6 +6,11 @@ const MAGIC_COOKIE: u32 = 0x2112_A442;
 const ATTRIBUTE_USERNAME: u16 = 0x0006;
 const HEADER_BYTES: usize = 20;
 
+/// Whether a datagram is DTLS (RFC 7983 §7).
+pub(crate) fn is_dtls(datagram: &[u8]) -> bool {
+    matches!(datagram.first(), Some(20..=63))
+}
+
 /// The receiver's ufrag in a STUN Binding request: USERNAME up to the colon (RFC 8445 §7.2.2).
 /// `None` for any other datagram.
 pub(crate) fn binding_ufrag(datagram: &[u8]) -> Option<&str> {

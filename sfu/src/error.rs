@@ -42,6 +42,9 @@ pub enum SfuError {
         /// The limit.
         limit: usize,
     },
+    /// Every worker has as many sessions as it can serve in time: 503.
+    #[error("the node is full: its CPU cannot serve another WebRTC viewer in time")]
+    Overloaded,
     /// The SFU is shutting down: 503.
     #[error("the server is shutting down")]
     ShuttingDown,

@@ -11,6 +11,7 @@ mod api;
 mod bandwidth;
 #[doc(hidden)]
 pub mod bench;
+mod capacity;
 mod config;
 mod consent;
 mod demux;

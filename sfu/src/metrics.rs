@@ -30,9 +30,24 @@ pub(crate) fn refused(what: &'static str) {
     counter!("headwater_webrtc_refused_total", "limit" => what).increment(1);
 }
 
-pub(crate) fn received(packets: u64, bytes: u64) {
-    counter!("headwater_webrtc_packets_received_total").increment(packets);
-    counter!("headwater_webrtc_received_bytes_total").increment(bytes);
+/// Cached handles of a worker's receive counters.
+pub(crate) struct Received {
+    packets: Counter,
+    bytes: Counter,
+}
+
+impl Received {
+    pub(crate) fn new() -> Self {
+        Self {
+            packets: counter!("headwater_webrtc_packets_received_total"),
+            bytes: counter!("headwater_webrtc_received_bytes_total"),
+        }
+    }
+
+    pub(crate) fn count(&self, packets: u64, bytes: u64) {
+        self.packets.increment(packets);
+        self.bytes.increment(bytes);
+    }
 }
 
 /// Cached handles of a worker's send counters.

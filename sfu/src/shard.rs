@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use headwater_media::{MediaKind, SessionId, Track};
 use tokio::sync::oneshot;
 
+use crate::capacity::Load;
 use crate::config::SfuConfig;
 use crate::consent::Remote;
 use crate::demux::binding_ufrag;
@@ -612,6 +613,16 @@ impl Shard {
             }
         }
         false
+    }
+
+    /// The number of sessions that have completed their handshake.
+    pub(crate) fn connected(&self) -> usize {
+        self.slots.len().saturating_sub(self.half_open.len())
+    }
+
+    /// Publishes the worker's load, which decides whether it gets further viewers.
+    pub(crate) fn report_load(&self, load: Load) {
+        self.shared.set_measured(self.index, load);
     }
 
     /// The deadline for calling [`Self::run_timers`].

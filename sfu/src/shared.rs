@@ -3,12 +3,13 @@
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use headwater_media::{SessionId, StreamName};
 
 use crate::bandwidth::Bandwidth;
+use crate::capacity::Load;
 use crate::error::SfuError;
 use crate::stats::{SessionCounters, SessionKind, SessionStats};
 
@@ -29,6 +30,10 @@ pub(crate) struct Shared {
     loads: Vec<AtomicUsize>,
     /// Offers in transit to each worker, which `loads` does not include yet.
     pending: Vec<AtomicUsize>,
+    /// Per worker.
+    measured: Vec<Mutex<Load>>,
+    /// The percentage of its time that viewers may keep a worker busy; 0 is no limit.
+    busy_percent_max: AtomicU32,
     table: Mutex<HashMap<SessionId, SessionEntry>>,
 }
 
@@ -68,6 +73,8 @@ impl Shared {
             half_open: (0..workers).map(|_| AtomicUsize::new(0)).collect(),
             loads: (0..workers).map(|_| AtomicUsize::new(0)).collect(),
             pending: (0..workers).map(|_| AtomicUsize::new(0)).collect(),
+            measured: (0..workers).map(|_| Mutex::new(Load::IDLE)).collect(),
+            busy_percent_max: AtomicU32::new(0),
             table: Mutex::default(),
         }
     }
@@ -109,8 +116,12 @@ impl Shared {
 
     /// The worker with the fewest sessions, preferring those with capacity.
     pub(crate) fn least_loaded(&self) -> usize {
+        self.least_loaded_of(|_| true).unwrap_or(0)
+    }
+
+    fn least_loaded_of(&self, is_eligible: impl Fn(&usize) -> bool) -> Option<usize> {
         let by = |at: &usize| (!self.has_capacity(*at), self.load(*at));
-        (0..self.loads.len()).min_by_key(by).unwrap_or(0)
+        (0..self.loads.len()).filter(is_eligible).min_by_key(by)
     }
 
     /// The worker for a publisher: the stream's home worker unless that is overloaded, so that a
@@ -130,10 +141,39 @@ impl Shared {
     }
 
     /// The worker for a viewer: the publisher's while its load is below [`PACKING_LIMIT`], then the
-    /// least loaded one.
-    pub(crate) fn viewer_worker(&self, stream: &StreamName) -> usize {
+    /// least loaded one that has the time.
+    ///
+    /// # Errors
+    /// [`SfuError::Overloaded`].
+    pub(crate) fn viewer_worker(&self, stream: &StreamName) -> Result<usize, SfuError> {
         let home = self.publisher_worker(stream);
-        if self.load(home) < PACKING_LIMIT { home } else { self.least_loaded() }
+        if self.load(home) < PACKING_LIMIT && self.has_time(home) {
+            return Ok(home);
+        }
+        self.least_loaded_of(|worker| self.has_time(*worker)).ok_or_else(|| {
+            crate::metrics::refused("load");
+            SfuError::Overloaded
+        })
+    }
+
+    pub(crate) fn limit_load(&self, percent: u32) {
+        self.busy_percent_max.store(percent, Ordering::Relaxed);
+    }
+
+    pub(crate) fn set_measured(&self, worker: usize, load: Load) {
+        if let Some(measured) = self.measured.get(worker) {
+            *measured.lock().unwrap_or_else(PoisonError::into_inner) = load;
+        }
+    }
+
+    /// Whether a worker can serve another viewer in time. Those that are still connecting count, so
+    /// that a crowd cannot get in before its cost shows.
+    fn has_time(&self, worker: usize) -> bool {
+        let percent = self.busy_percent_max.load(Ordering::Relaxed);
+        let Some(measured) = self.measured.get(worker).filter(|_| percent > 0) else { return true };
+        let measured = *measured.lock().unwrap_or_else(PoisonError::into_inner);
+        // An empty worker takes no samples, so its estimate may be stale.
+        self.load(worker) < measured.capacity(f64::from(percent) / 100.0).max(1)
     }
 
     /// Reserves capacity for a half-open session on a worker.
@@ -234,17 +274,17 @@ mod tests {
     fn a_streams_viewers_share_a_worker_until_it_is_full_and_are_then_balanced() {
         let shared = Shared::new(2, 1_000, 1_000);
         let stream = StreamName::parse("auction/lot-7").unwrap();
-        let home = shared.viewer_worker(&stream);
+        let home = shared.viewer_worker(&stream).unwrap();
         for _ in 0..PACKING_LIMIT {
-            assert_eq!(shared.viewer_worker(&stream), home);
+            assert_eq!(shared.viewer_worker(&stream).unwrap(), home);
             shared.reserve(home).unwrap();
         }
         for _ in 0..PACKING_LIMIT {
-            assert_ne!(shared.viewer_worker(&stream), home);
+            assert_ne!(shared.viewer_worker(&stream).unwrap(), home);
             shared.reserve(1 - home).unwrap();
         }
         for _ in 0..100 {
-            shared.reserve(shared.viewer_worker(&stream)).unwrap();
+            shared.reserve(shared.viewer_worker(&stream).unwrap()).unwrap();
         }
         let load = |at: usize| shared.loads[at].load(Ordering::Relaxed);
         assert_eq!(load(0), load(1));
@@ -255,9 +295,23 @@ mod tests {
         let shared = Shared::new(64, 1_000, 1_000);
         let stream = StreamName::parse("auction/lot-7").unwrap();
         for _ in 0..1_000 {
-            shared.reserve(shared.viewer_worker(&stream)).unwrap();
+            shared.reserve(shared.viewer_worker(&stream).unwrap()).unwrap();
         }
-        assert!(shared.reserve(shared.viewer_worker(&stream)).is_err(), "all are full");
+        assert!(shared.reserve(shared.viewer_worker(&stream).unwrap()).is_err(), "all are full");
+    }
+
+    #[test]
+    fn viewers_are_refused_once_no_worker_has_time_for_them() {
+        let shared = Shared::new(2, 1_000, 1_000);
+        shared.limit_load(5);
+        let stream = StreamName::parse("auction/lot-7").unwrap();
+        for _ in 0..2 * Load::IDLE.capacity(0.05) {
+            shared.reserve(shared.viewer_worker(&stream).unwrap()).unwrap();
+        }
+        assert!(matches!(shared.viewer_worker(&stream), Err(SfuError::Overloaded)));
+        shared.reserve(shared.publisher_worker(&stream)).expect("publishers still get in");
+        (0..2).for_each(|_| shared.release(1, true));
+        assert_eq!(shared.viewer_worker(&stream).unwrap(), 1);
     }
 
     #[test]

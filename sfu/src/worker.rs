@@ -5,14 +5,14 @@
 mod tcp;
 mod udp;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::OnceLock;
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use headwater_media::frame::FrameSlot;
 use headwater_media::{Cursor, Item, SessionId, Track, WallTime};
@@ -24,7 +24,9 @@ use tokio::task::{AbortHandle, LocalSet};
 
 use self::tcp::Connections;
 use self::udp::UdpSender;
+use crate::capacity::LoadMeter;
 use crate::config::SfuConfig;
+use crate::demux::is_dtls;
 use crate::error::{CloseReason, SfuError};
 use crate::fanout::{FeedChange, FeedEvent, FeedId};
 use crate::frames::{PlayTracks, PublisherSink};
@@ -98,16 +100,34 @@ struct Context {
     shard: RefCell<Shard>,
     connections: Connections,
     udp_sender: UdpSender,
+    received: metrics::Received,
     send_delay: metrics::SendDelay,
     readers: RefCell<HashMap<FeedId, AbortHandle>>,
     /// Wakes the main loop to flush the send queue and recheck the timers.
     wake: Notify,
+    /// Total time spent on offers and handshakes, which says nothing about the lasting load.
+    setup_time: Cell<Duration>,
 }
 
 impl Context {
+    /// Runs `work`, which belongs to the setup of a session.
+    fn setup<R>(&self, work: impl FnOnce() -> R) -> R {
+        let began = Instant::now();
+        let result = work();
+        self.setup_time.set(self.setup_time.get() + began.elapsed());
+        result
+    }
+
+    fn sample_load(&self, meter: &mut LoadMeter, now: Instant) {
+        let busy = tokio::runtime::Handle::current().metrics().worker_total_busy_duration(0);
+        let shard = self.shard.borrow();
+        let lasting = busy.saturating_sub(self.setup_time.get());
+        shard.report_load(meter.sample(now, lasting, shard.connected()));
+    }
+
     /// Handles a TCP frame. Returns false if it belongs to no session.
     fn tcp_frame(&self, peer: SocketAddr, local: IpAddr, frame: &[u8]) -> bool {
-        metrics::received(1, frame.len() as u64);
+        self.received.count(1, frame.len() as u64);
         let known = self.shard.borrow_mut().datagram(now(), true, peer, local, frame);
         self.wake.notify_one();
         known
@@ -239,18 +259,24 @@ async fn serve(setup: Setup) -> io::Result<()> {
         shard: RefCell::new(shard),
         connections: Connections::default(),
         udp_sender,
+        received: metrics::Received::new(),
         send_delay: metrics::SendDelay::new(),
         readers: RefCell::default(),
         wake: Notify::new(),
+        setup_time: Cell::default(),
     });
     if let Some(listener) = tcp {
         let listener = TcpListener::from_std(listener)?;
         tokio::task::spawn_local(tcp::accept(listener, Rc::clone(&context)));
     }
     let mut receiver = Receiver::new(Rc::clone(&socket))?;
+    let mut meter = LoadMeter::new(Instant::now());
     loop {
         // One instant for the whole pass, so that no peer is due twice.
         let due = now();
+        if meter.is_due(due.instant) {
+            context.sample_load(&mut meter, due.instant);
+        }
         while context.shard.borrow_mut().run_timers(due, VIEWERS_PER_FLUSH) {
             context.flush();
         }
@@ -273,7 +299,7 @@ async fn serve(setup: Setup) -> io::Result<()> {
                 context.udp_sender.flush(&mut context.shard.borrow_mut().send_queue);
             }
             command = commands.recv() => match command {
-                Some(command) => execute(command, &context),
+                Some(command) => context.setup(|| execute(command, &context)),
                 None => break,
             },
             () = sleep => {}
@@ -318,7 +344,7 @@ fn execute(command: Command, context: &Rc<Context>) {
 struct Receiver {
     socket: Rc<UdpSocket>,
     state: UdpSocketState,
-    buffers: Vec<Vec<u8>>,
+    buffers: [Vec<u8>; RECEIVE_BUFFERS],
     metas: Vec<RecvMeta>,
     local: SocketAddr,
 }
@@ -327,7 +353,7 @@ impl Receiver {
     fn new(socket: Rc<UdpSocket>) -> io::Result<Self> {
         Ok(Self {
             state: UdpSocketState::new((&*socket).into())?,
-            buffers: (0..RECEIVE_BUFFERS).map(|_| vec![0; RECEIVE_BYTES]).collect(),
+            buffers: std::array::from_fn(|_| vec![0; RECEIVE_BYTES]),
             metas: vec![RecvMeta::default(); RECEIVE_BUFFERS],
             local: socket.local_addr()?,
             socket,
@@ -336,17 +362,19 @@ impl Receiver {
 
     fn receive(&mut self, context: &Context) {
         for _ in 0..RECEIVE_CALLS_MAX {
-            let mut slices: Vec<IoSliceMut<'_>> =
-                self.buffers.iter_mut().map(|buffer| IoSliceMut::new(buffer)).collect();
-            let received = self.socket.try_io(Interest::READABLE, || {
-                self.state.recv((&*self.socket).into(), &mut slices, &mut self.metas)
+            let mut slices = self.buffers.each_mut().map(|buffer| IoSliceMut::new(buffer));
+            let mut count = 0;
+            let more = self.socket.try_io(Interest::READABLE, || {
+                count = self.state.recv((&*self.socket).into(), &mut slices, &mut self.metas)?;
+                // The queue is empty. Saying so saves the call that would find it out.
+                let is_drained = count < RECEIVE_BUFFERS.min(quinn_udp::BATCH_SIZE);
+                if is_drained { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) }
             });
-            let count = match received {
-                Ok(count) => count,
-                // Includes ICMP errors for earlier sends, which affect only one peer.
-                Err(_) => return,
-            };
             self.dispatch(count, context);
+            // Includes ICMP errors for earlier sends, which affect only one peer.
+            if more.is_err() {
+                return;
+            }
         }
     }
 
@@ -368,11 +396,17 @@ impl Receiver {
                     shard.strays.unknown_address += 1;
                     continue;
                 }
-                shard.datagram(now, false, unmapped(meta.addr), local.to_canonical(), datagram);
+                let (source, local) = (unmapped(meta.addr), local.to_canonical());
+                let mut handle = || shard.datagram(now, false, source, local, datagram);
+                if is_dtls(datagram) {
+                    context.setup(handle)
+                } else {
+                    handle()
+                };
             }
             bytes += data.len() as u64;
         }
-        metrics::received(packets, bytes);
+        context.received.count(packets, bytes);
     }
 }
 

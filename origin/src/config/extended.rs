@@ -117,6 +117,9 @@ section! {
         client_refusals: u32 = ClientLimits::default().refusals;
         /// Video renditions that this node transcodes at once.
         renditions: u32 = 64, in (1, 10_000);
+        /// Further WebRTC viewers are refused once they would keep every worker busy for more than this
+        /// percentage of its time. The rest is for keyframes and retransmissions. 0: no limit.
+        webrtc_load: u32 = 60, in (0, 100);
     }
 }
 

@@ -127,6 +127,28 @@ async fn an_independent_client_publishes_and_plays_av1_and_opus() {
 }
 
 #[tokio::test]
+async fn a_full_node_refuses_viewers_with_the_reason_and_still_takes_publishers() {
+    let settings = [("LIMITS__WEBRTC_LOAD", "1"), ("WEBRTC__WORKERS", "1")];
+    let node = Node::start(&settings).await.expect("a node");
+    let (client, codecs) = (node.client(), [Codec::H264, Codec::Opus]);
+    let publisher = WhipClient::publish(&client, "peer/full", &codecs).await;
+    let publisher = publisher.expect("publishing starts");
+    let _encoder = encode(Codec::H264, &publisher);
+    node.live("peer/full").await.expect("the stream is live");
+    let mut viewers = Vec::new();
+    let refusal = loop {
+        assert!(viewers.len() < 100, "nobody was refused");
+        match Viewer::play(&client, "peer/full", &codecs.map(|codec| (codec, None))).await {
+            Ok(viewer) => viewers.push(viewer),
+            Err(refusal) => break refusal.to_string(),
+        }
+    };
+    assert!(refusal.contains(" 503 ") && refusal.contains("[limits] webrtc_load"), "{refusal}");
+    assert!(viewers.iter().all(|viewer| viewer.peer.is_connected()));
+    WhipClient::publish(&client, "peer/other", &codecs).await.expect("publishing starts");
+}
+
+#[tokio::test]
 async fn every_srtp_profile_is_played_without_a_loss() {
     let node = Node::start(&[]).await.expect("a node");
     let client = node.client();

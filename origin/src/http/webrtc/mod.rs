@@ -419,6 +419,10 @@ fn sfu_problem(error: SfuError) -> Problem {
             let detail = format!("{detail} ([limits] sessions, webrtc_half_open): try again");
             errors::limit_reached(detail, 2)
         }
+        SfuError::Overloaded => {
+            let detail = format!("{detail} ([limits] webrtc_load): use another node, or try again");
+            errors::limit_reached(detail, 5)
+        }
         SfuError::ShuttingDown => {
             let status = StatusCode::SERVICE_UNAVAILABLE;
             Problem::new(status, "shutting-down", "Shutting down", detail).retry_after(2)
