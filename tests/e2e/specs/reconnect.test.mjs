@@ -14,11 +14,11 @@ const env = { HEADWATER_INGEST__RECONNECT_WINDOW: '60s', HEADWATER_HLS__SEGMENTS
 const fixture = useFixture('reconnect', { env });
 
 /** An encoder that retries when refused: the node may not have noticed yet that the last one died. */
-function reconnecting({ keep }, publish) {
+function reconnecting({ keep, node }, publish) {
   let wanted = true;
   let program;
   const tries = (async () => {
-    for (let n = 2; wanted; n += 1) {
+    for (let n = 2; wanted && node.program.alive; n += 1) {
       program = keep(publish(n));
       await program.exited;
     }
