@@ -478,7 +478,9 @@ export class WhepPlayer {
     if (now.frames - now.keyframes > previous.frames - previous.keyframes) this.#lastMotion = now.at;
     const hasVideo = (video?.packetsReceived ?? 0) > 0;
     const silent = now.at - Math.max(this.#lastPacket, this.#lastFrame) > SILENCE_MS;
-    const still = hasVideo && !silent && now.at - this.#lastMotion > STILL_MS;
+    // A static screen can also be nothing but keyframes for a while.
+    const lossy = (video?.packetsLost ?? 0) > 0 || (video?.nackCount ?? 0) > 0;
+    const still = lossy && !silent && now.at - this.#lastMotion > STILL_MS;
     if (still !== this.still) this.#setStill(still);
     if (silent && this.phase === 'playing' && hasVideo) this.#setPhase('away', audioPackets > 0 ? AWAY : AWAY_OR_LOST);
     const starting = ['connecting', 'waiting'].includes(this.phase);
