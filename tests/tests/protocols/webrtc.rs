@@ -137,7 +137,7 @@ async fn a_full_node_refuses_viewers_with_the_reason_and_still_takes_publishers(
     node.live("peer/full").await.expect("the stream is live");
     let mut viewers = Vec::new();
     let refusal = loop {
-        assert!(viewers.len() < 100, "nobody was refused");
+        assert!(viewers.len() < 100, "no viewer was refused");
         match Viewer::play(&client, "peer/full", &codecs.map(|codec| (codec, None))).await {
             Ok(viewer) => viewers.push(viewer),
             Err(refusal) => break refusal.to_string(),
