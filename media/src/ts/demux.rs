@@ -6,6 +6,7 @@
 
 use std::collections::VecDeque;
 
+use super::av1;
 use super::continuity::{Continuity, Order};
 use super::event::{DemuxOptions, Event, LostReason, Pes};
 use super::packet::Packet;
@@ -37,6 +38,10 @@ pub struct Demuxer {
     pat: Vec<Pat>,
     /// The selected program.
     selected: Option<Pmt>,
+    /// The last PMT, while it has private data that may turn out to be AV1.
+    unidentified: Option<Pmt>,
+    /// The PID of private data that did.
+    av1_pid: Option<u16>,
     /// Programs of the current PAT whose PMT has been seen.
     seen_pmts: Vec<u16>,
     reported: Vec<(u16, u8)>,
@@ -85,6 +90,8 @@ impl Demuxer {
             pids: vec![PidState::table(PID_PAT)],
             pat: Vec::new(),
             selected: None,
+            unidentified: None,
+            av1_pid: None,
             seen_pmts: Vec::new(),
             reported: Vec::new(),
             reference: None,
@@ -193,6 +200,7 @@ impl Demuxer {
         if packet.pid == PID_NULL {
             return;
         }
+        self.identify(&packet);
         let Some(index) = self.pids.iter().position(|state| state.pid == packet.pid) else {
             return;
         };
@@ -238,6 +246,19 @@ impl Demuxer {
                 let chunk = Chunk { starts, random_access, stuffed, payload };
                 self.with_assembler(index, |assembler, out| assembler.push(chunk, limit, out));
             }
+        }
+    }
+
+    /// Starts a stream of private data if `packet` shows that it is AV1.
+    fn identify(&mut self, packet: &Packet<'_>) {
+        let is_av1 = |pmt: &mut Pmt| {
+            packet.starts
+                && pmt.streams.iter().any(|it| it.pid == packet.pid && is_private(it))
+                && packet.payload.is_some_and(av1::starts_sequence)
+        };
+        if let Some(pmt) = self.unidentified.take_if(is_av1) {
+            self.av1_pid = Some(packet.pid);
+            self.program_map(pmt.pid, pmt);
         }
     }
 
@@ -320,6 +341,8 @@ impl Demuxer {
     }
 
     fn program_map(&mut self, pid: u16, mut pmt: Pmt) {
+        let is_av1 = |it: &&mut Elementary| Some(it.pid) == self.av1_pid && is_private(it);
+        pmt.streams.iter_mut().filter(is_av1).for_each(|it| it.format = Ok(StreamFormat::Av1));
         if !self.all_formats {
             for stream in &mut pmt.streams {
                 stream.format =
@@ -356,6 +379,8 @@ impl Demuxer {
             }
         }
         self.set_streams(&pmt.streams);
+        let may_be_av1 = self.all_formats && self.av1_pid.is_none() && pmt.streams.iter().any(is_private);
+        self.unidentified = may_be_av1.then(|| pmt.clone());
         let media = self.pids.iter().any(|state| matches!(state.role, Role::Media { .. }));
         self.selected = media.then_some(pmt);
     }
@@ -390,6 +415,10 @@ impl Demuxer {
             }
         }
     }
+}
+
+fn is_private(stream: &Elementary) -> bool {
+    stream.format == Err(psi::PRIVATE_DATA)
 }
 
 /// A currently applicable table.

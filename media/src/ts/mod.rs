@@ -1,9 +1,10 @@
 //! MPEG-TS (ISO/IEC 13818-1) without I/O: a demultiplexer for SRT publishers and a multiplexer for
 //! SRT viewers.
 //!
-//! Both support H.264, H.265, AAC in ADTS and Opus. The demultiplexer can also accept AAC in LATM,
-//! MPEG audio and AC-3. Parsing of PES payloads is in `codec`.
+//! Both support H.264, H.265, AAC in ADTS and Opus. The demultiplexer can also accept AV1, AAC in
+//! LATM, MPEG audio and AC-3. Parsing of PES payloads is in `codec`.
 
+mod av1;
 mod continuity;
 mod demux;
 mod event;
@@ -38,6 +39,8 @@ pub enum StreamFormat {
     H264,
     /// H.265 as an Annex B byte stream; access units need not be aligned with PES.
     H265,
+    /// AV1 as ffmpeg writes it: unlabelled private data, with one temporal unit in each PES.
+    Av1,
     /// AAC in ADTS; a PES contains one or more frames.
     AacAdts,
     /// AAC in LATM with LOAS headers.
@@ -57,7 +60,7 @@ impl StreamFormat {
     /// Whether it is video.
     #[must_use]
     pub fn is_video(self) -> bool {
-        matches!(self, Self::H264 | Self::H265)
+        matches!(self, Self::H264 | Self::H265 | Self::Av1)
     }
 }
 
@@ -91,6 +94,7 @@ impl StreamCodec {
             StreamFormat::H265 => Ok(Self::H265),
             StreamFormat::AacAdts => Ok(Self::AacAdts),
             StreamFormat::Opus { channels } => Ok(Self::Opus { channels }),
+            StreamFormat::Av1 => Err("AV1"),
             StreamFormat::AacLatm => Err("AAC in LATM"),
             StreamFormat::MpegAudio => Err("MPEG audio"),
             StreamFormat::Ac3 => Err("AC-3 or E-AC-3"),

@@ -213,17 +213,20 @@ fn format(stream_type: u8, descriptors: Descriptors<'_>) -> Result<StreamFormat,
         0x82 | 0x85 | 0x8a => "DTS",
         0x05 | 0x15 => "private sections or metadata",
         0x86 => "SCTE-35",
-        0x80 | 0x88..=0xff => "private data",
+        0x80 | 0x88..=0xff => PRIVATE_DATA,
         _ => "unknown data",
     })
 }
+
+/// The name of a stream whose format the PMT does not tell.
+pub(super) const PRIVATE_DATA: &str = "private data";
 
 /// Whether the unsupported stream called `name` is neither video nor audio.
 pub(super) fn is_data(name: &str) -> bool {
     const DATA: [&str; 6] = [
         "private sections or metadata",
         "SCTE-35",
-        "private data",
+        PRIVATE_DATA,
         "unknown data",
         "teletext",
         "DVB subtitles",
@@ -255,11 +258,11 @@ impl Descriptors<'_> {
     /// Identifies private data: Opus (registration descriptor `Opus`, channels in extension
     /// descriptor 0x80), AC-3, or else the name of an unsupported format.
     fn private(&self) -> Result<StreamFormat, &'static str> {
-        let (mut opus, mut channels, mut name) = (false, 2, "private data");
+        let (mut opus, mut channels, mut name) = (false, 2, PRIVATE_DATA);
         for (tag, body) in self.iter() {
             match (tag, body) {
                 (0x05, [b'O', b'p', b'u', b's', ..]) => opus = true,
-                (0x05, [b'A', b'V', b'0', b'1', ..]) => name = "AV1",
+                (0x05, [b'A', b'V', b'0', b'1', ..]) => name = "AV1 with start codes",
                 (0x05, [b'A', b'C', b'-', b'3', ..] | [b'E', b'A', b'C', b'3', ..])
                 | (0x6a | 0x7a, _) => return Ok(StreamFormat::Ac3),
                 (0x7f, [0x80, code, ..]) => channels = *code,

@@ -28,8 +28,9 @@ const states = async (stream) => (await fixture.node.api(`/api/v1/streams/${stre
 
 test('B-frames, H.265 and AV1 play by WHEP without any configuration', async () => {
   const h265 = '-c:v libx265 -preset ultrafast -x265-params keyint=60:log-level=error';
+  const av1 = '-c:v libsvtav1 -preset 12 -g 60 -svtav1-params lp=1:pred-struct=1';
   const sources = [['srt/b-frames', X264], ['rtmp/b-frames', X264], ['srt/h265', h265], ['rtmp/h265', h265],
-    ['rtmp/av1', '-c:v libsvtav1 -preset 12 -g 60 -svtav1-params lp=1:pred-struct=1']];
+    ['srt/av1', av1], ['rtmp/av1', av1]];
   for (const [stream, codec] of sources) {
     const encoder = publish(stream, codec, { size: '320x180' });
     await fixture.node.live(stream);

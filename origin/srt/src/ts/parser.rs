@@ -4,7 +4,7 @@ use std::iter::repeat_n;
 
 use bytes::Bytes;
 use headwater_live::recode::NewRecoder;
-use headwater_media::codec::{Assembler, CodecError, FrameStamp, ParsedFrame, h264, h265};
+use headwater_media::codec::{Assembler, CodecError, FrameStamp, ParsedFrame, av1, h264, h265};
 use headwater_media::ts::{Pes, StreamFormat};
 use headwater_media::{ClockRate, Codec, MediaTime};
 
@@ -15,6 +15,7 @@ use super::converted_audio::{LatmAudio, TranscodedAudio};
 pub(super) enum Parser {
     H264(Box<Assembler<h264::ParameterSets>>),
     H265(Box<Assembler<h265::ParameterSets>>),
+    Av1(Box<av1::TemporalUnits>),
     Aac(AdtsStream),
     /// Channel count, and whether the configuration was emitted.
     Opus(u8, bool),
@@ -29,6 +30,7 @@ impl Parser {
         match codec {
             StreamFormat::H264 => Self::H264(Box::default()),
             StreamFormat::H265 => Self::H265(Box::default()),
+            StreamFormat::Av1 => Self::Av1(Box::default()),
             StreamFormat::AacAdts => Self::Aac(AdtsStream::default()),
             StreamFormat::Opus { channels } => Self::Opus(channels, false),
             StreamFormat::AacLatm => Self::Latm(LatmAudio::default()),
@@ -51,6 +53,12 @@ impl Parser {
                 assembler.push_bytes(&pes.data, stamp);
                 assembler.drain(Codec::H265)
             }
+            Self::Av1(units) => vec![units.take(&pes.data).map(|unit| ParsedFrame {
+                payload: unit.payload,
+                keyframe: unit.keyframe,
+                config: unit.config_changed.map(Codec::Av1),
+                stamp,
+            })],
             Self::Aac(adts) => adts.push(pes).units(),
             Self::Opus(channels, configured) => opus(pes, *channels, configured).units(),
             Self::Latm(latm) => latm.push(pes).units(),
@@ -79,7 +87,7 @@ impl Parser {
             Self::H264(assembler) => assembler.reset(),
             Self::H265(assembler) => assembler.reset(),
             Self::Aac(adts) => adts.reset(),
-            Self::Opus(..) => {}
+            Self::Av1(_) | Self::Opus(..) => {}
             Self::Latm(latm) => latm.reset(),
             Self::Transcoded(audio) => audio.reset(),
         }
