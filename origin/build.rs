@@ -1,5 +1,5 @@
 //! Embeds the files under `web/` in a table that `src/assets.rs` includes, with gzipped copies of
-//! the larger ones. hls.js is optional: if npm has not fetched it, the player says so.
+//! the larger ones, and joins the player library's modules into one file.
 
 use std::collections::hash_map::DefaultHasher;
 use std::fmt::Write as _;
@@ -13,11 +13,8 @@ use flate2::{Compression, write::GzEncoder};
 /// Below this a compressed copy saves less than a packet.
 const COMPRESS_FROM_BYTES: usize = 1400;
 
-/// Files that npm fetches, by the path under which they are served.
-const FETCHED: [(&str, &str); 2] = [
-    ("vendor/hls.js", "node_modules/hls.js/dist/hls.min.js"),
-    ("vendor/hls.js.LICENSE.txt", "node_modules/hls.js/LICENSE"),
-];
+/// The player library's entry module, and the name of the joined file.
+const LIBRARY: &str = "headwater.js";
 
 fn main() -> Result<(), Error> {
     let web = PathBuf::from(variable("CARGO_MANIFEST_DIR")?).join("web");
@@ -25,14 +22,13 @@ fn main() -> Result<(), Error> {
     println!("cargo::rerun-if-changed={}", web.display());
 
     let mut sources = Vec::new();
-    for folder in ["", "css", "js", "img"] {
+    for folder in ["", "css", "js", "img", "sdk"] {
         collect(&web, folder, &mut sources)?;
     }
-    for (name, path) in FETCHED {
-        if web.join(path).is_file() {
-            sources.push((name.to_owned(), web.join(path)));
-        }
-    }
+    let mut library = String::from("// Headwater's player library. MIT OR Apache-2.0.\n");
+    join_modules(&web.join("sdk"), LIBRARY, &mut Vec::new(), &mut library)?;
+    fs::write(out.join(LIBRARY), library)?;
+    sources.push((LIBRARY.to_owned(), out.join(LIBRARY)));
     sources.sort();
 
     let mut table = String::from("&[\n");
@@ -72,6 +68,37 @@ fn collect(web: &Path, folder: &str, into: &mut Vec<(String, PathBuf)>) -> Resul
         if served && entry.file_type()?.is_file() {
             let name = if folder.is_empty() { name } else { format!("{folder}/{name}") };
             into.push((name, entry.path()));
+        }
+    }
+    Ok(())
+}
+
+/// Appends a module after those that it imports, without comments, imports and its own exports.
+/// Top-level names must therefore be unique in the whole library.
+fn join_modules(
+    folder: &Path,
+    name: &str,
+    joined: &mut Vec<String>,
+    into: &mut String,
+) -> Result<(), Error> {
+    if joined.iter().any(|known| known == name) {
+        return Ok(());
+    }
+    joined.push(name.to_owned());
+    for line in fs::read_to_string(folder.join(name))?.lines() {
+        let code = line.trim_start();
+        if line.starts_with("import ") {
+            let imported = line.strip_suffix("';").and_then(|it| it.rsplit_once(" from './"));
+            let (_, imported) = imported.ok_or_else(|| {
+                Error::other(format!("{name}: write each import on one line: {line}"))
+            })?;
+            join_modules(folder, imported, joined, into)?;
+        } else if !code.is_empty()
+            && !["//", "/**", "* ", "*/"].iter().any(|it| code.starts_with(it))
+            && code != "*"
+        {
+            into.push_str(line.strip_prefix("export ").filter(|_| name != LIBRARY).unwrap_or(line));
+            into.push('\n');
         }
     }
     Ok(())

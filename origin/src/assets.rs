@@ -2,10 +2,13 @@
 
 use bytes::Bytes;
 use http::header::{
-    ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG,
-    IF_NONE_MATCH, REFERRER_POLICY, VARY, X_CONTENT_TYPE_OPTIONS,
+    ACCEPT_ENCODING, ACCESS_CONTROL_ALLOW_ORIGIN, CACHE_CONTROL, CONTENT_ENCODING,
+    CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, IF_NONE_MATCH, REFERRER_POLICY, VARY,
+    X_CONTENT_TYPE_OPTIONS,
 };
 use http::{HeaderMap, Response, StatusCode};
+
+use crate::config::PageOrigin;
 
 /// One embedded file.
 #[derive(Debug)]
@@ -24,7 +27,7 @@ pub struct Asset {
 
 static ASSETS: &[Asset] = include!(concat!(env!("OUT_DIR"), "/assets.rs"));
 
-/// Pages load only from this node. hls.js needs blobs for its worker and its media.
+/// Pages load only from this node.
 const POLICY: &str = "default-src 'self'; media-src 'self' blob:; worker-src 'self' blob:; \
                       img-src 'self' data: blob:; base-uri 'none'; frame-ancestors 'self'; \
                       form-action 'self'; object-src 'none'";
@@ -36,15 +39,17 @@ const FAILOVER_POLICY: &str = "default-src 'self'; media-src 'self' blob: http: 
                              img-src 'self' data:; base-uri 'none'; frame-ancestors 'self'; \
                              form-action 'self'; object-src 'none'";
 
-/// The embedded file for a request path: `/`, `/publish/{stream}`, `/play/{stream}` or
-/// `/assets/{file}`. Stream names are not validated here.
+/// The embedded file for a request path: `/`, `/publish/{stream}`, `/play/{stream}`,
+/// `/embed/{stream}`, `/sdk/headwater.js` or `/assets/{file}`. Stream names are not validated here.
 pub fn find(path: &str) -> Option<&'static Asset> {
     let name = match path {
         "/" => "index.html",
         "/favicon.ico" => "img/logo.svg",
+        "/sdk/headwater.js" => "headwater.js",
         _ => match path.trim_start_matches('/').split_once('/')? {
             ("publish", stream) if !stream.is_empty() => "publish.html",
             ("play", stream) if !stream.is_empty() => "play.html",
+            ("embed", stream) if !stream.is_empty() => "embed.html",
             ("assets", file) if !file.ends_with(".html") => file,
             _ => return None,
         },
@@ -94,10 +99,25 @@ pub fn respond(asset: &'static Asset, request: &HeaderMap) -> Response<Bytes> {
     ] {
         headers.insert(name, http::HeaderValue::from_static(value));
     }
+    if asset.path == "headwater.js" {
+        // Browsers load another origin's modules only with CORS.
+        headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, http::HeaderValue::from_static("*"));
+    }
     if compressed.is_some() && !fresh {
         headers.insert(CONTENT_ENCODING, http::HeaderValue::from_static("gzip"));
     }
     response
+}
+
+/// The policy of `/embed/`, which the pages of `ancestors` may frame; all pages if there are none.
+pub(crate) fn embedding_policy(ancestors: &[PageOrigin]) -> String {
+    let listed: Vec<_> = ancestors.iter().map(PageOrigin::as_str).collect();
+    let allowed = if listed.is_empty() {
+        String::new()
+    } else {
+        format!("frame-ancestors 'self' {}; ", listed.join(" "))
+    };
+    FAILOVER_POLICY.replace("frame-ancestors 'self'; ", &allowed)
 }
 
 #[cfg(test)]
@@ -117,6 +137,8 @@ mod tests {
             ("/", "index.html"),
             ("/publish/auction/lot-7", "publish.html"),
             ("/play/demo", "play.html"),
+            ("/embed/demo", "embed.html"),
+            ("/sdk/headwater.js", "headwater.js"),
             ("/assets/css/style.css", "css/style.css"),
             ("/assets/js/clockcode.js", "js/clockcode.js"),
             ("/favicon.ico", "img/logo.svg"),
@@ -146,15 +168,14 @@ mod tests {
 
     #[test]
     fn pages_refer_only_to_files_that_are_embedded() {
-        for asset in ASSETS.iter().filter(|asset| !asset.path.starts_with("vendor/")) {
+        for asset in ASSETS {
             let text = String::from_utf8_lossy(asset.bytes);
             for start in ["src=\"/assets/", "href=\"/assets/", "from '/assets/", "import '/assets/"]
             {
                 for after in text.split(start).skip(1) {
                     let name = after.split(['"', '\'']).next().unwrap_or_default();
                     let found = find(&format!("/assets/{name}")).is_some();
-                    // hls.js is only embedded if npm has fetched it.
-                    assert!(found || name.starts_with("vendor/"), "{} names {name}", asset.path);
+                    assert!(found, "{} names {name}", asset.path);
                 }
             }
         }

@@ -146,6 +146,12 @@ impl Sfu {
         self.shared.bandwidth(session)
     }
 
+    /// Asks a viewer's player to show frames `target` after their capture; at once if it is zero, as
+    /// by default.
+    pub fn set_target_latency(&self, session: SessionId, target: std::time::Duration) {
+        self.shared.set_target_latency(session, target);
+    }
+
     /// For [`Self::thin`].
     pub(crate) async fn set_keyframes_only(
         &self,

@@ -77,7 +77,7 @@ impl Fanout {
                 from: 0,
                 time: self.frame.wrapping_mul(3_000),
                 video: true,
-                keyframe: false,
+                playout_delay: None,
             };
             let types = PayloadTypes { media: 96, rtx: Some(97) };
             let mut budget = i64::MAX;

@@ -244,6 +244,13 @@ impl Shared {
         table.get(&session).map(|s| SessionStats::read(session, s.kind, s.worker, &s.counters))
     }
 
+    pub(crate) fn set_target_latency(&self, session: SessionId, target: std::time::Duration) {
+        if let Some(session) = self.table().get(&session) {
+            let micros = target.as_micros().try_into().unwrap_or(u32::MAX);
+            session.counters.target_latency_micros.store(micros, Ordering::Relaxed);
+        }
+    }
+
     pub(crate) fn bandwidth(&self, session: SessionId) -> Option<Bandwidth> {
         self.table().get(&session).map(|s| Bandwidth::new(Arc::clone(&s.counters)))
     }

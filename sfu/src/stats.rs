@@ -62,6 +62,8 @@ pub(crate) struct SessionCounters {
     /// See [`crate::Bandwidth`]. The node writes `video_wanted`.
     pub(crate) video_estimate: watch::Sender<Option<u32>>,
     pub(crate) video_wanted: AtomicU32,
+    /// See [`crate::Sfu::set_target_latency`].
+    pub(crate) target_latency_micros: AtomicU32,
 }
 
 impl SessionCounters {

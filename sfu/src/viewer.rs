@@ -21,6 +21,7 @@ use crate::bandwidth::Estimator;
 use crate::config::SfuConfig;
 use crate::down_track::DownTrack;
 use crate::egress::keys::SrtpKeys;
+use crate::egress::playout_delay::PlayoutDelay;
 use crate::egress::stream::{Egress, FrameOut, Sent, Stream};
 use crate::egress::{Path, SendQueue, SrtpSender, rtcp};
 use crate::error::CloseReason;
@@ -518,18 +519,18 @@ impl Viewer {
         };
         if from == 0 {
             progress.stamp = match progress.compressed {
-                Some(wall) => down_track.clock.stamp_by_wall(&mut self.origin, wall),
+                Some(wall) => down_track.clock.stamp_by_wall(wall),
                 None => {
                     let samples = match header.config.codec {
                         Codec::Opus(_) => packet_duration_samples(&frame.payload).ok(),
                         _ => None,
                     };
-                    let (clock, origin) = (&mut down_track.clock, &mut self.origin);
+                    let clock = &mut down_track.clock;
                     let (pts, discontinuity) = (frame.pts, header.discontinuity);
                     match samples {
-                        None => clock.stamp(origin, pts, wall, discontinuity),
+                        None => clock.stamp(pts, wall, discontinuity),
                         Some(samples) => {
-                            clock.stamp_audio(origin, pts, wall, discontinuity, samples.into())
+                            clock.stamp_audio(pts, wall, discontinuity, samples.into())
                         }
                     }
                 }
@@ -539,6 +540,11 @@ impl Viewer {
         let is_real = !down_track.clock.catches_up();
         let capture_at = is_real.then(|| self.origin.instant_of(wall, ahead, now));
         let video = down_track.is_video();
+        let playout_delay = (video && frame.keyframe).then(|| {
+            let link = self.counters.rtt_micros.load(Ordering::Relaxed).cast_signed() / 2;
+            let age = now.wall.micros_since(wall).saturating_add(ahead).saturating_add(link);
+            PlayoutDelay::towards(self.counters.target_latency_micros.load(Ordering::Relaxed), age)
+        });
         let Some(stream) = &mut down_track.stream else { return nothing };
         let frame_out = FrameOut {
             packets: view.packets,
@@ -546,7 +552,7 @@ impl Viewer {
             // The low 32 bits are the RTP timestamp.
             time: progress.stamp as u32,
             video,
-            keyframe: frame.keyframe,
+            playout_delay,
         };
         // Audio is not paced: it is small and would be delayed behind video.
         let mut unpaced = i64::MAX;

@@ -4,11 +4,11 @@ import js from '@eslint/js';
 import globals from 'globals';
 
 export default [
-  { ignores: ['**/target/', 'tests/out/', 'origin/web/dist/'] },
+  { ignores: ['**/target/', 'tests/out/'] },
   js.configs.recommended,
   { linterOptions: { reportUnusedDisableDirectives: 'error' } },
   {
-    files: ['origin/web/js/**', 'tests/e2e/players/**'],
+    files: ['origin/web/js/**', 'origin/web/sdk/**', 'tests/e2e/players/**'],
     languageOptions: { globals: globals.browser },
   },
   {

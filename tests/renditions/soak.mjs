@@ -21,10 +21,10 @@ await publishPattern(fixture, 'simulcast', { layers: '2', fps: '15' });
 await fixture.node.live('ladder');
 
 /** Joins by WHEP, takes a layer, and leaves. Returns the median latency. */
-async function visit(stream, rid) {
+async function visit(stream, quality) {
   const page = await fixture.open('viewer', `/play/${stream}?hls=0&log=1`);
   await waitForFrames(page, 'whep');
-  await page.evaluate((layer) => window.headwater.whep.choose(layer), rid);
+  await page.evaluate((layer) => { window.playerOf('whep').element.quality = layer; }, quality);
   await sleep(3000);
   const latency = percentile(await sampleLatency(page, 'whep', 3000, 15), 0.5);
   await page.context().close();
@@ -34,7 +34,7 @@ async function visit(stream, rid) {
 const rows = [];
 for (let minute = 1; minute <= MINUTES; minute += 1) {
   const end = Date.now() + 60_000;
-  const row = { ladder: await visit('ladder', 'video-270p'), simulcast: await visit('simulcast', 'video-180p') };
+  const row = { ladder: await visit('ladder', '270p'), simulcast: await visit('simulcast', '180p') };
   // HLS starts the lowest rendition. Both stop again within the minute.
   assert.ok((await fetch(`${fixture.node.url}/hls/ladder/-/video-180p/index.m3u8`)).ok);
   await sleep(end - Date.now());

@@ -379,7 +379,8 @@ impl Demuxer {
             }
         }
         self.set_streams(&pmt.streams);
-        let may_be_av1 = self.all_formats && self.av1_pid.is_none() && pmt.streams.iter().any(is_private);
+        let may_be_av1 =
+            self.all_formats && self.av1_pid.is_none() && pmt.streams.iter().any(is_private);
         self.unidentified = may_be_av1.then(|| pmt.clone());
         let media = self.pids.iter().any(|state| matches!(state.role, Role::Media { .. }));
         self.selected = media.then_some(pmt);

@@ -6,6 +6,7 @@ use headwater_access::{Audience, Secret, StreamGlob, parse_network, url_for_disp
 use http::Uri;
 use ipnet::IpNet;
 
+use super::page_origin::PageOrigin;
 use super::value::{Input, Value, keywords, quoted, quoted_list};
 
 /// Implements [`Value`] for a list, or a single item, of a type with `Display`.
@@ -28,6 +29,7 @@ macro_rules! lists {
 lists! {
     StreamGlob: StreamGlob::parse, "a list of patterns of stream names such as [\"auction/*\"]";
     IpNet: parse_network, "a list of networks or addresses such as [\"198.51.100.0/24\"]";
+    PageOrigin: PageOrigin::parse, "a list of origins of web pages such as [\"https://www.example.org\"]";
     Country: Country::parse, "a list of two-letter country codes such as [\"DE\", \"FR\"]";
     Domain: Domain::parse, "a list of host names such as [\"live.example.org\"], without wildcards";
     EventName: EventName::parse, format!("a list of events out of {}", EventName::SENT.join(", "));

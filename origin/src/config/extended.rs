@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use headwater_access::{Audience, ClientLimits, Secret, Settings, StreamGlob};
+use headwater_media::StreamName;
 use headwater_transcode::video::{Rung, VideoOptions};
 use ipnet::IpNet;
 
@@ -14,6 +15,9 @@ use super::page_origin::PageOrigin;
 use super::rendition_values::{EncoderName, When};
 use super::schema::{KeyDoc, Section, SetError, all_interfaces, read, secs, section, within};
 use super::value::{Input, Value};
+
+/// The player library keeps 45 s of media.
+const TARGET_LATENCY_MAX: Duration = Duration::from_secs(30);
 
 section! {
     /// HTTPS with HTTP/1.1 and HTTP/2. It is on once there is a `certificate`, or `domains` in
@@ -219,6 +223,31 @@ section! {
     }
 }
 
+section! {
+    /// Players.
+    #[non_exhaustive]
+    Play ["play"] {
+        /// The latency that players hold, so that all viewers see the same moment. Set it alike on
+        /// all nodes. "0s": each player is as fast as its link allows.
+        target_latency: Duration = Duration::ZERO, in (secs(0), TARGET_LATENCY_MAX);
+        /// Origins, such as "https://www.example.org", whose pages may show /embed/ in an iframe.
+        /// Empty: any.
+        frame_ancestors: Vec<PageOrigin> = Vec::new();
+    }
+}
+
+section! {
+    /// Another target latency for some streams; repeat the section for more. The first whose
+    /// pattern matches a stream applies.
+    #[non_exhaustive]
+    PlayRule ["play.rules"] {
+        /// One or more patterns of stream names.
+        streams: Vec<StreamGlob> = Vec::new();
+        /// As in [play].
+        target_latency: Duration = Duration::ZERO, in (secs(0), TARGET_LATENCY_MAX);
+    }
+}
+
 /// The keys that are not in [`RawConfig`](super::RawConfig).
 #[derive(Clone, PartialEq, Debug, Default)]
 #[non_exhaustive]
@@ -237,6 +266,10 @@ pub struct ExtendedConfig {
     pub limits: ExtendedLimits,
     /// `[transcode]`
     pub transcode: Transcode,
+    /// `[play]`
+    pub play: Play,
+    /// `[[play.rules]]`
+    pub play_rules: Vec<PlayRule>,
     /// `[[renditions]]`
     pub renditions: Vec<Renditions>,
     /// `[[auth.keys]]`
@@ -256,8 +289,17 @@ impl ExtendedConfig {
         self.http_tls.certificate.is_some() || !self.acme.domains.is_empty()
     }
 
+    /// The latency that players of `stream` hold, if any.
+    #[must_use]
+    pub fn target_latency(&self, stream: &StreamName) -> Option<Duration> {
+        let rule =
+            self.play_rules.iter().find(|rule| rule.streams.iter().any(|it| it.matches(stream)));
+        Some(rule.map_or(self.play.target_latency, |rule| rule.target_latency))
+            .filter(|it| !it.is_zero())
+    }
+
     /// The sections that occur once.
-    pub(super) fn sections(&self) -> [&dyn Section; 7] {
+    pub(super) fn sections(&self) -> [&dyn Section; 8] {
         [
             &self.http_tls,
             &self.acme,
@@ -266,23 +308,26 @@ impl ExtendedConfig {
             &self.auth,
             &self.limits,
             &self.transcode,
+            &self.play,
         ]
     }
 
     pub(super) fn section_mut(&mut self, name: &str) -> Option<&mut dyn Section> {
-        let Self { http_tls, acme, rtmp_tls, hls, auth, limits, transcode, .. } = self;
-        let all: [&mut dyn Section; 7] = [http_tls, acme, rtmp_tls, hls, auth, limits, transcode];
+        let Self { http_tls, acme, rtmp_tls, hls, auth, limits, transcode, play, .. } = self;
+        let all: [&mut dyn Section; 8] =
+            [http_tls, acme, rtmp_tls, hls, auth, limits, transcode, play];
         all.into_iter().find(|section| section.name() == name)
     }
 }
 
 /// One of each section that can be repeated.
-pub(super) fn example_tables() -> [Box<dyn Section>; 5] {
+pub(super) fn example_tables() -> [Box<dyn Section>; 6] {
     [
         Box::new(AuthKey::default()),
         Box::new(AuthUser::default()),
         Box::new(AuthRule::default()),
         Box::new(Webhook::default()),
         Box::new(Renditions::default()),
+        Box::new(PlayRule::default()),
     ]
 }

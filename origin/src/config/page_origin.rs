@@ -8,8 +8,14 @@ use super::value::{Input, Value, quoted};
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PageOrigin(String);
 
+impl std::fmt::Display for PageOrigin {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
 impl PageOrigin {
-    fn parse(text: &str) -> Option<Self> {
+    pub(super) fn parse(text: &str) -> Option<Self> {
         let uri: Uri = text.parse().ok()?;
         let default_port = match uri.scheme_str()? {
             "http" => 80,

@@ -1,16 +1,16 @@
 //! Reads and validates the sections that can be repeated, such as `[[auth.keys]]`.
 
-use headwater_access::{Key, password};
+use headwater_access::{Key, StreamGlob, password};
 use toml::de::DeValue;
 
-use super::extended::{AuthKey, AuthRule, AuthUser, Renditions, Webhook};
+use super::extended::{AuthKey, AuthRule, AuthUser, PlayRule, Renditions, Webhook};
 use super::read::{Origin, Reading, full_key, set_key};
 use super::schema::Section;
 use super::value::Input;
 
 /// Their full names.
-pub(super) const TABLES: [&str; 5] =
-    ["auth.keys", "auth.users", "auth.rules", "webhooks", "renditions"];
+pub(super) const TABLES: [&str; 6] =
+    ["auth.keys", "auth.users", "auth.rules", "webhooks", "renditions", "play.rules"];
 
 /// RFC 7518 §3.2 asks for as many bytes as the hash has.
 const SECRET_BYTES_MIN: usize = 32;
@@ -37,6 +37,7 @@ impl Reading {
             "auth.users" => self.extended.users = self.list(value, origin, locate),
             "auth.rules" => self.extended.rules = self.list(value, origin, locate),
             "renditions" => self.extended.renditions = self.list(value, origin, locate),
+            "play.rules" => self.extended.play_rules = self.list(value, origin, locate),
             _ => self.extended.webhooks = self.list(value, origin, locate),
         }
     }
@@ -115,10 +116,20 @@ impl Table for AuthUser {
 
 impl Table for AuthRule {
     fn validate(&self, _: &[Self], _: &mut Vec<String>) -> Result<(), String> {
-        match self.streams.is_empty() {
-            true => Err("`streams` is missing; \"**\" matches every stream".into()),
-            false => Ok(()),
-        }
+        require_streams(&self.streams)
+    }
+}
+
+impl Table for PlayRule {
+    fn validate(&self, _: &[Self], _: &mut Vec<String>) -> Result<(), String> {
+        require_streams(&self.streams)
+    }
+}
+
+fn require_streams(streams: &[StreamGlob]) -> Result<(), String> {
+    match streams {
+        [] => Err("`streams` is missing; \"**\" matches every stream".into()),
+        _ => Ok(()),
     }
 }
 
@@ -133,9 +144,7 @@ impl Table for Webhook {
 
 impl Table for Renditions {
     fn validate(&self, _: &[Self], _: &mut Vec<String>) -> Result<(), String> {
-        if self.streams.is_empty() {
-            return Err("`streams` is missing; \"**\" matches every stream".into());
-        }
+        require_streams(&self.streams)?;
         if self.ladder.len() > RUNGS_MAX {
             return Err(format!("a ladder has at most {RUNGS_MAX} sizes"));
         }

@@ -122,6 +122,12 @@ pub(crate) struct NodeServices {
 }
 
 impl App {
+    /// The configuration as last reloaded, for the keys that need no restart.
+    fn current_config(&self, parts: &Parts) -> Arc<Config> {
+        let services = parts.extensions.get::<Arc<NodeServices>>();
+        services.map_or_else(|| Arc::clone(&self.config), |services| services.reloader.current())
+    }
+
     /// Authorizes a request to the API.
     async fn allow(
         &self,

@@ -16,7 +16,8 @@ use headwater_access::{Access, Action};
 use headwater_hls::service as hls;
 use headwater_hls::service::{HlsService, Reply, SharedWriter};
 use http::header::{
-    ACCESS_CONTROL_ALLOW_ORIGIN, ALT_SVC, CACHE_CONTROL, CONTENT_TYPE, HeaderValue, SERVER,
+    ACCESS_CONTROL_ALLOW_ORIGIN, ALT_SVC, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE,
+    HeaderValue, SERVER,
 };
 use http::request::Parts;
 use http::{HeaderMap, Method, Request, StatusCode, Uri};
@@ -159,6 +160,8 @@ pub(super) fn router(app: &Arc<App>) -> Router {
         .route("/", get(page))
         .route("/publish/{*stream}", get(stream_page))
         .route("/play/{*stream}", get(stream_page))
+        .route("/embed/{*stream}", get(embed))
+        .route("/sdk/headwater.js", get(page))
         .route("/assets/{*file}", get(page))
         .route("/favicon.ico", get(page))
         .route("/.well-known/acme-challenge/{token}", get(acme_challenge))
@@ -225,6 +228,22 @@ async fn stream_page(
     }
     params::stream(name.strip_suffix('/').unwrap_or(&name))?;
     page(parts.uri, parts.headers).await
+}
+
+/// The player alone, for other sites' iframes.
+async fn embed(
+    State(app): State<Arc<App>>,
+    Extension(Peer(peer)): Extension<Peer>,
+    path: PathParam,
+    parts: Parts,
+) -> Result<Response, Problem> {
+    let policy =
+        assets::embedding_policy(&app.current_config(&parts).extended().play.frame_ancestors);
+    let mut response = stream_page(State(app), Extension(Peer(peer)), path, parts).await?;
+    if let Ok(policy) = HeaderValue::try_from(policy) {
+        response.headers_mut().insert(CONTENT_SECURITY_POLICY, policy);
+    }
+    Ok(response)
 }
 
 /// ACME's `http-01` challenge.

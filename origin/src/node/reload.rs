@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use anyhow::Context as _;
+use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 
 use crate::access::SharedAccess;
@@ -10,13 +11,14 @@ use crate::config::Config;
 use crate::webhooks::Webhooks;
 
 /// Keys that start like this take effect at once, as does `[[webhooks]]`.
-const RELOADED: [&str; 2] = ["auth.", "limits.client_"];
+const RELOADED: [&str; 3] = ["auth.", "limits.client_", "play."];
 
 type Load = Box<dyn Fn() -> anyhow::Result<Config> + Send + Sync>;
 
 /// Reloads a node's configuration.
 pub struct Reloader {
     started_with: Arc<Config>,
+    current: ArcSwap<Config>,
     access: Arc<SharedAccess>,
     webhooks: Arc<Webhooks>,
     load: OnceLock<Load>,
@@ -31,6 +33,7 @@ impl Reloader {
         webhooks: Arc<Webhooks>,
     ) -> Arc<Self> {
         Arc::new(Self {
+            current: ArcSwap::new(Arc::clone(&started_with)),
             started_with,
             access,
             webhooks,
@@ -42,6 +45,11 @@ impl Reloader {
     /// Sets where [`Self::reload`] gets the configuration. Only the first call has an effect.
     pub fn load_with(&self, load: impl Fn() -> anyhow::Result<Config> + Send + Sync + 'static) {
         self.load.get_or_init(|| Box::new(load));
+    }
+
+    /// The configuration that was applied last.
+    pub(crate) fn current(&self) -> Arc<Config> {
+        self.current.load_full()
     }
 
     /// Reads and applies the configuration. Returns the changed keys that need a restart.
@@ -68,9 +76,11 @@ impl Reloader {
 
     fn apply(&self) -> anyhow::Result<Vec<String>> {
         let _turn = self.turn.lock();
-        let config = self.load.get().context("this node has no configuration to read again")?()?;
+        let config =
+            Arc::new(self.load.get().context("this node has no configuration to read again")?()?);
         self.access.configure(config.access_settings()?);
         self.webhooks.configure(&config.extended().webhooks);
+        self.current.store(Arc::clone(&config));
         for warning in config.warnings() {
             tracing::warn!("{warning}");
         }

@@ -1,6 +1,6 @@
 // Tracks the node's wall clock. Latency is measured against timestamps from nodes, and the viewer's
 // own clock may be off by seconds.
-import { pause } from './servers.js';
+import { pause } from '../sdk/waiting.js';
 
 const SAMPLES = 3;
 const SYNC_INTERVAL_MS = 60_000;

@@ -1,14 +1,16 @@
 // The overview page: the node's live streams and its publishing URLs.
-import { NodeError, messageOf, validName } from './api.js';
+import { NodeError, messageOf, validName } from '../sdk/request.js';
 import { api, askToSignIn, isSigningIn, startSignIn } from './signin.js';
 import { refreshThumbnails, thumbnailOf } from './thumbnails.js';
 import { treePicture } from './tree.js';
-import { bitrate, copy, element, find, lasted, milliseconds, showNote, showPill } from './ui.js';
+import { Spark, bitrate, copy, element, find, lasted, milliseconds, showNote, showPill } from './ui.js';
 
 /** @import { NodeInfo, Stream, Tree } from './types.js' */
 /** @import { Tone } from './ui.js' */
 
 const REFRESH_MS = 2000;
+/** Two minutes. */
+const CURVE_POINTS = 60;
 const list = find('#streams');
 const empty = find('#empty');
 const state = find('#state');
@@ -77,25 +79,51 @@ function secondsLive(stream) {
 }
 
 /** @param {Stream} stream */
+const viewersOf = (stream) => stream.viewers + (stream.hls_viewers ?? 0);
+
+/** @param {Stream} stream */
+const bitrateOf = ({ tracks = [] }) => tracks.filter(({ name, kind }) => name === kind).reduce((sum, track) => sum + track.bitrate, 0);
+
+/**
+ * The listed streams' polls since the page was opened, by name.
+ * @type {Map<string, {viewers: number, bitrate: number}[]>}
+ */
+let history = new Map();
+
+/** @param {Stream[]} streams */
+function record(streams) {
+  history = new Map(streams.map((stream) => [stream.name,
+    [...(history.get(stream.name) ?? []).slice(1 - CURVE_POINTS), { viewers: viewersOf(stream), bitrate: bitrateOf(stream) }]]));
+}
+
+/**
+ * @param {string} label
+ * @param {number[]} values
+ */
+function curve(label, values) {
+  const svg = document.createElementNS('http://www.w3.org/2000/svg', 'svg');
+  new Spark(svg, CURVE_POINTS).show(values);
+  return element('div', {}, element('div', { class: 'note' }, label), svg);
+}
+
+/** @param {Stream} stream */
 function card(stream) {
   const play = `/play/${stream.name}`;
-  const facts = [];
   const since = secondsLive(stream);
-  if (since !== null) facts.push(`live for ${lasted(since)}`);
-  if (Number.isFinite(stream.viewers)) {
-    const viewers = stream.viewers + (stream.hls_viewers ?? 0);
-    facts.push(viewers === 1 ? '1 viewer' : `${viewers} viewers`);
-  }
+  const [viewers, polls] = [viewersOf(stream), history.get(stream.name) ?? []];
   const [text, tone] = STATES[stream.state] ?? [stream.state, ''];
   return element('li', { class: 'card pad stream', 'data-stream': stream.name },
     ...(hasVideo(stream) ? [element('div', { class: 'thumbnail' }, element('img', { alt: '' }))] : []),
     element('div', { class: 'row' },
       element('div', {},
         element('div', { class: 'name' }, element('a', { href: play }, stream.name)),
-        element('div', { class: 'note' }, facts.join(' · '))),
+        element('div', { class: 'note' }, since === null ? '' : `live for ${lasted(since)}`)),
       element('span', { class: `pill ${tone}`.trim() }, text)),
     element('div', { class: 'tags' },
       ...tagsOf(stream).map((tag) => element('span', { class: 'tag' }, tag))),
+    element('div', { class: 'curves' },
+      curve(viewers === 1 ? '1 viewer' : `${viewers} viewers`, polls.map((poll) => poll.viewers)),
+      curve(`${bitrate(bitrateOf(stream))} in`, polls.map((poll) => poll.bitrate))),
     ...(stream.warnings ?? []).map((warning) => element('p', { class: 'note warn' }, warning)),
     element('div', { class: 'actions' },
       element('a', { class: 'button main small', href: play }, 'Play'),
@@ -232,6 +260,7 @@ function patch(old, fresh) {
  */
 function show(streams) {
   model.streams = streams;
+  record(streams);
   empty.hidden = streams.length > 0;
   const fresh = streams.map(card);
   const html = fresh.map((one) => one.outerHTML).join('');

@@ -3,12 +3,13 @@
 // Query parameters: `source=camera|screen|pattern`, `camera=front|back`, `codec`, `width`,
 // `height`, `fps`, `bitrate`, `layers=1|2|3` (simulcast), `audio=0|1`, `clock=0|1` (the pattern's
 // barcode), `autostart=1`, `token=…` or `jwt=…`.
-import { statusPath, streamOfPage, validName } from './api.js';
+import { validName } from '../sdk/request.js';
+import { Servers } from '../sdk/servers.js';
+import { streamOfPage } from './address.js';
 import { keepScreenOn } from './awake.js';
 import { followClock } from './clock.js';
 import { startPattern } from './pattern.js';
 import { Publisher, sendableCodecs } from './publisher.js';
-import { Servers } from './servers.js';
 import { Spark, bitrate, find, lasted, milliseconds, number, showNote, showPill, showStats } from './ui.js';
 
 /** @import { PublisherPhase, SettingsFields, Source } from './types.js' */
@@ -45,8 +46,8 @@ let focusedBefore = null;
 let sourceProblem = '';
 /** @type {number | null} */
 let liveSince = null;
-// `?servers=` is ignored: a link must not send a user's camera elsewhere. Relays have no ingest.
-const servers = new Servers('', ({ role }) => role !== 'relay');
+// `?servers=` is ignored: a link must not send a user's camera elsewhere.
+const servers = new Servers(window.location.origin);
 const publisher = new Publisher(stream, show, servers);
 window.headwater = { page: 'publish', stream, publisher, start, stop };
 
@@ -275,7 +276,7 @@ if (!unsupported) applyQuery();
 show();
 measure();
 followClock(window.location.origin);
-servers.follow(statusPath('publish', stream));
+publisher.followCluster();
 if (unsupported || !validName(stream)) {
   showNote(note, unsupported || 'That is not a valid stream name.');
   find('#figures').hidden = false;

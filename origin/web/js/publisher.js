@@ -1,13 +1,18 @@
 // WHIP client: publishes, reconnects, fails over to other nodes, and collects stats.
-import {
-  DENIED, NodeError, UNAVAILABLE, adviceFor, awaitsOwnSlot, hasStatus, json, statusPath, withToken,
-} from './api.js';
-import { KICKED, Session, UNREACHED, codecOf, lost, pathOf, retryDelay } from './webrtc.js';
-import { PROBE_MS, lives, pause } from './servers.js';
+import { DENIED, NodeError, UNAVAILABLE, awaitsOwnSlot, hasStatus, json, retryDelay } from '../sdk/request.js';
+import { PROBE_MS, lives } from '../sdk/servers.js';
+import { Session, codecOf, lost, pathOf } from '../sdk/session.js';
+import { pause } from '../sdk/waiting.js';
+import { adviceFor, withToken } from './address.js';
 
-/** @import { Servers } from './servers.js' */
-/** @import { Encoding, PageStatus, PublisherPhase, PublisherStats } from './types.js' */
+/** @import { Servers } from '../sdk/servers.js' */
+/** @import { PageStatus } from '../sdk/types.js' */
+/** @import { Encoding, PublisherPhase, PublisherStats } from './types.js' */
 
+const KICKED = 'An operator has ended this session.';
+const UNREACHED = 'The node answers, but no media gets through to its WebRTC port. Retrying';
+/** Refresh interval of the node list. */
+const NODES_REFRESH_MS = 30_000;
 const TAKEN_OVER = 'Someone else has taken the stream over.';
 /** Timeout of the request for the stream's current publisher. */
 const QUERY_TIMEOUT_MS = 3000;
@@ -108,6 +113,21 @@ export class Publisher {
 
   get location() {
     return this.#session?.location ?? null;
+  }
+
+  /** Polls the page's node for the cluster's other origins, until access is denied. */
+  async followCluster() {
+    for (;;) {
+      try {
+        const { nodes = [] } = /** @type {PageStatus} */ (await json(withToken(`/publish/${this.#stream}/-/status`, { nodes: '1' })));
+        // Relays have no ingest.
+        this.#servers.merge(nodes.filter((node) => node.this || node.role !== 'relay'));
+      } catch (error) {
+        if (hasStatus(error, ...DENIED)) return;
+        // The node is down: keep the list.
+      }
+      await pause(NODES_REFRESH_MS);
+    }
   }
 
   /**
@@ -214,7 +234,7 @@ export class Publisher {
    */
   async #isReplaced(signal) {
     while (!signal.aborted) {
-      const url = withToken(this.#server.url + statusPath('publish', this.#stream));
+      const url = withToken(`${this.#server.url}/publish/${this.#stream}/-/status`);
       const status = /** @type {PageStatus | null} */ (
         await json(url, { signal: AbortSignal.timeout(QUERY_TIMEOUT_MS) }).catch(() => null));
       if (!status) return null;

@@ -1,5 +1,6 @@
 // The overview's sign-in. Credentials stay in this tab and are sent only in a header.
-import { NodeError, causeOf, hasStatus, isNodeClosed, json, request, tokenOfPage } from './api.js';
+import { NodeError, causeOf, hasStatus, isNodeClosed, json, request } from '../sdk/request.js';
+import { tokenOfPage } from './address.js';
 import { find, showNote } from './ui.js';
 
 const STORAGE_KEY = 'headwater.authorization';

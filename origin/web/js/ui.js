@@ -109,46 +109,41 @@ export function showNote(note, text, tone = 'bad') {
   note.className = `note ${tone}`;
 }
 
-const SPARK_POINTS = 120;
-
 /** A sparkline of the latest values, scaled from zero to slightly above the maximum. */
 export class Spark {
+  /** @type {(number | null)[]} */
+  #values = [];
+  #points;
+  #area = document.createElementNS('http://www.w3.org/2000/svg', 'path');
+  #line = document.createElementNS('http://www.w3.org/2000/svg', 'path');
+
   /** @param {SVGElement} svg */
-  constructor(svg) {
-    /** @type {(number | null)[]} */
-    this.values = [];
-    const namespace = 'http://www.w3.org/2000/svg';
-    this.area = document.createElementNS(namespace, 'path');
-    this.line = document.createElementNS(namespace, 'path');
-    this.area.setAttribute('class', 'area');
-    svg.setAttribute('viewBox', `0 0 ${SPARK_POINTS - 1} 100`);
-    svg.replaceChildren(this.area, this.line);
+  constructor(svg, points = 120) {
+    this.#points = points;
+    this.#area.setAttribute('class', 'area');
+    const attributes = { class: 'spark', viewBox: `0 0 ${points - 1} 100`, preserveAspectRatio: 'none', 'aria-hidden': 'true' };
+    for (const [name, value] of Object.entries(attributes)) svg.setAttribute(name, value);
+    svg.replaceChildren(this.#area, this.#line);
   }
 
   /** @param {number | null} [value] */
   add(value) {
-    this.values.push(isNumber(value) ? Math.max(value, 0) : null);
-    if (this.values.length > SPARK_POINTS) this.values.shift();
-    const top = Math.max(...this.values.map((one) => one ?? 0)) * 1.15 || 1;
-    const offset = SPARK_POINTS - this.values.length;
-    let line = '';
-    let first = null;
-    let last = null;
-    this.values.forEach((one, i) => {
-      if (one === null) return;
-      const x = offset + i;
-      line += `${line === '' ? 'M' : 'L'}${x} ${(98 - (one / top) * 94).toFixed(1)}`;
-      first ??= x;
-      last = x;
-    });
-    this.line.setAttribute('d', line);
-    this.area.setAttribute('d', line === '' ? '' : `${line}L${last} 100L${first} 100Z`);
+    this.show([...this.#values, isNumber(value) ? Math.max(value, 0) : null]);
   }
 
   clear() {
-    this.values = [];
-    this.line.removeAttribute('d');
-    this.area.removeAttribute('d');
+    this.show([]);
+  }
+
+  /** @param {(number | null)[]} values */
+  show(values) {
+    this.#values = values.slice(-this.#points);
+    const top = Math.max(...this.#values.map((one) => one ?? 0)) * 1.15 || 1;
+    const offset = this.#points - this.#values.length;
+    const points = this.#values.flatMap((one, at) => (one === null ? [] : [[offset + at, (98 - (one / top) * 94).toFixed(1)]]));
+    const line = points.map(([x, y], at) => `${at === 0 ? 'M' : 'L'}${x} ${y}`).join('');
+    this.#line.setAttribute('d', line);
+    this.#area.setAttribute('d', line && `${line}L${points.at(-1)?.[0]} 100L${points[0][0]} 100Z`);
   }
 }
 

@@ -1,5 +1,7 @@
 //! Writes RTP headers and their extensions for viewers (RFC 3550 §5.1, RFC 8285 §4.2).
 
+use super::playout_delay::PlayoutDelay;
+
 /// Size of a header without extensions.
 const FIXED_BYTES: usize = 12;
 /// Size of the extension block's own header.
@@ -10,8 +12,6 @@ const ONE_BYTE_ID_MAX: u8 = 14;
 const ONE_BYTE_VALUE_MAX: usize = 16;
 /// Marks a block of one-byte extensions.
 const ONE_BYTE_PROFILE: u16 = 0xbede;
-/// Minimum and maximum playout delay of 0: render immediately.
-const PLAYOUT_DELAY_NONE: [u8; 3] = [0; 3];
 
 /// The extension ids that were negotiated for a track.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -34,8 +34,8 @@ pub(crate) struct Header<'a> {
     pub(crate) ssrc: u32,
     /// Id and value of the MID extension, sent while the viewer may not know the SSRC.
     pub(crate) mid: Option<(u8, &'a str)>,
-    /// Id of the playout-delay extension, if zero delay is signalled.
-    pub(crate) no_delay: Option<u8>,
+    /// Id and value of the playout-delay extension.
+    pub(crate) playout_delay: Option<(u8, PlayoutDelay)>,
     /// Id and value of the transport-wide sequence number.
     pub(crate) transport: Option<(u8, u16)>,
 }
@@ -67,8 +67,8 @@ impl Header<'_> {
         if let Some((id, mid)) = self.mid() {
             at.value(id, mid.as_bytes());
         }
-        if let Some(id) = self.no_delay() {
-            at.value(id, &PLAYOUT_DELAY_NONE);
+        if let Some((id, delay)) = self.playout_delay() {
+            at.value(id, &delay.0);
         }
         if let Some((id, number)) = self.transport() {
             at.value(id, &number.to_be_bytes());
@@ -79,7 +79,7 @@ impl Header<'_> {
 
     fn extension_bytes(&self) -> usize {
         self.mid().map_or(0, |(_, mid)| 1 + mid.len())
-            + self.no_delay().map_or(0, |_| 1 + PLAYOUT_DELAY_NONE.len())
+            + self.playout_delay().map_or(0, |(_, delay)| 1 + delay.0.len())
             + self.transport().map_or(0, |_| 1 + size_of::<u16>())
     }
 
@@ -91,8 +91,8 @@ impl Header<'_> {
         self.mid.filter(|(id, mid)| fits(*id, mid.len()))
     }
 
-    fn no_delay(&self) -> Option<u8> {
-        self.no_delay.filter(|id| fits(*id, PLAYOUT_DELAY_NONE.len()))
+    fn playout_delay(&self) -> Option<(u8, PlayoutDelay)> {
+        self.playout_delay.filter(|(id, delay)| fits(*id, delay.0.len()))
     }
 }
 
@@ -130,7 +130,7 @@ mod tests {
             time: 0x0102_0304,
             ssrc: 0x0a0b_0c0d,
             mid: None,
-            no_delay: None,
+            playout_delay: None,
             transport: None,
         }
     }
@@ -151,7 +151,11 @@ mod tests {
     fn extensions_are_padded_to_words() {
         let mid = Header { mid: Some((3, "0")), ..header() };
         assert_eq!(written(&mid)[12..], [0xbe, 0xde, 0, 1, 0x30, b'0', 0, 0]);
-        let both = Header { mid: Some((3, "0")), no_delay: Some(12), ..header() };
+        let both = Header {
+            mid: Some((3, "0")),
+            playout_delay: Some((12, PlayoutDelay::default())),
+            ..header()
+        };
         assert_eq!(written(&both)[12..], [0xbe, 0xde, 0, 2, 0x30, b'0', 0xc2, 0, 0, 0, 0, 0]);
         let numbered = Header { transport: Some((5, 0x0102)), ..header() };
         assert_eq!(written(&numbered)[12..], [0xbe, 0xde, 0, 1, 0x51, 1, 2, 0]);

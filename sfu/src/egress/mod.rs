@@ -5,6 +5,7 @@
 
 mod header;
 pub(crate) mod keys;
+pub(crate) mod playout_delay;
 pub(crate) mod rtcp;
 mod rtx;
 mod send_queue;

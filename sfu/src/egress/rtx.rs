@@ -49,8 +49,8 @@ pub(crate) struct HeaderFields {
     pub(crate) payload_type: u8,
     /// Whether the MID extension is present.
     pub(crate) mid: bool,
-    /// Id of the playout-delay extension, if zero delay is signalled.
-    pub(crate) no_delay: Option<u8>,
+    /// Id and value of the playout-delay extension.
+    pub(crate) playout_delay: Option<(u8, super::playout_delay::PlayoutDelay)>,
 }
 
 /// The retransmission buffer of one track of a viewer.

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use headwater_media::WallTime;
 
 use super::header::{ExtensionIds, Header};
+use super::playout_delay::PlayoutDelay;
 use super::rtcp::{self, SenderInfo};
 use super::rtx::{HeaderFields, Retransmission, RtxBuffer, SentRange};
 use super::send_queue::{Path, SendQueue};
@@ -52,7 +53,8 @@ pub(crate) struct FrameOut<'a> {
     pub(crate) time: u32,
     /// Video gets the marker bit on its last packet and can be retransmitted.
     pub(crate) video: bool,
-    pub(crate) keyframe: bool,
+    /// Set on video keyframes. Players keep it until the next.
+    pub(crate) playout_delay: Option<PlayoutDelay>,
 }
 
 /// Where packets are written: the SRTP context, the send queue and the path to the viewer.
@@ -165,7 +167,7 @@ impl Stream {
         let fields = HeaderFields {
             payload_type: types.media,
             mid: !self.ssrc_known,
-            no_delay: self.no_delay(frame),
+            playout_delay: self.identity.extensions.playout_delay.zip(frame.playout_delay),
         };
         let rtx = types.rtx.filter(|_| self.identity.rtx_ssrc.is_some());
         // An identical retransmission cannot have a new number.
@@ -254,7 +256,8 @@ impl Stream {
                 let mut body = Vec::with_capacity(OSN_BYTES + payload.len());
                 body.extend_from_slice(&(original as u16).to_be_bytes());
                 body.extend_from_slice(payload);
-                let fields = HeaderFields { payload_type, mid: !self.ssrc_known, no_delay: None };
+                let fields =
+                    HeaderFields { payload_type, mid: !self.ssrc_known, playout_delay: None };
                 let header = self.header(fields, range.time, self.rtx_sequence, marker);
                 let transport = out.number(self.identity.extensions.transport, &body, false, now);
                 let header = Header { ssrc, transport, ..header };
@@ -275,7 +278,7 @@ impl Stream {
             time,
             ssrc: self.identity.ssrc,
             mid: mid.map(|id| (id, self.identity.mid.as_str())),
-            no_delay: fields.no_delay,
+            playout_delay: fields.playout_delay,
             transport: None,
         }
     }
@@ -313,9 +316,5 @@ impl Stream {
     /// Records that a receiver report for this stream has arrived.
     pub(crate) fn acknowledged(&mut self) {
         self.ssrc_known = true;
-    }
-
-    fn no_delay(&self, frame: &FrameOut<'_>) -> Option<u8> {
-        self.identity.extensions.playout_delay.filter(|_| frame.keyframe && frame.video)
     }
 }

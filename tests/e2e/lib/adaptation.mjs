@@ -10,14 +10,14 @@ import { report, until } from './wait.mjs';
 export async function width(page, wanted, timeoutMs = 90_000) {
   const began = Date.now();
   await until(`the video is ${wanted} pixels wide`, () => (
-    page.evaluate((pixels) => document.querySelector('video').videoWidth === pixels, wanted)), timeoutMs);
+    page.evaluate((pixels) => window.playerOf('whep').video.videoWidth === pixels, wanted)), timeoutMs);
   return Date.now() - began;
 }
 
 /** Starts recording the longest time between two presented frames. Returns a function that reads and resets it. */
 async function watchFreezes(page) {
   await page.evaluate(() => {
-    const video = document.querySelector('video');
+    const { video } = window.playerOf('whep');
     let last = performance.now();
     window.longestFreeze = 0;
     const presented = (now) => {

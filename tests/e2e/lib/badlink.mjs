@@ -79,10 +79,10 @@ export function narrowDown(first, last, kbps, queueMs = 300) {
   return { restore: () => tc('qdisc del dev lo root') };
 }
 
-/** Drops all UDP packets until `restore` is called. */
-export function deadLink() {
+/** Drops the packets that the nftables expression `match` selects, until `restore` is called. */
+export function deadLink(match = 'meta l4proto udp') {
   const table = `inet ${TABLE}_dead`;
   nft(`add table ${table}`, `add chain ${table} in { type filter hook input priority 0; }`,
-    `add rule ${table} in meta l4proto udp drop`);
+    `add rule ${table} in ${match} drop`);
   return { restore: () => nft(`delete table ${table}`) };
 }

@@ -37,6 +37,14 @@ export async function launch({ nice = false, quic = null } = {}) {
   return chromium.launch({ executablePath, headless: true, args: [...FLAGS, ...quicFlags] });
 }
 
+/** Runs in the page: `playerOf('whep')` is the player page's first player, and `playerOf('hls')` its last. */
+function definePlayerOf() {
+  window.playerOf = (which) => {
+    const { element, figures } = window.headwater.players.at(which === 'hls' ? -1 : 0);
+    return { element, player: element.player, video: element.video, burntInClock: figures.burntInClock };
+  };
+}
+
 /** Opens a page in a new context; its console goes to `tests/out/{name}.console.log`. */
 export async function open(browser, name, url, { before, ...options } = {}) {
   const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, ...options });
@@ -49,6 +57,7 @@ export async function open(browser, name, url, { before, ...options } = {}) {
     failures.push(error.message);
     fs.appendFileSync(log, `uncaught: ${error.stack}\n`);
   });
+  await page.addInitScript(definePlayerOf);
   if (before) await page.addInitScript(before);
   await page.goto(url);
   return Object.assign(page, { failures });
@@ -57,9 +66,13 @@ export async function open(browser, name, url, { before, ...options } = {}) {
 /** The state and statistics of a page's player (`whep` or `hls`) or of its `publisher`. */
 export function read(page, which) {
   return page.evaluate((name) => {
-    const { phase, message, stats, startupMs, reconnects, stalls, still } = window.headwater[name];
-    const video = document.querySelectorAll('video')[name === 'hls' ? 1 : 0];
-    return { phase, message, stats, startupMs, reconnects, stalls, still, time: video.currentTime,
+    if (name === 'publisher') {
+      const { phase, message, stats, reconnects } = window.headwater.publisher;
+      return { phase, message, stats, reconnects };
+    }
+    const { player: { state, message, error, stats }, video } = window.playerOf(name);
+    return { phase: state, message, code: error?.code, reason: error?.reason, stats, startupMs: stats.startupMs,
+      reconnects: stats.reconnects, stalls: stats.stalls, time: video.currentTime,
       presented: video.getVideoPlaybackQuality().totalVideoFrames };
   }, which);
 }
@@ -70,7 +83,7 @@ export function read(page, which) {
  */
 function waitForFirstFrame(page, which, timeoutMs) {
   return page.evaluate(([name, limitMs]) => new Promise((resolve) => {
-    const video = document.querySelectorAll('video')[name === 'hls' ? 1 : 0];
+    const { video } = window.playerOf(name);
     if (video.readyState >= HTMLMediaElement.HAVE_CURRENT_DATA) resolve();
     video.addEventListener('loadeddata', resolve, { once: true });
     setTimeout(resolve, limitMs);
@@ -83,10 +96,10 @@ export async function waitForFrames(page, which, { frames = 30, timeoutMs = 30_0
   await waitForFirstFrame(page, which, timeoutMs);
   return until(`${which} presents ${frames} frames`, async () => {
     const now = await read(page, which);
-    if (now.phase !== 'playing') throw new Error(`${now.phase}: ${now.message}`);
+    if (now.phase !== 'playing') throw new Error(`${now.phase}: ${now.message} ${now.reason ?? ''}`);
     // The counter resets when the player restarts.
     first = Math.min(first ?? now.presented, now.presented);
-    return now.presented - first >= frames && now.stats.width && now;
+    return now.presented - first >= frames && now.stats.codec && now;
   }, timeoutMs);
 }
 
@@ -102,11 +115,11 @@ export function waitUntilLive(page, timeoutMs = 20_000) {
 /** Whether a player's audio exceeds `AUDIBLE` within one second. */
 function isAudible(page, which) {
   return page.evaluate(async ([name, threshold]) => {
-    const video = document.querySelectorAll('video')[name === 'hls' ? 1 : 0];
+    const { video } = window.playerOf(name);
     video.muted = false;
     const context = new AudioContext();
     await context.resume();
-    const stream = name === 'whep' ? video.srcObject : video.captureStream();
+    const stream = video.srcObject ?? video.captureStream();
     const analyser = new AnalyserNode(context, { fftSize: 2048 });
     context.createMediaStreamSource(new MediaStream(stream.getAudioTracks())).connect(analyser);
     const samples = new Float32Array(analyser.fftSize);
@@ -135,27 +148,19 @@ export async function sampleLatency(page, which, milliseconds, minCount) {
   const from = Date.now();
   await sleep(milliseconds);
   return until(`${which} reads the clock code in ${minCount} frames`, async () => {
-    const log = await page.evaluate((name) => window.headwater[name].burntInClock.log, which);
+    const log = await page.evaluate((name) => window.playerOf(name).burntInClock.log, which);
     const found = log.filter(([at]) => at >= from).map(([, delay]) => delay);
     if (found.length < minCount) throw new Error(`${found.length} so far`);
     return found;
   }, 60_000);
 }
 
-/**
- * The reconnect counts of both players. Also starts watching for fatal stalls: on a slow machine hls.js gives up and
- * the page restarts it, which is not the server's fault.
- */
+/** The reconnect counts of both players. */
 export async function reconnectCounts(page) {
-  await page.evaluate(() => window.headwater.hls.library?.on('hlsError', (_, { fatal, details }) => {
-    window.starved ||= fatal && details === 'bufferStalledError';
-  }));
   return { whep: (await read(page, 'whep')).reconnects, hls: (await read(page, 'hls')).reconnects };
 }
 
 /** Fails if a player has reconnected since `before`, the result of `reconnectCounts`. */
 export async function assertNoReconnect(page, which, before) {
-  const { reconnects } = await read(page, which);
-  if (which === 'hls' && await page.evaluate(() => window.starved)) return;
-  assert.equal(reconnects, before[which], `${which} stayed connected`);
+  assert.equal((await read(page, which)).reconnects, before[which], `${which} stayed connected`);
 }

@@ -40,8 +40,8 @@ export async function publishPattern(fixture, stream, query = {}, more = {}) {
 /** Plays a stream on the player page and checks that the chosen players output video and audio. */
 export async function playAll(fixture, stream, { whep = true, hls = true, audio = true,
   size = [640, 360], query = {} } = {}) {
-  const settings = new URLSearchParams({ whep: whep ? '1' : '0', hls: hls ? '1' : '0',
-    hlsjs: 'defaults', log: '1', ...query });
+  const settings = new URLSearchParams({ ...(whep && hls ? { compare: '1' } : { protocol: whep ? 'webrtc' : 'http' }),
+    log: '1', ...query });
   const page = await fixture.open(`${stream}-play`, `/play/${stream}?${settings}`);
   await Promise.all([whep && 'whep', hls && 'hls'].filter(Boolean).map(async (which) => {
     const { stats } = await waitForFrames(page, which, { frames: 60 });

@@ -14,7 +14,7 @@ function fileOf(route) {
   if (route.startsWith('/publish/')) return 'publish.html';
   if (route.startsWith('/play/')) return 'play.html';
   if (route === '/favicon.ico') return 'img/logo.svg';
-  if (route === '/assets/vendor/hls.js') return 'node_modules/hls.js/dist/hls.min.js';
+  if (route.startsWith('/sdk/')) return route.slice(1);
   return route.startsWith('/assets/') ? route.slice('/assets/'.length) : null;
 }
 

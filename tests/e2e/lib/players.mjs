@@ -23,14 +23,19 @@ const TYPES = { '.html': 'text/html', '.js': 'text/javascript' };
 export const PLAYERS = ['hls.js', 'shaka', 'video.js (segments)', 'native'];
 
 function fileOf(pathname) {
-  const module = /^\/assets\/(js\/[a-z]+\.js)$/.exec(pathname);
+  const module = /^\/assets\/((?:js|sdk)\/[a-z]+\.js)$/.exec(pathname);
   return module ? path.join(WEB, module[1]) : FILES[pathname];
 }
 
-/** Serves the page from a different origin than the node's. */
+/** Serves the page from a different origin than the node's. `/site?html=…` is a customer's own page. */
 export async function servePlayers() {
   const server = http.createServer((request, response) => {
-    const file = fileOf(new URL(request.url, 'http://players').pathname);
+    const { pathname, searchParams } = new URL(request.url, 'http://players');
+    if (pathname === '/site') {
+      response.writeHead(200, { 'content-type': 'text/html' }).end(`<!doctype html>\n${searchParams.get('html')}`);
+      return;
+    }
+    const file = fileOf(pathname);
     if (!file) {
       response.writeHead(404).end();
       return;

@@ -1,8 +1,8 @@
-// The built-in demo stream, played by WHEP and by hls.js.
+// The built-in demo stream, played by WHEP and by HTTP.
 import assert from 'node:assert/strict';
 import path from 'node:path';
 import { test } from 'node:test';
-import { read, sampleLatency } from '../lib/browser.mjs';
+import { sampleLatency } from '../lib/browser.mjs';
 import { playAll, useFixture } from '../lib/fixture.mjs';
 import { OUT, percentile, report } from '../lib/wait.mjs';
 
@@ -10,14 +10,14 @@ const fixture = useFixture('demo', { command: 'demo' });
 
 test('the demo plays by WHEP and by LL-HLS, and its clock code can be read', async () => {
   await fixture.node.live('demo');
-  const page = await playAll(fixture, 'demo', { size: null, query: { hlsjs: 'tuned' } });
+  const page = await playAll(fixture, 'demo', { size: null });
   const found = {};
   await Promise.all(['whep', 'hls'].map(async (which) => {
     const samples = await sampleLatency(page, which, 3000, 30);
     found[which] = { samples: samples.length, p50: percentile(samples, 0.5) };
     assert.ok(found[which].p50 > -50 && found[which].p50 < 30_000, `${which} has a latency of ${found[which].p50} ms`);
-    assert.match((await read(page, which)).stats.latencyFrom, /burnt-in clock/);
   }));
+  await page.getByText('from the burnt-in clock').nth(1).waitFor();
   const { viewers, hls_viewers: byHls } = await fixture.node.api('/api/v1/streams/demo');
   assert.deepEqual([viewers, byHls], [1, 1], 'each player is counted');
   report('demo', found);

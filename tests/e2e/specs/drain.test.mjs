@@ -1,5 +1,5 @@
 // A draining node waits for its WHEP viewers: the player connects to another node before it leaves, so the video does
-// not freeze. `E2E_QUIET=1` (nothing else runs) enforces the documented freeze time.
+// not freeze. By HTTP the buffer covers the move. `E2E_QUIET=1` (nothing else runs) enforces the documented freeze time.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -29,18 +29,17 @@ after(async () => {
 
 /** Runs in the page: records the longest interval between two frames. */
 function watch() {
-  const video = document.querySelector('video');
-  const seen = { longest: 0, frames: 0 };
-  let last = performance.now();
-  const each = () => {
-    const now = performance.now();
-    seen.longest = Math.max(seen.longest, now - last);
-    seen.frames += 1;
-    last = now;
+  window.seen = { whep: 0, hls: 0 };
+  for (const which of ['whep', 'hls']) {
+    const { video } = window.playerOf(which);
+    let last = performance.now();
+    const each = () => {
+      window.seen[which] = Math.max(window.seen[which], performance.now() - last);
+      last = performance.now();
+      video.requestVideoFrameCallback(each);
+    };
     video.requestVideoFrameCallback(each);
-  };
-  video.requestVideoFrameCallback(each);
-  window.seen = seen;
+  }
 }
 
 /**
@@ -55,8 +54,8 @@ async function drain(name, owner, { paused = false } = {}) {
   await nodes[owner].live(STREAM);
   const [first, second] = nodes;
   const servers = nodes.map(({ url }) => url).join(',');
-  const page = await open(browser, `${name}-play`, `${first.url}/play/${STREAM}?${new URLSearchParams({ servers })}`);
-  await waitForFrames(page, 'whep', { frames: 60 });
+  const page = await open(browser, `${name}-play`, `${first.url}/play/${STREAM}?${new URLSearchParams({ servers, compare: '1' })}`);
+  for (const which of ['whep', 'hls']) await waitForFrames(page, which, { frames: 45 });
   await page.evaluate(watch);
   if (paused) {
     second.program.child.kill('SIGSTOP');
@@ -64,7 +63,7 @@ async function drain(name, owner, { paused = false } = {}) {
     second.program.child.kill('SIGCONT');
   }
   first.program.child.kill('SIGTERM');
-  const at = () => page.evaluate(() => window.headwater.whep.route.server.url);
+  const at = () => page.evaluate(() => window.playerOf('whep').player.route.server.url);
   await until('the player has moved', async () => await at() === second.url);
   return { page, first };
 }
@@ -76,7 +75,7 @@ async function drain(name, owner, { paused = false } = {}) {
 async function drainGracefully(name, owner, options) {
   for (let tries = 1; ; tries += 1) {
     const { page, first } = await drain(`${name}-${tries}`, owner, options);
-    const moved = await page.evaluate(() => window.headwater.whep.route.moved);
+    const moved = await page.evaluate(() => window.playerOf('whep').player.route.moved);
     if (moved.inOrder) return { page, first };
     assert.ok(tries < TRIES_MAX, `the player considered the node dead:\n${first.program.log()}`);
     await page.close();
@@ -87,7 +86,8 @@ async function drainGracefully(name, owner, options) {
 async function assertNoInterruption({ page, first }, name) {
   const seen = await page.evaluate(() => window.seen);
   report(name, seen);
-  assert.ok(seen.longest <= FREEZE_MAX_MS, `the video froze for ${Math.round(seen.longest)} ms`);
+  assert.ok(seen.whep <= FREEZE_MAX_MS, `the video froze for ${Math.round(seen.whep)} ms`);
+  if (process.env.E2E_QUIET) assert.ok(seen.hls < 1000, `by HTTP it froze for ${Math.round(seen.hls)} ms`);
   const { reconnects, phase, message } = await read(page, 'whep');
   assert.equal(reconnects, 0, `the player reconnected (${phase}: ${message}):\n${first.program.log()}`);
   assert.deepEqual(page.failures, []);
@@ -95,9 +95,9 @@ async function assertNoInterruption({ page, first }, name) {
 
 test('a WHEP viewer sees no interruption when its node drains', async () => {
   const { page, first } = await drainGracefully('drain', 1);
-  await waitForFrames(page, 'whep', { frames: 60 });
-  await assertNoInterruption({ page, first }, 'drain');
   await until('the node has exited', () => !first.program.alive);
+  for (const which of ['whep', 'hls']) await waitForFrames(page, which, { frames: 45 });
+  await assertNoInterruption({ page, first }, 'drain');
   await page.close();
   await stopAll();
 });

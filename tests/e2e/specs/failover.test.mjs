@@ -1,4 +1,4 @@
-// The player moves to another node when its own dies: hls.js without a reload, WHEP showing the last frame meanwhile.
+// The player moves to another node when its own dies: by HTTP with its buffer, WHEP showing the last frame meanwhile.
 // The first node is killed, which closes its connections; the second is suspended, which leaves them open and silent.
 // Each new node has had no viewer of the stream, so it subscribes only then.
 // `E2E_QUIET=1` (nothing else runs) enforces the documented freeze times.
@@ -13,8 +13,8 @@ import { OUT, report, until } from '../lib/wait.mjs';
 const STREAM = 'show/must-go-on';
 /** Longest allowed video freeze and audio dropout, in milliseconds. */
 const BOUNDS = {
-  killed: { hls: 500, hlsAudio: 500, whep: 1000 },
-  stopped: { hls: 1000, hlsAudio: 1000, whep: 1500 },
+  killed: { hls: 1000, hlsAudio: 1000, whep: 1000 },
+  stopped: { hls: 1500, hlsAudio: 1500, whep: 1500 },
 };
 const TRIES_MAX = 3;
 /** Mean brightness (0 to 255) below which a frame counts as black; the test pattern is far brighter. */
@@ -36,9 +36,8 @@ after(async () => {
 
 /** Runs in the page: samples the video and audio of both players at every display refresh. */
 function watch() {
-  const [whep, hls] = document.querySelectorAll('video');
-  const held = document.querySelector('.held');
-  const seen = { hls: 0, whep: 0, hlsAudio: 0, darkest: 255, held: 0, errors: [], back: 0 };
+  const [whep, hls] = ['whep', 'hls'].map((which) => window.playerOf(which).video);
+  const seen = { hls: 0, whep: 0, hlsAudio: 0, darkest: 255, held: 0, back: 0 };
   const last = { hls: performance.now(), whep: performance.now(), hlsAudio: performance.now() };
   const mark = (name) => {
     const now = performance.now();
@@ -63,7 +62,8 @@ function watch() {
     small.fillStyle = '#000';
     small.fillRect(0, 0, 16, 9);
     if (whep.readyState >= 2) small.drawImage(whep, 0, 0, 16, 9);
-    if (!held.hidden) {
+    const held = whep.parentNode.querySelector('.held');
+    if (held) {
       small.drawImage(held, 0, 0, 16, 9);
       seen.held += 1;
     }
@@ -73,8 +73,7 @@ function watch() {
     const brightness = sum / (data.length / 4);
     if (brightness < seen.darkest) {
       seen.darkest = brightness;
-      seen.then = { held: !held.hidden, readyState: whep.readyState, width: whep.videoWidth,
-        phase: window.headwater.whep.phase, startupMs: window.headwater.whep.startupMs };
+      seen.then = { held: Boolean(held), readyState: whep.readyState, state: window.playerOf('whep').player.state };
     }
     analyser.getFloatTimeDomainData(samples);
     if (samples.some((sample) => Math.abs(sample) > 0.01)) mark('hlsAudio');
@@ -84,15 +83,9 @@ function watch() {
   };
   requestAnimationFrame(look);
   window.watched = {
-    library: null,
     seen,
     /** Resets the counters. */
     begin() {
-      this.library = window.headwater.hls.library;
-      this.library.on('hlsError', (_, { fatal, details, error }) => {
-        seen.errors.push({ fatal, details, why: error?.message, media: hls.error?.message });
-      });
-      seen.errors = [];
       Object.assign(seen, { hls: 0, whep: 0, hlsAudio: 0, darkest: 255, held: 0, back: 0 });
       const now = performance.now();
       Object.assign(last, { hls: now, whep: now, hlsAudio: now });
@@ -101,7 +94,7 @@ function watch() {
 }
 
 /** The address of the node that a player plays from. */
-const nodeOf = (page, which) => page.evaluate((name) => window.headwater[name].route.server.url, which);
+const nodeOf = (page, which) => page.evaluate((name) => window.playerOf(name).player.route.server.url, which);
 
 /** Applies `act` to the players' node, and checks that both continue from the node `next`. */
 async function survives(page, how, act, next) {
@@ -113,23 +106,16 @@ async function survives(page, how, act, next) {
   await page.screenshot({ path: path.join(OUT, `failover-${how}-2-during.png`) });
   for (const which of ['hls', 'whep']) {
     await until(`${which} has moved`, async () => await nodeOf(page, which) === next.url);
-    if (which === 'hls') await page.locator('.player', { hasText: 'LL-HLS' }).getByText('does not answer').waitFor();
+    if (which === 'hls') await page.locator('#figures > *').last().getByText('does not answer').waitFor();
     await waitForFrames(page, which, { frames: 60 });
   }
-  const { seen, same } = await page.evaluate(() => ({ seen: window.watched.seen,
-    same: window.watched.library === window.headwater.hls.library }));
+  const seen = await page.evaluate(() => window.watched.seen);
   await page.screenshot({ path: path.join(OUT, `failover-${how}-3-after.png`) });
   report(`failover-${how}`, seen);
-  const fatal = seen.errors.filter((error) => error.fatal).map(({ details }) => details);
-  // On a slow machine hls.js gives up after several stalls or append timeouts, and the page restarts it.
-  if (process.env.E2E_QUIET || !['bufferStalledError', 'bufferAppendError'].includes(fatal[0])) {
-    assert.deepEqual(fatal, [], 'hls.js had no fatal error');
-    assert.ok(same, 'hls.js was not restarted');
-    assert.equal(seen.back, 0, 'LL-HLS never jumped back');
-    const after = await read(page, 'hls');
-    assert.ok(after.time > before.time + 1, 'LL-HLS kept playing');
-    assert.equal(after.reconnects, before.reconnects);
-  }
+  assert.equal(seen.back, 0, 'HTTP never jumped back');
+  const after = await read(page, 'hls');
+  assert.ok(after.time > before.time + 1, 'HTTP kept playing');
+  assert.equal(after.reconnects, before.reconnects);
   for (const [name, bound] of Object.entries(process.env.E2E_QUIET ? BOUNDS[how] : {})) {
     assert.ok(seen[name] <= bound, `${name} froze for ${Math.round(seen[name])} ms, limit ${bound}`);
   }
@@ -141,7 +127,7 @@ test('a player continues from the next node when its own dies', async () => {
   encoder = publishWhip('failover-encoder', owner, STREAM);
   await owner.live(STREAM);
   const servers = [first, third, owner].map(({ url }) => url).join(',');
-  const query = new URLSearchParams({ servers, hlsjs: 'defaults' });
+  const query = new URLSearchParams({ servers, compare: '1' });
   let page;
   for (let tries = 1; ; tries += 1) {
     page = await open(browser, 'failover-play', `${first.url}/play/${STREAM}?${query}`);

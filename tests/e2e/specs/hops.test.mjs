@@ -59,5 +59,5 @@ test('two relay hops add little latency', async () => {
   const over = whep.p50 - floor.p50;
   report('hops', { floor, whep, whepOverFloorMs: over, hls, delayMs: coming.delay_ms });
   assert.ok(over <= allowedOverFloor(floor, WHEP_OVER_FLOOR_MS), `WHEP is ${over} ms over the browser's floor`);
-  checkHls(hls, HLS_P95_MS, 100);
+  checkHls(hls, HLS_P95_MS);
 });

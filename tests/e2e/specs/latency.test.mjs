@@ -1,9 +1,10 @@
-// Glass-to-glass latency from a browser's WHIP: WHEP against a loop inside the browser, and LL-HLS in the built-in
-// player. The figures go to `tests/out/latency*.json`. `E2E_QUIET=1` (nothing else runs) enforces the goals.
+// Glass-to-glass latency from a browser's WHIP: WHEP against a loop inside the browser, and the library by HTTP
+// beside hls.js. The figures go to `tests/out/latency*.json`. `E2E_QUIET=1` (nothing else runs) enforces the goals.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { allowedOverFloor, checkHls, measureFloor, measureHls, measureWhep } from '../lib/latency.mjs';
 import { publishPattern, useFixture } from '../lib/fixture.mjs';
+import { servePlayers } from '../lib/players.mjs';
 import { report } from '../lib/wait.mjs';
 
 const fixture = useFixture('latency');
@@ -24,11 +25,17 @@ test('WHEP stays near the browser’s own floor', async () => {
 });
 
 for (const [parts, at] of [[200, fixture], [100, short]]) {
-  test(`LL-HLS with parts of ${parts} ms stays near its target`, async () => {
+  test(`HTTP with parts of ${parts} ms has less latency than hls.js`, async (t) => {
+    const players = await servePlayers();
+    t.after(() => players.stop());
     const publisher = await publishPattern(at, 'latency');
-    const hls = await measureHls(at, 'latency');
+    const hls = await measureHls(at, 'latency', players);
     await publisher.context().close();
     report(`latency-hls-${parts}`, hls);
     checkHls(hls, HLS_P95_MS[parts]);
+    // On a busy machine either player may stall, and so fall behind.
+    if (!process.env.E2E_QUIET && hls.starts.some(({ stalls }) => stalls > 0)) return;
+    assert.ok(hls.p50 < hls.hlsJs.p50, `${hls.p50} ms, and hls.js ${hls.hlsJs.p50} ms`);
+    if (process.env.E2E_QUIET) assert.ok(hls.p95 < hls.hlsJs.p95, `${hls.p95} ms, and hls.js ${hls.hlsJs.p95} ms`);
   });
 }

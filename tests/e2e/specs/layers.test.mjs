@@ -19,15 +19,14 @@ test('a viewer switches layers without reconnecting: by choice, and while its li
   // The largest layer is the default.
   await width(player, 640);
   await until('both layers are listed', async () => {
-    await player.getByRole('heading', { name: 'WebRTC' }).hover();
+    await player.locator('headwater-player').hover();
     await player.mouse.move(0, 0);
     return (await player.getByLabel('Quality').locator('option').count()) === 3;
   });
-  const layers = await player.evaluate(() => window.headwater.whep.layers());
-  assert.deepEqual(layers.map(({ rid, height }) => [rid, height]), [['video', 360], ['video-180p', 180]]);
-  await player.getByLabel('Quality').selectOption('video-180p');
+  assert.deepEqual(await player.getByLabel('Quality').locator('option').allTextContents(), ['Auto: 360p, the highest', '360p', '180p']);
+  await player.getByLabel('Quality').selectOption('180p');
   await width(player, 320);
-  await player.getByLabel('Quality').selectOption('');
+  await player.getByLabel('Quality').selectOption('auto');
   await width(player, 640);
   assert.equal((await read(player, 'whep')).reconnects, 0);
   assert.deepEqual(player.failures, []);

@@ -111,15 +111,11 @@ test('the overview shows why the node refuses it, also on a phone', async () => 
 });
 
 test('a player waits for a stream that is not live, and says so', async () => {
-  const page = await open(browser, 'waiting', `${pages.url}/play/missing`);
+  const page = await open(browser, 'waiting', `${pages.url}/play/missing?compare=1`);
   for (const which of ['whep', 'hls']) {
     await until(`${which} waits`, async () => (await read(page, which)).phase === 'waiting');
   }
   assert.equal(await page.getByText('Waiting for the stream to start').count(), 2);
-  await page.keyboard.press('w');
-  await until('the key stops WHEP', async () => (await read(page, 'whep')).phase === 'idle');
-  await page.keyboard.press('l');
-  await until('the key stops LL-HLS', async () => (await read(page, 'hls')).phase === 'idle');
   assert.deepEqual(page.failures, []);
   await page.context().close();
 });
@@ -153,7 +149,7 @@ for (const codec of ['H264', 'VP8', 'VP9', 'AV1']) {
     const p50 = percentile(found, 0.5);
     assert.ok(p50 >= 0 && p50 < 5000, `the latency is ${p50} ms`);
     report(`loop-${codec}`, { codec, samples: found.length, p50, p95: percentile(found, 0.95) });
-    await page.keyboard.press('w');
+    await page.keyboard.press('k');
     const methods = await page.evaluate(() => window.loopMethods);
     assert.equal(methods.at(-1), 'DELETE', 'stopping ends the session on the node');
     assert.deepEqual(page.failures, []);
@@ -170,16 +166,16 @@ test('when the browser blocks autoplay, the player waits for a click', async () 
       return Promise.reject(new DOMException('ask first', 'NotAllowedError'));
     };
   });
-  await page.getByRole('button', { name: 'Start WebRTC' }).click();
-  const ask = page.getByRole('button', { name: 'Play', exact: true });
-  await ask.waitFor();
+  await page.getByRole('button', { name: 'Start playing' }).click();
+  const ask = page.getByRole('button', { name: 'Start playing' });
   await page.getByText('blocks autoplay').waitFor();
+  assert.equal((await read(page, 'whep')).code, 'autoplay-blocked');
   await page.evaluate(() => { window.asked = true; });
   await ask.click();
   await waitForFrames(page, 'whep', { frames: 10 });
   await ask.waitFor({ state: 'hidden' });
-  // A media key can pause it too, and the page has no other control to resume.
-  await page.evaluate(() => document.querySelector('video').pause());
+  // A media key can pause it too.
+  await page.evaluate(() => window.playerOf('whep').video.pause());
   await page.getByText('Paused').waitFor();
   await ask.click();
   await waitForFrames(page, 'whep', { frames: 10 });
@@ -190,7 +186,7 @@ test('when the browser blocks autoplay, the player waits for a click', async () 
 test('STUN and TURN servers are taken from the links of an answer', async () => {
   const page = await open(browser, 'links', `${pages.url}/play/loop?hls=0&whep=0`);
   const read = (link) => page.evaluate(async (text) => {
-    const { iceServersOf } = await import('/assets/js/webrtc.js');
+    const { iceServersOf } = await import('/assets/sdk/session.js');
     return iceServersOf(text);
   }, link);
   assert.deepEqual(await read(null), []);

@@ -52,7 +52,7 @@ for (const [protocol, publish] of [['SRT', publishSrt], ['RTMP', publishRtmp]]) 
   });
 }
 
-// Concurrent: both mostly wait for the player's next poll of the multivariant playlist.
+// Concurrent: both mostly wait.
 test('an LL-HLS player picks up a track that appears later', { concurrency: true }, (t) => Promise.all([
   ['audio', '-an', 'audioCodec', waitForAudio], ['video', '-vn', 'codec', waitForFrames],
 ].map(([what, lacking, codec, plays]) => t.test(what, async () => {

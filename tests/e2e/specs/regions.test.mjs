@@ -1,4 +1,4 @@
-// Nine nodes in three regions, started with the commands of `docs/regions.md`. Chromium plays by WHEP and by hls.js
+// Nine nodes in three regions, started with the commands of `docs/regions.md`. Chromium plays by WHEP and by HTTP
 // from a relay below another relay. This is heavy for a small machine, so it runs only with `E2E_REGIONS=1`.
 // Node failures in such a network are tested in `tests/tests/regions`.
 import assert from 'node:assert/strict';
@@ -61,7 +61,7 @@ async function nodes() {
 }
 
 const skip = !process.env.E2E_REGIONS && 'set E2E_REGIONS=1';
-test('Chromium plays from a relay below a relay, by WHEP and by hls.js', { skip, timeout: 300_000 }, async () => {
+test('Chromium plays from a relay below a relay, by WHEP and by HTTP', { skip, timeout: 300_000 }, async () => {
   await network();
   await nodes();
   const browser = await launch();

@@ -1,36 +1,23 @@
-// The built-in player's handling of server lists, playlists and retry back-off, without a browser.
+// The player's handling of addresses, server lists and retry back-off, without a browser.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { since, span } from '../../../origin/web/js/loader.js';
-import { backOff, baseOf, isRelated } from '../../../origin/web/js/servers.js';
+import { isRelated } from '../../../origin/web/js/address.js';
+import { baseOf } from '../../../origin/web/sdk/servers.js';
+import { parseDuration, parseSource } from '../../../origin/web/sdk/source.js';
+import { backOff } from '../../../origin/web/sdk/waiting.js';
 
-test("a playlist's span covers its complete segments, skipped ones included", () => {
-  const head = '#EXTM3U\n#EXT-X-PART-INF:PART-TARGET=0.2\n#EXT-X-MEDIA-SEQUENCE:7\n';
-  const two = '#EXTINF:2.0,\n7.m4s\n#EXTINF:2.0,\n8.m4s\n#EXT-X-PART:DURATION=0.2,URI="9.0.m4s"\n';
-  assert.deepEqual(span(head + two), { first: 7, last: 8 });
-  assert.deepEqual(span(`${head}#EXT-X-SKIP:SKIPPED-SEGMENTS=10\n${two}`), { first: 7, last: 18 });
-  const parts = '#EXT-X-PART:DURATION=0.2,URI="7.0.m4s"\n';
-  assert.deepEqual(span(head + parts), { first: 7, last: 6 }, 'parts are not a complete segment');
-});
-
-test("another node's playlist is trimmed to start no earlier than the previous one", () => {
-  const head = (first, discontinuity) => `#EXTM3U\n#EXT-X-MEDIA-SEQUENCE:${first}\n`
-    + `#EXT-X-DISCONTINUITY-SEQUENCE:${discontinuity}\n`;
-  const map = (version) => `#EXT-X-MAP:URI="init-${version}.mp4"\n`;
-  const segment = (number) => `#EXT-X-PART:DURATION=0.2,URI="${number}.0.m4s"\n#EXTINF:2.0,\n${number}.m4s\n`;
-  const cut = '#EXT-X-DISCONTINUITY\n';
-  const open = '#EXT-X-PART:DURATION=0.2,URI="9.0.m4s"\n';
-  const whole = head(5, 3) + map(1) + segment(5) + cut + map(2) + segment(6) + segment(7) + segment(8) + open;
-  assert.equal(since(whole, 5), whole);
-  assert.equal(since(whole, 4), whole);
-  assert.equal(since(whole, 9), whole, 'something must be left');
-  assert.equal(since(whole, 7), head(7, 4) + map(2) + segment(7) + segment(8) + open);
-  assert.equal(since(whole, 6), head(6, 3) + map(1) + cut + map(2) + segment(6) + segment(7) + segment(8) + open);
-  const skip = (count) => `#EXT-X-SKIP:SKIPPED-SEGMENTS=${count}\n`;
-  const delta = head(5, 3) + skip(2) + segment(7) + segment(8) + open;
-  assert.equal(since(delta, 6), head(6, 3) + skip(1) + segment(7) + segment(8) + open);
-  assert.equal(since(delta, 7), head(7, 3) + segment(7) + segment(8) + open);
-  assert.equal(since(delta, 8), head(8, 3) + segment(8) + open);
+test("a player's address names its node and its stream", () => {
+  const page = 'https://shop.example/sale';
+  for (const [src, base, stream, token = null] of [
+    ['https://live.example/auction/lot-7/', 'https://live.example', 'auction/lot-7'],
+    ['/cam?jwt=abc', 'https://shop.example', 'cam', 'abc'],
+    ['https://cdn.example/edge/hls/a/b/index.m3u8', 'https://cdn.example/edge', 'a/b'],
+  ]) assert.deepEqual(parseSource(src, page), { base, stream, token });
+  for (const src of ['', 'https://live.example', 'https://', 'rtmp://live.example/a', 'https://live.example/a//b']) {
+    assert.throws(() => parseSource(src, page), { code: 'bad-address' }, src);
+  }
+  assert.throws(() => parseSource('http://live.example/a', page), { code: 'insecure-source' });
+  assert.deepEqual(['500ms', '1.5s', '800', 'soon', null].map(parseDuration), [500, 1500, 800, null, null]);
 });
 
 test('base URLs lose their trailing slash, and unusable ones are refused', () => {

@@ -25,18 +25,18 @@ function throttleFrames() {
 test('a static screen and its audio keep playing', async () => {
   const stream = 'static';
   const publisher = await publishPattern(fixture, stream, {}, { before: throttleFrames });
-  const page = await fixture.open('play', `/play/${stream}?whep=0&hls=1&hlsjs=defaults&log=1`);
+  const page = await fixture.open('play', `/play/${stream}?protocol=http&log=1`);
   await waitForFrames(page, 'hls', { frames: 60 });
   const whep = await fixture.open('whep', `/play/${stream}?hls=0`);
   await waitForFrames(whep, 'whep');
-  const time = () => page.evaluate(() => Math.max(...[...document.querySelectorAll('video')].map((one) => one.currentTime)));
+  const time = () => page.evaluate(() => window.playerOf('hls').video.currentTime);
   await publisher.evaluate(() => { window.everyMs = 1000; });
   const before = await time();
   await sleep(STATIC_S * 1000);
   const played = await time() - before;
-  const { phase, still, stats } = await read(whep, 'whep');
-  assert.ok(phase === 'playing' && !still && stats.fps < 2,
-    `a static screen is not a bad link: ${JSON.stringify({ phase, still, stats })}`);
+  const { phase, stats } = await read(whep, 'whep');
+  assert.ok(phase === 'playing' && !stats.keyframesOnly && stats.fps < 2,
+    `a static screen is not a bad link: ${JSON.stringify({ phase, stats })}`);
   const list = await (await fetch(`${fixture.node.url}/hls/${stream}/-/video/index.m3u8`)).text();
   const target = Number(/PART-TARGET=([\d.]+)/.exec(list)[1]);
   const parts = [...list.matchAll(/PART:DURATION=([\d.]+)/g)].map(([, seconds]) => Number(seconds));

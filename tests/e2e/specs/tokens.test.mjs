@@ -9,6 +9,7 @@ import { after, test } from 'node:test';
 import { launch, open, read, waitForFrames } from '../lib/browser.mjs';
 import { publishPattern, useFixture } from '../lib/fixture.mjs';
 import { ports } from '../lib/node.mjs';
+import { checkScreen } from '../lib/screens.mjs';
 import { OUT, until } from '../lib/wait.mjs';
 
 const STREAM = 'paid/show';
@@ -57,10 +58,11 @@ function publish() {
 
 const bothPlay = (page) => Promise.all(PLAYERS.map((which) => waitForFrames(page, which, { frames: 10 })));
 
-/** Waits until a player or the publisher has given up, and checks its message. */
+/** Waits until a player or the publisher has given up, and checks its code, message and reason. */
 async function assertFails(page, which, message) {
   await until(`${which} gives up`, async () => (await read(page, which)).phase === 'failed');
-  assert.match((await read(page, which)).message, message);
+  const { code, message: shown, reason } = await read(page, which);
+  assert.match(`${code}: ${shown} ${reason}`, message);
 }
 
 /** The page's finished requests whose URL contains `part`. */
@@ -79,7 +81,7 @@ async function close(page) {
 test('pages publish and play with the token in their address, and media requests do not carry it', async () => {
   const publisher = await publish();
   const token = viewerToken();
-  const page = await fixture.open('play', `/play/${STREAM}?jwt=${token}`);
+  const page = await fixture.open('play', `/play/${STREAM}?compare=1&jwt=${token}`);
   await bothPlay(page);
   for (const one of [publisher, page]) {
     assert.equal((await requestsOf(one, '/-/status'))[0]?.responseStatus, 200);
@@ -95,17 +97,20 @@ test('pages publish and play with the token in their address, and media requests
   const json = { type: 'not-allowed', detail: 'the pass in this address has expired' };
   await page.route(/\/-\/~/, (route) => route.fulfill({ status: 403, json }));
   await assertFails(page, 'hls', /the pass in this address has expired/);
-  assert.equal(renewals, 2, 'one request by the page, one by hls.js');
+  assert.equal(renewals, 1);
   await close(page);
 });
 
-test('without the right token, the pages say why and give up', async () => {
+test('without the right token, the pages say why, and the player asks for one', async () => {
   await publish();
-  const page = await fixture.open('refused', `/play/${STREAM}`);
-  for (const which of PLAYERS) await assertFails(page, which, /needs a token/);
-  await screenshot(page, 'missing');
-  await page.goto(`${fixture.node.url}/play/other?token=${viewerToken()}`);
-  for (const which of PLAYERS) await assertFails(page, which, /^Access denied: /);
+  const page = await fixture.open('refused', `/play/${STREAM}?compare=1`);
+  for (const which of PLAYERS) await assertFails(page, which, /^token-required: This stream needs a token/);
+  await checkScreen(page, 'token');
+  await page.getByLabel('Enter your token').fill(viewerToken());
+  await page.keyboard.press('Enter');
+  await bothPlay(page);
+  await page.goto(`${fixture.node.url}/play/other?compare=1&token=${viewerToken()}`);
+  for (const which of PLAYERS) await assertFails(page, which, /^not-allowed: /);
   await page.goto(`${fixture.node.url}/publish/other?source=pattern&autostart=1&width=320&height=180`);
   await assertFails(page, 'publisher', /needs a token/);
   await close(page);
@@ -113,9 +118,9 @@ test('without the right token, the pages say why and give up', async () => {
 
 test('a token that expires stops both players', async () => {
   await publish();
-  const page = await fixture.open('expiry', `/play/${STREAM}?token=${viewerToken(SHORT_S)}`);
+  const page = await fixture.open('expiry', `/play/${STREAM}?compare=1&token=${viewerToken(SHORT_S)}`);
   await bothPlay(page);
-  for (const which of PLAYERS) await assertFails(page, which, /the token (has )?expired/);
+  for (const which of PLAYERS) await assertFails(page, which, /^token-expired: /);
   await screenshot(page, 'expired');
   await close(page);
 });

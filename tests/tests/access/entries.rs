@@ -173,7 +173,7 @@ async fn every_entry_answers_each_kind_of_token_as_the_manual_says() {
 }
 
 /// The same for everybody, and nothing about any stream or client.
-const PUBLIC: [&str; 9] = [
+const PUBLIC: [&str; 11] = [
     "/",
     "/healthz",
     "/readyz",
@@ -181,6 +181,8 @@ const PUBLIC: [&str; 9] = [
     "/assets/{*file}",
     "/api/v1/openapi.json",
     "/play/{*stream}",
+    "/embed/{*stream}",
+    "/sdk/headwater.js",
     "/publish/{*stream}",
     "/.well-known/acme-challenge/{token}",
 ];

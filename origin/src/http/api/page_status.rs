@@ -1,11 +1,11 @@
-//! `/play/{stream}/-/status` and `/publish/{stream}/-/status`: what the built-in pages need to
+//! `/play/{stream}/-/status` and `/publish/{stream}/-/status`: what players and pages need to
 //! know, for clients that may play or publish the stream but not read the API.
 
 use std::net::SocketAddr;
 
 use axum::response::{IntoResponse, Response};
 use headwater_access::{Action, Protocol};
-use headwater_media::StreamName;
+use headwater_media::{Broadcast, MediaKind, StreamName, Track};
 use http::header::ACCESS_CONTROL_ALLOW_ORIGIN;
 use http::request::Parts;
 use serde::Serialize;
@@ -17,6 +17,11 @@ use crate::http::{App, errors, params};
 struct PageStatus {
     /// `live`, `waiting` or `ended`; none if the stream is not on this node.
     state: Option<&'static str>,
+    /// The clock of the stream's owner, which dates its frames.
+    time: String,
+    /// `[play] target_latency`.
+    target_latency_ms: Option<u128>,
+    has_video: bool,
     /// Only for publishers.
     publisher: Option<Publisher>,
     /// Only with `?nodes=1`: the list is long, and players poll the state.
@@ -58,8 +63,15 @@ pub(in crate::http) async fn respond(
     let allowed =
         app.access.authorize(&question).await.map_err(|it| errors::refused(&it, http, &app.access));
     let response = allowed.map(|_| {
+        let broadcast = app.streams.get(stream);
+        let tracks = broadcast.as_ref().map(Broadcast::tracks).unwrap_or_default();
+        let owner_ahead_micros = tracks.first().map_or(0, Track::clock_ahead_micros);
+        let target = app.current_config(parts).extended().target_latency(stream);
         json(PageStatus {
-            state: app.streams.get(stream).map(|broadcast| view::state_name(broadcast.state())),
+            time: app.clock.now().plus_micros(owner_ahead_micros).to_rfc3339_millis(),
+            target_latency_ms: target.map(|it| it.as_millis()),
+            has_video: tracks.iter().any(|it| it.kind() == MediaKind::Video && !it.is_finished()),
+            state: broadcast.map(|broadcast| view::state_name(broadcast.state())),
             publisher: if action == Action::Publish { publisher(app, stream) } else { None },
             nodes: params::query(parts, "nodes").map(|_| nodes(app)),
         })

@@ -54,6 +54,10 @@ pub(super) async fn play(
     let sfu = request.sfu()?;
     let wait: Option<u32> = params::number(&request.parts, "wait", "a whole number of seconds")?;
     let wait = Duration::from_secs(wait.unwrap_or(0).into()).min(WAIT_MAX);
+    let target: Option<u32> =
+        params::number(&request.parts, "target_latency_ms", "a whole number of milliseconds")?;
+    let configured = || app.current_config(&request.parts).extended().target_latency(stream);
+    let target = target.map(|ms| Duration::from_millis(ms.into())).or_else(configured);
     let found = match app.streams.find(stream) {
         None if !wait.is_zero() => {
             let _slot = app.webrtc.wait()?;
@@ -82,6 +86,7 @@ pub(super) async fn play(
     let tracks =
         PlayTracks { video: video.clone(), audio: audio.as_ref().map(|(track, _)| track.clone()) };
     let answer = sfu.play(offer, id, stream, tracks).await.map_err(sfu_problem)?;
+    sfu.set_target_latency(id, target.unwrap_or_default());
     for warning in &answer.warnings {
         tracing::warn!(%stream, session = %id, "{warning}");
     }

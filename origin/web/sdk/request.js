@@ -1,6 +1,9 @@
-// Client for the node's JSON API: requests, readable errors and stream names.
+// Requests to a node, and their errors.
 
-/** @import { Problem } from './types.js' */
+/**
+ * An error response (RFC 9457).
+ * @typedef {{type?: string, title?: string, detail?: string}} Problem
+ */
 
 const SEGMENT = /^[A-Za-z0-9._~-]{1,64}$/;
 
@@ -12,29 +15,6 @@ export function validName(name) {
   const segments = name.split('/');
   return segments.length <= 8
     && segments.every((segment) => SEGMENT.test(segment) && !['.', '..', '-'].includes(segment));
-}
-
-/**
- * The stream name in the page's path, as in `/play/auction/lot-7`.
- * @param {'play' | 'publish'} page
- */
-export function streamOfPage(page) {
-  return decodeURI(window.location.pathname).slice(`/${page}/`.length).replace(/\/$/, '');
-}
-
-/**
- * `AbortSignal.any`, with a fallback for browsers older than 2024.
- * @param {AbortSignal[]} signals
- */
-export function firstOf(signals) {
-  if (AbortSignal.any) return AbortSignal.any(signals);
-  const combined = new AbortController();
-  for (const signal of signals) {
-    const abort = () => combined.abort(signal.reason);
-    signal.addEventListener('abort', abort, { once: true, signal: combined.signal });
-    if (signal.aborted) abort();
-  }
-  return combined.signal;
 }
 
 /** A failed request to the node. */
@@ -76,7 +56,7 @@ export function messageOf(error) {
 export const DENIED = [401, 403];
 
 /** @param {unknown} error */
-function detailOf(error) {
+export function detailOf(error) {
   return error instanceof NodeError ? String(error.members.detail ?? '') : '';
 }
 
@@ -108,16 +88,6 @@ export function causeOf(error) {
   const detail = detailOf(error);
   if (!detail || !hasStatus(error, ...DENIED) || isNodeClosed(error)) return messageOf(error);
   return `Access denied: ${detail}.`;
-}
-
-/**
- * The message for a viewer or publisher: the cause, and the remedy if a token is missing or invalid.
- * @param {unknown} error
- */
-export function adviceFor(error) {
-  if (!hasStatus(error, 401) || isNodeClosed(error)) return causeOf(error);
-  if (tokenOfPage()) return `${causeOf(error)} Ask for a new link.`;
-  return 'This stream needs a token: open it with a link that contains “?token=”.';
 }
 
 /** @type {Partial<Record<string, string>>} */
@@ -189,30 +159,29 @@ export async function json(path, options = {}) {
   return response.json();
 }
 
-/** The `?token=` or `?jwt=` in the page's address. */
-export function tokenOfPage() {
-  const query = new URLSearchParams(window.location.search);
-  return query.get('token') || query.get('jwt');
+const RETRY_FIRST_MS = 500;
+const RETRY_MAX_MS = 8000;
+
+/**
+ * Milliseconds before the next retry: the node's `Retry-After`, or else exponential backoff.
+ * @param {number} tries
+ * @param {unknown} error
+ */
+export function retryDelay(tries, error) {
+  // Jitter, so that clients refused together do not return together.
+  if (error instanceof NodeError && error.retryAfter !== null) {
+    return Math.max(error.retryAfter * 1000, 250) * (1 + Math.random() / 2);
+  }
+  return Math.min(RETRY_FIRST_MS * 2 ** tries, RETRY_MAX_MS) * (0.5 + Math.random() / 2);
 }
 
 /**
- * The path of a page's status, which needs the same rights as playing or publishing.
- * @param {'play' | 'publish'} page
- * @param {string} stream
+ * `url` with those of the query's parameters that have a value.
+ * @param {string} url
+ * @param {Record<string, string | null | undefined>} query
  */
-export function statusPath(page, stream) {
-  return `/${page}/${stream}/-/status`;
-}
-
-/**
- * The absolute URL of `path`, with the page's token and `query` added.
- * @param {string} path
- * @param {Record<string, string>} query
- */
-export function withToken(path, query = {}) {
-  const url = new URL(path, window.location.href);
-  const token = tokenOfPage();
-  if (token) url.searchParams.set('token', token);
-  for (const [key, value] of Object.entries(query)) url.searchParams.set(key, value);
-  return url.href;
+export function withQuery(url, query) {
+  const result = new URL(url);
+  for (const [key, value] of Object.entries(query)) if (value) result.searchParams.set(key, value);
+  return result.href;
 }

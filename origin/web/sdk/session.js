@@ -1,13 +1,10 @@
 // WHIP and WHEP signalling: offer and answer, trickle ICE, and teardown.
-import { NodeError, firstOf, messageOf, problem, request, withToken } from './api.js';
+import { NodeError, messageOf, problem, request, withQuery } from './request.js';
+import { firstOf } from './waiting.js';
 
 const ANSWER_TIMEOUT_MS = 20_000;
 /** Timeout of the request that asks why a session ended. */
 const QUERY_TIMEOUT_MS = 3000;
-/** Message for a session that an operator has ended; the page must not reconnect. */
-export const KICKED = 'An operator has ended this session.';
-/** Message for a session whose signalling succeeded but whose media never connected. */
-export const UNREACHED = 'The node answers, but no media gets through to its WebRTC port. Retrying';
 /** Link relation of a session's layer resource (WHEP core extensions). */
 const LAYERS = 'urn:ietf:params:whep:ext:core:layer';
 
@@ -130,7 +127,8 @@ export class Session {
     // A proxy may serve the node under a path prefix.
     const prefix = endpoint.slice(0, endpoint.search(/\/wh[ie]p\//));
     /** @param {string} path */
-    const resolveUrl = (path) => (path.startsWith('/') ? prefix + path : new URL(path, endpoint).href);
+    const resolveUrl = (path) => withQuery(path.startsWith('/') ? prefix + path : new URL(path, endpoint).href,
+      { token: new URL(endpoint).searchParams.get('token') });
     this.#location = resolveUrl(location);
     this.#etag = response.headers.get('etag');
     const [layers] = linksOf(response.headers.get('link'), LAYERS);
@@ -154,7 +152,7 @@ export class Session {
     }
     this.#sending = true;
     try {
-      const response = await fetch(withToken(this.#location), {
+      const response = await fetch(this.#location, {
         method: 'PATCH',
         headers: { 'content-type': 'application/trickle-ice-sdpfrag', 'if-match': this.#etag },
         body: `${lines.join('\r\n')}\r\n`,
@@ -170,7 +168,7 @@ export class Session {
 
   /** The session's URL on the node, once it exists. */
   get location() {
-    return this.#location;
+    return this.#location?.split('?')[0] ?? null;
   }
 
   /** Ends the session locally and on the node. Safe to call twice, and during page unload. */
@@ -188,36 +186,38 @@ export class Session {
   async fetchEndReason() {
     if (!this.#location) return null;
     const options = { method: 'DELETE', signal: AbortSignal.timeout(QUERY_TIMEOUT_MS) };
-    const answer = await fetch(withToken(this.#location), options).catch(() => null);
+    const answer = await fetch(this.#location, options).catch(() => null);
     return answer && !answer.ok ? (await problem(answer)).slug : null;
   }
 
   async #delete() {
     const location = this.#location;
     this.#location = null;
-    if (location) await fetch(withToken(location), { method: 'DELETE', keepalive: true }).catch(() => {});
+    if (location) await fetch(location, { method: 'DELETE', keepalive: true }).catch(() => {});
   }
 }
 
 /** The node drops a session that has not connected by then; browsers would try for minutes. */
 const CONNECT_TIMEOUT_MS = 15_000;
+/** Time for a disconnected connection to recover. */
+const RECOVERY_MS = 3000;
 
 /**
  * Resolves when the connection fails, closes, stays disconnected, or does not come up in time.
  * @param {RTCPeerConnection} pc
- * @param {number} graceMs time for a disconnected connection to recover
+ * @param {number} connectMs
  * @returns {Promise<string>} the reason
  */
-export function lost(pc, graceMs = 3000) {
+export function lost(pc, connectMs = CONNECT_TIMEOUT_MS) {
   return new Promise((resolve) => {
     let timer = 0;
     setTimeout(() => {
       if (['new', 'connecting'].includes(pc.connectionState)) resolve('unreached');
-    }, CONNECT_TIMEOUT_MS);
+    }, connectMs);
     const checkState = () => {
       clearTimeout(timer);
       if (pc.connectionState === 'failed' || pc.connectionState === 'closed') resolve(pc.connectionState);
-      if (pc.connectionState === 'disconnected') timer = setTimeout(() => resolve('disconnected'), graceMs);
+      if (pc.connectionState === 'disconnected') timer = setTimeout(() => resolve('disconnected'), RECOVERY_MS);
     };
     pc.addEventListener('connectionstatechange', checkState);
     // The node's DTLS close affects only the transport; the connection state follows seconds later.
@@ -247,20 +247,4 @@ export function pathOf(report) {
  */
 export function codecOf(report, stream) {
   return report.get(stream?.codecId ?? '')?.mimeType?.split('/')[1] ?? null;
-}
-
-const RETRY_FIRST_MS = 500;
-const RETRY_MAX_MS = 8000;
-
-/**
- * Milliseconds before the next retry: the node's `Retry-After`, or else exponential backoff.
- * @param {number} tries
- * @param {unknown} error
- */
-export function retryDelay(tries, error) {
-  // Jitter, so that clients refused together do not return together.
-  if (error instanceof NodeError && error.retryAfter !== null) {
-    return Math.max(error.retryAfter * 1000, 250) * (1 + Math.random() / 2);
-  }
-  return Math.min(RETRY_FIRST_MS * 2 ** tries, RETRY_MAX_MS) * (0.5 + Math.random() / 2);
 }

@@ -1,0 +1,88 @@
+// What a page's own address says: its stream, its token, and the nodes to play from.
+import { causeOf, hasStatus, isNodeClosed, withQuery } from '../sdk/request.js';
+import { baseOf } from '../sdk/servers.js';
+
+/**
+ * The stream name in the page's path, as in `/play/auction/lot-7`.
+ * @param {'play' | 'embed' | 'publish'} page
+ */
+export function streamOfPage(page) {
+  return decodeURI(window.location.pathname).slice(`/${page}/`.length).replace(/\/$/, '');
+}
+
+/** The `?token=` or `?jwt=` in the page's address. */
+export function tokenOfPage() {
+  const query = new URLSearchParams(window.location.search);
+  return query.get('token') || query.get('jwt');
+}
+
+/**
+ * The absolute URL of `path`, with the page's token and `query` added.
+ * @param {string} path
+ * @param {Record<string, string>} query
+ */
+export function withToken(path, query = {}) {
+  return withQuery(new URL(path, window.location.href).href, { token: tokenOfPage(), ...query });
+}
+
+/**
+ * The message for a publisher: the cause, and the remedy if a token is missing or invalid.
+ * @param {unknown} error
+ */
+export function adviceFor(error) {
+  if (!hasStatus(error, 401) || isNodeClosed(error)) return causeOf(error);
+  if (tokenOfPage()) return `${causeOf(error)} Ask for a new link.`;
+  return 'This stream needs a token: open it with a link that contains “?token=”.';
+}
+
+/** IP addresses and names that are local to one network. */
+const PRIVATE = /^\[|^[\d.]+$|^[^.]+$|\.(home|lan|local|internal|localhost|home\.arpa)$/;
+/** Public suffixes such as `co.uk` and `com.au`. */
+const PUBLIC_SUFFIX = /^(ac|co|com|edu|gov|net|org)\.[a-z]{2}$/;
+
+/**
+ * Whether a link may make `page` play from `base`: only within the same domain, unless the page has
+ * no public name. Otherwise a link to the real site could show a third party's video.
+ * @param {string} base
+ * @param {string} page
+ */
+export function isRelated(base, page = window.location.href) {
+  const [own, other] = [page, base].map((url) => new URL(url).hostname);
+  if (own === other || PRIVATE.test(own)) return true;
+  const parent = own.slice(own.indexOf('.') + 1);
+  const domain = parent.includes('.') && !PUBLIC_SUFFIX.test(parent) ? parent : own;
+  return other === domain || other.endsWith(`.${domain}`);
+}
+
+/**
+ * The base URLs in `?servers=` that the page may use. If any is refused, the page's own node is added.
+ * @param {URLSearchParams} query
+ */
+function serversOf(query) {
+  const given = (query.get('servers') ?? '').split(',').map((one) => baseOf(one)).filter((base) => base !== null);
+  const refused = given.filter((base) => !isRelated(base));
+  if (refused.length === 0) return given;
+  console.warn('ignoring servers outside this site’s domain:', refused);
+  return [...given.filter((base) => !refused.includes(base)), window.location.origin];
+}
+
+/**
+ * The attributes of a `<headwater-player>` for this page.
+ * @param {string} stream
+ * @param {URLSearchParams} query
+ */
+export function playerAttributes(stream, query) {
+  const [noWhep, noHls] = ['whep', 'hls'].map((name) => query.get(name) === '0');
+  const only = noWhep ? 'http' : 'webrtc';
+  return {
+    src: `${window.location.origin}/${stream}`,
+    token: tokenOfPage(),
+    protocol: query.get('protocol') ?? (noWhep === noHls ? null : only),
+    'target-latency': query.get('target-latency'),
+    quality: query.get('quality'),
+    controls: query.get('controls'),
+    servers: serversOf(query).join() || null,
+    autoplay: query.get('autoplay') === '0' || (noWhep && noHls) ? null : '',
+    muted: query.get('muted') === '1' ? '' : null,
+  };
+}

@@ -1,0 +1,133 @@
+// Decides what follows a failed attempt to play: another protocol, another node, a wait, or the end.
+import { explain } from './errors.js';
+import { HttpEngine } from './http.js';
+import { NativeEngine } from './native.js';
+import { DENIED, UNAVAILABLE, awaitsOwnSlot, hasStatus, retryDelay } from './request.js';
+import { PROBE_MS, lives } from './servers.js';
+import { backOff } from './waiting.js';
+import { WebRtcEngine } from './webrtc.js';
+
+/** @import { PlayerError } from './errors.js' */
+/** @import { Route } from './route.js' */
+/** @import { Server } from './servers.js' */
+/** @import { PlayerOptions } from './types.js' */
+
+/** Failures of a protocol that another may not have. */
+const PROTOCOL_FAILURES = ['unsupported', 'media-unreachable', 'overloaded', 'bad-address'];
+const FINAL_FAILURES = ['bad-address', 'kicked', 'token-required', 'token-expired', 'token-invalid', 'not-allowed'];
+/** Poll interval while a stream is not live. */
+const NOT_LIVE_RETRY_MS = 1000;
+
+/**
+ * @typedef {object} Attempt
+ * @property {unknown} error null if the engine merely needs a new start
+ * @property {Server} server
+ * @property {boolean} hasPlayed
+ *
+ * @typedef {{error: PlayerError | null, delayMs: number}} Decision
+ */
+
+export class Attempts {
+  /** Whether the stream was not live at the last attempt. */
+  isWaiting = false;
+  #route;
+  #engines;
+  #index = 0;
+  #failures = 0;
+  #hasEverPlayed = false;
+  /**
+   * Why the preferred protocol failed.
+   * @type {PlayerError | null}
+   */
+  #firstError = null;
+
+  /**
+   * @param {PlayerOptions['protocol']} protocol
+   * @param {HTMLVideoElement} video
+   * @param {Route} route
+   */
+  constructor(protocol, video, route) {
+    const wanted = [...(protocol === 'http' ? [] : [WebRtcEngine]), ...(protocol === 'webrtc' ? [] : [HttpEngine, NativeEngine])];
+    this.#engines = wanted.filter((one) => one.isSupported(video));
+    this.#route = route;
+  }
+
+  /** The class of the engine to try. */
+  get engine() {
+    return this.#engines.at(this.#index);
+  }
+
+  get hasFallback() {
+    return this.#index + 1 < this.#engines.length;
+  }
+
+  /**
+   * @param {Attempt} attempt
+   * @returns {Promise<Decision>}
+   */
+  async after({ error: cause, server, hasPlayed }) {
+    const wasWaiting = this.isWaiting;
+    this.isWaiting = false;
+    this.#hasEverPlayed ||= hasPlayed;
+    this.#failures = hasPlayed ? 0 : this.#failures + 1;
+    // The first retry is immediate; later ones back off, to spare full or draining nodes.
+    const again = { error: null, delayMs: this.#failures > 1 ? backOff(this.#failures - 2) : 0 };
+    if (!cause || this.#route.server !== server) return again;
+    const error = explain(cause);
+    if (error.code === 'not-live' || error.code === 'stream-ended') {
+      this.isWaiting = true;
+      this.#failures = 0;
+      return { error, delayMs: wasWaiting ? NOT_LIVE_RETRY_MS * (1 + Math.random()) : 0 };
+    }
+    // A new start gets a new pass or other renditions, or else the real reason.
+    if (hasPlayed && error.code !== 'kicked') return again;
+    const later = { error, delayMs: retryDelay(this.#failures - 1, cause) };
+    if (hasStatus(cause, ...DENIED) && this.#hasEverPlayed && awaitsOwnSlot(cause, this.#failures)) return { ...later, error: null };
+    if (await this.#moves(cause, error, server)) return again;
+    if (await this.#isProtocolFailure(error, server)) return this.#nextProtocol(error, later);
+    error.fatal = FINAL_FAILURES.includes(error.code);
+    return later;
+  }
+
+  /**
+   * Tries another node, if that may help. Once each has had its turn, another protocol comes first.
+   * @param {unknown} cause
+   * @param {PlayerError} error
+   * @param {Server} server
+   */
+  async #moves(cause, error, server) {
+    const route = this.#route;
+    const isNodeFailure = hasStatus(cause, ...UNAVAILABLE) || (error.code === 'media-unreachable' && !this.hasFallback);
+    if (!route.several || !isNodeFailure || (this.hasFallback && this.#failures > route.otherServers().length + 1)) return false;
+    return await route.findServer(hasStatus(cause, 0) ? null : server) !== server;
+  }
+
+  /**
+   * @param {PlayerError} error
+   * @param {Server} server
+   */
+  async #isProtocolFailure({ code }, server) {
+    if (code === 'overloaded' && this.engine !== WebRtcEngine) return false;
+    if (PROTOCOL_FAILURES.includes(code)) return true;
+    // A CDN without the WHEP path fails the CORS preflight, which looks like a network error.
+    return code === 'unreachable' && this.engine === WebRtcEngine && this.hasFallback && !this.#hasEverPlayed
+      && lives(server, 4 * PROBE_MS);
+  }
+
+  /**
+   * @param {PlayerError} error
+   * @param {Decision} later
+   * @returns {Decision}
+   */
+  #nextProtocol(error, later) {
+    if (this.#index === 0) this.#firstError = error;
+    if (this.hasFallback) {
+      this.#index += 1;
+      return { error: null, delayMs: 0 };
+    }
+    this.#index = 0;
+    const reported = error.code === 'bad-address' ? error : this.#firstError ?? error;
+    reported.fatal = reported.code === 'bad-address' && !this.#hasEverPlayed;
+    return { ...later, error: reported };
+  }
+}

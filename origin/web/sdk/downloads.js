@@ -1,0 +1,115 @@
+// Fetches a stream's playlists and media from the player's node, with failover.
+import { parsePlaylist } from './playlist.js';
+import { NodeError } from './request.js';
+import { firstOf } from './waiting.js';
+
+/** @import { Adaptation } from './adaptation.js' */
+/** @import { Position, Rendition } from './playlist.js' */
+/** @import { EngineContext } from './types.js' */
+
+/** A connection that a sleep or a proxy has broken may never answer. The node waits three segments at most. */
+const DOWNLOAD_TIMEOUT_MIN_MS = 10_000;
+const DOWNLOAD_TIMEOUT_SEGMENTS = 4;
+
+export class Downloads {
+  /** Media bytes so far. */
+  bytes = 0;
+  #context;
+  #adaptation;
+  #timeoutMs = DOWNLOAD_TIMEOUT_MIN_MS;
+
+  /**
+   * @param {EngineContext} context
+   * @param {Adaptation} adaptation
+   */
+  constructor(context, adaptation) {
+    this.#context = context;
+    this.#adaptation = adaptation;
+  }
+
+  /**
+   * The multivariant playlist. Below a pass if there is one: a new pass would count towards `max_sessions`.
+   * @param {Rendition | null} known
+   * @param {AbortSignal} signal
+   */
+  async multivariant(known, signal) {
+    const [pass = ''] = /^-\/~[^/]+\//.exec(known?.folder ?? '') ?? [];
+    const { token } = this.#context.options;
+    const query = known ? {} : { CMCD: this.#context.cmcd({ ot: 'm' }) };
+    const bytes = await this.#get(`${pass}index.m3u8`, { ...query, ...(token && !pass && { token }) }, signal);
+    return { text: new TextDecoder().decode(bytes), pass };
+  }
+
+  /**
+   * A media playlist; with `position`, once it lists that part.
+   * @param {Rendition} rendition
+   * @param {Position | null} position
+   * @param {AbortSignal} signal
+   */
+  async playlist({ folder }, position, signal) {
+    /** @type {Record<string, string>} */
+    const query = position ? { _HLS_msn: String(position.seq), _HLS_part: String(position.part) } : {};
+    const playlist = parsePlaylist(new TextDecoder().decode(await this.#get(`${folder}index.m3u8`, query, signal)));
+    this.#timeoutMs = Math.max(DOWNLOAD_TIMEOUT_MIN_MS, playlist.segmentMs * DOWNLOAD_TIMEOUT_SEGMENTS);
+    return playlist;
+  }
+
+  /**
+   * An init section, a part or a segment.
+   * @param {Rendition} rendition
+   * @param {string} name
+   * @param {AbortSignal} signal
+   */
+  async media({ folder, height }, name, signal) {
+    const { options, cmcd } = this.#context;
+    const kind = height > 0 ? 'v' : 'a';
+    /** @type {Record<string, string>} */
+    const query = options.cmcd ? { CMCD: cmcd({ ot: name.startsWith('init') ? 'i' : kind }) } : {};
+    const bytes = await this.#get(folder + name, query, signal, kind === 'v');
+    this.bytes += bytes.length;
+    return bytes;
+  }
+
+  /**
+   * @param {string} path
+   * @param {Record<string, string | undefined>} query
+   * @param {AbortSignal} signal
+   * @param {boolean} isMeasured
+   */
+  async #get(path, query, signal, isMeasured = false) {
+    const { route, stream } = this.#context;
+    const search = Object.entries(query).map(([key, value]) => `${key}=${encodeURIComponent(value ?? '')}`).join('&');
+    const response = await route.request(`/hls/${stream}/${path}${search && `?${search}`}`,
+      { signal: firstOf([signal, AbortSignal.timeout(this.#timeoutMs)]) });
+    const done = route.trackRequest();
+    try {
+      return isMeasured && response.body ? await this.#measured(response.body) : new Uint8Array(await response.arrayBuffer());
+    } catch {
+      throw new NodeError(0, 'unreachable', 'The response was cut off.', null);
+    } finally {
+      done();
+    }
+  }
+
+  /** @param {ReadableStream<Uint8Array>} body */
+  async #measured(body) {
+    const reader = body.getReader();
+    const chunks = [];
+    let [size, previousAt] = [0, 0];
+    for (let read = await reader.read(); !read.done; read = await reader.read()) {
+      const now = performance.now();
+      // The first chunk's transfer began at an unknown time.
+      if (chunks.length > 0) this.#adaptation.note(read.value.length, now - previousAt, now);
+      this.#context.route.noteActivity();
+      chunks.push(read.value);
+      [size, previousAt] = [size + read.value.length, now];
+    }
+    if (chunks.length === 1) this.#adaptation.note(size, 1, previousAt);
+    const bytes = new Uint8Array(size);
+    chunks.reduce((at, chunk) => {
+      bytes.set(chunk, at);
+      return at + chunk.length;
+    }, 0);
+    return bytes;
+  }
+}

@@ -1,0 +1,76 @@
+// What can go wrong for a viewer: a stable code, and a message for the screen.
+import { DENIED, NodeError, detailOf, hasStatus, isNodeClosed, messageOf } from './request.js';
+
+const MESSAGES = {
+  'bad-address': 'There is no stream at this address.',
+  'insecure-source': 'This page is secure (https), so it cannot play a stream from an http address.',
+  'token-required': 'This stream needs a token.',
+  'token-expired': 'Your access to this stream has expired.',
+  'token-invalid': 'This token is not valid.',
+  'not-allowed': 'You may not watch this stream.',
+  'kicked': 'An operator has ended this session.',
+  'unsupported': 'This browser cannot play this stream.',
+  'not-live': 'Waiting for the stream to start',
+  'stream-ended': 'The stream has ended',
+  'unreachable': 'The server cannot be reached. Retrying',
+  'media-unreachable': 'The server answers, but no media gets through to its WebRTC port. Retrying',
+  'overloaded': 'The server is busy. Retrying',
+  'playback-failed': 'Playback has failed. Retrying',
+  'autoplay-blocked': 'This browser blocks autoplay.',
+  'slow-connection': 'Your connection is slow, or a proxy delays it: you are behind live.',
+  'wrong-clock': 'This device’s clock is wrong. The player uses the server’s.',
+};
+
+/** @typedef {keyof typeof MESSAGES} ErrorCode */
+
+/** The `detail` of a player's `error` event. */
+export class PlayerError extends Error {
+  /** Whether the player has stopped. */
+  fatal = false;
+
+  /**
+   * @param {ErrorCode} code
+   * @param {string} reason the technical cause
+   */
+  constructor(code, reason = '') {
+    super(MESSAGES[code]);
+    this.code = code;
+    this.reason = reason;
+  }
+}
+
+/**
+ * @param {NodeError} error
+ * @returns {ErrorCode}
+ */
+function refusalCode(error) {
+  if (error.slug === 'token-invalid') return detailOf(error).includes('expired') ? 'token-expired' : 'token-invalid';
+  return error.status === 401 && !isNodeClosed(error) ? 'token-required' : 'not-allowed';
+}
+
+/**
+ * @param {NodeError} error
+ * @returns {ErrorCode}
+ */
+function failureCode(error) {
+  if (hasStatus(error, ...DENIED)) return refusalCode(error);
+  if (error.slug === 'stream-not-found') return 'not-live';
+  if (error.status === 422 || error.slug.startsWith('codec-not') || error.slug === 'webrtc-off') return 'unsupported';
+  // Another server, or a proxy that does not pass this path on.
+  if (hasStatus(error, 400, 404, 405, 501) && ['', 'not-found', 'invalid-stream-name'].includes(error.slug)) {
+    return 'bad-address';
+  }
+  if (error.slug === 'no-location') return 'bad-address';
+  if (hasStatus(error, 0, 502, 504)) return 'unreachable';
+  return hasStatus(error, 429, 503) && error.slug !== 'media-not-ready' ? 'overloaded' : 'playback-failed';
+}
+
+/**
+ * Any failure as a viewer should see it.
+ * @param {unknown} error
+ */
+export function explain(error) {
+  if (error instanceof PlayerError) return error;
+  if (error instanceof NodeError) return new PlayerError(failureCode(error), detailOf(error) || error.message);
+  return new PlayerError('playback-failed', messageOf(error));
+}

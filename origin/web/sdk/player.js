@@ -1,0 +1,440 @@
+// The player: runs one engine after another on a video element, and reports its state.
+import { Attempts } from './attempts.js';
+import { formatCmcd } from './cmcd.js';
+import { PlayerError, explain } from './errors.js';
+import { Hold } from './hold.js';
+import { Route } from './route.js';
+import { Servers, baseOf } from './servers.js';
+import { parseSource } from './source.js';
+import { StreamStatus } from './status.js';
+import { aborted, firstOf, pause } from './waiting.js';
+
+/** @import { Engine, EngineContext, MediaStats, PlayerOptions, PlayerState, PlayerStats, Quality } from './types.js' */
+
+const MEASURE_MS = 500;
+const REPORT_MS = 60_000;
+/** Devices with a larger error of their clock get a notice. */
+const WRONG_CLOCK_MS = 300_000;
+/** A connection is slow if the latency exceeds its target by this much, or if playback stalls this often. */
+const SLOW_LATENCY_MS = 3000;
+const SLOW_FOR_MS = 5000;
+const SLOW_STALLS = 4;
+const SLOW_STALLS_WITHIN_MS = 30_000;
+
+/** @type {Partial<Record<PlayerState, string>>} */
+const STATE_MESSAGES = {
+  connecting: 'Connecting', reconnecting: 'Reconnecting', buffering: 'Buffering', paused: 'Paused',
+  away: 'The stream is interrupted',
+};
+
+/** Events: `state`, `latency`, `quality`, `error` and `report`, each with its `detail`. */
+export class Player extends EventTarget {
+  /** @type {PlayerState} */
+  state = 'idle';
+  /** What to tell the viewer about the state. */
+  message = '';
+  /**
+   * The last error, until playback resumes.
+   * @type {PlayerError | null}
+   */
+  error = null;
+  /**
+   * Milliseconds from capture to screen.
+   * @type {number | null}
+   */
+  latency = null;
+  /**
+   * The video's layers or renditions, largest first.
+   * @type {Quality[]}
+   */
+  qualities = [];
+  /** @type {Route | null} */
+  route = null;
+  #options;
+  #hold;
+  /** @type {AbortController | null} */
+  #run = null;
+  /** @type {Engine | null} */
+  #engine = null;
+  #status;
+  /** Whether the current engine has played. */
+  #hasPlayed = false;
+  /** @type {MediaStats} */
+  #mediaStats = {};
+  #counts = { startupMs: /** @type {number | null} */ (null), stalls: 0, reconnects: 0 };
+  #startedAt = 0;
+  /** @type {number | null} */
+  #mediaTime = null;
+  /** @type {number[]} */
+  #latencies = [];
+  /** @type {number[]} */
+  #stalledAt = [];
+  #onTimeAt = 0;
+  /** The codes of the notices given in this run. */
+  #noticed = new Set();
+  #session = '';
+  #reportedAt = 0;
+  /** @type {string | null} */
+  #report = null;
+
+  /**
+   * @param {HTMLVideoElement} video
+   * @param {PlayerOptions} options
+   */
+  constructor(video, options) {
+    super();
+    this.video = video;
+    video.playsInline = true;
+    this.#options = { ...options };
+    this.#status = new StreamStatus(this.#options);
+    this.#hold = new Hold(video);
+  }
+
+  get running() {
+    return this.#run !== null;
+  }
+
+  /** The capture time of the frame on screen, in milliseconds since 1970 by the stream's clock. */
+  get mediaTime() {
+    const hasNoFrames = document.hidden || this.video.videoWidth === 0 || !this.video.requestVideoFrameCallback;
+    return (hasNoFrames && this.#hasPlayed ? this.#engine?.captureTime(null) : null) ?? this.#mediaTime;
+  }
+
+  /** The stream's clock, in milliseconds since 1970. */
+  get time() {
+    return this.#status.time();
+  }
+
+  /** @returns {PlayerStats} */
+  get stats() {
+    const { videoWidth, videoHeight } = this.video;
+    return {
+      ...this.#mediaStats, ...this.#counts, protocol: this.#engine?.name ?? null, node: this.route?.server.name ?? null,
+      width: videoWidth || null, height: videoHeight || null, latencyMs: this.latency, targetMs: this.#status.targetMs,
+    };
+  }
+
+  /** `auto`, or the highest resolution to play, such as `360p`. */
+  get quality() {
+    return this.#maxHeight() < Infinity ? `${this.#maxHeight()}p` : 'auto';
+  }
+
+  set quality(quality) {
+    this.#options.quality = quality;
+    this.#engine?.chooseQuality();
+    this.#emitQuality();
+  }
+
+  get token() {
+    return this.#options.token ?? null;
+  }
+
+  /** Used from the next connection on. A player that was refused starts again. */
+  set token(token) {
+    this.#options.token = token;
+    if (this.state === 'failed') this.play();
+  }
+
+  /** Starts, or resumes after a pause. */
+  play() {
+    if (this.#run) {
+      this.#resume();
+      return;
+    }
+    const run = new AbortController();
+    this.#run = run;
+    this.error = null;
+    this.#counts = { startupMs: null, stalls: 0, reconnects: 0 };
+    this.#startedAt = this.#reportedAt = this.#onTimeAt = performance.now();
+    this.#session = Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, '0')).join('');
+    this.#setState('connecting');
+    this.#playUntil(run.signal).catch((cause) => {
+      if (run.signal.aborted) return;
+      const error = Object.assign(explain(cause), { fatal: true });
+      this.#end();
+      this.#fail(error, 'failed');
+    });
+  }
+
+  /** Disconnects, and keeps the last frame on screen. */
+  pause() {
+    this.#hold.take();
+    this.#end();
+    this.#setState('paused');
+  }
+
+  /** Disconnects, and clears the screen. */
+  stop() {
+    this.#end();
+    this.#hold.drop();
+    this.#mediaTime = null;
+    this.#setState('idle');
+  }
+
+  /** Asks the node for `qualities` again, as when a menu opens. */
+  async refreshQualities() {
+    const engine = this.#engine;
+    // The list stays as it is while the node does not answer.
+    const qualities = await engine?.qualities().catch(() => null);
+    if (!qualities || engine !== this.#engine) return;
+    this.qualities = qualities;
+    this.#emitQuality();
+  }
+
+  #end() {
+    this.#run?.abort();
+    this.#run = null;
+    this.route?.stop();
+    this.#closeEngine();
+    this.#noticed.clear();
+  }
+
+  #closeEngine() {
+    this.#engine?.close();
+    this.#engine = null;
+    this.#hasPlayed = false;
+    this.#mediaStats = {};
+    this.#latencies = [];
+    this.latency = null;
+  }
+
+  /** @param {AbortSignal} signal */
+  async #playUntil(signal) {
+    const options = this.#options;
+    const { base, stream, token } = parseSource(options.src);
+    options.token ??= token;
+    const given = (options.servers ?? []).map((one) => baseOf(one)).filter((one) => one !== null);
+    const servers = new Servers(base, given);
+    const route = new Route(servers, () => this.#onRouteChange());
+    const attempts = new Attempts(options.protocol, this.video, route);
+    this.route = route;
+    route.start();
+    this.#status.follow({ stream, route, servers, report: () => this.#takeReport() }, signal);
+    this.#watchElement(signal);
+    while (!signal.aborted) {
+      const { engine: Class, hasFallback, isWaiting } = attempts;
+      if (!Class) throw new PlayerError('unsupported', `it lacks ${options.protocol === 'webrtc' ? 'WebRTC' : 'HLS'}`);
+      const { server } = route;
+      /** @type {EngineContext} */
+      const context = {
+        video: this.video, stream, route, status: this.#status, hold: this.#hold, options, hasFallback, isWaiting,
+        resume: () => this.#resume(), maxHeight: () => this.#maxHeight(), cmcd: (keys) => this.#cmcd(keys),
+      };
+      const cause = await this.#attempt(new Class(context), signal);
+      if (signal.aborted) return;
+      const hasPlayed = this.#hasPlayed;
+      this.#hold.take();
+      this.#closeEngine();
+      if (hasPlayed) this.#counts.reconnects += 1;
+      if (hasPlayed) this.#setState('reconnecting');
+      const { error, delayMs } = await attempts.after({ error: cause, server: hasPlayed ? route.server : server, hasPlayed });
+      if (signal.aborted) return;
+      if (error?.fatal) throw error;
+      if (error) this.#showFailure(error);
+      await pause(delayMs, signal);
+    }
+  }
+
+  /**
+   * Runs an engine to its end, and returns its error.
+   * @param {Engine} engine
+   * @param {AbortSignal} signal
+   */
+  async #attempt(engine, signal) {
+    const finished = new AbortController();
+    const until = firstOf([signal, finished.signal]);
+    this.#engine = engine;
+    const measure = async () => {
+      for (await pause(MEASURE_MS, until); !until.aborted; await pause(MEASURE_MS, until)) await this.#measure(engine);
+    };
+    try {
+      await Promise.race([engine.play(until), measure(), aborted(until)]);
+      return null;
+    } catch (error) {
+      return error;
+    } finally {
+      finished.abort();
+    }
+  }
+
+  /** @param {PlayerError} error */
+  #showFailure(error) {
+    if (error.code !== 'not-live' && error.code !== 'stream-ended') {
+      this.#fail(error, 'reconnecting');
+    } else if (this.#counts.startupMs === null && error.code === 'not-live') {
+      this.#fail(error, 'waiting');
+    } else {
+      this.#fail(new PlayerError('stream-ended'), 'ended');
+    }
+  }
+
+  #onRouteChange() {
+    if (!this.#run) return;
+    if (this.route?.allDown) this.#fail(new PlayerError('unreachable'), 'reconnecting');
+    else if (performance.now() - (this.route?.moved?.at ?? -Infinity) < MEASURE_MS) this.#status.refresh();
+  }
+
+  /** @param {AbortSignal} signal */
+  #watchElement(signal) {
+    const { video } = this;
+    /** @type {VideoFrameRequestCallback} */
+    const onFrame = (_, frame) => {
+      if (signal.aborted) return;
+      video.requestVideoFrameCallback(onFrame);
+      const captured = this.#engine?.captureTime(frame);
+      if (captured === undefined) return;
+      this.#mediaTime = captured;
+      if (captured !== null) this.#latencies.push(this.#status.time(frame.expectedDisplayTime) - captured);
+      // The first frame's callback may fire just before the element shows it.
+      if (video.readyState >= video.HAVE_CURRENT_DATA) this.#hold.drop();
+      if (!video.paused) this.#onPlaying();
+    };
+    video.requestVideoFrameCallback?.(onFrame);
+    video.addEventListener('resize', () => this.refreshQualities(), { signal });
+    video.addEventListener('waiting', () => {
+      if (this.state !== 'playing' || video.seeking || video.srcObject) return;
+      this.#counts.stalls += 1;
+      this.#stalledAt = [...this.#stalledAt.slice(1 - SLOW_STALLS), performance.now()];
+    }, { signal });
+    // Media keys pause the video, and so may leaving picture-in-picture or full screen.
+    video.addEventListener('pause', () => {
+      if (this.#hasPlayed && video.paused && !video.ended) this.#setState('paused');
+    }, { signal });
+    video.addEventListener('webkitendfullscreen', () => this.#resume(), { signal });
+    window.addEventListener('pagehide', () => {
+      this.pause();
+      window.addEventListener('pageshow', () => this.play(), { once: true });
+    }, { signal });
+  }
+
+  /** Plays muted if the browser blocks autoplay with audio. Phones that save power block that too. */
+  async #resume() {
+    try {
+      await this.video.play();
+    } catch (error) {
+      // `play()` also rejects when the video is paused or its source changes meanwhile.
+      if (!(error instanceof DOMException) || error.name !== 'NotAllowedError' || !this.#run) return;
+      if (this.video.muted) {
+        this.#fail(new PlayerError('autoplay-blocked'), 'paused');
+        return;
+      }
+      this.video.muted = true;
+      await this.#resume();
+    }
+  }
+
+  #onPlaying() {
+    this.#hasPlayed = true;
+    this.#counts.startupMs ??= performance.now() - this.#startedAt;
+    this.error = null;
+    this.#setState('playing');
+  }
+
+  /** @param {Engine} engine */
+  async #measure(engine) {
+    const [now, sorted] = [performance.now(), this.#latencies.sort((a, b) => a - b)];
+    this.#latencies = [];
+    this.#status.checkForSleep();
+    const { mediaTime } = this;
+    const unseen = this.state === 'playing' && mediaTime !== this.#mediaTime && mediaTime ? this.time - mediaTime : null;
+    const latency = sorted[sorted.length >> 1] ?? unseen;
+    const { stats, state } = await engine.measure(latency);
+    if (engine !== this.#engine) return;
+    this.#mediaStats = stats;
+    if (state === 'playing' && !this.video.paused) {
+      if (this.video.videoWidth === 0 || !this.video.requestVideoFrameCallback) this.#hold.drop();
+      this.#onPlaying();
+    } else if (state && state !== 'playing' && this.state !== 'paused' && !this.route?.allDown) {
+      this.#setState(state);
+    }
+    if (latency !== null) {
+      this.latency = latency;
+      this.#emit('latency', { latency, target: this.#status.targetMs });
+    }
+    this.#giveNotices(now, latency);
+    if (now - this.#reportedAt >= REPORT_MS) this.#sendReport(now);
+  }
+
+  /**
+   * @param {number} now
+   * @param {number | null} latency
+   */
+  #giveNotices(now, latency) {
+    const { offsetMs, targetMs } = this.#status;
+    const isLate = offsetMs !== null && this.#engine?.name !== 'native' && (latency ?? 0) > (targetMs ?? 0) + SLOW_LATENCY_MS;
+    if (!isLate && (latency !== null || this.state !== 'playing')) this.#onTimeAt = now;
+    const stallsOften = now - (this.#stalledAt.at(-SLOW_STALLS) ?? -Infinity) < SLOW_STALLS_WITHIN_MS;
+    if ((isLate && now - this.#onTimeAt > SLOW_FOR_MS) || stallsOften || this.#mediaStats.keyframesOnly) this.#notify('slow-connection');
+    if (this.state === 'playing' && Math.abs(this.#status.deviceErrorMs) > WRONG_CLOCK_MS) this.#notify('wrong-clock');
+  }
+
+  /**
+   * Reports, once, a problem that does not interrupt playback.
+   * @param {PlayerError['code']} code
+   */
+  #notify(code) {
+    if (this.#noticed.has(code)) return;
+    this.#noticed.add(code);
+    this.#emit('error', new PlayerError(code));
+  }
+
+  /** @param {number} now */
+  #sendReport(now) {
+    const hasStalled = (this.#stalledAt.at(-1) ?? -Infinity) > this.#reportedAt;
+    this.#reportedAt = now;
+    this.#report = this.#cmcd({ e: 't', ts: Math.round(this.time), bs: hasStalled });
+    this.#emit('report', { ...this.stats, cmcd: this.#report });
+  }
+
+  #takeReport() {
+    const report = this.#report;
+    this.#report = null;
+    return report;
+  }
+
+  /** @param {Record<string, string | number | boolean>} keys */
+  #cmcd(keys) {
+    return formatCmcd(this.stats, { sid: this.#session, cid: parseSource(this.#options.src).stream, ...keys });
+  }
+
+  #maxHeight() {
+    return Number.parseInt(this.#options.quality ?? '', 10) || Infinity;
+  }
+
+  #emitQuality() {
+    const { videoWidth: width, videoHeight: height } = this.video;
+    const [best] = this.qualities;
+    const limit = height >= (this.qualities.find((one) => one.height <= this.#maxHeight())?.height ?? 0) ? 'chosen' : 'connection';
+    const reason = !best || height >= best.height ? 'highest' : limit;
+    this.#emit('quality', { width, height, reason, qualities: this.qualities });
+  }
+
+  /**
+   * @param {PlayerError} error
+   * @param {PlayerState} state
+   */
+  #fail(error, state) {
+    const isNew = error.code !== this.error?.code || error.fatal;
+    this.error = error;
+    this.#setState(state, error.message);
+    if (isNew) this.#emit('error', error);
+  }
+
+  /**
+   * @param {PlayerState} state
+   * @param {string} message
+   */
+  #setState(state, message = STATE_MESSAGES[state] ?? '') {
+    if (state === this.state && message === this.message) return;
+    Object.assign(this, { state, message });
+    this.#emit('state', { state, message });
+  }
+
+  /**
+   * @param {string} type
+   * @param {object} detail
+   */
+  #emit(type, detail) {
+    this.dispatchEvent(new CustomEvent(type, { detail }));
+  }
+}

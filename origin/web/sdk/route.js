@@ -1,0 +1,246 @@
+// Watches a player's node, and fails over to another when it dies.
+import { UNAVAILABLE, hasStatus, request } from './request.js';
+import { PROBE_MS, lives, readiness } from './servers.js';
+import { backOff, firstOf, pause } from './waiting.js';
+
+/** @import { Server, Servers } from './servers.js' */
+
+const TICK_MS = 100;
+/**
+ * A node that is silent for this long is probed. It equals two default LL-HLS parts or twelve
+ * WebRTC frames; with the probe's timeout, a dead node is detected within a second.
+ */
+const SILENCE_MS = 400;
+/** The same, if a probe of that node from this page has just failed. */
+const SUSPECT_SILENCE_MS = 150;
+/** A reachable node with nothing to send, as when the publisher is away, is probed less often. */
+const SILENCE_MAX_MS = 2000;
+const PROBE_MAX_MS = 4000;
+/** Head start of each node over the next when all are probed. */
+const STAGGER_MS = 100;
+/** How long a node that failed or was full is avoided. */
+const AVOID_MS = 10_000;
+
+/** One player's current node. */
+export class Route {
+  /** Number of node switches. */
+  moves = 0;
+  /**
+   * The last switch. `inOrder` is true if the old node was draining and still serving.
+   * @type {{from: Server, at: number, inOrder: boolean} | null}
+   */
+  moved = null;
+  /** True if no node answered in the last round of probes. */
+  allDown = false;
+  /**
+   * If set, polled for activity that is not reported through `noteActivity`.
+   * @type {(() => boolean) | null}
+   */
+  isReceiving = null;
+  #servers;
+  #server;
+  #onChange;
+  /** @type {number | null} */
+  #timer = null;
+  #lastActivity = 0;
+  #silenceLimitMs = SILENCE_MS;
+  #pending = 0;
+  /** @type {Promise<Server | null> | null} */
+  #search = null;
+  #leaving = new AbortController();
+
+  /**
+   * @param {Servers} servers
+   * @param {() => void} onChange
+   */
+  constructor(servers, onChange = () => {}) {
+    this.#servers = servers;
+    [this.#server] = servers.list;
+    this.#onChange = onChange;
+  }
+
+  get server() {
+    return this.#server;
+  }
+
+  get several() {
+    return this.#servers.several;
+  }
+
+  /** Aborted when the player leaves the current node. */
+  get leaving() {
+    return this.#leaving.signal;
+  }
+
+  /** The other nodes, except those that failed recently. */
+  otherServers() {
+    const now = performance.now();
+    return this.#servers.list.filter((one) => one !== this.#server && now - one.failedAt >= AVOID_MS);
+  }
+
+  /**
+   * If the current node is draining, a ready node that is not in `tried`; otherwise null.
+   * @param {Set<Server>} tried
+   */
+  async successor(tried) {
+    const others = this.otherServers();
+    if (others.length === 0 || await readiness(this.#server) !== 'draining') return null;
+    if (others.every((server) => tried.has(server))) tried.clear();
+    const candidates = others.filter((server) => !tried.has(server)).map(async (server, index) => {
+      await pause(index * STAGGER_MS);
+      if (await readiness(server) !== 'ok') throw new Error('not ready');
+      return server;
+    });
+    return Promise.any(candidates).catch(() => null);
+  }
+
+  /**
+   * Switches to `server`, from which the player already receives the stream.
+   * @param {Server} server
+   */
+  moveTo(server) {
+    this.#use(server, true);
+  }
+
+  start() {
+    this.noteActivity();
+    this.#timer ??= setInterval(() => this.#tick(), TICK_MS);
+  }
+
+  stop() {
+    if (this.#timer !== null) clearInterval(this.#timer);
+    this.#timer = null;
+    this.allDown = false;
+    this.isReceiving = null;
+  }
+
+  /** Records that the node has sent something. */
+  noteActivity() {
+    this.#lastActivity = performance.now();
+    this.#silenceLimitMs = SILENCE_MS;
+  }
+
+  /** Marks a request as pending until the returned function is called. */
+  trackRequest() {
+    if (this.#pending === 0) this.noteActivity();
+    this.#pending += 1;
+    let open = true;
+    return () => {
+      if (open) this.#pending -= 1;
+      open = false;
+    };
+  }
+
+  #tick() {
+    if (!this.several || this.#search) return;
+    if (this.isReceiving?.()) this.noteActivity();
+    if (this.#pending === 0 && !this.isReceiving) return;
+    const now = performance.now();
+    const suspect = now - this.#server.failedAt < AVOID_MS;
+    if (now - this.#lastActivity < (suspect ? SUSPECT_SILENCE_MS : this.#silenceLimitMs)) return;
+    const [server, limitMs] = [this.#server, this.#silenceLimitMs];
+    this.findServer().then((found) => {
+      // The node is up and merely slow: wait longer next time.
+      if (found === server) this.#silenceLimitMs = Math.min(limitMs * 2, SILENCE_MAX_MS);
+    });
+  }
+
+  /**
+   * Finds a node that answers and switches to it: the current one if it is up and not `unwanted`,
+   * otherwise the next. Resolves with null if the player stops meanwhile.
+   * @param {Server | null} unwanted
+   */
+  findServer(unwanted = null) {
+    if (unwanted) unwanted.refusedAt = performance.now();
+    this.#search ??= this.#findWithRetry(unwanted).finally(() => { this.#search = null; });
+    return this.#search;
+  }
+
+  /** @param {Server | null} unwanted */
+  async #findWithRetry(unwanted) {
+    for (let tries = 0; this.#timer !== null; tries += 1) {
+      const before = this.#server;
+      const found = await this.#probeAll(Math.min(PROBE_MS * 2 ** tries, PROBE_MAX_MS), unwanted);
+      if (this.#timer === null) return null;
+      // The player has switched nodes meanwhile.
+      if (this.#server !== before) return this.#server;
+      if (found) {
+        this.#use(found);
+        return found;
+      }
+      this.allDown = true;
+      this.#onChange();
+      await pause(backOff(tries));
+    }
+    return null;
+  }
+
+  /**
+   * The first node to answer. The current one is probed before the others and again after them.
+   * @param {number} timeoutMs
+   * @param {Server | null} unwanted
+   */
+  async #probeAll(timeoutMs, unwanted) {
+    const current = this.#server;
+    if (current !== unwanted && await lives(current, timeoutMs)) return current;
+    const now = performance.now();
+    /** @param {Server} server */
+    const recent = ({ failedAt }) => Number(now - failedAt < AVOID_MS);
+    // A node that refused is up and would answer first, so the others get a head start.
+    /** @param {Server} server */
+    const full = ({ refusedAt }) => Number(now - refusedAt < AVOID_MS);
+    /** @param {Server} one */
+    const rank = (one) => 2 * full(one) + recent(one);
+    const all = this.#servers.list.filter((one) => one !== current).toSorted((a, b) => rank(a) - rank(b));
+    const finished = new AbortController();
+    const candidates = [...all, current].map(async (server, index) => {
+      await pause(index * STAGGER_MS + full(server) * PROBE_MS, finished.signal);
+      if (finished.signal.aborted || !await lives(server, timeoutMs)) throw new Error('no answer');
+      return server;
+    });
+    return Promise.any(candidates).catch(() => null).finally(() => finished.abort());
+  }
+
+  /** @param {Server} server */
+  #use(server, inOrder = false) {
+    const previous = this.#server;
+    this.allDown = false;
+    this.noteActivity();
+    if (server !== previous) {
+      this.#server = server;
+      this.moves += 1;
+      this.moved = { from: previous, at: performance.now(), inOrder };
+      const leaving = this.#leaving;
+      this.#leaving = new AbortController();
+      leaving.abort();
+    }
+    this.#onChange();
+  }
+
+  /**
+   * Fetches `path` from the current node, with failover.
+   * @param {string} path
+   * @param {RequestInit} options
+   */
+  async request(path, options = {}) {
+    for (let tries = 0; ; tries += 1) {
+      const server = this.#server;
+      const { leaving } = this;
+      const done = this.trackRequest();
+      try {
+        const signal = firstOf([leaving, ...(options.signal ? [options.signal] : [])]);
+        const response = await request(server.url + path, { ...options, signal });
+        this.noteActivity();
+        return response;
+      } catch (error) {
+        if (options.signal?.aborted || !this.several || tries > this.#servers.list.length) throw error;
+        if (leaving.aborted) continue;
+        if (!hasStatus(error, ...UNAVAILABLE)) throw error;
+        await this.findServer(hasStatus(error, 0) ? null : server);
+        if (tries > 0) await pause(backOff(tries - 1), options.signal);
+      } finally {
+        done();
+      }
+    }
+  }
+}

@@ -1,0 +1,122 @@
+// Polls what the node states about a stream: its owner's clock, its target latency, and the other nodes.
+import { DENIED, hasStatus, json, withQuery } from './request.js';
+import { firstOf, pause } from './waiting.js';
+
+/** @import { Route } from './route.js' */
+/** @import { Servers } from './servers.js' */
+/** @import { PageStatus, PlayerOptions } from './types.js' */
+
+/** The interval doubles from the first to the second: early samples suffer from the player's start. */
+const POLL_FIRST_MS = 500;
+const POLL_MAX_MS = 60_000;
+/** What a sample loses in accuracy per millisecond of age. */
+const CLOCK_DRIFT = 100e-6;
+/** Samples that differ by more than this and their round trips are from different clocks. */
+const CLOCK_TOLERANCE_MS = 10;
+const SLEEP_MS = 500;
+
+export class StreamStatus {
+  /**
+   * The owner's clock less `performance.now()`; null until the node has answered.
+   * @type {number | null}
+   */
+  offsetMs = null;
+  /** How far this device's clock is behind the owner's. */
+  deviceErrorMs = 0;
+  hasVideo = false;
+  /** @type {number | null} */
+  #nodeTargetMs = null;
+  #best = { errorMs: Infinity, at: 0 };
+  #timeOrigin = Date.now() - performance.now();
+  #wake = new AbortController();
+  #intervalMs = POLL_FIRST_MS;
+  #options;
+
+  /** @param {PlayerOptions} options */
+  constructor(options) {
+    this.#options = options;
+    /** Resolves after the first poll, successful or not. */
+    this.ready = Promise.resolve();
+  }
+
+  /** The target latency; null for the lowest possible. */
+  get targetMs() {
+    return (this.#options.targetLatency ?? this.#nodeTargetMs) || null;
+  }
+
+  /**
+   * The owner's clock at a `performance.now()`; this device's until the node has answered.
+   * @param {number} at
+   */
+  time(at = performance.now()) {
+    return at + (this.offsetMs ?? Date.now() - performance.now());
+  }
+
+  /** `performance.now()` may stand still while the device sleeps. */
+  checkForSleep() {
+    const [before, now] = [this.#timeOrigin, Date.now() - performance.now()];
+    this.#timeOrigin = now;
+    if (Math.abs(now - before) > SLEEP_MS) this.refresh();
+  }
+
+  /** Polls soon and often, as after a change of node. */
+  refresh() {
+    this.#intervalMs = POLL_FIRST_MS;
+    this.#wake.abort();
+  }
+
+  /**
+   * Polls until `signal` aborts.
+   * @param {{stream: string, route: Route, servers: Servers, report: () => string | null}} player
+   *   `report` gives the CMCD to send, if any is due
+   * @param {AbortSignal} signal
+   */
+  async follow({ stream, route, servers, report }, signal) {
+    let listedAt = -Infinity;
+    const poll = async () => {
+      const { url } = route.server;
+      const sentAt = performance.now();
+      const nodes = sentAt - listedAt > POLL_MAX_MS / 2 ? '1' : null;
+      try {
+        const query = { token: this.#options.token, nodes, CMCD: report() };
+        const status = /** @type {PageStatus} */ (await json(withQuery(`${url}/play/${stream}/-/status`, query)));
+        this.#sample(Date.parse(status.time), sentAt, performance.now());
+        this.#nodeTargetMs = status.target_latency_ms ?? null;
+        this.hasVideo = status.has_video;
+        if (status.nodes) {
+          servers.merge(status.nodes, url);
+          listedAt = sentAt;
+        }
+      } catch (error) {
+        // The engine reports an unreachable node or a refusal. Nodes limit refusals per address.
+        if (hasStatus(error, 404, ...DENIED)) this.#intervalMs = POLL_MAX_MS;
+      }
+    };
+    this.ready = poll();
+    await this.ready;
+    while (!signal.aborted) {
+      this.#wake = new AbortController();
+      await pause(this.#intervalMs, firstOf([signal, this.#wake.signal]));
+      this.#intervalMs = Math.min(this.#intervalMs * 2, POLL_MAX_MS);
+      if (!signal.aborted) await poll();
+    }
+  }
+
+  /**
+   * Keeps the most accurate sample of the clock.
+   * @param {number} time
+   * @param {number} sentAt
+   * @param {number} at
+   */
+  #sample(time, sentAt, at) {
+    if (!Number.isFinite(time)) return;
+    const errorMs = (at - sentAt) / 2;
+    const offsetMs = time - (at - errorMs);
+    const knownErrorMs = this.#best.errorMs + (at - this.#best.at) * CLOCK_DRIFT;
+    const hasJumped = Math.abs(offsetMs - (this.offsetMs ?? offsetMs)) > errorMs + knownErrorMs + CLOCK_TOLERANCE_MS;
+    if (errorMs > knownErrorMs && !hasJumped) return;
+    this.offsetMs = offsetMs;
+    this.deviceErrorMs = this.time() - Date.now();
+    this.#best = { errorMs, at };
+  }
+}

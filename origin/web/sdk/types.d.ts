@@ -1,0 +1,138 @@
+// Types of the library's JSDoc. This file is not served.
+import type { Hold } from './hold.js';
+import type { Route } from './route.js';
+import type { StreamStatus } from './status.js';
+
+export interface ClusterNode {
+  name: string;
+  role: string;
+  region: string;
+  state: string;
+  /** Base URLs. */
+  http?: string[];
+}
+
+/** `/play/NAME/-/status` and `/publish/NAME/-/status`. */
+export interface PageStatus {
+  /** Null if the stream is not on the node that responds. */
+  state: string | null;
+  /** The clock of the stream's owner. */
+  time: string;
+  target_latency_ms: number | null;
+  has_video: boolean;
+  /** Only for publishers. `id` is a prefix; `sending` is null for a session on another node. */
+  publisher: { id: string; sending: boolean | null } | null;
+  /** Only with `?nodes=1`. `this` marks the node that responds. */
+  nodes?: (ClusterNode & { this: boolean })[];
+}
+
+export interface PlayerOptions {
+  /** `https://HOST/STREAM`. */
+  src: string;
+  token?: string | null;
+  protocol?: 'auto' | 'webrtc' | 'http';
+  /** Milliseconds; by default the node's `[play] target_latency`. */
+  targetLatency?: number | null;
+  /** `auto`, or the highest resolution to play, such as `360p`. */
+  quality?: string;
+  /** Base URLs of the nodes to play from; by default those that the node names. */
+  servers?: string[];
+  /** Adds CMCD to media requests too. Caches must leave it out of their key. */
+  cmcd?: boolean;
+}
+
+export type PlayerState =
+  | 'idle' | 'connecting' | 'waiting' | 'playing' | 'paused' | 'buffering' | 'away' | 'reconnecting' | 'ended'
+  | 'failed';
+
+/** A layer or rendition of the video. */
+export interface Quality {
+  width: number;
+  height: number;
+  /** Bits per second. */
+  bitrate: number;
+}
+
+/** What an engine measures. A field is absent or null if unknown. */
+export interface MediaStats {
+  /** Bits per second. */
+  bitrate?: number | null;
+  fps?: number | null;
+  width?: number | null;
+  height?: number | null;
+  codec?: string | null;
+  audioCodec?: string | null;
+  frames?: number;
+  dropped?: number | null;
+  bufferMs?: number | null;
+  rttMs?: number | null;
+  // WebRTC only.
+  lost?: number;
+  received?: number;
+  /** Packets arrive, but so many are lost that only keyframes are shown. */
+  keyframesOnly?: boolean;
+  // HTTP only.
+  throughput?: number | null;
+  rate?: number;
+}
+
+export interface PlayerStats extends MediaStats {
+  protocol: Engine['name'] | null;
+  /** The name of the node. */
+  node: string | null;
+  latencyMs: number | null;
+  targetMs: number | null;
+  startupMs: number | null;
+  stalls: number;
+  reconnects: number;
+}
+
+/** What the engines need of their player. */
+export interface EngineContext {
+  video: HTMLVideoElement;
+  stream: string;
+  route: Route;
+  status: StreamStatus;
+  hold: Hold;
+  /** The current options. */
+  options: PlayerOptions;
+  /** Whether the stream was not live at the last attempt. */
+  isWaiting: boolean;
+  /** Whether another engine can take over. */
+  hasFallback: boolean;
+  /** Plays the element, within the browser's autoplay policy. */
+  resume(): void;
+  /** The highest resolution that the viewer wants. */
+  maxHeight(): number;
+  cmcd(keys: Record<string, string | number>): string;
+}
+
+export interface Measurement {
+  stats: MediaStats;
+  /** Null until media flows. */
+  state: 'playing' | 'buffering' | 'away' | null;
+}
+
+/** One attempt to play by one protocol. */
+export interface Engine {
+  readonly name: 'webrtc' | 'http' | 'native';
+  /** Plays until a new attempt is needed. Throws why, unless that is routine. */
+  play(signal: AbortSignal): Promise<void>;
+  close(): void;
+  /** The capture time of a presented frame, or else of the current one. Undefined for another engine's frame. */
+  captureTime(frame: VideoFrameCallbackMetadata | null): number | null | undefined;
+  /** Called twice a second, with the latency since the last call. */
+  measure(latencyMs: number | null): Promise<Measurement>;
+  qualities(): Promise<Quality[]>;
+  /** Applies a changed `maxHeight`. */
+  chooseQuality(): void;
+}
+
+declare global {
+  // Safari only.
+  var ManagedMediaSource: typeof MediaSource | undefined;
+  interface HTMLVideoElement {
+    getStartDate?(): Date;
+    webkitEnterFullscreen?(): void;
+  }
+}

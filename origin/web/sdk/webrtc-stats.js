@@ -1,0 +1,69 @@
+// The statistics of a WHEP connection, and what they say about the stream.
+import { codecOf, pathOf } from './session.js';
+
+/** @import { Measurement } from './types.js' */
+
+/** Without any packets for this long, not even keyframes, the publisher counts as away. */
+const NO_PACKETS_MS = 2500;
+/** Packets without delta frames for this long mean that a lossy link delivers only keyframes. */
+const KEYFRAMES_ONLY_MS = 3000;
+/** About a second of audio. Video may start slightly later. */
+const AUDIO_ONLY_PACKETS = 50;
+
+export class WebRtcStats {
+  #pc;
+  /** @type {Record<'at' | 'bytes' | 'frames' | 'deltas' | 'buffered' | 'emitted' | 'packets', number> | null} */
+  #previous = null;
+  #packetAt = performance.now();
+  #deltaAt = performance.now();
+
+  /** @param {RTCPeerConnection} pc */
+  constructor(pc) {
+    this.#pc = pc;
+  }
+
+  /** @returns {Promise<Measurement>} */
+  async measure() {
+    if (this.#pc.connectionState !== 'connected') return { stats: {}, state: null };
+    const report = await this.#pc.getStats();
+    /** @type {RTCInboundRtpStreamStats[]} */
+    const inbound = [...report.values()].filter((one) => one.type === 'inbound-rtp');
+    const [video, audio] = ['video', 'audio'].map((kind) => inbound.find((one) => one.kind === kind));
+    const frames = video?.framesDecoded ?? 0;
+    const now = {
+      at: performance.now(),
+      bytes: (video?.bytesReceived ?? 0) + (audio?.bytesReceived ?? 0),
+      frames,
+      deltas: frames - (video?.keyFramesDecoded ?? 0),
+      buffered: (video ?? audio)?.jitterBufferDelay ?? 0,
+      emitted: (video ?? audio)?.jitterBufferEmittedCount ?? 0,
+      packets: (video?.packetsReceived ?? 0) + (audio?.packetsReceived ?? 0),
+    };
+    const previous = this.#previous ?? { ...now, packets: -1, deltas: -1 };
+    this.#previous = now;
+    if (now.packets !== previous.packets) this.#packetAt = now.at;
+    if (now.deltas !== previous.deltas) this.#deltaAt = now.at;
+    const isSilent = now.at - this.#packetAt > NO_PACKETS_MS;
+    // A static screen can also be nothing but keyframes for a while.
+    const isLossy = (video?.packetsLost ?? 0) > 0 || (video?.nackCount ?? 0) > 0;
+    const seconds = (now.at - previous.at) / 1000;
+    const emitted = now.emitted - previous.emitted;
+    const rtt = pathOf(report).currentRoundTripTime;
+    const stats = {
+      bitrate: seconds > 0 ? ((now.bytes - previous.bytes) * 8) / seconds : null,
+      fps: seconds > 0 ? (frames - previous.frames) / seconds : null,
+      codec: codecOf(report, video),
+      audioCodec: codecOf(report, audio),
+      frames,
+      dropped: video?.framesDropped ?? null,
+      lost: (video?.packetsLost ?? 0) + (audio?.packetsLost ?? 0),
+      received: now.packets,
+      rttMs: rtt === undefined ? null : rtt * 1000,
+      bufferMs: emitted > 0 ? ((now.buffered - previous.buffered) / emitted) * 1000 : null,
+      keyframesOnly: isLossy && !isSilent && now.at - this.#deltaAt > KEYFRAMES_ONLY_MS,
+    };
+    const hasMedia = frames > 0 || (audio?.packetsReceived ?? 0) > AUDIO_ONLY_PACKETS;
+    if (isSilent) return { stats, state: 'away' };
+    return { stats, state: hasMedia ? 'playing' : null };
+  }
+}

@@ -1,0 +1,251 @@
+// Plays by WHEP, holds the target latency with the jitter buffer, and hands over when the node drains.
+import { PlayerError } from './errors.js';
+import { messageOf, request, withQuery } from './request.js';
+import { Session, lost } from './session.js';
+import { bestWithin } from './source.js';
+import { aborted, backOff, firstOf, nextEvent, pause } from './waiting.js';
+import { WebRtcStats } from './webrtc-stats.js';
+
+/** @import { Server } from './servers.js' */
+/** @import { Engine, EngineContext, Quality } from './types.js' */
+
+/** How long the node may delay its answer until the stream is live. */
+const WAIT_SECONDS = 20;
+/** Time to connect, if HTTP can take over. */
+const FALLBACK_AFTER_MS = 4000;
+/** Average interval of the check for a draining node. A draining node waits longer than this. */
+const DRAIN_POLL_MS = 2000;
+/** The first handover attempts come quickly, later ones rarely: a node may drain for hours. */
+const QUICK_HANDOVERS = 4;
+const HANDOVER_RETRY_MS = 10_000;
+/** How long a handover waits for the first frame; the stream may be audio only. */
+const FIRST_FRAME_MS = 3000;
+/** Attempts to select the chosen layer on a new connection: it may start late. */
+const LAYER_TRIES = 6;
+/** The node's video timestamps are the capture time at 90 kHz, modulo 2^32. */
+const TICKS_PER_MS = 90;
+/** A larger latency means that the timestamps are not capture times. */
+const PLAUSIBLE_MS = 60_000;
+/** Browsers buffer no more audio than this. */
+const JITTER_BUFFER_MAX_MS = 3000;
+/** The usual latency besides the jitter buffer, until it is measured. */
+const TRANSIT_MS = 80;
+/** The share of the latency's error that one measurement corrects, and the error that is left alone. */
+const CORRECTION = 0.4;
+const TOLERANCE_MS = 8;
+
+/** A receive-only peer connection with its session and media. */
+class Connection {
+  pc = new RTCPeerConnection({ bundlePolicy: 'max-bundle' });
+  media = new MediaStream();
+  session = new Session(this.pc);
+  stats = new WebRtcStats(this.pc);
+  video = this.pc.addTransceiver('video', { direction: 'recvonly' });
+  /** @type {number | null} */
+  #newestPacket = null;
+
+  constructor() {
+    this.pc.addTransceiver('audio', { direction: 'recvonly' });
+    this.pc.addEventListener('track', ({ track }) => this.media.addTrack(track));
+  }
+
+  /** Whether media has arrived since the last call. Works in hidden tabs too. */
+  isReceiving() {
+    const sources = this.pc.getReceivers().flatMap((one) => one.getSynchronizationSources());
+    const [before, now] = [this.#newestPacket, Math.max(...sources.map(({ timestamp }) => timestamp))];
+    this.#newestPacket = now;
+    return sources.length > 0 && now !== before;
+  }
+
+  /** @param {number} milliseconds */
+  setJitterBuffer(milliseconds) {
+    for (const receiver of this.pc.getReceivers()) receiver.jitterBufferTarget = milliseconds;
+  }
+
+  /**
+   * Waits for the first frame; throws if no media arrives.
+   * @param {AbortSignal} signal
+   */
+  async waitForMedia(signal) {
+    const offscreen = document.createElement('video');
+    Object.assign(offscreen, { muted: true, autoplay: true, srcObject: this.media });
+    offscreen.play().catch(() => { /* Frames are decoded anyway. */ });
+    await nextEvent(offscreen, ['loadeddata'], firstOf([signal, AbortSignal.timeout(FIRST_FRAME_MS)]));
+    offscreen.srcObject = null;
+    signal.throwIfAborted();
+    if (!this.isReceiving()) throw new Error('no media from that node');
+  }
+}
+
+/** @implements {Engine} */
+export class WebRtcEngine {
+  /** @readonly */
+  name = 'webrtc';
+  #context;
+  #connection = new Connection();
+  /**
+   * During a handover: the connection to the new node, already receiving.
+   * @type {Connection | null}
+   */
+  #next = null;
+  #attachedAt = Infinity;
+  /** @type {number | null} */
+  #jitterBufferMs = null;
+
+  static isSupported() {
+    return 'RTCPeerConnection' in window && Boolean(window.RTCPeerConnection);
+  }
+
+  /** @param {EngineContext} context */
+  constructor(context) {
+    this.#context = context;
+  }
+
+  /** @param {AbortSignal} signal */
+  async play(signal) {
+    const { route, isWaiting, hold } = this.#context;
+    const done = route.trackRequest();
+    await this.#open(this.#connection, route.server, firstOf([signal, route.leaving]), isWaiting).finally(done);
+    for (;;) {
+      await this.#receive(signal);
+      if (!this.#next || signal.aborted) return;
+      hold.take();
+      this.#connection.session.end();
+      [this.#connection, this.#next] = [this.#next, null];
+    }
+  }
+
+  close() {
+    this.#context.route.isReceiving = null;
+    this.#connection.session.end();
+    this.#next?.session.end();
+    this.#context.video.srcObject = null;
+  }
+
+  /**
+   * @param {Connection} connection
+   * @param {Server} server
+   * @param {AbortSignal} signal
+   * @param {boolean} wait whether the node should wait for the stream to start
+   */
+  async #open(connection, server, signal, wait = false) {
+    const { stream, options: { token, targetLatency = null } } = this.#context;
+    const query = { token, wait: wait ? String(WAIT_SECONDS) : null, target_latency_ms: targetLatency?.toFixed() };
+    await connection.session.open(withQuery(`${server.url}/whep/${stream}`, query), signal, wait ? WAIT_SECONDS * 1000 : 0);
+    if (this.#jitterBufferMs !== null) connection.setJitterBuffer(this.#jitterBufferMs);
+  }
+
+  /**
+   * Shows the connection's media until it is lost, or the route leaves its node.
+   * @param {AbortSignal} signal
+   */
+  async #receive(signal) {
+    const { route, video, hasFallback } = this.#context;
+    const connection = this.#connection;
+    signal.throwIfAborted();
+    route.isReceiving = () => connection.isReceiving();
+    this.#attachedAt = performance.now();
+    video.srcObject = connection.media;
+    this.#context.resume();
+    if (this.#context.maxHeight() < Infinity) this.chooseQuality();
+    const finished = new AbortController();
+    const until = firstOf([signal, route.leaving, finished.signal]);
+    this.#watchDrain(until);
+    const reason = await Promise.race([lost(connection.pc, hasFallback ? FALLBACK_AFTER_MS : undefined), aborted(until)]);
+    finished.abort();
+    if (!reason) return;
+    if (!connection.session.reached) throw new PlayerError('media-unreachable', `the connection is ${reason}`);
+    this.#context.hold.take();
+    if (reason === 'closed' && await connection.session.fetchEndReason() === 'session-kicked') throw new PlayerError('kicked');
+  }
+
+  /**
+   * Hands over when the node drains, keeping the old connection until the new one has media.
+   * @param {AbortSignal} signal
+   */
+  async #watchDrain(signal) {
+    const { route } = this.#context;
+    /** @type {Set<Server>} */
+    const tried = new Set();
+    let failed = 0;
+    while (!signal.aborted) {
+      await pause((failed < QUICK_HANDOVERS ? DRAIN_POLL_MS : HANDOVER_RETRY_MS) * (0.75 + Math.random() / 2), signal);
+      const server = signal.aborted ? null : await route.successor(tried);
+      if (signal.aborted) return;
+      if (!server) {
+        tried.clear();
+        continue;
+      }
+      tried.add(server);
+      failed += 1;
+      const next = new Connection();
+      try {
+        await this.#open(next, server, signal);
+        await next.waitForMedia(signal);
+        this.#next = next;
+        route.moveTo(server);
+      } catch (error) {
+        next.session.end();
+        if (!signal.aborted) console.info(`handover to ${server.name} failed:`, messageOf(error));
+      }
+    }
+  }
+
+  /** @param {VideoFrameCallbackMetadata | null} frame */
+  captureTime(frame) {
+    if (frame && frame.presentationTime < this.#attachedAt) return undefined;
+    const timestamp = frame?.rtpTimestamp ?? this.#connection.video.receiver.getSynchronizationSources()[0]?.rtpTimestamp;
+    if (timestamp === undefined) return null;
+    const now = Math.round(this.#context.status.time());
+    const ageMs = ((now * TICKS_PER_MS - timestamp) | 0) / TICKS_PER_MS;
+    return Math.abs(ageMs) < PLAUSIBLE_MS ? now - ageMs : null;
+  }
+
+  /** @param {number | null} latencyMs */
+  async measure(latencyMs) {
+    const { status, hasFallback } = this.#context;
+    const { video, stats } = this.#connection;
+    this.#steer(latencyMs);
+    if (hasFallback && status.hasVideo && video.currentDirection === 'inactive') {
+      throw new PlayerError('unsupported', 'WebRTC cannot carry the video to this browser');
+    }
+    return stats.measure();
+  }
+
+  /** @param {number | null} latencyMs */
+  #steer(latencyMs) {
+    const { targetMs } = this.#context.status;
+    if (targetMs === null && this.#jitterBufferMs === null) return;
+    const errorMs = (targetMs ?? 0) - (latencyMs ?? targetMs ?? 0);
+    if (this.#jitterBufferMs !== null && Math.abs(errorMs) < TOLERANCE_MS) return;
+    const wanted = this.#jitterBufferMs === null ? (targetMs ?? 0) - TRANSIT_MS : this.#jitterBufferMs + errorMs * CORRECTION;
+    this.#jitterBufferMs = Math.max(0, Math.min(wanted, targetMs ?? 0, JITTER_BUFFER_MAX_MS));
+    this.#connection.setJitterBuffer(this.#jitterBufferMs);
+  }
+
+  /** The layers that the publisher sends, largest first. */
+  async qualities() {
+    const url = this.#connection.session.layers;
+    /** @type {Record<string, Quality[]>} */
+    const byLine = url ? await (await request(url)).json() : {};
+    return Object.values(byLine).flat().filter(({ bitrate }) => bitrate);
+  }
+
+  async chooseQuality() {
+    const { session, pc } = this.#connection;
+    for (let tries = 0; tries < LAYER_TRIES && session.layers && pc.signalingState !== 'closed'; tries += 1) {
+      try {
+        const wanted = this.#context.maxHeight();
+        // The node refuses a limit that no layer meets.
+        const maxHeight = wanted < Infinity ? Math.max(wanted, bestWithin(await this.qualities(), wanted)?.height ?? 0) : undefined;
+        await request(session.layers, {
+          method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify({ maxHeight }),
+        });
+        if (!maxHeight || maxHeight === wanted) return;
+      } catch (error) {
+        console.info('the quality was not changed:', messageOf(error));
+      }
+      await pause(backOff(tries));
+    }
+  }
+}
