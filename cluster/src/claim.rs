@@ -173,9 +173,11 @@ impl Claiming {
             }
             Answer::Refused(refusal) => Phase::Done(Err(refusal)),
             // This version's state machine never answers a claim with these.
-            Answer::Nothing | Answer::Done | Answer::Extended { .. } | Answer::Redeemed { .. } => {
-                Phase::Done(Err(Refusal::Stale { current: Epoch(0) }))
-            }
+            Answer::Nothing
+            | Answer::Done
+            | Answer::Extended { .. }
+            | Answer::Redeemed { .. }
+            | Answer::Applied(_) => Phase::Done(Err(Refusal::Stale { current: Epoch(0) })),
         };
     }
 

@@ -50,6 +50,7 @@ pub use self::shared::SharedError;
 pub use self::status::{ClusterStatus, NodeStatus};
 pub use self::streams::ClaimError;
 use self::upstream::Upstream;
+use crate::application::Application;
 use crate::claim::ClaimRequest;
 use crate::command::{Answer, Command, Grant, NodeState, Role};
 use crate::control::holder::Arrival;
@@ -114,7 +115,29 @@ impl Cluster {
     /// # Errors
     /// Each error names its remedy.
     pub async fn open(options: ClusterOptions) -> Result<Cluster, OpenError> {
-        Box::pin(open::open(options)).await
+        Box::pin(open::open(options, None)).await
+    }
+
+    /// Like [`Self::open`]. On an origin, `application` gets the batches of [`Self::commit`].
+    ///
+    /// # Errors
+    /// Each error names its remedy.
+    pub async fn open_with(
+        options: ClusterOptions,
+        application: Arc<dyn Application>,
+    ) -> Result<Cluster, OpenError> {
+        Box::pin(open::open(options, Some(application))).await
+    }
+
+    /// On an origin: commits a batch for the application, and returns its answer.
+    ///
+    /// # Errors
+    /// As [`Self::propose`]. The batch may still be committed later.
+    pub async fn commit(&self, batch: Vec<u8>) -> Result<Vec<u8>, ProposeError> {
+        match self.propose(Command::Batch { now: WallTime(0), batch: batch.into() }).await? {
+            Answer::Applied(answer) => Ok(answer.into()),
+            other => Err(ProposeError::Stopped(format!("unexpected answer {other:?}"))),
+        }
     }
 
     /// This node's id.

@@ -14,7 +14,7 @@ use crate::id::{Incarnation, NodeId, NodeName, Region, WallTime};
 
 /// Incremented with each variant added to [`Command`]. Nodes exchange their versions, and a leader
 /// proposes nothing that a voter would not understand.
-pub const COMMAND_VERSION: u16 = 4;
+pub const COMMAND_VERSION: u16 = 5;
 
 /// A node's role in the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -208,6 +208,13 @@ pub enum Command {
         /// Its incarnation; the command is refused on a mismatch.
         incarnation: Incarnation,
     },
+    /// Changes the [`Application`](crate::application::Application), and nothing in the directory.
+    Batch {
+        /// The leader's clock.
+        now: WallTime,
+        /// Opaque to this crate.
+        batch: Bytes,
+    },
 }
 
 impl Command {
@@ -224,6 +231,7 @@ impl Command {
     /// contains it.
     pub(crate) fn since(&self) -> u16 {
         match self {
+            Self::Batch { .. } => 5,
             Self::EndDrain { .. } => 4,
             Self::SkipNumbers { .. } => 3,
             Self::Abandon { .. } => 2,
@@ -411,6 +419,8 @@ pub enum Answer {
     },
     /// Nothing was changed.
     Refused(Refusal),
+    /// The application's answer to a batch.
+    Applied(Bytes),
 }
 
 impl fmt::Display for Command {
@@ -440,6 +450,7 @@ impl fmt::Display for Command {
             Self::PutJoinToken { .. } => f.write_str("put join token"),
             Self::RedeemJoinToken { .. } => f.write_str("redeem join token"),
             Self::Abandon { stream, epoch, .. } => write!(f, "abandon {stream} of epoch {epoch}"),
+            Self::Batch { batch, .. } => write!(f, "batch of {} bytes", batch.len()),
             Self::SkipNumbers { first_group } => write!(f, "skip numbers to {first_group}"),
         }
     }

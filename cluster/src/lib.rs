@@ -1,6 +1,7 @@
 //! Cluster membership, stream ownership and epochs, replicated with Raft.
 //! Media transport between nodes is in `headwater-relay`.
 
+pub mod application;
 pub mod campaign;
 pub mod claim;
 pub mod cluster;

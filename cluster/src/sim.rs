@@ -5,7 +5,8 @@
 //! writes, clock offset and drift, leadership transfers and membership changes. After each step
 //! (`check`): one owner per epoch, no acknowledged claim lost, no group number reused, and all
 //! replicas equal at the same index. In phase two the faults stop; the cluster must converge, and
-//! every stream must be claimable. Finally the history of claims must be linearizable (`linear`).
+//! every stream must be claimable. Finally the history of claims must be linearizable (`linear`),
+//! and the log of an auction must agree with its receipts (`bidders`).
 //!
 //! The nightly run continues after a failure and lists all failed seeds:
 //! `SIM_SEEDS=10000 cargo test --release -p headwater-cluster --lib sim::a_bad_day -- --nocapture`
@@ -19,6 +20,7 @@
 //! considers acknowledged, and an openraft assertion stops the leader's task ("log reversion is not
 //! allowed"). No invariant was violated; the cause is unknown.
 
+mod bidders;
 mod chaos;
 mod check;
 mod disk;
@@ -49,6 +51,8 @@ struct Options {
     elections: bool,
     /// Also mark owners down frequently, and end their streams.
     deaths: bool,
+    /// Also run an auction.
+    bids: bool,
     /// Frequent, colliding elections.
     fast_elections: bool,
 }
@@ -188,6 +192,16 @@ fn must_be_caught(first: u64, options: Options) {
         Options { vote_unsynced: false, leader_restore: false, guessed_numbers: false, ..options };
     let passed = run(*seed, healthy);
     assert!(passed.is_ok(), "seed {seed}, with the bug: {error}; without it: {passed:?}");
+}
+
+#[test]
+fn a_bad_day_loses_doubles_and_reorders_no_bid() {
+    let options = Options { bids: true, ..Options::default() };
+    let Outcome { total, failures, .. } =
+        run_seeds(env("SIM_FIRST").unwrap_or(0), env("SIM_SEEDS").unwrap_or(8), options, 1);
+    println!("{total:?}");
+    assert_eq!(failures, []);
+    assert!(total.bids > 0);
 }
 
 #[test]

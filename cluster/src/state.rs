@@ -125,6 +125,7 @@ impl State {
                 let by = Owner { node: *node, incarnation: *incarnation };
                 self.abandon(index, stream, *epoch, by)
             }
+            Command::Batch { .. } => Ok(Answer::Nothing),
             Command::SkipNumbers { first_group } => self.skip_numbers(index, *first_group),
         };
         done.unwrap_or_else(Answer::Refused)

@@ -33,14 +33,14 @@ const POLICY: &str = "default-src 'self'; media-src 'self' blob:; worker-src 'se
                       form-action 'self'; object-src 'none'";
 
 /// Pages that fail over to other nodes, and so must be allowed to connect to them.
-const FAILOVER_PAGES: [&str; 2] = ["play.html", "publish.html"];
+const FAILOVER_PAGES: [&str; 4] = ["play.html", "publish.html", "auction.html", "watch.html"];
 const FAILOVER_POLICY: &str = "default-src 'self'; media-src 'self' blob: http: https:; \
-                             connect-src 'self' http: https:; worker-src 'self' blob:; \
+                             connect-src 'self' http: https: ws: wss:; worker-src 'self' blob:; \
                              img-src 'self' data:; base-uri 'none'; frame-ancestors 'self'; \
                              form-action 'self'; object-src 'none'";
 
 /// The embedded file for a request path: `/`, `/publish/{stream}`, `/play/{stream}`,
-/// `/embed/{stream}`, `/sdk/headwater.js` or `/assets/{file}`. Stream names are not validated here.
+/// `/embed/{stream}`, `/examples/{page}/{stream}`, `/sdk/headwater.js` or `/assets/{file}`. Stream names are not validated here.
 pub fn find(path: &str) -> Option<&'static Asset> {
     let name = match path {
         "/" => "index.html",
@@ -50,6 +50,8 @@ pub fn find(path: &str) -> Option<&'static Asset> {
             ("publish", stream) if !stream.is_empty() => "publish.html",
             ("play", stream) if !stream.is_empty() => "play.html",
             ("embed", stream) if !stream.is_empty() => "embed.html",
+            ("examples", page) if page.starts_with("auction/") => "auction.html",
+            ("examples", page) if page.starts_with("watch/") => "watch.html",
             ("assets", file) if !file.ends_with(".html") => file,
             _ => return None,
         },

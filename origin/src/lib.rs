@@ -16,6 +16,7 @@ pub mod logging;
 pub mod metrics;
 pub mod node;
 pub mod ownership;
+mod rooms;
 mod webhooks;
 pub mod whip;
 

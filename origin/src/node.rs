@@ -28,6 +28,7 @@ use headwater_live::sessions::Sessions;
 use headwater_live::streams::Streams;
 use headwater_media::Broadcast;
 use headwater_relay::pulls::Pulls;
+use headwater_room::Replica;
 use headwater_rtmp::{RtmpDeps, RtmpOptions, RtmpServer};
 use headwater_sfu::{Sfu, SfuError};
 use headwater_srt::{SrtDeps, SrtServer};
@@ -42,7 +43,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use self::backend::{AccessCalls, NodeBackend};
+use self::backend::{Calls, NodeBackend};
 use self::drain::Running;
 use self::tls::TlsListeners;
 use crate::access::SharedAccess;
@@ -53,6 +54,7 @@ use crate::http::{
     Addresses, App, Health, HlsAudio, NodeServices, Quorum, Routes, TlsAddresses, WebRtcSessions,
 };
 use crate::ownership::{Clustered, NewsQueue, StreamsHolder};
+use crate::rooms::{Replicated, RoomService, Surroundings};
 use crate::webhooks::Webhooks;
 
 /// Interval of stream expiry and metrics upkeep.
@@ -92,7 +94,9 @@ impl Node {
         let holder = StreamsHolder::default();
         let opening = options::cluster(&config, Arc::new(holder.clone()))?;
         let hop = options::hop(&values, opening.name.as_str());
-        let cluster = cluster::open(&config, opening).await?;
+        let replica = Arc::new(Replica::new(opening.data.join("rooms")));
+        let cluster =
+            cluster::open(&config, opening, Arc::new(Replicated(Arc::clone(&replica)))).await?;
         let (ownership, news) = Clustered::new(cluster.clone());
         let pulls = Pulls::new(options::pulls(&values));
         let ownership = Arc::new(ownership);
@@ -147,7 +151,8 @@ impl Node {
         .await;
         let rtmp = errors.collect(rtmp);
         let srt = errors.collect(values.srt.enabled.then(|| bind_srt(&app)));
-        let tls = errors.collect(Some(TlsListeners::bind(&app, backend, client.clone()).await));
+        let tls =
+            errors.collect(Some(TlsListeners::bind(&app, backend.clone(), client.clone()).await));
         errors.check()?;
         let tls = tls.unwrap_or_default();
         let mut addresses = Addresses::default();
@@ -172,12 +177,20 @@ impl Node {
         // Cannot fail: it is only set here.
         let _ = app.addresses.set(addresses.clone());
         let webhooks = Webhooks::new(&app, client);
+        let reloader = Reloader::new(
+            Arc::clone(&app.config),
+            Arc::clone(&shared_access),
+            Arc::clone(&webhooks),
+        );
+        let around = Surroundings {
+            app: Arc::clone(&app),
+            reloader: Arc::clone(&reloader),
+            webhooks: Arc::clone(&webhooks),
+            backend,
+        };
         let services = Arc::new(NodeServices {
-            reloader: Reloader::new(
-                Arc::clone(&app.config),
-                Arc::clone(&shared_access),
-                Arc::clone(&webhooks),
-            ),
+            reloader,
+            rooms: RoomService::new(around, replica),
             certificates: tls.certificates.clone(),
             thumbnails: Thumbnails::new(&options::video(&app.config)),
             addresses: TlsAddresses {
@@ -212,6 +225,10 @@ impl Node {
         Arc::clone(&self.services.reloader)
     }
 
+    pub(crate) fn rooms(&self) -> &RoomService {
+        &self.services.rooms
+    }
+
     /// The bound addresses.
     #[must_use]
     pub fn addresses(&self) -> &Addresses {
@@ -240,7 +257,9 @@ impl Node {
         // Aborted when this function returns.
         let mut background = JoinSet::new();
         let mut players = None;
-        app.cluster.serve_calls(Arc::new(AccessCalls(app.access.clone())));
+        let (hub, closing) = (Arc::clone(&services.rooms.hub), services.rooms.closing.clone());
+        app.cluster.serve_calls(Arc::new(Calls(app.access.clone(), Arc::clone(&hub))));
+        background.spawn(hub.run());
         background.spawn(access.run());
         background.spawn(app.access.clone().run());
         background.spawn(Arc::clone(&webhooks).report_streams(app.cluster.clone()));
@@ -297,6 +316,7 @@ impl Node {
             });
         }
         shutdown.cancelled().await;
+        closing.cancel();
         Running { app, holder, players, record, tasks, drain, force }.drain().await;
         webhooks.finish().await;
         Ok(())

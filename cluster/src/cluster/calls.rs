@@ -1,4 +1,4 @@
-//! Calls from any node to an origin or the leader. Their payload is opaque to this crate.
+//! Calls from any node to an origin, the leader or a given node. Their payload is opaque to this crate.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum wait for an origin, which may ask other servers.
 const ORIGIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Answers calls on an origin.
+/// Answers other nodes' calls.
 pub trait CallHandler: Send + Sync + 'static {
     /// The answer to a call of node `from`.
     fn answer(
@@ -45,6 +45,15 @@ impl Cluster {
         Box::pin(self.call(true, payload)).await
     }
 
+    /// Calls another node, origin or relay.
+    ///
+    /// # Errors
+    /// There is no answer in time.
+    pub async fn call_node(&self, node: NodeId, payload: Vec<u8>) -> Result<Vec<u8>, String> {
+        let request = Request::Call { from: self.node(), for_leader: false, payload };
+        answer_in(Some(Box::pin(self.inner.request(node, &request, ORIGIN_TIMEOUT)).await))
+    }
+
     async fn call(&self, for_leader: bool, payload: Vec<u8>) -> Result<Vec<u8>, String> {
         let from = self.node();
         let response = match self.inner.upstream() {
@@ -54,11 +63,15 @@ impl Cluster {
             }
             None => Some(self.inner.route_call(from, for_leader, payload).await),
         };
-        match response {
-            Some(Response::Called(answer)) => Ok(answer),
-            Some(Response::Failed(why)) => Err(why),
-            _ => Err("no answer from the cluster".into()),
-        }
+        answer_in(response)
+    }
+}
+
+fn answer_in(response: Option<Response>) -> Result<Vec<u8>, String> {
+    match response {
+        Some(Response::Called(answer)) => Ok(answer),
+        Some(Response::Failed(why)) => Err(why),
+        _ => Err("no answer from the cluster".into()),
     }
 }
 

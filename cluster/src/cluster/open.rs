@@ -21,6 +21,7 @@ use super::{
     Cluster, Inner, Mode, control_server, faults, join_server, liveness, members, registration,
     relay_liveness, renewal,
 };
+use crate::application::Application;
 use crate::command::{NodeInfo, Role};
 use crate::control::join::{self, JoinError};
 use crate::detect::{Detector, DetectorOptions};
@@ -28,7 +29,7 @@ use crate::endpoint::{self, Endpoint, InboundQueues};
 use crate::feed::follower::Follower;
 use crate::identity::{ClusterId, Folder, Identity, IdentityError, PendingKey};
 use crate::raft::{PeerAddress, TypeConfig};
-use crate::store::{StateMachine, Store, StoreError, relay_cache};
+use crate::store::{SNAPSHOT_FILE, StateMachine, Store, StoreError, relay_cache};
 use crate::transport::hello::Registry;
 use crate::transport::link::Links;
 use crate::transport::raft_client::RaftNetwork;
@@ -94,7 +95,10 @@ pub enum OpenError {
     Raft(String),
 }
 
-pub(super) async fn open(options: ClusterOptions) -> Result<Cluster, OpenError> {
+pub(super) async fn open(
+    options: ClusterOptions,
+    application: Option<Arc<dyn Application>>,
+) -> Result<Cluster, OpenError> {
     let config = Arc::new(raft_config(&options.timings)?);
     let identity = Arc::new(identity(&options).await?);
     if identity.subject().role == Role::Relay {
@@ -106,7 +110,14 @@ pub(super) async fn open(options: ClusterOptions) -> Result<Cluster, OpenError> 
     if options.endpoint.is_none() && !identity.peers().is_empty() {
         return Err(OpenError::NeedsEndpoint);
     }
-    let store = open_store(&identity).await?;
+    let mut store = open_store(&identity).await?;
+    if let Some(application) = application {
+        let file = identity.folder().path().join(SNAPSHOT_FILE);
+        store
+            .machine
+            .attach(application)
+            .map_err(|error| StoreError::Corrupted { file, what: error.to_string() })?;
+    }
     let (view, feed, disk_space) =
         (store.view.clone(), store.feed.clone(), store.disk_space.clone());
     let voters = Voters::default();

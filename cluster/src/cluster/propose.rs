@@ -267,7 +267,10 @@ impl Inner {
         }
     }
 
-    async fn write(&self, command: Command) -> Response {
+    async fn write(&self, mut command: Command) -> Response {
+        if let Command::Batch { now, .. } = &mut command {
+            *now = self.wall_time();
+        }
         let Some(raft) = self.raft() else { return Response::NotLeader { leader: None } };
         match raft.client_write(command).await {
             Ok(written) => Response::Answer(written.data),

@@ -13,7 +13,7 @@ use super::net::{Conditions, Net, Process, Raft};
 use super::node::SimNode;
 use super::publisher::Session;
 use super::world::World;
-use super::{Options, Rng};
+use super::{Options, Rng, bidders};
 use crate::command::{Answer, Command, NodeState};
 use crate::id::{Incarnation, NodeId};
 use crate::raft::PeerAddress;
@@ -43,6 +43,7 @@ pub(super) struct Report {
     snapshots: u64,
     transfers: u64,
     memberships: u64,
+    pub(super) bids: usize,
 }
 
 impl Report {
@@ -57,6 +58,7 @@ impl Report {
         self.snapshots += other.snapshots;
         self.transfers += other.transfers;
         self.memberships += other.memberships;
+        self.bids += other.bids;
     }
 }
 
@@ -136,11 +138,19 @@ impl Chaos {
             if self.rng.permille(140) {
                 self.session();
             }
+            if self.options.bids && self.rng.permille(300) {
+                tokio::spawn(bidders::bid(self.world.clone(), step, self.rng.fork()));
+            }
             tokio::time::sleep(STEP).await;
             self.world.check();
             self.world.ledger.lock().result()?;
         }
-        self.settle(&ids).await
+        self.settle(&ids).await?;
+        let nodes = self.world.nodes.lock();
+        let bids = &self.world.ledger.lock().bids;
+        self.report.bids = bids.len();
+        let mut replicas = nodes.values().filter_map(|node| node.running.as_ref());
+        replicas.try_for_each(|running| bidders::check(&running.auction, bids))
     }
 
     async fn start(&mut self, id: NodeId) -> Result<(), String> {
@@ -150,7 +160,7 @@ impl Chaos {
         else {
             return Ok(());
         };
-        let running = SimNode::start(&world.net, &disk, process, config).await?;
+        let running = SimNode::start(&world.net, &disk, process, config, self.options.bids).await?;
         if let Some(node) = world.nodes.lock().get_mut(&id) {
             node.running = Some(running);
         }

@@ -23,6 +23,7 @@ pub(super) struct Ledger {
     states: BTreeMap<u64, (u64, String, Arc<View>)>,
     /// All calls, by stream.
     pub(super) calls: BTreeMap<StreamName, Vec<Call>>,
+    pub(super) bids: Vec<super::bidders::Answered>,
     broken: Option<String>,
 }
 

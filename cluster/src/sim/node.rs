@@ -8,6 +8,7 @@ use headwater_media::id::{DiscontinuitySeq, Epoch, GroupSeq, StreamName};
 use openraft::{Config, SnapshotPolicy};
 use tokio::sync::watch;
 
+use super::bidders::Auction;
 use super::disk::SimDisk;
 use super::net::{Factory, Net, Raft};
 use super::{Options, Rng};
@@ -33,6 +34,7 @@ pub(super) struct Running {
     pub(super) raft: Raft,
     pub(super) view: watch::Receiver<Arc<View>>,
     pub(super) owned: BTreeMap<StreamName, Owned>,
+    pub(super) auction: Arc<Auction>,
     /// The index that was checked last.
     pub(super) checked: u64,
 }
@@ -108,17 +110,22 @@ impl SimNode {
         disk: &SimDisk,
         process: (NodeId, u64),
         config: Config,
+        has_auction: bool,
     ) -> Result<Running, String> {
         let (journal, recovered) = disk.open();
-        let store = Store::recover(journal, recovered, Path::new("simulated"))
+        let mut store = Store::recover(journal, recovered, Path::new("simulated"))
             .map_err(|error| format!("node {} does not start: {error}", process.0))?;
+        let auction = Arc::<Auction>::default();
+        if has_auction {
+            store.machine.attach(auction.clone()).map_err(|e| e.to_string())?;
+        }
         let config = Arc::new(config.validate().map_err(|e| e.to_string())?);
         let factory = Factory { net: net.clone(), from: process };
         let raft = Raft::new(process.0, config, factory, store.log, store.machine)
             .await
             .map_err(|error| format!("node {} does not start: {error}", process.0))?;
         net.attach(process, raft.clone());
-        Ok(Running { raft, view: store.view, owned: BTreeMap::new(), checked: 0 })
+        Ok(Running { raft, view: store.view, owned: BTreeMap::new(), auction, checked: 0 })
     }
 
     /// Prepares the node's next incarnation.

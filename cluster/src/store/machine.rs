@@ -11,9 +11,11 @@ use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use super::attached::{self, Attached};
 use super::checksum::{seal, unseal};
 use super::{Journal, StoreError};
-use crate::command::Answer;
+use crate::application::Application;
+use crate::command::{Answer, Command};
 use crate::feed::log::FeedLog;
 use crate::raft::{LogId, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::state::{Directory, SnapshotError, State};
@@ -26,6 +28,7 @@ const SNAPSHOT_KEY: u64 = u64::MAX;
 #[derive(Debug)]
 pub struct StateMachine {
     state: State,
+    application: Attached,
     applied: Option<LogId>,
     membership: StoredMembership,
     snapshots: SnapshotStore,
@@ -37,6 +40,8 @@ pub struct StateMachine {
 #[derive(Debug)]
 pub struct SnapshotBuilder {
     directory: Directory,
+    /// With its state at that time.
+    application: (Attached, Bytes),
     meta: SnapshotMeta,
     snapshots: SnapshotStore,
 }
@@ -82,6 +87,7 @@ impl StateMachine {
         let damaged = |what: String| StoreError::Corrupted { file: file.to_owned(), what };
         let mut machine = Self {
             state: State::default(),
+            application: Attached::Absent(Bytes::new()),
             applied: None,
             membership: StoredMembership::default(),
             snapshots: SnapshotStore {
@@ -97,7 +103,9 @@ impl StateMachine {
                 .ok_or_else(|| damaged("its checksum is wrong".into()))?;
             let (meta, data) = postcard::take_from_bytes::<SnapshotMeta>(bytes)
                 .map_err(|e| damaged(e.to_string()))?;
-            machine.state = State::decode(data).map_err(|error| match error {
+            let (directory, application) = attached::split(data);
+            machine.application = Attached::Absent(Bytes::copy_from_slice(application));
+            machine.state = State::decode(directory).map_err(|error| match error {
                 SnapshotError::Version(version) => StoreError::TooNew {
                     file: file.to_owned(),
                     what: format!("snapshot version {version}"),
@@ -109,6 +117,13 @@ impl StateMachine {
             *machine.snapshots.newest.lock() = Some(Snapshot { meta, snapshot });
         }
         Ok(machine)
+    }
+
+    /// Gives `application` its part of the snapshot, and the batches from here on.
+    pub(crate) fn attach(&mut self, application: Arc<dyn Application>) -> io::Result<()> {
+        application.restore(&self.application.snapshot())?;
+        self.application = Attached::Present(application);
+        Ok(())
     }
 
     /// The last entry that was applied.
@@ -169,6 +184,12 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             };
             let log_id = entry.log_id();
             let answer = match entry.payload {
+                EntryPayload::Normal(Command::Batch { now, batch }) => {
+                    let answer = self.application.apply(now, &batch)?;
+                    self.feed.push(log_id.into(), None);
+                    self.state.skip(log_id.index);
+                    Answer::Applied(answer)
+                }
                 EntryPayload::Normal(command) => {
                     self.feed.push(log_id.into(), Some(&command));
                     self.state.apply(log_id.index, &command)
@@ -180,6 +201,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                     Answer::Nothing
                 }
                 EntryPayload::Blank => {
+                    self.application.leader_changed();
                     self.feed.push(log_id.into(), None);
                     self.state.skip(log_id.index);
                     Answer::Nothing
@@ -200,6 +222,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
         SnapshotBuilder {
             directory: self.state.directory(),
+            application: (self.application.clone(), self.application.snapshot()),
             meta: SnapshotMeta {
                 last_log_id: self.applied,
                 last_membership: self.membership.clone(),
@@ -214,10 +237,14 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         snapshot: SnapshotData,
     ) -> Result<(), io::Error> {
         let invalid = |e: SnapshotError| io::Error::new(io::ErrorKind::InvalidData, e);
-        let state = State::decode(&snapshot).map_err(invalid)?;
+        let (directory, application) = attached::split(&snapshot);
+        let state = State::decode(directory).map_err(invalid)?;
+        let application = snapshot.slice_ref(application);
+        self.application.sync().await?;
         let record = record_of(meta, &snapshot)?;
         self.snapshots.save(&Snapshot { meta: meta.clone(), snapshot }, record).await?;
         self.state = state;
+        self.application.restore(application)?;
         self.adopt(meta);
         Ok(())
     }
@@ -233,8 +260,10 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         // Takes tens of milliseconds for a full table, which would delay heartbeats on this thread.
         let (directory, meta) = (self.directory.clone(), self.meta.clone());
+        let (application, state) = self.application.clone();
+        application.sync().await?;
         let built = tokio::task::spawn_blocking(move || {
-            let data = directory.encode().map_err(io::Error::other)?;
+            let data = attached::join(directory.encode().map_err(io::Error::other)?, &state);
             Ok::<_, io::Error>((record_of(&meta, &data)?, Bytes::from(data)))
         });
         let (record, data) = built.await.map_err(io::Error::other)??;

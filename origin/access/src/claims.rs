@@ -5,10 +5,12 @@ use std::net::IpAddr;
 use headwater_media::StreamName;
 use ipnet::IpNet;
 use serde::Deserialize;
+use serde_json::Value;
 
 use crate::pattern::StreamGlob;
-use crate::question::{AccessRequest, Action, Grant, TokenId, short_hash};
+use crate::question::{AccessRequest, Action, Grant, Protocol, TokenId, short_hash};
 use crate::refusal::{Reason, Refusal};
+use crate::room::RoomRights;
 use crate::settings::Settings;
 
 /// How far the signer's clock may be ahead, in seconds.
@@ -59,6 +61,8 @@ pub(crate) struct Claims {
     jti: Option<Id>,
     publish: Option<Texts>,
     play: Option<Texts>,
+    /// Other systems' tokens use this name for other things.
+    room: Option<Value>,
     api: Option<bool>,
     admin: Option<bool>,
     preview: Option<bool>,
@@ -108,6 +112,11 @@ impl Claims {
             let why = format!("the token does not allow to {}", request.wanted());
             return Err(Reason::NoRight.because(why));
         }
+        let room = self.room.clone().and_then(|it| serde_json::from_value::<Texts>(it).ok());
+        let room = RoomRights::named(texts(room.as_ref()));
+        if request.protocol == Protocol::Room && room.is_none() && self.admin != Some(true) {
+            return Err(Reason::NoRight.because("the token needs a room claim, such as [\"read\"]"));
+        }
         let networks = texts(self.networks.as_ref()).iter().map(|text| parse_network(text));
         let networks = networks.collect::<Option<_>>().ok_or_else(|| {
             Reason::TokenMalformed.because("the token's networks are not like 198.51.100.0/24")
@@ -127,6 +136,7 @@ impl Claims {
             countries: texts(self.countries.as_ref()).to_vec(),
             preview: self.preview == Some(true),
             admin: self.admin == Some(true),
+            room: room.unwrap_or_default(),
             public: false,
             subject,
         })

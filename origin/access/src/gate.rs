@@ -190,6 +190,16 @@ impl Access {
             let grant = self.identifier.identify(policy, request).await?;
             return self.within_limits(policy, request, grant);
         };
+        if request.protocol == Protocol::Room
+            && policy.is_protected
+            && !request.credentials.is_empty()
+        {
+            // Anybody may listen here, but credentials decide the rest.
+            return match self.identifier.identify(policy, request).await {
+                Err(refusal) if refusal.reason == Reason::NoRight => Ok(anonymous),
+                identified => self.within_limits(policy, request, identified?),
+            };
+        }
         let may_get_more = request.action == Action::Look && !anonymous.admin;
         if may_get_more && policy.is_protected && !request.credentials.is_empty() {
             // An open node shows addresses to an operator who has signed in.
@@ -241,6 +251,8 @@ impl Access {
         self.tickets.check(grant.expires, grant.token, unix_now())?;
         policy.check_location(&grant.networks, &grant.countries, request.address)?;
         match grant.max_sessions {
+            // A room accompanies a session.
+            _ if request.protocol == Protocol::Room => Ok(Grant { max_sessions: None, ..grant }),
             Some((_, 0)) => Err(too_many_sessions(0)),
             _ => Ok(grant),
         }

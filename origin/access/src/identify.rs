@@ -17,6 +17,7 @@ use crate::pattern::StreamGlob;
 use crate::policy::Policy;
 use crate::question::{AccessRequest, Action, Grant, hash};
 use crate::refusal::{Reason, Refusal};
+use crate::room::RoomRights;
 use crate::settings::User;
 use crate::table::{Expiring, Table};
 use crate::token::{TOKEN_BYTES_MAX, Token};
@@ -302,7 +303,13 @@ fn user_grant(user: &User, request: &AccessRequest) -> Verdict {
         return Err(Reason::NoRight.because(format!("{} may not {}", user.name, request.wanted())));
     }
     let (subject, networks) = (Some(user.name.clone()), user.networks.clone());
-    Ok(Grant { subject, networks, admin: user.admin, ..Grant::default() })
+    Ok(Grant {
+        subject,
+        networks,
+        admin: user.admin,
+        room: RoomRights::PARTICIPANT,
+        ..Grant::default()
+    })
 }
 
 fn wrong_password() -> Refusal {

@@ -25,6 +25,7 @@ mod policy;
 mod question;
 mod refusal;
 pub mod request;
+mod room;
 mod settings;
 pub mod signing;
 mod table;
@@ -44,6 +45,7 @@ pub use local::{Caller, Denied};
 pub use pattern::StreamGlob;
 pub use question::{AccessRequest, Action, Grant, Nearness, Protocol, TokenId};
 pub use refusal::{Reason, Refusal};
+pub use room::RoomRights;
 pub use settings::{Audience, Key, Rule, Secret, Settings, User};
 pub use tickets::Ticket;
 

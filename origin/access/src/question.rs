@@ -8,6 +8,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use crate::credentials::Credentials;
+use crate::room::RoomRights;
 
 /// What a caller wants to do.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -48,6 +49,8 @@ pub enum Protocol {
     Rtmp,
     /// The API, metrics and pages.
     Api,
+    /// A stream's room.
+    Room,
 }
 
 impl Protocol {
@@ -59,6 +62,7 @@ impl Protocol {
             Self::Srt => "srt",
             Self::Rtmp => "rtmp",
             Self::Api => "api",
+            Self::Room => "room",
         }
     }
 }
@@ -166,6 +170,7 @@ pub struct Grant {
     /// Must end on time over HLS too.
     pub(crate) preview: bool,
     pub(crate) admin: bool,
+    pub(crate) room: RoomRights,
     /// Anybody would get it, so caches may share the response.
     pub(crate) public: bool,
 }

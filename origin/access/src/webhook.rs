@@ -10,6 +10,7 @@ use crate::claims::Id;
 use crate::log_limit::LogLimit;
 use crate::question::{AccessRequest, Action, Grant, Protocol};
 use crate::refusal::{Reason, Refusal};
+use crate::room::RoomRights;
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -20,6 +21,7 @@ struct Answer {
     expires_in: Option<f64>,
     subject: Option<Id>,
     admin: Option<bool>,
+    room: Option<Value>,
 }
 
 pub(crate) async fn ask(
@@ -49,10 +51,13 @@ pub(crate) async fn ask(
             "the operator's service does not allow to administer: its answer lacks \"admin\": true";
         return Err(Reason::Webhook.because(why));
     }
+    let room: Vec<String> =
+        answer.room.and_then(|it| serde_json::from_value(it).ok()).unwrap_or_default();
     Ok(Grant {
         subject: answer.subject.as_ref().map(Id::text),
         expires: answer.expires_in.map(|seconds| now.saturating_add(seconds.ceil() as u64)),
         admin,
+        room: RoomRights::named(&room).unwrap_or_default(),
         ..Grant::default()
     })
 }

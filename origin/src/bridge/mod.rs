@@ -137,6 +137,12 @@ impl Bridge {
         }
     }
 
+    /// This node's planned parents in the tree of `stream` below `root`, best first.
+    pub(crate) fn planned_parents(&self, stream: &StreamName, root: NodeId) -> Vec<u64> {
+        let parents = self.tree.lock().parents(stream, root);
+        parents.into_iter().flat_map(|it| [Some(it.first), it.second]).flatten().collect()
+    }
+
     /// How `nodes` receive `stream`, as each of them reports it.
     pub(crate) async fn receive_stats(
         &self,

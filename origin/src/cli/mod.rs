@@ -4,6 +4,7 @@
 mod client;
 mod cluster;
 mod live;
+mod room;
 mod serve;
 mod table;
 mod token;
@@ -36,7 +37,7 @@ struct Cli {
 enum Command {
     /// Run a node (the default)
     Serve(ServeArgs),
-    /// Run a node with a built-in test stream and print its player URL
+    /// Run a node with a built-in test stream and an auction, and print their URLs
     Demo(ServeArgs),
     /// Check a configuration file, report every error, and say what is open to whom
     Check {
@@ -46,11 +47,14 @@ enum Command {
     /// Show the configuration reference
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Make a running node read its [auth] and [[webhooks]] again
+    /// Make a running node read its [auth], [play], [rooms] and [[webhooks]] again
     Reload(FindArgs),
     /// Make keys, and sign, show and revoke tokens
     #[command(subcommand)]
     Token(token::TokenCommand),
+    /// Check the log of a room's bids and votes
+    #[command(subcommand)]
+    Room(room::RoomCommand),
     /// Create, grow, inspect and repair a cluster
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
@@ -226,6 +230,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
         Command::Demo(args) => serve::serve(args, true),
         Command::Check { file } => check(&file),
         Command::Reload(find) => reload(&find),
+        Command::Room(command) => room::run(command),
         Command::Token(command) => token::run(command),
         Command::Config(ConfigCommand::Default) => print(&default_file()),
         Command::Cluster(command) => cluster::run(command),

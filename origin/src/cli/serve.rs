@@ -69,12 +69,16 @@ fn start_demo(node: &Node, shutdown: CancellationToken) {
     match node.addresses().http {
         Some(http) => {
             let page = format!("{}/play/{}\n", api_url(http), options.stream);
+            tracing::info!(page = %format_args!("{}/examples/auction/{}", api_url(http), options.stream), "the demo's auction");
             if let Err(error) = super::print(&page) {
                 tracing::warn!(%error, "cannot print the demo's page");
             }
         }
         None => tracing::warn!("the demo has no player page: [http] enabled = false"),
     }
+    node.rooms().demo.get_or_init(|| options.stream.clone());
+    let auction = demo::auction::run(Arc::clone(&node.rooms().hub), options.stream.clone());
+    tokio::spawn(shutdown.clone().run_until_cancelled_owned(auction));
     let (streams, sessions, clock) = (app.streams.clone(), app.sessions.clone(), app.clock);
     tokio::spawn(async move {
         match demo::run(options, streams, sessions, clock, shutdown.clone()).await {

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Error};
 use clap::{Args, Subcommand, ValueEnum};
-use headwater_access::{StreamGlob, parse_network, password, signing};
+use headwater_access::{RoomRights, StreamGlob, parse_network, password, signing};
 use headwater_media::WallTime;
 use http::Method;
 use serde_json::{Value, json};
@@ -63,6 +63,9 @@ pub(super) struct SignArgs {
     /// Streams that it may publish
     #[arg(long, value_name = "GLOB", group = "rights", value_parser = pattern)]
     publish: Vec<String>,
+    /// What it may do in the rooms of the streams that it may play; bids also need --subject
+    #[arg(long, value_name = "RIGHTS", value_delimiter = ',', requires = "play", value_parser = RoomRights::NAMES)]
+    room: Vec<String>,
     /// It may read the API
     #[arg(long, group = "rights")]
     api: bool,
@@ -188,7 +191,7 @@ fn sign(args: &SignArgs) -> anyhow::Result<()> {
         "play": args.play, "publish": args.publish, "api": args.api, "admin": args.admin,
         "exp": unix_now() + args.expires.as_secs(), "sub": args.subject, "jti": id,
         "max_sessions": args.max_sessions, "preview": args.preview, "networks": args.network,
-        "countries": args.country, "iss": args.issuer, "aud": args.audience,
+        "countries": args.country, "iss": args.issuer, "aud": args.audience, "room": args.room,
     });
     if let Value::Object(claims) = &mut claims {
         claims.retain(|_, value| ![Value::Null, json!(false), json!([])].contains(value));

@@ -75,9 +75,10 @@ impl Domain {
 }
 
 impl EventName {
-    const SENT: [&str; 4] = ["stream.started", "stream.ended", "session.started", "session.ended"];
+    const SENT: [&str; 5] =
+        ["stream.started", "stream.ended", "session.started", "session.ended", "lot.closed"];
     /// Accepted with a warning: nothing sends them.
-    const RESERVED: [&str; 3] = ["recording.finished", "lot.closed", "publisher.unhealthy"];
+    const RESERVED: [&str; 2] = ["recording.finished", "publisher.unhealthy"];
 
     fn parse(text: &str) -> Option<Self> {
         (Self::SENT.contains(&text) || Self::RESERVED.contains(&text))

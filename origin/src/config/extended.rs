@@ -185,7 +185,8 @@ section! {
     Webhook ["webhooks"] {
         /// Where events are posted.
         url: Option<HttpUrl> = None;
-        /// Any of "stream.started", "stream.ended", "session.started", "session.ended". Empty: all.
+        /// Any of "stream.started", "stream.ended", "session.started", "session.ended",
+        /// "lot.closed". Empty: all.
         events: Vec<EventName> = Vec::new();
         /// Patterns of the streams whose events are sent. Empty: all.
         streams: Vec<StreamGlob> = Vec::new();
@@ -248,6 +249,25 @@ section! {
     }
 }
 
+section! {
+    /// Bids, chat, polls and reactions.
+    #[non_exhaustive]
+    Rooms ["rooms"] {
+        /// Listeners on this node, in all rooms.
+        listeners: u32 = 20_000, in (0, 10_000_000);
+        /// Messages per second and subject, each for bids and votes, for chat, and for reactions; ten
+        /// seconds' worth may come at once. 0: no limit.
+        subject_rate: u32 = 10;
+        /// Messages per second and client address. 0: no limit.
+        address_rate: u32 = 200;
+        /// URL of your word filter, which is asked about each chat message and question.
+        filter: Option<HttpUrl> = None;
+        /// Patterns of the streams in whose rooms clients without credentials may chat and bid under any
+        /// name. For trying things out.
+        guests: Vec<StreamGlob> = Vec::new();
+    }
+}
+
 /// The keys that are not in [`RawConfig`](super::RawConfig).
 #[derive(Clone, PartialEq, Debug, Default)]
 #[non_exhaustive]
@@ -266,6 +286,8 @@ pub struct ExtendedConfig {
     pub limits: ExtendedLimits,
     /// `[transcode]`
     pub transcode: Transcode,
+    /// `[rooms]`
+    pub rooms: Rooms,
     /// `[play]`
     pub play: Play,
     /// `[[play.rules]]`
@@ -299,7 +321,7 @@ impl ExtendedConfig {
     }
 
     /// The sections that occur once.
-    pub(super) fn sections(&self) -> [&dyn Section; 8] {
+    pub(super) fn sections(&self) -> [&dyn Section; 9] {
         [
             &self.http_tls,
             &self.acme,
@@ -309,13 +331,14 @@ impl ExtendedConfig {
             &self.limits,
             &self.transcode,
             &self.play,
+            &self.rooms,
         ]
     }
 
     pub(super) fn section_mut(&mut self, name: &str) -> Option<&mut dyn Section> {
-        let Self { http_tls, acme, rtmp_tls, hls, auth, limits, transcode, play, .. } = self;
-        let all: [&mut dyn Section; 8] =
-            [http_tls, acme, rtmp_tls, hls, auth, limits, transcode, play];
+        let Self { http_tls, acme, rtmp_tls, hls, auth, limits, transcode, play, rooms, .. } = self;
+        let all: [&mut dyn Section; 9] =
+            [http_tls, acme, rtmp_tls, hls, auth, limits, transcode, play, rooms];
         all.into_iter().find(|section| section.name() == name)
     }
 }

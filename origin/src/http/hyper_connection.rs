@@ -67,7 +67,7 @@ pub(super) async fn serve<S: Service>(
     };
     let socket =
         ErrorRewriter::new(TokioIo::new(stream), unread, HEADER_BYTES_MAX, server.idle.clone());
-    let connection = builder.serve_connection(socket, handler).into_owned();
+    let connection = builder.serve_connection_with_upgrades(socket, handler).into_owned();
     let mut connection = std::pin::pin!(connection);
     let mut shutdown = std::pin::pin!(server.shutdown.begun());
     let mut is_closing = false;

@@ -14,6 +14,7 @@ mod idle;
 mod params;
 pub mod problem;
 mod response_budget;
+mod rooms;
 mod routes;
 pub mod server;
 mod service;
@@ -52,6 +53,7 @@ use crate::config::Config;
 #[doc(hidden)]
 pub use crate::deprecated::http::*;
 use crate::node::Reloader;
+use crate::rooms::RoomService;
 
 /// The bound listener addresses; `None` for disabled listeners.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -119,6 +121,7 @@ pub(crate) struct NodeServices {
     pub(crate) certificates: Option<Arc<Certificates>>,
     pub(crate) addresses: TlsAddresses,
     pub(crate) thumbnails: Thumbnails,
+    pub(crate) rooms: RoomService,
 }
 
 impl App {

@@ -29,7 +29,7 @@ use super::health::Report;
 use super::params::PathParam;
 use super::response_budget::{self, ResponseLimit};
 use super::service::{Peer, Service};
-use super::{App, NodeServices, Problem, api, errors, http3, params, webrtc};
+use super::{App, NodeServices, Problem, api, errors, http3, params, rooms, webrtc};
 use crate::assets;
 
 /// `Server` of every response.
@@ -157,10 +157,12 @@ pub(super) fn router(app: &Arc<App>) -> Router {
             api_routes.layer(from_fn_with_state(ResponseLimit::new(app), response_budget::enforce)),
         )
         .merge(webrtc::router())
+        .merge(rooms::router())
         .route("/", get(page))
         .route("/publish/{*stream}", get(stream_page))
         .route("/play/{*stream}", get(stream_page))
         .route("/embed/{*stream}", get(embed))
+        .route("/examples/{*page}", get(page))
         .route("/sdk/headwater.js", get(page))
         .route("/assets/{*file}", get(page))
         .route("/favicon.ico", get(page))

@@ -3,7 +3,7 @@
 use metrics::{KeyName, Recorder, Unit};
 
 /// Name and description, sorted by name.
-const HELP: [(&str, &str); 146] = [
+const HELP: [(&str, &str); 152] = [
     ("headwater_access_jwks_fetches_total", "Fetches of JSON Web Key Sets, by result."),
     ("headwater_access_limited_total", "Requests refused by a limit per client, by limit."),
     (
@@ -162,6 +162,21 @@ const HELP: [(&str, &str); 146] = [
     ("headwater_relay_tracks_refused_total", "Tracks of other nodes that could not be added here."),
     ("headwater_renditions", "Video renditions that this node is transcoding."),
     ("headwater_renditions_suspended_total", "Video renditions suspended for a time, by reason."),
+    (
+        "headwater_room_batches_total",
+        "Batches of bids, votes and changes that this origin has committed.",
+    ),
+    (
+        "headwater_room_gaps_total",
+        "Listeners that missed messages, because they were too slow or away too long.",
+    ),
+    ("headwater_room_listeners", "Clients that listen to a room."),
+    (
+        "headwater_room_logs_incomplete",
+        "Rooms whose log this origin still has to fetch from another.",
+    ),
+    ("headwater_room_messages_total", "Messages from clients, by result."),
+    ("headwater_rooms", "Rooms that this node hosts or follows."),
     ("headwater_rtmp_accept_errors_total", "Failures to accept an RTMP connection."),
     ("headwater_rtmp_connections", "Open RTMP connections."),
     ("headwater_rtmp_connections_closed_total", "RTMP connections closed, by reason."),

@@ -1,6 +1,7 @@
 //! Connects access control and ACME to the network and the cluster.
 
 use std::pin::Pin;
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -8,10 +9,13 @@ use headwater_access::{Access, Backend};
 use headwater_cluster::cluster::{CallHandler, Cluster};
 use headwater_cluster::command::{NodeState, Role};
 use headwater_cluster::id::NodeId;
+use headwater_room::hub::Hub;
 use headwater_tls::{HttpsClient, Store};
 use http::Request;
 use http::header::CONTENT_TYPE;
 use tokio::sync::Semaphore;
+
+use crate::rooms::CALL_PREFIX;
 
 /// Calls of each kind in flight. They share a connection with the cluster's own requests.
 const CALLS_MAX: usize = 24;
@@ -103,16 +107,21 @@ impl Store for NodeBackend {
     }
 }
 
-/// Answers other nodes' questions about credentials and sessions.
-pub(super) struct AccessCalls(pub(super) Access);
+/// Answers other nodes' questions about credentials, sessions and rooms.
+pub(super) struct Calls(pub(super) Access, pub(super) Arc<Hub>);
 
-impl CallHandler for AccessCalls {
+impl CallHandler for Calls {
     fn answer(
         &self,
         from: NodeId,
         payload: Vec<u8>,
     ) -> Pin<Box<dyn Future<Output = Vec<u8>> + Send>> {
-        let access = self.0.clone();
-        Box::pin(async move { access.answer(from.0, &payload).await })
+        let (access, hub) = (self.0.clone(), Arc::clone(&self.1));
+        Box::pin(async move {
+            match payload.strip_prefix(&[CALL_PREFIX]) {
+                Some(call) => hub.answer(call).await,
+                None => access.answer(from.0, &payload).await,
+            }
+        })
     }
 }

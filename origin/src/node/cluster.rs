@@ -5,8 +5,10 @@
 //! listen` is set, the node is joining, or it knows other nodes.
 
 use std::net::{SocketAddr, UdpSocket};
+use std::sync::Arc;
 
 use anyhow::Context as _;
+use headwater_cluster::application::Application;
 use headwater_cluster::cluster::{Cluster, ClusterOptions, OpenError};
 use headwater_cluster::endpoint;
 
@@ -17,7 +19,11 @@ use crate::config::Config;
 ///
 /// # Errors
 /// The message tells the operator what to do.
-pub(super) async fn open(config: &Config, mut options: ClusterOptions) -> anyhow::Result<Cluster> {
+pub(super) async fn open(
+    config: &Config,
+    mut options: ClusterOptions,
+    rooms: Arc<dyn Application>,
+) -> anyhow::Result<Cluster> {
     let listen = config.values().cluster.listen;
     let port_is_optional = options.join.is_none() && !config.is_given("cluster.listen");
     // Probe the port by binding and releasing it.
@@ -27,7 +33,7 @@ pub(super) async fn open(config: &Config, mut options: ClusterOptions) -> anyhow
     };
     let error = match bind_error {
         Some(error) => error,
-        None => match Box::pin(Cluster::open(options.clone())).await {
+        None => match Box::pin(Cluster::open_with(options.clone(), Arc::clone(&rooms))).await {
             // The port was taken after the probe.
             Err(OpenError::Endpoint(endpoint::OpenError::Listen { source, .. }))
                 if port_is_optional =>
@@ -38,7 +44,7 @@ pub(super) async fn open(config: &Config, mut options: ClusterOptions) -> anyhow
         },
     };
     options.endpoint = None;
-    let cluster = match Box::pin(Cluster::open(options)).await {
+    let cluster = match Box::pin(Cluster::open_with(options, rooms)).await {
         Err(OpenError::NeedsEndpoint) => {
             return Err(error).with_context(|| cannot_listen("cluster", listen));
         }

@@ -24,7 +24,7 @@ use crate::ownership::StreamsHolder;
 const ENDED_PLAYLIST_LINGER: Duration = Duration::from_millis(1_500);
 
 /// WHEP viewers connect to another node before they leave this one; they check every two seconds
-/// whether to move (`web/js/whep.js`). Waiting ends when none has left for this long, or after this
+/// whether to move (`web/sdk/webrtc.js`). Waiting ends when none has left for this long, or after this
 /// share of `drain_timeout`.
 const NEXT_VIEWER_TIMEOUT: Duration = Duration::from_secs(5);
 const VIEWERS_SHARE: f32 = 0.6;

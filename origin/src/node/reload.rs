@@ -11,7 +11,7 @@ use crate::config::Config;
 use crate::webhooks::Webhooks;
 
 /// Keys that start like this take effect at once, as does `[[webhooks]]`.
-const RELOADED: [&str; 3] = ["auth.", "limits.client_", "play."];
+const RELOADED: [&str; 4] = ["auth.", "limits.client_", "play.", "rooms."];
 
 type Load = Box<dyn Fn() -> anyhow::Result<Config> + Send + Sync>;
 

@@ -1,4 +1,4 @@
-//! `[[webhooks]]`: tells the operator's services when streams and sessions start and end.
+//! `[[webhooks]]`: tells the operator's services when streams and sessions start and end, and lots close.
 
 mod delivery;
 
@@ -96,7 +96,7 @@ impl Webhooks {
                     event == "stream.ended" && !now.is_alive(owner.node, owner.incarnation);
                 let has_changed = other.stream(name).is_none_or(|it| it.owner().is_none());
                 if has_changed && (is_own || is_orphan && cluster.is_leader()) {
-                    self.send(event, name, name.as_str(), || Value::Null);
+                    self.send(event, name, name.as_str(), ("session", || Value::Null));
                 }
             }
         }
@@ -113,17 +113,34 @@ impl Webhooks {
             SessionChange::Ended => "session.ended",
         };
         let (id, info) = (session.id.to_string(), &session.info);
-        self.send(event, &info.stream, &id, || {
+        let describe = || {
             json!({
                 "id": id, "role": info.role.as_str(), "protocol": info.protocol,
                 "ip": info.peer.ip(), "subject": subject, "since": session.since.to_rfc3339_millis(),
                 "bytes_in": session.bytes_in, "bytes_out": session.bytes_out,
             })
-        });
+        };
+        self.send(event, &info.stream, &id, ("session", describe));
+    }
+
+    /// Reports the entry of a room's log that closed a lot.
+    pub(crate) fn report_lot(&self, room: &StreamName, entry: &str) {
+        self.send(
+            "lot.closed",
+            room,
+            room.as_str(),
+            ("lot", || serde_json::from_str(entry).unwrap_or_default()),
+        );
     }
 
     /// Queues an event. Those with the same `topic` arrive in order.
-    fn send(&self, event: &str, stream: &StreamName, topic: &str, session: impl FnOnce() -> Value) {
+    fn send(
+        &self,
+        event: &str,
+        stream: &StreamName,
+        topic: &str,
+        (member, describe): (&str, impl FnOnce() -> Value),
+    ) {
         let receivers = self.receivers.load();
         let mut receivers = receivers.iter().filter(|it| it.wants(event, stream)).peekable();
         if receivers.peek().is_none() {
@@ -131,7 +148,7 @@ impl Webhooks {
         }
         let body = json!({
             "id": random_text(12).ok(), "event": event, "time": self.clock.now().to_rfc3339_millis(),
-            "node": self.node, "stream": stream.as_str(), "session": session(),
+            "node": self.node, "stream": stream.as_str(), member: describe(),
         });
         let body = Bytes::from(body.to_string());
         receivers.for_each(|receiver| receiver.queue(topic, body.clone()));

@@ -96,14 +96,14 @@ async fn routes_match_the_openapi_document() {
     let node = Running::start("openapi", |_| {}).await;
     let document = node.get("/api/v1/openapi.json").await.json();
     let paths = document["paths"].as_object().unwrap();
-    assert_eq!(paths.len(), 15);
+    assert_eq!(paths.len(), 24);
     let id = "0".repeat(32);
     for (path, operations) in paths {
         let real = path
             .replace("{stream}", "a/b")
             .replace("{session}", &id)
             .replace("{node}", "b")
-            .replace("{jti}", "c");
+            .replace(['{', '}'], "");
         for method in ["GET", "POST", "PUT", "PATCH", "DELETE"] {
             let described = operations.get(method.to_lowercase());
             let response = node.send(request(method, &real, &[], "")).await;

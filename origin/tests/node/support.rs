@@ -81,7 +81,7 @@ impl Running {
         let began = std::time::Instant::now();
         let node = loop {
             // The previous node's last task may still hold the directory lock.
-            match Node::bind(config.clone()).await {
+            match Box::pin(Node::bind(config.clone())).await {
                 Err(error)
                     if format!("{error:#}").contains("in use by another process")
                         && began.elapsed() < TIMEOUT =>

@@ -485,7 +485,8 @@ impl Trio {
         for member in &self.members {
             until("all nodes vote and are up", || async {
                 let status = member.status().await;
-                let nodes = status["nodes"].as_array().cloned().unwrap_or_default();
+                let mut nodes = status["nodes"].as_array().cloned().unwrap_or_default();
+                nodes.retain(|node| node["role"] != "relay");
                 let is_healthy = |node: &Value| {
                     node["voter"] == true && node["state"] == "up" && node["connected"] == true
                 };

@@ -53,7 +53,7 @@ struct Matrix<'a> {
     segment: String,
 }
 
-const ENTRIES: [&str; 15] = [
+const ENTRIES: [&str; 16] = [
     "WHIP",
     "WHEP",
     "SRT, publish",
@@ -69,6 +69,7 @@ const ENTRIES: [&str; 15] = [
     "API, change",
     "DASH, manifest",
     "thumbnail",
+    "room",
 ];
 
 impl Matrix<'_> {
@@ -124,7 +125,8 @@ impl Matrix<'_> {
             11 => read("/metrics").await,
             12 => http("DELETE", "/api/v1/tokens/unused", Bytes::new()).await,
             13 => read(&format!("/dash/{STREAM}/manifest.mpd")).await,
-            _ => read(&format!("/api/v1/streams/{STREAM}/-/thumbnail.jpg")).await,
+            14 => read(&format!("/api/v1/streams/{STREAM}/-/thumbnail.jpg")).await,
+            _ => http("POST", &format!("/rooms/{STREAM}"), r#"{"kind":"ping"}"#.into()).await,
         }
     }
 }
@@ -173,7 +175,7 @@ async fn every_entry_answers_each_kind_of_token_as_the_manual_says() {
 }
 
 /// The same for everybody, and nothing about any stream or client.
-const PUBLIC: [&str; 11] = [
+const PUBLIC: [&str; 12] = [
     "/",
     "/healthz",
     "/readyz",
@@ -182,6 +184,7 @@ const PUBLIC: [&str; 11] = [
     "/api/v1/openapi.json",
     "/play/{*stream}",
     "/embed/{*stream}",
+    "/examples/{*page}",
     "/sdk/headwater.js",
     "/publish/{*stream}",
     "/.well-known/acme-challenge/{token}",

@@ -11,6 +11,7 @@
 //! CLUSTER_FREEZE_SECONDS=10   how long an owner is paused with SIGSTOP (3)
 //! CLUSTER_BLACKOUTS=10        how often all nodes are killed at once during claims (2)
 //! CLUSTER_CACHED_VIEWERS=200  viewers behind a cache (30)
+//! CLUSTER_ROOM_KILLS=10       auctions in which the owner and then the leader are killed (1)
 //! CLUSTER_STRICT=1            enforce time limits without slack; needs an idle machine
 //! CLUSTER_KEEP=1              keep the nodes' directories and logs when a test fails
 //! ```
@@ -35,6 +36,7 @@ mod quorum;
 mod relay;
 mod released;
 mod renditions;
+mod rooms;
 mod slow_disk;
 mod tree;
 

@@ -17,6 +17,7 @@ const GRAPH: &[(&str, &[&str])] = &[
     ("origin/rtmp", &["access", "live", "media"]),
     ("origin/hls", &["access", "live", "media"]),
     ("origin/transcode", &["live", "media"]),
+    ("origin/room", &["access", "media"]),
     (
         "origin",
         &[
@@ -26,6 +27,7 @@ const GRAPH: &[(&str, &[&str])] = &[
             "live",
             "media",
             "relay",
+            "room",
             "rtmp",
             "sfu",
             "srt",

@@ -5,6 +5,7 @@ mod cluster;
 mod measure;
 pub(super) mod page_status;
 mod quorum;
+mod rooms;
 mod thumbnail;
 mod tree;
 mod view;
@@ -62,6 +63,7 @@ pub(super) fn router() -> Router<Arc<App>> {
         .route("/api/v1/cluster/tree/{*stream}", get(tree::tree))
         .merge(access::router())
         .merge(cluster::router())
+        .merge(rooms::router())
 }
 
 /// Extractor for a caller with read access.

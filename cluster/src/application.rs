@@ -1,0 +1,31 @@
+//! A second state machine in the same log, which the node provides. Relays get nothing of it.
+
+use std::io;
+
+use crate::id::WallTime;
+
+/// State that every origin derives from the batches of [`Cluster::commit`](crate::cluster::Cluster::commit).
+/// It must depend on nothing but these calls.
+pub trait Application: Send + Sync + 'static {
+    /// Applies a batch that the leader took at `now`, and returns the answer for its proposer. A batch
+    /// may be committed twice.
+    fn apply(&self, now: WallTime, batch: &[u8]) -> Vec<u8>;
+
+    /// A new leader's first entry is being applied.
+    fn leader_changed(&self);
+
+    /// The encoded state; empty if there is none.
+    fn snapshot(&self) -> Vec<u8>;
+
+    /// Replaces the state by a [`Self::snapshot`].
+    ///
+    /// # Errors
+    /// It is damaged.
+    fn restore(&self, snapshot: &[u8]) -> io::Result<()>;
+
+    /// Makes what it has written durable, before the log is purged. May block.
+    ///
+    /// # Errors
+    /// The disk fails.
+    fn sync(&self) -> io::Result<()>;
+}

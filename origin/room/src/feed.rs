@@ -1,0 +1,203 @@
+//! A room's recent messages on one node.
+
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::ops::Bound;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::cursor::{Cursor, Position};
+
+/// History beyond either of these is evicted, oldest first.
+const HISTORY_MAX: usize = 8_192;
+const HISTORY_BYTES_MAX: usize = 2 << 20;
+/// Lots, polls and questions, whose newest message outlasts the history.
+const TOPICS_MAX: usize = 1_500;
+/// Chat messages and bids that a new listener gets.
+const RECENT_MAX: usize = 50;
+
+/// What a message means for the feed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Effect {
+    /// New listeners get it while it is recent.
+    History,
+    /// New listeners do not get it.
+    Passing,
+    /// It is the current state of this topic.
+    State(String),
+    /// It removes a chat message or a question.
+    Deletes(Position),
+}
+
+/// A broadcast message.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Message {
+    pub(crate) cursor: Cursor,
+    /// It is entry `cursor.seq` of the log.
+    pub(crate) is_entry: bool,
+    pub(crate) effect: Effect,
+    /// One JSON object.
+    pub(crate) text: String,
+}
+
+/// The topic of the question that was first sent at `position`.
+pub(crate) fn question_topic(position: Position) -> String {
+    format!("question/{}-{}", position.run, position.number)
+}
+
+#[derive(Default)]
+pub(crate) struct Feed {
+    messages: BTreeMap<Position, Arc<Message>>,
+    /// The positions and sizes of the history, oldest first.
+    history: VecDeque<(Position, usize)>,
+    history_bytes: usize,
+    topics: HashMap<String, Position>,
+    /// Messages up to here may be missing.
+    pub(crate) evicted: Position,
+    pub(crate) newest: Cursor,
+}
+
+impl Feed {
+    /// Ignores a message that is not newer than all others.
+    pub(crate) fn push(&mut self, message: Message) {
+        let position = message.cursor.position;
+        if position <= self.newest.position {
+            return;
+        }
+        self.newest = Cursor { position, seq: self.newest.seq.max(message.cursor.seq) };
+        match &message.effect {
+            Effect::State(topic) => self.set_topic(topic, position),
+            Effect::Deletes(deleted) => {
+                let topic = question_topic(*deleted);
+                self.topics.remove(&topic);
+                let state = Effect::State(topic);
+                self.messages.retain(|at, message| at != deleted && message.effect != state);
+            }
+            Effect::History | Effect::Passing => {}
+        }
+        self.history.push_back((position, message.text.len()));
+        self.history_bytes += message.text.len();
+        self.messages.insert(position, Arc::new(message));
+        while self.history.len() > HISTORY_MAX || self.history_bytes > HISTORY_BYTES_MAX {
+            let Some((oldest, bytes)) = self.history.pop_front() else { break };
+            self.history_bytes -= bytes;
+            self.evicted = self.evicted.max(oldest);
+            if !self.messages.get(&oldest).is_some_and(|message| self.is_current(message)) {
+                self.messages.remove(&oldest);
+            }
+        }
+    }
+
+    fn set_topic(&mut self, topic: &str, position: Position) {
+        let mut outdated = self.topics.insert(topic.to_owned(), position);
+        if self.topics.len() > TOPICS_MAX {
+            // Questions go first: clients make them.
+            let oldest = self
+                .topics
+                .iter()
+                .min_by_key(|(topic, at)| (!topic.starts_with("question/"), **at));
+            outdated =
+                oldest.map(|(topic, _)| topic.clone()).and_then(|topic| self.topics.remove(&topic));
+        }
+        if let Some(outdated) =
+            outdated.filter(|at| self.history.front().is_none_or(|(first, _)| at < first))
+        {
+            self.messages.remove(&outdated);
+        }
+    }
+
+    fn is_current(&self, message: &Message) -> bool {
+        matches!(&message.effect, Effect::State(topic) if self.topics.get(topic) == Some(&message.cursor.position))
+    }
+
+    pub(crate) fn get(&self, position: Position) -> Option<&Message> {
+        self.messages.get(&position).map(Arc::as_ref)
+    }
+
+    /// The newest message about a topic.
+    pub(crate) fn state_of(&self, topic: &str) -> Option<&Message> {
+        self.get(*self.topics.get(topic)?)
+    }
+
+    /// The messages after `position`, about `bytes_max` at most.
+    pub(crate) fn after(&self, position: Position, bytes_max: usize) -> Vec<Arc<Message>> {
+        let mut bytes = 0;
+        let later = self
+            .messages
+            .range((Bound::Excluded(position), Bound::Unbounded))
+            .map(|(_, message)| message);
+        let fits = |message: &&Arc<Message>| {
+            let has_room = bytes < bytes_max;
+            bytes += message.text.len();
+            has_room
+        };
+        later.take_while(fits).cloned().collect()
+    }
+
+    /// For a new listener: the state of every topic, and recent history.
+    pub(crate) fn introduction(&self) -> Vec<Arc<Message>> {
+        let mut recent = 0;
+        let is_wanted = |message: &&Arc<Message>| {
+            recent += usize::from(message.effect == Effect::History);
+            self.is_current(message) || message.effect == Effect::History && recent <= RECENT_MAX
+        };
+        let mut wanted: Vec<_> = self.messages.values().rev().filter(is_wanted).cloned().collect();
+        wanted.reverse();
+        wanted
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(number: u64) -> Position {
+        Position { run: 1, number }
+    }
+
+    fn push(feed: &mut Feed, effect: Effect) {
+        let number = feed.newest.position.number + 1;
+        let cursor = Cursor { position: at(number), seq: 0 };
+        feed.push(Message { cursor, is_entry: false, effect, text: number.to_string() });
+    }
+
+    fn numbers(messages: &[Arc<Message>]) -> Vec<u64> {
+        messages.iter().map(|message| message.cursor.position.number).collect()
+    }
+
+    #[test]
+    fn the_newest_state_outlasts_a_flood_of_history() {
+        let mut feed = Feed::default();
+        push(&mut feed, Effect::State("lot/1".into()));
+        push(&mut feed, Effect::State("lot/1".into()));
+        (0..HISTORY_MAX * 2).for_each(|_| push(&mut feed, Effect::History));
+        assert_eq!(feed.messages.len(), HISTORY_MAX + 1);
+        assert_eq!(
+            (numbers(&feed.introduction())[0], feed.introduction().len()),
+            (2, RECENT_MAX + 1)
+        );
+        assert_eq!(numbers(&feed.after(at(0), 2)), [2, feed.evicted.number + 1]);
+        push(&mut feed, Effect::State("lot/1".into()));
+        assert_eq!(feed.messages.len(), HISTORY_MAX);
+    }
+
+    #[test]
+    fn questions_never_displace_a_lot() {
+        let mut feed = Feed::default();
+        push(&mut feed, Effect::State("lot/1".into()));
+        (0..HISTORY_MAX * 2).for_each(|n| push(&mut feed, Effect::State(format!("question/{n}"))));
+        assert!(feed.state_of("lot/1").is_some());
+        assert_eq!((feed.topics.len(), feed.messages.len()), (TOPICS_MAX, HISTORY_MAX + 1));
+    }
+
+    #[test]
+    fn a_deleted_question_is_gone_with_its_updates() {
+        let mut feed = Feed::default();
+        push(&mut feed, Effect::State(question_topic(at(1))));
+        push(&mut feed, Effect::History);
+        push(&mut feed, Effect::State(question_topic(at(1))));
+        push(&mut feed, Effect::Deletes(at(1)));
+        assert_eq!(numbers(&feed.after(at(0), usize::MAX)), [2, 4]);
+        assert_eq!(numbers(&feed.introduction()), [2]);
+    }
+}

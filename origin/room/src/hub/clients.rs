@@ -1,0 +1,244 @@
+//! Handles a client's message: its rights, its limits, the word filter, and the way to a decision.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use headwater_access::{RoomRights, client_network};
+use headwater_media::StreamName;
+use serde_json::{Value, json};
+
+use super::batcher::Batcher;
+use super::calls::{Call, ask};
+use super::{Hub, within};
+use crate::cursor::Cursor;
+use crate::host::{Author, Post, Posted, count_reaction};
+use crate::limits::RateLimit;
+use crate::message::{Incoming, Refused, Request, TEXT_MAX, merge, text};
+use crate::rules::{Action, INTEGER_MAX, Operation};
+
+const FILTER_TIMEOUT: Duration = Duration::from_secs(2);
+/// A subject is in every one of its entries.
+const SUBJECT_BYTES_MAX: usize = 256;
+
+/// Who sends a message.
+#[derive(Clone, Debug)]
+pub struct Client {
+    /// The room that it is in.
+    pub room: StreamName,
+    /// The token's `sub`, or the user's or guest's name.
+    pub subject: Option<String>,
+    /// What it may do.
+    pub rights: RoomRights,
+    /// Its address; `None` for the node's own machine, which has no limit per address.
+    pub address: Option<IpAddr>,
+}
+
+impl Client {
+    /// Whose messages count together.
+    fn key(&self) -> String {
+        match (&self.subject, self.address) {
+            (Some(subject), _) => format!("subject {subject}"),
+            (None, address) => format!("address {:?}", address.map(client_network)),
+        }
+    }
+
+    fn author(&self) -> Author {
+        Author {
+            subject: self.subject.clone(),
+            key: self.key(),
+            is_moderator: self.rights.moderate,
+        }
+    }
+
+    fn operation(&self, id: String, action: Action) -> Result<Operation, Refused> {
+        let subject = self.subject.clone().filter(|it| !it.is_empty());
+        let subject = subject.ok_or_else(|| {
+            Refused::new("not-allowed", "bids and votes need a token with a subject (sub)")
+        })?;
+        Ok(Operation { room: self.room.to_string(), subject, id, action })
+    }
+}
+
+/// Kinds of message that do not use up each other's limit.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Class {
+    Durable,
+    Text,
+    Counted,
+}
+
+#[derive(Default)]
+pub(super) struct ClientLimits {
+    subjects: RateLimit<(String, Class)>,
+    addresses: RateLimit<IpAddr>,
+}
+
+impl Hub {
+    /// Handles a message and returns its answer. `cursor` is what the client has received, if it listens.
+    pub async fn handle(&self, client: &Client, message: &str, cursor: Option<Cursor>) -> Value {
+        let Incoming { id, request } = Incoming::parse(message);
+        let newest =
+            || self.rooms.lock().get(&client.room).map(|room| room.state.lock().feed.newest);
+        let before = cursor.or_else(newest).unwrap_or_default();
+        let decided = match request {
+            Ok(request) => self.decide(client, request).await,
+            Err(refused) => Err(refused),
+        };
+        let decided = decided.unwrap_or_else(|refused| refused.describe());
+        let result = decided["reason"].as_str().unwrap_or("accepted").to_owned();
+        metrics::counter!("headwater_room_messages_total", "result" => result).increment(1);
+        let mut answer = json!({ "cursor": before.to_string(), "time": self.now() });
+        merge(&mut answer, id.map_or(Value::Null, |id| json!({ "id": id })));
+        merge(&mut answer, decided);
+        answer
+    }
+
+    async fn decide(&self, client: &Client, request: Request) -> Result<Value, Refused> {
+        self.admit(client, &request)?;
+        let accepted = json!({ "kind": "receipt", "accepted": true });
+        let operation = match request {
+            Request::Ping => return Ok(json!({ "kind": "pong" })),
+            Request::Bid { id, lot, amount, shown } => {
+                let sent = self
+                    .node
+                    .live_edge(&client.room)
+                    .unwrap_or_else(|| self.now())
+                    .min(INTEGER_MAX);
+                client.operation(
+                    id,
+                    Action::Bid { lot, amount, shown: shown.map(|shown| shown.min(sent)) },
+                )?
+            }
+            Request::Vote { id, poll, choice } => {
+                client.operation(id, Action::Vote { poll, choice })?
+            }
+            Request::Text { id, text, is_question } => {
+                let text = self.filtered(client, text, is_question).await?;
+                let (cursor, time) = self
+                    .post(
+                        &client.room,
+                        Post::Text { author: client.author(), id, text, is_question },
+                    )
+                    .await?;
+                return Ok(
+                    json!({ "kind": "receipt", "accepted": true, "message": cursor.to_string(), "time": time }),
+                );
+            }
+            Request::Upvote(question) => {
+                return self
+                    .post(&client.room, Post::Upvote { author: client.author(), question })
+                    .await
+                    .map(|_| accepted);
+            }
+            Request::Reaction(name) => {
+                count_reaction(&mut self.open(&client.room)?.state.lock().reactions, name, 1);
+                return Ok(accepted);
+            }
+        };
+        Ok(self.operations.push(operation).await?.describe())
+    }
+
+    /// Checks the client's rights and limits.
+    fn admit(&self, client: &Client, request: &Request) -> Result<(), Refused> {
+        let RoomRights { chat, bid, .. } = client.rights;
+        let (class, is_allowed, right) = match request {
+            Request::Ping => return Ok(()),
+            Request::Bid { .. } => (Class::Durable, bid, "bid"),
+            Request::Vote { .. } => (Class::Durable, chat || bid, "chat"),
+            Request::Text { .. } => (Class::Text, chat, "chat"),
+            Request::Upvote(_) | Request::Reaction(_) => (Class::Counted, chat || bid, "chat"),
+        };
+        if !is_allowed {
+            return Err(Refused::new(
+                "not-allowed",
+                format!("this needs a token with \"{right}\" in its room claim"),
+            ));
+        }
+        if client.subject.as_ref().is_some_and(|subject| subject.len() > SUBJECT_BYTES_MAX) {
+            return Err(Refused::new(
+                "not-allowed",
+                format!("a subject has at most {SUBJECT_BYTES_MAX} bytes"),
+            ));
+        }
+        let (settings, now, mut limits) = (self.node.settings(), self.now(), self.limits.lock());
+        if !limits.subjects.take((client.key(), class), settings.subject_rate, now) {
+            return Err(Refused::new(
+                "too-many",
+                "too many messages from this subject ([rooms] subject_rate): slow down",
+            ));
+        }
+        if client.address.is_some_and(|it| {
+            !limits.addresses.take(client_network(it), settings.address_rate, now)
+        }) {
+            return Err(Refused::new(
+                "too-many",
+                "too many messages from this address ([rooms] address_rate): slow down",
+            ));
+        }
+        Ok(())
+    }
+
+    /// The text as the operator's filter wants it.
+    async fn filtered(
+        &self,
+        client: &Client,
+        original: String,
+        is_question: bool,
+    ) -> Result<String, Refused> {
+        let Some(url) = self.node.settings().filter else { return Ok(original) };
+        let kind = if is_question { "question" } else { "chat" };
+        let question = json!({ "room": client.room.as_str(), "subject": client.subject, "kind": kind, "text": original });
+        let asked = async {
+            let _slot = self.filter_requests.acquire().await;
+            self.node.post(&url, question.to_string().into_bytes()).await
+        };
+        let failed = |cause| {
+            Refused::new(
+                "filter-failed",
+                format!("the operator's filter has failed ({cause}): try again"),
+            )
+        };
+        match within(FILTER_TIMEOUT, asked).await.map_err(failed)? {
+            (200..=299, body) => match serde_json::from_slice::<Value>(&body)
+                .ok()
+                .as_ref()
+                .and_then(|it| it.get("text"))
+            {
+                Some(replacement) => {
+                    text(replacement, "text", TEXT_MAX).map_err(|error| failed(error.detail))
+                }
+                None => Ok(original),
+            },
+            (400..=499, _) => {
+                Err(Refused::new("filtered", "the operator's filter has refused this text"))
+            }
+            (status, _) => Err(failed(format!("status {status}"))),
+        }
+    }
+
+    /// Deletes a chat message or a question for all listeners.
+    ///
+    /// # Errors
+    /// There is no such message, or the room's host does not answer.
+    pub async fn delete(&self, room: &StreamName, message: Cursor) -> Result<(), Refused> {
+        self.post(room, Post::Delete(message)).await.map(drop)
+    }
+
+    /// Passes a post to the room's host.
+    pub(super) async fn post(&self, room: &StreamName, post: Post) -> Posted {
+        let host = self.host_of(room).ok_or_else(|| Refused::unavailable("no origin is ready"))?;
+        if host == self.node.id() {
+            return self.post_here(room, post);
+        }
+        let start = || {
+            let node = Arc::clone(&self.node);
+            Batcher::start(move |posts| {
+                let node = Arc::clone(&node);
+                async move { ask(&*node, Some(host), &Call::Post(posts)).await }
+            })
+        };
+        let posted = self.posts.lock().entry(host).or_insert_with(start).push((room.clone(), post));
+        posted.await?
+    }
+}

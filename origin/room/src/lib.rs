@@ -1,0 +1,31 @@
+//! Rooms: the messages that belong to a stream.
+//!
+//! Bids, votes and the operator's changes are *durable*: the cluster commits them, and [`rules`] turns
+//! them into the [`entry`]s of a room's log. One origin, the room's *host*, numbers those entries, chat
+//! and reactions; the [`hub`] of every node with listeners follows it.
+
+pub mod cursor;
+pub mod entry;
+mod feed;
+mod host;
+pub mod hub;
+mod limits;
+mod log_files;
+pub mod message;
+mod replica;
+pub mod rules;
+pub mod verify;
+
+pub use replica::Replica;
+
+/// Parses untrusted bytes as everything that a room reads, for fuzzing.
+#[doc(hidden)]
+pub fn fuzz_target(bytes: &[u8]) {
+    let _ = verify::verify(bytes, None);
+    let _ = rules::Rooms::default().apply_encoded(1, bytes);
+    let _ = postcard::from_bytes::<hub::Call>(bytes);
+    if let Ok(text) = std::str::from_utf8(bytes) {
+        let _ = message::Incoming::parse(text);
+        let _ = text.parse::<cursor::Cursor>();
+    }
+}

@@ -1,0 +1,162 @@
+//! A lot of an ascending auction.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::{INTEGER_MAX, Refusal};
+
+/// What the operator sets. Times are in milliseconds since 1970, amounts in minor units.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LotTerms {
+    /// Without it, the lot opens at once.
+    pub opens_at: Option<u64>,
+    /// Without it, the operator closes the lot.
+    pub closes_at: Option<u64>,
+    /// The lowest first bid.
+    pub start: u64,
+    /// What each further bid must add at least; 0 counts as 1.
+    pub increment: u64,
+    /// The lot stays open this long after a bid.
+    pub extend_by_ms: u64,
+    /// For display.
+    pub title: Option<String>,
+    /// For display: an ISO 4217 code.
+    pub currency: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum State {
+    Waiting,
+    Open,
+    Closed,
+}
+
+/// A lot.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lot {
+    terms: LotTerms,
+    state: State,
+    /// The highest bid's subject and amount.
+    best: Option<(String, u64)>,
+    bids: u64,
+}
+
+impl Lot {
+    pub(super) fn new(terms: &LotTerms, time: u64) -> Result<Self, Refusal> {
+        let opens_at = terms.opens_at.unwrap_or(time);
+        if terms.closes_at.is_some_and(|closes_at| closes_at <= opens_at.max(time)) {
+            return Err(Refusal::InThePast);
+        }
+        let terms = LotTerms {
+            opens_at: Some(opens_at),
+            increment: terms.increment.max(1),
+            ..terms.clone()
+        };
+        let mut lot = Self { terms, state: State::Waiting, best: None, bids: 0 };
+        lot.advance(time);
+        Ok(lot)
+    }
+
+    /// Once there are bids, the start and the opening time stay.
+    pub(super) fn with_terms(&self, terms: &LotTerms, time: u64) -> Result<Self, Refusal> {
+        match (self.state, &self.best) {
+            (State::Closed, _) => Err(Refusal::Closed),
+            (_, None) => Self::new(terms, time),
+            (_, Some(_)) => {
+                let terms = LotTerms {
+                    opens_at: self.terms.opens_at,
+                    start: self.terms.start,
+                    ..terms.clone()
+                };
+                Ok(Self { best: self.best.clone(), bids: self.bids, ..Self::new(&terms, time)? })
+            }
+        }
+    }
+
+    /// When it opens or closes by itself.
+    pub(super) fn due(&self) -> Option<u64> {
+        match self.state {
+            State::Waiting => self.terms.opens_at,
+            State::Open => self.terms.closes_at,
+            State::Closed => None,
+        }
+    }
+
+    /// Returns whether the lot has opened or closed.
+    pub(super) fn advance(&mut self, time: u64) -> bool {
+        let before = self.state;
+        while self.due().is_some_and(|due| due <= time) {
+            self.state = if self.state == State::Waiting { State::Open } else { State::Closed };
+        }
+        self.state != before
+    }
+
+    /// Keeps an open lot open for `extend_by` from `time`. Returns whether that moved its end.
+    pub(super) fn extend(&mut self, time: u64) -> bool {
+        let until = time.saturating_add(self.terms.extend_by_ms).min(INTEGER_MAX);
+        let has_opened = !self.is_closed() && self.terms.opens_at <= Some(time);
+        let moves = has_opened
+            && self.terms.extend_by_ms > 0
+            && self.terms.closes_at.is_some_and(|at| at < until);
+        if moves {
+            self.terms.closes_at = Some(until);
+        }
+        moves
+    }
+
+    pub(super) fn bid(&mut self, subject: &str, amount: u64, time: u64) -> Result<(), Refusal> {
+        match self.state {
+            State::Waiting => return Err(Refusal::NotOpen),
+            State::Closed => return Err(Refusal::Closed),
+            State::Open if amount < self.minimum() => {
+                return Err(Refusal::TooLow { minimum: self.minimum() });
+            }
+            State::Open => {}
+        }
+        self.best = Some((subject.to_owned(), amount));
+        self.bids += 1;
+        self.extend(time);
+        Ok(())
+    }
+
+    pub(super) fn close(&mut self, time: u64) -> Result<(), Refusal> {
+        if self.is_closed() {
+            return Err(Refusal::Closed);
+        }
+        (self.state, self.terms.closes_at) = (State::Closed, Some(time));
+        Ok(())
+    }
+
+    /// The lowest amount that is accepted next.
+    #[must_use]
+    pub fn minimum(&self) -> u64 {
+        self.best
+            .as_ref()
+            .map_or(self.terms.start, |(_, price)| price.saturating_add(self.terms.increment))
+    }
+
+    /// Whether bidding is over.
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        self.state == State::Closed
+    }
+
+    pub(super) fn closes_at(&self) -> Option<u64> {
+        self.terms.closes_at
+    }
+
+    /// The members of its `lot` message.
+    pub(crate) fn describe(&self, name: &str) -> Value {
+        let LotTerms { opens_at, closes_at, start, increment, extend_by_ms, title, currency } =
+            &self.terms;
+        json!({
+            "kind": "lot", "lot": name, "state": self.state, "bids": self.bids,
+            "price": self.best.as_ref().map_or(*start, |(_, price)| *price),
+            "leader": self.best.as_ref().map(|(subject, _)| subject),
+            "minimum": self.minimum().min(INTEGER_MAX),
+            "opens_at": opens_at, "closes_at": closes_at, "start": start, "increment": increment,
+            "extend_by": extend_by_ms, "title": title, "currency": currency,
+        })
+    }
+}

@@ -1,0 +1,75 @@
+//! A poll, with one vote per subject.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::{Choice, Refusal};
+use crate::entry::Hash;
+
+const VOTERS_MAX: usize = 1_000_000;
+
+/// A poll.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Poll {
+    question: String,
+    /// Each with its votes.
+    choices: Vec<(String, u64)>,
+    opened_at: u64,
+    /// Hashes of the subjects that have voted; `None` once the poll is closed.
+    voters: Option<BTreeSet<u64>>,
+}
+
+impl Poll {
+    pub(super) fn new(question: &str, choices: &[String], time: u64) -> Self {
+        let choices = choices.iter().map(|text| (text.clone(), 0)).collect();
+        Self {
+            question: question.to_owned(),
+            choices,
+            opened_at: time,
+            voters: Some(BTreeSet::new()),
+        }
+    }
+
+    /// Returns the index of the choice.
+    pub(super) fn vote(&mut self, subject: &str, choice: &Choice) -> Result<usize, Refusal> {
+        let voters = self.voters.as_mut().ok_or(Refusal::Closed)?;
+        let is_chosen = |(index, (text, _)): &(usize, &mut (String, u64))| match choice {
+            Choice::Index(chosen) => *chosen == *index as u64,
+            Choice::Text(chosen) => chosen == text,
+        };
+        let (index, (_, votes)) =
+            self.choices.iter_mut().enumerate().find(is_chosen).ok_or(Refusal::NoSuchChoice)?;
+        if voters.len() >= VOTERS_MAX {
+            return Err(Refusal::Full);
+        }
+        if !voters.insert(Hash::key(&[subject]) as u64) {
+            return Err(Refusal::AlreadyVoted);
+        }
+        *votes += 1;
+        Ok(index)
+    }
+
+    pub(super) fn close(&mut self) -> Result<(), Refusal> {
+        self.voters.take().map(drop).ok_or(Refusal::Closed)
+    }
+
+    pub(super) fn has_votes(&self) -> bool {
+        self.choices.iter().any(|(_, votes)| *votes > 0)
+    }
+
+    pub(super) fn opened_at(&self) -> u64 {
+        self.opened_at
+    }
+
+    /// The members of its `poll` message.
+    pub(crate) fn describe(&self, name: &str) -> Value {
+        let (choices, votes): (Vec<_>, Vec<_>) = self.choices.iter().cloned().unzip();
+        let state = if self.voters.is_some() { "open" } else { "closed" };
+        json!({
+            "kind": "poll", "poll": name, "state": state, "question": self.question, "choices": choices,
+            "votes": votes, "opened_at": self.opened_at,
+        })
+    }
+}

@@ -1,0 +1,296 @@
+//! `/api/v1/rooms/{stream}`: a room's state and log, its lots and polls, and moderation.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use axum::routing::any;
+use axum::{Extension, Router};
+use headwater_access::Action as Right;
+use headwater_media::StreamName;
+use headwater_room::hub::Hub;
+use headwater_room::message::{NAME_MAX, Refused, TEXT_MAX, integer, text};
+use headwater_room::rules::{Action, LotTerms};
+use http::header::{ALLOW, CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, HeaderValue};
+use http::request::Parts;
+use http::{Method, StatusCode};
+use serde::Deserialize;
+use serde_json::Value;
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
+
+use super::{json, request};
+use crate::config::{Input, Value as _};
+use crate::http::params::{self, PathParam};
+use crate::http::rooms::{ANY_ORIGIN, Visit, preflight, problem};
+use crate::http::service::Peer;
+use crate::http::{App, NodeServices, Problem};
+
+const CHOICES: std::ops::RangeInclusive<usize> = 2..=20;
+const SUBJECT_MAX: usize = 256;
+const DURATION_MAX: Duration = Duration::from_secs(86_400);
+
+pub(super) fn router() -> Router<Arc<App>> {
+    Router::new().route("/api/v1/rooms/{*stream}", any(respond))
+}
+
+/// What follows `/-/`.
+enum Resource<'a> {
+    State,
+    Log,
+    Lot(&'a str),
+    LotClosing(&'a str),
+    Poll(&'a str),
+    PollClosing(&'a str),
+    Message(&'a str),
+    Ban(&'a str),
+    SlowMode,
+}
+
+impl<'a> Resource<'a> {
+    fn parse(path: &'a str) -> Option<Self> {
+        Some(match path.split_once('/').unwrap_or((path, "")) {
+            ("", _) => Self::State,
+            ("log", "") => Self::Log,
+            ("slow-mode", "") => Self::SlowMode,
+            ("lots", lot) => lot.strip_suffix("/close").map_or(Self::Lot(lot), Self::LotClosing),
+            ("polls", poll) => {
+                poll.strip_suffix("/close").map_or(Self::Poll(poll), Self::PollClosing)
+            }
+            ("messages", cursor) => Self::Message(cursor),
+            ("bans", subject) => Self::Ban(subject),
+            _ => return None,
+        })
+    }
+
+    fn methods(&self) -> &'static str {
+        match self {
+            Self::State | Self::Log => "GET, HEAD",
+            Self::Lot(_) | Self::Poll(_) | Self::SlowMode => "PUT",
+            Self::LotClosing(_) | Self::PollClosing(_) => "POST",
+            Self::Message(_) => "DELETE",
+            Self::Ban(_) => "PUT, DELETE",
+        }
+    }
+
+    fn is_moderation(&self) -> bool {
+        matches!(self, Self::Message(_) | Self::Ban(_) | Self::SlowMode)
+    }
+}
+
+async fn respond(
+    State(app): State<Arc<App>>,
+    Extension(services): Extension<Arc<NodeServices>>,
+    Extension(Peer(peer)): Extension<Peer>,
+    path: PathParam,
+    parts: Parts,
+    body: Body,
+) -> Result<Response, Problem> {
+    if parts.method == Method::OPTIONS {
+        return Ok(preflight().await);
+    }
+    let path = params::path(path)?;
+    let (room, rest) = path.split_once("/-/").unwrap_or((&path, ""));
+    let room = params::stream(room)?;
+    let unknown =
+        "a room has log, lots/{lot}, polls/{poll}, messages/{cursor}, bans/{subject} and slow-mode";
+    let resource =
+        Resource::parse(rest).ok_or_else(|| problem(&Refused::new("not-found", unknown)))?;
+    let methods = resource.methods();
+    if !methods.split(", ").any(|method| method == parts.method) {
+        let wrong = Problem::new(
+            StatusCode::METHOD_NOT_ALLOWED,
+            "method-not-allowed",
+            "Wrong method",
+            format!("use {methods}"),
+        );
+        return Err(wrong.with_header(ALLOW, HeaderValue::from_static(methods)));
+    }
+    let act = async {
+        authorize(&app, &services, (peer, &parts), &room, &resource).await?;
+        act(&app, &services.rooms.hub, (&parts, body), &room, &resource).await
+    };
+    // Moderators work from the customer's pages.
+    Ok((resource.is_moderation().then_some(ANY_ORIGIN), act.await).into_response())
+}
+
+async fn authorize(
+    app: &App,
+    services: &NodeServices,
+    (peer, parts): (SocketAddr, &Parts),
+    room: &StreamName,
+    resource: &Resource<'_>,
+) -> Result<(), Problem> {
+    let right = if parts.method.is_safe() { Right::Look } else { Right::Admin };
+    let Err(refused) = app.allow(peer, parts, right).await else { return Ok(()) };
+    if resource.is_moderation() && refused.status() == StatusCode::FORBIDDEN {
+        let client = Visit::new(app, services, (peer, parts), room.clone()).authorize().await;
+        if client.is_ok_and(|client| client.rights.moderate) {
+            return Ok(());
+        }
+    }
+    Err(refused)
+}
+
+async fn act(
+    app: &App,
+    hub: &Arc<Hub>,
+    (parts, body): (&Parts, Body),
+    room: &StreamName,
+    resource: &Resource<'_>,
+) -> Result<Response, Problem> {
+    let unavailable =
+        |why: String| problem(&Refused::new(Refused::UNAVAILABLE, why)).retry_after(1);
+    let name = |name: &str, what| text(&name.into(), what, NAME_MAX);
+    let action = match *resource {
+        Resource::State => return Ok(json(hub.describe(room).await.map_err(unavailable)?.0)),
+        Resource::Log => {
+            return Ok(log(hub, room, hub.describe(room).await.map_err(unavailable)?.1));
+        }
+        Resource::Message(cursor) => {
+            let only_chat = |_| {
+                Refused::invalid(
+                    "name a chat message or question by its `cursor`; entries of the log cannot be deleted",
+                )
+            };
+            let deleted = async { hub.delete(room, cursor.parse().map_err(only_chat)?).await };
+            return deleted
+                .await
+                .map(|()| StatusCode::NO_CONTENT.into_response())
+                .map_err(|it| problem(&it));
+        }
+        Resource::Lot(lot) => {
+            let terms = request::<LotBody>(app, parts, body).await?.terms();
+            name(lot, "lot").and_then(|lot| Ok(Action::PutLot { lot, terms: terms? }))
+        }
+        Resource::Poll(poll) => {
+            let body = request::<PollBody>(app, parts, body).await?;
+            name(poll, "poll").and_then(|poll| body.action(poll))
+        }
+        Resource::LotClosing(lot) => name(lot, "lot").map(|lot| Action::CloseLot { lot }),
+        Resource::PollClosing(poll) => name(poll, "poll").map(|poll| Action::ClosePoll { poll }),
+        Resource::Ban(subject) => text(&subject.into(), "subject", SUBJECT_MAX)
+            .map(|subject| Action::Ban { subject, banned: parts.method == Method::PUT }),
+        Resource::SlowMode => {
+            let SlowModeBody { interval } = request(app, parts, body).await?;
+            duration(&interval, "interval").map(|interval_ms| Action::SlowMode { interval_ms })
+        }
+    };
+    let receipt =
+        async { hub.perform(room, "", action?).await }.await.map_err(|it| problem(&it))?;
+    receipt
+        .outcome
+        .map_err(|refusal| problem(&Refused::new(refusal.reason(), refusal.to_string())))?;
+    Ok(json(receipt.describe()))
+}
+
+/// The first `size` bytes of a room's log. If some cannot be read, the response breaks off.
+fn log(hub: &Arc<Hub>, room: &StreamName, size: u64) -> Response {
+    let chunks = futures_util::stream::try_unfold(
+        (Arc::clone(hub), room.clone(), 0),
+        move |(hub, room, offset)| async move {
+            if offset >= size {
+                return Ok(None);
+            }
+            let mut chunk = hub
+                .read_log(room.as_str(), offset)
+                .await
+                .inspect_err(|error| tracing::warn!(%room, error, "cannot export a room's log"))?;
+            chunk.truncate(usize::try_from(size - offset).unwrap_or(usize::MAX));
+            let next = offset + chunk.len() as u64;
+            Ok::<_, String>(Some((chunk, (hub, room, next))))
+        },
+    );
+    let headers = [(CONTENT_TYPE, "application/x-ndjson"), (CACHE_CONTROL, "no-store")];
+    (headers, [(CONTENT_LENGTH, size)], Body::from_stream(chunks)).into_response()
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct LotBody {
+    opens_at: Option<Value>,
+    closes_at: Option<Value>,
+    start: Option<Value>,
+    increment: Option<Value>,
+    extend_by: Option<Value>,
+    title: Option<Value>,
+    currency: Option<String>,
+}
+
+impl LotBody {
+    fn terms(self) -> Result<LotTerms, Refused> {
+        let is_code =
+            |code: &String| code.len() == 3 && code.bytes().all(|byte| byte.is_ascii_uppercase());
+        if self.currency.as_ref().is_some_and(|code| !is_code(code)) {
+            return Err(Refused::invalid("`currency` must be a code such as \"EUR\""));
+        }
+        Ok(LotTerms {
+            opens_at: self.opens_at.map(|it| time(&it, "opens_at")).transpose()?,
+            closes_at: self.closes_at.map(|it| time(&it, "closes_at")).transpose()?,
+            start: self.start.map_or(Ok(0), |it| integer(&it, "start"))?,
+            increment: self.increment.map_or(Ok(1), |it| integer(&it, "increment"))?,
+            extend_by_ms: self.extend_by.map_or(Ok(0), |it| duration(&it, "extend_by"))?,
+            title: self.title.map(|it| text(&it, "title", TEXT_MAX)).transpose()?,
+            currency: self.currency,
+        })
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct PollBody {
+    question: Value,
+    choices: Vec<Value>,
+}
+
+impl PollBody {
+    fn action(self, poll: String) -> Result<Action, Refused> {
+        if !CHOICES.contains(&self.choices.len()) {
+            return Err(Refused::invalid(format!(
+                "a poll has {} to {} `choices`",
+                CHOICES.start(),
+                CHOICES.end()
+            )));
+        }
+        let choices = self
+            .choices
+            .iter()
+            .map(|it| text(it, "choices", NAME_MAX * 2))
+            .collect::<Result<_, _>>()?;
+        Ok(Action::PutPoll { poll, question: text(&self.question, "question", TEXT_MAX)?, choices })
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct SlowModeBody {
+    interval: Value,
+}
+
+/// Milliseconds since 1970, given as such or in RFC 3339.
+fn time(value: &Value, what: &str) -> Result<u64, Refused> {
+    let parsed = value.as_str().and_then(|text| OffsetDateTime::parse(text, &Rfc3339).ok());
+    let parsed =
+        parsed.and_then(|time| u64::try_from(time.unix_timestamp_nanos() / 1_000_000).ok());
+    parsed.or_else(|| integer(value, what).ok()).ok_or_else(|| {
+        Refused::invalid(format!(
+            "`{what}` must be milliseconds since 1970, or a time such as \"2027-01-31T20:00:00Z\""
+        ))
+    })
+}
+
+/// Milliseconds, given as such or with a unit.
+fn duration(value: &Value, what: &str) -> Result<u64, Refused> {
+    let parsed = value.as_str().and_then(|text| Duration::read(Input::Text(text)));
+    let parsed = parsed
+        .or_else(|| integer(value, what).ok().map(Duration::from_millis))
+        .filter(|it| *it <= DURATION_MAX);
+    parsed.map(|it| it.as_millis() as u64).ok_or_else(|| {
+        Refused::invalid(format!(
+            "`{what}` must be a time such as \"10s\", or milliseconds, of a day at most"
+        ))
+    })
+}

@@ -1,0 +1,6 @@
+//! A room's messages, cursors, batches, calls and exported logs.
+#![no_main]
+
+use libfuzzer_sys::fuzz_target;
+
+fuzz_target!(|data: &[u8]| headwater_room::fuzz_target(data));
