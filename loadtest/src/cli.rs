@@ -12,6 +12,7 @@ use tracing_subscriber::EnvFilter;
 use crate::clock;
 use crate::compare;
 use crate::process;
+use crate::room;
 use crate::scenario::{self, Options};
 use crate::simulate;
 
@@ -45,6 +46,17 @@ enum Command {
         /// What to compare
         #[command(subcommand)]
         what: Compare,
+        /// Writes the figures as JSON
+        #[arg(long, value_name = "FILE")]
+        json: Option<PathBuf>,
+    },
+    /// Runs bidders, chatters and listeners in a stream's room
+    ///
+    /// They are guests, so the nodes need `[rooms] guests`; and `subject_rate = 0` for more than ten
+    /// messages a second each.
+    Room {
+        #[command(flatten)]
+        options: Box<room::Options>,
         /// Writes the figures as JSON
         #[arg(long, value_name = "FILE")]
         json: Option<PathBuf>,
@@ -133,6 +145,14 @@ async fn command(command: Command) -> anyhow::Result<bool> {
                 write(file, serde_json::to_string_pretty(&compared)?)?;
             }
             return Ok(compared.broken.is_empty());
+        }
+        Command::Room { options, json } => {
+            let report = room::run(&options, interrupt()).await?;
+            print!("{report}");
+            if let Some(file) = &json {
+                write(file, serde_json::to_string_pretty(&report)?)?;
+            }
+            return Ok(report.is_complete());
         }
         Command::Simulate(args) => return run_simulation(&args),
     };

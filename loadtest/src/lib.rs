@@ -16,6 +16,7 @@ pub mod meter;
 pub mod process;
 pub mod publish;
 pub mod report;
+mod room;
 mod rtc;
 pub mod scenario;
 pub mod simulate;
