@@ -4,7 +4,7 @@ import { baseOf } from '../sdk/servers.js';
 
 /**
  * The stream name in the page's path, as in `/play/auction/lot-7`.
- * @param {'play' | 'embed' | 'publish'} page
+ * @param {string} page the path before it
  */
 export function streamOfPage(page) {
   return decodeURI(window.location.pathname).slice(`/${page}/`.length).replace(/\/$/, '');

@@ -127,6 +127,7 @@ function card(stream) {
     ...(stream.warnings ?? []).map((warning) => element('p', { class: 'note warn' }, warning)),
     element('div', { class: 'actions' },
       element('a', { class: 'button main small', href: play }, 'Play'),
+      ...(stream.name === 'demo' ? [element('a', { class: 'button small', href: '/examples/auction/demo' }, 'Auction')] : []),
       element('a', { class: 'button small', href: `/hls/${stream.name}/index.m3u8` }, 'Playlist'),
       element('button', { class: 'small', type: 'button', 'data-tree': stream.name }, 'Tree')));
 }

@@ -19,11 +19,13 @@ const MESSAGES = {
   'autoplay-blocked': 'This browser blocks autoplay.',
   'slow-connection': 'Your connection is slow, or a proxy delays it: you are behind live.',
   'wrong-clock': 'This device’s clock is wrong. The player uses the server’s.',
+  'no-answer': 'The server has not answered, so this may or may not have counted.',
+  'not-connected': 'There is no connection to the room.',
 };
 
 /** @typedef {keyof typeof MESSAGES} ErrorCode */
 
-/** The `detail` of a player's `error` event. */
+/** The `detail` of a player's or a room's `error` event. */
 export class PlayerError extends Error {
   /** Whether the player has stopped. */
   fatal = false;

@@ -2,5 +2,6 @@
 import { HeadwaterPlayer } from './element.js';
 import { PlayerError } from './errors.js';
 import { Player } from './player.js';
+import { Room } from './room.js';
 
-export { HeadwaterPlayer, Player, PlayerError };
+export { HeadwaterPlayer, Player, PlayerError, Room };

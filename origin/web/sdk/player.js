@@ -5,7 +5,7 @@ import { PlayerError, explain } from './errors.js';
 import { Hold } from './hold.js';
 import { Route } from './route.js';
 import { Servers, baseOf } from './servers.js';
-import { parseSource } from './source.js';
+import { parseSource, randomId } from './source.js';
 import { StreamStatus } from './status.js';
 import { aborted, firstOf, pause } from './waiting.js';
 
@@ -146,7 +146,7 @@ export class Player extends EventTarget {
     this.error = null;
     this.#counts = { startupMs: null, stalls: 0, reconnects: 0 };
     this.#startedAt = this.#reportedAt = this.#onTimeAt = performance.now();
-    this.#session = Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, '0')).join('');
+    this.#session = randomId();
     this.#setState('connecting');
     this.#playUntil(run.signal).catch((cause) => {
       if (run.signal.aborted) return;

@@ -43,3 +43,8 @@ export function parseDuration(text) {
 export function bestWithin(qualities, maxHeight) {
   return qualities.find(({ height }) => height <= maxHeight) ?? qualities.at(-1);
 }
+
+/** `crypto.randomUUID` needs a secure context. */
+export function randomId() {
+  return Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, '0')).join('');
+}

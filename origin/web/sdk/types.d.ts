@@ -128,6 +128,36 @@ export interface Engine {
   chooseQuality(): void;
 }
 
+export interface RoomOptions {
+  /** `https://HOST/STREAM`. */
+  src: string;
+  token?: string | null;
+  /** For rooms that take guests. */
+  name?: string | null;
+  servers?: string[];
+  /** A `Player` or `<headwater-player>` whose video the messages wait for. */
+  player?: EventTarget & { state: PlayerState; mediaTime: number | null };
+  /** The kinds that do not wait; by default `lot`, `bid` and `slow-mode`. */
+  immediate?: string[];
+}
+
+export type RoomState = 'connecting' | 'open' | 'reconnecting' | 'failed' | 'closed';
+
+/** `docs/rooms.md` lists each kind's members. */
+export interface RoomMessage {
+  kind: string;
+  cursor: string;
+  time: number;
+  [member: string]: any;
+}
+
+export interface Receipt extends RoomMessage {
+  id: string;
+  accepted: boolean;
+  reason?: string;
+  detail?: string;
+}
+
 declare global {
   // Safari only.
   var ManagedMediaSource: typeof MediaSource | undefined;

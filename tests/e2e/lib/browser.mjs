@@ -41,7 +41,7 @@ export async function launch({ nice = false, quic = null } = {}) {
 function definePlayerOf() {
   window.playerOf = (which) => {
     const { element, figures } = window.headwater.players.at(which === 'hls' ? -1 : 0);
-    return { element, player: element.player, video: element.video, burntInClock: figures.burntInClock };
+    return { element, player: element.player, video: element.video, burntInClock: figures?.burntInClock };
   };
 }
 

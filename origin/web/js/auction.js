@@ -1,0 +1,128 @@
+// The auction page: the current lot with its price, countdown and bids.
+import { showChat } from './chat.js';
+import { isAccepted, joinRoom, nameOf, on } from './room-page.js';
+import { element, find, showNote, showPill } from './ui.js';
+
+/** @import { RoomMessage } from '../sdk/types.js' */
+
+const BIDS_SHOWN = 3;
+/** The last stretch of a lot, which the bar counts down. */
+const CLOSING_MS = 10_000;
+/** A click this soon after the amount has changed was meant for the old amount. */
+const CLICK_GUARD_MS = 300;
+const WORDING = { 'too-low': 'Another bid came first.', closed: 'Too late: the lot is closed.' };
+
+const room = joinRoom('auction');
+showChat(room);
+const [button, note] = [find('#bid', HTMLButtonElement), find('#bid-note')];
+/** @type {Map<string, RoomMessage>} */
+const lots = new Map();
+/** @type {RoomMessage[]} */
+let bids = [];
+/** The button's bid, and the one before it. */
+let offer = { lot: '', amount: 0, since: 0, before: { lot: '', amount: 0 } };
+let isSending = false;
+
+/** The open lot that closes first, or else the last one sold, or else the next. */
+function currentLot() {
+  /** @param {string} state */
+  const all = (state) => [...lots.values()].filter((lot) => lot.state === state);
+  const [open] = all('open').sort((a, b) => (a.closes_at ?? Infinity) - (b.closes_at ?? Infinity) || 0);
+  const [closed] = all('closed').sort((a, b) => b.closes_at - a.closes_at);
+  const [next] = all('waiting').sort((a, b) => a.opens_at - b.opens_at);
+  return open ?? (next && (!closed || room.time - closed.closes_at > CLOSING_MS) ? next : closed);
+}
+
+/**
+ * @param {number} amount in minor units
+ * @param {string | null} currency
+ */
+function money(amount, currency) {
+  if (!currency) return amount.toLocaleString();
+  const format = { style: /** @type {const} */ ('currency'), currency };
+  const value = amount / 10 ** (new Intl.NumberFormat(undefined, format).resolvedOptions().maximumFractionDigits ?? 2);
+  return value.toLocaleString(undefined, { ...format, ...(Number.isInteger(value) && { maximumFractionDigits: 0, minimumFractionDigits: 0 }) });
+}
+
+/** @param {RoomMessage} lot */
+function standing({ state, leader, lot }) {
+  const isMine = leader !== null && leader === room.client.subject;
+  if (state === 'closed') return leader === null ? 'Not sold' : `Sold to ${isMine ? 'you' : nameOf(leader)}`;
+  if (leader === null) return 'No bids yet';
+  if (isMine) return 'You lead';
+  const wasOutbid = bids.some((bid) => bid.lot === lot && bid.subject === room.client.subject);
+  return wasOutbid ? `Outbid by ${nameOf(leader)}` : `${nameOf(leader)} leads`;
+}
+
+/**
+ * @param {string} selector
+ * @param {string} text
+ */
+function setText(selector, text) {
+  const target = find(selector);
+  if (target.textContent !== text) target.textContent = text;
+}
+
+function showLot() {
+  const lot = currentLot();
+  find('#no-lot').hidden = Boolean(lot);
+  find('#lot').hidden = !lot;
+  if (!lot) return;
+  if (lot.lot !== offer.lot) showNote(note, '');
+  if (lot.lot !== offer.lot || lot.minimum !== offer.amount) {
+    offer = { lot: lot.lot, amount: lot.minimum, since: performance.now(), before: { lot: offer.lot, amount: offer.amount } };
+  }
+  const isMine = lot.leader !== null && lot.leader === room.client.subject;
+  const mayBid = room.client.rights.includes('bid');
+  find('#lot').dataset.standing = isMine ? 'mine' : '';
+  setText('#lot-name', `Lot ${lot.lot}`);
+  setText('#title', lot.title ?? `Lot ${lot.lot}`);
+  setText('#price', money(lot.price, lot.currency));
+  setText('#standing', standing(lot));
+  const labels = { waiting: 'Not open yet', closed: 'Closed', open: isMine ? 'Yours is the highest bid' : `Bid ${money(lot.minimum, lot.currency)}` };
+  setText('#bid', mayBid ? labels[/** @type {keyof labels} */ (lot.state)] : 'Bidding needs a token');
+  // Not `disabled`, which would take the keyboard's focus away.
+  button.ariaDisabled = String(!mayBid || lot.state !== 'open' || isMine || isSending);
+  const shown = bids.filter((bid) => bid.lot === lot.lot).slice(-BIDS_SHOWN).reverse();
+  find('#bids').replaceChildren(...shown.map(({ subject, amount }) =>
+    element('li', {}, element('bdi', {}, nameOf(subject)), element('span', {}, money(amount, lot.currency)))));
+  showCountdown();
+}
+
+function showCountdown() {
+  const lot = currentLot();
+  if (!lot) return;
+  if (lot.lot !== offer.lot) {
+    showLot();
+    return;
+  }
+  const end = { open: lot.closes_at, waiting: lot.opens_at }[/** @type {string} */ (lot.state)] ?? null;
+  const leftMs = end === null ? Infinity : Math.max(end - room.time, 0);
+  const seconds = Math.ceil(leftMs / 1000);
+  const [hours, minutes, rest] = [seconds / 3600, (seconds / 60) % 60, seconds % 60].map(Math.floor);
+  const left = [...(hours ? [hours, String(minutes).padStart(2, '0')] : [minutes]), String(rest).padStart(2, '0')].join(':');
+  const isClosing = lot.state === 'open' && leftMs < CLOSING_MS;
+  if (lot.state === 'open') showPill(find('#countdown'), end === null ? 'Open' : `Closes in ${left}`, isClosing ? 'bad' : 'good');
+  else showPill(find('#countdown'), lot.state === 'waiting' ? `Opens in ${left}` : 'Closed');
+  find('#closing').style.width = isClosing ? `${(100 * leftMs) / CLOSING_MS}%` : '0';
+}
+
+on(room, 'lot', (lot) => {
+  lots.set(lot.lot, lot);
+  showLot();
+});
+on(room, 'bid', (bid) => { bids = [...bids.slice(-200), bid]; });
+on(room, 'reset', () => { bids = []; });
+on(room, 'state', showLot);
+on(room, 'synced', showLot);
+setInterval(showCountdown, 100);
+
+button.addEventListener('click', async () => {
+  if (button.ariaDisabled === 'true') return;
+  const { lot, amount } = performance.now() - offer.since < CLICK_GUARD_MS && offer.before.lot ? offer.before : offer;
+  isSending = true;
+  showLot();
+  await isAccepted(room.bid(lot, amount), note, WORDING);
+  isSending = false;
+  showLot();
+});

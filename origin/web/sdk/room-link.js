@@ -1,0 +1,230 @@
+// A room's WebSocket: moves to another node without a gap, and repeats unanswered messages.
+import { PlayerError, explain } from './errors.js';
+import { DENIED, hasStatus, json, withQuery } from './request.js';
+import { Route } from './route.js';
+import { Servers, baseOf } from './servers.js';
+import { parseSource, randomId } from './source.js';
+import { StreamStatus } from './status.js';
+import { backOff, firstOf, nextEvent, pause } from './waiting.js';
+
+/** @import { Receipt, RoomMessage, RoomOptions } from './types.js' */
+
+/** A quiet connection is checked this often. */
+const PING_AFTER_MS = 10_000;
+/** A connection that is silent for this long, though an answer is due, is replaced. */
+const DEAD_AFTER_MS = 7000;
+const REPEAT_AFTER_MS = 250;
+/** Not longer, since a bidder does not expect an old bid to arrive. */
+const GIVE_UP_AFTER_MS = 20_000;
+/** Failed connections in a row that are reported as an error. */
+const REPORTED_TRIES = 3;
+/** The close code of a node that shuts down. */
+const SERVICE_RESTART = 1012;
+
+export class RoomLink {
+  #options;
+  #handlers;
+  #status;
+  /** @type {Route | null} */
+  #route = null;
+  /**
+   * Null until the node has sent its welcome.
+   * @type {WebSocket | null}
+   */
+  #socket = null;
+  /** @type {string | null} */
+  #cursor = null;
+  /** Whether the state and the history have all arrived. */
+  #isSynced = false;
+  #receivedAt = 0;
+  /** @type {{since: number, done: () => void} | null} */
+  #expecting = null;
+  /** @type {Map<string, {message: object, tries: number, resolve: (receipt: Receipt) => void}>} */
+  #unanswered = new Map();
+
+  /**
+   * @param {RoomOptions} options
+   * @param {{onMessage: (message: RoomMessage) => void, onLost: (error: PlayerError | null) => void}} handlers
+   */
+  constructor(options, handlers) {
+    this.#options = options;
+    this.#handlers = handlers;
+    this.#status = new StreamStatus(options);
+  }
+
+  get time() {
+    return this.#status.time();
+  }
+
+  /** @param {string | null} token */
+  set token(token) {
+    this.#options.token = token;
+  }
+
+  /**
+   * Stays connected until `signal` aborts or the node refuses.
+   * @param {AbortSignal} signal
+   */
+  async run(signal) {
+    const ended = new AbortController();
+    try {
+      await this.#stayConnected(firstOf([signal, ended.signal]));
+    } catch (error) {
+      if (!signal.aborted) this.#handlers.onLost(Object.assign(explain(error), { fatal: true }));
+    } finally {
+      ended.abort();
+    }
+  }
+
+  /** @param {AbortSignal} signal */
+  async #stayConnected(signal) {
+    const options = this.#options;
+    const { base, stream, token } = parseSource(options.src);
+    options.token ??= token;
+    if (signal.aborted) return;
+    const servers = new Servers(base, (options.servers ?? []).map((one) => baseOf(one)).filter((one) => one !== null));
+    const route = new Route(servers);
+    this.#route = route;
+    route.start();
+    signal.addEventListener('abort', () => route.stop());
+    this.#status.follow({ stream, route, servers, report: () => null }, signal);
+    for (let tries = 0; ; tries += 1) {
+      const { server } = route;
+      const url = withQuery(`${server.url}/rooms/${stream}`, { token: options.token, name: options.name });
+      const { hasOpened, code } = await this.#listen(url, firstOf([signal, route.leaving]));
+      if (signal.aborted) return;
+      if (hasOpened) tries = 0;
+      this.#handlers.onLost(tries === REPORTED_TRIES ? new PlayerError('unreachable', 'no WebSocket opens') : null);
+      if (route.server !== server) continue;
+      if (!hasOpened) await this.#throwRefusal(url);
+      await route.findServer(code === SERVICE_RESTART || !hasOpened ? server : null);
+      if (route.server === server || tries > 0) await pause(backOff(tries), signal);
+      if (signal.aborted) return;
+    }
+  }
+
+  /**
+   * Browsers hide why a WebSocket was refused, so this asks by HTTP.
+   * @param {string} url
+   */
+  async #throwRefusal(url) {
+    try {
+      await json(url, { method: 'POST', body: '{"kind":"ping"}' });
+    } catch (error) {
+      if (hasStatus(error, 400, 404, 413, ...DENIED)) throw error;
+    }
+  }
+
+  /**
+   * Runs one connection to its end.
+   * @param {string} url
+   * @param {AbortSignal} signal
+   */
+  async #listen(url, signal) {
+    if (!this.#isSynced && this.#cursor !== null) this.#receive({ kind: 'gap', cursor: '', time: this.time });
+    const socket = new WebSocket(withQuery(url.replace(/^http/, 'ws'), { after: this.#cursor }));
+    const ended = new AbortController();
+    let code = 0;
+    socket.addEventListener('close', (event) => { code = event.code; }, { signal: ended.signal });
+    socket.addEventListener('message', ({ data }) => {
+      const message = JSON.parse(data);
+      if (message.kind === 'welcome') this.#socket = socket;
+      this.#receive(message);
+    }, { signal: ended.signal });
+    this.#expect();
+    const timer = setInterval(() => {
+      const now = performance.now();
+      if (now - (this.#expecting?.since ?? now) > DEAD_AFTER_MS) ended.abort();
+      else if (now - this.#receivedAt > PING_AFTER_MS) this.check();
+    }, 1000);
+    await nextEvent(socket, ['close'], firstOf([signal, ended.signal]));
+    const hasOpened = this.#socket !== null;
+    clearInterval(timer);
+    ended.abort();
+    socket.close();
+    this.#socket = null;
+    this.#expectNothing();
+    return { hasOpened, code };
+  }
+
+  /** @param {RoomMessage} message */
+  #receive(message) {
+    const { kind } = message;
+    this.#receivedAt = performance.now();
+    this.#route?.noteActivity();
+    this.#expectNothing();
+    if (kind === 'receipt' || kind === 'error') {
+      this.#takeAnswer(/** @type {Receipt} */ (message));
+    } else if (kind === 'welcome') {
+      for (const id of this.#unanswered.keys()) this.#try(id);
+      this.#handlers.onMessage(message);
+    } else if (kind !== 'pong') {
+      this.#cursor = kind === 'gap' ? null : message.cursor;
+      this.#isSynced = kind === 'synced' || (this.#isSynced && kind !== 'gap');
+      this.#handlers.onMessage(message);
+    }
+  }
+
+  /** @param {Receipt} answer */
+  #takeAnswer(answer) {
+    const asked = this.#unanswered.get(answer.id);
+    // A limit that a repeat runs into says nothing about the first try.
+    if (answer.kind === 'error' || (answer.reason === 'too-many' && Number(asked?.tries) > 1)) {
+      setTimeout(() => this.#try(answer.id), REPEAT_AFTER_MS);
+    } else {
+      asked?.resolve(answer);
+    }
+  }
+
+  /** Finds out soon whether the node is still there. */
+  check() {
+    if (!this.#expecting) this.write({ kind: 'ping' });
+  }
+
+  /**
+   * Sends a message once, if there is a connection.
+   * @param {object} message
+   */
+  write(message) {
+    if (this.#socket?.readyState !== WebSocket.OPEN) return false;
+    this.#socket.send(JSON.stringify(message));
+    this.#expect();
+    return true;
+  }
+
+  /**
+   * @param {object} message
+   * @returns {Promise<Receipt>}
+   */
+  async send(message) {
+    const id = randomId();
+    /** @type {number | undefined} */
+    let timer;
+    try {
+      return await new Promise((resolve, reject) => {
+        timer = setTimeout(() => reject(new PlayerError('no-answer')), GIVE_UP_AFTER_MS);
+        this.#unanswered.set(id, { message: { ...message, id }, tries: 0, resolve });
+        this.#try(id);
+      });
+    } finally {
+      clearTimeout(timer);
+      this.#unanswered.delete(id);
+    }
+  }
+
+  /** @param {string} id */
+  #try(id) {
+    const asked = this.#unanswered.get(id);
+    if (asked && this.write(asked.message)) asked.tries += 1;
+  }
+
+  /** While an answer is due, the route probes a silent node. */
+  #expect() {
+    if (this.#route) this.#expecting ??= { since: performance.now(), done: this.#route.trackRequest() };
+  }
+
+  #expectNothing() {
+    this.#expecting?.done();
+    this.#expecting = null;
+  }
+}
