@@ -108,10 +108,12 @@ impl Host {
 
     /// Sends the entries in `log`, the bytes that [`Self::unread`] named.
     pub(crate) fn send_entries(&mut self, feed: &mut Feed, log: &[u8], now: u64) {
+        let mut has_skipped = false;
         for line in log.split_inclusive(|byte| *byte == b'\n').filter(|line| line.ends_with(b"\n"))
         {
             self.offset = self.offset.map(|offset| offset + line.len() as u64);
             if std::mem::take(&mut self.is_mid_line) {
+                has_skipped = true;
                 continue;
             }
             let Ok(entry) = serde_json::from_slice::<Value>(line) else {
@@ -121,6 +123,10 @@ impl Host {
                 );
                 continue;
             };
+            if std::mem::take(&mut has_skipped) && entry["seq"].as_u64() > Some(feed.newest.seq + 1)
+            {
+                feed.evicted = self.last;
+            }
             match (entry["kind"].as_str(), topic_of(&entry)) {
                 // Nodes that followed another host may lack it. Listeners skip what they have.
                 (Some("bid" | "lot" | "poll" | "slow-mode"), _)
@@ -193,7 +199,7 @@ impl Host {
             || Refused::new("not-found", "there is no such message: it is old, or was deleted");
         match post {
             Post::Text { author, id, text, is_question } => {
-                let key = Hash::key(&[&author.key, &id]);
+                let key = Hash::key(&[&author.key, &id, &text]);
                 if let Some(posted) = self.posted.get(&key) {
                     return Ok(*posted);
                 }

@@ -50,9 +50,20 @@ async fn sell(
     let describe =
         async || hub.describe(room).await.map(|(state, _)| state).map_err(Refused::invalid);
     let lots_in = |state: &Value| state["lots"].as_array().cloned().unwrap_or_default();
-    let numbers = lots_in(&describe().await?)
-        .into_iter()
-        .filter_map(|lot| lot["lot"].as_str()?.parse::<u32>().ok());
+    let earlier = lots_in(&describe().await?);
+    // The previous run may have left one open.
+    for lot in earlier
+        .iter()
+        .filter(|lot| lot["state"] == "open" && LOTS.iter().any(|own| lot["title"] == own.0))
+    {
+        hub.perform(
+            room,
+            "",
+            Action::CloseLot { lot: lot["lot"].as_str().unwrap_or_default().to_owned() },
+        )
+        .await?;
+    }
+    let numbers = earlier.iter().filter_map(|lot| lot["lot"].as_str()?.parse::<u32>().ok());
     let lot = (u64::from(numbers.max().unwrap_or(0)) + 1).to_string();
     let terms = LotTerms {
         opens_at: None,

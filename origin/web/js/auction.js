@@ -15,6 +15,7 @@ const WORDING = { 'too-low': 'Another bid came first.', closed: 'Too late: the l
 const room = joinRoom('auction');
 showChat(room);
 const [button, note] = [find('#bid', HTMLButtonElement), find('#bid-note')];
+const chooser = find('#lots', HTMLSelectElement);
 /** @type {Map<string, RoomMessage>} */
 const lots = new Map();
 /** @type {RoomMessage[]} */
@@ -23,10 +24,12 @@ let bids = [];
 let offer = { lot: '', amount: 0, since: 0, before: { lot: '', amount: 0 } };
 let isSending = false;
 
-/** The open lot that closes first, or else the last one sold, or else the next. */
+/** The chosen lot while it is open; else the open one that closes first, the last one sold, or the next. */
 function currentLot() {
   /** @param {string} state */
   const all = (state) => [...lots.values()].filter((lot) => lot.state === state);
+  const chosen = lots.get(chooser.value);
+  if (chosen?.state === 'open') return chosen;
   const [open] = all('open').sort((a, b) => (a.closes_at ?? Infinity) - (b.closes_at ?? Infinity) || 0);
   const [closed] = all('closed').sort((a, b) => b.closes_at - a.closes_at);
   const [next] = all('waiting').sort((a, b) => a.opens_at - b.opens_at);
@@ -63,12 +66,24 @@ function setText(selector, text) {
   if (target.textContent !== text) target.textContent = text;
 }
 
+/** @param {RoomMessage} current */
+function showChooser(current) {
+  const open = [...lots.values()].filter(({ state }) => state === 'open');
+  // Replaced only when needed: the menu may be open.
+  if (open.map(({ lot }) => lot).join() !== [...chooser.options].map(({ value }) => value).join()) {
+    chooser.replaceChildren(...open.map(({ lot, title }) => element('option', { value: lot }, `Lot ${lot}${title ? `: ${title}` : ''}`)));
+  }
+  chooser.value = current.lot;
+  chooser.hidden = open.length < 2;
+}
+
 function showLot() {
   const lot = currentLot();
   find('#no-lot').hidden = Boolean(lot);
   find('#lot').hidden = !lot;
   if (!lot) return;
   if (lot.lot !== offer.lot) showNote(note, '');
+  showChooser(lot);
   if (lot.lot !== offer.lot || lot.minimum !== offer.amount) {
     offer = { lot: lot.lot, amount: lot.minimum, since: performance.now(), before: { lot: offer.lot, amount: offer.amount } };
   }
@@ -115,6 +130,7 @@ on(room, 'bid', (bid) => { bids = [...bids.slice(-200), bid]; });
 on(room, 'reset', () => { bids = []; });
 on(room, 'state', showLot);
 on(room, 'synced', showLot);
+chooser.addEventListener('change', showLot);
 setInterval(showCountdown, 100);
 
 button.addEventListener('click', async () => {

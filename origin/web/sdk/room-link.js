@@ -58,6 +58,7 @@ export class RoomLink {
 
   /** @param {string | null} token */
   set token(token) {
+    if (token !== this.#options.token) this.#socket?.close();
     this.#options.token = token;
   }
 

@@ -52,7 +52,7 @@ export class Room extends EventTarget {
   }
 
   /**
-   * Used from the next connection on. A room that was refused connects again.
+   * The room connects again with it, also if it was refused.
    * @param {string | null} token
    */
   set token(token) {

@@ -27,6 +27,8 @@ pub(crate) enum Call {
     Describe(StreamName),
     /// To an origin. Answered by as much of its own file as one answer holds.
     ReadLog { room: String, offset: u64 },
+    /// To an origin. Answered by what a new listener would get there.
+    Introduction(StreamName),
 }
 
 /// Asks `to`, or the origin that feeds this relay.
@@ -53,10 +55,14 @@ impl Hub {
             Ok(Call::Commit(batch)) if self.replica.is_some() => {
                 encode(durable::commit(self.node.clone(), true, batch).await)
             }
-            Ok(Call::Post(posts)) => encode(Ok(posts
-                .into_iter()
-                .map(|(room, post)| self.post_here(&room, post))
-                .collect::<Vec<_>>())),
+            Ok(Call::Post(posts)) => {
+                let mut outcomes = Vec::new();
+                for (room, post) in posts {
+                    outcomes.push(self.post_here(&room, post).await);
+                }
+                encode(Ok(outcomes))
+            }
+            Ok(Call::Introduction(room)) => encode(Ok(self.introduction(&room))),
             Ok(Call::Follow(interests)) => encode(Ok(self.news_for(&interests).await)),
             Ok(Call::Describe(room)) => encode(self.describe_here(&room).await),
             Ok(Call::ReadLog { room, offset }) => encode(self.read_log_here(&room, offset)),

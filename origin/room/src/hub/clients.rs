@@ -229,7 +229,7 @@ impl Hub {
     pub(super) async fn post(&self, room: &StreamName, post: Post) -> Posted {
         let host = self.host_of(room).ok_or_else(|| Refused::unavailable("no origin is ready"))?;
         if host == self.node.id() {
-            return self.post_here(room, post);
+            return self.post_here(room, post).await;
         }
         let start = || {
             let node = Arc::clone(&self.node);

@@ -5,6 +5,7 @@ mod calls;
 mod clients;
 mod durable;
 mod following;
+mod handover;
 mod listener;
 mod upkeep;
 
@@ -16,7 +17,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use headwater_media::StreamName;
 use parking_lot::Mutex;
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::sync::{Notify, OnceCell, Semaphore, watch};
 
 use self::batcher::Batcher;
 pub(crate) use self::calls::Call;
@@ -101,6 +102,8 @@ enum Source {
 struct OpenRoom {
     name: StreamName,
     state: Mutex<RoomState>,
+    /// Set once this node has what the earlier host had.
+    taken_over: OnceCell<()>,
     /// Signals new messages.
     changes: watch::Sender<()>,
 }
@@ -211,6 +214,7 @@ impl Hub {
         let room = Arc::new(OpenRoom {
             name: name.clone(),
             state: Mutex::new(state),
+            taken_over: OnceCell::new(),
             changes: watch::Sender::default(),
         });
         rooms.insert(name.clone(), Arc::clone(&room));

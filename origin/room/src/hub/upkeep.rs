@@ -48,7 +48,15 @@ impl Hub {
             let rooms = self.open_rooms();
             metrics::gauge!("headwater_rooms").set(rooms.len() as f64);
             for room in &rooms {
-                if let Some(parent) = self.choose_source(room)
+                if !room.taken_over.initialized()
+                    && self.host_of(&room.name) == Some(self.node.id())
+                {
+                    let (hub, room) = (Arc::clone(self), Arc::clone(room));
+                    tasks.spawn(async move {
+                        hub.take_over(&room).await;
+                        hub.opened.notify_one();
+                    });
+                } else if let Some(parent) = self.choose_source(room)
                     && self.followed.lock().insert(parent)
                 {
                     tasks.spawn(Arc::clone(self).follow(parent));
@@ -128,14 +136,16 @@ impl Hub {
     }
 
     /// Decides a post, if this node is the room's host.
-    pub(super) fn post_here(&self, name: &StreamName, post: Post) -> Posted {
+    pub(super) async fn post_here(&self, name: &StreamName, post: Post) -> Posted {
         let moved = || Refused::unavailable("the room is moving to another node");
         let replica = self
             .replica
             .as_ref()
             .filter(|_| self.host_of(name) == Some(self.node.id()))
             .ok_or_else(moved)?;
-        self.change(&*self.open(name)?, |state| {
+        let room = self.open(name)?;
+        self.take_over(&room).await;
+        self.change(&room, |state| {
             self.host_here(name, state);
             let Source::Host(host) = &mut state.source else { return Err(moved()) };
             host.post(&mut state.feed, replica.rooms().room(name.as_str()), post, self.now())

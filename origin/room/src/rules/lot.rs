@@ -40,6 +40,7 @@ pub struct Lot {
     /// The highest bid's subject and amount.
     best: Option<(String, u64)>,
     bids: u64,
+    last_bid_at: u64,
 }
 
 impl Lot {
@@ -53,12 +54,12 @@ impl Lot {
             increment: terms.increment.max(1),
             ..terms.clone()
         };
-        let mut lot = Self { terms, state: State::Waiting, best: None, bids: 0 };
+        let mut lot = Self { terms, state: State::Waiting, best: None, bids: 0, last_bid_at: 0 };
         lot.advance(time);
         Ok(lot)
     }
 
-    /// Once there are bids, the start and the opening time stay.
+    /// Once there are bids, the start, the opening time and the last bid's extension stay.
     pub(super) fn with_terms(&self, terms: &LotTerms, time: u64) -> Result<Self, Refusal> {
         match (self.state, &self.best) {
             (State::Closed, _) => Err(Refusal::Closed),
@@ -69,7 +70,10 @@ impl Lot {
                     start: self.terms.start,
                     ..terms.clone()
                 };
-                Ok(Self { best: self.best.clone(), bids: self.bids, ..Self::new(&terms, time)? })
+                let extended = self.last_bid_at.saturating_add(terms.extend_by_ms).min(INTEGER_MAX);
+                let terms =
+                    LotTerms { closes_at: terms.closes_at.map(|at| at.max(extended)), ..terms };
+                Ok(Self { terms: Self::new(&terms, time)?.terms, ..self.clone() })
             }
         }
     }
@@ -115,7 +119,7 @@ impl Lot {
             State::Open => {}
         }
         self.best = Some((subject.to_owned(), amount));
-        self.bids += 1;
+        (self.bids, self.last_bid_at) = (self.bids + 1, time);
         self.extend(time);
         Ok(())
     }

@@ -56,6 +56,22 @@ pub enum Action {
     SlowMode { interval_ms: u64 },
 }
 
+impl Action {
+    /// The same for a repeat. A bid's `shown` may differ, since each node caps it.
+    fn fingerprint(&self) -> u64 {
+        let hash = match self {
+            Self::Bid { lot, amount, .. } => Hash::key(&["bid", lot, &amount.to_string()]),
+            Self::Vote { poll, choice: Choice::Index(index) } => {
+                Hash::key(&["vote", poll, &index.to_string()])
+            }
+            Self::Vote { poll, choice: Choice::Text(text) } => Hash::key(&["vote", poll, text]),
+            // The node makes the operator's ids.
+            _ => 0,
+        };
+        hash as u64
+    }
+}
+
 /// One of a poll's choices.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Choice {
@@ -186,7 +202,12 @@ impl Rooms {
         for operation in batch {
             let Operation { room, subject, id, action } = operation;
             let key = Hash::key(&[room, subject, id]);
-            let receipt = self.receipts.get(key).cloned().unwrap_or_else(|| {
+            let asked = action.fingerprint();
+            let repeated = self.receipts.get(key).map(|(first, receipt)| match *first == asked {
+                true => receipt.clone(),
+                false => Receipt { time, outcome: Err(Refusal::IdReused), bid: None },
+            });
+            let receipt = repeated.unwrap_or_else(|| {
                 let mut writer =
                     Writer { room, time, lines: &mut lines, closed: &mut applied.closed };
                 let outcome = self.perform(operation, &mut writer);
@@ -194,7 +215,7 @@ impl Rooms {
                     Action::Bid { lot, amount, .. } => Some((lot.clone(), *amount)),
                     _ => None,
                 };
-                self.receipts.insert(key, Receipt { time, outcome, bid })
+                self.receipts.insert(key, asked, Receipt { time, outcome, bid })
             });
             applied.receipts.push(receipt);
         }

@@ -36,6 +36,8 @@ pub enum Refusal {
     Begun,
     #[error("the limit of rooms, unclosed lots, voters or bans is reached")]
     Full,
+    #[error("this id was used for another message: give each a new one")]
+    IdReused,
 }
 
 impl Refusal {
@@ -48,7 +50,7 @@ impl Refusal {
             Self::NotOpen => "not-open",
             Self::Banned => "not-allowed",
             Self::AlreadyVoted | Self::Begun => "already-voted",
-            Self::NoSuchChoice | Self::InThePast => "invalid",
+            Self::NoSuchChoice | Self::InThePast | Self::IdReused => "invalid",
             Self::NotFound => "not-found",
             Self::Full => "too-many",
         }
@@ -71,24 +73,25 @@ pub struct Receipt {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Receipts {
-    by_key: BTreeMap<u128, Receipt>,
+    /// Each with the hash of what was asked.
+    by_key: BTreeMap<u128, (u64, Receipt)>,
     /// Oldest first.
     keys: VecDeque<u128>,
 }
 
 impl Receipts {
-    pub(super) fn get(&self, key: u128) -> Option<&Receipt> {
+    pub(super) fn get(&self, key: u128) -> Option<&(u64, Receipt)> {
         self.by_key.get(&key)
     }
 
-    pub(super) fn insert(&mut self, key: u128, receipt: Receipt) -> Receipt {
+    pub(super) fn insert(&mut self, key: u128, asked: u64, receipt: Receipt) -> Receipt {
         if self.keys.len() >= RECEIPTS_MAX
             && let Some(oldest) = self.keys.pop_front()
         {
             self.by_key.remove(&oldest);
         }
         self.keys.push_back(key);
-        self.by_key.insert(key, receipt.clone());
+        self.by_key.insert(key, (asked, receipt.clone()));
         receipt
     }
 }

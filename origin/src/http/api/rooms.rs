@@ -31,6 +31,9 @@ use crate::http::{App, NodeServices, Problem};
 
 const CHOICES: std::ops::RangeInclusive<usize> = 2..=20;
 const SUBJECT_MAX: usize = 256;
+/// A smaller time or duration was meant as seconds.
+const TIME_MIN: u64 = 100_000_000_000;
+const DURATION_MIN_MS: u64 = 100;
 const DURATION_MAX: Duration = Duration::from_secs(86_400);
 
 pub(super) fn router() -> Router<Arc<App>> {
@@ -275,9 +278,9 @@ fn time(value: &Value, what: &str) -> Result<u64, Refused> {
     let parsed = value.as_str().and_then(|text| OffsetDateTime::parse(text, &Rfc3339).ok());
     let parsed =
         parsed.and_then(|time| u64::try_from(time.unix_timestamp_nanos() / 1_000_000).ok());
-    parsed.or_else(|| integer(value, what).ok()).ok_or_else(|| {
+    parsed.or_else(|| integer(value, what).ok().filter(|ms| *ms == 0 || *ms >= TIME_MIN)).ok_or_else(|| {
         Refused::invalid(format!(
-            "`{what}` must be milliseconds since 1970, or a time such as \"2027-01-31T20:00:00Z\""
+            "`{what}` must be milliseconds (not seconds) since 1970, or a time such as \"2027-01-31T20:00:00Z\""
         ))
     })
 }
@@ -286,11 +289,16 @@ fn time(value: &Value, what: &str) -> Result<u64, Refused> {
 fn duration(value: &Value, what: &str) -> Result<u64, Refused> {
     let parsed = value.as_str().and_then(|text| Duration::read(Input::Text(text)));
     let parsed = parsed
-        .or_else(|| integer(value, what).ok().map(Duration::from_millis))
+        .or_else(|| {
+            integer(value, what)
+                .ok()
+                .filter(|ms| *ms == 0 || *ms >= DURATION_MIN_MS)
+                .map(Duration::from_millis)
+        })
         .filter(|it| *it <= DURATION_MAX);
     parsed.map(|it| it.as_millis() as u64).ok_or_else(|| {
         Refused::invalid(format!(
-            "`{what}` must be a time such as \"10s\", or milliseconds, of a day at most"
+            "`{what}` must be a time such as \"10s\", or milliseconds from {DURATION_MIN_MS}, of a day at most"
         ))
     })
 }

@@ -7,7 +7,7 @@ use axum::{Json, Router};
 use futures_util::{SinkExt as _, StreamExt as _, stream};
 use headwater_access::signing;
 use headwater_tests::cluster::member::{TIMEOUT, until};
-use headwater_tests::cluster::{Member, Trio};
+use headwater_tests::cluster::{Clip, Member, Trio};
 use headwater_tests::node::binary;
 use headwater_tests::program::Program;
 use http::StatusCode;
@@ -65,6 +65,8 @@ async fn a_lot_closes_by_itself_and_its_log_proves_the_bids() {
         (200, &receipt["hash"], &receipt["seq"])
     );
     assert_eq!(outcome(&ann.ask(bid("b", 109)).await), "too-low");
+    assert_eq!(outcome(&ann.ask(bid("a", 500)).await), "invalid");
+    operate(node, "PUT", &format!("{ROOM}/-/lots/1"), &terms).await;
     for amount in [json!(-1), json!(110.5), json!(1e300), json!("110")] {
         assert_eq!(outcome(&ann.ask(bid("c", amount)).await), "invalid");
     }
@@ -295,6 +297,21 @@ async fn chat_questions_votes_and_reactions_reach_every_node() {
         socket.wait_for(|it| it["text"] == "after").await;
     }
     assert_eq!(guest(&trio.members[2], "late").await.of_kind("chat").count(), 5);
+
+    // A publisher moves the room to its origin, which has had no listener.
+    let asked = call(
+        &trio.members[1],
+        "POST",
+        "/rooms/sale/later",
+        &json!({ "kind": "question", "id": 1, "text": "When?" }),
+    )
+    .await
+    .1;
+    let clip = Clip::create().await.expect("a clip");
+    let _encoder = clip.publish(&trio.members[2].rtmp_url("sale/later")).expect("an encoder");
+    until("it is live", || trio.members[2].owns("sale/later")).await.expect("no timeout");
+    let upvote = json!({ "kind": "upvote", "question": asked["message"] });
+    assert_eq!(call(&trio.members[2], "POST", "/rooms/sale/later", &upvote).await.0, 200);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
