@@ -78,5 +78,5 @@ document.addEventListener('keydown', (event) => {
   if (!action || event.repeat || event.ctrlKey || event.metaKey || event.altKey) return;
   if (target instanceof Element && target.matches('input:not([type="range"]), select')) return;
   event.preventDefault();
-  (players.find((one) => one.element === document.activeElement) ?? players[0]).element.controls[action]();
+  (players.find((one) => one.element === document.activeElement) ?? players[0]).element.ui[action]();
 });

@@ -80,7 +80,7 @@ export class Attempts {
       return { error, delayMs: wasWaiting ? NOT_LIVE_RETRY_MS * (1 + Math.random()) : 0 };
     }
     // A new start gets a new pass or other renditions, or else the real reason.
-    if (hasPlayed && error.code !== 'kicked') return again;
+    if (hasPlayed && error.code !== 'kicked' && error.code !== 'unsupported') return again;
     const later = { error, delayMs: retryDelay(this.#failures - 1, cause) };
     if (hasStatus(cause, ...DENIED) && this.#hasEverPlayed && awaitsOwnSlot(cause, this.#failures)) return { ...later, error: null };
     if (await this.#moves(cause, error, server)) return again;

@@ -108,7 +108,10 @@ export class Controls {
      * @param {(detail: T) => void} listener
      */
     const on = (type, listener) => player.addEventListener(type, (event) => listener(/** @type {CustomEvent<T>} */ (event).detail));
-    on('state', () => this.#show());
+    on('state', () => {
+      this.#show();
+      this.#wake();
+    });
     on('latency', () => this.#show());
     on('quality', this.#showQualities.bind(this));
     on('error', this.#showNotice.bind(this));
@@ -159,9 +162,8 @@ export class Controls {
     labelButton(this.#toggle, this.#isStopped ? 'Play' : 'Pause', this.#isStopped ? 'play' : 'pause');
     labelButton(this.#mute, muted ? 'Unmute' : 'Mute', muted ? 'muted' : 'loud');
     this.#volume.value = String(muted ? 0 : volume);
-    const behind = latency === null ? '' : ` · ${(Math.max(latency, 10) / 1000).toFixed(latency < 1000 ? 2 : 1)} s`;
+    const behind = latency === null || latency < 10 ? '' : ` · ${(latency / 1000).toFixed(latency < 1000 ? 2 : 1)} s`;
     this.#latency.textContent = state === 'playing' ? `Live${behind}` : '';
-    if (state !== 'playing') this.#wake();
   }
 
   /** @param {{height: number, reason: keyof typeof REASONS, qualities: Quality[]}} quality */

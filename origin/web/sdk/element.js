@@ -6,6 +6,7 @@ import { parseDuration } from './source.js';
 const EVENTS = ['state', 'latency', 'quality', 'error', 'report'];
 /** Attributes whose change needs a new player. */
 const RESTARTING = ['src', 'protocol', 'target-latency', 'servers', 'cmcd'];
+const SETTERS = /** @type {const} */ (['src', 'token', 'quality', 'muted', 'controls']);
 
 /** Without `HTMLElement`, as in server-side rendering, the module must still load. */
 const ElementBase = globalThis.HTMLElement ?? class {};
@@ -13,14 +14,14 @@ const ElementBase = globalThis.HTMLElement ?? class {};
 export class HeadwaterPlayer extends ElementBase {
   static observedAttributes = [...RESTARTING, 'token', 'quality', 'muted'];
 
-  controls = new Controls(this);
+  ui = new Controls(this);
   /** @type {Player | null} */
   player = null;
   #isUpdating = false;
   #isStale = true;
 
   get video() {
-    return this.controls.video;
+    return this.ui.video;
   }
 
   get state() {
@@ -67,6 +68,14 @@ export class HeadwaterPlayer extends ElementBase {
     this.setAttribute('quality', quality);
   }
 
+  get controls() {
+    return this.getAttribute('controls') ?? '';
+  }
+
+  set controls(controls) {
+    this.setAttribute('controls', controls);
+  }
+
   get muted() {
     return this.video.muted;
   }
@@ -85,6 +94,12 @@ export class HeadwaterPlayer extends ElementBase {
   }
 
   connectedCallback() {
+    // Values that a page has set before this module was loaded would hide the setters.
+    for (const name of SETTERS.filter((one) => Object.hasOwn(this, one))) {
+      const value = this[name];
+      Reflect.deleteProperty(this, name);
+      Reflect.set(this, name, value);
+    }
     this.#scheduleUpdate();
   }
 
@@ -134,7 +149,7 @@ export class HeadwaterPlayer extends ElementBase {
       cmcd: this.hasAttribute('cmcd'),
     });
     this.player = player;
-    this.controls.attach(player);
+    this.ui.attach(player);
     for (const type of EVENTS) {
       player.addEventListener(type, (event) => {
         this.dispatchEvent(new CustomEvent(type, { detail: /** @type {CustomEvent} */ (event).detail }));

@@ -1,6 +1,6 @@
 // The player: runs one engine after another on a video element, and reports its state.
 import { Attempts } from './attempts.js';
-import { formatCmcd } from './cmcd.js';
+import { cmcdState, formatCmcd } from './cmcd.js';
 import { PlayerError, explain } from './errors.js';
 import { Hold } from './hold.js';
 import { Route } from './route.js';
@@ -69,13 +69,15 @@ export class Player extends EventTarget {
   #latencies = [];
   /** @type {number[]} */
   #stalledAt = [];
+  /** Since when the video has stood, and for how long before. */
+  #rebuffering = { since: /** @type {number | null} */ (null), milliseconds: 0 };
+  /** Whether the node is still to be told the start-up time. A wait for the stream is no part of one. */
+  #owesStartup = false;
   #onTimeAt = 0;
   /** The codes of the notices given in this run. */
   #noticed = new Set();
   #session = '';
   #reportedAt = 0;
-  /** @type {string | null} */
-  #report = null;
 
   /**
    * @param {HTMLVideoElement} video
@@ -145,6 +147,8 @@ export class Player extends EventTarget {
     this.#run = run;
     this.error = null;
     this.#counts = { startupMs: null, stalls: 0, reconnects: 0 };
+    this.#rebuffering = { since: null, milliseconds: 0 };
+    this.#owesStartup = true;
     this.#startedAt = this.#reportedAt = this.#onTimeAt = performance.now();
     this.#session = randomId();
     this.#setState('connecting');
@@ -182,8 +186,9 @@ export class Player extends EventTarget {
   }
 
   #end() {
-    this.#run?.abort();
+    const run = this.#run;
     this.#run = null;
+    run?.abort();
     this.route?.stop();
     this.#closeEngine();
     this.#noticed.clear();
@@ -214,7 +219,7 @@ export class Player extends EventTarget {
     while (!signal.aborted) {
       const { engine: Class, hasFallback, isWaiting } = attempts;
       if (!Class) throw new PlayerError('unsupported', `it lacks ${options.protocol === 'webrtc' ? 'WebRTC' : 'HLS'}`);
-      const { server } = route;
+      const [{ server }, usedToken] = [route, options.token];
       /** @type {EngineContext} */
       const context = {
         video: this.video, stream, route, status: this.#status, hold: this.#hold, options, hasFallback, isWaiting,
@@ -226,9 +231,11 @@ export class Player extends EventTarget {
       this.#hold.take();
       this.#closeEngine();
       if (hasPlayed) this.#counts.reconnects += 1;
+      if (hasPlayed) this.#rebuffering.since ??= performance.now();
       if (hasPlayed) this.#setState('reconnecting');
       const { error, delayMs } = await attempts.after({ error: cause, server: hasPlayed ? route.server : server, hasPlayed });
       if (signal.aborted) return;
+      if (error?.fatal && options.token !== usedToken && error.code !== 'kicked') continue;
       if (error?.fatal) throw error;
       if (error) this.#showFailure(error);
       await pause(delayMs, signal);
@@ -261,11 +268,11 @@ export class Player extends EventTarget {
   #showFailure(error) {
     if (error.code !== 'not-live' && error.code !== 'stream-ended') {
       this.#fail(error, 'reconnecting');
-    } else if (this.#counts.startupMs === null && error.code === 'not-live') {
-      this.#fail(error, 'waiting');
-    } else {
-      this.#fail(new PlayerError('stream-ended'), 'ended');
+      return;
     }
+    [this.#owesStartup, this.#rebuffering.since] = [false, null];
+    if (this.#counts.startupMs === null && error.code === 'not-live') this.#fail(error, 'waiting');
+    else this.#fail(new PlayerError('stream-ended'), 'ended');
   }
 
   #onRouteChange() {
@@ -294,6 +301,7 @@ export class Player extends EventTarget {
     video.addEventListener('waiting', () => {
       if (this.state !== 'playing' || video.seeking || video.srcObject) return;
       this.#counts.stalls += 1;
+      this.#rebuffering.since ??= performance.now();
       this.#stalledAt = [...this.#stalledAt.slice(1 - SLOW_STALLS), performance.now()];
     }, { signal });
     // Media keys pause the video, and so may leaving picture-in-picture or full screen.
@@ -325,7 +333,10 @@ export class Player extends EventTarget {
 
   #onPlaying() {
     this.#hasPlayed = true;
+    if (this.#counts.startupMs === null) this.#status.refresh();
     this.#counts.startupMs ??= performance.now() - this.#startedAt;
+    const { since, milliseconds } = this.#rebuffering;
+    if (since !== null) this.#rebuffering = { since: null, milliseconds: milliseconds + performance.now() - since };
     this.error = null;
     this.#setState('playing');
   }
@@ -352,7 +363,9 @@ export class Player extends EventTarget {
       this.#emit('latency', { latency, target: this.#status.targetMs });
     }
     this.#giveNotices(now, latency);
-    if (now - this.#reportedAt >= REPORT_MS) this.#sendReport(now);
+    if (now - this.#reportedAt < REPORT_MS) return;
+    this.#reportedAt = now;
+    this.#emit('report', { ...this.stats, cmcd: this.#cmcd(this.#event()) });
   }
 
   /**
@@ -378,23 +391,24 @@ export class Player extends EventTarget {
     this.#emit('error', new PlayerError(code));
   }
 
-  /** @param {number} now */
-  #sendReport(now) {
-    const hasStalled = (this.#stalledAt.at(-1) ?? -Infinity) > this.#reportedAt;
-    this.#reportedAt = now;
-    this.#report = this.#cmcd({ e: 't', ts: Math.round(this.time), bs: hasStalled });
-    this.#emit('report', { ...this.stats, cmcd: this.#report });
+  /** The CMCD that goes with each request for the stream's status. */
+  #takeReport() {
+    const { startupMs } = this.#counts;
+    const msd = this.#owesStartup && startupMs !== null && Math.round(startupMs);
+    this.#owesStartup &&= startupMs === null;
+    return this.#cmcd({ ...this.#event(), msd });
   }
 
-  #takeReport() {
-    const report = this.#report;
-    this.#report = null;
-    return report;
+  #event() {
+    const { stalls, reconnects, startupMs } = this.#counts;
+    const sta = cmcdState(this.#run ? this.state : 'idle', startupMs !== null);
+    return { e: 't', ts: Math.round(this.time), sta, bsa: stalls + reconnects, bsda: Math.round(this.#rebuffering.milliseconds) };
   }
 
   /** @param {Record<string, string | number | boolean>} keys */
   #cmcd(keys) {
-    return formatCmcd(this.stats, { sid: this.#session, cid: parseSource(this.#options.src).stream, ...keys });
+    // Totals go with events alone.
+    return formatCmcd({ ...this.stats, ...(!keys.e && { dropped: null }) }, { sid: this.#session, cid: parseSource(this.#options.src).stream, ...keys });
   }
 
   #maxHeight() {

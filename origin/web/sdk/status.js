@@ -68,11 +68,15 @@ export class StreamStatus {
   /**
    * Polls until `signal` aborts.
    * @param {{stream: string, route: Route, servers: Servers, report: () => string | null}} player
-   *   `report` gives the CMCD to send, if any is due
+   *   `report` gives the CMCD to send with each poll, and at the end
    * @param {AbortSignal} signal
    */
   async follow({ stream, route, servers, report }, signal) {
     let listedAt = -Infinity;
+    signal.addEventListener('abort', () => {
+      const last = this.offsetMs === null ? null : report();
+      if (last) navigator.sendBeacon(withQuery(`${route.server.url}/cmcd/${stream}`, { token: this.#options.token }), last);
+    });
     const poll = async () => {
       const { url } = route.server;
       const sentAt = performance.now();

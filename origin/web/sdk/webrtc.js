@@ -11,6 +11,9 @@ import { WebRtcStats } from './webrtc-stats.js';
 
 /** How long the node may delay its answer until the stream is live. */
 const WAIT_SECONDS = 20;
+/** Of all players in the page: each takes one of HTTP/1.1's six connections. The others poll. */
+const WAITING_REQUESTS_MAX = 2;
+let waitingRequests = 0;
 /** Time to connect, if HTTP can take over. */
 const FALLBACK_AFTER_MS = 4000;
 /** Average interval of the check for a draining node. A draining node waits longer than this. */
@@ -105,7 +108,12 @@ export class WebRtcEngine {
   async play(signal) {
     const { route, isWaiting, hold } = this.#context;
     const done = route.trackRequest();
-    await this.#open(this.#connection, route.server, firstOf([signal, route.leaving]), isWaiting).finally(done);
+    const waits = isWaiting && waitingRequests < WAITING_REQUESTS_MAX;
+    waitingRequests += Number(waits);
+    await this.#open(this.#connection, route.server, firstOf([signal, route.leaving]), waits).finally(() => {
+      waitingRequests -= Number(waits);
+      done();
+    });
     for (;;) {
       await this.#receive(signal);
       if (!this.#next || signal.aborted) return;
@@ -206,6 +214,7 @@ export class WebRtcEngine {
     const { status, hasFallback } = this.#context;
     const { video, stats } = this.#connection;
     this.#steer(latencyMs);
+    if (hasFallback && (status.targetMs ?? 0) > JITTER_BUFFER_MAX_MS) throw new PlayerError('unsupported', 'the target latency is too high for WebRTC');
     if (hasFallback && status.hasVideo && video.currentDirection === 'inactive') {
       throw new PlayerError('unsupported', 'WebRTC cannot carry the video to this browser');
     }
@@ -219,7 +228,7 @@ export class WebRtcEngine {
     const errorMs = (targetMs ?? 0) - (latencyMs ?? targetMs ?? 0);
     if (this.#jitterBufferMs !== null && Math.abs(errorMs) < TOLERANCE_MS) return;
     const wanted = this.#jitterBufferMs === null ? (targetMs ?? 0) - TRANSIT_MS : this.#jitterBufferMs + errorMs * CORRECTION;
-    this.#jitterBufferMs = Math.max(0, Math.min(wanted, targetMs ?? 0, JITTER_BUFFER_MAX_MS));
+    this.#jitterBufferMs = Math.max(0, Math.min(wanted, targetMs === null ? 0 : JITTER_BUFFER_MAX_MS));
     this.#connection.setJitterBuffer(this.#jitterBufferMs);
   }
 

@@ -152,5 +152,6 @@ test('the npm package has all its modules, and loads without a browser', async (
   execFileSync('tar', ['-xzf', file.trim()], { cwd: folder });
   const { Player } = await import(path.join(folder, 'package/headwater.js'));
   assert.equal(typeof Player, 'function');
+  assert.match(fs.readFileSync(path.join(folder, 'package/player.d.ts'), 'utf8'), /class Player/);
   fs.rmSync(folder, { recursive: true });
 });
