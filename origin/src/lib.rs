@@ -14,9 +14,13 @@ pub mod fuzz;
 pub mod http;
 pub mod logging;
 pub mod metrics;
+mod monitor;
 pub mod node;
 pub mod ownership;
+mod quality;
 mod rooms;
+mod steering;
+mod telemetry;
 mod webhooks;
 pub mod whip;
 

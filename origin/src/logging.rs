@@ -1,8 +1,11 @@
 //! Logging to standard error, as text or JSON.
 
+use std::sync::OnceLock;
+
 use tracing_appender::non_blocking::{NonBlockingBuilder, WorkerGuard};
-use tracing_subscriber::EnvFilter;
-use tracing_subscriber::fmt::format::FmtSpan;
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
+use tracing_subscriber::{EnvFilter, Registry, fmt, reload};
 
 use crate::config::{Input, Log, LogFilter, LogFormat, Value as _};
 #[doc(hidden)]
@@ -11,6 +14,8 @@ pub use crate::deprecated::logging::*;
 /// Lines buffered for a slow log reader. Further lines are dropped, so that logging never blocks
 /// the node.
 const LINES_MAX: usize = 10_000;
+
+static FILTER: OnceLock<reload::Handle<EnvFilter, Registry>> = OnceLock::new();
 
 /// Keeps the log writer running, and flushes it when dropped.
 pub struct LogGuard {
@@ -22,37 +27,51 @@ pub struct LogGuard {
 /// # Errors
 /// The filter is invalid, or a subscriber is already installed.
 pub fn install(log: &Log) -> anyhow::Result<LogGuard> {
-    let rust_log = std::env::var("RUST_LOG").ok().filter(|text| !text.is_empty());
-    let is_filter = rust_log.as_deref().map(|text| LogFilter::read(Input::Text(text)).is_some());
-    let filter = filter(&match rust_log.as_deref().filter(|_| is_filter == Some(true)) {
-        Some(text) if applies_to_headwater(text) => text.to_owned(),
-        Some(text) => format!("{},{text}", log.filter.0),
-        None => log.filter.0.clone(),
-    })?;
+    let (filter, handle) = reload::Layer::new(filter_for(log)?);
     let (writer, worker) = NonBlockingBuilder::default()
         .buffered_lines_limit(LINES_MAX)
         .lossy(true)
         .thread_name("log")
         .finish(std::io::stderr());
-    let builder = tracing_subscriber::fmt()
-        .with_writer(writer)
-        // A closed standard error must not crash the node.
-        .log_internal_errors(false)
-        .with_env_filter(filter)
-        .with_span_events(FmtSpan::NONE);
+    // A closed standard error must not crash the node.
+    let lines = fmt::layer().with_writer(writer).log_internal_errors(false);
+    let registry = tracing_subscriber::registry().with(filter);
     let installed = match log.format {
         LogFormat::Text => {
             let colours = std::io::IsTerminal::is_terminal(&std::io::stderr());
-            builder.with_ansi(colours).try_init()
+            registry.with(lines.with_ansi(colours)).try_init()
         }
-        LogFormat::Json => builder.json().flatten_event(true).try_init(),
+        LogFormat::Json => registry.with(lines.json().flatten_event(true)).try_init(),
     };
     installed.map_err(|error| anyhow::anyhow!("cannot set up logging: {error}"))?;
-    if is_filter == Some(false) {
-        let expected = LogFilter::allowed();
-        tracing::warn!("ignoring RUST_LOG={}: expected {expected}", rust_log.unwrap_or_default());
+    FILTER.get_or_init(|| handle);
+    if let Some(Err(text)) = rust_log() {
+        tracing::warn!("ignoring RUST_LOG={text}: expected {}", LogFilter::allowed());
     }
     Ok(LogGuard { _worker: worker })
+}
+
+/// Replaces the filter, if [`install`] has set one.
+pub(crate) fn set_filter(log: &Log) {
+    if let Some(Err(error)) =
+        FILTER.get().map(|handle| anyhow::Ok(handle.reload(filter_for(log)?)?))
+    {
+        tracing::warn!(%error, "cannot change the log's filter");
+    }
+}
+
+/// The variable's text; as an error if it is no filter.
+fn rust_log() -> Option<Result<String, String>> {
+    let text = std::env::var("RUST_LOG").ok().filter(|text| !text.is_empty())?;
+    Some(if LogFilter::read(Input::Text(&text)).is_some() { Ok(text) } else { Err(text) })
+}
+
+fn filter_for(log: &Log) -> anyhow::Result<EnvFilter> {
+    filter(&match rust_log() {
+        Some(Ok(text)) if applies_to_headwater(&text) => text,
+        Some(Ok(text)) => format!("{},{text}", log.filter.0),
+        _ => log.filter.0.clone(),
+    })
 }
 
 /// Whether a filter covers this program. One meant for another program would silence it.

@@ -58,26 +58,51 @@ pub fn render() -> String {
     if text.contains(" NaN\n") {
         text = text.split_inclusive('\n').filter(|line| !line.ends_with(" NaN\n")).collect();
     }
-    if let Some(seconds) = cpu_seconds() {
-        // Written by hand, because the recorder's counters are integers.
-        let (name, help) = help::CPU_TIME;
-        // Writing to a string cannot fail.
-        let _ = write!(text, "# HELP {name} {help}\n# TYPE {name} counter\n{name} {seconds}\n\n");
-    }
+    // The recorder's counters are integers.
+    write_family(
+        &mut text,
+        "headwater_process_cpu_seconds_total",
+        cpu_seconds().map(|it| (String::new(), it)),
+    );
     text
+}
+
+/// Writes a metric that the recorder does not hold. Each series is its labels and its value.
+pub(crate) fn write_family(
+    text: &mut String,
+    name: &str,
+    series: impl IntoIterator<Item = (String, f64)>,
+) {
+    let mut series = series.into_iter().peekable();
+    if series.peek().is_none() {
+        return;
+    }
+    let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
+    // Writing to a string cannot fail.
+    let _ = writeln!(text, "# HELP {name} {}\n# TYPE {name} {kind}", help::of(name));
+    for (labels, value) in series {
+        let labels = if labels.is_empty() { labels } else { format!("{{{labels}}}") };
+        let _ = writeln!(text, "{name}{labels} {value}");
+    }
+    text.push('\n');
+}
+
+fn status_field(name: &str) -> Option<f64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix(name))?;
+    line.split_ascii_whitespace().next()?.parse().ok()
+}
+
+pub(crate) fn resident_bytes() -> Option<f64> {
+    status_field("VmRSS:").map(|kib| kib * 1_024.0)
 }
 
 /// Records memory, file descriptors and threads, if `/proc` is available.
 fn record_process() {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let field = |name: &str| {
-        let line = status.lines().find_map(|line| line.strip_prefix(name))?;
-        line.split_ascii_whitespace().next()?.parse::<f64>().ok()
-    };
-    if let Some(kib) = field("VmRSS:") {
-        metrics::gauge!("headwater_process_resident_memory_bytes").set(kib * 1_024.0);
+    if let Some(bytes) = resident_bytes() {
+        metrics::gauge!("headwater_process_resident_memory_bytes").set(bytes);
     }
-    if let Some(threads) = field("Threads:") {
+    if let Some(threads) = status_field("Threads:") {
         metrics::gauge!("headwater_process_threads").set(threads);
     }
     if let Ok(entries) = std::fs::read_dir("/proc/self/fd") {

@@ -5,6 +5,7 @@
 mod backend;
 mod cluster;
 mod drain;
+mod join;
 mod options;
 mod record;
 mod reload;
@@ -36,6 +37,7 @@ use headwater_tls::HttpsClient;
 use headwater_transcode::audio;
 use headwater_transcode::audio::AudioBridges;
 use headwater_transcode::video::{self, Thumbnails};
+pub(crate) use join::SECRET_HEADER;
 pub(crate) use record::api_url;
 pub use record::{Record, read_record};
 pub use reload::Reloader;
@@ -53,8 +55,11 @@ use crate::http::server::HttpServer;
 use crate::http::{
     Addresses, App, Health, HlsAudio, NodeServices, Quorum, Routes, TlsAddresses, WebRtcSessions,
 };
+use crate::monitor::{Monitor, warn_of_little_memory};
 use crate::ownership::{Clustered, NewsQueue, StreamsHolder};
 use crate::rooms::{Replicated, RoomService, Surroundings};
+use crate::steering::{self, Steering};
+use crate::telemetry::Telemetry;
 use crate::webhooks::Webhooks;
 
 /// Interval of stream expiry and metrics upkeep.
@@ -92,7 +97,8 @@ impl Node {
         let settings = config.access_settings()?;
         let clock = Clock::start();
         let holder = StreamsHolder::default();
-        let opening = options::cluster(&config, Arc::new(holder.clone()))?;
+        let mut opening = options::cluster(&config, Arc::new(holder.clone()))?;
+        Box::pin(join::prepare(&config.extended().cluster, &mut opening)).await?;
         let hop = options::hop(&values, opening.name.as_str());
         let replica = Arc::new(Replica::new(opening.data.join("rooms")));
         let cluster =
@@ -176,12 +182,8 @@ impl Node {
         addresses.cluster = app.cluster.local_address();
         // Cannot fail: it is only set here.
         let _ = app.addresses.set(addresses.clone());
-        let webhooks = Webhooks::new(&app, client);
-        let reloader = Reloader::new(
-            Arc::clone(&app.config),
-            Arc::clone(&shared_access),
-            Arc::clone(&webhooks),
-        );
+        let webhooks = Webhooks::new(&app, client.clone());
+        let reloader = Reloader::new(&app, Arc::clone(&shared_access), Arc::clone(&webhooks));
         let around = Surroundings {
             app: Arc::clone(&app),
             reloader: Arc::clone(&reloader),
@@ -189,6 +191,9 @@ impl Node {
             backend,
         };
         let services = Arc::new(NodeServices {
+            monitor: Monitor::new(&app, Arc::clone(&reloader), Arc::clone(&webhooks)),
+            telemetry: Telemetry::new(Arc::clone(&app), Arc::clone(&reloader), client),
+            steering: Steering::default(),
             reloader,
             rooms: RoomService::new(around, replica),
             certificates: tls.certificates.clone(),
@@ -258,7 +263,12 @@ impl Node {
         let mut background = JoinSet::new();
         let mut players = None;
         let (hub, closing) = (Arc::clone(&services.rooms.hub), services.rooms.closing.clone());
-        app.cluster.serve_calls(Arc::new(Calls(app.access.clone(), Arc::clone(&hub))));
+        app.cluster.serve_calls(Arc::new(Calls(app.access.clone(), Arc::clone(&services))));
+        background.spawn(Arc::clone(&services.monitor).run());
+        background.spawn(Arc::clone(&services.telemetry).run(Arc::clone(&services.monitor)));
+        if app.config.extended().cluster.ephemeral {
+            background.spawn(fail_on_removal(app.cluster.clone(), app.health.clone()));
+        }
         background.spawn(hub.run());
         background.spawn(access.run());
         background.spawn(app.access.clone().run());
@@ -270,8 +280,8 @@ impl Node {
         background.spawn(Clustered::run(app.cluster.clone(), app.streams.clone(), news));
         background.spawn(Arc::clone(&app.bridge).run());
         background.spawn(audio::resume_bridges(app.streams.clone(), app.bridges.clone()));
-        let config = Arc::clone(&app.config);
-        let ladder_of = move |stream: &_| options::ladder(&config, stream);
+        let reloader = Arc::clone(&services.reloader);
+        let ladder_of = move |stream: &_| options::ladder(&reloader.current(), stream);
         background.spawn(video::run(app.streams.clone(), options::video(&app.config), ladder_of));
         if let Some(http) = http {
             let packager = app.packager.clone();
@@ -279,7 +289,9 @@ impl Node {
             let (streams, until) = (app.streams.clone(), force.clone());
             background.spawn(async move { following.follow(streams, until).await });
             let demand = Arc::new(HlsAudio::new(app.streams.clone(), app.bridges.clone()));
-            let hls = HlsService::new(packager, app.access.clone(), demand, options::hls(values));
+            let hls = HlsService::new(packager, app.access.clone(), demand, options::hls(values))
+                .with_observer(services.monitor.quality.clone())
+                .with_steering(steering::offer(Arc::clone(&services.reloader)));
             players = Some(hls.clone());
             background.spawn(close_hls_on_removal(app.cluster.clone(), hls.clone()));
             let routes = Routes::new(&app, hls).with_services(services);
@@ -329,6 +341,13 @@ async fn close_hls_on_removal(cluster: Cluster, hls: HlsService) {
     let mut fault = cluster.fault();
     if fault.wait_for(|fault| *fault == Some(Fault::Removed)).await.is_ok() {
         hls.close();
+    }
+}
+
+/// Has an ephemeral relay restarted once it is removed, so that it joins again.
+async fn fail_on_removal(cluster: Cluster, health: Health) {
+    if cluster.fault().wait_for(|fault| *fault == Some(Fault::Removed)).await.is_ok() {
+        health.failed("cluster", "this relay was removed from its cluster: restart it");
     }
 }
 
@@ -463,6 +482,7 @@ fn log_startup(app: &App, addresses: &Addresses, tls: TlsAddresses) {
     for warning in app.config.warnings() {
         tracing::warn!("{warning}");
     }
+    warn_of_little_memory();
     if app.access.is_protected() {
         // `SharedAccess` has logged what is open to whom.
     } else if app.access.is_open() {

@@ -82,6 +82,12 @@ impl Sfu {
         self.workers.iter().any(|worker| worker.commands.is_closed())
     }
 
+    /// The sessions, as a share of those at which [`Self::limit_load`] refuses viewers.
+    #[must_use]
+    pub fn load_share(&self) -> f64 {
+        self.shared.load_share()
+    }
+
     /// Refuses further viewers once they would keep every worker busy for more than `percent` of its
     /// time. 0, the default, is no limit.
     pub fn limit_load(&self, percent: u32) {

@@ -166,6 +166,20 @@ impl Shared {
         }
     }
 
+    /// The sessions, as a share of what all workers can carry.
+    pub(crate) fn load_share(&self) -> f64 {
+        let percent =
+            Some(self.busy_percent_max.load(Ordering::Relaxed)).filter(|it| *it > 0).unwrap_or(100);
+        let capacity = |measured: &Mutex<Load>| {
+            measured
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .capacity(f64::from(percent) / 100.0)
+        };
+        let sessions: usize = (0..self.measured.len()).map(|worker| self.load(worker)).sum();
+        sessions as f64 / self.measured.iter().map(capacity).sum::<usize>().max(1) as f64
+    }
+
     /// Whether a worker can serve another viewer in time. Those that are still connecting count, so
     /// that a crowd cannot get in before its cost shows.
     fn has_time(&self, worker: usize) -> bool {

@@ -187,6 +187,7 @@ struct Entry {
     subject: Option<String>,
     since: WallTime,
     connected: bool,
+    loss: Option<f64>,
     counters: Arc<SessionCounters>,
     kicked: CancellationToken,
 }
@@ -259,6 +260,23 @@ impl Sessions {
         self.shared.sessions.get(&id)?.subject.clone()
     }
 
+    /// The share of a publisher's packets that were lost lately, if its protocol has reported it.
+    #[must_use]
+    pub fn loss(&self, id: SessionId) -> Option<f64> {
+        self.shared.sessions.get(&id)?.loss
+    }
+
+    /// Records [`Self::loss`].
+    pub fn set_loss(&self, id: SessionId, loss: f64) {
+        self.shared.sessions.entry(id).and_modify(|entry| entry.loss = Some(loss));
+    }
+
+    /// The number of sessions.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.shared.used.load(Ordering::Relaxed)
+    }
+
     fn insert(
         &self,
         id: SessionId,
@@ -274,6 +292,7 @@ impl Sessions {
             subject: ticket.as_ref().and_then(|it| it.grant().subject()).map(str::to_owned),
             since,
             connected: false,
+            loss: None,
             counters: Arc::clone(&counters),
             kicked: kicked.clone(),
         };

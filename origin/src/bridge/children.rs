@@ -149,6 +149,7 @@ impl Bridge {
         let published = self.streams.list().into_iter().map(|broadcast| broadcast.name().clone());
         let pulled = self.pulls.list().into_iter().map(|(name, _)| name);
         let names: BTreeSet<StreamName> = published.chain(pulled).collect();
+        self.subscribed.lock().retain(|name, _| names.contains(name));
         let here = names.into_iter().filter_map(|stream| {
             let known = self.streams.owned(&stream).or_else(|| self.pulls.get(&stream));
             let (broadcast, epoch) = known?;
@@ -181,6 +182,7 @@ impl Source for Bridge {
         if self.leaving.load(Ordering::Relaxed) {
             return Err(Refusal::new(RefusalCode::GoingAway));
         }
+        self.subscribed.lock().insert(stream.clone(), self.clock.now());
         let priority = child_priority(terms);
         let owned = || {
             let (broadcast, epoch) = self.streams.owned(stream)?;

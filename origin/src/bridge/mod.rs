@@ -11,6 +11,7 @@ mod receive_stats;
 mod tree;
 pub(crate) mod tree_policy;
 
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -21,7 +22,7 @@ use headwater_cluster::id::NodeId;
 use headwater_cluster::view::View;
 use headwater_live::clock::Clock;
 use headwater_live::streams::Streams;
-use headwater_media::{Epoch, StreamName};
+use headwater_media::{Epoch, StreamName, WallTime};
 use headwater_relay::choice::Prospects;
 use headwater_relay::hop::{HopOptions, WallClock};
 use headwater_relay::plan::Options as TreeOptions;
@@ -77,6 +78,8 @@ pub struct Bridge {
     is_hot: Box<dyn Fn(&StreamName) -> bool + Send + Sync>,
     /// Updated every second.
     load: Mutex<Load>,
+    /// When a child last subscribed to each stream here, for traces.
+    subscribed: Mutex<HashMap<StreamName, WallTime>>,
     /// The streams available here, for children that subscribe to the list.
     announced: watch::Sender<Arc<Vec<Announced>>>,
     receive_stats: ReceiveStatsCache,
@@ -108,6 +111,7 @@ impl Bridge {
             overrides: tree,
             is_hot: hot,
             load: Mutex::default(),
+            subscribed: Mutex::default(),
             announced: watch::Sender::default(),
             receive_stats: ReceiveStatsCache::default(),
             leaving: AtomicBool::new(false),
@@ -141,6 +145,15 @@ impl Bridge {
     pub(crate) fn planned_parents(&self, stream: &StreamName, root: NodeId) -> Vec<u64> {
         let parents = self.tree.lock().parents(stream, root);
         parents.into_iter().flat_map(|it| [Some(it.first), it.second]).flatten().collect()
+    }
+
+    /// This node's load in the last second.
+    pub(crate) fn load(&self) -> Load {
+        *self.load.lock()
+    }
+
+    pub(crate) fn subscribed_at(&self, stream: &StreamName) -> Option<WallTime> {
+        self.subscribed.lock().get(stream).copied()
     }
 
     /// How `nodes` receive `stream`, as each of them reports it.

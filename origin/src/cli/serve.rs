@@ -29,7 +29,12 @@ pub(super) fn serve(args: ServeArgs, demo: bool) -> anyhow::Result<()> {
         .context("cannot start the runtime")?;
     let result = runtime.block_on(async {
         let mut signals = Signals::new()?;
-        let node = Node::bind(config).await?;
+        let node = tokio::select! {
+            node = Box::pin(Node::bind(config)) => node?,
+            // It may be waiting for its cluster.
+            _ = signals.terminate.recv() => return Ok(()),
+            _ = signals.interrupt.recv() => return Ok(()),
+        };
         let reloader = node.reloader();
         reloader.load_with(move || args.config());
         let shutdown = CancellationToken::new();

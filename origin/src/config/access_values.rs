@@ -75,10 +75,16 @@ impl Domain {
 }
 
 impl EventName {
-    const SENT: [&str; 5] =
-        ["stream.started", "stream.ended", "session.started", "session.ended", "lot.closed"];
+    const SENT: [&str; 6] = [
+        "publisher.unhealthy",
+        "stream.started",
+        "stream.ended",
+        "session.started",
+        "session.ended",
+        "lot.closed",
+    ];
     /// Accepted with a warning: nothing sends them.
-    const RESERVED: [&str; 2] = ["recording.finished", "publisher.unhealthy"];
+    const RESERVED: [&str; 1] = ["recording.finished"];
 
     fn parse(text: &str) -> Option<Self> {
         (Self::SENT.contains(&text) || Self::RESERVED.contains(&text))

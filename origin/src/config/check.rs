@@ -76,6 +76,56 @@ pub(super) fn check(reading: &mut Reading) {
     join_settings(reading, &raw);
     tls_settings(reading, &raw);
     auth_settings(reading, &raw);
+    operation_settings(reading, &raw);
+}
+
+/// Checks joining by secret, and content steering.
+fn operation_settings(reading: &mut Reading, raw: &RawConfig) {
+    const SECRET_BYTES_MIN: usize = 16;
+    let ExtendedConfig { cluster, steering, pathways, .. } = reading.extended.clone();
+    let is_short = |secret: &Option<headwater_access::Secret>| {
+        secret.as_ref().is_some_and(|it| it.0.len() < SECRET_BYTES_MIN)
+    };
+    let is_relay = raw.cluster.role == super::NodeRole::Relay;
+    let has_secret = cluster.join_secret.is_some() || is_relay && cluster.relay_secret.is_some();
+    let short = "needs 16 characters or more: `openssl rand -hex 24` makes a good one";
+    for (is_wrong, key, message) in [
+        (is_short(&cluster.join_secret), "cluster.join_secret", short),
+        (is_short(&cluster.relay_secret), "cluster.relay_secret", short),
+        (
+            cluster.join_url.is_some() && !has_secret,
+            "cluster.join_url",
+            "needs cluster.join_secret, or on a relay cluster.relay_secret",
+        ),
+        (
+            cluster.join_url.is_some() && raw.cluster.join.is_some(),
+            "cluster.join_url",
+            "give this or cluster.join, not both",
+        ),
+        (
+            cluster.ephemeral && !(is_relay && cluster.join_url.is_some()),
+            "cluster.ephemeral",
+            "is for relays with cluster.join_url",
+        ),
+        (
+            steering.url.is_some() && pathways.is_empty(),
+            "steering.url",
+            "needs [[steering.pathways]]",
+        ),
+        (steering.url.is_none() && !pathways.is_empty(), "steering.pathways", "need steering.url"),
+        (
+            steering
+                .url
+                .as_ref()
+                .is_some_and(|url| url.as_str().contains(['?', '&', '"', '<', '@'])),
+            "steering.url",
+            "must have neither a query nor a user",
+        ),
+    ] {
+        if is_wrong {
+            reading.error(reading.origin(key), key, message.into());
+        }
+    }
 }
 
 /// Checks that each TLS listener has exactly one source for its certificate.

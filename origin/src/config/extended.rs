@@ -11,6 +11,7 @@ use headwater_transcode::video::{Rung, VideoOptions};
 use ipnet::IpNet;
 
 use super::access_values::{AcmeChallenge, Country, Domain, EventName, HttpUrl};
+use super::header::Header;
 use super::page_origin::PageOrigin;
 use super::rendition_values::{EncoderName, When};
 use super::schema::{KeyDoc, Section, SetError, all_interfaces, read, secs, section, within};
@@ -124,6 +125,9 @@ section! {
         /// Further WebRTC viewers are refused once they would keep every worker busy for more than this
         /// percentage of its time. The rest is for keyframes and retransmissions. 0: no limit.
         webrtc_load: u32 = 60, in (0, 100);
+        /// Further WebRTC and HLS viewers are refused while the machine sends more than this
+        /// percentage of [cluster] capacity. 0: no limit.
+        uplink_load: u32 = 0, in (0, 100);
     }
 }
 
@@ -186,7 +190,7 @@ section! {
         /// Where events are posted.
         url: Option<HttpUrl> = None;
         /// Any of "stream.started", "stream.ended", "session.started", "session.ended",
-        /// "lot.closed". Empty: all.
+        /// "lot.closed", "publisher.unhealthy". Empty: all.
         events: Vec<EventName> = Vec::new();
         /// Patterns of the streams whose events are sent. Empty: all.
         streams: Vec<StreamGlob> = Vec::new();
@@ -268,6 +272,67 @@ section! {
     }
 }
 
+section! {
+    /// Further keys of `[cluster]`.
+    #[non_exhaustive]
+    ExtendedCluster ["cluster"] {
+        /// HTTP address of an origin, or of a balancer over the origins. With an empty data folder, the
+        /// node waits for it and fetches its own join token. Replaces `join`.
+        join_url: Option<HttpUrl> = None;
+        /// Shared by the origins: whoever has it may add nodes. It is sent to `join_url`, so use HTTPS
+        /// or a private network.
+        join_secret: Option<Secret> = None;
+        /// The same, but it admits only relays. Origins and relays need it.
+        relay_secret: Option<Secret> = None;
+        /// The name of the origin that begins a cluster if no node answers at `join_url`.
+        first: Option<String> = None;
+        /// Whether this relay joins as a new node at every start, as in an autoscaling group.
+        ephemeral: bool = false;
+        /// Relays that are down for this long are removed. Set it on the origins. "0s": never.
+        forget_relays_after: Duration = Duration::ZERO, in (secs(0), secs(30 * 86_400));
+    }
+}
+
+section! {
+    /// OpenTelemetry.
+    #[non_exhaustive]
+    Telemetry ["telemetry"] {
+        /// Base URL of a receiver of OTLP over HTTP, such as "http://127.0.0.1:4318". Empty: off.
+        otlp: Option<HttpUrl> = None;
+        /// Headers for it, such as "api-key: KEY".
+        headers: Vec<Header> = Vec::new();
+        /// How often metrics are sent.
+        interval: Duration = secs(15), in (secs(1), secs(3_600));
+        /// WebRTC starts that are traced per second, at most.
+        traces_per_second: u32 = 10, in (0, 1_000);
+    }
+}
+
+section! {
+    /// Content steering: spreads HLS and DASH players over [[steering.pathways]].
+    #[non_exhaustive]
+    Steering ["steering"] {
+        /// Where players reach /steering.json of a node, such as
+        /// "https://live.example.org/steering.json". Empty: off.
+        url: Option<HttpUrl> = None;
+        /// How often players ask.
+        interval: Duration = secs(30), in (secs(1), secs(3_600));
+    }
+}
+
+section! {
+    /// A CDN, or a group of relays; repeat the section for more.
+    #[non_exhaustive]
+    Pathway ["steering.pathways"] {
+        /// Letters, digits, `-` and `_`.
+        name: Option<String> = None;
+        /// Such as "https://cdn.example.org". HLS players take only its host.
+        url: Option<PageOrigin> = None;
+        /// Its share of the players, against the others' weights. 0: none.
+        weight: u32 = 1, in (0, 1_000_000);
+    }
+}
+
 /// The keys that are not in [`RawConfig`](super::RawConfig).
 #[derive(Clone, PartialEq, Debug, Default)]
 #[non_exhaustive]
@@ -286,6 +351,14 @@ pub struct ExtendedConfig {
     pub limits: ExtendedLimits,
     /// `[transcode]`
     pub transcode: Transcode,
+    /// `[cluster]`
+    pub cluster: ExtendedCluster,
+    /// `[telemetry]`
+    pub telemetry: Telemetry,
+    /// `[steering]`
+    pub steering: Steering,
+    /// `[[steering.pathways]]`
+    pub pathways: Vec<Pathway>,
     /// `[rooms]`
     pub rooms: Rooms,
     /// `[play]`
@@ -321,7 +394,7 @@ impl ExtendedConfig {
     }
 
     /// The sections that occur once.
-    pub(super) fn sections(&self) -> [&dyn Section; 9] {
+    pub(super) fn sections(&self) -> [&dyn Section; 12] {
         [
             &self.http_tls,
             &self.acme,
@@ -332,19 +405,38 @@ impl ExtendedConfig {
             &self.transcode,
             &self.play,
             &self.rooms,
+            &self.cluster,
+            &self.telemetry,
+            &self.steering,
         ]
     }
 
     pub(super) fn section_mut(&mut self, name: &str) -> Option<&mut dyn Section> {
-        let Self { http_tls, acme, rtmp_tls, hls, auth, limits, transcode, play, rooms, .. } = self;
-        let all: [&mut dyn Section; 9] =
-            [http_tls, acme, rtmp_tls, hls, auth, limits, transcode, play, rooms];
+        let Self {
+            http_tls,
+            acme,
+            rtmp_tls,
+            hls,
+            auth,
+            limits,
+            transcode,
+            play,
+            rooms,
+            cluster,
+            telemetry,
+            steering,
+            ..
+        } = self;
+        let all: [&mut dyn Section; 12] = [
+            http_tls, acme, rtmp_tls, hls, auth, limits, transcode, play, rooms, cluster,
+            telemetry, steering,
+        ];
         all.into_iter().find(|section| section.name() == name)
     }
 }
 
 /// One of each section that can be repeated.
-pub(super) fn example_tables() -> [Box<dyn Section>; 6] {
+pub(super) fn example_tables() -> [Box<dyn Section>; 7] {
     [
         Box::new(AuthKey::default()),
         Box::new(AuthUser::default()),
@@ -352,5 +444,6 @@ pub(super) fn example_tables() -> [Box<dyn Section>; 6] {
         Box::new(Webhook::default()),
         Box::new(Renditions::default()),
         Box::new(PlayRule::default()),
+        Box::new(Pathway::default()),
     ]
 }

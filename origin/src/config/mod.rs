@@ -7,6 +7,7 @@ mod check;
 mod cluster;
 mod confusables;
 mod extended;
+mod header;
 mod ice;
 mod page_origin;
 mod read;
@@ -21,9 +22,11 @@ use std::path::Path;
 pub use access_values::{AcmeChallenge, Country, Domain, EventName, HttpUrl};
 pub use cluster::{BaseUrl, HostPort};
 pub use extended::{
-    Acme, AuthKey, AuthRule, AuthUser, ExtendedAuth, ExtendedConfig, ExtendedHls, ExtendedLimits,
-    HttpTls, Renditions, RtmpTls, Transcode, Webhook,
+    Acme, AuthKey, AuthRule, AuthUser, ExtendedAuth, ExtendedCluster, ExtendedConfig, ExtendedHls,
+    ExtendedLimits, HttpTls, Pathway, Play, PlayRule, Renditions, Rooms, RtmpTls, Steering,
+    Telemetry, Transcode, Webhook,
 };
+pub use header::Header;
 pub use headwater_access::StreamGlob;
 pub use ice::IceServer;
 pub use page_origin::PageOrigin;

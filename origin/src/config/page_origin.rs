@@ -31,6 +31,11 @@ impl PageOrigin {
         (has_no_path && !has_user).then(|| Self(origin + &port))
     }
 
+    /// Without scheme and port.
+    pub(crate) fn host(&self) -> String {
+        self.0.parse::<Uri>().ok().and_then(|uri| uri.host().map(str::to_owned)).unwrap_or_default()
+    }
+
     /// The origin.
     #[must_use]
     pub fn as_str(&self) -> &str {

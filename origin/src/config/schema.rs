@@ -531,6 +531,12 @@ pub fn default_file() -> String {
             }
         }
     }
+    let is_new = |other: &&&dyn Section| {
+        config.sections().iter().all(|it| other.name().split('.').next() != Some(it.name()))
+    };
+    for section in more.iter().filter(is_new) {
+        text += &(heading(*section) + &keys(*section));
+    }
     for table in example_tables() {
         text += &format!("\n{}# [[{}]]\n", comment(table.doc()), table.name());
         for key in table.keys() {

@@ -1,16 +1,24 @@
 //! Reads and validates the sections that can be repeated, such as `[[auth.keys]]`.
 
 use headwater_access::{Key, StreamGlob, password};
+use headwater_hls::service::SteeringOffer;
 use toml::de::DeValue;
 
-use super::extended::{AuthKey, AuthRule, AuthUser, PlayRule, Renditions, Webhook};
+use super::extended::{AuthKey, AuthRule, AuthUser, Pathway, PlayRule, Renditions, Webhook};
 use super::read::{Origin, Reading, full_key, set_key};
 use super::schema::Section;
 use super::value::Input;
 
 /// Their full names.
-pub(super) const TABLES: [&str; 6] =
-    ["auth.keys", "auth.users", "auth.rules", "webhooks", "renditions", "play.rules"];
+pub(super) const TABLES: [&str; 7] = [
+    "auth.keys",
+    "auth.users",
+    "auth.rules",
+    "webhooks",
+    "renditions",
+    "play.rules",
+    "steering.pathways",
+];
 
 /// RFC 7518 §3.2 asks for as many bytes as the hash has.
 const SECRET_BYTES_MIN: usize = 32;
@@ -38,6 +46,7 @@ impl Reading {
             "auth.rules" => self.extended.rules = self.list(value, origin, locate),
             "renditions" => self.extended.renditions = self.list(value, origin, locate),
             "play.rules" => self.extended.play_rules = self.list(value, origin, locate),
+            "steering.pathways" => self.extended.pathways = self.list(value, origin, locate),
             _ => self.extended.webhooks = self.list(value, origin, locate),
         }
     }
@@ -123,6 +132,19 @@ impl Table for AuthRule {
 impl Table for PlayRule {
     fn validate(&self, _: &[Self], _: &mut Vec<String>) -> Result<(), String> {
         require_streams(&self.streams)
+    }
+}
+
+impl Table for Pathway {
+    fn validate(&self, earlier: &[Self], _: &mut Vec<String>) -> Result<(), String> {
+        let name = self.name.as_ref().ok_or("`name` is missing")?;
+        if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)) {
+            return Err("a name has only letters, digits, `-` and `_`".into());
+        }
+        if name == SteeringOffer::OWN || earlier.iter().any(|other| other.name == self.name) {
+            return Err(format!("the name {name:?} is taken"));
+        }
+        self.url.as_ref().map(drop).ok_or_else(|| "`url` is missing".into())
     }
 }
 

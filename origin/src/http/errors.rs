@@ -9,6 +9,15 @@ use http::header::WWW_AUTHENTICATE;
 
 use super::Problem;
 
+/// 503 for a new viewer under `[limits] uplink_load`.
+pub(super) fn uplink_full() -> Problem {
+    metrics::counter!("headwater_viewers_refused_total").increment(1);
+    limit_reached(
+        "this node's uplink is full ([limits] uplink_load): try another node, or later",
+        5,
+    )
+}
+
 /// 404 for a session.
 pub(super) fn no_such_session() -> Problem {
     Problem::new(

@@ -13,6 +13,7 @@ mod hyper_connection;
 mod idle;
 mod params;
 pub mod problem;
+mod reports;
 mod response_budget;
 mod rooms;
 mod routes;
@@ -52,8 +53,11 @@ use crate::bridge::Bridge;
 use crate::config::Config;
 #[doc(hidden)]
 pub use crate::deprecated::http::*;
+use crate::monitor::Monitor;
 use crate::node::Reloader;
 use crate::rooms::RoomService;
+use crate::steering::Steering;
+use crate::telemetry::Telemetry;
 
 /// The bound listener addresses; `None` for disabled listeners.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -122,6 +126,9 @@ pub(crate) struct NodeServices {
     pub(crate) addresses: TlsAddresses,
     pub(crate) thumbnails: Thumbnails,
     pub(crate) rooms: RoomService,
+    pub(crate) monitor: Arc<Monitor>,
+    pub(crate) telemetry: Arc<Telemetry>,
+    pub(crate) steering: Steering,
 }
 
 impl App {

@@ -13,7 +13,6 @@ use axum::{BoxError, Extension, Router};
 use bytes::Bytes;
 use headwater_access::request::HttpRequest;
 use headwater_access::{Access, Action};
-use headwater_hls::service as hls;
 use headwater_hls::service::{HlsService, Reply, SharedWriter};
 use http::header::{
     ACCESS_CONTROL_ALLOW_ORIGIN, ALT_SVC, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE,
@@ -29,7 +28,7 @@ use super::health::Report;
 use super::params::PathParam;
 use super::response_budget::{self, ResponseLimit};
 use super::service::{Peer, Service};
-use super::{App, NodeServices, Problem, api, errors, http3, params, rooms, webrtc};
+use super::{App, NodeServices, Problem, api, errors, http3, params, reports, rooms, webrtc};
 use crate::assets;
 
 /// `Server` of every response.
@@ -87,12 +86,23 @@ impl Routes {
         response
     }
 
+    /// Whether `path` starts an HLS player on a full node. DASH players poll their manifest, so it is served.
+    fn refuses_start(&self, path: &str) -> bool {
+        self.services.as_ref().is_some_and(|services| services.monitor.is_uplink_full())
+            && path.starts_with("/hls/")
+            && !path.contains("/-/")
+    }
+
     /// HLS and DASH bypass the router, since thousands of requests wait there at once.
     async fn route<B>(&self, mut request: Request<B>) -> Response
     where
         B: http_body::Body<Data = Bytes, Error: Into<BoxError>> + Send + Sync + 'static,
     {
         if let Some(Peer(peer)) = request.extensions().get() {
+            if self.refuses_start(request.uri().path()) && request.method() == Method::GET {
+                return ([(ACCESS_CONTROL_ALLOW_ORIGIN, "*")], errors::uplink_full())
+                    .into_response();
+            }
             if is_media(request.uri().path()) {
                 if let Some(growing) = self.hls.handle_growing(&request, peer.ip()) {
                     return growing.map(Body::new);
@@ -117,7 +127,7 @@ impl Routes {
 impl Service for Routes {
     fn takes(&self, path: &str) -> bool {
         // The direct path sends only responses of known length.
-        is_media(path) && !self.hls.is_growing(path)
+        is_media(path) && !self.hls.is_growing(path) && !self.refuses_start(path)
     }
 
     async fn answer(&self, request: &Request<()>, peer: SocketAddr) -> Reply {
@@ -158,6 +168,7 @@ pub(super) fn router(app: &Arc<App>) -> Router {
         )
         .merge(webrtc::router())
         .merge(rooms::router())
+        .merge(reports::router())
         .route("/", get(page))
         .route("/publish/{*stream}", get(stream_page))
         .route("/play/{*stream}", get(stream_page))
@@ -207,10 +218,11 @@ async fn metrics(
     parts: Parts,
 ) -> Result<Response, Problem> {
     app.allow(peer, &parts, Action::Look).await?;
-    metrics::gauge!("headwater_hls_viewers").set(hls::viewers_in_all(&app.packager) as f64);
+    let services = parts.extensions.get::<Arc<NodeServices>>();
     let headers =
         [(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8"), (CACHE_CONTROL, "no-store")];
-    Ok((headers, crate::metrics::render()).into_response())
+    Ok((headers, services.map_or_else(crate::metrics::render, |it| it.monitor.metrics()))
+        .into_response())
 }
 
 /// A page whose path contains a stream name, or the status that it polls.

@@ -3,7 +3,7 @@
 use metrics::{KeyName, Recorder, Unit};
 
 /// Name and description, sorted by name.
-const HELP: [(&str, &str); 152] = [
+const HELP: [(&str, &str); 173] = [
     ("headwater_access_jwks_fetches_total", "Fetches of JSON Web Key Sets, by result."),
     ("headwater_access_limited_total", "Requests refused by a limit per client, by limit."),
     (
@@ -96,11 +96,37 @@ const HELP: [(&str, &str); 152] = [
     ("headwater_http_write_timeouts_total", "Connections closed by the write timeout."),
     ("headwater_ingest_dropped_total", "Publishers' frames dropped, by reason."),
     ("headwater_ingest_mended_total", "Publishers' timestamps corrected, by reason."),
+    ("headwater_load_ratio", "The node's highest load of any resource; 1 is full."),
     ("headwater_process_cpu_seconds_total", "CPU time of the process, user and system."),
     ("headwater_process_open_fds", "Open file descriptors."),
     ("headwater_process_resident_memory_bytes", "Resident memory of the process."),
     ("headwater_process_threads", "Threads of the process."),
     ("headwater_publish_refused_total", "Publishers refused, by reason."),
+    ("headwater_publisher_bits_per_second", "A publisher's bitrate, by stream."),
+    ("headwater_publisher_problem", "1 while a publisher has a problem, by stream and kind."),
+    ("headwater_quality_bits_per_second", "Reporting players' mean bitrate, by stream."),
+    ("headwater_quality_dropped_frames_total", "Frames that reporting players dropped, by stream."),
+    (
+        "headwater_quality_exits_before_start_total",
+        "Players that left before they played, by stream.",
+    ),
+    ("headwater_quality_latency_seconds", "Reporting players' mean latency, by stream."),
+    ("headwater_quality_packet_loss_ratio", "WebRTC viewers' mean packet loss, by stream."),
+    ("headwater_quality_rebuffering_seconds_total", "The time that those stalls took, by stream."),
+    ("headwater_quality_rebuffers_total", "Stalls of reporting players, by stream."),
+    ("headwater_quality_reporting_players", "Viewers that send CMCD, by stream."),
+    (
+        "headwater_quality_reports_ignored_total",
+        "CMCD reports ignored because too many players are followed.",
+    ),
+    ("headwater_quality_round_trip_seconds", "WebRTC viewers' mean round-trip time, by stream."),
+    ("headwater_quality_starts_total", "Starts of reporting players, by stream."),
+    ("headwater_quality_startup_seconds_total", "The time that those starts took, by stream."),
+    ("headwater_quality_viewers", "Viewers by any protocol, by stream."),
+    (
+        "headwater_quality_watching_seconds_total",
+        "Time that reporting players played or stalled, by stream.",
+    ),
     ("headwater_relay_children", "Hops over which other nodes pull streams from this one."),
     ("headwater_relay_commands_refused_total", "Commands refused by a busy or closed hop."),
     (
@@ -162,6 +188,7 @@ const HELP: [(&str, &str); 152] = [
     ("headwater_relay_tracks_refused_total", "Tracks of other nodes that could not be added here."),
     ("headwater_renditions", "Video renditions that this node is transcoding."),
     ("headwater_renditions_suspended_total", "Video renditions suspended for a time, by reason."),
+    ("headwater_resource_load_ratio", "The share of a resource that is in use, by resource."),
     (
         "headwater_room_batches_total",
         "Batches of bids, votes and changes that this origin has committed.",
@@ -203,7 +230,12 @@ const HELP: [(&str, &str); 152] = [
     ("headwater_srt_rtt_seconds", "Round-trip times of SRT connections."),
     ("headwater_srt_sent_bytes_total", "Bytes of media sent by SRT."),
     ("headwater_srt_socket_errors_total", "Errors of the SRT socket."),
+    (
+        "headwater_steering_quality_ratio",
+        "The share of its weight that a pathway keeps, by pathway.",
+    ),
     ("headwater_streams", "Streams that are live or waiting for their publisher."),
+    ("headwater_telemetry_exports_total", "Requests to [telemetry] otlp, by signal and result."),
     ("headwater_tls_acme_orders_total", "Certificate orders by ACME, by result."),
     (
         "headwater_tls_certificate_expiry_seconds",
@@ -213,6 +245,7 @@ const HELP: [(&str, &str); 152] = [
     ("headwater_tls_reload_failures_total", "Changed certificate files that could not be used."),
     ("headwater_transcoder_restarts_total", "Video decoders and encoders replaced, by stage."),
     ("headwater_ts_lost_total", "Losses found in MPEG-TS, by reason."),
+    ("headwater_viewers_refused_total", "Viewers refused by [limits] uplink_load."),
     ("headwater_webhook_events_total", "Events for [[webhooks]], by result."),
     ("headwater_webrtc_bad_frames_total", "WHIP frames that could not be reassembled."),
     ("headwater_webrtc_drops_total", "Frames and packets dropped by WebRTC sessions, by reason."),
@@ -242,9 +275,10 @@ const HELP: [(&str, &str); 152] = [
     ("headwater_whip_frames_unusable_total", "WHIP frames that could not be parsed."),
 ];
 
-/// Rendered by hand, because the recorder has no fractional counters.
-pub(super) const CPU_TIME: (&str, &str) =
-    ("headwater_process_cpu_seconds_total", "CPU time of the process, user and system.");
+/// A metric's description.
+pub(super) fn of(name: &str) -> &'static str {
+    HELP.iter().find(|(known, _)| *known == name).map_or("", |(_, text)| text)
+}
 
 /// Registers the descriptions.
 pub(super) fn describe(recorder: &impl Recorder) {

@@ -9,13 +9,13 @@ use headwater_access::{Access, Backend};
 use headwater_cluster::cluster::{CallHandler, Cluster};
 use headwater_cluster::command::{NodeState, Role};
 use headwater_cluster::id::NodeId;
-use headwater_room::hub::Hub;
 use headwater_tls::{HttpsClient, Store};
 use http::Request;
 use http::header::CONTENT_TYPE;
 use tokio::sync::Semaphore;
 
-use crate::rooms::CALL_PREFIX;
+use crate::http::NodeServices;
+use crate::{quality, rooms, telemetry};
 
 /// Calls of each kind in flight. They share a connection with the cluster's own requests.
 const CALLS_MAX: usize = 24;
@@ -107,8 +107,8 @@ impl Store for NodeBackend {
     }
 }
 
-/// Answers other nodes' questions about credentials, sessions and rooms.
-pub(super) struct Calls(pub(super) Access, pub(super) Arc<Hub>);
+/// Answers other nodes' questions about credentials, sessions, rooms, viewers' quality and traces.
+pub(super) struct Calls(pub(super) Access, pub(super) Arc<NodeServices>);
 
 impl CallHandler for Calls {
     fn answer(
@@ -116,11 +116,16 @@ impl CallHandler for Calls {
         from: NodeId,
         payload: Vec<u8>,
     ) -> Pin<Box<dyn Future<Output = Vec<u8>> + Send>> {
-        let (access, hub) = (self.0.clone(), Arc::clone(&self.1));
+        let (access, services) = (self.0.clone(), Arc::clone(&self.1));
         Box::pin(async move {
-            match payload.strip_prefix(&[CALL_PREFIX]) {
-                Some(call) => hub.answer(call).await,
-                None => access.answer(from.0, &payload).await,
+            match payload.split_first() {
+                Some((&rooms::CALL_PREFIX, call)) => services.rooms.hub.answer(call).await,
+                Some((&quality::CALL_PREFIX, _)) => services.monitor.quality.answer(),
+                Some((&telemetry::CALL_PREFIX, call)) => {
+                    services.telemetry.answer(call).await;
+                    Vec::new()
+                }
+                _ => access.answer(from.0, &payload).await,
             }
         })
     }

@@ -5,36 +5,53 @@ use std::sync::{Arc, OnceLock};
 use anyhow::Context as _;
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use crate::access::SharedAccess;
 use crate::config::Config;
+use crate::http::App;
 use crate::webhooks::Webhooks;
 
-/// Keys that start like this take effect at once, as does `[[webhooks]]`.
-const RELOADED: [&str; 4] = ["auth.", "limits.client_", "play.", "rooms."];
+/// Keys that start like this take effect at once, as do the sections that can be repeated.
+const RELOADED: [&str; 12] = [
+    "auth.",
+    "cluster.forget_relays_after",
+    "cluster.join_secret",
+    "cluster.relay_secret",
+    "limits.client_",
+    "limits.uplink_load",
+    "limits.webrtc_load",
+    "log.filter",
+    "play.",
+    "rooms.",
+    "steering.",
+    "telemetry.",
+];
 
 type Load = Box<dyn Fn() -> anyhow::Result<Config> + Send + Sync>;
 
 /// Reloads a node's configuration.
 pub struct Reloader {
-    started_with: Arc<Config>,
+    app: Arc<App>,
     current: ArcSwap<Config>,
     access: Arc<SharedAccess>,
     webhooks: Arc<Webhooks>,
     load: OnceLock<Load>,
     /// Keeps an older file from being applied after a newer one.
     turn: Mutex<()>,
+    reloaded: Notify,
 }
 
 impl Reloader {
     pub(super) fn new(
-        started_with: Arc<Config>,
+        app: &Arc<App>,
         access: Arc<SharedAccess>,
         webhooks: Arc<Webhooks>,
     ) -> Arc<Self> {
         Arc::new(Self {
-            current: ArcSwap::new(Arc::clone(&started_with)),
-            started_with,
+            current: ArcSwap::new(Arc::clone(&app.config)),
+            app: Arc::clone(app),
+            reloaded: Notify::new(),
             access,
             webhooks,
             load: OnceLock::new(),
@@ -50,6 +67,11 @@ impl Reloader {
     /// The configuration that was applied last.
     pub(crate) fn current(&self) -> Arc<Config> {
         self.current.load_full()
+    }
+
+    /// Waits for a reload since the last call. For one task.
+    pub(crate) async fn reloaded(&self) {
+        self.reloaded.notified().await;
     }
 
     /// Reads and applies the configuration. Returns the changed keys that need a restart.
@@ -80,14 +102,16 @@ impl Reloader {
             Arc::new(self.load.get().context("this node has no configuration to read again")?()?);
         self.access.configure(config.access_settings()?);
         self.webhooks.configure(&config.extended().webhooks);
+        if let Some(sfu) = &*self.app.sfu.load() {
+            sfu.limit_load(config.extended().limits.webrtc_load);
+        }
+        crate::logging::set_filter(&config.values().log);
         self.current.store(Arc::clone(&config));
+        self.reloaded.notify_one();
         for warning in config.warnings() {
             tracing::warn!("{warning}");
         }
-        let ladders_differ =
-            self.started_with.extended().renditions != config.extended().renditions;
-        let changed = self.started_with.differences(&config).into_iter();
-        let changed = changed.chain(ladders_differ.then(|| "renditions".to_owned()));
+        let changed = self.app.config.differences(&config).into_iter();
         Ok(changed.filter(|key| !RELOADED.iter().any(|start| key.starts_with(start))).collect())
     }
 }

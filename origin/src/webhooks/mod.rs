@@ -1,4 +1,4 @@
-//! `[[webhooks]]`: tells the operator's services when streams and sessions start and end, and lots close.
+//! `[[webhooks]]`: tells the operator's services about streams, sessions, lots and publishers' problems.
 
 mod delivery;
 
@@ -131,6 +131,10 @@ impl Webhooks {
             room.as_str(),
             ("lot", || serde_json::from_str(entry).unwrap_or_default()),
         );
+    }
+
+    pub(crate) fn report_problem(&self, stream: &StreamName, problem: Value) {
+        self.send("publisher.unhealthy", stream, stream.as_str(), ("problem", || problem));
     }
 
     /// Queues an event. Those with the same `topic` arrive in order.

@@ -11,6 +11,13 @@ pub(super) struct SessionMeter {
 }
 
 impl SessionMeter {
+    /// The share of the packets since the last count that were lost at first.
+    pub(super) fn loss(&self, stats: &ConnStats) -> Option<f64> {
+        let received = stats.inbound.received.saturating_sub(self.last.inbound.received);
+        let lost = stats.inbound.lost.saturating_sub(self.last.inbound.lost);
+        (received > 0).then(|| (lost as f64 / received as f64).min(1.0))
+    }
+
     /// Records the change since the last call.
     pub(super) fn count(&mut self, stats: ConnStats) {
         let last = std::mem::replace(&mut self.last, stats);

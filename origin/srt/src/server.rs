@@ -540,6 +540,9 @@ impl Driver {
                 claim(*id, &self.deps.streams, &session.handle, &self.commands);
             }
             if let Some(stats) = stats {
+                if let Some(loss) = session.meter.loss(&stats) {
+                    self.deps.sessions.set_loss(session.handle.id(), loss);
+                }
                 session.meter.count(stats);
             }
         }

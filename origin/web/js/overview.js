@@ -3,9 +3,9 @@ import { NodeError, messageOf, validName } from '../sdk/request.js';
 import { api, askToSignIn, isSigningIn, startSignIn } from './signin.js';
 import { refreshThumbnails, thumbnailOf } from './thumbnails.js';
 import { treePicture } from './tree.js';
-import { Spark, bitrate, copy, element, find, lasted, milliseconds, showNote, showPill } from './ui.js';
+import { Spark, bitrate, copy, element, find, lasted, milliseconds, number, showNote, showPill } from './ui.js';
 
-/** @import { NodeInfo, Stream, Tree } from './types.js' */
+/** @import { NodeInfo, Quality, Stream, Tree } from './types.js' */
 /** @import { Tone } from './ui.js' */
 
 const REFRESH_MS = 2000;
@@ -79,31 +79,59 @@ function secondsLive(stream) {
 }
 
 /** @param {Stream} stream */
-const viewersOf = (stream) => stream.viewers + (stream.hls_viewers ?? 0);
+const viewersOf = (stream) => stream.quality?.viewers ?? stream.viewers + (stream.hls_viewers ?? 0);
 
 /** @param {Stream} stream */
 const bitrateOf = ({ tracks = [] }) => tracks.filter(({ name, kind }) => name === kind).reduce((sum, track) => sum + track.bitrate, 0);
 
 /**
  * The listed streams' polls since the page was opened, by name.
- * @type {Map<string, {viewers: number, bitrate: number}[]>}
+ * @type {Map<string, {viewers: number, bitrate: number, quality?: Quality | null}[]>}
  */
 let history = new Map();
 
 /** @param {Stream[]} streams */
 function record(streams) {
   history = new Map(streams.map((stream) => [stream.name,
-    [...(history.get(stream.name) ?? []).slice(1 - CURVE_POINTS), { viewers: viewersOf(stream), bitrate: bitrateOf(stream) }]]));
+    [...(history.get(stream.name) ?? []).slice(1 - CURVE_POINTS), { viewers: viewersOf(stream), bitrate: bitrateOf(stream), quality: stream.quality }]]));
 }
 
 /**
  * @param {string} label
- * @param {number[]} values
+ * @param {(number | null)[]} values
  */
 function curve(label, values) {
   const svg = document.createElementNS('http://www.w3.org/2000/svg', 'svg');
   new Spark(svg, CURVE_POINTS).show(values);
   return element('div', {}, element('div', { class: 'note' }, label), svg);
+}
+
+/** @param {number | null} ratio */
+const percent = (ratio) => number(ratio === null ? null : ratio * 100, 1, ' %');
+
+/**
+ * What the stream's players report, in all and by region.
+ * @param {Stream} stream
+ */
+function qualityOf({ name, quality }) {
+  if (!quality?.reporting) return [];
+  const polls = (history.get(name) ?? []).map((poll) => poll.quality);
+  const regions = Object.entries(quality.regions ?? {});
+  /** @param {[string, Quality]} region */
+  const row = ([region, { viewers, latency_ms: latency, rebuffering_ratio: stalled }]) =>
+    element('p', { class: 'note' }, `${region}: ${viewers} watching, ${milliseconds(latency)} behind, ${percent(stalled)} stalled`);
+  return [
+    element('div', { class: 'curves' },
+      curve(`${milliseconds(quality.latency_ms)} latency`, polls.map((poll) => poll?.latency_ms ?? null)),
+      curve(`${percent(quality.rebuffering_ratio)} stalled`, polls.map((poll) => poll?.rebuffering_ratio ?? null))),
+    ...(quality.startup_ms === null ? [] : [element('p', { class: 'note' }, `Players start in ${milliseconds(quality.startup_ms)}.`)]),
+    ...(regions.length > 1 ? regions.map(row) : []),
+  ];
+}
+
+/** @param {Stream} stream */
+function problemsOf({ warnings = [], health }) {
+  return [...new Set([...(health?.problems ?? []).map(({ message }) => message), ...warnings])];
 }
 
 /** @param {Stream} stream */
@@ -124,7 +152,8 @@ function card(stream) {
     element('div', { class: 'curves' },
       curve(viewers === 1 ? '1 viewer' : `${viewers} viewers`, polls.map((poll) => poll.viewers)),
       curve(`${bitrate(bitrateOf(stream))} in`, polls.map((poll) => poll.bitrate))),
-    ...(stream.warnings ?? []).map((warning) => element('p', { class: 'note warn' }, warning)),
+    ...qualityOf(stream),
+    ...problemsOf(stream).map((warning) => element('p', { class: 'note warn' }, warning)),
     element('div', { class: 'actions' },
       element('a', { class: 'button main small', href: play }, 'Play'),
       ...(stream.name === 'demo' ? [element('a', { class: 'button small', href: '/examples/auction/demo' }, 'Auction')] : []),

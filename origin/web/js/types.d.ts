@@ -21,6 +21,17 @@ export interface Stream {
   tracks?: Track[];
   renditions?: { name: string, state: string }[];
   warnings?: string[];
+  quality?: Quality | null;
+  health?: { problems: { kind: string, message: string }[] } | null;
+}
+
+export interface Quality {
+  viewers: number;
+  reporting: number;
+  latency_ms: number | null;
+  startup_ms: number | null;
+  rebuffering_ratio: number | null;
+  regions?: Record<string, Quality>;
 }
 
 export interface NodeInfo {

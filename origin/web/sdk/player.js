@@ -219,7 +219,8 @@ export class Player extends EventTarget {
     while (!signal.aborted) {
       const { engine: Class, hasFallback, isWaiting } = attempts;
       if (!Class) throw new PlayerError('unsupported', `it lacks ${options.protocol === 'webrtc' ? 'WebRTC' : 'HLS'}`);
-      const [{ server }, usedToken] = [route, options.token];
+      const { server } = route;
+      const usedToken = this.token;
       /** @type {EngineContext} */
       const context = {
         video: this.video, stream, route, status: this.#status, hold: this.#hold, options, hasFallback, isWaiting,
@@ -235,7 +236,7 @@ export class Player extends EventTarget {
       if (hasPlayed) this.#setState('reconnecting');
       const { error, delayMs } = await attempts.after({ error: cause, server: hasPlayed ? route.server : server, hasPlayed });
       if (signal.aborted) return;
-      if (error?.fatal && options.token !== usedToken && error.code !== 'kicked') continue;
+      if (error?.fatal && this.token !== usedToken && error.code !== 'kicked') continue;
       if (error?.fatal) throw error;
       if (error) this.#showFailure(error);
       await pause(delayMs, signal);

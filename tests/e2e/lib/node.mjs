@@ -58,20 +58,26 @@ export async function startNode(name, { env = {}, args = [], command = 'serve', 
       `${everywhere.includes(section) ? '0.0.0.0' : '127.0.0.1'}:${at[section]}`]));
   const member = join && { HEADWATER_CLUSTER__JOIN: `127.0.0.1:${join.ports.cluster}`,
     HEADWATER_JOIN_TOKEN: joinToken(join, relay), ...(relay && { HEADWATER_CLUSTER__ROLE: 'relay' }) };
-  const program = new Program(name, BINARY, [command, '--data', data, ...args],
+  const launch = (log) => new Program(log, BINARY, [command, '--data', data, ...args],
     { RUST_LOG: process.env.RUST_LOG ?? 'info', ...listen, ...member, ...env });
+  const program = launch(name);
   const url = `http://127.0.0.1:${at.http}`;
   const node = {
     name, program, ports: at, url, data,
     async stop() {
-      const how = await program.stop();
+      const how = await node.program.stop();
       fs.rmSync(data, { recursive: true, force: true });
       return how;
     },
     /** Ends the node without waiting for it to drain. */
     async kill() {
-      await program.kill();
+      await node.program.kill();
       await node.stop();
+    },
+    /** Starts it again with its data folder, once its program has ended. */
+    async restart() {
+      node.program = launch(`${name}-again`);
+      await until(`${name} is ready again`, async () => (await fetch(`${url}/readyz`)).ok);
     },
     async api(route) {
       const response = await fetch(url + route);

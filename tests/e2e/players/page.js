@@ -7,7 +7,8 @@ const LIBRARIES = { 'hls.js': 'hls.js', 'hls.js (tuned)': 'hls.js', shaka: 'shak
 /** Some define `window.choose`, which switches to the rendition of a height as their own logic would: keeping the buffer. */
 const STARTERS = {
   'hls.js': (video, url, fail, tuned) => {
-    const player = new window.Hls();
+    const player = new window.Hls(window.hlsConfig);
+    window.hls = player;
     player.on('hlsError', (_, { details, fatal }) => fail(`${details}${fatal ? ', fatal' : ''}`));
     // The one line that `docs/play.md` adds to its defaults.
     if (tuned) player.on('hlsInitPtsFound', () => player.audioStreamController.tick());

@@ -175,8 +175,9 @@ async fn every_entry_answers_each_kind_of_token_as_the_manual_says() {
 }
 
 /// The same for everybody, and nothing about any stream or client.
-const PUBLIC: [&str; 12] = [
+const PUBLIC: [&str; 13] = [
     "/",
+    "/steering.json",
     "/healthz",
     "/readyz",
     "/favicon.ico",

@@ -59,6 +59,8 @@ impl HlsService {
         let ladder: Vec<_> = ladder.collect();
         let text = manifest::render(&renditions, &ladder, &mut stream.periods.lock(), &request);
         let text = text.ok_or_else(|| nothing_to_list(&stream.list(), stream.broadcast()))?;
+        let text =
+            (self.steering)().map(|offer| offer.add_to_manifest(&text, &folder)).unwrap_or(text);
         if parts.body {
             stream.note_served(MediaKind::Video, Instant::now(), manifest::UPDATE_MICROS);
         }

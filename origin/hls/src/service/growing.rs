@@ -78,6 +78,7 @@ impl HlsService {
             return None;
         }
         renditions::request(&stream, Some(rendition.name().as_str()), FAR_BACKLOG);
+        self.observe(&target, http.uri, http.headers);
         self.counters.count(Route::Segment, StatusCode::OK, 0);
         let head = reply::growing(rendition.kind()).into_response();
         let parts = stream::try_unfold(

@@ -15,6 +15,7 @@ mod growing;
 #[doc(hidden)]
 pub mod http1;
 mod negotiate;
+mod observer;
 mod path;
 mod readiness;
 mod renditions;
@@ -22,6 +23,7 @@ mod reply;
 mod serve;
 #[doc(hidden)]
 pub mod shared_writer;
+mod steering;
 #[cfg(test)]
 mod tests;
 mod wait;
@@ -31,9 +33,11 @@ pub use audience::{viewers, viewers_in_all};
 pub use body::HlsBody;
 pub use demand::{AudioCodec, Demand, NoDemand};
 pub use growing::{GrowingBody, Truncated};
+pub use observer::{MediaRequest, RequestObserver};
 pub use reply::Reply;
 pub use serve::{HlsOptions, HlsService};
 pub use shared_writer::SharedWriter;
+pub use steering::SteeringOffer;
 
 /// Parses an untrusted path and query, for fuzzing.
 #[doc(hidden)]

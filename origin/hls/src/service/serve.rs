@@ -22,6 +22,7 @@ use super::errors::{
     bad_path, bad_request, media_not_found, not_in_hls, nothing_to_list, stream_not_found,
     stream_pending, too_far, wait_failed,
 };
+use super::observer::RequestObserver;
 use super::path::{PathError, Query, Resource, Route, Target};
 use super::readiness::{
     is_active, is_being_transcoded, is_settled, require_active, require_rendition, stopped,
@@ -29,6 +30,7 @@ use super::readiness::{
 use super::renditions::{self, FAR_BACKLOG, NEAR_BACKLOG};
 use super::reply::{self, Problem, Reply};
 use super::shared_writer::SharedWriter;
+use super::steering::SteeringOffer;
 use super::wait::{Check, WaitError, WaitSlots, sleep_in_slot, wait_until};
 use super::wait_queue::{WaitQueues, Want};
 use crate::packager::multivariant::{self, AudioChoice, Entry, Labelled};
@@ -90,6 +92,8 @@ pub struct HlsService {
     pub(super) waiting: Arc<WaitSlots>,
     pub(super) counters: Arc<Counters>,
     queues: Arc<WaitQueues>,
+    pub(super) observer: Option<Arc<dyn RequestObserver>>,
+    pub(super) steering: Arc<dyn Fn() -> Option<SteeringOffer> + Send + Sync>,
 }
 
 impl HlsService {
@@ -103,7 +107,32 @@ impl HlsService {
     ) -> Self {
         let (waiting, counters) = (WaitSlots::new(options.waiting), Arc::<Counters>::default());
         let queues = WaitQueues::new(Arc::clone(&waiting), Arc::clone(&counters));
-        Self { packager, access, demand, options, waiting, counters, queues }
+        Self {
+            packager,
+            access,
+            demand,
+            options,
+            waiting,
+            counters,
+            queues,
+            observer: None,
+            steering: Arc::new(|| None),
+        }
+    }
+
+    /// Tells `observer` about requests with CMCD.
+    #[must_use]
+    pub fn with_observer(self, observer: Arc<dyn RequestObserver>) -> Self {
+        Self { observer: Some(observer), ..self }
+    }
+
+    /// Names a content steering server whenever `offer` has one.
+    #[must_use]
+    pub fn with_steering(
+        self,
+        offer: impl Fn() -> Option<SteeringOffer> + Send + Sync + 'static,
+    ) -> Self {
+        Self { steering: Arc::new(offer), ..self }
     }
 
     /// The streams that it serves.
@@ -200,6 +229,9 @@ impl HlsService {
             Want::Part { .. } => stream.get(rendition)?,
         };
         let waits = self.queues.enqueue(&stream, &rendition, want, writer);
+        if waits {
+            self.observe(&target, request.uri(), headers);
+        }
         waits.then(|| self.blocking_timeout(rendition.version().snapshot()))
     }
 
@@ -230,6 +262,7 @@ impl HlsService {
                 Err(refused) => return refused,
             }
         }
+        self.observe(&target, parts.uri, parts.headers);
         let parts = RequestParts { client: client.as_deref(), ..parts };
         let reply = match Query::parse(parts.uri.query().unwrap_or("")) {
             Ok(query) => self.answer(&target, &query, parts).await,
@@ -384,6 +417,7 @@ impl HlsService {
             captions::are_ruled_out(stream, &entries),
         )
         .ok_or_else(|| nothing_to_list(&stream.list(), stream.broadcast()))?;
+        let text = (self.steering)().map(|offer| offer.add_to_playlist(&text)).unwrap_or(text);
         if target.pass.is_some() {
             return Ok(reply::playlist(
                 admission::relative_to(&text, "").into(),

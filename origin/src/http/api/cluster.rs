@@ -6,10 +6,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
+use aws_lc_rs::constant_time::verify_slices_are_equal;
 use axum::body::Body;
+use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get, post, put};
+use axum::{Extension, Router};
+use headwater_access::{Action, Secret};
 use headwater_cluster::cluster::{Cluster, Fault, ProposeError, TokenError};
 use headwater_cluster::command::{Answer, NodeState, Refusal, Role};
 use headwater_cluster::id::NodeId;
@@ -21,9 +24,11 @@ use serde::Deserialize;
 
 use super::view::{ClusterNodeView, ClusterView, JoinTokenView};
 use super::{Operator, Reader, invalid, json};
-use crate::config::{Input, NodeRole, Value};
+use crate::config::{ExtendedCluster, Input, NodeRole, Value};
 use crate::http::params::{self, PathParam};
+use crate::http::service::Peer;
 use crate::http::{App, Problem, errors};
+use crate::node::SECRET_HEADER;
 
 /// Default lifetime of a join token.
 const TOKEN_LIFETIME: Duration = Duration::from_secs(3_600);
@@ -102,11 +107,25 @@ struct TokenRequest {
 }
 
 async fn join_token(
-    Operator { app, peer }: Operator,
+    State(app): State<Arc<App>>,
+    Extension(Peer(peer)): Extension<Peer>,
     parts: Parts,
     body: Body,
 ) -> Result<Response, Problem> {
+    let admitted = match parts.headers.get(SECRET_HEADER) {
+        Some(secret) => {
+            role_of_secret(&app.current_config(&parts).extended().cluster, secret.as_bytes())
+        }
+        None => app.allow(peer, &parts, Action::Admin).await.map(|_| Some(Role::Origin))?,
+    };
+    let wrong = |detail| Problem::new(StatusCode::FORBIDDEN, "not-allowed", "Not allowed", detail);
+    let admitted = admitted.ok_or_else(|| {
+        wrong("the secret is neither this origin's [cluster] join_secret nor its relay_secret")
+    })?;
     let (role, lifetime) = token_request(&app, &parts, body).await?;
+    if admitted == Role::Relay && role != Role::Relay {
+        return Err(wrong("[cluster] relay_secret admits only relays"));
+    }
     if app.cluster.local_address().is_none() {
         let detail = "no node can join this one: its cluster port is off ([cluster] enabled), or was in use when it \
                       started ([cluster] listen)";
@@ -124,12 +143,29 @@ async fn join_token(
     })?;
     tracing::info!(peer = %peer, ?role, life_seconds = lifetime.as_secs(), "created a join token");
     let micros = i64::try_from(lifetime.as_micros()).unwrap_or(i64::MAX);
-    let answer = JoinTokenView {
+    let mut answer = serde_json::json!(JoinTokenView {
         token: token.to_string(),
         expires: app.clock.now().plus_micros(micros).to_rfc3339_millis(),
-    };
+    });
+    answer["address"] = app
+        .cluster
+        .view()
+        .borrow()
+        .node(app.cluster.node())
+        .map(|own| own.info.address.clone())
+        .into();
     let headers = [(CACHE_CONTROL, "no-store")];
     Ok((StatusCode::CREATED, headers, axum::Json(answer)).into_response())
+}
+
+/// The highest role that a secret admits.
+fn role_of_secret(keys: &ExtendedCluster, given: &[u8]) -> Option<Role> {
+    let is_given = |secret: &Secret| verify_slices_are_equal(secret.0.as_bytes(), given).is_ok();
+    let secrets = [(&keys.join_secret, Role::Origin), (&keys.relay_secret, Role::Relay)];
+    secrets
+        .into_iter()
+        .find(|(secret, _)| secret.as_ref().is_some_and(is_given))
+        .map(|(_, role)| role)
 }
 
 /// Parses the requested role and lifetime.

@@ -8,15 +8,15 @@ use headwater_media::Group;
 const WINDOW_SECONDS: f64 = 4.0;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Rates {
+pub(crate) struct Rates {
     /// Frames per second.
-    pub(super) frame_rate: f64,
+    pub(crate) frame_rate: f64,
     /// Bits per second.
-    pub(super) bitrate: u64,
+    pub(crate) bitrate: u64,
 }
 
 /// Measures the newest groups that cover the window; `None` without media.
-pub(super) fn measure(window: &[Arc<Group>]) -> Option<Rates> {
+pub(crate) fn measure(window: &[Arc<Group>]) -> Option<Rates> {
     let (mut seconds, mut bytes, mut frames) = (0.0, 0u64, 0u64);
     for group in window.iter().rev() {
         seconds += group.end().since(group.header().start).seconds().max(0.0);

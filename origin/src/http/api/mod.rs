@@ -2,7 +2,7 @@
 
 mod access;
 mod cluster;
-mod measure;
+pub(crate) mod measure;
 pub(super) mod page_status;
 mod quorum;
 mod rooms;
@@ -45,6 +45,7 @@ use super::service::Peer;
 use super::{App, NodeServices, Problem, body, errors, params};
 #[doc(hidden)]
 pub use crate::deprecated::http::api::*;
+use crate::monitor::{Load, Monitor};
 
 /// Default of `?limit=` for the session list.
 const SESSIONS_DEFAULT: usize = 1_000;
@@ -71,6 +72,7 @@ struct Reader {
     app: Arc<App>,
     /// The caller also has admin access.
     is_operator: bool,
+    monitor: Option<Arc<Monitor>>,
 }
 
 impl FromRequestParts<Arc<App>> for Reader {
@@ -81,7 +83,19 @@ impl FromRequestParts<Arc<App>> for Reader {
         let Extension(Peer(peer)) = peer.map_err(IntoResponse::into_response)?;
         let grant =
             app.allow(peer, parts, Action::Look).await.map_err(IntoResponse::into_response)?;
-        Ok(Self { app: Arc::clone(app), is_operator: grant.is_admin() })
+        let monitor = parts.extensions.get::<Arc<NodeServices>>().map(|it| Arc::clone(&it.monitor));
+        Ok(Self { app: Arc::clone(app), is_operator: grant.is_admin(), monitor })
+    }
+}
+
+impl Reader {
+    /// Fills in the streams' `quality` and `health`.
+    async fn add_figures(&self, views: &mut [(StreamName, StreamWithRenditions)]) {
+        let Some(monitor) = self.monitor.as_ref().filter(|_| !views.is_empty()) else { return };
+        let quality = monitor.quality.of_cluster().await;
+        for (name, view) in views {
+            (view.quality, view.health) = (quality.of(name), monitor.health_of(name));
+        }
     }
 }
 
@@ -148,6 +162,7 @@ async fn node(
         streams: app.streams.list().len(),
         sessions: app.sessions.list().len(),
     });
+    view["load"] = serde_json::json!(Load::of(&app));
     let tls = services.map(|services| services.addresses).unwrap_or_default();
     if let Some(Value::Object(listeners)) = view.get_mut("listeners") {
         for (name, address) in [("https", tls.https), ("rtmps", tls.rtmps)] {
@@ -157,14 +172,15 @@ async fn node(
     Ok(json(view))
 }
 
-async fn streams(Reader { app, is_operator }: Reader) -> Result<Response, Problem> {
+async fn streams(reader: Reader) -> Result<Response, Problem> {
+    let Reader { app, is_operator, .. } = &reader;
     let sessions = SessionIndex::of(app.sessions.list());
     let broadcasts = app.streams.list();
-    let streams = broadcasts
-        .iter()
-        .filter_map(|one| view_of(&app, one.name(), &sessions, is_operator))
-        .collect();
-    Ok(json(StreamsWithRenditions { streams }))
+    let named =
+        |name: &StreamName| Some((name.clone(), view_of(app, name, &sessions, *is_operator)?));
+    let mut views: Vec<_> = broadcasts.iter().filter_map(|one| named(one.name())).collect();
+    reader.add_figures(&mut views).await;
+    Ok(json(StreamsWithRenditions { streams: views.into_iter().map(|(_, view)| view).collect() }))
 }
 
 /// Allows cross-origin requests: a publishing page that failed over to this node must learn which
@@ -186,30 +202,37 @@ async fn stream(
         return respond.await.into_response();
     }
     match Reader::from_request_parts(&mut parts, &app).await {
-        Ok(reader) => {
-            ([(ACCESS_CONTROL_ALLOW_ORIGIN, "*")], path.and_then(|path| stream_for(&reader, &path)))
-                .into_response()
-        }
+        Ok(reader) => (
+            [(ACCESS_CONTROL_ALLOW_ORIGIN, "*")],
+            async { stream_for(&reader, &path?).await }.await,
+        )
+            .into_response(),
         Err(refusal) => refusal,
     }
 }
 
-fn stream_for(reader: &Reader, path: &str) -> Result<Response, Problem> {
-    let Reader { app, is_operator } = reader;
+async fn stream_for(reader: &Reader, path: &str) -> Result<Response, Problem> {
+    let Reader { app, is_operator, .. } = reader;
     let name = params::stream(path)?;
     // Players poll this after a stream ends, so skip the session lookup then.
     let is_here = app.streams.get(&name).is_some();
     let sessions = SessionIndex::of(if is_here { app.sessions.of(&name) } else { Vec::new() });
-    view_of(app, &name, &sessions, *is_operator).map(json).ok_or_else(|| {
+    let view = view_of(app, &name, &sessions, *is_operator).ok_or_else(|| {
         match app.streams.is_published_elsewhere(&name) {
             true => errors::published_elsewhere(&name)
                 .published_by(app.streams.publisher_elsewhere(&name).map(view::short)),
             false => errors::no_such_stream(&name),
         }
-    })
+    })?;
+    let mut views = [(name, view)];
+    reader.add_figures(&mut views).await;
+    Ok(json(&views[0].1))
 }
 
-async fn sessions(Reader { app, is_operator }: Reader, parts: Parts) -> Result<Response, Problem> {
+async fn sessions(
+    Reader { app, is_operator, .. }: Reader,
+    parts: Parts,
+) -> Result<Response, Problem> {
     let limit = params::number(&parts, "limit", "a whole number")?.unwrap_or(SESSIONS_DEFAULT);
     let wanted = params::query(&parts, "stream").map(|name| params::stream(&name)).transpose()?;
     let mut all = app.sessions.list();
@@ -284,5 +307,5 @@ fn view_of(
     };
     let renditions =
         planned.iter().map(|plan| RenditionView::of(plan, &snapshot.broadcast)).collect();
-    Some(StreamWithRenditions { stream, renditions })
+    Some(StreamWithRenditions { stream, renditions, quality: Value::Null, health: Value::Null })
 }

@@ -2,6 +2,7 @@
 //! know, for clients that may play or publish the stream but not read the API.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use axum::response::{IntoResponse, Response};
 use headwater_access::{Action, Protocol};
@@ -11,7 +12,8 @@ use http::request::Parts;
 use serde::Serialize;
 
 use super::{json, view};
-use crate::http::{App, errors, params};
+use crate::http::{App, NodeServices, errors, params};
+use crate::quality::Report;
 
 #[derive(Serialize)]
 struct PageStatus {
@@ -63,6 +65,13 @@ pub(in crate::http) async fn respond(
     let allowed =
         app.access.authorize(&question).await.map_err(|it| errors::refused(&it, http, &app.access));
     let response = allowed.map(|_| {
+        if let Some((services, report)) = parts
+            .extensions
+            .get::<Arc<NodeServices>>()
+            .zip(Report::of_request(parts.uri.query(), &parts.headers))
+        {
+            services.monitor.quality.take(stream, &report);
+        }
         let broadcast = app.streams.get(stream);
         let tracks = broadcast.as_ref().map(Broadcast::tracks).unwrap_or_default();
         let owner_ahead_micros = tracks.first().map_or(0, Track::clock_ahead_micros);

@@ -120,6 +120,8 @@ pub(super) struct StreamWithRenditions {
     #[serde(flatten)]
     pub(super) stream: StreamView,
     pub(super) renditions: Vec<RenditionView>,
+    pub(super) quality: serde_json::Value,
+    pub(super) health: serde_json::Value,
 }
 
 /// A video rendition that the stream's owner can transcode.

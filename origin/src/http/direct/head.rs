@@ -19,7 +19,7 @@ pub(super) const HEAD_BYTES_MAX: usize = 8 << 10;
 
 /// The headers that can affect a response. Browsers send twice as many; the rest are dropped to
 /// save memory while the request waits.
-static RELEVANT_HEADERS: [HeaderName; 19] = [
+static RELEVANT_HEADERS: [HeaderName; 23] = [
     HOST,
     CONNECTION,
     ORIGIN,
@@ -39,6 +39,10 @@ static RELEVANT_HEADERS: [HeaderName; 19] = [
     HeaderName::from_static("x-forwarded-host"),
     HeaderName::from_static("x-forwarded-proto"),
     HeaderName::from_static("x-real-ip"),
+    HeaderName::from_static("cmcd-request"),
+    HeaderName::from_static("cmcd-object"),
+    HeaderName::from_static("cmcd-session"),
+    HeaderName::from_static("cmcd-status"),
 ];
 /// How many of them a typical request has.
 const TYPICAL_HEADERS: usize = 6;

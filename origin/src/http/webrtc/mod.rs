@@ -30,7 +30,8 @@ pub use sessions::WebRtcSessions;
 
 use super::params::PathParam;
 use super::service::{Local, Peer};
-use super::{App, Problem, body, errors, params};
+use super::{App, NodeServices, Problem, body, errors, params};
+use crate::telemetry::Trace;
 
 /// The media type of offers and answers.
 const SDP: &str = "application/sdp";
@@ -237,6 +238,28 @@ impl Request {
 
     /// `POST`: an offer for a new session.
     async fn offer(&self, stream: &StreamName, body: Body) -> Result<Response, Problem> {
+        let services = self
+            .parts
+            .extensions
+            .get::<Arc<NodeServices>>()
+            .filter(|_| matches!(self.protocol, Protocol::Whep));
+        let mut trace = services.and_then(|it| it.telemetry.trace(stream, &self.parts.headers));
+        let answer = match services.is_some_and(|it| it.monitor.is_uplink_full()) {
+            true => Err(errors::uplink_full()),
+            false => self.answer_offer(stream, body, &mut trace).await,
+        };
+        if let (Some(trace), Err(problem)) = (trace, &answer) {
+            trace.fail(problem);
+        }
+        answer
+    }
+
+    async fn answer_offer(
+        &self,
+        stream: &StreamName,
+        body: Body,
+        trace: &mut Option<Trace>,
+    ) -> Result<Response, Problem> {
         let ticket =
             self.app.access.admit(self.question(stream)).await.map_err(|it| self.refused(&it))?;
         media_type(&self.parts.headers, SDP)?;
@@ -244,7 +267,7 @@ impl Request {
         self.not_draining()?;
         match self.protocol {
             Protocol::Whip => whip::publish(self, stream, &offer, ticket).await,
-            Protocol::Whep => whep::play(self, stream, &offer, ticket).await,
+            Protocol::Whep => whep::play(self, stream, &offer, ticket, trace).await,
         }
     }
 

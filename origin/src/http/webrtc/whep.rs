@@ -22,6 +22,7 @@ use tokio::time::{Instant, Interval};
 use super::layers::{self, Layer, LayerSelector, first_layer};
 use super::{Request, layer_switch, sfu_problem};
 use crate::http::{App, Problem, errors, params};
+use crate::telemetry::Trace;
 
 /// `?wait=` is clamped to this.
 const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -49,7 +50,10 @@ pub(super) async fn play(
     stream: &StreamName,
     offer: &str,
     ticket: Ticket,
+    trace: &mut Option<Trace>,
 ) -> Result<Response, Problem> {
+    let mut step = |name| trace.iter_mut().for_each(|trace| trace.step(name));
+    step("find-stream");
     let app = &request.app;
     let sfu = request.sfu()?;
     let wait: Option<u32> = params::number(&request.parts, "wait", "a whole number of seconds")?;
@@ -70,6 +74,7 @@ pub(super) async fn play(
         true => errors::not_relayed_yet(stream),
         false => errors::no_such_stream(stream),
     })?;
+    step("wait-for-tracks");
     wait_for_tracks(&broadcast, app.clock, wait.max(TRACKS_WAIT)).await;
     if broadcast.tracks().is_empty() {
         if let Some(why) = broadcast.left_out() {
@@ -85,6 +90,7 @@ pub(super) async fn play(
     let (audio, video) = tokio::join!(audio(app, &broadcast), video(&broadcast, codecs));
     let tracks =
         PlayTracks { video: video.clone(), audio: audio.as_ref().map(|(track, _)| track.clone()) };
+    step("negotiate");
     let answer = sfu.play(offer, id, stream, tracks).await.map_err(sfu_problem)?;
     sfu.set_target_latency(id, target.unwrap_or_default());
     for warning in &answer.warnings {
@@ -112,6 +118,9 @@ pub(super) async fn play(
         playback,
         answer.closed,
     ));
+    if let Some(trace) = trace.take() {
+        tokio::spawn(trace.follow(id));
+    }
     request.created(stream, id, answer.sdp, &answer.etag)
 }
 
@@ -132,6 +141,10 @@ async fn wait_for_tracks(broadcast: &Broadcast, clock: Clock, timeout: Duration)
                     _ = all => {}
                     () = late => return,
                 }
+            }
+            // A relay adds a stream's tracks one by one.
+            if broadcast.tracks().len() > tracks.len() {
+                continue;
             }
             if !tracks.is_empty() || broadcast.state() == BroadcastState::Ended {
                 return;
