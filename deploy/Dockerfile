@@ -1,0 +1,19 @@
+# From the repository's root: docker build -f deploy/Dockerfile -t headwater .
+FROM rust:1.95-bookworm AS build
+# hadolint ignore=DL3008
+RUN apt-get update && apt-get install -y --no-install-recommends cmake nasm && rm -rf /var/lib/apt/lists/*
+WORKDIR /source
+COPY . .
+RUN cargo build --release --locked --package headwater && deploy/image-files target/release/headwater /image
+
+FROM scratch
+COPY --from=build /image/system /
+COPY --from=build /image/headwater /usr/bin/headwater
+COPY --from=build --chown=65532:65532 /image/data /data
+USER 65532:65532
+ENV PATH=/usr/bin HEADWATER_DATA=/data HEADWATER_WEBRTC__WORKERS=1
+VOLUME /data
+EXPOSE 8080 1935 8890/udp 8189 8189/udp 4443/udp
+HEALTHCHECK CMD ["headwater", "streams"]
+ENTRYPOINT ["/usr/bin/headwater"]
+CMD ["serve"]
