@@ -1,4 +1,4 @@
-// Transcoded renditions in real players: repairs for WebRTC, and switches over a ladder.
+// Transcoded renditions in real players: repairs for WebRTC, and switches over a ladder, at a relay two hops away.
 // `E2E_QUIET=1` also fails on a freeze between running renditions, and tests two viewers on one link for a minute.
 import assert from 'node:assert/strict';
 import path from 'node:path';
@@ -7,8 +7,8 @@ import { assertAdapts, assertShare } from '../lib/adaptation.mjs';
 import { open, waitForFrames } from '../lib/browser.mjs';
 import { publishAs } from '../lib/encoders.mjs';
 import { playAll, useFixture } from '../lib/fixture.mjs';
-import { startNode } from '../lib/node.mjs';
 import { openPlayer, servePlayers } from '../lib/players.mjs';
+import { startRelays } from '../lib/relays.mjs';
 import { summary } from '../lib/starts.mjs';
 import { OUT, report, until } from '../lib/wait.mjs';
 
@@ -19,8 +19,15 @@ const fixture = useFixture('renditions', { env: {
   HEADWATER_RENDITIONS: '[{streams="ladder/*",ladder=["270p@550k","180p@220k"]}]',
 } });
 let players;
-before(async () => { players = await servePlayers(); });
-after(() => players?.stop());
+let relays;
+before(async () => {
+  players = await servePlayers();
+  relays = await startRelays('renditions', await until('the origin runs', () => fixture.node));
+});
+after(async () => {
+  players?.stop();
+  await Promise.all(relays?.nodes.map((node) => node.kill()) ?? []);
+});
 
 const publish = (stream, codec, options) => (
   fixture.keep(publishAs(`renditions-${stream.replace('/', '-')}`, fixture.node, stream, codec, options)));
@@ -34,7 +41,8 @@ test('B-frames, H.265 and AV1 play by WHEP without any configuration', async () 
   for (const [stream, codec] of sources) {
     const encoder = publish(stream, codec, { size: '320x180' });
     await fixture.node.live(stream);
-    const page = await playAll(fixture, stream, { hls: false, size: [320, 180] });
+    const { url } = await relays.leafOf(stream);
+    const page = await playAll({ open: (name, route) => open(fixture.browser, `renditions-${name}`, url + route) }, stream, { hls: false, size: [320, 180] });
     assert.deepEqual(await states(stream), [stream.endsWith('av1') ? 'idle' : 'running'], 'Chromium plays AV1 itself');
     await page.context().close();
     await encoder.stop();
@@ -49,7 +57,7 @@ test('HLS and DASH players switch down and up over a ladder', async () => {
     const encoder = publish(stream, LADDER_SOURCE);
     await fixture.node.live(stream);
     const page = await openPlayer(fixture.browser, players, player);
-    const url = `${fixture.node.url}/${format}/${stream}/${format === 'hls' ? 'index.m3u8' : 'manifest.mpd'}`;
+    const url = `${(await relays.leafOf(stream)).url}/${format}/${stream}/${format === 'hls' ? 'index.m3u8' : 'manifest.mpd'}`;
     await page.evaluate((given) => window.play(...given), [player, url]);
     const counts = () => page.evaluate(() => window.counts());
     // Chooses again now and then: on a busy machine a player may give up on a rendition.
@@ -79,26 +87,22 @@ test('HLS and DASH players switch down and up over a ladder', async () => {
 
 test("a relay's WHEP viewer follows its link down and up the ladder", async () => {
   const stream = 'ladder/whep';
-  const relay = await startNode('renditions-relay', { join: fixture.node, args: ['--name', 'relay'], relay: true });
-  try {
-    publish(stream, LADDER_SOURCE);
-    await fixture.node.live(stream);
-    const play = async (name) => {
-      const page = await open(fixture.browser, `renditions-${name}`, `${relay.url}/play/${stream}?hls=0`);
-      await waitForFrames(page, 'whep');
-      return page;
-    };
-    const page = await play('whep');
-    await assertAdapts('ladder', relay, page, [640, 320]);
-    if (process.env.E2E_QUIET) await assertShare('ladder', relay, [page, await play('second')], 1500);
+  publish(stream, LADDER_SOURCE);
+  await fixture.node.live(stream);
+  const relay = await relays.leafOf(stream);
+  const play = async (name) => {
+    const page = await open(fixture.browser, `renditions-${name}`, `${relay.url}/play/${stream}?hls=0`);
+    await waitForFrames(page, 'whep');
+    return page;
+  };
+  const page = await play('whep');
+  await assertAdapts('ladder', relay, page, [640, 320]);
+  if (process.env.E2E_QUIET) await assertShare('ladder', relay, [page, await play('second')], 1500);
 
-    const overview = await fixture.open('overview', '/');
-    await overview.getByText('270p ').first().waitFor();
-    await until('the thumbnail is shown', () => overview.evaluate((name) => (
-      document.querySelector(`[data-stream="${name}"] img`).naturalWidth === 640), stream));
-    await overview.screenshot({ path: path.join(OUT, 'renditions.png') });
-    assert.deepEqual(overview.failures, []);
-  } finally {
-    await relay.kill();
-  }
+  const overview = await fixture.open('overview', '/');
+  await overview.getByText('270p ').first().waitFor();
+  await until('the thumbnail is shown', () => overview.evaluate((name) => (
+    document.querySelector(`[data-stream="${name}"] img`).naturalWidth === 640), stream));
+  await overview.screenshot({ path: path.join(OUT, 'renditions.png') });
+  assert.deepEqual(overview.failures, []);
 });
