@@ -54,7 +54,7 @@ try {
       const hls = (...names) => names.map((name) => `${node.url}/hls/${stream}/-/${name}/index.m3u8`);
       return [
         [`${where} WHEP`, (name) => byWhep(name, node, stream)],
-        [`${where} HLS`, (name) => byFfmpeg(name, hls('video', 'audio-aac'))],
+        [`${where} HLS`, (name) => byFfmpeg(name, hls('video', 'audio'))],
         [`${where} 90p, Opus`, (name) => byFfmpeg(name, hls('video-90p', 'audio-opus'))],
       ];
     });
