@@ -114,5 +114,10 @@ test('no viewer’s video stands for more than a second in a rolling upgrade', a
   const freezes = { browser: { webrtc, http: byHttp }, generated: { whep: whep.counts.longest_gap_us / 1000, hls: hls.hls.stalls.max_ms ?? 0 } };
   report('rolling', freezes);
   assert.deepEqual([whep, hls].map(({ failed, without_frames: without }) => failed + without), [0, 0]);
+
+  await origins[1].program.kill();
+  fs.rmSync(origins[1].data, { recursive: true });
+  await origins[1].restart();
+  await until('an origin with a new disk has replaced itself', isWhole);
   assert.ok(Math.max(...Object.values(freezes).flatMap(Object.values)) < FREEZE_MAX_MS);
 });

@@ -3,6 +3,8 @@ image:
   repository: headwater
   # By default the chart's appVersion.
   tag: ""
+  # Such as [{ name: registry }].
+  pullSecrets: []
 
 # Every node's configuration file. Without [auth], the nodes refuse all clients.
 config: ""
@@ -13,7 +15,8 @@ webrtc:
   #   hostNetwork   the machine's network; one pod per machine
   #   loadBalancer  port 3190N of one address leads to origin N; relays then serve HTTP alone
   mode: hostPort
-  # The address that viewers send to. With loadBalancer, the balancer's.
+  # The address that viewers send to. With loadBalancer, the balancer's. $(HOST_IP) is a private address
+  # in most clouds, so use loadBalancer there.
   publicAddress: $(HOST_IP)
   # Ports from 8189, one for each core that WebRTC may use. With loadBalancer always 1.
   workers: 1
@@ -24,8 +27,14 @@ webrtc:
     annotations: {}
 
 # Where viewers reach one pod by HTTP, to fail over to it. $(POD_NAME) and $(HOST_IP) are replaced.
-# With loadBalancer, give each pod a host name of its own at your ingress.
-publicUrl: http://$(HOST_IP):8080
+# By default port 8080 of its machine, or with loadBalancer port 3180N of the balancer.
+publicUrl: ""
+
+# For every pod, as in a pod's spec: a certificate's Secret and the HTTPS port, for example.
+extraEnv: []
+extraPorts: []
+extraVolumes: []
+extraVolumeMounts: []
 
 origins:
   # 1, 3 or 5.
@@ -54,7 +63,7 @@ ingest:
   type: ClusterIP
   annotations: {}
 
-# HTTP, to any node.
+# HTTP, to any node that serves WebRTC.
 http:
   type: ClusterIP
   annotations: {}

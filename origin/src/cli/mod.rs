@@ -47,7 +47,7 @@ enum Command {
     /// Show the configuration reference
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Make a running node read its [auth], [play], [rooms] and [[webhooks]] again
+    /// Apply a running node's changed configuration file, and name the keys that need a restart
     Reload(FindArgs),
     /// Make keys, and sign, show and revoke tokens
     #[command(subcommand)]

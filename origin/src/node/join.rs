@@ -57,7 +57,7 @@ pub(super) async fn prepare(
         .header(CONTENT_TYPE, "application/json")
         .header(SECRET_HEADER, &secret.0)
         .body(
-            json!({ "role": if is_relay { "relay" } else { "origin" }, "expires": "1m" })
+            json!({ "role": if is_relay { "relay" } else { "origin" }, "expires": "1m", "replaces": options.name.as_str() })
                 .to_string()
                 .into(),
         )?;

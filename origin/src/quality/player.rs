@@ -176,7 +176,9 @@ impl Player {
     fn enter(&mut self, state: State, at: f64, report: &Report, totals: &mut Totals) {
         let state =
             if state == State::Rebuffering && self.is_starting { State::Starting } else { state };
-        if self.state == Some(state) {
+        let is_new = self.state != Some(state);
+        // A stall counts while it lasts: the viewer may leave before its end.
+        if !is_new && state != State::Rebuffering {
             return;
         }
         let (before, lasted) = (
@@ -184,7 +186,7 @@ impl Player {
             (at - std::mem::replace(&mut self.since, at)).clamp(0.0, WAIT_MAX),
         );
         if report.rebuffering.is_none() {
-            totals.rebuffers += f64::from(state == State::Rebuffering);
+            totals.rebuffers += f64::from(is_new && state == State::Rebuffering);
             totals.rebuffering += if before == Some(State::Rebuffering) { lasted } else { 0.0 };
         }
         match state {
@@ -243,6 +245,10 @@ mod tests {
             (4_001, "e=ps,sta=p,ts=11500"),
         ];
         assert_eq!(outcome(&reports), (Some(350.0), 0.0, 1.0, 1_500.0));
+        assert_eq!(
+            outcome(&[reports[3], reports[4], (9_000, "e=t,sta=r,ts=15000")]),
+            (None, 0.0, 1.0, 5_000.0)
+        );
     }
 
     #[test]

@@ -403,7 +403,9 @@ export class Player extends EventTarget {
   #event() {
     const { stalls, reconnects, startupMs } = this.#counts;
     const sta = cmcdState(this.#run ? this.state : 'idle', startupMs !== null);
-    return { e: 't', ts: Math.round(this.time), sta, bsa: stalls + reconnects, bsda: Math.round(this.#rebuffering.milliseconds) };
+    const { since, milliseconds } = this.#rebuffering;
+    const bsda = Math.round(milliseconds + (since === null ? 0 : performance.now() - since));
+    return { e: 't', ts: Math.round(this.time), sta, bsa: stalls + reconnects, bsda };
   }
 
   /** @param {Record<string, string | number | boolean>} keys */

@@ -21,8 +21,6 @@ metadata:
   labels: {{- include "headwater.labels" . | nindent 4 }}
   annotations:
     checksum/config: {{ sha256sum $all.config }}
-    prometheus.io/scrape: "true"
-    prometheus.io/port: "8080"
 spec:
   {{- if eq $mode "hostNetwork" }}
   hostNetwork: true
@@ -30,6 +28,7 @@ spec:
   {{- end }}
   # SIGTERM drains a node within its drain_timeout.
   terminationGracePeriodSeconds: 30
+  imagePullSecrets: {{- toYaml $all.image.pullSecrets | nindent 4 }}
   automountServiceAccountToken: false
   # These variables would be taken for settings if the release is called headwater.
   enableServiceLinks: false
@@ -60,7 +59,6 @@ spec:
         - { name: HEADWATER_CLUSTER__NAME, value: $(POD_NAME) }
         - { name: HEADWATER_CLUSTER__ROLE, value: {{ .role }} }
         - { name: HEADWATER_CLUSTER__LISTEN, value: "$(POD_IP):4443" }
-        - { name: HEADWATER_CLUSTER__HTTP, value: {{ quote $all.publicUrl }} }
         - { name: HEADWATER_CLUSTER__JOIN_URL, value: "http://{{ $name }}-join:8080" }
         - { name: HEADWATER_CLUSTER__RELAY_SECRET, valueFrom: { secretKeyRef: { name: {{ $name }}, key: relay-secret } } }
         - { name: HEADWATER_WEBRTC__PUBLIC_ADDRESSES, value: {{ quote $all.webrtc.publicAddress }} }
@@ -76,8 +74,14 @@ spec:
         {{- if and $isOrigin (not $onHost) }}
         - { name: POD_INDEX, valueFrom: { fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" } } }
         - { name: HEADWATER_WEBRTC__LISTEN, value: "$(POD_IP):3190$(POD_INDEX)" }
+        - { name: HEADWATER_CLUSTER__HTTP, value: {{ $all.publicUrl | default (printf "http://%s:3180$(POD_INDEX)" $all.webrtc.publicAddress) | quote }} }
         {{- else if not $onHost }}
         - { name: HEADWATER_WEBRTC__ENABLED, value: "false" }
+        {{- else }}
+        - { name: HEADWATER_CLUSTER__HTTP, value: {{ $all.publicUrl | default "http://$(HOST_IP):8080" | quote }} }
+        {{- end }}
+        {{- range $all.extraEnv }}
+        - {{ toJson . }}
         {{- end }}
       ports:
         - { name: http, containerPort: 8080{{ if $onHost }}, hostPort: 8080{{ end }} }
@@ -92,6 +96,9 @@ spec:
         - { name: tcp-{{ . }}, containerPort: {{ . }}, hostPort: {{ . }} }
         {{- end }}
         {{- end }}
+        {{- range $all.extraPorts }}
+        - {{ toJson . }}
+        {{- end }}
       # A new node listens only once it has joined.
       startupProbe: { httpGet: { path: /healthz, port: http }, periodSeconds: 1, failureThreshold: 300 }
       livenessProbe: { httpGet: { path: /healthz, port: http }, timeoutSeconds: 5 }
@@ -104,7 +111,13 @@ spec:
       volumeMounts:
         - { name: data, mountPath: /data }
         - { name: config, mountPath: /config, readOnly: true }
+        {{- range $all.extraVolumeMounts }}
+        - {{ toJson . }}
+        {{- end }}
   volumes:
+    {{- range $all.extraVolumes }}
+    - {{ toJson . }}
+    {{- end }}
     - name: config
       secret:
         secretName: {{ $name }}

@@ -38,7 +38,16 @@ spec:
   type: {{ .Values.http.type }}
   # A WHEP session's later requests must reach the same node.
   sessionAffinity: ClientIP
-  selector: {{- include "headwater.labels" (dict "root" .) | nindent 4 }}
+  selector: {{- include "headwater.labels" (ternary $origin (dict "root" .) (eq .Values.webrtc.mode "loadBalancer")) | nindent 4 }}
+  ports: [{ name: http, port: 8080 }]
+---
+# For a CDN, or an ingress's /hls/ and /dash/.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}-relays
+spec:
+  selector: {{- include "headwater.labels" (dict "root" . "role" "relay") | nindent 4 }}
   ports: [{ name: http, port: 8080 }]
 {{- if eq .Values.webrtc.mode "loadBalancer" }}
 {{- if eq .Values.webrtc.publicAddress "$(HOST_IP)" }}
@@ -49,7 +58,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $.Release.Name }}-webrtc-{{ . }}
+  name: {{ $.Release.Name }}-origin-{{ . }}
   annotations: {{- toYaml $.Values.webrtc.service.annotations | nindent 4 }}
 spec:
   type: {{ $.Values.webrtc.service.type }}
@@ -59,6 +68,7 @@ spec:
     statefulset.kubernetes.io/pod-name: {{ $.Release.Name }}-origin-{{ . }}
   ports:
     - { name: udp, port: 3190{{ . }}, nodePort: 3190{{ . }}, protocol: UDP }
+    - { name: http, port: 3180{{ . }}, nodePort: 3180{{ . }}, targetPort: http }
     - { name: tcp, port: 3190{{ . }}, nodePort: 3190{{ . }} }
 {{- end }}
 {{- end }}

@@ -104,6 +104,8 @@ struct TokenRequest {
     expires: Option<String>,
     /// `relay` restricts the token to relays.
     role: Option<String>,
+    /// The joining origin's name. A dead origin of that name is removed.
+    replaces: Option<String>,
 }
 
 async fn join_token(
@@ -122,7 +124,7 @@ async fn join_token(
     let admitted = admitted.ok_or_else(|| {
         wrong("the secret is neither this origin's [cluster] join_secret nor its relay_secret")
     })?;
-    let (role, lifetime) = token_request(&app, &parts, body).await?;
+    let (role, lifetime, replaces) = token_request(&app, &parts, body).await?;
     if admitted == Role::Relay && role != Role::Relay {
         return Err(wrong("[cluster] relay_secret admits only relays"));
     }
@@ -135,6 +137,9 @@ async fn join_token(
             "No cluster port",
             detail,
         ));
+    }
+    if let Some(name) = replaces.filter(|_| role == Role::Origin) {
+        remove_predecessor(&app, &name).await?;
     }
     let token = app.cluster.join_token(role, lifetime).await.map_err(|error| match error {
         TokenError::Propose(error) => proposal_problem(&error),
@@ -158,6 +163,24 @@ async fn join_token(
     Ok((StatusCode::CREATED, headers, axum::Json(answer)).into_response())
 }
 
+/// Removes the origin that has lost its data folder, which would count as a dead voter.
+async fn remove_predecessor(app: &App, name: &str) -> Result<(), Problem> {
+    let view = app.cluster.view().borrow().clone();
+    for node in
+        view.nodes().filter(|it| it.info.role == Role::Origin && it.info.name.as_str() == name)
+    {
+        if node.state() != NodeState::Down {
+            let detail = format!(
+                "an origin called {name} is still up: each needs a [cluster] name of its own"
+            );
+            return Err(errors::limit_reached(detail, RETRY_SECONDS));
+        }
+        check_proposal(app.cluster.remove(node.info.id).await)?;
+        tracing::warn!(node = %node.info.id, name, "removed a dead origin, whose name joins again with an empty data folder");
+    }
+    Ok(())
+}
+
 /// The highest role that a secret admits.
 fn role_of_secret(keys: &ExtendedCluster, given: &[u8]) -> Option<Role> {
     let is_given = |secret: &Secret| verify_slices_are_equal(secret.0.as_bytes(), given).is_ok();
@@ -169,7 +192,11 @@ fn role_of_secret(keys: &ExtendedCluster, given: &[u8]) -> Option<Role> {
 }
 
 /// Parses the requested role and lifetime.
-async fn token_request(app: &App, parts: &Parts, body: Body) -> Result<(Role, Duration), Problem> {
+async fn token_request(
+    app: &App,
+    parts: &Parts,
+    body: Body,
+) -> Result<(Role, Duration, Option<String>), Problem> {
     let request: TokenRequest = super::request(app, parts, body).await?;
     let role = request
         .role
@@ -181,7 +208,7 @@ async fn token_request(app: &App, parts: &Parts, body: Body) -> Result<(Role, Du
     });
     let lifetime =
         lifetime.ok_or_else(|| invalid(format!("expires: expected {}", Duration::allowed())))?;
-    Ok((role.into(), lifetime))
+    Ok((role.into(), lifetime, request.replaces))
 }
 
 async fn drain(Operator { app, peer }: Operator, path: PathParam) -> Result<Response, Problem> {
