@@ -12,7 +12,7 @@ import { servePlayers } from '../lib/players.mjs';
 import { percentile, report } from '../lib/wait.mjs';
 
 const SPREAD_MAX_MS = 100;
-const SETTLE_MS = process.env.E2E_QUIET ? 15_000 : 6000;
+const SETTLE_MS = process.env.E2E_QUIET ? 30_000 : 6000;
 const WATCH_MS = process.env.E2E_QUIET ? 60_000 : 4000;
 const LOSS = 0.005;
 /** Each viewer's node, and its link's latency in one direction. The second viewer's clock is a minute ahead. */
