@@ -108,7 +108,7 @@ proptest! {
     /// Few subjects and ids, so that most operations are repeats. One replica restarts from a snapshot at every step.
     #[test]
     fn any_bids_leave_a_log_that_keeps_the_rules(
-        steps in prop::collection::vec((0..12_000_u64, any::<bool>(), prop::collection::vec((0..3_u8, 0..20_u64, 0..600_u64), 0..6)), 1..40),
+        steps in prop::collection::vec((0..12_000_u64, any::<bool>(), prop::collection::vec((0..3_u8, 0..20_u64, (0..40_u64).prop_map(|it| it * 15)), 0..6)), 1..40),
     ) {
         let mut rooms = Rooms::default();
         let terms = LotTerms { closes_at: Some(9_000), start: 100, increment: 10, extend_by_ms: 2_000, ..LotTerms::default() };
@@ -123,7 +123,10 @@ proptest! {
             let (applied, lines) = rooms.apply(time, &batch);
             prop_assert_eq!(&restarted.apply(time, &batch).1, &lines);
             for (operation, receipt) in batch.into_iter().zip(applied.receipts) {
-                prop_assert_eq!(&*receipts.entry((operation.subject, operation.id)).or_insert(receipt.clone()), &receipt);
+                let Operation { subject, id, action, .. } = operation;
+                let (asked, first) = receipts.entry((subject, id)).or_insert((action.clone(), receipt.clone()));
+                let is_right = if *asked == action { *first == receipt } else { receipt.outcome == Err(Refusal::IdReused) };
+                prop_assert!(is_right, "{first:?}, then {receipt:?}");
             }
             log.extend(lines);
         }
@@ -132,7 +135,7 @@ proptest! {
         let entries: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
         let bids: Vec<_> = entries.iter().filter(|entry| entry["kind"] == "bid").collect();
         let number = |entry: &Value, name: &str| entry[name].as_u64().unwrap();
-        prop_assert_eq!(bids.len(), receipts.values().filter(|receipt| receipt.outcome.is_ok()).count());
+        prop_assert_eq!(bids.len(), receipts.values().filter(|(_, receipt)| receipt.outcome.is_ok()).count());
         prop_assert!(bids.iter().all(|bid| number(bid, "amount") >= 100));
         prop_assert!(bids.windows(2).all(|pair| number(pair[1], "amount") >= number(pair[0], "amount") + 10));
         for pair in entries.windows(2) {
