@@ -8,7 +8,8 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use thiserror::Error;
 use tokio::sync::watch;
 
-use crate::bus::{Track, TrackShared, TrackWriter};
+use crate::ad_break::AdBreak;
+use crate::bus::{Group, Track, TrackShared, TrackWriter};
 use crate::codec::MediaKind;
 use crate::id::{StreamName, TrackName};
 use crate::limits::BusLimits;
@@ -58,6 +59,7 @@ struct Shared {
     left_out: ArcSwapOption<String>,
     renditions: ArcSwap<Vec<PlannedRendition>>,
     rendition_requests: watch::Sender<Requests>,
+    ad_breaks: ArcSwap<Vec<AdBreak>>,
 }
 
 impl Broadcast {
@@ -78,6 +80,7 @@ impl Broadcast {
             left_out,
             renditions,
             rendition_requests,
+            ad_breaks: ArcSwap::default(),
         };
         Self { shared: Arc::new(shared) }
     }
@@ -231,6 +234,29 @@ impl Broadcast {
     #[must_use]
     pub fn watch_rendition_requests(&self) -> RequestWatch {
         RequestWatch { requests: self.shared.rendition_requests.subscribe() }
+    }
+
+    /// Its recent and coming ad breaks, by start.
+    #[must_use]
+    pub fn ad_breaks(&self) -> Arc<Vec<AdBreak>> {
+        self.shared.ad_breaks.load_full()
+    }
+
+    /// How many microseconds after its decode time the newest keyframe is shown. Playlists date a segment
+    /// by the former, and players take that date for its first frame's.
+    #[must_use]
+    pub fn display_offset(&self) -> i64 {
+        let offset = |group: &Arc<Group>| {
+            group.frame(0).map(|it| group.header().config.shown_from(it).since(it.dts).micros())
+        };
+        self.track(&TrackName::video())
+            .and_then(|video| video.window().iter().rev().find_map(offset))
+            .unwrap_or(0)
+    }
+
+    /// Replaces the ad breaks.
+    pub fn set_ad_breaks(&self, breaks: Arc<Vec<AdBreak>>) {
+        self.shared.ad_breaks.store(breaks);
     }
 
     /// Sets the state; [`BroadcastState::Ended`] is final. Only the stream directory should call

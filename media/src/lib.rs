@@ -3,6 +3,7 @@
 //!
 //! The crate has no sockets, clocks or tasks: the current time is always an argument.
 
+pub mod ad_break;
 pub mod broadcast;
 pub mod bus;
 pub mod codec;
@@ -15,11 +16,13 @@ pub mod id;
 pub mod language;
 pub mod limits;
 pub mod rendition;
+pub mod scte35;
 pub mod time;
 pub mod track;
 pub mod ts;
 pub mod upstream;
 
+pub use ad_break::AdBreak;
 pub use broadcast::{Broadcast, BroadcastState, BroadcastWatch};
 pub use bus::{Cursor, Group, GroupHeader, Item, Start, Track, TrackWriter};
 pub use codec::{Codec, MediaKind};

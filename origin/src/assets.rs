@@ -36,7 +36,7 @@ const POLICY: &str = "default-src 'self'; media-src 'self' blob:; worker-src 'se
 const FAILOVER_PAGES: [&str; 4] = ["play.html", "publish.html", "auction.html", "watch.html"];
 const FAILOVER_POLICY: &str = "default-src 'self'; media-src 'self' blob: http: https:; \
                              connect-src 'self' http: https: ws: wss:; worker-src 'self' blob:; \
-                             img-src 'self' data:; base-uri 'none'; frame-ancestors 'self'; \
+                             img-src 'self' data: http: https:; base-uri 'none'; frame-ancestors 'self'; \
                              form-action 'self'; object-src 'none'";
 
 /// The embedded file for a request path: `/`, `/publish/{stream}`, `/play/{stream}`,

@@ -2,12 +2,14 @@
 //! protocol crates. To embed a node, start at [`node::Node`].
 
 mod access;
+mod ads;
 pub mod assets;
 pub mod bridge;
 pub mod cli;
 pub mod config;
 pub mod demo;
 mod deprecated;
+mod drm;
 mod fd_limit;
 #[doc(hidden)]
 pub mod fuzz;
@@ -19,7 +21,9 @@ pub mod node;
 pub mod ownership;
 mod quality;
 mod rooms;
+mod shared_map;
 mod steering;
+mod stream_rules;
 mod telemetry;
 mod webhooks;
 pub mod whip;

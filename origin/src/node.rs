@@ -49,8 +49,10 @@ use self::backend::{Calls, NodeBackend};
 use self::drain::Running;
 use self::tls::TlsListeners;
 use crate::access::SharedAccess;
+use crate::ads::AdService;
 use crate::bridge::{Bridge, BridgeParts};
 use crate::config::Config;
+use crate::drm::ContentKeys;
 use crate::http::server::HttpServer;
 use crate::http::{
     Addresses, App, Health, HlsAudio, NodeServices, Quorum, Routes, TlsAddresses, WebRtcSessions,
@@ -59,6 +61,7 @@ use crate::monitor::{Monitor, warn_of_little_memory};
 use crate::ownership::{Clustered, NewsQueue, StreamsHolder};
 use crate::rooms::{Replicated, RoomService, Surroundings};
 use crate::steering::{self, Steering};
+use crate::stream_rules::StreamRules;
 use crate::telemetry::Telemetry;
 use crate::webhooks::Webhooks;
 
@@ -131,6 +134,13 @@ impl Node {
         let backend = Arc::new(NodeBackend::new(cluster.clone(), client.clone()));
         access.connect(backend.clone());
         let shared_access = SharedAccess::new(access.clone(), cluster.clone(), settings);
+        let config = Arc::new(config);
+        let rules = StreamRules::new(cluster.clone(), Arc::clone(&config));
+        let keys = ContentKeys::new(Arc::clone(&rules), cluster.clone(), client.clone());
+        let protected = Arc::clone(&rules);
+        access.require_encryption(move |stream| {
+            protected.protection(stream).is_some_and(|(terms, _)| !terms.clear_webrtc)
+        });
         let app = Arc::new(App {
             cluster,
             quorum: Quorum::default(),
@@ -139,14 +149,14 @@ impl Node {
             clock,
             sessions: Sessions::new(clock, options::count(values.limits.sessions)),
             streams,
-            packager: Packager::new(options::packager(&values)),
+            packager: Packager::new(options::packager(&values)).with_protector(keys.protector()),
             bridges,
             sfu: ArcSwapOption::empty(),
             webrtc: WebRtcSessions::new(options::count(values.limits.whep_waiting)),
             health: Health::default(),
             addresses: OnceLock::new(),
             started: clock.now(),
-            config: Arc::new(config),
+            config,
         });
         let mut errors = BindErrors::default();
         let http = errors.collect(values.http.enabled.then(|| bind_http(&app.config)));
@@ -183,7 +193,12 @@ impl Node {
         // Cannot fail: it is only set here.
         let _ = app.addresses.set(addresses.clone());
         let webhooks = Webhooks::new(&app, client.clone());
-        let reloader = Reloader::new(&app, Arc::clone(&shared_access), Arc::clone(&webhooks));
+        let reloader = Reloader::new(
+            &app,
+            Arc::clone(&shared_access),
+            Arc::clone(&webhooks),
+            (Arc::clone(&rules), Arc::clone(&keys)),
+        );
         let around = Surroundings {
             app: Arc::clone(&app),
             reloader: Arc::clone(&reloader),
@@ -192,6 +207,9 @@ impl Node {
         };
         let services = Arc::new(NodeServices {
             monitor: Monitor::new(&app, Arc::clone(&reloader), Arc::clone(&webhooks)),
+            ads: AdService::new(Arc::clone(&app), Arc::clone(&rules), client.clone()),
+            rules,
+            keys,
             telemetry: Telemetry::new(Arc::clone(&app), Arc::clone(&reloader), client),
             steering: Steering::default(),
             reloader,
@@ -270,6 +288,8 @@ impl Node {
             background.spawn(fail_on_removal(app.cluster.clone(), app.health.clone()));
         }
         background.spawn(hub.run());
+        background.spawn(Arc::clone(&services.rules).run());
+        background.spawn(Arc::clone(&services.ads).run());
         background.spawn(access.run());
         background.spawn(app.access.clone().run());
         background.spawn(Arc::clone(&webhooks).report_streams(app.cluster.clone()));

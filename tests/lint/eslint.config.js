@@ -11,6 +11,7 @@ export default [
     files: ['origin/web/js/**', 'origin/web/sdk/**', 'tests/e2e/players/**'],
     languageOptions: { globals: globals.browser },
   },
+  { files: ['examples/**/*.mjs'], languageOptions: { globals: globals.nodeBuiltin } },
   {
     // Tests run in Node.js and pass functions to the browser.
     files: ['tests/**/*.mjs'],

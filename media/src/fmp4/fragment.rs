@@ -56,11 +56,41 @@ const MDAT_HEADER_BYTES: u32 = 8;
 /// `moof`, `mfhd`, `traf`, `tfhd` with only default flags, `tfdt`, `trun` without rows.
 const MOOF_BYTES_MIN: usize = 8 + 16 + 8 + 20 + 20 + 20;
 
-struct Sample {
-    duration: u32,
-    size: u32,
-    flags: u32,
-    composition: i32,
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sample {
+    pub(super) duration: u32,
+    pub(super) size: u32,
+    pub(super) flags: u32,
+    pub(super) composition: i32,
+}
+
+/// The samples of a fragment.
+pub(super) struct Run {
+    /// The first one's decode time.
+    pub(super) start: u64,
+    pub(super) samples: Vec<Sample>,
+    pub(super) payloads: Vec<Bytes>,
+    pub(super) payload_bytes: u32,
+}
+
+impl Run {
+    /// The fragment, with further boxes at the end of `traf` and at the end of `moof`.
+    pub(super) fn into_fragment(
+        self,
+        sequence_number: u32,
+        more: (&[u8], &[u8]),
+    ) -> Result<Fragment, Fmp4Error> {
+        let head = head(sequence_number, &self, more)?;
+        let len = head.len() + self.payload_bytes as usize;
+        Ok(Fragment { head, payloads: self.payloads, len })
+    }
+
+    /// The size of its `moof` without further boxes.
+    pub(super) fn moof_bytes(&self) -> usize {
+        self.samples
+            .first()
+            .map_or(0, |first| Columns::of(first, &self.samples).moof_bytes(self.samples.len()))
+    }
 }
 
 /// Builds one fragment from consecutive `frames`. The same frames and number always produce the
@@ -84,6 +114,13 @@ pub fn fragment<'a, F>(
 where
     F: IntoIterator<Item = &'a Frame>,
 {
+    run(frames, config)?.into_fragment(sequence_number, (&[], &[]))
+}
+
+pub(super) fn run<'a>(
+    frames: impl IntoIterator<Item = &'a Frame>,
+    config: &TrackConfig,
+) -> Result<Run, Fmp4Error> {
     let kind = config.codec.kind();
     let (mut samples, mut payloads) = (Vec::new(), Vec::new());
     let (mut start, mut end) = (0u64, 0i64);
@@ -105,9 +142,7 @@ where
         samples.push(sample);
         payloads.extend([sets, frame.payload.clone()].into_iter().filter(|it| !it.is_empty()));
     }
-    let head = head(sequence_number, start, &samples, payload_bytes)?;
-    let len = head.len() + payload_bytes as usize;
-    Ok(Fragment { head, payloads, len })
+    Ok(Run { start, samples, payloads, payload_bytes })
 }
 
 /// The codec's parameter sets as length-prefixed NAL units; empty if it has none.
@@ -177,6 +212,13 @@ impl Columns {
         Self { trun, default_duration, default_size, default_flags }
     }
 
+    fn moof_bytes(&self, samples: usize) -> usize {
+        let defaults = [self.default_duration, self.default_size];
+        let optional =
+            defaults.iter().flatten().count() + usize::from(self.trun & TRUN_FIRST_FLAGS != 0);
+        MOOF_BYTES_MIN + 4 * optional + self.row_bytes() * samples
+    }
+
     fn row_bytes(&self) -> usize {
         4 * (self.trun & (TRUN_DURATION | TRUN_SIZE | TRUN_FLAGS | TRUN_COMPOSITION)).count_ones()
             as usize
@@ -185,18 +227,14 @@ impl Columns {
 
 fn head(
     sequence_number: u32,
-    start: u64,
-    samples: &[Sample],
-    payload_bytes: u32,
+    Run { start, samples, payload_bytes, .. }: &Run,
+    (in_traf, in_moof): (&[u8], &[u8]),
 ) -> Result<Bytes, Fmp4Error> {
     let first = samples.first().ok_or(Fmp4Error::Empty)?;
     let count = u32::try_from(samples.len()).map_err(|_| Fmp4Error::TooLarge)?;
     let mdat_bytes = payload_bytes.checked_add(MDAT_HEADER_BYTES).ok_or(Fmp4Error::TooLarge)?;
     let columns = Columns::of(first, samples);
-    let defaults = [columns.default_duration, columns.default_size];
-    let optional =
-        defaults.iter().flatten().count() + usize::from(columns.trun & TRUN_FIRST_FLAGS != 0);
-    let moof_bytes = MOOF_BYTES_MIN + 4 * optional + columns.row_bytes() * samples.len();
+    let moof_bytes = columns.moof_bytes(samples.len()) + in_traf.len() + in_moof.len();
     let data_offset = i32::try_from(moof_bytes)
         .ok()
         .and_then(|bytes| bytes.checked_add(MDAT_HEADER_BYTES as i32))
@@ -207,7 +245,7 @@ fn head(
         w.full(b"mfhd", 0, 0, |w| w.put_u32(sequence_number));
         w.boxed(b"traf", |w| {
             track_fragment_header(w, &columns);
-            w.full(b"tfdt", 1, 0, |w| w.put_u64(start));
+            w.full(b"tfdt", 1, 0, |w| w.put_u64(*start));
             w.full(b"trun", 1, columns.trun, |w| {
                 w.put_u32(count);
                 w.put_i32(data_offset);
@@ -216,7 +254,9 @@ fn head(
                 }
                 samples.iter().for_each(|sample| row(w, columns.trun, sample));
             });
+            w.put_slice(in_traf);
         });
+        w.put_slice(in_moof);
     });
     debug_assert_eq!(w.len(), moof_bytes);
     w.put_u32(mdat_bytes);

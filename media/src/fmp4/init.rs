@@ -26,7 +26,11 @@ const URL_SELF_CONTAINED: u32 = 1;
 /// # Errors
 /// The codec is VP8, or its headers cannot be written as a configuration record.
 pub fn init_section(config: &TrackConfig) -> Result<Bytes, Fmp4Error> {
-    let entry = entry::sample_entry(&config.codec)?;
+    Ok(with_entry(config, &entry::sample_entry(&config.codec)?, &[]))
+}
+
+/// An init section with this sample entry, and further boxes at the end of `moov`.
+pub(super) fn with_entry(config: &TrackConfig, entry: &[u8], in_moov: &[u8]) -> Bytes {
     let mut w = BytesMut::with_capacity(640 + entry.len());
     w.boxed(b"ftyp", |w| {
         w.put_slice(b"iso6");
@@ -38,7 +42,7 @@ pub fn init_section(config: &TrackConfig) -> Result<Bytes, Fmp4Error> {
     });
     w.boxed(b"moov", |w| {
         movie_header(w, config);
-        w.boxed(b"trak", |w| track(w, config, &entry));
+        w.boxed(b"trak", |w| track(w, config, entry));
         w.boxed(b"mvex", |w| {
             w.full(b"trex", 0, 0, |w| {
                 w.put_u32(TRACK_ID);
@@ -46,8 +50,9 @@ pub fn init_section(config: &TrackConfig) -> Result<Bytes, Fmp4Error> {
                 w.put_zeros(12);
             });
         });
+        w.put_slice(in_moov);
     });
-    Ok(w.freeze())
+    w.freeze()
 }
 
 fn movie_header(w: &mut BytesMut, config: &TrackConfig) {

@@ -7,6 +7,7 @@
 //! `prft` or `emsg` may precede a fragment.
 
 mod boxes;
+pub mod cenc;
 mod entry;
 mod fragment;
 mod init;
@@ -72,6 +73,9 @@ pub enum Fmp4Error {
         /// Its value.
         value: i64,
     },
+    /// The codec's frames cannot be encrypted.
+    #[error("{0} cannot be encrypted: publish H.264 or H.265")]
+    Encryption(&'static str),
     /// The `mdat` size exceeds 32 bits.
     #[error("the fragment is larger than 4 GiB")]
     TooLarge,

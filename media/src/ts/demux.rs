@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 
 use super::av1;
 use super::continuity::{Continuity, Order};
+use super::cues::CuePids;
 use super::event::{DemuxOptions, Event, LostReason, Pes};
 use super::packet::Packet;
 use super::pes::{Assembler, Chunk, RawPes};
@@ -42,6 +43,7 @@ pub struct Demuxer {
     unidentified: Option<Pmt>,
     /// The PID of private data that did.
     av1_pid: Option<u16>,
+    cues: CuePids,
     /// Programs of the current PAT whose PMT has been seen.
     seen_pmts: Vec<u16>,
     reported: Vec<(u16, u8)>,
@@ -92,6 +94,7 @@ impl Demuxer {
             selected: None,
             unidentified: None,
             av1_pid: None,
+            cues: CuePids::default(),
             seen_pmts: Vec::new(),
             reported: Vec::new(),
             reference: None,
@@ -202,7 +205,7 @@ impl Demuxer {
         }
         self.identify(&packet);
         let Some(index) = self.pids.iter().position(|state| state.pid == packet.pid) else {
-            return;
+            return self.cues.push(&packet, |event| self.events.push_back(event));
         };
         let pid = Some(packet.pid);
         let Some(state) = self.pids.get_mut(index) else { return };
@@ -379,6 +382,9 @@ impl Demuxer {
             }
         }
         self.set_streams(&pmt.streams);
+        if self.all_formats {
+            self.cues = CuePids::of(&pmt.streams);
+        }
         let may_be_av1 =
             self.all_formats && self.av1_pid.is_none() && pmt.streams.iter().any(is_private);
         self.unidentified = may_be_av1.then(|| pmt.clone());

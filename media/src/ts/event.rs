@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use super::{StreamCodec, StreamFormat};
 use crate::language::Language;
+use crate::scte35::{Cue, CueError};
 
 /// Limits of a demultiplexer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,6 +58,9 @@ pub enum Event {
         /// Why.
         reason: LostReason,
     },
+    /// A section of SCTE-35, or why it is unusable. Only from
+    /// [`Demuxer::with_all_formats`](super::Demuxer::with_all_formats).
+    Cues(Result<Vec<Cue>, CueError>),
     /// An elementary stream that is neither video nor audio, such as SCTE-35; reported once. Only
     /// from [`Demuxer::with_all_formats`](super::Demuxer::with_all_formats).
     Data {

@@ -6,6 +6,7 @@
 
 mod av1;
 mod continuity;
+mod cues;
 mod demux;
 mod event;
 mod mux;
@@ -20,6 +21,7 @@ pub use demux::Demuxer;
 pub use event::{DemuxOptions, Event, LostReason, Pes};
 pub use mux::{MuxError, Muxer, TIME_OFFSET_TICKS};
 pub use opus::{OpusUnitError, OpusUnits};
+pub use psi::SCTE_35;
 
 /// Size of a transport packet.
 pub const PACKET_BYTES: usize = 188;

@@ -212,7 +212,7 @@ fn format(stream_type: u8, descriptors: Descriptors<'_>) -> Result<StreamFormat,
         0x83 => "LPCM or TrueHD",
         0x82 | 0x85 | 0x8a => "DTS",
         0x05 | 0x15 => "private sections or metadata",
-        0x86 => "SCTE-35",
+        0x86 => SCTE_35,
         0x80 | 0x88..=0xff => PRIVATE_DATA,
         _ => "unknown data",
     })
@@ -221,11 +221,14 @@ fn format(stream_type: u8, descriptors: Descriptors<'_>) -> Result<StreamFormat,
 /// The name of a stream whose format the PMT does not tell.
 pub(super) const PRIVATE_DATA: &str = "private data";
 
+/// The name of a stream of splice information.
+pub const SCTE_35: &str = "SCTE-35";
+
 /// Whether the unsupported stream called `name` is neither video nor audio.
 pub(super) fn is_data(name: &str) -> bool {
     const DATA: [&str; 6] = [
         "private sections or metadata",
-        "SCTE-35",
+        SCTE_35,
         PRIVATE_DATA,
         "unknown data",
         "teletext",

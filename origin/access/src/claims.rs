@@ -129,6 +129,7 @@ impl Claims {
             (None, None) => ["token", token.rsplit_once('.').map_or(token, |(signed, _)| signed)],
         };
         Ok(Grant {
+            offer: None,
             expires: Some(expires),
             token: jti.as_deref().map(TokenId::of),
             max_sessions: self.max_sessions.map(|max| (short_hash(&holder), max)),

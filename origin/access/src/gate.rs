@@ -4,7 +4,7 @@
 use std::collections::HashSet;
 use std::fmt;
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -33,7 +33,10 @@ pub struct Access {
     pass_key: Arc<ArcSwapOption<PassKey>>,
     identifier: Arc<Identifier>,
     pub(crate) tickets: Arc<Tickets>,
+    is_encrypted_only: Arc<OnceLock<StreamFilter>>,
 }
+
+type StreamFilter = Box<dyn Fn(&StreamName) -> bool + Send + Sync>;
 
 impl Access {
     /// Access without keys, users or rules. `open` is `[auth] open`: whether remote clients are
@@ -50,6 +53,7 @@ impl Access {
             pass_key: Arc::new(ArcSwapOption::from_pointee(pass_key)),
             tickets: Arc::new(Tickets::new(Arc::clone(&identifier))),
             identifier,
+            is_encrypted_only: Arc::default(),
         }
     }
 
@@ -71,6 +75,27 @@ impl Access {
     /// Connects it to the network and the cluster. Only the first call has an effect.
     pub fn connect(&self, backend: Arc<dyn Backend>) {
         self.identifier.backend.get_or_init(|| backend);
+    }
+
+    /// Refuses sessions that would play one of `streams`, since only HLS and DASH are encrypted. Only the
+    /// first call has an effect.
+    pub fn require_encryption(
+        &self,
+        streams: impl Fn(&StreamName) -> bool + Send + Sync + 'static,
+    ) {
+        self.is_encrypted_only.get_or_init(|| Box::new(streams));
+    }
+
+    /// Checks that viewers may get the media of `stream` without encryption.
+    ///
+    /// # Errors
+    /// They may not.
+    pub fn check_clear(&self, stream: &StreamName) -> Result<(), Refusal> {
+        match self.is_encrypted_only.get().is_some_and(|filter| filter(stream)) {
+            true => Err(Reason::Protected
+                .because(format!("{stream} is protected by DRM: play it by HLS or DASH"))),
+            false => Ok(()),
+        }
     }
 
     /// Replaces the settings. Open sessions and passes stay valid.
@@ -156,6 +181,9 @@ impl Access {
         let admitted = Box::pin(async {
             if policy.is_protected {
                 self.clients().take(limits, Rate::Handshakes, address, Instant::now())?;
+            }
+            if let (Action::Play, Some(stream)) = (request.action, &request.stream) {
+                self.check_clear(stream)?;
             }
             let id = SessionId::from_random(random()?);
             request.session = Some(id);
@@ -262,7 +290,10 @@ impl Access {
     fn refuse(&self, request: &AccessRequest, refusal: Refusal) -> Refusal {
         count(request.protocol, &refusal);
         let reason = refusal.reason;
-        if reason.is_about_token() || matches!(reason, Reason::Webhook | Reason::WebhookFailed) {
+        let is_bad =
+            reason.is_about_token() || matches!(reason, Reason::Webhook | Reason::WebhookFailed);
+        // A player with an offer polls until its viewer has paid.
+        if is_bad && refusal.offer.is_none() {
             let limits = self.limits();
             if let Err(limit) =
                 self.clients().take(&limits, Rate::Refusals, request.address, Instant::now())

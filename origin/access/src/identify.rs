@@ -29,6 +29,8 @@ const VERDICTS_MAX: usize = 20_000;
 const QUESTIONS_MAX: usize = 256;
 /// How long a right password is remembered, so that Argon2 does not run for every request.
 const PASSWORD_CACHE: Duration = Duration::from_secs(60);
+/// How long an offer is cached at most, so that a viewer who has paid soon goes on.
+const OFFER_CACHE: Duration = Duration::from_secs(1);
 /// Maximum wait for the turn to check a password.
 const PASSWORD_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum wait for an origin, which may itself wait for a key set and the webhook.
@@ -55,13 +57,18 @@ pub(crate) fn random<const N: usize>() -> Result<[u8; N], Refusal> {
 #[derive(Clone)]
 struct Cached {
     verdict: Arc<OnceCell<Verdict>>,
+    since: Instant,
     until: Instant,
 }
 
 impl Expiring for Cached {
     fn is_stale(&self, now: Instant) -> bool {
         let has_ended = |grant: &Grant| grant.expires.is_some_and(|at| at <= unix_now());
-        self.until <= now || self.verdict.get().is_some_and(|it| it.as_ref().is_ok_and(has_ended))
+        let has_offer =
+            |it: &Verdict| it.as_ref().map_or_else(Refusal::offer, Grant::offer).is_some();
+        self.until <= now
+            || (self.since + OFFER_CACHE <= now && self.verdict.get().is_some_and(has_offer))
+            || self.verdict.get().is_some_and(|it| it.as_ref().is_ok_and(has_ended))
     }
 }
 
@@ -96,7 +103,7 @@ impl Verdicts {
         let key =
             hash(&[&what, token, user, password, &request.credentials.query, &request.user_agent]);
         let now = Instant::now();
-        let new = || Cached { verdict: Arc::default(), until: now + lifetime };
+        let new = || Cached { verdict: Arc::default(), since: now, until: now + lifetime };
         let cached = self.0.with(key, now, new, |cached| {
             if cached.is_stale(now) {
                 *cached = new();

@@ -43,7 +43,7 @@ pub use geo::Geo;
 pub use limits::{ClientLimits, client_network};
 pub use local::{Caller, Denied};
 pub use pattern::StreamGlob;
-pub use question::{AccessRequest, Action, Grant, Nearness, Protocol, TokenId};
+pub use question::{AccessRequest, Action, Grant, Nearness, Offer, Protocol, TokenId};
 pub use refusal::{Reason, Refusal};
 pub use room::RoomRights;
 pub use settings::{Audience, Key, Rule, Secret, Settings, User};

@@ -155,6 +155,16 @@ impl TokenId {
     }
 }
 
+/// What the operator's service offers a viewer who has yet to pay.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Offer {
+    /// What to tell the viewer.
+    pub reason: String,
+    /// Where the viewer can pay.
+    pub url: Option<String>,
+}
+
 /// Permission for one request, and the limits that come with it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -173,6 +183,7 @@ pub struct Grant {
     pub(crate) room: RoomRights,
     /// Anybody would get it, so caches may share the response.
     pub(crate) public: bool,
+    pub(crate) offer: Option<Box<Offer>>,
 }
 
 impl Grant {
@@ -186,6 +197,12 @@ impl Grant {
     #[must_use]
     pub fn expires(&self) -> Option<u64> {
         self.expires
+    }
+
+    /// What follows when it ends, if it is a preview.
+    #[must_use]
+    pub fn offer(&self) -> Option<&Offer> {
+        self.offer.as_deref()
     }
 
     /// Whether the client may also administer the node.

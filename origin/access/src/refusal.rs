@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use crate::question::Offer;
+
 /// The cause of a refusal.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -37,6 +39,8 @@ pub enum Reason {
     Limit,
     /// The node cannot decide at the moment.
     Unavailable,
+    /// The stream is encrypted, and this protocol would carry it in the clear.
+    Protected,
 }
 
 impl Reason {
@@ -58,6 +62,7 @@ impl Reason {
             Self::MaxSessions => "max_sessions",
             Self::Limit => "limit",
             Self::Unavailable => "unavailable",
+            Self::Protected => "protected",
         }
     }
 
@@ -73,7 +78,7 @@ impl Reason {
     }
 
     pub(crate) fn because(self, detail: impl Into<String>) -> Refusal {
-        Refusal { reason: self, detail: detail.into(), anonymous: false }
+        Refusal { reason: self, detail: detail.into(), anonymous: false, offer: None }
     }
 }
 
@@ -85,6 +90,8 @@ pub struct Refusal {
     pub(crate) detail: String,
     /// The request had no credentials.
     pub(crate) anonymous: bool,
+    #[serde(default)]
+    pub(crate) offer: Option<Box<Offer>>,
 }
 
 impl Refusal {
@@ -94,12 +101,19 @@ impl Refusal {
         self.reason
     }
 
+    /// How the viewer can get access, if the operator's service says so.
+    #[must_use]
+    pub fn offer(&self) -> Option<&Offer> {
+        self.offer.as_deref()
+    }
+
     /// The HTTP status.
     #[must_use]
     pub fn status(&self) -> u16 {
         match self.reason {
             Reason::Limit => 429,
             Reason::Unavailable => 503,
+            Reason::Protected => 403,
             reason if self.anonymous || reason.is_about_token() => 401,
             Reason::WrongPassword => 401,
             _ => 403,
@@ -112,6 +126,7 @@ impl Refusal {
         match self.reason {
             Reason::Limit => ("too-many-requests", "Too many requests"),
             Reason::Unavailable => ("access-unavailable", "Cannot check access"),
+            Reason::Protected => ("stream-protected", "Stream protected"),
             reason if reason.is_about_token() => ("token-invalid", "Invalid token"),
             _ => ("not-allowed", "Not allowed"),
         }

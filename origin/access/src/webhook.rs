@@ -8,11 +8,14 @@ use serde_json::{Value, json};
 use crate::backend::Backend;
 use crate::claims::Id;
 use crate::log_limit::LogLimit;
-use crate::question::{AccessRequest, Action, Grant, Protocol};
+use crate::question::{AccessRequest, Action, Grant, Offer, Protocol};
 use crate::refusal::{Reason, Refusal};
 use crate::room::RoomRights;
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(2);
+
+const REASON_CHARS_MAX: usize = 300;
+const URL_BYTES_MAX: usize = 2_000;
 
 /// The optional body of a response that allows.
 #[derive(Default, Deserialize)]
@@ -31,11 +34,12 @@ pub(crate) async fn ask(
     now: u64,
 ) -> Result<Grant, Refusal> {
     let (status, body) = backend.fetch(url, Some(question(request))).await.map_err(failed)?;
+    let offer = offer(&body).filter(|_| request.action == Action::Play);
     match status {
         200..=299 => {}
         400..=499 => {
             let why = format!("the operator's service does not allow to {}", request.wanted());
-            return Err(Reason::Webhook.because(why));
+            return Err(Refusal { offer, ..Reason::Webhook.because(why) });
         }
         _ => return Err(failed(format!("status {status}"))),
     }
@@ -53,13 +57,26 @@ pub(crate) async fn ask(
     }
     let room: Vec<String> =
         answer.room.and_then(|it| serde_json::from_value(it).ok()).unwrap_or_default();
+    let offer = offer.filter(|_| answer.expires_in.is_some());
     Ok(Grant {
+        preview: offer.is_some(),
+        offer,
         subject: answer.subject.as_ref().map(Id::text),
         expires: answer.expires_in.map(|seconds| now.saturating_add(seconds.ceil() as u64)),
         admin,
         room: RoomRights::named(&room).unwrap_or_default(),
         ..Grant::default()
     })
+}
+
+/// An answer's `reason` and `url`. Only a web address may become a link in the player.
+fn offer(body: &[u8]) -> Option<Box<Offer>> {
+    let answer: Value = serde_json::from_slice(body).ok()?;
+    let is_web = |url: &&str| {
+        url.len() <= URL_BYTES_MAX && (url.starts_with("https://") || url.starts_with("http://"))
+    };
+    let reason = answer["reason"].as_str()?.chars().take(REASON_CHARS_MAX).collect();
+    Some(Box::new(Offer { reason, url: answer["url"].as_str().filter(is_web).map(str::to_owned) }))
 }
 
 /// Logs that the webhook gave no usable answer, and refuses.

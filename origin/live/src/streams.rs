@@ -6,8 +6,8 @@ mod remote;
 mod table;
 mod transcoded;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use headwater_media::flow::ReceiveStats;
@@ -25,7 +25,7 @@ pub use self::transcoded::{TRANSCODED_TRACKS, TranscodedTracks, TranscodedWriter
 use crate::clock::Clock;
 #[doc(hidden)]
 pub use crate::deprecated::streams::*;
-use crate::ingest::{EndReason, IngestOptions};
+use crate::ingest::{CueObserver, EndReason, IngestOptions, PlacedCue};
 use crate::ownership::{ClaimError, OwnerUpdate, Ownership, PauseDetector};
 
 /// What happens to a second publisher on a live name (`[ingest] policy`).
@@ -147,6 +147,7 @@ struct Shared {
     draining: AtomicBool,
     /// Incremented when a stream is added or removed.
     changes: watch::Sender<u64>,
+    on_cue: OnceLock<CueObserver>,
 }
 
 impl Streams {
@@ -167,9 +168,15 @@ impl Streams {
             table: Table::default(),
             draining: AtomicBool::new(false),
             changes: watch::channel(0).0,
+            on_cue: OnceLock::new(),
             options,
         };
         Self { shared: Arc::new(shared) }
+    }
+
+    /// Calls `observer`, which must not block, with publishers' SCTE-35 cues. Only the first call has an effect.
+    pub fn observe_cues(&self, observer: impl Fn(&StreamName, PlacedCue) + Send + Sync + 'static) {
+        self.shared.on_cue.get_or_init(|| Arc::new(observer));
     }
 
     /// Wakes the tasks that wait for a stream.

@@ -129,7 +129,7 @@ impl Host {
             }
             match (entry["kind"].as_str(), topic_of(&entry)) {
                 // Nodes that followed another host may lack it. Listeners skip what they have.
-                (Some("bid" | "lot" | "poll" | "slow-mode"), _)
+                (Some("bid" | "lot" | "poll" | "slow-mode" | "product"), _)
                     if entry["seq"].as_u64() <= Some(feed.newest.seq) =>
                 {
                     self.send(feed, Effect::Passing, entry, now);
@@ -173,7 +173,9 @@ impl Host {
             .map(|(name, poll)| poll.describe(name));
         let slow_mode =
             (outdated.is_none() && room.slow_mode_ms > 0).then(|| room.describe_slow_mode());
-        for state in lots.chain(polls).chain(slow_mode) {
+        let product =
+            (outdated.is_none() && room.product.is_some()).then(|| room.describe_product());
+        for state in lots.chain(polls).chain(slow_mode).chain(product) {
             if let Some(topic) = topic_of(&state) {
                 self.send(feed, Effect::State(topic), state, now);
             }
@@ -304,7 +306,7 @@ fn topic_of(message: &Value) -> Option<String> {
     match message["kind"].as_str()? {
         "lot" | "bid" => Some(format!("lot/{}", message["lot"].as_str()?)),
         "poll" | "vote" => Some(format!("poll/{}", message["poll"].as_str()?)),
-        "slow-mode" => Some("slow-mode".to_owned()),
+        kind @ ("slow-mode" | "product") => Some(kind.to_owned()),
         _ => None,
     }
 }

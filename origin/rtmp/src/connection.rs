@@ -18,6 +18,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
+use super::cue::CueMessage;
 use super::error::RtmpError;
 use super::options::{RtmpDeps, RtmpOptions};
 use super::session::{Event, PublishRequest, Refusal, Session};
@@ -175,12 +176,23 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                     deadline = Instant::now() + self.options.handshake_timeout;
                 }
             }
+            self.pass_cues();
             let shutdown = self.shutdown.clone();
             tokio::select! {
                 biased;
                 flushed = self.flush() => flushed?,
                 // A client that does not read must not delay shutdown.
                 () = shutdown.cancelled() => return Err(shutting_down()),
+            }
+        }
+    }
+
+    fn pass_cues(&mut self) {
+        for CueMessage { cues, time } in self.session.take_cues() {
+            let Some(live) = &self.live else { return };
+            match cues {
+                Ok(cues) => cues.into_iter().for_each(|cue| live.publisher.cue(cue, time)),
+                Err(error) => live.publisher.warn_of_cue(&error),
             }
         }
     }

@@ -7,6 +7,7 @@
 pub mod amf0;
 pub mod chunk;
 mod connection;
+mod cue;
 mod deprecated;
 pub mod error;
 pub mod flv;

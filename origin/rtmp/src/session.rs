@@ -9,6 +9,7 @@ use headwater_media::StreamName;
 
 use super::amf0::{self, Value};
 use super::chunk::{ChunkLimits, ChunkReader, Message};
+use super::cue::{self, CueMessage};
 use super::error::RtmpError;
 use super::handshake::Handshake;
 use super::reply::{Replies, kind, user_control};
@@ -30,6 +31,9 @@ const ACK_WINDOW_MIN: u32 = 4_096;
 /// Maximum bytes between acknowledgements, whatever the window. Some encoders disconnect after 30 s
 /// of silence, and static video fills a window slowly.
 const ACK_BYTES_MAX: u32 = 128 << 10;
+
+/// Maximum ad cues per read.
+const CUES_MAX: usize = 16;
 
 /// Limits of a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -123,6 +127,7 @@ pub struct Session {
     received: u32,
     unacknowledged: u32,
     ack_window: u32,
+    cues: Vec<CueMessage>,
 }
 
 /// An aggregate message being split.
@@ -153,6 +158,7 @@ impl Session {
             received: 0,
             unacknowledged: 0,
             ack_window: ACK_WINDOW_DEFAULT,
+            cues: Vec::new(),
         }
     }
 
@@ -170,6 +176,11 @@ impl Session {
     /// Bytes to send, in order.
     pub fn take_output(&mut self) -> Bytes {
         self.replies.take()
+    }
+
+    /// The ad cues since the last call.
+    pub(crate) fn take_cues(&mut self) -> Vec<CueMessage> {
+        std::mem::take(&mut self.cues)
     }
 
     /// Whether a publish is in progress.
@@ -344,8 +355,11 @@ impl Session {
             }
         };
         let mut values = values.into_iter().skip_while(|v| v.as_str() == Some("@setDataFrame"));
-        let is_metadata = values.next()?.as_str() == Some("onMetaData");
-        values.next().filter(|_| is_metadata).map(Event::Metadata)
+        let (name, body) = (values.next()?, values.next()?);
+        if cue::MESSAGES.contains(&name.as_str()?) && self.cues.len() < CUES_MAX {
+            self.cues.extend(CueMessage::read(&body));
+        }
+        (name.as_str()? == "onMetaData").then_some(Event::Metadata(body))
     }
 
     fn command(&mut self, stream: u32, payload: &[u8]) -> Result<Option<Event>, RtmpError> {

@@ -13,6 +13,7 @@ use ipnet::IpNet;
 use super::access_values::{AcmeChallenge, Country, Domain, EventName, HttpUrl};
 use super::header::Header;
 use super::page_origin::PageOrigin;
+use super::protection::{Ads, Drm};
 use super::rendition_values::{EncoderName, When};
 use super::schema::{KeyDoc, Section, SetError, all_interfaces, read, secs, section, within};
 use super::value::{Input, Value};
@@ -375,6 +376,15 @@ pub struct ExtendedConfig {
     pub rules: Vec<AuthRule>,
     /// `[[webhooks]]`
     pub webhooks: Vec<Webhook>,
+    /// `[[drm]]`
+    pub drm: Vec<Drm>,
+    /// `[[ads]]`
+    pub ads: Vec<Ads>,
+}
+
+/// Whether one of a section's `streams` matches.
+pub(crate) fn matches_any(patterns: &[StreamGlob], stream: &StreamName) -> bool {
+    patterns.iter().any(|pattern| pattern.matches(stream))
 }
 
 impl ExtendedConfig {
@@ -387,8 +397,7 @@ impl ExtendedConfig {
     /// The latency that players of `stream` hold, if any.
     #[must_use]
     pub fn target_latency(&self, stream: &StreamName) -> Option<Duration> {
-        let rule =
-            self.play_rules.iter().find(|rule| rule.streams.iter().any(|it| it.matches(stream)));
+        let rule = self.play_rules.iter().find(|rule| matches_any(&rule.streams, stream));
         Some(rule.map_or(self.play.target_latency, |rule| rule.target_latency))
             .filter(|it| !it.is_zero())
     }
@@ -436,7 +445,7 @@ impl ExtendedConfig {
 }
 
 /// One of each section that can be repeated.
-pub(super) fn example_tables() -> [Box<dyn Section>; 7] {
+pub(super) fn example_tables() -> [Box<dyn Section>; 9] {
     [
         Box::new(AuthKey::default()),
         Box::new(AuthUser::default()),
@@ -445,5 +454,7 @@ pub(super) fn example_tables() -> [Box<dyn Section>; 7] {
         Box::new(Renditions::default()),
         Box::new(PlayRule::default()),
         Box::new(Pathway::default()),
+        Box::new(Drm::default()),
+        Box::new(Ads::default()),
     ]
 }

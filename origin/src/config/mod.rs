@@ -10,6 +10,7 @@ mod extended;
 mod header;
 mod ice;
 mod page_origin;
+mod protection;
 mod read;
 mod rendition_values;
 mod schema;
@@ -21,6 +22,7 @@ use std::path::Path;
 
 pub use access_values::{AcmeChallenge, Country, Domain, EventName, HttpUrl};
 pub use cluster::{BaseUrl, HostPort};
+pub(crate) use extended::matches_any;
 pub use extended::{
     Acme, AuthKey, AuthRule, AuthUser, ExtendedAuth, ExtendedCluster, ExtendedConfig, ExtendedHls,
     ExtendedLimits, HttpTls, Pathway, Play, PlayRule, Renditions, Rooms, RtmpTls, Steering,
@@ -30,6 +32,8 @@ pub use header::Header;
 pub use headwater_access::StreamGlob;
 pub use ice::IceServer;
 pub use page_origin::PageOrigin;
+pub(crate) use protection::parse_key;
+pub use protection::{Ads, Drm, KeySupply, KeySystem};
 pub use read::{ConfigError, ConfigErrors, FlagValue, Origin, Reading};
 pub use rendition_values::{EncoderName, When};
 pub use schema::{

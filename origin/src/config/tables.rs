@@ -10,7 +10,7 @@ use super::schema::Section;
 use super::value::Input;
 
 /// Their full names.
-pub(super) const TABLES: [&str; 7] = [
+pub(super) const TABLES: [&str; 9] = [
     "auth.keys",
     "auth.users",
     "auth.rules",
@@ -18,6 +18,8 @@ pub(super) const TABLES: [&str; 7] = [
     "renditions",
     "play.rules",
     "steering.pathways",
+    "drm",
+    "ads",
 ];
 
 /// RFC 7518 §3.2 asks for as many bytes as the hash has.
@@ -26,7 +28,7 @@ const SECRET_BYTES_MIN: usize = 32;
 const RUNGS_MAX: usize = 8;
 
 /// A section that can be repeated.
-trait Table: Section + Default {
+pub(super) trait Table: Section + Default {
     /// What is wrong with the section as a whole.
     fn validate(&self, earlier: &[Self], warnings: &mut Vec<String>) -> Result<(), String>;
 }
@@ -47,6 +49,8 @@ impl Reading {
             "renditions" => self.extended.renditions = self.list(value, origin, locate),
             "play.rules" => self.extended.play_rules = self.list(value, origin, locate),
             "steering.pathways" => self.extended.pathways = self.list(value, origin, locate),
+            "drm" => self.extended.drm = self.list(value, origin, locate),
+            "ads" => self.extended.ads = self.list(value, origin, locate),
             _ => self.extended.webhooks = self.list(value, origin, locate),
         }
     }
@@ -148,7 +152,7 @@ impl Table for Pathway {
     }
 }
 
-fn require_streams(streams: &[StreamGlob]) -> Result<(), String> {
+pub(super) fn require_streams(streams: &[StreamGlob]) -> Result<(), String> {
     match streams {
         [] => Err("`streams` is missing; \"**\" matches every stream".into()),
         _ => Ok(()),

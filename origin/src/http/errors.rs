@@ -95,7 +95,7 @@ pub(super) fn malformed_body(detail: impl Into<String>) -> Problem {
 pub(super) fn refused(refusal: &Refusal, request: HttpRequest<'_>, access: &Access) -> Problem {
     let status = StatusCode::from_u16(refusal.status()).unwrap_or(StatusCode::FORBIDDEN);
     let (slug, title) = refusal.problem();
-    let problem = Problem::new(status, slug, title, refusal.to_string());
+    let problem = Problem::new(status, slug, title, refusal.to_string()).offering(refusal.offer());
     match refusal.retry_after() {
         Some(seconds) => problem.retry_after(seconds),
         None if status == StatusCode::UNAUTHORIZED => {

@@ -3,6 +3,7 @@
 pub mod api;
 mod body;
 mod body_guard;
+mod clearkey;
 mod direct;
 mod early_errors;
 mod errors;
@@ -49,14 +50,17 @@ pub use routes::Routes;
 use serde::Serialize;
 pub use webrtc::WebRtcSessions;
 
+use crate::ads::AdService;
 use crate::bridge::Bridge;
 use crate::config::Config;
 #[doc(hidden)]
 pub use crate::deprecated::http::*;
+use crate::drm::ContentKeys;
 use crate::monitor::Monitor;
 use crate::node::Reloader;
 use crate::rooms::RoomService;
 use crate::steering::Steering;
+use crate::stream_rules::StreamRules;
 use crate::telemetry::Telemetry;
 
 /// The bound listener addresses; `None` for disabled listeners.
@@ -129,6 +133,9 @@ pub(crate) struct NodeServices {
     pub(crate) monitor: Arc<Monitor>,
     pub(crate) telemetry: Arc<Telemetry>,
     pub(crate) steering: Steering,
+    pub(crate) rules: Arc<StreamRules>,
+    pub(crate) keys: Arc<ContentKeys>,
+    pub(crate) ads: Arc<AdService>,
 }
 
 impl App {

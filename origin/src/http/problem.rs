@@ -2,6 +2,7 @@
 
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
+use headwater_access::Offer;
 use http::StatusCode;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue, RETRY_AFTER};
 use http_body_util::Full;
@@ -15,10 +16,10 @@ pub const PROBLEM_TYPE: &str = "application/problem+json";
 pub struct Problem {
     status: StatusCode,
     headers: Vec<(HeaderName, HeaderValue)>,
-    body: Members,
+    body: Box<Members>,
 }
 
-/// The members of RFC 9457 §3.1 and one extension.
+/// The members of RFC 9457 §3.1 and its extensions.
 #[derive(Clone, Debug, Serialize)]
 struct Members {
     #[serde(rename = "type")]
@@ -28,6 +29,8 @@ struct Members {
     detail: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     publisher_elsewhere: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    offer: Option<Box<Offer>>,
 }
 
 /// `detail` is truncated to this length, since it may echo client input.
@@ -48,15 +51,27 @@ impl Problem {
             detail.truncate(detail.floor_char_boundary(DETAIL_BYTES_MAX));
             detail.push('…');
         }
-        let body =
-            Members { slug, title, status: status.as_u16(), detail, publisher_elsewhere: None };
-        Self { status, headers: Vec::new(), body }
+        let body = Members {
+            slug,
+            title,
+            status: status.as_u16(),
+            detail,
+            publisher_elsewhere: None,
+            offer: None,
+        };
+        Self { status, headers: Vec::new(), body: Box::new(body) }
     }
 
     /// Adds the id prefix of the session that publishes the stream on another node.
     #[must_use]
     pub fn published_by(mut self, session: Option<String>) -> Self {
         self.body.publisher_elsewhere = session;
+        self
+    }
+
+    /// Adds how a refused viewer can get access.
+    pub(super) fn offering(mut self, offer: Option<&Offer>) -> Self {
+        self.body.offer = offer.cloned().map(Box::new);
         self
     }
 

@@ -28,7 +28,9 @@ use super::health::Report;
 use super::params::PathParam;
 use super::response_budget::{self, ResponseLimit};
 use super::service::{Peer, Service};
-use super::{App, NodeServices, Problem, api, errors, http3, params, reports, rooms, webrtc};
+use super::{
+    App, NodeServices, Problem, api, clearkey, errors, http3, params, reports, rooms, webrtc,
+};
 use crate::assets;
 
 /// `Server` of every response.
@@ -169,6 +171,7 @@ pub(super) fn router(app: &Arc<App>) -> Router {
         .merge(webrtc::router())
         .merge(rooms::router())
         .merge(reports::router())
+        .merge(clearkey::router())
         .route("/", get(page))
         .route("/publish/{*stream}", get(stream_page))
         .route("/play/{*stream}", get(stream_page))
@@ -239,6 +242,17 @@ async fn stream_page(
         return Ok(
             api::page_status::respond(&app, peer, &parts, action, &params::stream(name)?).await
         );
+    }
+    if let Some((name, services)) =
+        name.strip_suffix("/-/breaks").zip(parts.extensions.get::<Arc<NodeServices>>())
+    {
+        return Ok(api::page_status::respond_with_breaks(
+            &app,
+            services,
+            (peer, &parts),
+            &params::stream(name)?,
+        )
+        .await);
     }
     params::stream(name.strip_suffix('/').unwrap_or(&name))?;
     page(parts.uri, parts.headers).await

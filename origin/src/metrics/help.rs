@@ -3,7 +3,7 @@
 use metrics::{KeyName, Recorder, Unit};
 
 /// Name and description, sorted by name.
-const HELP: [(&str, &str); 173] = [
+const HELP: [(&str, &str); 176] = [
     ("headwater_access_jwks_fetches_total", "Fetches of JSON Web Key Sets, by result."),
     ("headwater_access_limited_total", "Requests refused by a limit per client, by limit."),
     (
@@ -16,6 +16,14 @@ const HELP: [(&str, &str); 173] = [
         "Clients or verdicts that a full table could not track, by table.",
     ),
     ("headwater_access_uncounted_total", "Updates for max_sessions that did not reach the leader."),
+    (
+        "headwater_ad_cues_total",
+        "SCTE-35 cues from publishers, by result: applied, ignored (a repeat), invalid or dropped.",
+    ),
+    (
+        "headwater_ad_decisions_total",
+        "Requests to a VAST ad server, by result: filled, empty or failed.",
+    ),
     ("headwater_audio_bridge_errors_total", "Audio packets that could not be transcoded."),
     ("headwater_audio_bridges", "Running audio transcodes."),
     ("headwater_audio_bridges_refused_total", "Audio transcodes refused by a limit."),
@@ -68,6 +76,7 @@ const HELP: [(&str, &str); 173] = [
         "headwater_connections_made_way_total",
         "Idle connections evicted for new ones because their listener was full.",
     ),
+    ("headwater_drm_keys_total", "Attempts to get a content key, by result."),
     (
         "headwater_hls_part_latency_seconds",
         "Time from the packager waking up to a part's publication.",

@@ -15,7 +15,7 @@ use http::header::CONTENT_TYPE;
 use tokio::sync::Semaphore;
 
 use crate::http::NodeServices;
-use crate::{quality, rooms, telemetry};
+use crate::{drm, quality, rooms, telemetry};
 
 /// Calls of each kind in flight. They share a connection with the cluster's own requests.
 const CALLS_MAX: usize = 24;
@@ -107,7 +107,7 @@ impl Store for NodeBackend {
     }
 }
 
-/// Answers other nodes' questions about credentials, sessions, rooms, viewers' quality and traces.
+/// Answers other nodes' questions about credentials, sessions, keys, rooms, viewers' quality and traces.
 pub(super) struct Calls(pub(super) Access, pub(super) Arc<NodeServices>);
 
 impl CallHandler for Calls {
@@ -120,6 +120,7 @@ impl CallHandler for Calls {
         Box::pin(async move {
             match payload.split_first() {
                 Some((&rooms::CALL_PREFIX, call)) => services.rooms.hub.answer(call).await,
+                Some((&drm::CALL_PREFIX, call)) => services.keys.answer(call).await,
                 Some((&quality::CALL_PREFIX, _)) => services.monitor.quality.answer(),
                 Some((&telemetry::CALL_PREFIX, call)) => {
                     services.telemetry.answer(call).await;

@@ -9,7 +9,9 @@ use tokio::sync::Notify;
 
 use crate::access::SharedAccess;
 use crate::config::Config;
+use crate::drm::ContentKeys;
 use crate::http::App;
+use crate::stream_rules::StreamRules;
 use crate::webhooks::Webhooks;
 
 /// Keys that start like this take effect at once, as do the sections that can be repeated.
@@ -36,6 +38,7 @@ pub struct Reloader {
     current: ArcSwap<Config>,
     access: Arc<SharedAccess>,
     webhooks: Arc<Webhooks>,
+    protection: (Arc<StreamRules>, Arc<ContentKeys>),
     load: OnceLock<Load>,
     /// Keeps an older file from being applied after a newer one.
     turn: Mutex<()>,
@@ -47,6 +50,7 @@ impl Reloader {
         app: &Arc<App>,
         access: Arc<SharedAccess>,
         webhooks: Arc<Webhooks>,
+        protection: (Arc<StreamRules>, Arc<ContentKeys>),
     ) -> Arc<Self> {
         Arc::new(Self {
             current: ArcSwap::new(Arc::clone(&app.config)),
@@ -54,6 +58,7 @@ impl Reloader {
             reloaded: Notify::new(),
             access,
             webhooks,
+            protection,
             load: OnceLock::new(),
             turn: Mutex::new(()),
         })
@@ -102,6 +107,11 @@ impl Reloader {
             Arc::new(self.load.get().context("this node has no configuration to read again")?()?);
         self.access.configure(config.access_settings()?);
         self.webhooks.configure(&config.extended().webhooks);
+        let (rules, keys) = &self.protection;
+        rules.configure(Arc::clone(&config));
+        if config.extended().drm != self.current().extended().drm {
+            keys.forget();
+        }
         if let Some(sfu) = &*self.app.sfu.load() {
             sfu.limit_load(config.extended().limits.webrtc_load);
         }

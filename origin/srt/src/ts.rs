@@ -12,8 +12,9 @@ use std::collections::HashSet;
 use headwater_live::ingest::{Publisher, PushError, RawFrame, TrackId};
 use headwater_live::recode::{NewRecoder, no_recoder};
 use headwater_media::codec::{CodecError, FrameStamp, ParsedFrame};
-use headwater_media::ts::{DemuxOptions, Demuxer, Event, LostReason, Pes, StreamFormat};
-use headwater_media::{Labels, Language, MediaKind, WallTime};
+use headwater_media::time::widen;
+use headwater_media::ts::{DemuxOptions, Demuxer, Event, LostReason, Pes, SCTE_35, StreamFormat};
+use headwater_media::{ClockRate, Labels, Language, MediaKind, MediaTime, WallTime};
 use metrics::counter;
 
 use self::parser::Parser;
@@ -22,6 +23,9 @@ use self::parser::Parser;
 const STREAMS_MAX: usize = 16;
 /// Maximum bytes of incomplete frames across all streams.
 const BUFFERED_BYTES_MAX: usize = 32 << 20;
+
+/// Width of MPEG-TS timestamps.
+const TIME_BITS: u32 = 33;
 
 /// Totals of a [`TsIngest`].
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
@@ -44,6 +48,8 @@ pub struct TsIngest {
     warned: HashSet<&'static str>,
     /// Descriptions of unsupported streams.
     unsupported: Vec<String>,
+    /// The newest PTS, near which a cue's is unwrapped.
+    newest_pts: Option<i64>,
 }
 
 struct Stream {
@@ -70,6 +76,7 @@ impl TsIngest {
             uncharged_bytes: 0,
             warned: HashSet::new(),
             unsupported: Vec::new(),
+            newest_pts: None,
         }
     }
 
@@ -128,6 +135,7 @@ impl TsIngest {
                 }
                 Event::Pes(pes) => {
                     self.uncharged_bytes += pes.data.len();
+                    self.newest_pts = pes.pts.or(self.newest_pts);
                     self.pes(&pes, now)?;
                     // Bytes that yield no frame count against the bitrate limit too.
                     let idle = self.uncharged_bytes.saturating_sub(self.buffered());
@@ -136,7 +144,15 @@ impl TsIngest {
                 }
                 Event::Lost { pid, reason } => self.lost(pid, reason),
                 Event::Unsupported { pid, name, .. } => self.leave_out(pid, name),
-                Event::Data { pid, name } => {
+                Event::Cues(Ok(cues)) => {
+                    for cue in cues {
+                        let ticks = cue.pts.map(|pts| widen(pts, TIME_BITS, self.newest_pts));
+                        self.publisher
+                            .cue(cue, ticks.map(|it| MediaTime::new(it, ClockRate::VIDEO)));
+                    }
+                }
+                Event::Cues(Err(error)) => self.publisher.warn_of_cue(&error),
+                Event::Data { pid, name } if name != SCTE_35 => {
                     tracing::info!(pid, "{name} in the MPEG-TS stream is not forwarded");
                 }
                 _ => {}

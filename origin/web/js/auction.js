@@ -1,6 +1,6 @@
 // The auction page: the current lot with its price, countdown and bids.
 import { showChat } from './chat.js';
-import { isAccepted, joinRoom, nameOf, on } from './room-page.js';
+import { isAccepted, joinRoom, money, nameOf, on } from './room-page.js';
 import { element, find, showNote, showPill } from './ui.js';
 
 /** @import { RoomMessage } from '../sdk/types.js' */
@@ -34,17 +34,6 @@ function currentLot() {
   const [closed] = all('closed').sort((a, b) => b.closes_at - a.closes_at);
   const [next] = all('waiting').sort((a, b) => a.opens_at - b.opens_at);
   return open ?? (next && (!closed || room.time - closed.closes_at > CLOSING_MS) ? next : closed);
-}
-
-/**
- * @param {number} amount in minor units
- * @param {string | null} currency
- */
-function money(amount, currency) {
-  if (!currency) return amount.toLocaleString();
-  const format = { style: /** @type {const} */ ('currency'), currency };
-  const value = amount / 10 ** (new Intl.NumberFormat(undefined, format).resolvedOptions().maximumFractionDigits ?? 2);
-  return value.toLocaleString(undefined, { ...format, ...(Number.isInteger(value) && { maximumFractionDigits: 0, minimumFractionDigits: 0 }) });
 }
 
 /** @param {RoomMessage} lot */

@@ -39,6 +39,7 @@ export function joinRoom(page) {
   showConnection(room);
   showReactions(room);
   showPoll(room);
+  showProduct(room);
   return room;
 }
 
@@ -53,6 +54,17 @@ export function on(room, type, listener) {
 
 /** @param {string | null} subject */
 export const nameOf = (subject) => subject?.replace(/^guest:/, '') ?? 'Anonymous';
+
+/**
+ * @param {number} amount in minor units
+ * @param {string | null} currency
+ */
+export function money(amount, currency) {
+  if (!currency) return amount.toLocaleString();
+  const format = { style: /** @type {const} */ ('currency'), currency };
+  const value = amount / 10 ** (new Intl.NumberFormat(undefined, format).resolvedOptions().maximumFractionDigits ?? 2);
+  return value.toLocaleString(undefined, { ...format, ...(Number.isInteger(value) && { maximumFractionDigits: 0, minimumFractionDigits: 0 }) });
+}
 
 /**
  * Waits for a receipt, and shows a refusal in `note`. Returns whether the message was accepted.
@@ -144,5 +156,20 @@ function showPoll(room) {
       find('b', HTMLElement, button).textContent = share;
     });
     find('#votes').textContent = `${total} ${total === 1 ? 'vote' : 'votes'}${state === 'open' ? '' : ' · closed'}`;
+  });
+}
+
+/** @param {Room} room */
+function showProduct(room) {
+  const card = find('#product');
+  on(room, 'product', ({ product }) => {
+    card.hidden = !product;
+    if (!product) return;
+    const { title, price, currency, url, image } = product;
+    card.replaceChildren(...[
+      image && element('img', { src: image, alt: '' }),
+      element('div', {}, element('h2', {}, title), element('p', {}, price === null ? '' : money(price, currency))),
+      url && element('a', { href: url, target: '_blank', rel: 'noopener', 'aria-label': `Buy ${title}` }, 'Buy'),
+    ].filter(Boolean));
   });
 }

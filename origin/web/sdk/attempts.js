@@ -14,7 +14,7 @@ import { WebRtcEngine } from './webrtc.js';
 
 /** Failures of a protocol that another may not have. */
 const PROTOCOL_FAILURES = ['unsupported', 'media-unreachable', 'overloaded', 'bad-address'];
-const FINAL_FAILURES = ['bad-address', 'kicked', 'token-required', 'token-expired', 'token-invalid', 'not-allowed'];
+const FINAL_FAILURES = ['bad-address', 'kicked', 'no-licence', 'token-required', 'token-expired', 'token-invalid', 'not-allowed'];
 /** Poll interval while a stream is not live. */
 const NOT_LIVE_RETRY_MS = 1000;
 

@@ -61,6 +61,9 @@ export class Controls {
   #message = create('p', { class: 'message', role: 'status' });
   #notice = create('p', { class: 'notice', role: 'status' });
   #start = create('button', { class: 'start', type: 'button' });
+  #pay = create('a', { class: 'pay', part: 'pay', target: '_blank', rel: 'noopener' }, 'Continue watching');
+  #centre = create('div', { class: 'centre' }, this.#start, this.#message, this.#pay);
+  #advert = create('a', { class: 'advert', target: '_blank', rel: 'noopener sponsored' });
   #unmute = create('button', { class: 'unmute', type: 'button' }, icon('muted'), 'Turn audio on');
   #toggle = create('button', { type: 'button' });
   #mute = create('button', { type: 'button' });
@@ -81,7 +84,7 @@ export class Controls {
     const sheet = new CSSStyleSheet();
     sheet.replaceSync(STYLE);
     root.adoptedStyleSheets = [sheet];
-    root.append(this.video, create('div', { class: 'centre' }, this.#start, this.#message), this.#notice, this.#unmute, this.#bar);
+    root.append(this.video, this.#centre, this.#advert, this.#notice, this.#unmute, this.#bar);
     labelButton(this.#start, 'Start playing', 'play');
     labelButton(this.#full, 'Full screen', 'full');
     this.#start.addEventListener('click', () => {
@@ -92,9 +95,9 @@ export class Controls {
     for (const button of [this.#mute, this.#unmute]) button.addEventListener('click', () => this.toggleMute());
     this.#full.addEventListener('click', () => this.toggleFullscreen());
     this.video.addEventListener('dblclick', () => this.toggleFullscreen());
-    this.#volume.addEventListener('input', () => Object.assign(this.video, { volume: this.#volume.valueAsNumber, muted: false }));
+    this.#volume.addEventListener('input', () => Object.assign(this.audible, { volume: this.#volume.valueAsNumber, muted: false }));
     this.#quality.addEventListener('change', () => { host.quality = this.#quality.value; });
-    this.video.addEventListener('volumechange', () => this.#show());
+    root.addEventListener('volumechange', () => this.#show(), { capture: true });
     for (const type of ['pointermove', 'pointerdown', 'focusin']) host.addEventListener(type, () => this.#wake());
     this.#show();
   }
@@ -112,11 +115,16 @@ export class Controls {
       this.#show();
       this.#wake();
     });
-    on('latency', () => this.#show());
+    for (const type of ['latency', 'ad']) on(type, () => this.#show());
     on('quality', this.#showQualities.bind(this));
     on('error', this.#showNotice.bind(this));
     this.#wake();
     this.#show();
+  }
+
+  /** The element whose audio the viewer hears. */
+  get audible() {
+    return this.#player?.ad?.video ?? this.video;
   }
 
   get #isStopped() {
@@ -130,7 +138,7 @@ export class Controls {
 
   toggleMute() {
     this.#hasChosenAudio = true;
-    this.video.muted = !this.video.muted;
+    this.audible.muted = !this.audible.muted;
   }
 
   toggleFullscreen() {
@@ -149,14 +157,19 @@ export class Controls {
   }
 
   #show() {
-    const { state = 'idle', message = '', error = null, latency = null, stats = null } = this.#player ?? {};
-    const { muted, volume } = this.video;
+    const { state = 'idle', message = '', error = null, latency = null, stats = null, ad = null } = this.#player ?? {};
+    const { muted, volume } = this.audible;
+    Object.assign(this.#pay, { hidden: state !== 'locked' || !error?.url, href: error?.url ?? '' });
+    Object.assign(this.#advert, { hidden: !ad, textContent: ad?.link ? 'Ad · Learn more' : 'Ad' });
+    if (ad?.link) this.#advert.href = ad.link;
+    else this.#advert.removeAttribute('href');
     const isAudioOnly = state === 'playing' && Boolean(stats?.audioCodec) && !stats?.codec;
-    const text = isAudioOnly ? 'Audio only' : message;
+    const text = (!ad && (isAudioOnly ? 'Audio only' : message)) || '';
     const reason = error?.fatal && !['token-required', 'token-expired'].includes(error.code) ? error.reason : '';
     if (this.#message.textContent !== text + reason) this.#message.replaceChildren(text, ...(reason ? [create('small', {}, reason)] : []));
     // Most interruptions are over before a message would help.
     this.#message.classList.toggle('late', !error && ['connecting', 'reconnecting', 'buffering'].includes(state));
+    this.#centre.classList.toggle('locked', state === 'locked');
     this.#start.hidden = !['idle', 'paused'].includes(state);
     this.#unmute.hidden = !muted || this.#hasChosenAudio || state !== 'playing' || !stats?.audioCodec;
     labelButton(this.#toggle, this.#isStopped ? 'Play' : 'Pause', this.#isStopped ? 'play' : 'pause');

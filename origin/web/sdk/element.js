@@ -3,10 +3,12 @@ import { Controls } from './controls.js';
 import { Player } from './player.js';
 import { parseDuration } from './source.js';
 
-const EVENTS = ['state', 'latency', 'quality', 'error', 'report'];
+/** @import { PlayerOptions } from './types.js' */
+
+const EVENTS = ['state', 'latency', 'quality', 'error', 'ad', 'report'];
 /** Attributes whose change needs a new player. */
 const RESTARTING = ['src', 'protocol', 'target-latency', 'servers', 'cmcd'];
-const SETTERS = /** @type {const} */ (['src', 'token', 'quality', 'muted', 'controls']);
+const SETTERS = /** @type {const} */ (['src', 'token', 'quality', 'muted', 'controls', 'drm']);
 
 /** Without `HTMLElement`, as in server-side rendering, the module must still load. */
 const ElementBase = globalThis.HTMLElement ?? class {};
@@ -19,6 +21,8 @@ export class HeadwaterPlayer extends ElementBase {
   player = null;
   #isUpdating = false;
   #isStale = true;
+  /** @type {PlayerOptions['drm']} */
+  #drm;
 
   get video() {
     return this.ui.video;
@@ -76,12 +80,22 @@ export class HeadwaterPlayer extends ElementBase {
     this.setAttribute('controls', controls);
   }
 
+  get drm() {
+    return this.#drm;
+  }
+
+  set drm(drm) {
+    this.#drm = drm;
+    this.#isStale = true;
+    this.#scheduleUpdate();
+  }
+
   get muted() {
-    return this.video.muted;
+    return this.ui.audible.muted;
   }
 
   set muted(muted) {
-    this.video.muted = muted;
+    this.ui.audible.muted = muted;
   }
 
   play() {
@@ -113,7 +127,7 @@ export class HeadwaterPlayer extends ElementBase {
    * @param {string | null} value
    */
   attributeChangedCallback(name, before, value) {
-    if (name === 'muted') this.video.muted = value !== null;
+    if (name === 'muted') this.muted = value !== null;
     else if (name === 'quality' && this.player) this.player.quality = this.quality;
     else if (name === 'token' && this.player) this.player.token = value || null;
     if (!RESTARTING.includes(name) || before === value) return;
@@ -147,6 +161,7 @@ export class HeadwaterPlayer extends ElementBase {
       quality: this.quality,
       servers: this.getAttribute('servers')?.split(/[\s,]+/) ?? [],
       cmcd: this.hasAttribute('cmcd'),
+      drm: this.#drm,
     });
     this.player = player;
     this.ui.attach(player);

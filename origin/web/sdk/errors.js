@@ -8,6 +8,8 @@ const MESSAGES = {
   'token-expired': 'Your access to this stream has expired.',
   'token-invalid': 'This token is not valid.',
   'not-allowed': 'You may not watch this stream.',
+  'payment-required': 'This stream needs a ticket.',
+  'no-licence': 'This stream is protected, and this browser got no licence for it.',
   'kicked': 'An operator has ended this session.',
   'unsupported': 'This browser cannot play this stream.',
   'not-live': 'Waiting for the stream to start',
@@ -29,6 +31,11 @@ const MESSAGES = {
 export class PlayerError extends Error {
   /** Whether the player has stopped. */
   fatal = false;
+  /**
+   * With `payment-required`, where the viewer can pay.
+   * @type {string | null}
+   */
+  url = null;
 
   /**
    * @param {ErrorCode} code
@@ -55,6 +62,7 @@ function refusalCode(error) {
  * @returns {ErrorCode}
  */
 function failureCode(error) {
+  if (error.slug === 'stream-protected') return 'unsupported';
   if (hasStatus(error, ...DENIED)) return refusalCode(error);
   if (error.slug === 'stream-not-found') return 'not-live';
   if (error.status === 422 || error.slug.startsWith('codec-not') || error.slug === 'webrtc-off') return 'unsupported';

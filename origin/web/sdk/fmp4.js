@@ -2,6 +2,11 @@
 
 /** The node numbers a fragment with its part's index in these bits. */
 const PART_INDEX_MASK = 0x3ff;
+/**
+ * The size of the fields that precede an encrypted sample entry's boxes.
+ * @type {Record<string, number>}
+ */
+const ENCRYPTED_ENTRY_BYTES = { encv: 78, enca: 28 };
 
 /**
  * @param {DataView} view
@@ -33,7 +38,10 @@ function findBox(view, ...[type, ...rest]) {
 export function readInit(bytes) {
   const media = findBox(new DataView(bytes.buffer), 'moov', 'trak', 'mdia');
   const header = findBox(media, 'mdhd');
-  const format = typeAt(findBox(media, 'minf', 'stbl', 'stsd'), 12).toLowerCase();
+  const entries = findBox(media, 'minf', 'stbl', 'stsd');
+  const fields = ENCRYPTED_ENTRY_BYTES[typeAt(entries, 12)];
+  const original = () => findBox(new DataView(entries.buffer, entries.byteOffset + 16 + fields), 'sinf', 'frma');
+  const format = (fields ? typeAt(original(), 0) : typeAt(entries, 12)).toLowerCase();
   return { timescale: header.getUint32(header.getUint8(0) === 1 ? 20 : 12), format };
 }
 

@@ -1,5 +1,23 @@
 // Freeze frame: keeps a video's last frame visible while the player reconnects.
 
+/**
+ * Lays `element` over `video`, and over whatever covers that already.
+ * @param {HTMLVideoElement} video
+ * @param {HTMLElement} element
+ */
+export function cover(video, element) {
+  element.className = 'held';
+  Object.assign(element.style, {
+    position: 'absolute', pointerEvents: 'none', objectFit: getComputedStyle(video).objectFit, background: '#05080a',
+    left: `${video.offsetLeft}px`, top: `${video.offsetTop}px`,
+    width: `${video.offsetWidth}px`, height: `${video.offsetHeight}px`,
+  });
+  let top = /** @type {Element} */ (video);
+  // A held frame belongs below an ad or a slate.
+  while (element.localName !== 'canvas' && top.nextElementSibling?.className === 'held') top = top.nextElementSibling;
+  top.after(element);
+}
+
 export class Hold {
   #video;
   #canvas = document.createElement('canvas');
@@ -7,7 +25,6 @@ export class Hold {
   /** @param {HTMLVideoElement} video */
   constructor(video) {
     this.#video = video;
-    this.#canvas.className = 'held';
     this.#canvas.setAttribute('aria-hidden', 'true');
   }
 
@@ -22,12 +39,7 @@ export class Hold {
     if (this.visible || width === 0 || video.readyState < video.HAVE_CURRENT_DATA) return;
     Object.assign(this.#canvas, { width, height });
     this.#canvas.getContext('2d')?.drawImage(video, 0, 0, width, height);
-    Object.assign(this.#canvas.style, {
-      position: 'absolute', pointerEvents: 'none', objectFit: getComputedStyle(video).objectFit,
-      left: `${video.offsetLeft}px`, top: `${video.offsetTop}px`,
-      width: `${video.offsetWidth}px`, height: `${video.offsetHeight}px`,
-    });
-    video.after(this.#canvas);
+    cover(video, this.#canvas);
   }
 
   drop() {

@@ -3,6 +3,7 @@ import { Adaptation } from './adaptation.js';
 import { StreamChanged, TrackBuffer, mimeTypeOf } from './buffer.js';
 import { Downloads } from './downloads.js';
 import { PlayerError } from './errors.js';
+import { Licences } from './licences.js';
 import { parseMultivariant } from './playlist.js';
 import { messageOf } from './request.js';
 import { bestWithin } from './source.js';
@@ -74,6 +75,7 @@ export class HttpEngine {
       await this.#start(signal);
       await new Promise((_, reject) => {
         this.#fail = reject;
+        new Licences(this.#context, reject).follow(signal);
         for (const track of this.#tracks) track.run().catch(reject);
         video.addEventListener('error', () => reject(new Error(video.error?.message)), { signal });
         video.addEventListener('waiting', () => {

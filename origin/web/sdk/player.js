@@ -3,8 +3,11 @@ import { Attempts } from './attempts.js';
 import { cmcdState, formatCmcd } from './cmcd.js';
 import { PlayerError, explain } from './errors.js';
 import { Hold } from './hold.js';
+import { Interstitials } from './interstitials.js';
+import { DENIED, hasStatus } from './request.js';
 import { Route } from './route.js';
 import { Servers, baseOf } from './servers.js';
+import { Slate } from './slate.js';
 import { parseSource, randomId } from './source.js';
 import { StreamStatus } from './status.js';
 import { aborted, firstOf, pause } from './waiting.js';
@@ -20,6 +23,9 @@ const SLOW_LATENCY_MS = 3000;
 const SLOW_FOR_MS = 5000;
 const SLOW_STALLS = 4;
 const SLOW_STALLS_WITHIN_MS = 30_000;
+/** The node may end a preview this much earlier than the player expects: it counts in whole seconds. */
+const PREVIEW_MARGIN_MS = 1500;
+const PAYMENT_POLL_MS = 2000;
 
 /** @type {Partial<Record<PlayerState, string>>} */
 const STATE_MESSAGES = {
@@ -27,7 +33,7 @@ const STATE_MESSAGES = {
   away: 'The stream is interrupted',
 };
 
-/** Events: `state`, `latency`, `quality`, `error` and `report`, each with its `detail`. */
+/** Events: `state`, `latency`, `quality`, `error`, `ad` and `report`, each with its `detail`. */
 export class Player extends EventTarget {
   /** @type {PlayerState} */
   state = 'idle';
@@ -52,6 +58,9 @@ export class Player extends EventTarget {
   route = null;
   #options;
   #hold;
+  #slate;
+  /** @type {Interstitials | null} */
+  #interstitials = null;
   /** @type {AbortController | null} */
   #run = null;
   /** @type {Engine | null} */
@@ -90,6 +99,13 @@ export class Player extends EventTarget {
     this.#options = { ...options };
     this.#status = new StreamStatus(this.#options);
     this.#hold = new Hold(video);
+    this.#slate = new Slate(video);
+  }
+
+  /** The ad on screen, with the element that plays it. */
+  get ad() {
+    const current = this.#interstitials?.current;
+    return current ? { ...current.slot.ad, video: current.video } : null;
   }
 
   get running() {
@@ -192,6 +208,7 @@ export class Player extends EventTarget {
     this.route?.stop();
     this.#closeEngine();
     this.#noticed.clear();
+    this.#interstitials = null;
   }
 
   #closeEngine() {
@@ -214,7 +231,8 @@ export class Player extends EventTarget {
     const attempts = new Attempts(options.protocol, this.video, route);
     this.route = route;
     route.start();
-    this.#status.follow({ stream, route, servers, report: () => this.#takeReport() }, signal);
+    const onAnswer = () => this.#onStatus(stream, signal);
+    this.#status.follow({ stream, route, servers, report: () => this.#takeReport(), onAnswer }, signal);
     this.#watchElement(signal);
     while (!signal.aborted) {
       const { engine: Class, hasFallback, isWaiting } = attempts;
@@ -231,6 +249,7 @@ export class Player extends EventTarget {
       const hasPlayed = this.#hasPlayed;
       this.#hold.take();
       this.#closeEngine();
+      if (await this.#awaitsPayment(cause, signal)) continue;
       if (hasPlayed) this.#counts.reconnects += 1;
       if (hasPlayed) this.#rebuffering.since ??= performance.now();
       if (hasPlayed) this.#setState('reconnecting');
@@ -241,6 +260,45 @@ export class Player extends EventTarget {
       if (error) this.#showFailure(error);
       await pause(delayMs, signal);
     }
+  }
+
+  /**
+   * @param {string} stream
+   * @param {AbortSignal} signal
+   */
+  #onStatus(stream, signal) {
+    this.#showSlate();
+    if (!this.#status.hasAds || this.#interstitials) return;
+    this.#interstitials = new Interstitials(this, (detail) => this.#emit('ad', detail));
+    this.#interstitials.follow(stream, signal);
+  }
+
+  #showSlate() {
+    this.#slate.show(['waiting', 'away', 'ended'].includes(this.state) ? this.#status.slate : null);
+  }
+
+  /**
+   * If a preview has ended the attempt, shows the offer until the viewer has paid, and returns true.
+   * @param {unknown} cause
+   * @param {AbortSignal} signal
+   */
+  async #awaitsPayment(cause, signal) {
+    const status = this.#status;
+    const wasPreview = status.isLocked(PREVIEW_MARGIN_MS);
+    if (!wasPreview && (!hasStatus(cause, ...DENIED) || explain(cause).code === 'unsupported')) return false;
+    await status.poll();
+    const isLocked = status.isLocked(PREVIEW_MARGIN_MS);
+    while (status.offer && status.isLocked(PREVIEW_MARGIN_MS) && !signal.aborted) {
+      const { reason: message, url } = status.offer;
+      this.#fail(Object.assign(new PlayerError('payment-required'), { message, url }), 'locked');
+      await pause(PAYMENT_POLL_MS, signal);
+      if (!signal.aborted) await status.poll();
+    }
+    if (this.state === 'locked') {
+      this.error = null;
+      this.#setState('connecting');
+    }
+    return wasPreview || isLocked || signal.aborted;
   }
 
   /**
@@ -347,6 +405,7 @@ export class Player extends EventTarget {
     const [now, sorted] = [performance.now(), this.#latencies.sort((a, b) => a - b)];
     this.#latencies = [];
     this.#status.checkForSleep();
+    if (this.#status.isLocked()) throw new PlayerError('payment-required');
     const { mediaTime } = this;
     const unseen = this.state === 'playing' && mediaTime !== this.#mediaTime && mediaTime ? this.time - mediaTime : null;
     const latency = sorted[sorted.length >> 1] ?? unseen;
@@ -444,6 +503,7 @@ export class Player extends EventTarget {
   #setState(state, message = STATE_MESSAGES[state] ?? '') {
     if (state === this.state && message === this.message) return;
     Object.assign(this, { state, message });
+    this.#showSlate();
     this.#emit('state', { state, message });
   }
 

@@ -2,7 +2,7 @@
 
 /**
  * An error response (RFC 9457).
- * @typedef {{type?: string, title?: string, detail?: string}} Problem
+ * @typedef {{type?: string, title?: string, detail?: string, offer?: import('./types.js').Offer}} Problem
  */
 
 const SEGMENT = /^[A-Za-z0-9._~-]{1,64}$/;

@@ -1,10 +1,10 @@
 // Polls what the node states about a stream: its owner's clock, its target latency, and the other nodes.
-import { DENIED, hasStatus, json, withQuery } from './request.js';
+import { DENIED, NodeError, hasStatus, json, withQuery } from './request.js';
 import { firstOf, pause } from './waiting.js';
 
 /** @import { Route } from './route.js' */
 /** @import { Servers } from './servers.js' */
-/** @import { PageStatus, PlayerOptions } from './types.js' */
+/** @import { Offer, PageStatus, PlayerOptions } from './types.js' */
 
 /** The interval doubles from the first to the second: early samples suffer from the player's start. */
 const POLL_FIRST_MS = 500;
@@ -24,6 +24,16 @@ export class StreamStatus {
   /** How far this device's clock is behind the owner's. */
   deviceErrorMs = 0;
   hasVideo = false;
+  hasAds = false;
+  /** @type {string | null} */
+  slate = null;
+  /**
+   * What the viewer is offered from the `performance.now()` `from` on, when a preview is over.
+   * @type {(Offer & {from: number}) | null}
+   */
+  offer = null;
+  /** Asks the node now. */
+  poll = async () => {};
   /** @type {number | null} */
   #nodeTargetMs = null;
   #best = { errorMs: Infinity, at: 0 };
@@ -52,6 +62,14 @@ export class StreamStatus {
     return at + (this.offsetMs ?? Date.now() - performance.now());
   }
 
+  /**
+   * Whether the viewer must pay to go on, now or within `marginMs`.
+   * @param {number} marginMs
+   */
+  isLocked(marginMs = 0) {
+    return this.offer !== null && this.offer.from <= performance.now() + marginMs;
+  }
+
   /** `performance.now()` may stand still while the device sleeps. */
   checkForSleep() {
     const [before, now] = [this.#timeOrigin, Date.now() - performance.now()];
@@ -67,17 +85,17 @@ export class StreamStatus {
 
   /**
    * Polls until `signal` aborts.
-   * @param {{stream: string, route: Route, servers: Servers, report: () => string | null}} player
+   * @param {{stream: string, route: Route, servers: Servers, report: () => string | null, onAnswer: () => void}} player
    *   `report` gives the CMCD to send with each poll, and at the end
    * @param {AbortSignal} signal
    */
-  async follow({ stream, route, servers, report }, signal) {
+  async follow({ stream, route, servers, report, onAnswer }, signal) {
     let listedAt = -Infinity;
     signal.addEventListener('abort', () => {
       const last = this.offsetMs === null ? null : report();
       if (last) navigator.sendBeacon(withQuery(`${route.server.url}/cmcd/${stream}`, { token: this.#options.token }), last);
     });
-    const poll = async () => {
+    this.poll = async () => {
       const { url } = route.server;
       const sentAt = performance.now();
       const nodes = sentAt - listedAt > POLL_MAX_MS / 2 ? '1' : null;
@@ -86,23 +104,28 @@ export class StreamStatus {
         const status = /** @type {PageStatus} */ (await json(withQuery(`${url}/play/${stream}/-/status`, query)));
         this.#sample(Date.parse(status.time), sentAt, performance.now());
         this.#nodeTargetMs = status.target_latency_ms ?? null;
-        this.hasVideo = status.has_video;
+        [this.hasVideo, this.hasAds, this.slate] = [status.has_video, status.has_ads, status.slate ?? null];
+        // A service without memory grants a whole preview each time: the first one counts.
+        const from = Math.min(this.offer?.from ?? Infinity, performance.now() + (status.preview?.left_ms ?? 0));
+        this.offer = status.preview ? { ...status.preview, from } : null;
+        if (!signal.aborted) onAnswer();
         if (status.nodes) {
           servers.merge(status.nodes, url);
           listedAt = sentAt;
         }
       } catch (error) {
+        if (error instanceof NodeError && error.members.offer) this.offer = { ...error.members.offer, from: 0 };
         // The engine reports an unreachable node or a refusal. Nodes limit refusals per address.
         if (hasStatus(error, 404, ...DENIED)) this.#intervalMs = POLL_MAX_MS;
       }
     };
-    this.ready = poll();
+    this.ready = this.poll();
     await this.ready;
     while (!signal.aborted) {
       this.#wake = new AbortController();
       await pause(this.#intervalMs, firstOf([signal, this.#wake.signal]));
       this.#intervalMs = Math.min(this.#intervalMs * 2, POLL_MAX_MS);
-      if (!signal.aborted) await poll();
+      if (!signal.aborted) await this.poll();
     }
   }
 

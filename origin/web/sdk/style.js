@@ -14,6 +14,11 @@ p { margin: 0; }
 .message small { display: block; color: #c3ccd4; font-size: 12px; overflow-wrap: anywhere; }
 .message.late { animation: appear 200ms 700ms both; }
 @keyframes appear { from { opacity: 0; } }
+.centre.locked { background: rgb(5 8 10 / 72%); backdrop-filter: blur(12px); }
+.locked .message { background: none; font-size: 17px; }
+.pay { padding: 11px 22px; border-radius: 22px; background: #fff; color: #05080a; font-weight: 650; text-decoration: none; }
+.pay:focus-visible { outline-offset: 3px; }
+.advert { position: absolute; top: 12px; left: 12px; padding: 8px 12px; border-radius: 8px; background: rgb(5 8 10 / 82%); color: inherit; }
 .notice { position: absolute; top: 12px; left: 12px; margin-right: 12px; font-size: 13px; }
 button, select { font: inherit; color: inherit; background: none; border: 0; border-radius: 8px; height: 44px; cursor: pointer; }
 button { display: inline-flex; align-items: center; justify-content: center; gap: 6px; min-width: 44px; padding: 0; }

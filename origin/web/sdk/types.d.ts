@@ -20,10 +20,43 @@ export interface PageStatus {
   time: string;
   target_latency_ms: number | null;
   has_video: boolean;
+  has_ads: boolean;
+  slate: string | null;
+  preview: (Offer & { left_ms: number }) | null;
   /** Only for publishers. `id` is a prefix; `sending` is null for a session on another node. */
   publisher: { id: string; sending: boolean | null } | null;
   /** Only with `?nodes=1`. `this` marks the node that responds. */
   nodes?: (ClusterNode & { this: boolean })[];
+}
+
+/** What the operator's service tells a viewer who has yet to pay. */
+export interface Offer {
+  reason: string;
+  url: string | null;
+}
+
+export interface Ad {
+  duration_ms: number;
+  hls: string | null;
+  mp4: string | null;
+  /** The advertiser's page. */
+  link: string | null;
+  /** VAST events, each with a URL to request. */
+  trackers: [string, string][];
+}
+
+export interface AdBreak {
+  id: string;
+  start: string;
+  end: string;
+  ads: Ad[];
+}
+
+export interface LicenceServer {
+  url?: string;
+  headers?: Record<string, string>;
+  /** The URL of the server's certificate, which FairPlay needs. */
+  certificate?: string;
 }
 
 export interface PlayerOptions {
@@ -39,11 +72,13 @@ export interface PlayerOptions {
   servers?: string[];
   /** Adds CMCD to media requests too. Caches must leave it out of their key. */
   cmcd?: boolean;
+  /** Licence servers or their URLs by key system, such as `com.widevine.alpha`. By default the node's ClearKey. */
+  drm?: Record<string, LicenceServer | string>;
 }
 
 export type PlayerState =
   | 'idle' | 'connecting' | 'waiting' | 'playing' | 'paused' | 'buffering' | 'away' | 'reconnecting' | 'ended'
-  | 'failed';
+  | 'locked' | 'failed';
 
 /** A layer or rendition of the video. */
 export interface Quality {

@@ -6,7 +6,7 @@ import { until } from './wait.mjs';
 function record() {
   const seen = { events: [], frames: [] };
   window.seen = seen;
-  for (const type of ['state', 'error', 'quality', 'latency', 'report']) {
+  for (const type of ['state', 'error', 'quality', 'latency', 'ad', 'report']) {
     document.addEventListener(type, ({ detail }) => {
       if (detail) seen.events.push({ type, ...detail, message: detail.message });
     }, { capture: true });

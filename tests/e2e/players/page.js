@@ -30,6 +30,7 @@ const STARTERS = {
   shaka: async (video, url, fail) => {
     const player = new window.shaka.Player();
     player.addEventListener('error', ({ detail }) => fail(`error ${detail.code} ${JSON.stringify(detail.data)}`));
+    player.configure(window.shakaConfig ?? {});
     await player.attach(video);
     await player.load(url);
     window.choose = (lines) => {

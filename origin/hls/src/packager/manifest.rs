@@ -6,10 +6,12 @@
 use std::fmt::Write as _;
 
 use headwater_media::codec::VideoRange;
-use headwater_media::{ClockRate, ConfigVersion, MediaTime, PlannedRendition, WallTime};
+use headwater_media::{AdBreak, ClockRate, ConfigVersion, MediaTime, PlannedRendition, WallTime};
 
+use super::ad_breaks::write_events;
 use super::multivariant::{AudioChoice, Entry, Labelled, select};
 use super::periods::{Period, Periods, with_media};
+use super::protection::Key;
 use super::snapshot::{Segment, Snapshot};
 
 /// How often players fetch the manifest. They learn of a new segment this late.
@@ -34,6 +36,10 @@ pub(crate) struct Request<'a> {
     pub(crate) folder: &'a str,
     pub(crate) has_pass: bool,
     pub(crate) now: WallTime,
+    pub(crate) key: Option<&'a Key>,
+    pub(crate) ad_breaks: &'a [AdBreak],
+    /// See [`headwater_media::Broadcast::display_offset`].
+    pub(crate) display_offset: i64,
 }
 
 /// `None` while there is no segment.
@@ -52,8 +58,8 @@ pub(crate) fn render(
             .flat_map(|period| period.segments.iter().filter_map(|it| it.last()))
     };
     let leader = newest().next()?;
-    let zero = leader.wall.0 - leader.start()?.micros();
-    let zero = WallTime(zero - zero.rem_euclid(DRIFT_STEP_MICROS)).to_rfc3339_millis();
+    let exact_zero = leader.wall.0 - leader.start()?.micros();
+    let zero = WallTime(exact_zero - exact_zero.rem_euclid(DRIFT_STEP_MICROS)).to_rfc3339_millis();
     let edge = newest().filter_map(|it| Some(it.start()?.micros() + it.micros())).max()?;
     let target = snapshots.iter().filter_map(|it| it.target_duration_s).max()?;
     let part = snapshots.iter().map(|it| it.part_target_micros()).max()?;
@@ -86,9 +92,20 @@ pub(crate) fn render(
          <PlaybackRate min=\"0.96\" max=\"1.04\"/>\n  </ServiceDescription>",
         latency / 1_000
     );
+    let date_of = |period: &Period<'_>| exact_zero + period.start - request.display_offset;
+    let protection = request.key.map(Key::manifest_elements).unwrap_or_default();
     for (at, period) in periods.iter().enumerate() {
-        let is_live = at + 1 == periods.len();
-        write_period(&mut out, period, &representations((period, is_live), renditions, ladder));
+        let end = periods.get(at + 1).map(date_of);
+        let _ =
+            writeln!(out, "  <Period id=\"{}\" start=\"{}\">", period.id, period_of(period.start));
+        write_events(&mut out, request.ad_breaks, date_of(period)..end.unwrap_or(i64::MAX));
+        write_sets(
+            &mut out,
+            period,
+            &representations((period, end.is_none()), renditions, ladder),
+            &protection,
+        );
+        out.push_str("  </Period>\n");
     }
     // Otherwise dash.js asks a third party for the time.
     let _ = writeln!(
@@ -178,8 +195,7 @@ fn representations<'a>(
     all
 }
 
-fn write_period(out: &mut String, period: &Period<'_>, all: &[Representation<'_>]) {
-    let _ = writeln!(out, "  <Period id=\"{}\" start=\"{}\">", period.id, period_of(period.start));
+fn write_sets(out: &mut String, period: &Period<'_>, all: &[Representation<'_>], protection: &str) {
     let (audio, video): (Vec<_>, Vec<_>) =
         all.iter().partition(|it| it.entry.codec.audio().is_some());
     // Layers of one codec are switched by bandwidth; each audio track is a choice of its own.
@@ -196,6 +212,7 @@ fn write_period(out: &mut String, period: &Period<'_>, all: &[Representation<'_>
             out,
             "    <AdaptationSet id=\"{id}\" contentType=\"{kind}\" mimeType=\"{kind}/mp4\"{language} segmentAlignment=\"true\">"
         );
+        out.push_str(protection);
         // Transfer characteristics of ISO/IEC 23091-2.
         let transfer = [(VideoRange::Pq, 16), (VideoRange::Hlg, 18)]
             .into_iter()
@@ -215,7 +232,6 @@ fn write_period(out: &mut String, period: &Period<'_>, all: &[Representation<'_>
         }
         out.push_str("    </AdaptationSet>\n");
     }
-    out.push_str("  </Period>\n");
 }
 
 fn write_representation(out: &mut String, representation: &Representation<'_>, start: i64) {

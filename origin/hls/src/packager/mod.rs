@@ -5,6 +5,7 @@
 //! `stream` drive them with one task per track, started with the stream so that the first viewer
 //! finds a full playlist.
 
+pub(crate) mod ad_breaks;
 mod audience;
 mod compress;
 pub(crate) mod manifest;
@@ -12,6 +13,7 @@ pub mod multivariant;
 pub mod parts;
 pub(crate) mod periods;
 pub mod playlist;
+pub mod protection;
 mod rates;
 mod rendition;
 mod rope;

@@ -2,10 +2,13 @@
 //! [`PartPlan`](headwater_media::PartPlan), never on arrival times, so all nodes produce identical
 //! parts.
 
-use headwater_media::fmp4::{Fmp4Error, fragment};
+use std::sync::Arc;
+
+use headwater_media::fmp4::{Fmp4Error, cenc, fragment};
 pub use headwater_media::handover::frames_in_parts;
 use headwater_media::{Frame, GroupHeader, GroupSeq, Item, MediaDuration, PartCount};
 
+use super::protection::Key;
 use super::rope::Rope;
 
 /// Bits of the `mfhd` sequence number that hold the part index. Further parts reuse the last
@@ -57,6 +60,7 @@ pub fn sequence_number(group: GroupSeq, part: u32) -> u32 {
 #[derive(Debug, Default)]
 pub struct Cutter {
     open: Option<Open>,
+    key: Option<(Arc<Key>, u64)>,
 }
 
 #[derive(Debug)]
@@ -67,9 +71,16 @@ struct Open {
     cut: u32,
     pending: Vec<Frame>,
     count: PartCount,
+    /// The key, and the first frame's initialisation vector.
+    key: Option<(Arc<Key>, u64)>,
 }
 
 impl Cutter {
+    /// Encrypts the next group.
+    pub(super) fn encrypt(&mut self, key: Arc<Key>, first_iv: u64) {
+        self.key = Some((key, first_iv));
+    }
+
     /// Processes the track's next item and emits the resulting events.
     pub fn push(&mut self, item: &Item, mut emit: impl FnMut(Cut)) {
         match item {
@@ -77,7 +88,11 @@ impl Cutter {
                 let header = group.header().clone();
                 emit(Cut::Begin(header.clone()));
                 let (pending, count) = (Vec::new(), PartCount::default());
-                self.open = Some(Open { header, next_part: 0, cut: 0, pending, count });
+                let key = self.key.take();
+                // The window reports such a codec.
+                let is_usable = key.is_none() || cenc::supports(&header.config.codec);
+                self.open =
+                    is_usable.then_some(Open { header, next_part: 0, cut: 0, pending, count, key });
             }
             Item::Frame(at) => {
                 if let (Some(open), Some(frame)) = (&mut self.open, at.frame()) {
@@ -126,10 +141,16 @@ impl Open {
     fn cut(&mut self, emit: &mut impl FnMut(Cut)) {
         let Some(first) = self.pending.first() else { return };
         let frames = u32::try_from(self.pending.len()).unwrap_or(u32::MAX);
-        self.cut = self.cut.saturating_add(frames);
         let config = &self.header.config;
         let sequence = sequence_number(self.header.seq, self.next_part);
-        let muxed = fragment(sequence, &self.pending, config);
+        let muxed = match &self.key {
+            Some((key, first_iv)) => {
+                let position = (first_iv.wrapping_add(self.cut.into()), self.next_part == 0);
+                key.encryption.fragment(sequence, &self.pending, config, position)
+            }
+            None => fragment(sequence, &self.pending, config),
+        };
+        self.cut = self.cut.saturating_add(frames);
         let ticks = self.pending.iter().map(|frame| frame.duration.ticks().max(0)).sum();
         match muxed {
             Ok(muxed) => {

@@ -4,6 +4,10 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
+use headwater_media::AdBreak;
+
+use super::ad_breaks::write_date_ranges;
+use super::protection::Keys;
 use super::snapshot::{Segment, Snapshot};
 
 /// The first line of every playlist.
@@ -46,6 +50,8 @@ pub struct Siblings {
     /// Whether the stream has a ladder. Its players hold back one segment more: at a switch they
     /// load the newest segment again, and a browser that already plays it freezes until the next.
     pub has_ladder: bool,
+    /// The stream's ad breaks.
+    pub ad_breaks: Arc<Vec<AdBreak>>,
 }
 
 /// The number of segments that a delta update skips; `None` instead of zero.
@@ -89,21 +95,37 @@ pub fn render_with_siblings(
     skip: Option<usize>,
     siblings: &Siblings,
 ) -> Option<String> {
+    render_with_keys(snapshot, skip, siblings, &Keys::default())
+}
+
+pub(super) fn render_with_keys(
+    snapshot: &Snapshot,
+    skip: Option<usize>,
+    siblings: &Siblings,
+    keys: &Keys,
+) -> Option<String> {
     let target = i64::from(snapshot.target_duration_s.filter(|_| snapshot.is_ready())?);
     let mut out = String::with_capacity(4_096);
     header(&mut out, snapshot, target, siblings);
     let listed = snapshot.listed();
+    write_date_ranges(&mut out, &siblings.ad_breaks, listed.first()?.wall);
     if let Some(skipped) = skip {
         line(&mut out, format_args!("#EXT-X-SKIP:SKIPPED-SEGMENTS={skipped}"));
     }
     let mut from_end: i64 = listed.iter().map(|segment| segment.micros()).sum();
     let mut previous: Option<&Arc<Segment>> = None;
+    let mut named_key = None;
     for (at, segment) in listed.iter().enumerate() {
         from_end -= segment.micros();
         let with_parts = from_end < PARTS_LISTED_TARGETS * target * 1_000_000;
         if skip.is_none_or(|skipped| at >= skipped) {
             // Shaka 5.3 does not carry the init section over from skipped segments.
             let with_map = skip == Some(at);
+            if let Some(key) = keys.of(segment.seq).filter(|_| segment.is_listable())
+                && named_key.replace(key.encryption.id) != Some(key.encryption.id)
+            {
+                out.push_str(&key.playlist_tags());
+            }
             write_segment(&mut out, segment, previous, (with_map, with_parts));
             if snapshot.lists_whole(segment) {
                 write_extinf(&mut out, segment);
@@ -225,7 +247,7 @@ fn line(out: &mut String, text: std::fmt::Arguments<'_>) {
 }
 
 /// Microseconds, displayed as decimal seconds.
-struct Seconds(i64);
+pub(super) struct Seconds(pub(super) i64);
 
 impl std::fmt::Display for Seconds {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

@@ -4,11 +4,12 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use bytes::Bytes;
 use futures_util::future::OptionFuture;
 use headwater_media::{
-    Broadcast, BroadcastState, Cursor, GroupSeq, Item, MediaKind, Start, Track, TrackName,
+    Broadcast, BroadcastState, Cursor, GroupHeader, GroupSeq, Item, MediaKind, Start, StreamName,
+    Track, TrackName,
 };
 use tokio::sync::watch;
 use tokio::time::Instant as WakeAt;
@@ -16,6 +17,7 @@ use tokio::time::Instant as WakeAt;
 use super::compress::{Compressed, Encoding};
 use super::parts::{Cut, Cutter};
 use super::playlist::{self, Report, Siblings};
+use super::protection::{self, KeySource, Keys};
 use super::snapshot::Snapshot;
 use super::window::{Window, WindowOptions};
 
@@ -25,6 +27,9 @@ const END_GRACE: Duration = Duration::from_secs(1);
 /// Maximum time, in part targets, that a segment's `EXTINF` waits for the next segment's first
 /// part. That part normally takes one.
 const CLOSES_AFTER_PARTS: u32 = 2;
+
+/// Pause before asking for a key again.
+const KEY_RETRY: Duration = Duration::from_secs(1);
 
 /// Full playlist or delta update.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -39,14 +44,22 @@ pub enum Flavour {
 #[derive(Debug, Default)]
 pub struct Version {
     snapshot: Snapshot,
+    keys: Keys,
     published_at: Option<Instant>,
     full: Compressed,
     delta: Compressed,
 }
 
 impl Version {
-    fn new(snapshot: Snapshot) -> Self {
-        Self { snapshot, published_at: Some(Instant::now()), ..Self::default() }
+    fn new(window: &Window) -> Self {
+        let (snapshot, keys) = (window.snapshot(), window.keys().clone());
+        Self { snapshot, keys, published_at: Some(Instant::now()), ..Self::default() }
+    }
+
+    /// The keys of its segments, if they are encrypted.
+    #[must_use]
+    pub fn keys(&self) -> &Keys {
+        &self.keys
     }
 
     /// The rendition's segments and parts.
@@ -84,7 +97,9 @@ impl Version {
             Flavour::Delta => playlist::skippable(&self.snapshot),
         };
         let text = if skip.is_some() { &self.delta } else { &self.full };
-        text.get(encoding, || playlist::render_with_siblings(&self.snapshot, skip, &siblings()))
+        text.get(encoding, || {
+            playlist::render_with_keys(&self.snapshot, skip, &siblings(), &self.keys)
+        })
     }
 }
 
@@ -95,12 +110,19 @@ pub struct Rendition {
     kind: MediaKind,
     current: ArcSwap<Version>,
     changes: watch::Sender<u64>,
+    key_problem: ArcSwapOption<String>,
 }
 
 impl Rendition {
     pub(super) fn new(name: TrackName, kind: MediaKind) -> Self {
         let current = ArcSwap::from_pointee(Version::default());
-        Self { name, kind, current, changes: watch::channel(0).0 }
+        Self {
+            name,
+            kind,
+            current,
+            changes: watch::channel(0).0,
+            key_problem: ArcSwapOption::empty(),
+        }
     }
 
     /// The track's name.
@@ -119,6 +141,11 @@ impl Rendition {
     #[must_use]
     pub fn version(&self) -> Arc<Version> {
         self.current.load_full()
+    }
+
+    /// Why it lacks the key of its next segment, while it does.
+    pub(crate) fn key_problem(&self) -> Option<Arc<String>> {
+        self.key_problem.load_full()
     }
 
     /// A watch that changes with every version.
@@ -145,8 +172,8 @@ impl Rendition {
         version.snapshot.last_part().filter(|_| version.snapshot.is_ready())
     }
 
-    fn publish(&self, snapshot: Snapshot) {
-        self.current.store(Arc::new(Version::new(snapshot)));
+    fn publish(&self, window: &Window) {
+        self.current.store(Arc::new(Version::new(window)));
         self.wake();
     }
 
@@ -157,10 +184,21 @@ impl Rendition {
 
     /// Runs until the broadcast ends. A track that ends earlier, such as an idle audio bridge, may
     /// return under the same name and continues the rendition.
-    pub(super) async fn run(self: Arc<Self>, broadcast: Broadcast, options: WindowOptions) {
+    pub(super) async fn run(
+        self: Arc<Self>,
+        broadcast: Broadcast,
+        options: WindowOptions,
+        keys: Option<Arc<dyn KeySource>>,
+    ) {
         let window = Window::new(options);
+        let protection = keys.map(|source| Protection {
+            source,
+            stream: broadcast.name().clone(),
+            period: None,
+            pending: None,
+        });
         let mut driver =
-            Driver { rendition: self, window, last: None, closes_at: None, dropped: 0 };
+            Driver { rendition: self, window, last: None, closes_at: None, dropped: 0, protection };
         let mut changes = broadcast.watch();
         loop {
             let track = broadcast.track(&driver.rendition.name);
@@ -186,7 +224,7 @@ impl Rendition {
             }
         }
         driver.window.end();
-        driver.rendition.publish(driver.window.snapshot());
+        driver.rendition.publish(&driver.window);
     }
 }
 
@@ -198,6 +236,16 @@ struct Driver {
     /// Deadline for listing the newest segment's `EXTINF` without the next segment's first part.
     closes_at: Option<WakeAt>,
     dropped: u64,
+    protection: Option<Protection>,
+}
+
+struct Protection {
+    source: Arc<dyn KeySource>,
+    stream: StreamName,
+    /// That of the window's newest key.
+    period: Option<u64>,
+    /// The start of a group that waits for its key.
+    pending: Option<Item>,
 }
 
 impl Driver {
@@ -214,6 +262,16 @@ impl Driver {
             if ended {
                 self.close();
                 return;
+            }
+            if let Some(Item::Group { group, .. }) =
+                self.protection.as_ref().and_then(|it| it.pending.clone())
+            {
+                if !self.fetch_key(group.header()).await
+                    && broadcast.state() == BroadcastState::Ended
+                {
+                    return;
+                }
+                continue;
             }
             let closes = OptionFuture::from(self.closes_at.map(tokio::time::sleep_until));
             if broadcast.state() == BroadcastState::Ended {
@@ -235,8 +293,22 @@ impl Driver {
     fn drain(&mut self, cursor: &mut Cursor, cutter: &mut Cutter) -> bool {
         let woken = Instant::now();
         let (mut changed, mut parts, mut ended) = (false, 0u32, false);
-        while let Some(item) = cursor.try_next() {
+        let mut pending = self.protection.as_mut().and_then(|it| it.pending.take());
+        while let Some(item) = pending.take().or_else(|| cursor.try_next()) {
             if let Item::Group { group, .. } = &item {
+                if let Some(protection) = &mut self.protection {
+                    let (header, track) = (group.header(), &self.rendition.name);
+                    let is_current =
+                        protection.period == Some(protection.source.period(header.wall));
+                    let Some(key) = self.window.keys().newest().filter(|_| is_current) else {
+                        protection.pending = Some(item);
+                        break;
+                    };
+                    cutter.encrypt(
+                        Arc::clone(key),
+                        protection::first_iv(&protection.stream, track, header),
+                    );
+                }
                 self.last = Some(group.seq());
             }
             let window = &mut self.window;
@@ -263,7 +335,7 @@ impl Driver {
             }
         }
         if changed {
-            self.rendition.publish(self.window.snapshot());
+            self.rendition.publish(&self.window);
             self.count(parts, woken);
             let part = self.rendition.version().snapshot().part_target_micros();
             let wait = Duration::from_micros(part.max(0).unsigned_abs()) * CLOSES_AFTER_PARTS;
@@ -273,11 +345,31 @@ impl Driver {
         ended
     }
 
+    /// Gets the key of a group, or pauses and returns false. Nothing is packaged without its key.
+    async fn fetch_key(&mut self, group: &GroupHeader) -> bool {
+        let Some(protection) = &mut self.protection else { return true };
+        let period = protection.source.period(group.wall);
+        match protection.source.key(period).await {
+            Ok(key) => {
+                protection.period = Some(period);
+                self.window.use_key(group.seq, key);
+                self.rendition.key_problem.store(None);
+                true
+            }
+            Err(why) => {
+                self.rendition.key_problem.store(Some(Arc::new(why)));
+                self.close();
+                tokio::time::sleep(KEY_RETRY).await;
+                false
+            }
+        }
+    }
+
     /// Lists the newest segment's deferred `EXTINF`, if any.
     fn close(&mut self) {
         if self.closes_at.take().is_some() {
             self.window.close();
-            self.rendition.publish(self.window.snapshot());
+            self.rendition.publish(&self.window);
         }
     }
 
@@ -288,7 +380,7 @@ impl Driver {
             metrics::counter!("headwater_hls_segments_torn_total").increment(1);
             tracing::info!(rendition = %self.rendition.name, segment = seq.0,
                 "a segment that was longer here than elsewhere is listed as missing");
-            self.rendition.publish(self.window.snapshot());
+            self.rendition.publish(&self.window);
         }
     }
 
@@ -317,7 +409,7 @@ mod tests {
         let broadcast = rig::broadcast();
         let mut rig = Rig::on(&broadcast, "video", rig::vp9());
         let rendition = Arc::new(Rendition::new(TrackName::video(), MediaKind::Video));
-        let run = Arc::clone(&rendition).run(broadcast, WindowOptions::default());
+        let run = Arc::clone(&rendition).run(broadcast, WindowOptions::default(), None);
         let task = tokio::spawn(run);
         (0..3).for_each(|_| rig.group_of_seconds(2));
         let mut changes = rendition.changes();

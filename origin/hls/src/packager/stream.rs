@@ -22,6 +22,7 @@ use super::audience::Audience;
 use super::compress::{Encoding, Latest};
 use super::periods::Periods;
 use super::playlist::{Report, Siblings};
+use super::protection::{KeySource, Protector};
 use super::rendition::Rendition;
 use super::snapshot::Snapshot;
 use super::window::WindowOptions;
@@ -189,7 +190,7 @@ impl StreamRenditions {
         // Never reverts either.
         let has_ladder = planned.iter().any(|plan| plan.is_listed);
         let has_ladder = self.had_ladder.fetch_or(has_ladder, Ordering::Relaxed) || has_ladder;
-        Siblings { reports, part_target_micros, has_ladder }
+        Siblings { reports, part_target_micros, has_ladder, ad_breaks: self.broadcast.ad_breaks() }
     }
 
     /// Whether audio has stopped while video continues. Publishers may pause audio without
@@ -257,7 +258,12 @@ impl StreamRenditions {
 
     /// Runs a task per track. A rendition is removed `linger` after its track, because a publisher
     /// may reconnect with different layers each time.
-    async fn run(self: Arc<Self>, options: WindowOptions, linger: Duration) {
+    async fn run(
+        self: Arc<Self>,
+        options: WindowOptions,
+        linger: Duration,
+        keys: Option<Arc<dyn KeySource>>,
+    ) {
         let mut tasks = JoinSet::new();
         let mut running = HashMap::new();
         let mut changes = self.broadcast.watch();
@@ -271,7 +277,8 @@ impl StreamRenditions {
                 let mut list = self.list.load().to_vec();
                 list.push(Arc::clone(&rendition));
                 self.set(list);
-                let task = tasks.spawn(rendition.run(self.broadcast.clone(), options));
+                let task =
+                    tasks.spawn(rendition.run(self.broadcast.clone(), options, keys.clone()));
                 running.insert(track.name().clone(), (task, None));
             }
             let now = Instant::now();
@@ -310,17 +317,30 @@ impl StreamRenditions {
 }
 
 /// Packages every stream of the node. Clones are cheap and share their state.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Packager {
     options: PackagerOptions,
     streams: Arc<DashMap<StreamName, Arc<StreamRenditions>>>,
+    protector: Option<Protector>,
+}
+
+impl std::fmt::Debug for Packager {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Packager").field("options", &self.options).finish_non_exhaustive()
+    }
 }
 
 impl Packager {
     /// A packager without streams.
     #[must_use]
     pub fn new(options: PackagerOptions) -> Self {
-        Self { options, streams: Arc::default() }
+        Self { options, streams: Arc::default(), protector: None }
+    }
+
+    /// Encrypts the streams for which `protector` has keys. It is asked once per broadcast.
+    #[must_use]
+    pub fn with_protector(self, protector: Protector) -> Self {
+        Self { protector: Some(protector), ..self }
     }
 
     /// Starts packaging `broadcast`, unless its stream is already being packaged. Must be called on
@@ -353,11 +373,12 @@ impl Packager {
                 entry.insert(Arc::clone(&stream));
             }
         }
+        let keys = self.protector.as_ref().and_then(|protector| protector(broadcast.name()));
         let (packager, running) = (self.clone(), Arc::clone(&stream));
         tokio::spawn(async move {
             let ended = Arc::downgrade(&running);
             let linger = packager.options.ended_linger;
-            running.run(packager.options.window, linger).await;
+            running.run(packager.options.window, linger, keys).await;
             // Listed media must remain available for as long as it takes to play (RFC 8216bis,
             // 6.2.2).
             let listed = ended.upgrade().map_or(Duration::ZERO, |stream| stream.playout_time());

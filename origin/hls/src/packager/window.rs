@@ -10,6 +10,7 @@ use headwater_media::{
 };
 
 use super::parts::{Cut, Part};
+use super::protection::{Key, Keys};
 use super::rates::Rates;
 use super::rope::Rope;
 use super::snapshot::{Init, Segment, SegmentState, Snapshot};
@@ -65,6 +66,7 @@ pub struct Window {
     unsupported: Option<String>,
     /// Segments evicted early because of `track_bytes`.
     dropped_early: u64,
+    keys: Keys,
 }
 
 #[derive(Debug)]
@@ -106,6 +108,16 @@ impl Window {
         {
             self.composition_offset = Some(config.shown_from(frame).since(frame.dts).micros());
         }
+    }
+
+    /// Notes that the segments from `first` on are encrypted with `key`.
+    pub(super) fn use_key(&mut self, first: GroupSeq, key: Arc<Key>) {
+        let oldest = self.segments.front().map_or(first, |retained| retained.segment.seq);
+        self.keys.push(first, key, oldest);
+    }
+
+    pub(super) fn keys(&self) -> &Keys {
+        &self.keys
     }
 
     /// Ends the rendition. An open segment is completed with the parts that it has.
@@ -189,7 +201,11 @@ impl Window {
         {
             return Ok(Arc::clone(&last.segment.init));
         }
-        let data = init_section(config).map_err(|error| error.to_string())?;
+        let data = match self.keys.newest() {
+            Some(key) => key.encryption.init_section(config),
+            None => init_section(config),
+        };
+        let data = data.map_err(|error| error.to_string())?;
         let config = Arc::clone(config);
         Ok(Arc::new(Init { version: config.version, data: Rope::from(data), config }))
     }

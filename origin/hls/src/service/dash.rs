@@ -48,7 +48,17 @@ impl HlsService {
         );
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let now = WallTime(now.as_micros().try_into().unwrap_or(i64::MAX));
-        let request = manifest::Request { folder: &folder, has_pass: pass.is_some(), now };
+        let key = versions.iter().find_map(|(_, version)| Some(&**version.keys().newest()?));
+        let (ad_breaks, display_offset) =
+            (&stream.broadcast().ad_breaks(), stream.broadcast().display_offset());
+        let request = manifest::Request {
+            folder: &folder,
+            has_pass: pass.is_some(),
+            now,
+            key,
+            ad_breaks,
+            display_offset,
+        };
         let renditions: Vec<_> =
             versions.iter().map(|(entry, version)| (*entry, version.snapshot())).collect();
         let ladder = ladder.iter().map(|(version, plan)| manifest::Rung {

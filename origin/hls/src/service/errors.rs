@@ -54,6 +54,16 @@ pub(super) fn nothing_to_list(list: &[Arc<Rendition>], broadcast: &Broadcast) ->
         let why = format!("the stream uses only unsupported codecs: {why}");
         return Problem::new(StatusCode::NOT_FOUND, "codec-not-carried", "Codec not carried", why);
     }
+    if let Some(why) = list.iter().find_map(|rendition| rendition.key_problem()) {
+        let why = format!("the stream is protected, and its key is unavailable: {why}");
+        return Problem::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "key-unavailable",
+            "Key unavailable",
+            why,
+        )
+        .retry_after(2);
+    }
     let unsupported = list.iter().find_map(|r| r.version().snapshot().unsupported.clone());
     match unsupported {
         Some(why) => not_in_hls(&why),

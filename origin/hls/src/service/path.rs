@@ -21,6 +21,8 @@ pub(super) enum Resource {
     Manifest,
     /// `-/~{pass}/valid`: a cache asks whether a pass holds.
     PassCheck,
+    /// `-/breaks/{id}.json`
+    AssetList { id: String },
     /// `-/{rendition}/index.m3u8`
     Playlist { rendition: String },
     /// `-/{rendition}/init-{n}.mp4`
@@ -38,7 +40,7 @@ impl Resource {
             Self::Multivariant => Route::Multivariant,
             Self::Manifest => Route::Manifest,
             Self::PassCheck => Route::Pass,
-            Self::Playlist { .. } => Route::Playlist,
+            Self::Playlist { .. } | Self::AssetList { .. } => Route::Playlist,
             Self::Init { .. } => Route::Init,
             Self::Segment { .. } => Route::Segment,
             Self::Part { .. } => Route::Part,
@@ -131,6 +133,9 @@ impl Target {
 impl Resource {
     fn parse(inner: &str) -> Option<Self> {
         let (rendition, file) = inner.split_once('/')?;
+        if let ("breaks", Some(id)) = (rendition, file.strip_suffix(".json")) {
+            return Some(Self::AssetList { id: id.to_owned() });
+        }
         let rendition = rendition.to_owned();
         if file == "index.m3u8" {
             return Some(Self::Playlist { rendition });
@@ -173,7 +178,7 @@ impl Query {
             match name {
                 "_HLS_msn" => directive(&mut read.msn, name, value)?,
                 "_HLS_part" => directive(&mut read.part, name, value)?,
-                // `v2` also allows skipping date ranges, which are never listed: treat it as `YES`.
+                // `v2` also allows skipping date ranges, which is not offered: treat it as `YES`.
                 "_HLS_skip" => read.skip = matches!(value, "YES" | "v2"),
                 _ => {}
             }

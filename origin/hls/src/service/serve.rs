@@ -9,7 +9,7 @@ use futures_util::FutureExt as _;
 use headwater_access::Access;
 use headwater_access::request::HttpRequest;
 use headwater_media::{BroadcastState, MediaKind};
-use http::header::{IF_NONE_MATCH, IF_RANGE, RANGE};
+use http::header::{CONTENT_TYPE, HeaderValue, IF_NONE_MATCH, IF_RANGE, RANGE};
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 
 use super::admission::{self, Identified};
@@ -35,7 +35,7 @@ use super::wait::{Check, WaitError, WaitSlots, sleep_in_slot, wait_until};
 use super::wait_queue::{WaitQueues, Want};
 use crate::packager::multivariant::{self, AudioChoice, Entry, Labelled};
 use crate::packager::snapshot::{Find, Reload, Snapshot};
-use crate::packager::{Encoding, Flavour, Packager, Rendition, StreamRenditions};
+use crate::packager::{Encoding, Flavour, Packager, Rendition, StreamRenditions, ad_breaks};
 
 /// Settings of the HLS service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -329,6 +329,16 @@ impl HlsService {
             Resource::Multivariant => self.multivariant(&stream, target, parts).await,
             // Boxed, so that the thousands of requests that wait stay small.
             Resource::Manifest => Box::pin(self.manifest(&stream, target, parts)).await,
+            Resource::AssetList { id } => {
+                let breaks = stream.broadcast().ad_breaks();
+                let found = breaks
+                    .iter()
+                    .find(|it| it.id() == *id)
+                    .ok_or_else(|| media_not_found("ad break"))?;
+                let list =
+                    reply::playlist(ad_breaks::asset_list(found).into(), Encoding::Identity, None);
+                Ok(list.with_header(&CONTENT_TYPE, HeaderValue::from_static("application/json")))
+            }
             Resource::Playlist { .. } if query.part.is_some() && query.msn.is_none() => {
                 let why = "_HLS_part needs _HLS_msn: add the part's media sequence number";
                 Err(bad_request("invalid-directive", why))

@@ -48,6 +48,9 @@ const CADENCE_WAIT_MICROS: i64 = 500_000;
 /// A track ends if a new publisher has not announced it within this time.
 const ABANDONED_TRACK_MICROS: i64 = 5_000_000;
 
+/// How far a plausible cue is ahead of the newest frame.
+const CUE_LEAD_MICROS: std::ops::Range<i64> = -60_000_000..600_000_000;
+
 /// A stream's sequence numbers, its tracks and its publisher's session, if any.
 pub(crate) struct StreamCore {
     broadcast: Broadcast,
@@ -359,6 +362,25 @@ impl StreamCore {
     pub(crate) fn receive_stats(&self) -> Option<ReceiveStats> {
         let flow = &self.session.as_ref()?.flow;
         Some(ReceiveStats { parent: None, bytes: flow.bytes(), delay: flow.delay() })
+    }
+
+    /// The time on the broadcast's timeline, and its date, of a cue at the publisher's `time`, or else at
+    /// its newest frame. `None` before the first frame.
+    pub(crate) fn place_cue(
+        &mut self,
+        epoch: Epoch,
+        time: Option<MediaTime>,
+    ) -> Option<(i64, WallTime)> {
+        let (offset, newest) = self.session(epoch)?.clock.position()?;
+        let mut time = time.map_or(newest, MediaTime::micros);
+        if !CUE_LEAD_MICROS.contains(&time.saturating_sub(newest)) {
+            let text = "an SCTE-35 cue's time is far from the video's, so it took effect at once: a program \
+                        before this node has changed the timestamps (ffmpeg: -copyts -muxdelay 0)";
+            self.warn("cue_time", text.into());
+            time = newest;
+        }
+        let dated = time + offset - self.broadcast.display_offset();
+        Some((time + offset, self.session(epoch)?.clock.wall(dated)))
     }
 
     /// The bus track that a session track feeds.

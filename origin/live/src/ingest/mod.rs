@@ -3,6 +3,7 @@
 
 mod cadence;
 mod core;
+mod cue;
 mod pause_buffer;
 mod publisher;
 mod source_clock;
@@ -15,4 +16,6 @@ pub use core::{RECONNECT_GROUPS_MAX, first_group_for_unknown};
 pub use publisher::{Publisher, PublisherControl};
 pub use types::{EndReason, IngestOptions, PushError, RawFrame, TrackId};
 
+pub(crate) use self::cue::CueObserver;
+pub use self::cue::PlacedCue;
 pub use crate::ownership::InheritedTiming;

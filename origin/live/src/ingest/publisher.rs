@@ -5,12 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use headwater_media::codec::{Resolution, h264};
-use headwater_media::{Broadcast, Codec, Epoch, Labels, MediaKind, SessionId, WallTime};
+use headwater_media::scte35::{Cue, CueError};
+use headwater_media::{Broadcast, Codec, Epoch, Labels, MediaKind, MediaTime, SessionId, WallTime};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::core::StreamCore;
+use super::cue::{CueObserver, PlacedCue};
 use super::pause_buffer::{PauseBuffer, Step};
 use super::types::{EndReason, PushError, RawFrame, TrackId};
 use crate::ownership::PauseDetector;
@@ -38,6 +40,7 @@ pub struct Publisher {
     left_out: BTreeMap<&'static str, String>,
     last_request: Option<WallTime>,
     last_viewer_request: Option<WallTime>,
+    pub(crate) on_cue: Option<CueObserver>,
 }
 
 /// A handle that ends a publisher's session, and reports why it ended.
@@ -88,6 +91,7 @@ impl Publisher {
             left_out: BTreeMap::new(),
             last_request: None,
             last_viewer_request: None,
+            on_cue: None,
         };
         (publisher, control)
     }
@@ -226,6 +230,21 @@ impl Publisher {
             return Ok(());
         }
         self.core.lock().push(self.epoch, track, frame, now)
+    }
+
+    /// Passes on an SCTE-35 cue that takes effect at `time`, or else at once. A cue before the first
+    /// frame is dropped.
+    pub fn cue(&self, cue: Cue, time: Option<MediaTime>) {
+        let placed = self.core.lock().place_cue(self.epoch, time);
+        if let (Some((at, date)), Some(on_cue)) = (placed, &self.on_cue) {
+            on_cue(self.broadcast.name(), PlacedCue { cue, at, date });
+        }
+    }
+
+    /// Warns of an SCTE-35 section that cannot be used.
+    pub fn warn_of_cue(&self, error: &CueError) {
+        metrics::counter!("headwater_ad_cues_total", "result" => "invalid").increment(1);
+        self.warn("cue", format!("an SCTE-35 cue was ignored because {error}: check the encoder"));
     }
 
     /// Declares how long the protocol buffers frames before delivering them, so that the publisher

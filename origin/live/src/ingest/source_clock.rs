@@ -287,6 +287,13 @@ impl SourceClock {
         if jumps > JUMPS_MAX { Err(PushError::TimestampsUnusable(jumps)) } else { Ok(()) }
     }
 
+    /// What is added to the publisher's timestamps, and its newest PTS; of video, if there is any.
+    pub(super) fn position(&self) -> Option<(i64, i64)> {
+        let begun = self.tracks.iter().filter(|track| track.last.is_some());
+        let track = begun.min_by_key(|track| track.kind != Some(MediaKind::Video))?;
+        Some((track.offset?, track.last?.pts))
+    }
+
     /// How far the timeline runs behind our clock.
     pub(super) fn slew(&self) -> i64 {
         self.drift.slew

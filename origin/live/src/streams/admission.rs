@@ -199,7 +199,9 @@ impl Streams {
         let (weak, owned_name) = (Arc::downgrade(shared), name.clone());
         let on_leave = Box::new(move || publisher_left(&weak, &owned_name, epoch));
         let (core, detector) = (Arc::clone(&stream.core), Arc::clone(&shared.pause_detector));
-        let (publisher, control) = Publisher::new(core, session.id(), epoch, detector, on_leave);
+        let (mut publisher, control) =
+            Publisher::new(core, session.id(), epoch, detector, on_leave);
+        publisher.on_cue = shared.on_cue.get().cloned();
         stream.publisher = Some(control.clone());
         stream.waiting_since = None;
         drop(guard);

@@ -54,6 +54,22 @@ pub enum Action {
     ClosePoll { poll: String },
     Ban { subject: String, banned: bool },
     SlowMode { interval_ms: u64 },
+    ShowProduct { product: Option<Product> },
+}
+
+/// Something for sale, which pages show beside the video.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Product {
+    /// Its name.
+    pub title: String,
+    /// In minor units.
+    pub price: Option<u64>,
+    /// A code such as `EUR`.
+    pub currency: Option<String>,
+    /// Where to buy it.
+    pub url: Option<String>,
+    /// The URL of its image.
+    pub image: Option<String>,
 }
 
 impl Action {
@@ -94,6 +110,8 @@ pub struct Room {
     pub bans: BTreeSet<String>,
     /// The least time between a subject's chat messages.
     pub slow_mode_ms: u64,
+    /// The product on show.
+    pub product: Option<Product>,
 }
 
 /// A new line of a room's log.
@@ -296,6 +314,10 @@ impl Room {
                 self.slow_mode_ms = *interval_ms;
                 Ok(self.describe_slow_mode())
             }
+            Action::ShowProduct { product } => {
+                self.product.clone_from(product);
+                Ok(self.describe_product())
+            }
         }
     }
 
@@ -336,6 +358,10 @@ impl Room {
         json!({ "kind": "slow-mode", "interval": self.slow_mode_ms })
     }
 
+    pub(crate) fn describe_product(&self) -> Value {
+        json!({ "kind": "product", "product": self.product })
+    }
+
     /// The state, as the API shows it.
     #[must_use]
     pub fn describe(&self) -> Value {
@@ -346,6 +372,7 @@ impl Room {
             "polls": self.polls.iter().map(|(name, poll)| poll.describe(name)).collect::<Vec<_>>(),
             "bans": self.bans,
             "slow_mode": self.slow_mode_ms,
+            "product": self.product,
         })
     }
 }

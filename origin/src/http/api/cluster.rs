@@ -13,6 +13,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get, post, put};
 use axum::{Extension, Router};
 use headwater_access::{Action, Secret};
+use headwater_cluster::cluster::SharedError;
 use headwater_cluster::cluster::{Cluster, Fault, ProposeError, TokenError};
 use headwater_cluster::command::{Answer, NodeState, Refusal, Role};
 use headwater_cluster::id::NodeId;
@@ -292,6 +293,15 @@ pub(super) fn proposal_problem(error: &ProposeError) -> Problem {
     let title = "Cluster unavailable";
     let detail = format!("{error}; try again");
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, slug, title, detail).retry_after(RETRY_SECONDS)
+}
+
+pub(super) fn shared_problem(error: SharedError) -> Problem {
+    match error {
+        SharedError::Propose(error) => proposal_problem(&error),
+        other => {
+            errors::limit_reached(format!("the cluster cannot store this: {other}"), RETRY_SECONDS)
+        }
+    }
 }
 
 fn failed(detail: String) -> Problem {

@@ -1,11 +1,13 @@
 //! The JSON API under `/api/v1`: the node, its streams and its sessions.
 
 mod access;
+mod ad_breaks;
 mod cluster;
 pub(crate) mod measure;
 pub(super) mod page_status;
 mod quorum;
 mod rooms;
+mod stream_actions;
 mod thumbnail;
 mod tree;
 mod view;
@@ -57,7 +59,10 @@ pub(super) fn router() -> Router<Arc<App>> {
         .route("/api/v1/openapi.json", get(openapi))
         .route("/api/v1/node", get(node))
         .route("/api/v1/streams", get(streams))
-        .route("/api/v1/streams/{*stream}", get(stream))
+        .route(
+            "/api/v1/streams/{*stream}",
+            get(stream).post(stream_actions::respond).delete(stream_actions::respond),
+        )
         .route("/api/v1/sessions", get(sessions))
         .route("/api/v1/sessions/{session}", delete(kick))
         .route("/api/v1/cluster/tree", put(tree::set))
@@ -191,6 +196,17 @@ async fn stream(
     path: PathParam,
     mut parts: Parts,
 ) -> Response {
+    if path.as_ref().is_ok_and(|path| path.contains("/-/") && !path.ends_with(thumbnail::SUFFIX)) {
+        return stream_actions::respond(
+            State(app),
+            Extension(Peer(peer)),
+            path,
+            parts,
+            Body::empty(),
+        )
+        .await
+        .into_response();
+    }
     let path = params::path(path);
     if let Some(name) = path.as_ref().ok().and_then(|path| path.strip_suffix(thumbnail::SUFFIX))
         && let Some(services) = parts.extensions.get::<Arc<NodeServices>>()

@@ -5,14 +5,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::response::{IntoResponse, Response};
-use headwater_access::{Action, Protocol};
+use headwater_access::{Action, Grant, Offer, Protocol};
 use headwater_media::{Broadcast, MediaKind, StreamName, Track};
 use http::header::ACCESS_CONTROL_ALLOW_ORIGIN;
 use http::request::Parts;
 use serde::Serialize;
 
-use super::{json, view};
-use crate::http::{App, NodeServices, errors, params};
+use super::{ad_breaks, json, view};
+use crate::http::{App, NodeServices, Problem, errors, params};
 use crate::quality::Report;
 
 #[derive(Serialize)]
@@ -24,11 +24,31 @@ struct PageStatus {
     /// `[play] target_latency`.
     target_latency_ms: Option<u128>,
     has_video: bool,
+    /// Whether `[[ads]]` names the stream.
+    has_ads: bool,
+    slate: Option<String>,
+    preview: Option<Preview>,
     /// Only for publishers.
     publisher: Option<Publisher>,
     /// Only with `?nodes=1`: the list is long, and players poll the state.
     #[serde(skip_serializing_if = "Option::is_none")]
     nodes: Option<Vec<Node>>,
+}
+
+#[derive(Serialize)]
+struct Preview {
+    #[serde(flatten)]
+    offer: Offer,
+    left_ms: i64,
+}
+
+impl Preview {
+    fn of(app: &App, grant: &Grant) -> Option<Self> {
+        // Grants expire by the system's clock.
+        let now_ms = app.clock.now().plus_micros(app.clock.off_by()).micros() / 1_000;
+        let left_ms = i64::try_from(grant.expires()?).ok()?.saturating_mul(1_000) - now_ms;
+        Some(Self { offer: grant.offer()?.clone(), left_ms })
+    }
 }
 
 #[derive(Serialize)]
@@ -60,15 +80,11 @@ pub(in crate::http) async fn respond(
     action: Action,
     stream: &StreamName,
 ) -> Response {
-    let http = params::for_access(peer, parts);
-    let question = http.question(&app.access, action, Some(stream), Protocol::WebRtc);
-    let allowed =
-        app.access.authorize(&question).await.map_err(|it| errors::refused(&it, http, &app.access));
-    let response = allowed.map(|_| {
-        if let Some((services, report)) = parts
-            .extensions
-            .get::<Arc<NodeServices>>()
-            .zip(Report::of_request(parts.uri.query(), &parts.headers))
+    let services = parts.extensions.get::<Arc<NodeServices>>();
+    let response = authorize(app, (peer, parts), action, stream).await.map(|grant| {
+        let ads = services.and_then(|services| services.rules.ads(stream));
+        if let Some((services, report)) =
+            services.zip(Report::of_request(parts.uri.query(), &parts.headers))
         {
             services.monitor.quality.take(stream, &report);
         }
@@ -80,12 +96,40 @@ pub(in crate::http) async fn respond(
             time: app.clock.now().plus_micros(owner_ahead_micros).to_rfc3339_millis(),
             target_latency_ms: target.map(|it| it.as_millis()),
             has_video: tracks.iter().any(|it| it.kind() == MediaKind::Video && !it.is_finished()),
+            has_ads: ads.is_some(),
+            slate: ads.flatten(),
+            preview: Preview::of(app, &grant),
             state: broadcast.map(|broadcast| view::state_name(broadcast.state())),
             publisher: if action == Action::Publish { publisher(app, stream) } else { None },
             nodes: params::query(parts, "nodes").map(|_| nodes(app)),
         })
     });
     ([(ACCESS_CONTROL_ALLOW_ORIGIN, "*")], response).into_response()
+}
+
+/// Responds to a player's request for the ad breaks.
+pub(in crate::http) async fn respond_with_breaks(
+    app: &App,
+    services: &NodeServices,
+    (peer, parts): (SocketAddr, &Parts),
+    stream: &StreamName,
+) -> Response {
+    let response = async {
+        authorize(app, (peer, parts), Action::Play, stream).await?;
+        Ok::<_, Problem>(ad_breaks::watch(services, stream, parts).await)
+    };
+    ([(ACCESS_CONTROL_ALLOW_ORIGIN, "*")], response.await).into_response()
+}
+
+async fn authorize(
+    app: &App,
+    (peer, parts): (SocketAddr, &Parts),
+    action: Action,
+    stream: &StreamName,
+) -> Result<Grant, Problem> {
+    let http = params::for_access(peer, parts);
+    let question = http.question(&app.access, action, Some(stream), Protocol::WebRtc);
+    app.access.authorize(&question).await.map_err(|it| errors::refused(&it, http, &app.access))
 }
 
 fn publisher(app: &App, stream: &StreamName) -> Option<Publisher> {

@@ -13,7 +13,7 @@ use headwater_access::Action as Right;
 use headwater_media::StreamName;
 use headwater_room::hub::Hub;
 use headwater_room::message::{NAME_MAX, Refused, TEXT_MAX, integer, text};
-use headwater_room::rules::{Action, LotTerms};
+use headwater_room::rules::{Action, LotTerms, Product};
 use http::header::{ALLOW, CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, HeaderValue};
 use http::request::Parts;
 use http::{Method, StatusCode};
@@ -23,6 +23,7 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 use super::{json, request};
+use crate::ads::is_web_url;
 use crate::config::{Input, Value as _};
 use crate::http::params::{self, PathParam};
 use crate::http::rooms::{ANY_ORIGIN, Visit, preflight, problem};
@@ -51,6 +52,7 @@ enum Resource<'a> {
     Message(&'a str),
     Ban(&'a str),
     SlowMode,
+    Product,
 }
 
 impl<'a> Resource<'a> {
@@ -59,6 +61,7 @@ impl<'a> Resource<'a> {
             ("", _) => Self::State,
             ("log", "") => Self::Log,
             ("slow-mode", "") => Self::SlowMode,
+            ("product", "") => Self::Product,
             ("lots", lot) => lot.strip_suffix("/close").map_or(Self::Lot(lot), Self::LotClosing),
             ("polls", poll) => {
                 poll.strip_suffix("/close").map_or(Self::Poll(poll), Self::PollClosing)
@@ -75,7 +78,7 @@ impl<'a> Resource<'a> {
             Self::Lot(_) | Self::Poll(_) | Self::SlowMode => "PUT",
             Self::LotClosing(_) | Self::PollClosing(_) => "POST",
             Self::Message(_) => "DELETE",
-            Self::Ban(_) => "PUT, DELETE",
+            Self::Ban(_) | Self::Product => "PUT, DELETE",
         }
     }
 
@@ -98,8 +101,7 @@ async fn respond(
     let path = params::path(path)?;
     let (room, rest) = path.split_once("/-/").unwrap_or((&path, ""));
     let room = params::stream(room)?;
-    let unknown =
-        "a room has log, lots/{lot}, polls/{poll}, messages/{cursor}, bans/{subject} and slow-mode";
+    let unknown = "a room has log, lots/{lot}, polls/{poll}, messages/{cursor}, bans/{subject}, slow-mode and product";
     let resource =
         Resource::parse(rest).ok_or_else(|| problem(&Refused::new("not-found", unknown)))?;
     let methods = resource.methods();
@@ -177,6 +179,10 @@ async fn act(
         Resource::PollClosing(poll) => name(poll, "poll").map(|poll| Action::ClosePoll { poll }),
         Resource::Ban(subject) => text(&subject.into(), "subject", SUBJECT_MAX)
             .map(|subject| Action::Ban { subject, banned: parts.method == Method::PUT }),
+        Resource::Product if parts.method == Method::DELETE => {
+            Ok(Action::ShowProduct { product: None })
+        }
+        Resource::Product => request::<ProductBody>(app, parts, body).await?.action(),
         Resource::SlowMode => {
             let SlowModeBody { interval } = request(app, parts, body).await?;
             duration(&interval, "interval").map(|interval_ms| Action::SlowMode { interval_ms })
@@ -225,11 +231,6 @@ struct LotBody {
 
 impl LotBody {
     fn terms(self) -> Result<LotTerms, Refused> {
-        let is_code =
-            |code: &String| code.len() == 3 && code.bytes().all(|byte| byte.is_ascii_uppercase());
-        if self.currency.as_ref().is_some_and(|code| !is_code(code)) {
-            return Err(Refused::invalid("`currency` must be a code such as \"EUR\""));
-        }
         Ok(LotTerms {
             opens_at: self.opens_at.map(|it| time(&it, "opens_at")).transpose()?,
             closes_at: self.closes_at.map(|it| time(&it, "closes_at")).transpose()?,
@@ -237,8 +238,44 @@ impl LotBody {
             increment: self.increment.map_or(Ok(1), |it| integer(&it, "increment"))?,
             extend_by_ms: self.extend_by.map_or(Ok(0), |it| duration(&it, "extend_by"))?,
             title: self.title.map(|it| text(&it, "title", TEXT_MAX)).transpose()?,
-            currency: self.currency,
+            currency: self.currency.map(currency).transpose()?,
         })
+    }
+}
+
+fn currency(code: String) -> Result<String, Refused> {
+    let is_code = code.len() == 3 && code.bytes().all(|byte| byte.is_ascii_uppercase());
+    is_code
+        .then_some(code)
+        .ok_or_else(|| Refused::invalid("`currency` must be a code such as \"EUR\""))
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ProductBody {
+    title: Value,
+    price: Option<Value>,
+    currency: Option<String>,
+    url: Option<String>,
+    image: Option<String>,
+}
+
+impl ProductBody {
+    fn action(self) -> Result<Action, Refused> {
+        let link = |url: Option<String>, what: &str| match url {
+            Some(url) if !is_web_url(&url) => {
+                Err(Refused::invalid(format!("`{what}` must be an http:// or https:// URL")))
+            }
+            url => Ok(url),
+        };
+        let product = Product {
+            title: text(&self.title, "title", TEXT_MAX)?,
+            price: self.price.map(|it| integer(&it, "price")).transpose()?,
+            currency: self.currency.map(currency).transpose()?,
+            url: link(self.url, "url")?,
+            image: link(self.image, "image")?,
+        };
+        Ok(Action::ShowProduct { product: Some(product) })
     }
 }
 
@@ -274,7 +311,7 @@ struct SlowModeBody {
 }
 
 /// Milliseconds since 1970, given as such or in RFC 3339.
-fn time(value: &Value, what: &str) -> Result<u64, Refused> {
+pub(super) fn time(value: &Value, what: &str) -> Result<u64, Refused> {
     let parsed = value.as_str().and_then(|text| OffsetDateTime::parse(text, &Rfc3339).ok());
     let parsed =
         parsed.and_then(|time| u64::try_from(time.unix_timestamp_nanos() / 1_000_000).ok());
@@ -286,7 +323,7 @@ fn time(value: &Value, what: &str) -> Result<u64, Refused> {
 }
 
 /// Milliseconds, given as such or with a unit.
-fn duration(value: &Value, what: &str) -> Result<u64, Refused> {
+pub(super) fn duration(value: &Value, what: &str) -> Result<u64, Refused> {
     let parsed = value.as_str().and_then(|text| Duration::read(Input::Text(text)));
     let parsed = parsed
         .or_else(|| {

@@ -35,6 +35,7 @@ pub(super) async fn respond(
         app.access
             .authorize(&question)
             .await
+            .and_then(|_| app.access.check_clear(stream))
             .map_err(|it| errors::refused(&it, http, &app.access))?;
     }
     let broadcast = app.streams.find(stream).ok_or_else(|| errors::no_such_stream(stream))?;

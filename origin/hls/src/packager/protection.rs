@@ -1,0 +1,127 @@
+//! Where the packager gets content keys, and how playlists and manifests name them.
+
+use std::fmt::Write as _;
+use std::sync::Arc;
+
+use aws_lc_rs::digest::{SHA256, digest};
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use futures_util::future::BoxFuture;
+use headwater_media::fmp4::cenc::{Encryption, Scheme};
+use headwater_media::{GroupHeader, GroupSeq, StreamName, TrackName, WallTime};
+use serde::{Deserialize, Serialize};
+
+/// The keys of one protected stream. Every node must get the same key for a period.
+pub trait KeySource: Send + Sync + std::fmt::Debug {
+    /// The period of a segment with this date.
+    fn period(&self, date: WallTime) -> u64;
+
+    /// A period's key, or why there is none now.
+    fn key(&self, period: u64) -> BoxFuture<'static, Result<Arc<Key>, String>>;
+}
+
+/// Gives a stream's keys, if it is protected.
+pub type Protector = Arc<dyn Fn(&StreamName) -> Option<Arc<dyn KeySource>> + Send + Sync>;
+
+/// A content key with its signalling.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Key {
+    /// The key itself.
+    pub encryption: Encryption,
+    /// One for each key system.
+    pub signals: Vec<Signal>,
+}
+
+/// What tells one key system about a key. No text needs escaping in quotes or in XML.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Signal {
+    /// `KEYFORMAT` of `EXT-X-KEY`.
+    pub key_format: String,
+    /// Its `URI`.
+    pub uri: String,
+    /// The system's ids in a DASH manifest.
+    pub dash_ids: Vec<[u8; 16]>,
+    /// Its `pssh` box.
+    pub pssh: Vec<u8>,
+}
+
+/// A rendition's keys, each with the first segment that uses it, oldest first.
+#[derive(Clone, Debug, Default)]
+pub struct Keys(Vec<(GroupSeq, Arc<Key>)>);
+
+impl Keys {
+    /// The key of a segment.
+    #[must_use]
+    pub fn of(&self, segment: GroupSeq) -> Option<&Arc<Key>> {
+        self.0.iter().rfind(|(first, _)| *first <= segment).map(|(_, key)| key)
+    }
+
+    pub(crate) fn newest(&self) -> Option<&Arc<Key>> {
+        self.0.last().map(|(_, key)| key)
+    }
+
+    /// Adds the key from segment `first` on, and forgets those before the `oldest` segment's.
+    pub(super) fn push(&mut self, first: GroupSeq, key: Arc<Key>, oldest: GroupSeq) {
+        self.0.drain(..self.0.iter().rposition(|(first, _)| *first <= oldest).unwrap_or(0));
+        self.0.push((first, key));
+    }
+}
+
+/// The initialisation vector of a group's first frame; the others count up. Two owners of a stream
+/// have different epochs, so they share none even if they use the same group number.
+pub(super) fn first_iv(stream: &StreamName, track: &TrackName, group: &GroupHeader) -> u64 {
+    let name = format!("{stream} {} {track} {}", group.epoch.0, group.seq);
+    u64::from_be_bytes(
+        digest(&SHA256, name.as_bytes()).as_ref().first_chunk().copied().unwrap_or_default(),
+    )
+}
+
+/// Sixteen bytes as a UUID.
+#[must_use]
+pub fn uuid(id: &[u8; 16]) -> String {
+    let hex = format!("{:032x}", u128::from_be_bytes(*id));
+    [0..8, 8..12, 12..16, 16..20, 20..32].map(|range| &hex[range]).join("-")
+}
+
+impl Key {
+    /// Its `EXT-X-KEY` lines.
+    #[must_use]
+    pub fn playlist_tags(&self) -> String {
+        let method =
+            if self.encryption.scheme == Scheme::Cbcs { "SAMPLE-AES" } else { "SAMPLE-AES-CTR" };
+        let (id, mut out) = (u128::from_be_bytes(self.encryption.id), String::new());
+        for Signal { key_format, uri, .. } in &self.signals {
+            let _ = writeln!(
+                out,
+                "#EXT-X-KEY:METHOD={method},URI=\"{uri}\",KEYID=0x{id:032X},KEYFORMAT=\"{key_format}\",KEYFORMATVERSIONS=\"1\""
+            );
+        }
+        out
+    }
+
+    /// Its `ContentProtection` elements. Keys that rotate are named in the segments instead.
+    pub(super) fn manifest_elements(&self) -> String {
+        let Encryption { scheme, id, rotates, .. } = &self.encryption;
+        let start = "      <ContentProtection xmlns:cenc=\"urn:mpeg:cenc:2013\" schemeIdUri=";
+        let key =
+            if *rotates { String::new() } else { format!(" cenc:default_KID=\"{}\"", uuid(id)) };
+        let mut out = format!(
+            "{start}\"urn:mpeg:dash:mp4protection:2011\" value=\"{}\"{key}/>\n",
+            scheme.as_str()
+        );
+        for Signal { dash_ids, pssh, .. } in &self.signals {
+            let pssh = match rotates {
+                true => String::new(),
+                false => format!("<cenc:pssh>{}</cenc:pssh>", BASE64_STANDARD.encode(pssh)),
+            };
+            for system in dash_ids {
+                let _ = writeln!(
+                    out,
+                    "{start}\"urn:uuid:{}\">{pssh}</ContentProtection>",
+                    uuid(system)
+                );
+            }
+        }
+        out
+    }
+}

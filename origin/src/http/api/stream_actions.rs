@@ -1,0 +1,61 @@
+//! Routes the requests below `/api/v1/streams/{stream}/-/`, but for thumbnails.
+
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::body::Body;
+use axum::extract::State;
+use axum::response::Response;
+use headwater_access::Action;
+use http::header::{ALLOW, HeaderValue};
+use http::request::Parts;
+use http::{Method, StatusCode};
+
+use super::ad_breaks;
+use crate::http::params::{self, PathParam};
+use crate::http::service::Peer;
+use crate::http::{App, NodeServices, Problem};
+
+pub(super) async fn respond(
+    State(app): State<Arc<App>>,
+    Extension(Peer(peer)): Extension<Peer>,
+    path: PathParam,
+    parts: Parts,
+    body: Body,
+) -> Result<Response, Problem> {
+    let path = params::path(path)?;
+    let (name, rest) = path.split_once("/-/").unwrap_or((&path, ""));
+    let (resource, id) = rest.split_once('/').unwrap_or((rest, ""));
+    let methods = match (resource, id) {
+        ("" | "thumbnail.jpg", _) => "GET,HEAD",
+        ("interstitials", "") => "GET,HEAD,POST",
+        ("interstitials", _) => "DELETE",
+        _ => "",
+    };
+    let services = parts.extensions.get::<Arc<NodeServices>>().filter(|_| !methods.is_empty());
+    let services = services.ok_or_else(|| {
+        Problem::new(
+            StatusCode::NOT_FOUND,
+            "not-found",
+            "Not found",
+            "a stream has thumbnail.jpg and interstitials",
+        )
+    })?;
+    if !methods.split(',').any(|method| method == parts.method) {
+        let wrong = Problem::new(
+            StatusCode::METHOD_NOT_ALLOWED,
+            "method-not-allowed",
+            "Wrong method",
+            format!("use {methods}"),
+        );
+        return Err(wrong.with_header(ALLOW, HeaderValue::from_static(methods)));
+    }
+    app.allow(peer, &parts, if parts.method.is_safe() { Action::Look } else { Action::Admin })
+        .await?;
+    let stream = &params::stream(name)?;
+    match (resource, &parts.method) {
+        (_, &Method::POST) => ad_breaks::add(&app, services, stream, (&parts, body)).await,
+        (_, &Method::DELETE) => ad_breaks::end(services, stream, id).await,
+        _ => Ok(ad_breaks::list(services, stream)),
+    }
+}

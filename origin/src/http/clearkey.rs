@@ -1,0 +1,93 @@
+//! `POST /drm/clearkey`: ClearKey licences (W3C Encrypted Media Extensions), for clients that may play.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::State;
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::post;
+use axum::{Extension, Json, Router};
+use base64::Engine as _;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use headwater_access::{Action, Protocol};
+use headwater_media::StreamName;
+use http::StatusCode;
+use http::header::CACHE_CONTROL;
+use http::request::Parts;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::rooms::{ANY_ORIGIN, preflight};
+use super::service::Peer;
+use super::{App, NodeServices, Problem, body, errors, params};
+
+const KEYS_MAX: usize = 8;
+
+pub(super) fn router() -> Router<Arc<App>> {
+    Router::new().route("/drm/clearkey", post(respond).options(preflight))
+}
+
+#[derive(Deserialize)]
+struct LicenceRequest {
+    kids: Vec<String>,
+}
+
+async fn respond(
+    State(app): State<Arc<App>>,
+    Extension(services): Extension<Arc<NodeServices>>,
+    Extension(Peer(peer)): Extension<Peer>,
+    parts: Parts,
+    body: Body,
+) -> Response {
+    let licence = licence(&app, &services, (peer, &parts), body).await;
+    (ANY_ORIGIN, [(CACHE_CONTROL, "no-store")], licence.map(Json)).into_response()
+}
+
+async fn licence(
+    app: &App,
+    services: &NodeServices,
+    (peer, parts): (SocketAddr, &Parts),
+    body: Body,
+) -> Result<Value, Problem> {
+    let text = body::text(body, app.config.values().limits.http_body_timeout).await?;
+    let ids = key_ids(&text).ok_or_else(|| {
+        errors::malformed_body(format!(
+            "send {{\"kids\": […]}} with 1 to {KEYS_MAX} key ids in base64url"
+        ))
+    })?;
+    let streams: Vec<StreamName> = match params::query(parts, "stream") {
+        Some(name) => vec![params::stream(&name)?],
+        None => app.cluster.view().borrow().owned_streams().map(|(name, _)| name.clone()).collect(),
+    };
+    let (http, mut keys) = (params::for_access(peer, parts), Vec::new());
+    for id in ids {
+        let wanted = streams
+            .iter()
+            .find_map(|stream| services.keys.licensable(stream, &id, app.clock.now()));
+        let wanted = wanted.ok_or_else(|| {
+            let detail = "no stream has this key for ClearKey; for a recording or a static key, add ?stream=NAME";
+            Problem::new(StatusCode::NOT_FOUND, "key-not-found", "Key not found", detail)
+        })?;
+        let question =
+            http.question(&app.access, Action::Play, Some(&wanted.stream), Protocol::Hls);
+        app.access
+            .authorize(&question)
+            .await
+            .map_err(|it| errors::refused(&it, http, &app.access))?;
+        let key = services.keys.get(&wanted).await.map_err(|why| {
+            Problem::new(StatusCode::SERVICE_UNAVAILABLE, "key-unavailable", "Key unavailable", why)
+                .retry_after(2)
+        })?;
+        let [id, key] = [id, key.encryption.key].map(|bytes| BASE64_URL_SAFE_NO_PAD.encode(bytes));
+        keys.push(json!({ "kty": "oct", "kid": id, "k": key }));
+    }
+    Ok(json!({ "keys": keys, "type": "temporary" }))
+}
+
+fn key_ids(body: &str) -> Option<Vec<[u8; 16]>> {
+    let LicenceRequest { kids } = serde_json::from_str(body).ok()?;
+    let decode =
+        |id: &String| BASE64_URL_SAFE_NO_PAD.decode(id.trim_end_matches('=')).ok()?.try_into().ok();
+    (1..=KEYS_MAX).contains(&kids.len()).then(|| kids.iter().map(decode).collect())?
+}

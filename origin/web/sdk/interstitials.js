@@ -1,0 +1,170 @@
+// Plays a break's ads over the stream, which goes on beneath them, muted, and so keeps its latency.
+import { cover } from './hold.js';
+import { DENIED, hasStatus, json, withQuery } from './request.js';
+import { backOff, firstOf, pause } from './waiting.js';
+
+/** @import { Player } from './player.js' */
+/** @import { Ad, AdBreak } from './types.js' */
+
+/**
+ * @typedef {object} Slot an ad, and the capture times between which it plays
+ * @property {string} id
+ * @property {Ad} ad
+ * @property {number} from
+ * @property {number} to
+ */
+
+const AD_TICK_MS = 50;
+const PRELOAD_MS = 10_000;
+/** A viewer who joins later than this into an ad does not see its start. */
+const LATE_MS = 1000;
+/** Longer than the node waits. */
+const BREAKS_TIMEOUT_MS = 40_000;
+/** VAST's events, by the share of the ad that has played. Its end may be cut by a few frames. */
+const MILESTONES = { impression: 0, start: 0, firstQuartile: 0.25, midpoint: 0.5, thirdQuartile: 0.75, complete: 0.9 };
+
+/** @param {AdBreak} one */
+function slotsOf({ id, start, end, ads }) {
+  let to = Date.parse(start);
+  return ads.map((ad, at) => {
+    const from = to;
+    to = Math.min(from + ad.duration_ms, Date.parse(end));
+    return { id: `${id}/${at}`, ad, from, to };
+  });
+}
+
+export class Interstitials {
+  /**
+   * The ad on screen.
+   * @type {{slot: Slot, video: HTMLVideoElement, unreported: [string, number][]} | null}
+   */
+  current = null;
+  #player;
+  #emit;
+  /** @type {Slot[]} */
+  #slots = [];
+  /**
+   * The elements of coming ads; null once an ad is over or has failed.
+   * @type {Map<string, HTMLVideoElement | null>}
+   */
+  #videos = new Map();
+
+  /**
+   * @param {Player} player
+   * @param {(detail: {event: string, id: string, ad: Ad}) => void} emit
+   */
+  constructor(player, emit) {
+    this.#player = player;
+    this.#emit = emit;
+  }
+
+  /**
+   * Follows the stream's breaks until `signal` aborts.
+   * @param {string} stream
+   * @param {AbortSignal} signal
+   */
+  async follow(stream, signal) {
+    const timer = setInterval(() => this.#tick(), AD_TICK_MS);
+    signal.addEventListener('abort', () => {
+      clearInterval(timer);
+      this.#slots = [];
+      this.#tick();
+    });
+    for (let [after, failures] = ['', 0]; !signal.aborted;) {
+      const { route, token } = this.#player;
+      if (!route) return;
+      try {
+        const url = withQuery(`${route.server.url}/play/${stream}/-/breaks`, { token, after });
+        const until = firstOf([signal, route.leaving, AbortSignal.timeout(BREAKS_TIMEOUT_MS)]);
+        const { version, breaks } = /** @type {{version: string, breaks: AdBreak[]}} */ (await json(url, { signal: until }));
+        this.#slots = breaks.flatMap(slotsOf);
+        // A node that shuts down answers at once.
+        if (version === after) await pause(backOff(1), signal);
+        [after, failures] = [version, 0];
+      } catch (error) {
+        // The engine reports an unreachable node or a refusal. Nodes limit refusals per address.
+        failures += 1;
+        await pause(hasStatus(error, ...DENIED) ? BREAKS_TIMEOUT_MS : backOff(failures), signal);
+      }
+    }
+  }
+
+  #tick() {
+    const { mediaTime, state, time, latency } = this.#player;
+    // The browser's own HLS may not tell capture times.
+    const now = state === 'locked' ? Infinity : mediaTime ?? time - (latency ?? 0);
+    const near = this.#slots.filter(({ from, to }) => from - PRELOAD_MS < now && now < to);
+    for (const id of this.#videos.keys()) if (!near.some((slot) => slot.id === id)) this.#release(id, true);
+    for (const slot of near) if (!this.#videos.has(slot.id)) this.#load(slot);
+    const due = near.find(({ from }) => from <= now);
+    const video = due && this.#videos.get(due.id);
+    if (video && !this.current && state === 'playing' && video.readyState >= video.HAVE_FUTURE_DATA) this.#show(due, video, now - due.from);
+    this.#reportProgress();
+  }
+
+  /** @param {Slot} slot */
+  #load({ id, ad }) {
+    const video = Object.assign(document.createElement('video'), { preload: 'auto', playsInline: true, muted: true, ariaLabel: 'Advertisement' });
+    video.addEventListener('ended', () => this.#release(id));
+    video.addEventListener('error', () => {
+      this.#emit({ event: 'error', id, ad });
+      this.#release(id);
+    });
+    video.src = ad.mp4 ?? ad.hls ?? '';
+    this.#videos.set(id, video);
+  }
+
+  /**
+   * @param {Slot} slot
+   * @param {HTMLVideoElement} video
+   * @param {number} lateMs
+   */
+  #show(slot, video, lateMs) {
+    const stream = this.#player.video;
+    const skipped = lateMs > LATE_MS ? lateMs / slot.ad.duration_ms : 0;
+    if (skipped) video.currentTime = lateMs / 1000;
+    this.current = { slot, video, unreported: Object.entries(MILESTONES).filter(([event, share]) => share >= skipped || event === 'impression') };
+    Object.assign(video, { muted: stream.muted, volume: stream.volume });
+    stream.muted = true;
+    cover(stream, video);
+    this.#emit({ event: 'begin', id: slot.id, ad: slot.ad });
+    // The browser may not allow this element to play audio.
+    video.play().catch(() => this.#release(slot.id));
+  }
+
+  #reportProgress() {
+    if (!this.current || this.current.video.played.length === 0) return;
+    const { slot: { id, ad }, video, unreported } = this.current;
+    while (unreported.length > 0 && unreported[0][1] <= video.currentTime / video.duration) {
+      const [[event]] = unreported.splice(0, 1);
+      this.#emit({ event, id, ad });
+      for (const [, url] of ad.trackers.filter(([name]) => name === event)) {
+        const address = url.replaceAll('[CACHEBUSTING]', String(Math.floor(1e7 + Math.random() * 9e7)))
+          .replaceAll('[TIMESTAMP]', encodeURIComponent(new Date().toISOString()));
+        // Ad blockers refuse these.
+        fetch(address, { mode: 'no-cors', credentials: 'include', keepalive: true }).catch(() => {});
+      }
+    }
+  }
+
+  /**
+   * @param {string} id
+   * @param {boolean} isPast whether its time is over, so that it need not be kept from starting again
+   */
+  #release(id, isPast = false) {
+    const video = this.#videos.get(id);
+    if (isPast) this.#videos.delete(id);
+    if (!video) return;
+    if (!isPast) this.#videos.set(id, null);
+    if (this.current?.video === video) {
+      this.#reportProgress();
+      const { ad } = this.current.slot;
+      this.current = null;
+      Object.assign(this.#player.video, { muted: video.muted, volume: video.volume });
+      this.#emit({ event: 'end', id, ad });
+    }
+    video.remove();
+    video.removeAttribute('src');
+    video.load();
+  }
+}

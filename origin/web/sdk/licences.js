@@ -1,0 +1,106 @@
+// Gets the keys of encrypted media, by Encrypted Media Extensions.
+import { PlayerError } from './errors.js';
+import { DENIED, hasStatus, messageOf, request, withQuery } from './request.js';
+import { backOff, pause } from './waiting.js';
+
+/** @import { EngineContext, LicenceServer } from './types.js' */
+
+const CLEARKEY = 'org.w3.clearkey';
+/** A session for each key that may still be buffered. Devices allow only a few. */
+const SESSIONS_MAX = 6;
+const LICENCE_TRIES = 4;
+
+/** @param {ArrayBuffer} bytes */
+const textOf = (bytes) => new Uint8Array(bytes).join();
+
+/** The licences of one attempt to play. */
+export class Licences {
+  #context;
+  #onFailure;
+  /** @type {Promise<{keys: MediaKeys, server: LicenceServer}> | null} */
+  #system = null;
+  /**
+   * By their initialisation data, oldest first.
+   * @type {Map<string, MediaKeySession>}
+   */
+  #sessions = new Map();
+
+  /**
+   * @param {EngineContext} context
+   * @param {(error: unknown) => void} onFailure
+   */
+  constructor(context, onFailure) {
+    this.#context = context;
+    this.#onFailure = onFailure;
+  }
+
+  /** @param {AbortSignal} signal */
+  follow(signal) {
+    this.#context.video.addEventListener('encrypted', (event) => this.#onEncrypted(event).catch(this.#onFailure), { signal });
+    signal.addEventListener('abort', () => this.#closeSessions(0));
+  }
+
+  /** The first of the page's systems that the browser has, or else ClearKey with the node's licences. */
+  async #chooseSystem() {
+    const { video, options } = this.#context;
+    /** @param {string} contentType */
+    const capabilities = (contentType) => ['cbcs', 'cenc'].map((encryptionScheme) => ({ contentType, encryptionScheme }));
+    const wanted = [{ initDataTypes: ['cenc', 'sinf', 'skd'], videoCapabilities: capabilities('video/mp4; codecs="avc1.42E01E"'),
+      audioCapabilities: capabilities('audio/mp4; codecs="mp4a.40.2"') }];
+    const servers = { ...options.drm, [CLEARKEY]: options.drm?.[CLEARKEY] ?? {} };
+    for (const [name, given] of Object.entries(servers)) {
+      // A refusal means that the browser lacks this system.
+      const access = await navigator.requestMediaKeySystemAccess?.(name, wanted).catch(() => null);
+      if (!access) continue;
+      const server = typeof given === 'string' ? { url: given } : given;
+      const keys = video.mediaKeys ?? await access.createMediaKeys();
+      if (server.certificate) await keys.setServerCertificate(await (await request(server.certificate)).arrayBuffer());
+      await video.setMediaKeys(keys);
+      return { keys, server };
+    }
+    throw new PlayerError('no-licence', window.isSecureContext ? 'this browser has none of its DRM systems' : 'DRM needs an https page');
+  }
+
+  /** @param {MediaEncryptedEvent} event */
+  async #onEncrypted({ initDataType, initData }) {
+    this.#system ??= this.#chooseSystem();
+    const { keys, server } = await this.#system;
+    if (!initData || this.#sessions.has(textOf(initData))) return;
+    const session = keys.createSession();
+    this.#sessions.set(textOf(initData), session);
+    this.#closeSessions(SESSIONS_MAX);
+    session.addEventListener('message', ({ message }) => this.#renew(session, server, message).catch(this.#onFailure));
+    await session.generateRequest(initDataType, initData).catch((error) => {
+      throw new PlayerError('no-licence', messageOf(error));
+    });
+  }
+
+  /**
+   * @param {MediaKeySession} session
+   * @param {LicenceServer} server
+   * @param {ArrayBuffer} body
+   */
+  async #renew(session, { url, headers }, body) {
+    const { route, stream, options } = this.#context;
+    for (let tries = 1; ; tries += 1) {
+      try {
+        const address = url ?? withQuery(`${route.server.url}/drm/clearkey`, { stream, token: options.token });
+        await session.update(await (await request(address, { method: 'POST', headers, body })).arrayBuffer());
+        return;
+      } catch (error) {
+        if (!url && hasStatus(error, ...DENIED)) throw error;
+        if (tries >= LICENCE_TRIES || hasStatus(error, 400, 404, ...DENIED)) throw new PlayerError('no-licence', messageOf(error));
+        await pause(backOff(tries));
+      }
+    }
+  }
+
+  /** @param {number} kept */
+  #closeSessions(kept) {
+    for (const [data, session] of [...this.#sessions].slice(0, Math.max(0, this.#sessions.size - kept))) {
+      this.#sessions.delete(data);
+      // It may never have opened.
+      session.close().catch(() => {});
+    }
+  }
+}
