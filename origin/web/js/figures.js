@@ -14,7 +14,7 @@ const PROTOCOLS = { webrtc: 'WebRTC', http: 'HTTP', native: 'The browser’s HLS
 const STATES = {
   idle: ['Stopped', ''], paused: ['Paused', ''], connecting: ['Connecting', 'busy'], waiting: ['Waiting', 'busy'],
   playing: ['Playing', 'good'], away: ['Publisher away', 'busy'], buffering: ['Buffering', 'busy'],
-  reconnecting: ['Reconnecting', 'busy'], ended: ['Ended', ''], failed: ['Failed', 'bad'],
+  reconnecting: ['Reconnecting', 'busy'], ended: ['Ended', ''], failed: ['Failed', 'bad'], locked: ['Locked', ''],
 };
 
 /**

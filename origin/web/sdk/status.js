@@ -85,7 +85,7 @@ export class StreamStatus {
 
   /**
    * Polls until `signal` aborts.
-   * @param {{stream: string, route: Route, servers: Servers, report: () => string | null, onAnswer: () => void}} player
+   * @param {{stream: string, route: Route, servers: Servers, report: () => string | null, onAnswer?: () => void}} player
    *   `report` gives the CMCD to send with each poll, and at the end
    * @param {AbortSignal} signal
    */
@@ -108,7 +108,7 @@ export class StreamStatus {
         // A service without memory grants a whole preview each time: the first one counts.
         const from = Math.min(this.offer?.from ?? Infinity, performance.now() + (status.preview?.left_ms ?? 0));
         this.offer = status.preview ? { ...status.preview, from } : null;
-        if (!signal.aborted) onAnswer();
+        if (!signal.aborted) onAnswer?.();
         if (status.nodes) {
           servers.merge(status.nodes, url);
           listedAt = sentAt;

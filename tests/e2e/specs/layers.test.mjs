@@ -23,7 +23,7 @@ test('a viewer switches layers without reconnecting: by choice, and while its li
     await player.mouse.move(0, 0);
     return (await player.getByLabel('Quality').locator('option').count()) === 3;
   });
-  assert.deepEqual(await player.getByLabel('Quality').locator('option').allTextContents(), ['Auto: 360p, the highest', '360p', '180p']);
+  assert.deepEqual(await player.getByLabel('Quality').locator('option').allTextContents(), ['Auto: 360p', '360p', '180p']);
   await player.getByLabel('Quality').selectOption('180p');
   await width(player, 320);
   await player.getByLabel('Quality').selectOption('auto');

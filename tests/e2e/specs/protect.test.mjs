@@ -69,7 +69,8 @@ for (const scheme of ['cbcs', 'cenc']) {
       const keys = new Set();
       page.on('request', (request) => { if (request.url() === licences && request.postData()) keys.add(request.postDataJSON().kids[0]); });
       await page.evaluate(([player, source, licenseUrl]) => {
-        window.hlsConfig = { emeEnabled: true, drmSystems: { 'org.w3.clearkey': { licenseUrl } } };
+        const generateRequest = (type, data, { decryptdata }) => ({ initDataType: 'webm', initData: decryptdata.keyId });
+        window.hlsConfig = { emeEnabled: true, drmSystems: { 'org.w3.clearkey': { licenseUrl, generateRequest } } };
         window.shakaConfig = { drm: { servers: { 'org.w3.clearkey': licenseUrl } }, manifest: { ignoreDrmInfo: source.endsWith('m3u8') } };
         return window.play(player, source);
       }, [name, address, licences]);
@@ -113,7 +114,7 @@ for (const scheme of ['cbcs', 'cenc']) {
   });
 }
 
-test('only a viewer who may play gets a licence, and nobody gets the stream in the clear', async (t) => {
+test('only a viewer who may play gets a licence, and no one gets the stream in the clear', async (t) => {
   const { node } = fixture;
   await publish(t, 'paid/show');
   const playlist = await until('a playlist', () => downloadText(`${node.url}/hls/paid/show/-/video/index.m3u8?token=paid`));
@@ -155,14 +156,19 @@ test('a stream waits for its key server, and then signals the vendors’ systems
     ['urn:uuid:edef8ba9-79d6-4ace-a3c8-27dcd51d21ed', 'com.microsoft.playready', 'com.apple.streamingkeydelivery']);
   assert.match(playlist, /URI="skd:\/\/vendor.test\/42"/);
   const [, id] = /KEYID=0x(\w+)/.exec(playlist);
-  // hls.js reads the key's id out of each system's own data.
+  // hls.js reads the key's id out of PlayReady's own data.
   const page = await openPlayer(fixture.browser, fixture.players, 'hls.js');
   t.after(() => page.context().close());
-  const read = await page.evaluate((text) => {
-    const { levelkeys } = window.Hls.M3U8Parser.parseLevelPlaylist(text.replaceAll(/,KEYID=\w+/g, ''), 'http://a.test/', 0, 'main', 0, null).fragments[0];
-    return Object.values(levelkeys).slice(0, 2).map((key) => [...key.getDecryptData(0, {}).keyId ?? []]);
-  }, playlist).then((ids) => ids.map((bytes) => Buffer.from(bytes).toString('hex').toUpperCase()));
-  assert.equal(read[1], id);
+  const read = await page.evaluate((address) => new Promise((resolve) => {
+    const hls = new window.Hls({ emeEnabled: true });
+    hls.once('hlsLevelLoaded', (_, { details }) => {
+      const key = details.fragments[0].levelkeys['com.microsoft.playready'];
+      key.keyId = null;
+      resolve([...key.getDecryptData(0, {}).keyId]);
+    });
+    hls.loadSource(address);
+  }), index);
+  assert.equal(Buffer.from(read).toString('hex').toUpperCase(), id);
   const manifest = await downloadText(`${fixture.node.url}/dash/vendor/show/manifest.mpd`);
   assert.match(manifest, /value="cbcs" cenc:default_KID[^]*urn:uuid:edef8ba9[^]*urn:uuid:9a04f079/);
   assert.deepEqual(['x-speke-version', 'x-api-key'].map((name) => fixture.keys.requests[0].headers[name]), ['2.0', '7']);
