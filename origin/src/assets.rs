@@ -44,6 +44,7 @@ const FAILOVER_POLICY: &str = "default-src 'self'; media-src 'self' blob: http: 
 pub fn find(path: &str) -> Option<&'static Asset> {
     let name = match path {
         "/" => "index.html",
+        "/recordings" => "recordings.html",
         "/favicon.ico" => "img/logo.svg",
         "/sdk/headwater.js" => "headwater.js",
         _ => match path.trim_start_matches('/').split_once('/')? {

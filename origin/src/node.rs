@@ -59,7 +59,10 @@ use crate::http::{
 };
 use crate::monitor::{Monitor, warn_of_little_memory};
 use crate::ownership::{Clustered, NewsQueue, StreamsHolder};
+use crate::recordings::Recordings;
+use crate::redundancy::Standbys;
 use crate::rooms::{Replicated, RoomService, Surroundings};
+use crate::sources::Sources;
 use crate::steering::{self, Steering};
 use crate::stream_rules::StreamRules;
 use crate::telemetry::Telemetry;
@@ -208,6 +211,9 @@ impl Node {
         let services = Arc::new(NodeServices {
             monitor: Monitor::new(&app, Arc::clone(&reloader), Arc::clone(&webhooks)),
             ads: AdService::new(Arc::clone(&app), Arc::clone(&rules), client.clone()),
+            standbys: Standbys::new(Arc::clone(&app), Arc::clone(&rules)),
+            recordings: Recordings::new(Arc::clone(&app), &rules, Arc::clone(&webhooks)),
+            sources: Sources::new(Arc::clone(&app), Arc::clone(&rules), client.clone()),
             rules,
             keys,
             telemetry: Telemetry::new(Arc::clone(&app), Arc::clone(&reloader), client),
@@ -290,6 +296,9 @@ impl Node {
         background.spawn(hub.run());
         background.spawn(Arc::clone(&services.rules).run());
         background.spawn(Arc::clone(&services.ads).run());
+        background.spawn(Arc::clone(&services.recordings).run());
+        background.spawn(Arc::clone(&services.sources).run());
+        let recordings = Arc::clone(&services.recordings);
         background.spawn(access.run());
         background.spawn(app.access.clone().run());
         background.spawn(Arc::clone(&webhooks).report_streams(app.cluster.clone()));
@@ -350,6 +359,7 @@ impl Node {
         shutdown.cancelled().await;
         closing.cancel();
         Running { app, holder, players, record, tasks, drain, force }.drain().await;
+        recordings.finish().await;
         webhooks.finish().await;
         Ok(())
     }

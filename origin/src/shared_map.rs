@@ -29,6 +29,10 @@ impl<T: Serialize + DeserializeOwned> SharedMap<T> {
         Self { prefix, values: PhantomData }
     }
 
+    pub(crate) fn get(&self, view: &View, stream: &StreamName) -> Option<T> {
+        self.read(view.shared(&self.shard(stream))).remove(stream)
+    }
+
     pub(crate) fn all(&self, view: &View) -> BTreeMap<StreamName, T> {
         view.shared_below(self.prefix).flat_map(|(_, shard)| self.read(Some(shard))).collect()
     }

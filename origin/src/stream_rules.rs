@@ -1,5 +1,5 @@
-//! Each origin stores its `[[drm]]` and `[[ads]]` in the cluster, without keys and addresses of services,
-//! so that no node serves a protected stream in the clear for want of a configuration.
+//! Each origin stores its `[[drm]]`, `[[ads]]` and `[[pull]]` in the cluster, without keys and addresses,
+//! so that no node serves a protected stream in the clear, or misses a source, for want of a configuration.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use crate::config::{Ads, Config, Drm, matches_any};
+use crate::config::{Ads, Config, Drm, When, matches_any};
 use crate::drm::Terms;
 
 /// The entries' names, followed by the origin's id.
@@ -29,6 +29,9 @@ struct Entry {
     drm: Vec<(Vec<StreamGlob>, Terms)>,
     /// With the slate.
     ads: Vec<(Vec<StreamGlob>, Option<String>)>,
+    /// With whether it is pulled only while it is watched.
+    #[serde(default)]
+    pulls: Vec<(StreamName, bool)>,
 }
 
 impl Entry {
@@ -38,6 +41,11 @@ impl Entry {
         Self {
             drm: config.drm.iter().map(|rule| (rule.streams.clone(), Terms::of(rule))).collect(),
             ads: config.ads.iter().map(|rule| (rule.streams.clone(), slate(rule))).collect(),
+            pulls: config
+                .pull
+                .iter()
+                .filter_map(|rule| Some((rule.stream.clone()?, rule.when == When::Watched)))
+                .collect(),
         }
     }
 }
@@ -61,6 +69,19 @@ impl StreamRules {
     pub(crate) fn configure(&self, config: Arc<Config>) {
         self.own.send_replace(config);
         *self.cached.lock() = None;
+    }
+
+    /// The node's configuration, as it is reloaded.
+    pub(crate) fn config(&self) -> watch::Receiver<Arc<Config>> {
+        self.own.subscribe()
+    }
+
+    /// The nodes that have a source for the stream, and whether they wait for viewers.
+    pub(crate) fn pullers(&self, stream: &StreamName) -> Vec<(NodeId, bool)> {
+        let find = |(node, entry): &(NodeId, Entry)| {
+            entry.pulls.iter().find(|it| it.0 == *stream).map(|it| (*node, it.1))
+        };
+        self.entries().iter().filter_map(find).collect()
     }
 
     /// How a stream is protected, and the nodes that can get its keys.
@@ -124,7 +145,7 @@ impl StreamRules {
         let (mut own, mut views) = (self.own.subscribe(), self.cluster.view());
         while self.cluster.role() == Role::Origin {
             let entry = Entry::of(&own.borrow_and_update());
-            let is_empty = entry.drm.is_empty() && entry.ads.is_empty();
+            let is_empty = entry.drm.is_empty() && entry.ads.is_empty() && entry.pulls.is_empty();
             let json = serde_json::to_vec(&entry).ok().filter(|_| !is_empty).map(Bytes::from);
             let outdated = |view: &View| self.outdated(view, json.as_ref());
             let view = tokio::select! {

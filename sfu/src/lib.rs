@@ -12,6 +12,7 @@ mod bandwidth;
 #[doc(hidden)]
 pub mod bench;
 mod capacity;
+mod client;
 mod config;
 mod consent;
 mod demux;
@@ -47,6 +48,7 @@ mod worker;
 
 pub use api::{PatchOutcome, Sfu};
 pub use bandwidth::Bandwidth;
+pub use client::{Client, ClientError};
 pub use config::SfuConfig;
 pub use error::{CloseReason, SfuError};
 pub use frames::{IncomingCodec, IncomingFrame, PlayTracks, PublisherSink, SinkClosed, TrackSlot};

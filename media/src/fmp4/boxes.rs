@@ -1,4 +1,4 @@
-//! Writes nested boxes into one buffer (ISO/IEC 14496-12 §4.2).
+//! Writes nested boxes into one buffer, and splits one into boxes (ISO/IEC 14496-12 §4.2).
 
 use bytes::{BufMut, BytesMut};
 
@@ -36,4 +36,20 @@ impl PutBox for BytesMut {
     fn put_zeros(&mut self, count: usize) {
         self.put_bytes(0, count);
     }
+}
+
+/// The type and body of each box in `bytes`, up to the first that does not fit.
+pub(super) fn children(mut bytes: &[u8]) -> impl Iterator<Item = (&[u8; 4], &[u8])> {
+    std::iter::from_fn(move || {
+        let size = u32::from_be_bytes(*bytes.first_chunk()?);
+        let whole = bytes.split_off(..size as usize)?;
+        whole.get(4..)?.split_first_chunk()
+    })
+}
+
+/// The body of the first box at `path`.
+pub(super) fn find<'a>(bytes: &'a [u8], path: &[&[u8; 4]]) -> Option<&'a [u8]> {
+    path.iter().try_fold(bytes, |bytes, wanted| {
+        children(bytes).find(|(kind, _)| kind == wanted).map(|it| it.1)
+    })
 }

@@ -35,21 +35,21 @@ impl Fragment {
 }
 
 /// `sample_depends_on` 2: depends on no other sample.
-const FLAGS_SYNC: u32 = 0x0200_0000;
+pub(super) const FLAGS_SYNC: u32 = 0x0200_0000;
 /// `sample_depends_on` 1, `sample_is_non_sync_sample`.
 const FLAGS_NON_SYNC: u32 = 0x0101_0000;
 
-const TFHD_DEFAULT_DURATION: u32 = 0x00_0008;
-const TFHD_DEFAULT_SIZE: u32 = 0x00_0010;
-const TFHD_DEFAULT_FLAGS: u32 = 0x00_0020;
+pub(super) const TFHD_DEFAULT_DURATION: u32 = 0x00_0008;
+pub(super) const TFHD_DEFAULT_SIZE: u32 = 0x00_0010;
+pub(super) const TFHD_DEFAULT_FLAGS: u32 = 0x00_0020;
 const TFHD_DEFAULT_BASE_IS_MOOF: u32 = 0x02_0000;
 
-const TRUN_DATA_OFFSET: u32 = 0x0001;
-const TRUN_FIRST_FLAGS: u32 = 0x0004;
-const TRUN_DURATION: u32 = 0x0100;
-const TRUN_SIZE: u32 = 0x0200;
-const TRUN_FLAGS: u32 = 0x0400;
-const TRUN_COMPOSITION: u32 = 0x0800;
+pub(super) const TRUN_DATA_OFFSET: u32 = 0x0001;
+pub(super) const TRUN_FIRST_FLAGS: u32 = 0x0004;
+pub(super) const TRUN_DURATION: u32 = 0x0100;
+pub(super) const TRUN_SIZE: u32 = 0x0200;
+pub(super) const TRUN_FLAGS: u32 = 0x0400;
+pub(super) const TRUN_COMPOSITION: u32 = 0x0800;
 
 /// Header of `mdat`.
 const MDAT_HEADER_BYTES: u32 = 8;

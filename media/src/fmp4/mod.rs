@@ -11,8 +11,10 @@ pub mod cenc;
 mod entry;
 mod fragment;
 mod init;
+mod movie;
 #[cfg(any(test, feature = "test-reader"))]
 pub mod read;
+mod samples;
 #[cfg(test)]
 mod tests;
 
@@ -23,6 +25,8 @@ use crate::time::ClockRate;
 
 pub use fragment::{Fragment, decode_time, fragment};
 pub use init::init_section;
+pub use movie::Movie;
+pub use samples::Samples;
 
 /// The `track_ID` of every track, since each track has its own files.
 pub const TRACK_ID: u32 = 1;

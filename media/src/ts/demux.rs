@@ -136,6 +136,13 @@ impl Demuxer {
         }
     }
 
+    /// Drops all partial frames, because the transport has lost data. The continuity counter misses a
+    /// loss of sixteen packets.
+    pub fn note_loss(&mut self) {
+        (0..self.pids.len()).for_each(|index| self.damage(index));
+        self.lost(None, LostReason::Continuity);
+    }
+
     /// The next event.
     pub fn poll(&mut self) -> Option<Event> {
         self.events.pop_front()

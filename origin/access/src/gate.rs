@@ -12,6 +12,7 @@ use headwater_media::{SessionId, StreamName};
 
 use crate::backend::{Backend, Call};
 use crate::identify::{Identifier, Verdict, random, unix_now};
+use crate::leases::Lease;
 use crate::limits::{ClientLimits, Clients, Rate};
 use crate::local::{Caller, Machine};
 use crate::pass::{Pass, PassKey, Personal};
@@ -24,6 +25,9 @@ use crate::{jwks, password};
 
 /// How often key sets are checked for being due.
 const JWKS_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Follows the stream's name in what a pass for recordings signs. Names have no spaces.
+const RECORDINGS: &str = " recordings";
 
 /// The node's access control. Clones share their settings, sessions and counters.
 #[derive(Clone)]
@@ -329,6 +333,49 @@ impl Access {
         request: &AccessRequest,
         grant: &Grant,
     ) -> Result<Option<String>, Refusal> {
+        self.issue_pass_for("", request, grant).await
+    }
+
+    /// Like [`Self::issue_pass`], for the stream's recordings.
+    ///
+    /// # Errors
+    /// As there, or the grant is a preview, in which a client could download all.
+    pub async fn issue_recording_pass(
+        &self,
+        request: &AccessRequest,
+        grant: &Grant,
+    ) -> Result<Option<String>, Refusal> {
+        Self::check_recordings(grant)?;
+        self.issue_pass_for(RECORDINGS, request, grant).await
+    }
+
+    /// Checks that a grant to play a stream covers its recordings.
+    ///
+    /// # Errors
+    /// It is a preview.
+    pub fn check_recordings(grant: &Grant) -> Result<(), Refusal> {
+        if grant.preview {
+            Err(Reason::NoRight.because("a preview does not include recordings"))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// An operator's pass for a stream's recordings. It stays the same for hours, and lasts a day at most.
+    #[must_use]
+    pub fn operator_recording_pass(&self, stream: &StreamName) -> Option<String> {
+        let lease = Lease { holder: 0, max: 0, session: 0, client: 0, is_replaceable: true };
+        let pass =
+            Pass { personal: Some(Personal { token: None, lease }), ..Pass::shared(unix_now()) };
+        Some(self.pass_key.load().as_ref()?.write(&format!("{stream}{RECORDINGS}"), &pass))
+    }
+
+    async fn issue_pass_for(
+        &self,
+        scope: &str,
+        request: &AccessRequest,
+        grant: &Grant,
+    ) -> Result<Option<String>, Refusal> {
         let (Some(stream), false) = (&request.stream, grant.public) else { return Ok(None) };
         let (policy, now) = (self.policy.load_full(), unix_now());
         let settings = &policy.settings;
@@ -343,7 +390,9 @@ impl Access {
             pass.personal = Some(Personal { token: grant.token, lease });
         }
         let no_key = || Reason::Unavailable.because("the system's random number generator failed");
-        Ok(Some(self.pass_key.load_full().ok_or_else(no_key)?.write(stream.as_str(), &pass)))
+        Ok(Some(
+            self.pass_key.load_full().ok_or_else(no_key)?.write(&format!("{stream}{scope}"), &pass),
+        ))
     }
 
     /// Checks the pass in an HLS address.
@@ -351,15 +400,32 @@ impl Access {
     /// # Errors
     /// It is forged or has ended. The refusal is not counted; [`Self::count_pass_refusal`] does it.
     pub fn check_pass(&self, stream: &StreamName, pass: &str) -> Result<(), Refusal> {
+        self.check_pass_for(stream.as_str(), stream, pass)
+    }
+
+    /// Like [`Self::check_pass`], for the stream's recordings.
+    ///
+    /// # Errors
+    /// As there.
+    pub fn check_recording_pass(&self, stream: &StreamName, pass: &str) -> Result<(), Refusal> {
+        self.check_pass_for(&format!("{stream}{RECORDINGS}"), stream, pass)
+    }
+
+    fn check_pass_for(&self, signed: &str, stream: &StreamName, pass: &str) -> Result<(), Refusal> {
         let policy = self.policy.load();
         let start_again = |why| {
-            Reason::Pass
-                .because(format!("{why}: start again at /hls/{stream}/index.m3u8, with a token"))
+            let first = if signed.ends_with(RECORDINGS) {
+                "the first playlist".into()
+            } else {
+                format!("/hls/{stream}/index.m3u8")
+            };
+            Reason::Pass.because(format!("{why}: start again at {first}, with a token"))
         };
         let key = self.pass_key.load();
-        let pass = key.as_ref().and_then(|key| key.read(stream.as_str(), pass));
+        let pass = key.as_ref().and_then(|key| key.read(signed, pass));
         let pass = pass.ok_or_else(|| start_again("the pass in this address is invalid"))?;
-        if policy.rule(Action::Play, Some(stream)).1 == Audience::Nobody {
+        let is_operators = pass.personal.is_some_and(|it| it.lease.session == 0);
+        if !is_operators && policy.rule(Action::Play, Some(stream)).1 == Audience::Nobody {
             return Err(Reason::NoRight.because(format!("nobody may play {stream}")));
         }
         match pass.personal {

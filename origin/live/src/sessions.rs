@@ -86,6 +86,18 @@ pub struct SessionSnapshot {
     pub frames_dropped: u64,
 }
 
+/// Names a session without keeping it open.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct SessionRef {
+    /// Its id.
+    pub id: SessionId,
+    /// See [`SessionInfo::protocol`].
+    pub protocol: &'static str,
+    /// See [`SessionHandle::kicked`].
+    pub kicked: CancellationToken,
+}
+
 /// Why the node ended a session.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Dismissal {
@@ -388,6 +400,10 @@ pub struct SessionHandle {
 }
 
 impl SessionHandle {
+    pub(crate) fn reference(&self) -> SessionRef {
+        SessionRef { id: self.id(), protocol: self.info().protocol, kicked: self.kicked() }
+    }
+
     /// The session's id.
     #[must_use]
     pub fn id(&self) -> SessionId {

@@ -3,6 +3,7 @@
 mod admission;
 mod published;
 mod remote;
+mod standby;
 mod table;
 mod transcoded;
 
@@ -20,6 +21,7 @@ use tokio::sync::watch;
 
 pub use self::admission::Admission;
 use self::published::Published;
+pub use self::standby::{IngestRole, Redundancy};
 use self::table::{Stream, Table};
 pub use self::transcoded::{TRANSCODED_TRACKS, TranscodedTracks, TranscodedWriter};
 use crate::clock::Clock;
@@ -81,6 +83,9 @@ const SETTLE_AFTER_MICROS: i64 = 1_000_000;
 /// Reconnect window of a stream that never had a frame. No viewer waits for it, so its name and
 /// slot are freed early; a publisher that retries at once still gets them.
 const EMPTY_STREAM_WINDOW: Duration = Duration::from_secs(1);
+
+/// Time for a source to connect. Players give up on a playlist after ten seconds.
+const ON_DEMAND_WAIT: Duration = Duration::from_secs(6);
 
 /// Why a stream cannot be published.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -148,7 +153,11 @@ struct Shared {
     /// Incremented when a stream is added or removed.
     changes: watch::Sender<u64>,
     on_cue: OnceLock<CueObserver>,
+    redundancy: OnceLock<Arc<dyn Redundancy>>,
+    on_demand: OnceLock<DemandObserver>,
 }
+
+type DemandObserver = Box<dyn Fn(&StreamName) -> bool + Send + Sync>;
 
 impl Streams {
     /// An empty registry. `ownership` grants streams to publishers; `upstream` pulls the streams
@@ -169,6 +178,8 @@ impl Streams {
             draining: AtomicBool::new(false),
             changes: watch::channel(0).0,
             on_cue: OnceLock::new(),
+            redundancy: OnceLock::new(),
+            on_demand: OnceLock::new(),
             options,
         };
         Self { shared: Arc::new(shared) }
@@ -177,6 +188,18 @@ impl Streams {
     /// Calls `observer`, which must not block, with publishers' SCTE-35 cues. Only the first call has an effect.
     pub fn observe_cues(&self, observer: impl Fn(&StreamName, PlacedCue) + Send + Sync + 'static) {
         self.shared.on_cue.get_or_init(|| Arc::new(observer));
+    }
+
+    /// Tells `observer`, which must not block, of viewers who ask for a stream that is not live. It returns
+    /// whether that starts the stream. Only the first call has an effect.
+    pub fn observe_demand(&self, observer: impl Fn(&StreamName) -> bool + Send + Sync + 'static) {
+        self.shared.on_demand.get_or_init(|| Box::new(observer));
+    }
+
+    /// Starts a stream that is pulled on demand. Returns how long a viewer should wait for it: zero for other streams.
+    pub fn demand(&self, name: &StreamName) -> Duration {
+        let starts = self.shared.on_demand.get().is_some_and(|observer| observer(name));
+        if starts { ON_DEMAND_WAIT } else { Duration::ZERO }
     }
 
     /// Wakes the tasks that wait for a stream.

@@ -12,7 +12,7 @@ use headwater_access::{AccessRequest, Action, Credentials, Protocol};
 use headwater_live::ingest::{EndReason, Publisher, PushError, RawFrame, TrackId};
 use headwater_live::sessions::{Role, SessionHandle, SessionInfo};
 use headwater_live::slots::Idle;
-use headwater_live::streams::PublishError;
+use headwater_live::streams::{IngestRole, PublishError};
 use headwater_media::{Codec, StreamName, WallTime};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -330,7 +330,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             .map_err(|full| (Refusal::Unavailable, full.to_string()))?;
         let publisher = deps
             .streams
-            .publish(name, &handle)
+            .publish_as(name, &handle, IngestRole::in_query(self.session.query()))
             .await
             .map_err(|error| (refusal_of(&error), error.to_string()))?;
         handle.connected();

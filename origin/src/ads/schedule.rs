@@ -5,7 +5,7 @@ use headwater_media::{AdBreak, WallTime};
 
 /// Breaks are kept this long after their end, for playlists that still reach back to them.
 pub(super) const KEPT_MICROS: i64 = 180_000_000;
-/// Per stream; the oldest give way.
+/// Per stream; those that are over, or have no end, give way.
 const BREAKS_MAX: usize = 16;
 /// Encoders repeat a cue. One with the same id that starts this near a known break is such a repeat.
 const REPEAT_MICROS: i64 = 1_000_000;
@@ -19,7 +19,7 @@ pub(super) enum Outcome {
     Overlaps,
     /// It has ended or withdrawn one.
     Changed,
-    /// It is a repeat, or fits no break.
+    /// It is a repeat, fits no break, or is one too many.
     Ignored,
 }
 
@@ -50,7 +50,12 @@ pub(super) fn apply(
                     && (has_end(it) || date.0 - it.start < (ads as i64 * 1_000).max(REPEAT_MICROS));
                 is_running || has_end(&new) && new.contains(WallTime(it.start))
             });
-            breaks.drain(..(breaks.len() + 1).saturating_sub(BREAKS_MAX));
+            if breaks.len() >= BREAKS_MAX {
+                let Some(at) = breaks.iter().position(|it| it.end() <= now || !has_end(it)) else {
+                    return Outcome::Ignored;
+                };
+                breaks.remove(at);
+            }
             breaks.insert(breaks.partition_point(|it| it.start <= new.start), new.clone());
             if overlaps { Outcome::Overlaps } else { Outcome::Began(new) }
         }

@@ -75,30 +75,24 @@ impl Domain {
 }
 
 impl EventName {
-    const SENT: [&str; 6] = [
+    const SENT: [&str; 7] = [
         "publisher.unhealthy",
         "stream.started",
         "stream.ended",
         "session.started",
         "session.ended",
         "lot.closed",
+        "recording.finished",
     ];
-    /// Accepted with a warning: nothing sends them.
-    const RESERVED: [&str; 1] = ["recording.finished"];
 
     fn parse(text: &str) -> Option<Self> {
-        (Self::SENT.contains(&text) || Self::RESERVED.contains(&text))
-            .then(|| Self(text.to_owned()))
+        Self::SENT.contains(&text).then(|| Self(text.to_owned()))
     }
 
     /// The name.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
-    }
-
-    pub(super) fn is_reserved(&self) -> bool {
-        Self::RESERVED.contains(&self.as_str())
     }
 }
 

@@ -14,8 +14,10 @@ use super::access_values::{AcmeChallenge, Country, Domain, EventName, HttpUrl};
 use super::header::Header;
 use super::page_origin::PageOrigin;
 use super::protection::{Ads, Drm};
+use super::recording::{Record, Recording};
 use super::rendition_values::{EncoderName, When};
 use super::schema::{KeyDoc, Section, SetError, all_interfaces, read, secs, section, within};
+use super::sources::{ExtendedIngest, Pull, Push};
 use super::value::{Input, Value};
 
 /// The player library keeps 45 s of media.
@@ -380,6 +382,16 @@ pub struct ExtendedConfig {
     pub drm: Vec<Drm>,
     /// `[[ads]]`
     pub ads: Vec<Ads>,
+    /// `[ingest]`
+    pub ingest: ExtendedIngest,
+    /// `[recording]`
+    pub recording: Recording,
+    /// `[[record]]`
+    pub record: Vec<Record>,
+    /// `[[pull]]`
+    pub pull: Vec<Pull>,
+    /// `[[push]]`
+    pub push: Vec<Push>,
 }
 
 /// Whether one of a section's `streams` matches.
@@ -403,7 +415,7 @@ impl ExtendedConfig {
     }
 
     /// The sections that occur once.
-    pub(super) fn sections(&self) -> [&dyn Section; 12] {
+    pub(super) fn sections(&self) -> [&dyn Section; 14] {
         [
             &self.http_tls,
             &self.acme,
@@ -417,6 +429,8 @@ impl ExtendedConfig {
             &self.cluster,
             &self.telemetry,
             &self.steering,
+            &self.ingest,
+            &self.recording,
         ]
     }
 
@@ -434,18 +448,20 @@ impl ExtendedConfig {
             cluster,
             telemetry,
             steering,
+            ingest,
+            recording,
             ..
         } = self;
-        let all: [&mut dyn Section; 12] = [
+        let all: [&mut dyn Section; 14] = [
             http_tls, acme, rtmp_tls, hls, auth, limits, transcode, play, rooms, cluster,
-            telemetry, steering,
+            telemetry, steering, ingest, recording,
         ];
         all.into_iter().find(|section| section.name() == name)
     }
 }
 
 /// One of each section that can be repeated.
-pub(super) fn example_tables() -> [Box<dyn Section>; 9] {
+pub(super) fn example_tables() -> [Box<dyn Section>; 12] {
     [
         Box::new(AuthKey::default()),
         Box::new(AuthUser::default()),
@@ -456,5 +472,8 @@ pub(super) fn example_tables() -> [Box<dyn Section>; 9] {
         Box::new(Pathway::default()),
         Box::new(Drm::default()),
         Box::new(Ads::default()),
+        Box::new(Record::default()),
+        Box::new(Pull::default()),
+        Box::new(Push::default()),
     ]
 }

@@ -12,8 +12,11 @@ mod ice;
 mod page_origin;
 mod protection;
 mod read;
+mod recording;
+mod remote_url;
 mod rendition_values;
 mod schema;
+mod sources;
 mod tables;
 mod value;
 
@@ -35,11 +38,15 @@ pub use page_origin::PageOrigin;
 pub(crate) use protection::parse_key;
 pub use protection::{Ads, Drm, KeySupply, KeySystem};
 pub use read::{ConfigError, ConfigErrors, FlagValue, Origin, Reading};
+pub use recording::{Record, Recording, StorageOptions};
+pub(crate) use remote_url::RemoteProtocol;
+pub use remote_url::RemoteUrl;
 pub use rendition_values::{EncoderName, When};
 pub use schema::{
     Auth, Cluster, Demo, General, Hls, Http, Ingest, KeyDoc, Limits, Log, Media, RawConfig, Relay,
     Rtmp, Section, SetError, Srt, WebRtc, default_file,
 };
+pub use sources::{ExtendedIngest, Pull, Push};
 pub use value::{
     BitRate, ByteSize, HlsAudio, Input, LogFilter, LogFormat, NodeRole, Passphrase,
     SecondPublisher, Value,

@@ -10,7 +10,7 @@ use super::schema::Section;
 use super::value::Input;
 
 /// Their full names.
-pub(super) const TABLES: [&str; 9] = [
+pub(super) const TABLES: [&str; 12] = [
     "auth.keys",
     "auth.users",
     "auth.rules",
@@ -20,6 +20,9 @@ pub(super) const TABLES: [&str; 9] = [
     "steering.pathways",
     "drm",
     "ads",
+    "record",
+    "pull",
+    "push",
 ];
 
 /// RFC 7518 §3.2 asks for as many bytes as the hash has.
@@ -51,6 +54,9 @@ impl Reading {
             "steering.pathways" => self.extended.pathways = self.list(value, origin, locate),
             "drm" => self.extended.drm = self.list(value, origin, locate),
             "ads" => self.extended.ads = self.list(value, origin, locate),
+            "record" => self.extended.record = self.list(value, origin, locate),
+            "pull" => self.extended.pull = self.list(value, origin, locate),
+            "push" => self.extended.push = self.list(value, origin, locate),
             _ => self.extended.webhooks = self.list(value, origin, locate),
         }
     }
@@ -160,10 +166,7 @@ pub(super) fn require_streams(streams: &[StreamGlob]) -> Result<(), String> {
 }
 
 impl Table for Webhook {
-    fn validate(&self, _: &[Self], warnings: &mut Vec<String>) -> Result<(), String> {
-        for event in self.events.iter().filter(|event| event.is_reserved()) {
-            warnings.push(format!("webhooks.events: this version never sends {event}"));
-        }
+    fn validate(&self, _: &[Self], _: &mut Vec<String>) -> Result<(), String> {
         self.url.as_ref().map(drop).ok_or_else(|| "`url` is missing".into())
     }
 }

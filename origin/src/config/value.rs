@@ -231,12 +231,18 @@ fn render_units(total: u64, units: &[(&str, u64)]) -> String {
 }
 
 /// Microseconds.
-const DURATION_UNITS: [(&str, u64); 5] =
-    [("h", 3_600_000_000), ("m", 60_000_000), ("s", 1_000_000), ("ms", 1_000), ("us", 1)];
+const DURATION_UNITS: [(&str, u64); 6] = [
+    ("d", 86_400_000_000),
+    ("h", 3_600_000_000),
+    ("m", 60_000_000),
+    ("s", 1_000_000),
+    ("ms", 1_000),
+    ("us", 1),
+];
 
 impl Value for Duration {
     fn allowed() -> String {
-        "a duration with a unit (us, ms, s, m, h) such as \"200ms\" or \"10s\"".into()
+        "a duration with a unit (us, ms, s, m, h, d) such as \"200ms\" or \"10s\"".into()
     }
     fn read(input: Input<'_>) -> Option<Self> {
         read_units(input, &DURATION_UNITS).map(Self::from_micros)

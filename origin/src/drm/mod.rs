@@ -31,7 +31,7 @@ use crate::stream_rules::StreamRules;
 pub(crate) const CALL_PREFIX: u8 = b'K';
 /// Keys that are kept. At the limit, all are fetched anew when needed.
 const CACHED_MAX: usize = 10_000;
-/// A key id is this many bytes of its stream's hash, and then its period.
+/// A key id is this many bytes of its stream's hash, and then its period's start in milliseconds.
 const STREAM_ID_BYTES: usize = 10;
 /// Attempts to get the next period's key in advance, spread over the current period.
 const PREFETCH_ATTEMPTS: u32 = 4;
@@ -81,7 +81,7 @@ pub(crate) struct KeyRequest {
 
 impl KeyRequest {
     fn key_id(&self) -> [u8; 16] {
-        let mut id = u128::from(self.period).to_be_bytes();
+        let mut id = (u128::from(self.period) * self.terms.rotate.as_millis()).to_be_bytes();
         id[..STREAM_ID_BYTES].copy_from_slice(&self.hash("id")[..STREAM_ID_BYTES]);
         self.terms.key_id.unwrap_or(id)
     }
@@ -129,13 +129,19 @@ impl ContentKeys {
         id: &[u8; 16],
         now: WallTime,
     ) -> Option<KeyRequest> {
-        let (terms, _) = self.rules.protection(stream)?;
-        let period =
-            id[STREAM_ID_BYTES..].iter().fold(0, |period, byte| period << 8 | u64::from(*byte));
-        let period = if terms.key_id.is_some() { 0 } else { period };
+        let (mut terms, _) = self.rules.protection(stream)?;
+        let start =
+            id[STREAM_ID_BYTES..].iter().fold(0, |start, byte| start << 8 | u64::from(*byte));
+        let (start, rotate) =
+            (if terms.key_id.is_some() { 0 } else { start }, terms.rotate.as_millis() as u64);
         // The owner's clock may be ahead.
-        let is_allowed =
-            terms.systems.contains(&KeySystem::ClearKey) && period <= terms.period(now) + 1;
+        let is_allowed = terms.systems.contains(&KeySystem::ClearKey)
+            && start <= (now.micros() as u64 / 1_000).saturating_add(rotate);
+        if !start.is_multiple_of(rotate) {
+            // A recording from when `rotate` was another.
+            terms.rotate = Duration::from_millis(1);
+        }
+        let period = start.checked_div(terms.rotate.as_millis() as u64).unwrap_or(0);
         Some(KeyRequest { stream: stream.clone(), terms, period })
             .filter(|it| is_allowed && it.key_id() == *id)
     }

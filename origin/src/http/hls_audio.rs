@@ -29,6 +29,10 @@ impl Demand for HlsAudio {
         self.streams.is_published_elsewhere(stream)
     }
 
+    fn start(&self, stream: &StreamName) -> std::time::Duration {
+        self.streams.demand(stream)
+    }
+
     fn prolong(&self, stream: &StreamName, codec: AudioCodec) {
         if let Some(broadcast) = self.streams.get(stream) {
             self.bridges.prolong(&broadcast, target(codec));

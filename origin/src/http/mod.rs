@@ -22,6 +22,7 @@ pub mod server;
 mod service;
 mod stall;
 mod tls;
+mod vod;
 pub mod webrtc;
 
 use std::net::SocketAddr;
@@ -58,7 +59,10 @@ pub use crate::deprecated::http::*;
 use crate::drm::ContentKeys;
 use crate::monitor::Monitor;
 use crate::node::Reloader;
+use crate::recordings::Recordings;
+use crate::redundancy::Standbys;
 use crate::rooms::RoomService;
+use crate::sources::Sources;
 use crate::steering::Steering;
 use crate::stream_rules::StreamRules;
 use crate::telemetry::Telemetry;
@@ -136,6 +140,9 @@ pub(crate) struct NodeServices {
     pub(crate) rules: Arc<StreamRules>,
     pub(crate) keys: Arc<ContentKeys>,
     pub(crate) ads: Arc<AdService>,
+    pub(crate) standbys: Arc<Standbys>,
+    pub(crate) recordings: Arc<Recordings>,
+    pub(crate) sources: Arc<Sources>,
 }
 
 impl App {

@@ -29,7 +29,7 @@ use super::params::PathParam;
 use super::response_budget::{self, ResponseLimit};
 use super::service::{Peer, Service};
 use super::{
-    App, NodeServices, Problem, api, clearkey, errors, http3, params, reports, rooms, webrtc,
+    App, NodeServices, Problem, api, clearkey, errors, http3, params, reports, rooms, vod, webrtc,
 };
 use crate::assets;
 
@@ -172,7 +172,9 @@ pub(super) fn router(app: &Arc<App>) -> Router {
         .merge(rooms::router())
         .merge(reports::router())
         .merge(clearkey::router())
+        .merge(vod::router())
         .route("/", get(page))
+        .route("/recordings", get(page))
         .route("/publish/{*stream}", get(stream_page))
         .route("/play/{*stream}", get(stream_page))
         .route("/embed/{*stream}", get(embed))

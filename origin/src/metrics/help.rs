@@ -3,7 +3,7 @@
 use metrics::{KeyName, Recorder, Unit};
 
 /// Name and description, sorted by name.
-const HELP: [(&str, &str); 176] = [
+const HELP: [(&str, &str); 181] = [
     ("headwater_access_jwks_fetches_total", "Fetches of JSON Web Key Sets, by result."),
     ("headwater_access_limited_total", "Requests refused by a limit per client, by limit."),
     (
@@ -105,6 +105,10 @@ const HELP: [(&str, &str); 176] = [
     ("headwater_http_write_timeouts_total", "Connections closed by the write timeout."),
     ("headwater_ingest_dropped_total", "Publishers' frames dropped, by reason."),
     ("headwater_ingest_mended_total", "Publishers' timestamps corrected, by reason."),
+    (
+        "headwater_ingest_switches_total",
+        "Times that a publisher which stood by took its stream over, by role.",
+    ),
     ("headwater_load_ratio", "The node's highest load of any resource; 1 is full."),
     ("headwater_process_cpu_seconds_total", "CPU time of the process, user and system."),
     ("headwater_process_open_fds", "Open file descriptors."),
@@ -136,6 +140,9 @@ const HELP: [(&str, &str); 176] = [
         "headwater_quality_watching_seconds_total",
         "Time that reporting players played or stalled, by stream.",
     ),
+    ("headwater_record_segments_total", "Segments of recordings, by result: stored or lost."),
+    ("headwater_record_spool_bytes", "Bytes of recordings that wait on disk for their upload."),
+    ("headwater_record_upload_failures_total", "Failed uploads of recordings; they are retried."),
     ("headwater_relay_children", "Hops over which other nodes pull streams from this one."),
     ("headwater_relay_commands_refused_total", "Commands refused by a busy or closed hop."),
     (
@@ -225,6 +232,7 @@ const HELP: [(&str, &str); 176] = [
     ("headwater_rtmp_warnings_total", "Warnings to RTMP publishers, by kind."),
     ("headwater_sessions", "Open sessions, by role and protocol."),
     ("headwater_sessions_refused_total", "Sessions refused, by reason."),
+    ("headwater_source_failures_total", "Failed connections to sources and targets, by direction."),
     ("headwater_srt_connections", "Open SRT connections."),
     ("headwater_srt_datagrams_discarded_total", "Datagrams discarded on the SRT port, by reason."),
     ("headwater_srt_messages_unsent_total", "SRT messages dropped because a reader is too slow."),

@@ -15,7 +15,7 @@ use http::header::CONTENT_TYPE;
 use tokio::sync::Semaphore;
 
 use crate::http::NodeServices;
-use crate::{drm, quality, rooms, telemetry};
+use crate::{drm, quality, rooms, sources, telemetry};
 
 /// Calls of each kind in flight. They share a connection with the cluster's own requests.
 const CALLS_MAX: usize = 24;
@@ -121,6 +121,10 @@ impl CallHandler for Calls {
             match payload.split_first() {
                 Some((&rooms::CALL_PREFIX, call)) => services.rooms.hub.answer(call).await,
                 Some((&drm::CALL_PREFIX, call)) => services.keys.answer(call).await,
+                Some((&sources::CALL_PREFIX, stream)) => {
+                    services.sources.note_viewers(stream);
+                    Vec::new()
+                }
                 Some((&quality::CALL_PREFIX, _)) => services.monitor.quality.answer(),
                 Some((&telemetry::CALL_PREFIX, call)) => {
                     services.telemetry.answer(call).await;

@@ -8,18 +8,20 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::access::SharedAccess;
-use crate::config::Config;
-use crate::drm::ContentKeys;
+use crate::config::{Config, matches_any};
+use crate::drm::{ContentKeys, Terms};
 use crate::http::App;
 use crate::stream_rules::StreamRules;
 use crate::webhooks::Webhooks;
 
 /// Keys that start like this take effect at once, as do the sections that can be repeated.
-const RELOADED: [&str; 12] = [
+const RELOADED: [&str; 14] = [
     "auth.",
     "cluster.forget_relays_after",
     "cluster.join_secret",
     "cluster.relay_secret",
+    "ingest.backup_after",
+    "ingest.hand_back",
     "limits.client_",
     "limits.uplink_load",
     "limits.webrtc_load",
@@ -101,10 +103,28 @@ impl Reloader {
         reloaded
     }
 
+    /// A broadcast stays encrypted as it began, so its rule must stay too.
+    fn check_drm(&self, new: &Config) -> anyhow::Result<()> {
+        let (old, view) = (self.current(), self.app.cluster.view().borrow().clone());
+        let terms = |config: &Config, stream| {
+            config.extended().drm.iter().find(|it| matches_any(&it.streams, stream)).map(Terms::of)
+        };
+        let changed = view
+            .owned_streams()
+            .map(|(name, _)| name)
+            .find(|name| terms(&old, name) != terms(new, name));
+        changed.map_or(Ok(()), |name| {
+            Err(anyhow::anyhow!(
+                "[[drm]] cannot change for {name} while it is live: end the stream first"
+            ))
+        })
+    }
+
     fn apply(&self) -> anyhow::Result<Vec<String>> {
         let _turn = self.turn.lock();
         let config =
             Arc::new(self.load.get().context("this node has no configuration to read again")?()?);
+        self.check_drm(&config)?;
         self.access.configure(config.access_settings()?);
         self.webhooks.configure(&config.extended().webhooks);
         let (rules, keys) = &self.protection;

@@ -137,6 +137,11 @@ impl Webhooks {
         self.send("publisher.unhealthy", stream, stream.as_str(), ("problem", || problem));
     }
 
+    /// Reports that a recording is over and stored.
+    pub(crate) fn report_recording(&self, stream: &StreamName, recording: Value) {
+        self.send("recording.finished", stream, stream.as_str(), ("recording", || recording));
+    }
+
     /// Queues an event. Those with the same `topic` arrive in order.
     fn send(
         &self,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use headwater_access::{Access, AccessRequest, Action, Credentials, Protocol};
 use headwater_live::ingest::Publisher;
 use headwater_live::sessions::{Role, SessionHandle, SessionInfo, Sessions};
-use headwater_live::streams::Streams;
+use headwater_live::streams::{IngestRole, Streams};
 use headwater_media::Broadcast;
 
 use super::options::SrtOptions;
@@ -16,6 +16,9 @@ use super::streamid::{Mode, StreamId, StreamIdError};
 /// A caller without a stream id never replaces a publisher that was active this recently, whatever
 /// the takeover policy.
 const DEFAULT_STREAM_TAKEOVER_AFTER: Duration = Duration::from_secs(2);
+
+/// The `protocol` of a session with `role=link`.
+pub const LINK_PROTOCOL: &str = "srt-link";
 
 /// A caller whose handshake is not answered yet.
 pub(super) struct PendingCaller {
@@ -31,6 +34,8 @@ pub(super) enum Grant {
     /// The default stream, once the caller sends data: until then it may be a player without a
     /// stream id.
     Default,
+    /// One of several links with the same transport stream.
+    Link,
 }
 
 /// Why a caller is refused: an HTTP status, and a text with cause and remedy.
@@ -51,6 +56,8 @@ pub(super) struct Request {
     credentials: Credentials,
     /// It sent no stream id, so `id` names the default stream.
     is_default: bool,
+    role: Option<IngestRole>,
+    is_link: bool,
 }
 
 /// Parses a stream id.
@@ -71,9 +78,28 @@ pub(super) fn parse_request(
                 return Err(Refusal::new(409, detail));
             }
             let id = StreamId::publishing(stream.clone());
-            Ok(Request { id, credentials: Credentials::default(), is_default: true })
+            Ok(Request {
+                id,
+                credentials: Credentials::default(),
+                is_default: true,
+                role: None,
+                is_link: false,
+            })
         }
-        (Ok((id, credentials)), _) => Ok(Request { id, credentials, is_default: false }),
+        (Ok((id, credentials)), _) => {
+            let text = headwater_access::request::percent_decoded(
+                str::from_utf8(stream_id).unwrap_or_default().trim_end_matches('\0'),
+            );
+            let is_link = id.mode == Mode::Publish
+                && text.split(['&', ',', '?', ':']).any(|pair| pair == "role=link");
+            Ok(Request {
+                id,
+                credentials,
+                is_default: false,
+                role: IngestRole::in_query(&text),
+                is_link,
+            })
+        }
         (Err(error), _) => Err(Refusal::new(error.status(), error)),
     }
 }
@@ -85,7 +111,7 @@ pub(super) async fn admit(
     peer: SocketAddr,
     key_length: u8,
 ) -> Result<(PendingCaller, Grant), Refusal> {
-    let Request { id, credentials, is_default } = request;
+    let Request { id, credentials, is_default, role: ingest_role, is_link } = request;
     let (action, role) = match id.mode {
         Mode::Publish => (Action::Publish, Role::Publisher),
         Mode::Request => (Action::Play, Role::Viewer),
@@ -95,26 +121,31 @@ pub(super) async fn admit(
         // SRT has no 1429; 1402 is "overload".
         Refusal::new(if refusal.status() == 429 { 402 } else { refusal.status() }, refusal)
     })?;
-    let info = SessionInfo { role, protocol: "srt", stream: id.stream.clone(), peer };
+    let protocol = if is_link { LINK_PROTOCOL } else { "srt" };
+    let info = SessionInfo { role, protocol, stream: id.stream.clone(), peer };
     let handle = sessions.open_admitted(info, ticket).map_err(|full| Refusal::new(503, full))?;
-    let grant = if is_default { Grant::Default } else { resolve(streams, &id, &handle).await? };
+    let grant = match (is_default, is_link) {
+        (true, _) => Grant::Default,
+        (_, true) => Grant::Link,
+        _ => resolve(streams, (&id, ingest_role), &handle).await?,
+    };
     Ok((PendingCaller { key_length, user: id.user, handle: Arc::new(handle) }, grant))
 }
 
 /// Starts publishing the requested stream, or looks it up for playback.
 pub(super) async fn resolve(
     streams: &Streams,
-    request: &StreamId,
+    (request, role): (&StreamId, Option<IngestRole>),
     handle: &SessionHandle,
 ) -> Result<Grant, Refusal> {
     match request.mode {
-        Mode::Publish => match streams.publish(&request.stream, handle).await {
+        Mode::Publish => match streams.publish_as(&request.stream, handle, role).await {
             Ok(publisher) => Ok(Grant::Publish(Box::new(publisher))),
             Err(error) if error.is_busy() => Err(Refusal::new(409, error)),
             Err(error) if error.is_relay() => Err(Refusal::new(403, error)),
             Err(error) => Err(Refusal::new(503, error)),
         },
-        Mode::Request => streams.find(&request.stream).map(Grant::Play).ok_or_else(|| {
+        Mode::Request => streams.wait(&request.stream, streams.demand(&request.stream)).await.map(Grant::Play).ok_or_else(|| {
             let name = &request.stream;
             let why = format!(
                 "stream {name} is not live: to publish, add m=publish to the stream id or use publish:{name}"

@@ -5,8 +5,11 @@
 
 mod callers;
 mod command;
+mod links;
+mod merge;
 mod metrics;
 mod options;
+mod pipe;
 mod play;
 mod port;
 mod protocol;
@@ -14,7 +17,9 @@ mod server;
 mod streamid;
 pub mod ts;
 
+pub use callers::LINK_PROTOCOL;
 pub use options::{PASSPHRASE_BYTES, SrtOptions};
+pub use pipe::write_ts;
 #[doc(hidden)]
 pub use protocol::fuzz_target;
 pub use server::{SrtDeps, SrtServer};

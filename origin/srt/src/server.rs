@@ -17,7 +17,7 @@ use headwater_live::ingest::Publisher;
 use headwater_live::recode::{NewRecoder, no_recoder};
 use headwater_live::sessions::{SessionHandle, Sessions};
 use headwater_live::streams::Streams;
-use headwater_media::{Broadcast, SessionId};
+use headwater_media::{Broadcast, SessionId, StreamName};
 use metrics::Counter;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -25,6 +25,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::callers::{self, Grant, PendingCaller, Refusal};
 use super::command::Command;
+use super::links::{Link, Links};
 use super::metrics::{self as meters, PortMeter, SessionMeter};
 use super::options::{PASSPHRASE_BYTES, SrtOptions, passphrase_allowed, payload_size_allowed};
 use super::play::{self, Output};
@@ -130,6 +131,7 @@ impl SrtServer {
             commands,
             sessions,
             pending,
+            links: HashMap::new(),
             meter,
             received,
             sent,
@@ -180,6 +182,7 @@ enum Activity {
         _task: AbortOnDropHandle<()>,
         warned: bool,
     },
+    Link(Link),
     /// A caller without a stream id. Its first packet claims the default stream.
     AwaitingDefault {
         since: Instant,
@@ -209,6 +212,7 @@ struct Driver {
     sessions: HashMap<ConnId, Session>,
     /// Callers whose handshake is not answered yet.
     pending: HashMap<ConnId, SocketAddr>,
+    links: HashMap<StreamName, Links>,
     meter: PortMeter,
     /// Media bytes.
     received: Counter,
@@ -243,10 +247,16 @@ impl Driver {
             self.event(now, event);
         }
         self.transmit(port, now);
-        for (id, session) in &self.sessions {
-            if let Activity::Play { backlog, .. } = &session.activity {
-                let packets = self.listener.backlog(now, *id).unwrap_or(CONGESTED_BACKLOG);
-                backlog.store(packets, Ordering::Relaxed);
+        for (id, session) in &mut self.sessions {
+            match &mut session.activity {
+                Activity::Play { backlog, .. } => {
+                    let packets = self.listener.backlog(now, *id).unwrap_or(CONGESTED_BACKLOG);
+                    backlog.store(packets, Ordering::Relaxed);
+                }
+                Activity::Link(link) => {
+                    link.dropped = self.listener.stats(*id).map_or(0, |it| it.inbound.dropped)
+                }
+                Activity::Publish { .. } | Activity::AwaitingDefault { .. } => {}
             }
         }
     }
@@ -350,6 +360,7 @@ impl Driver {
                 publisher.set_receive_latency(self.listener.latency(id));
                 publishing(*publisher, self.new_recoder)
             }
+            Grant::Link => (Activity::Link(self.link(id, &handle)), CancellationToken::new()),
             Grant::Default => {
                 let (since, buffered) = (Instant::now(), Vec::new());
                 (
@@ -363,6 +374,17 @@ impl Driver {
         let (stream, role) = (handle.info().stream.clone(), handle.info().role.as_str());
         self.sessions.insert(id, Session { handle, activity, meter, _watch });
         tracing::info!(%stream, %session, %peer, role, key_length, user, "SRT session opened");
+    }
+
+    fn link(&mut self, ConnId(id): ConnId, handle: &SessionHandle) -> Link {
+        let (stream, peer) = (&handle.info().stream, handle.info().peer);
+        self.links.retain(|_, links| links.has_links());
+        self.links.get(stream).and_then(|links| links.join(id)).unwrap_or_else(|| {
+            let (links, link) =
+                Links::start(self.deps.clone(), self.new_recoder, (id, stream.clone(), peer));
+            self.links.insert(stream.clone(), links);
+            link
+        })
     }
 
     /// Ends the session when it is kicked or `ended` is cancelled.
@@ -442,6 +464,14 @@ impl Driver {
                     buffered.push(Bytes::copy_from_slice(payload));
                 }
             }
+            Activity::Link(link) => {
+                if !link.push(
+                    payload,
+                    self.listener.stats(id).map_or(u64::MAX, |it| it.inbound.dropped),
+                ) {
+                    self.close(id, "its merged stream is no longer published");
+                }
+            }
             Activity::Play { warned: true, .. } => {}
             Activity::Play { warned, .. } => {
                 *warned = true;
@@ -498,7 +528,9 @@ impl Driver {
             Command::Close(id, why) => {
                 let reason = self.sessions.get(&id).and_then(|session| match &session.activity {
                     Activity::Publish { ingest, .. } => ingest.publisher().reason(),
-                    Activity::Play { .. } | Activity::AwaitingDefault { .. } => None,
+                    Activity::Play { .. }
+                    | Activity::Link(_)
+                    | Activity::AwaitingDefault { .. } => None,
                 });
                 let lapsed =
                     self.sessions.get(&id).and_then(|session| session.handle.grant_ended());
@@ -551,7 +583,7 @@ impl Driver {
             Activity::AwaitingDefault { since, is_claiming, .. } => {
                 since.elapsed() >= if *is_claiming { IDLE_MAX } else { DEFAULT_STREAM_IDLE_MAX }
             }
-            Activity::Play { .. } => false,
+            Activity::Play { .. } | Activity::Link(_) => false,
         };
         let idle = self.sessions.iter().filter(idle).map(|(id, _)| *id);
         for id in idle.collect::<Vec<_>>() {
@@ -571,7 +603,7 @@ fn claim(
     let (streams, handle, commands) = (streams.clone(), Arc::clone(handle), commands.clone());
     tokio::spawn(async move {
         let request = StreamId::publishing(handle.info().stream.clone());
-        let grant = callers::resolve(&streams, &request, &handle).await;
+        let grant = callers::resolve(&streams, (&request, None), &handle).await;
         // Fails only if the driver has stopped.
         let _ = commands.send(Command::Claimed(id, grant)).await;
     });

@@ -203,7 +203,9 @@ impl StreamId {
         password: Option<&str>,
     ) -> Result<(Self, Credentials), StreamIdError> {
         let (name, query) = resource.split_once('?').unwrap_or((resource, ""));
-        let is_query = |token: &&str| token.starts_with("jwt=") || token.starts_with("token=");
+        let is_query = |token: &&str| {
+            token.starts_with("jwt=") || token.starts_with("token=") || token.starts_with("role=")
+        };
         let credentials = match token.filter(is_query).unwrap_or(query) {
             "" => Credentials::new(token, user, password),
             query => {

@@ -25,7 +25,7 @@ const STREAMS_MAX: usize = 16;
 const BUFFERED_BYTES_MAX: usize = 32 << 20;
 
 /// Width of MPEG-TS timestamps.
-const TIME_BITS: u32 = 33;
+pub(crate) const TIME_BITS: u32 = 33;
 
 /// Totals of a [`TsIngest`].
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
@@ -123,40 +123,48 @@ impl TsIngest {
 
     fn drain(&mut self, now: WallTime) -> Result<(), PushError> {
         while let Some(event) = self.demuxer.poll() {
-            match event {
-                Event::Stream { pid, format: codec, language } => {
-                    self.begin(pid, codec)?;
-                    self.label(pid, language);
-                }
-                Event::TrackEnded { pid } => {
-                    for stream in self.streams.iter_mut().filter(|stream| stream.pid == pid) {
-                        stream.ended = true;
-                    }
-                }
-                Event::Pes(pes) => {
-                    self.uncharged_bytes += pes.data.len();
-                    self.newest_pts = pes.pts.or(self.newest_pts);
-                    self.pes(&pes, now)?;
-                    // Bytes that yield no frame count against the bitrate limit too.
-                    let idle = self.uncharged_bytes.saturating_sub(self.buffered());
-                    self.uncharged_bytes -= idle;
-                    self.publisher.charge(idle, now)?;
-                }
-                Event::Lost { pid, reason } => self.lost(pid, reason),
-                Event::Unsupported { pid, name, .. } => self.leave_out(pid, name),
-                Event::Cues(Ok(cues)) => {
-                    for cue in cues {
-                        let ticks = cue.pts.map(|pts| widen(pts, TIME_BITS, self.newest_pts));
-                        self.publisher
-                            .cue(cue, ticks.map(|it| MediaTime::new(it, ClockRate::VIDEO)));
-                    }
-                }
-                Event::Cues(Err(error)) => self.publisher.warn_of_cue(&error),
-                Event::Data { pid, name } if name != SCTE_35 => {
-                    tracing::info!(pid, "{name} in the MPEG-TS stream is not forwarded");
-                }
-                _ => {}
+            self.handle(event, now)?;
+        }
+        Ok(())
+    }
+
+    /// Handles an event of a demultiplexer other than its own.
+    ///
+    /// # Errors
+    /// As [`Self::push`].
+    pub fn handle(&mut self, event: Event, now: WallTime) -> Result<(), PushError> {
+        match event {
+            Event::Stream { pid, format: codec, language } => {
+                self.begin(pid, codec)?;
+                self.label(pid, language);
             }
+            Event::TrackEnded { pid } => {
+                for stream in self.streams.iter_mut().filter(|stream| stream.pid == pid) {
+                    stream.ended = true;
+                }
+            }
+            Event::Pes(pes) => {
+                self.uncharged_bytes += pes.data.len();
+                self.newest_pts = pes.pts.or(self.newest_pts);
+                self.pes(&pes, now)?;
+                // Bytes that yield no frame count against the bitrate limit too.
+                let idle = self.uncharged_bytes.saturating_sub(self.buffered());
+                self.uncharged_bytes -= idle;
+                self.publisher.charge(idle, now)?;
+            }
+            Event::Lost { pid, reason } => self.lost(pid, reason),
+            Event::Unsupported { pid, name, .. } => self.leave_out(pid, name),
+            Event::Cues(Ok(cues)) => {
+                for cue in cues {
+                    let ticks = cue.pts.map(|pts| widen(pts, TIME_BITS, self.newest_pts));
+                    self.publisher.cue(cue, ticks.map(|it| MediaTime::new(it, ClockRate::VIDEO)));
+                }
+            }
+            Event::Cues(Err(error)) => self.publisher.warn_of_cue(&error),
+            Event::Data { pid, name } if name != SCTE_35 => {
+                tracing::info!(pid, "{name} in the MPEG-TS stream is not forwarded");
+            }
+            _ => {}
         }
         Ok(())
     }

@@ -66,6 +66,10 @@ function tagsOf(stream) {
   for (const { name, state: phase } of stream.renditions ?? []) {
     tags.push(`${name.replace('video-', '')} ${RENDITION_STATES[phase] ?? 'unavailable'}`);
   }
+  const { publishers = [], links = 0 } = stream.redundancy ?? {};
+  tags.push(...publishers.map(({ role, state: phase }) => `${role} ${phase.replace('-', ' ')}`));
+  if (links > 0) tags.push(links === 1 ? '1 link' : `${links} links merged`);
+  if (stream.recording?.state === 'recording') tags.push('recording');
   return tags;
 }
 
@@ -130,8 +134,9 @@ function qualityOf({ name, quality }) {
 }
 
 /** @param {Stream} stream */
-function problemsOf({ warnings = [], health }) {
-  return [...new Set([...(health?.problems ?? []).map(({ message }) => message), ...warnings])];
+function problemsOf({ warnings = [], health, recording }) {
+  const upload = recording?.upload?.problem ? [`Recording: ${recording.upload.problem}`] : [];
+  return [...new Set([...(health?.problems ?? []).map(({ message }) => message), ...warnings, ...upload])];
 }
 
 /** @param {Stream} stream */

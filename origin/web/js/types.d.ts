@@ -21,6 +21,8 @@ export interface Stream {
   tracks?: Track[];
   renditions?: { name: string, state: string }[];
   warnings?: string[];
+  redundancy?: { publishers: { role: string, state: string }[], links: number } | null;
+  recording?: { state: string, upload: { problem: string | null } | null } | null;
   quality?: Quality | null;
   health?: { problems: { kind: string, message: string }[] } | null;
 }

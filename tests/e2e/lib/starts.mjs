@@ -53,10 +53,10 @@ export function fault(start, sourceFps) {
   return null;
 }
 
-export function formatStart(player, source, start, sourceFps) {
+export function formatStart(player, source, start, sourceFps, expectedFps = sourceFps) {
   const named = `${player.padEnd(19)} ${source.padEnd(16)}`;
   const errors = start.errors.length ? `; errors: ${[...new Set(start.errors)].join(', ')}` : '';
-  const judged = (fault(start, sourceFps) ?? 'ok').padEnd(24);
+  const judged = (fault(start, expectedFps) ?? 'ok').padEnd(24);
   if (!start.played) return `${named} ${judged} ${errors}`;
   return `${named} ${judged} ${start.fps.toFixed(1)} of ${sourceFps} fps, `
     + `latency ${start.latencyMs ?? '?'} ms, first frame after ${start.startupMs} ms, `

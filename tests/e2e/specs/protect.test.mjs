@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { after, before, test } from 'node:test';
-import { launch, waitForAudio, waitForFrames } from '../lib/browser.mjs';
+import { launch, waitForFrames } from '../lib/browser.mjs';
 import { publishRtmp } from '../lib/encoders.mjs';
 import { eventOf, openSite } from '../lib/library.mjs';
 import { startNode } from '../lib/node.mjs';
@@ -86,7 +86,7 @@ for (const scheme of ['cbcs', 'cenc']) {
       watch('shaka', `${url}/hls/${stream}/index.m3u8`)]);
     const { stats } = await waitForFrames(page, 'whep', { frames: 330 });
     assert.deepEqual([stats.protocol, stats.reconnects], ['http', 0]);
-    await waitForAudio(page, 'whep');
+    assert.ok(await page.evaluate(() => window.playerOf().video.webkitAudioDecodedByteCount) > 0);
   });
 
   test(`ffmpeg decodes ${scheme} with its key alone, and every node has the same bytes`, async (t) => {

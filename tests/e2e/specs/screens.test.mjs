@@ -53,8 +53,8 @@ test('only the configured sites may embed the player', async () => {
   const html = `<iframe src="${fixture.node.url}/embed/demo" allow="autoplay; fullscreen"></iframe>`;
   const page = await open(fixture.browser, 'screens-iframe', `${allowed.url}/site?${new URLSearchParams({ html })}`);
   await page.frameLocator('iframe').getByText('Live ·').waitFor();
-  const refusal = page.waitForEvent('console', (message) => message.text().includes('frame-ancestors'));
-  await page.goto(`${other.url}/site?${new URLSearchParams({ html })}`);
-  await refusal;
   await page.context().close();
+  const foreign = await open(fixture.browser, 'screens-foreign', `${other.url}/site?${new URLSearchParams({ html })}`);
+  await until('the browser shows its error page instead', () => foreign.frames()[1]?.url().startsWith('chrome-error:'));
+  await foreign.context().close();
 });

@@ -24,6 +24,8 @@ const chosen = (name, usual) => process.env[`STARTS_${name}`]?.split(',') ?? usu
  */
 const atOnce = (load) => (fullSeries && load === 'idle' ? Math.max(1, Math.floor(os.availableParallelism() / 2)) : 2);
 const FPS = 30;
+/** The frame rate that a start is judged by. Two players at once get too little CPU to present every frame. */
+const expectedFps = (load) => (load === 'busy' ? 0 : fullSeries ? FPS : FPS * 2 / 3);
 /** Time for the playlist to reach the length that players need to start. */
 const FILLED_MS = 8000;
 /** One start in this many may fail, and always at least one. */
@@ -69,8 +71,8 @@ for (const load of chosen('LOADS', fullSeries ? ['idle', 'busy'] : ['idle'])) {
       const startAll = async () => {
         for (let player = queue.shift(); player; player = queue.shift()) {
           const start = await startOnce(browser, players, player, `${fixture.node.url}/hls/${stream}/index.m3u8`);
-          console.log(formatStart(player, `${source}, ${load}`, start, FPS));
-          seen.push({ player, ...start, fault: fault(start, load === 'idle' ? FPS : 0) });
+          console.log(formatStart(player, `${source}, ${load}`, start, FPS, expectedFps(load)));
+          seen.push({ player, ...start, fault: fault(start, expectedFps(load)) });
         }
       };
       await Promise.all(Array.from({ length: atOnce(load) }, startAll));

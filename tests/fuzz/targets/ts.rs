@@ -1,10 +1,11 @@
-//! An MPEG-TS stream, in chunks.
+//! An MPEG-TS stream, in chunks, and an SCTE-35 section.
 #![no_main]
 
 use headwater_media::ts::{DemuxOptions, Demuxer};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|data: &[u8]| {
+    let _ = headwater_media::scte35::parse(data);
     let mut demuxer = Demuxer::with_all_formats(DemuxOptions::default());
     for piece in data.chunks(1_316) {
         demuxer.push(piece);

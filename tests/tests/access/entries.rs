@@ -175,8 +175,9 @@ async fn every_entry_answers_each_kind_of_token_as_the_manual_says() {
 }
 
 /// The same for everybody, and nothing about any stream or client.
-const PUBLIC: [&str; 13] = [
+const PUBLIC: [&str; 14] = [
     "/",
+    "/recordings",
     "/steering.json",
     "/healthz",
     "/readyz",
@@ -232,11 +233,11 @@ async fn no_route_in_the_source_serves_a_client_without_credentials() {
         paths.len() > 25 && PUBLIC.iter().all(|public| paths.iter().any(|it| it == public)),
         "{paths:?}"
     );
-    // The last four only explain that the stream's name is missing.
-    paths.retain(|path| {
-        !PUBLIC.contains(&path.as_str())
-            && !["/whip", "/whip/", "/whep", "/whep/"].contains(&path.as_str())
-    });
+    // These only explain that the stream's name is missing.
+    let nameless = ["/whip", "/whip/", "/whep", "/whep/"];
+    // A licence is asked for by the id of a key, which the browser tests of protected streams have.
+    let others = [&PUBLIC[..], &nameless, &["/drm/clearkey"]].concat();
+    paths.retain(|path| !others.contains(&path.as_str()));
     paths.extend(links.map(str::to_owned));
     for protocol in ["whip", "whep"] {
         paths
@@ -255,6 +256,10 @@ async fn no_route_in_the_source_serves_a_client_without_credentials() {
     }
     paths.extend([PLAYLIST.to_owned(), "/hls/paid%2Fcam/index.m3u8".to_owned()]);
     paths.extend(["", "-/~forged/"].map(|pass| format!("/dash/{STREAM}/{pass}manifest.mpd")));
+    paths.extend(
+        ["clip.m3u8", "clip.mp4", "-/video.m3u8", "-/~forged/video.m3u8"]
+            .map(|file| format!("/vod/{STREAM}/{file}")),
+    );
     for route in paths {
         let fill = |part| match part {
             "{*stream}" | "{*path}" => STREAM,

@@ -18,6 +18,7 @@ const GRAPH: &[(&str, &[&str])] = &[
     ("origin/hls", &["access", "live", "media"]),
     ("origin/transcode", &["live", "media"]),
     ("origin/room", &["access", "media"]),
+    ("origin/record", &["hls", "media"]),
     (
         "origin",
         &[
@@ -26,6 +27,7 @@ const GRAPH: &[(&str, &[&str])] = &[
             "hls",
             "live",
             "media",
+            "record",
             "relay",
             "room",
             "rtmp",

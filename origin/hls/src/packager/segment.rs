@@ -64,7 +64,8 @@ impl Segment {
     }
 
     /// Its first frame's decode time, once it has a part.
-    pub(crate) fn start(&self) -> Option<MediaTime> {
+    #[must_use]
+    pub fn start(&self) -> Option<MediaTime> {
         let ticks = decode_time(self.parts.first()?.data.pieces().first()?)?;
         Some(MediaTime::new(ticks.try_into().ok()?, self.init.config.rate))
     }

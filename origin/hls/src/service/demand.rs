@@ -39,6 +39,11 @@ pub trait Demand: Send + Sync {
     /// Keeps a running transcode to `codec` alive, for a player that uses another codec but has
     /// this one in its multivariant playlist.
     fn prolong(&self, stream: &StreamName, codec: AudioCodec);
+
+    /// Starts a stream that is pulled on demand. Returns how long to wait for it: zero for other streams.
+    fn start(&self, _stream: &StreamName) -> std::time::Duration {
+        std::time::Duration::ZERO
+    }
 }
 
 /// Serves local streams only, with their audio as published.

@@ -48,21 +48,26 @@ pub(super) fn not_in_hls(why: &str) -> Problem {
     Problem::new(StatusCode::NOT_FOUND, "codec-not-in-hls", "Codec not in HLS", why)
 }
 
+/// The error for a rendition that waits for its key, if it does.
+pub(super) fn key_unavailable(rendition: &Rendition) -> Option<Problem> {
+    let why = format!(
+        "the stream is protected, and its key is unavailable: {}",
+        rendition.key_problem()?
+    );
+    Some(
+        Problem::new(StatusCode::SERVICE_UNAVAILABLE, "key-unavailable", "Key unavailable", why)
+            .retry_after(2),
+    )
+}
+
 /// The error for a multivariant playlist that would be empty.
 pub(super) fn nothing_to_list(list: &[Arc<Rendition>], broadcast: &Broadcast) -> Problem {
     if let Some(why) = broadcast.left_out().filter(|_| list.is_empty()) {
         let why = format!("the stream uses only unsupported codecs: {why}");
         return Problem::new(StatusCode::NOT_FOUND, "codec-not-carried", "Codec not carried", why);
     }
-    if let Some(why) = list.iter().find_map(|rendition| rendition.key_problem()) {
-        let why = format!("the stream is protected, and its key is unavailable: {why}");
-        return Problem::new(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "key-unavailable",
-            "Key unavailable",
-            why,
-        )
-        .retry_after(2);
+    if let Some(problem) = list.iter().find_map(|rendition| key_unavailable(rendition)) {
+        return problem;
     }
     let unsupported = list.iter().find_map(|r| r.version().snapshot().unsupported.clone());
     match unsupported {

@@ -202,6 +202,16 @@ pub(super) fn pass_holds() -> Reply {
     reply
 }
 
+/// Sends the client to `location`, a part of the request's own URL.
+pub(super) fn redirect(location: &str) -> Reply {
+    let mut reply = Reply::plain(StatusCode::FOUND, Rope::default());
+    reply
+        .fields
+        .extend(HeaderValue::from_str(location).ok().map(|value| (http::header::LOCATION, value)));
+    reply.push_header(CACHE_CONTROL, CACHE_NEVER);
+    reply
+}
+
 /// Strips the body for `HEAD`; `Content-Length` stays.
 pub(super) fn without_body(reply: Reply) -> Reply {
     Reply { body: HlsBody::default(), ..reply }

@@ -19,8 +19,8 @@ use super::captions;
 use super::counters::Counters;
 use super::demand::{AudioCodec, Demand};
 use super::errors::{
-    bad_path, bad_request, media_not_found, not_in_hls, nothing_to_list, stream_not_found,
-    stream_pending, too_far, wait_failed,
+    bad_path, bad_request, key_unavailable, media_not_found, not_in_hls, nothing_to_list,
+    stream_not_found, stream_pending, too_far, wait_failed,
 };
 use super::observer::RequestObserver;
 use super::path::{PathError, Query, Resource, Route, Target};
@@ -254,6 +254,12 @@ impl HlsService {
             Ok(target) => target,
             Err(error) => return bad_path(error).into_reply(),
         };
+        if let (Resource::Multivariant, None, Some(query)) =
+            (&target.resource, &target.pass, parts.uri.query())
+            && query.split('&').any(|pair| pair.starts_with("dvr="))
+        {
+            return reply::redirect(&format!("/vod/{}/dvr.m3u8?{query}", target.stream));
+        }
         let mut client = None;
         if !admission::is_entitled(&self.access, &target, http) {
             // Boxed, so that the thousands of requests that wait stay small.
@@ -295,12 +301,16 @@ impl HlsService {
     /// arriving from another node, waits for that one: a new player would otherwise be stuck on the
     /// old broadcast.
     async fn newest_stream(&self, target: &Target) -> Result<Arc<StreamRenditions>, Problem> {
-        let mut left = self.options.ready_timeout;
+        let on_demand = self.demand.start(&target.stream);
+        let mut left = self.options.ready_timeout.max(on_demand);
         loop {
-            let stream = self.stream(target)?;
-            let has_ended = stream.broadcast().state() == BroadcastState::Ended;
-            if !has_ended || !self.demand.is_coming(&target.stream) {
-                return Ok(stream);
+            let stream = self.stream(target);
+            let has_ended =
+                stream.as_ref().is_ok_and(|it| it.broadcast().state() == BroadcastState::Ended);
+            let is_starting = !on_demand.is_zero() && (has_ended || stream.is_err());
+            let is_arriving = has_ended && self.demand.is_coming(&target.stream);
+            if !is_arriving && (!is_starting || left.is_zero()) {
+                return stream;
             }
             if left.is_zero()
                 || self.waiting.is_closed()
@@ -553,7 +563,7 @@ impl HlsService {
             .await
             .unwrap_or_else(|why| match (why, ahead) {
                 (WaitError::TimedOut, Some(last)) => Err(too_far(last)),
-                (why, _) => Err(wait_failed(why)),
+                (why, _) => Err(key_unavailable(&rendition).unwrap_or_else(|| wait_failed(why))),
             })?;
         let flavour = if query.skip { Flavour::Delta } else { Flavour::Full };
         let siblings = || stream.siblings(rendition.name());

@@ -212,10 +212,21 @@ impl StreamCore {
 
     /// Starts a publisher's session with the granted epoch and sequence numbers.
     pub(crate) fn begin(&mut self, id: SessionId, now: WallTime, grant: Grant) {
+        self.begin_as(id, now, grant, false);
+    }
+
+    /// Like [`Self::begin`]; see [`Self::resume_point`] for `was_standby`.
+    pub(crate) fn begin_as(
+        &mut self,
+        id: SessionId,
+        now: WallTime,
+        grant: Grant,
+        was_standby: bool,
+    ) {
         if let Some(session) = &self.session {
             self.slew = session.clock.slew();
         }
-        let resume_point = self.resume_point(grant.discontinuity);
+        let resume_point = self.resume_point(grant.discontinuity, was_standby);
         let discontinuity = self.numbers.discontinuity;
         self.numbers.begin_session(grant);
         if resume_point.is_some() {

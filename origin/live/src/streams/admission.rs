@@ -18,7 +18,7 @@ use super::transcoded::{TRANSCODED_TRACKS, TranscodedTracks};
 use super::{Policy, PublishError, Shared, Streams};
 use crate::ingest::{EndReason, Publisher, PublisherControl, StreamCore, first_group_for_unknown};
 use crate::ownership::{ClaimError, Granted, InheritedTiming, OwnerUpdate, PublishRequest};
-use crate::sessions::SessionHandle;
+use crate::sessions::{SessionHandle, SessionRef};
 
 /// The terms on which a new publisher would be admitted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -59,7 +59,17 @@ impl Streams {
         name: &StreamName,
         session: &SessionHandle,
     ) -> Result<Publisher, PublishError> {
-        let request = self.request(name, session.id())?;
+        self.claim_and_start(self.request(name, session.id())?, &session.reference(), false).await
+    }
+
+    /// A publisher that `was_standby` continues another node's timeline too.
+    pub(super) async fn claim_and_start(
+        &self,
+        request: PublishRequest,
+        session: &SessionRef,
+        was_standby: bool,
+    ) -> Result<Publisher, PublishError> {
+        let name = &request.stream.clone();
         let _pending = self.shared.table.read(name, Published::pending_claim);
         let granted = self.claim(request).await.inspect_err(|error| {
             count_refusal(match error {
@@ -70,7 +80,7 @@ impl Streams {
                 ClaimError::Relay(_) => "relay",
             });
         })?;
-        self.start(name, session, granted)
+        self.start(name, (session, was_standby), granted)
     }
 
     /// Checks locally whether [`Self::publish`] would be allowed now, for protocols that set up a
@@ -79,13 +89,7 @@ impl Streams {
     /// # Errors
     /// As [`Self::publish`].
     pub fn may_publish(&self, name: &StreamName) -> Result<Admission, PublishError> {
-        if let Some(error) = self.shared.ownership.takes_nobody() {
-            count_refusal("relay");
-            return Err(error.into());
-        }
-        if self.is_draining() {
-            return Err(PublishError::Draining);
-        }
+        self.check_accepting()?;
         let (options, now) = (&self.shared.options, self.shared.clock.now());
         let replace = options.policy == Policy::Replace;
         // Read first: a slot acquired for this very name after the lookup must not count against
@@ -103,6 +107,15 @@ impl Streams {
         }
     }
 
+    /// Whether this node takes publishers at all.
+    pub(super) fn check_accepting(&self) -> Result<(), PublishError> {
+        if let Some(error) = self.shared.ownership.takes_nobody() {
+            count_refusal("relay");
+            return Err(error.into());
+        }
+        if self.is_draining() { Err(PublishError::Draining) } else { Ok(()) }
+    }
+
     /// Time since the last frame of the stream's publisher on this node, if it has one.
     #[must_use]
     pub fn silence(&self, name: &StreamName) -> Option<Duration> {
@@ -116,17 +129,30 @@ impl Streams {
         name: &StreamName,
         session: SessionId,
     ) -> Result<PublishRequest, PublishError> {
-        let admission = self.may_publish(name)?;
+        let gives_way = self.may_publish(name)? == Admission::GivesWay;
+        Ok(self.request_for(
+            name,
+            session,
+            gives_way || self.shared.options.policy == Policy::Replace,
+        ))
+    }
+
+    pub(super) fn request_for(
+        &self,
+        name: &StreamName,
+        session: SessionId,
+        takeover: bool,
+    ) -> PublishRequest {
         let options = &self.shared.options;
         let waiting = |stream: &Published| stream.publisher.is_none().then(|| stream.epoch());
-        Ok(PublishRequest {
+        PublishRequest {
             stream: name.clone(),
             session,
-            takeover: admission == Admission::GivesWay || options.policy == Policy::Replace,
+            takeover,
             takeover_after: options.takeover_after,
             left: self.shared.table.read(name, waiting).flatten(),
             floor: first_group_for_unknown(self.shared.clock.now()),
-        })
+        }
     }
 
     /// Claims the stream. Cancel safe: a grant that arrives after the caller has gone is released.
@@ -157,7 +183,7 @@ impl Streams {
     fn start(
         &self,
         name: &StreamName,
-        session: &SessionHandle,
+        (session, was_standby): (&SessionRef, bool),
         Granted { grant, heritage }: Granted,
     ) -> Result<Publisher, PublishError> {
         let shared = &self.shared;
@@ -194,21 +220,20 @@ impl Streams {
             current.end(EndReason::Replaced);
         }
         stream.settle(None);
-        stream.core.lock().begin(session.id(), now, grant);
+        stream.core.lock().begin_as(session.id, now, grant, was_standby);
         stream.transcoded.begin(epoch);
         let (weak, owned_name) = (Arc::downgrade(shared), name.clone());
         let on_leave = Box::new(move || publisher_left(&weak, &owned_name, epoch));
         let (core, detector) = (Arc::clone(&stream.core), Arc::clone(&shared.pause_detector));
-        let (mut publisher, control) =
-            Publisher::new(core, session.id(), epoch, detector, on_leave);
+        let (mut publisher, control) = Publisher::new(core, session.id, epoch, detector, on_leave);
         publisher.on_cue = shared.on_cue.get().cloned();
         stream.publisher = Some(control.clone());
         stream.waiting_since = None;
         drop(guard);
-        tokio::spawn(end_when_kicked(session.kicked(), control));
+        tokio::spawn(end_when_kicked(session.kicked.clone(), control));
         self.changed();
-        tracing::info!(stream = %name, session = %session.id(), epoch = epoch.0,
-            first_group = grant.first_group.0, protocol = session.info().protocol, "publishing");
+        tracing::info!(stream = %name, session = %session.id, epoch = epoch.0,
+            first_group = grant.first_group.0, protocol = session.protocol, "publishing");
         Ok(publisher)
     }
 
@@ -309,7 +334,7 @@ mod tests {
         let mut granted = streams.claim(request).await.unwrap();
         // Not above the new stream's epoch.
         granted.grant.epoch = Epoch(0);
-        assert!(streams.start(&name, &session, granted).is_err());
+        assert!(streams.start(&name, (&session.reference(), false), granted).is_err());
         streams.sweep();
         assert!(streams.get(&name).is_none());
         assert_eq!(streams.shared.table.used_slots(), 0);

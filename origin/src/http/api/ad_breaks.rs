@@ -96,7 +96,7 @@ pub(super) async fn add(
     let added =
         services.ads.insert(stream, span, ad).await.map_err(shared_problem)?.ok_or_else(|| {
             let detail =
-                "this break would overlap another: end that one, or choose a later `start`";
+                "this break would overlap another, or the stream has 16 to come: end one, or choose another `start`";
             Problem::new(StatusCode::CONFLICT, "break-overlaps", "Breaks overlap", detail)
         })?;
     Ok((StatusCode::CREATED, json(describe(&added))).into_response())

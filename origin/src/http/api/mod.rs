@@ -6,6 +6,7 @@ mod cluster;
 pub(crate) mod measure;
 pub(super) mod page_status;
 mod quorum;
+mod recordings;
 mod rooms;
 mod stream_actions;
 mod thumbnail;
@@ -47,7 +48,7 @@ use super::service::Peer;
 use super::{App, NodeServices, Problem, body, errors, params};
 #[doc(hidden)]
 pub use crate::deprecated::http::api::*;
-use crate::monitor::{Load, Monitor};
+use crate::monitor::Load;
 
 /// Default of `?limit=` for the session list.
 const SESSIONS_DEFAULT: usize = 1_000;
@@ -63,6 +64,8 @@ pub(super) fn router() -> Router<Arc<App>> {
             "/api/v1/streams/{*stream}",
             get(stream).post(stream_actions::respond).delete(stream_actions::respond),
         )
+        .route("/api/v1/recordings", get(recordings::list))
+        .route("/api/v1/sources", get(sources))
         .route("/api/v1/sessions", get(sessions))
         .route("/api/v1/sessions/{session}", delete(kick))
         .route("/api/v1/cluster/tree", put(tree::set))
@@ -77,7 +80,7 @@ struct Reader {
     app: Arc<App>,
     /// The caller also has admin access.
     is_operator: bool,
-    monitor: Option<Arc<Monitor>>,
+    services: Option<Arc<NodeServices>>,
 }
 
 impl FromRequestParts<Arc<App>> for Reader {
@@ -88,18 +91,21 @@ impl FromRequestParts<Arc<App>> for Reader {
         let Extension(Peer(peer)) = peer.map_err(IntoResponse::into_response)?;
         let grant =
             app.allow(peer, parts, Action::Look).await.map_err(IntoResponse::into_response)?;
-        let monitor = parts.extensions.get::<Arc<NodeServices>>().map(|it| Arc::clone(&it.monitor));
-        Ok(Self { app: Arc::clone(app), is_operator: grant.is_admin(), monitor })
+        let services = parts.extensions.get::<Arc<NodeServices>>().cloned();
+        Ok(Self { app: Arc::clone(app), is_operator: grant.is_admin(), services })
     }
 }
 
 impl Reader {
-    /// Fills in the streams' `quality` and `health`.
+    /// Fills in the streams' `quality`, `health`, `redundancy` and `recording`.
     async fn add_figures(&self, views: &mut [(StreamName, StreamWithRenditions)]) {
-        let Some(monitor) = self.monitor.as_ref().filter(|_| !views.is_empty()) else { return };
+        let Some(services) = self.services.as_ref().filter(|_| !views.is_empty()) else { return };
+        let monitor = &services.monitor;
         let quality = monitor.quality.of_cluster().await;
         for (name, view) in views {
             (view.quality, view.health) = (quality.of(name), monitor.health_of(name));
+            (view.redundancy, view.recording) =
+                (services.standbys.describe(name), services.recordings.describe(name));
         }
     }
 }
@@ -245,6 +251,10 @@ async fn stream_for(reader: &Reader, path: &str) -> Result<Response, Problem> {
     Ok(json(&views[0].1))
 }
 
+async fn sources(_: Reader, Extension(services): Extension<Arc<NodeServices>>) -> Response {
+    json(serde_json::json!({ "sources": services.sources.describe() }))
+}
+
 async fn sessions(
     Reader { app, is_operator, .. }: Reader,
     parts: Parts,
@@ -323,5 +333,12 @@ fn view_of(
     };
     let renditions =
         planned.iter().map(|plan| RenditionView::of(plan, &snapshot.broadcast)).collect();
-    Some(StreamWithRenditions { stream, renditions, quality: Value::Null, health: Value::Null })
+    Some(StreamWithRenditions {
+        stream,
+        renditions,
+        quality: Value::Null,
+        health: Value::Null,
+        redundancy: Value::Null,
+        recording: Value::Null,
+    })
 }

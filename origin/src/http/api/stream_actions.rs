@@ -11,10 +11,12 @@ use http::header::{ALLOW, HeaderValue};
 use http::request::Parts;
 use http::{Method, StatusCode};
 
-use super::ad_breaks;
+use super::cluster::shared_problem;
+use super::{ad_breaks, json, recordings};
 use crate::http::params::{self, PathParam};
 use crate::http::service::Peer;
 use crate::http::{App, NodeServices, Problem};
+use crate::recordings::Command;
 
 pub(super) async fn respond(
     State(app): State<Arc<App>>,
@@ -30,6 +32,8 @@ pub(super) async fn respond(
         ("" | "thumbnail.jpg", _) => "GET,HEAD",
         ("interstitials", "") => "GET,HEAD,POST",
         ("interstitials", _) => "DELETE",
+        ("record", "") => "POST,DELETE",
+        ("record", "pause") | ("switch", "") => "POST",
         _ => "",
     };
     let services = parts.extensions.get::<Arc<NodeServices>>().filter(|_| !methods.is_empty());
@@ -38,7 +42,7 @@ pub(super) async fn respond(
             StatusCode::NOT_FOUND,
             "not-found",
             "Not found",
-            "a stream has thumbnail.jpg and interstitials",
+            "a stream has thumbnail.jpg, interstitials, record, record/pause and switch",
         )
     })?;
     if !methods.split(',').any(|method| method == parts.method) {
@@ -54,6 +58,29 @@ pub(super) async fn respond(
         .await?;
     let stream = &params::stream(name)?;
     match (resource, &parts.method) {
+        ("record", method) => {
+            let command = if method == Method::DELETE {
+                Command::Stop
+            } else if id.is_empty() {
+                Command::Start
+            } else {
+                Command::Pause
+            };
+            recordings::command(&app, services, stream, command).await
+        }
+        ("switch", _) => {
+            let role = services.standbys.switch(stream).await.map_err(shared_problem)?.ok_or_else(
+                || {
+                    Problem::new(
+                        StatusCode::CONFLICT,
+                        "no-standby",
+                        "No standby",
+                        "no publisher stands by for this stream",
+                    )
+                },
+            )?;
+            Ok(json(serde_json::json!({ "role": role })))
+        }
         (_, &Method::POST) => ad_breaks::add(&app, services, stream, (&parts, body)).await,
         (_, &Method::DELETE) => ad_breaks::end(services, stream, id).await,
         _ => Ok(ad_breaks::list(services, stream)),

@@ -122,6 +122,8 @@ pub(super) struct StreamWithRenditions {
     pub(super) renditions: Vec<RenditionView>,
     pub(super) quality: serde_json::Value,
     pub(super) health: serde_json::Value,
+    pub(super) redundancy: serde_json::Value,
+    pub(super) recording: serde_json::Value,
 }
 
 /// A video rendition that the stream's owner can transcode.

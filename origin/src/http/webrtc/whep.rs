@@ -62,13 +62,12 @@ pub(super) async fn play(
         params::number(&request.parts, "target_latency_ms", "a whole number of milliseconds")?;
     let configured = || app.current_config(&request.parts).extended().target_latency(stream);
     let target = target.map(|ms| Duration::from_millis(ms.into())).or_else(configured);
-    let found = match app.streams.find(stream) {
-        None if !wait.is_zero() => {
-            let _slot = app.webrtc.wait()?;
-            app.streams.wait(stream, wait).await
-        }
-        found => found,
-    };
+    let mut found = app.streams.find(stream);
+    let wait = if found.is_none() { wait.max(app.streams.demand(stream)) } else { wait };
+    if found.is_none() && !wait.is_zero() {
+        let _slot = app.webrtc.wait()?;
+        found = app.streams.wait(stream, wait).await;
+    }
     request.not_draining()?;
     let broadcast = found.ok_or_else(|| match app.streams.is_published_elsewhere(stream) {
         true => errors::not_relayed_yet(stream),

@@ -7,7 +7,7 @@ use headwater_access::Ticket;
 use headwater_live::ingest::{EndReason, PublisherControl};
 use headwater_live::ownership::ClaimError;
 use headwater_live::sessions::{Role, SessionHandle};
-use headwater_live::streams::{Admission, PublishError};
+use headwater_live::streams::{Admission, IngestRole, PublishError};
 use headwater_media::{SessionId, StreamName};
 use headwater_sfu::{CloseReason, Sfu};
 use http::StatusCode;
@@ -27,7 +27,8 @@ pub(super) async fn publish(
     let app = &request.app;
     let sfu = request.sfu()?;
     // An early check, before the SFU creates a session. The claim checks again.
-    let availability = app.streams.may_publish(stream).map_err(refused)?;
+    let role = request.parts.uri.query().and_then(IngestRole::in_query);
+    let availability = app.streams.may_publish_as(stream, role).map_err(refused)?;
     let info = request.session_info(Role::Publisher, stream);
     let session = app.sessions.open_admitted(info, ticket).map_err(errors::session_limit)?;
     let id = session.id();
@@ -41,7 +42,8 @@ pub(super) async fn publish(
     }
     let supervisor =
         Supervisor { app: Arc::clone(app), sfu: Arc::downgrade(&sfu), id, closed: answer.closed };
-    let pending = PendingClaim { stream: stream.clone(), session, sink, sdp: answer.sdp.clone() };
+    let pending =
+        PendingClaim { stream: stream.clone(), role, session, sink, sdp: answer.sdp.clone() };
     match availability {
         Admission::Free => match pending.claim(app).await {
             Ok(publisher) => {
@@ -64,6 +66,7 @@ pub(super) async fn publish(
 /// A session that has yet to claim its stream.
 struct PendingClaim {
     stream: StreamName,
+    role: Option<IngestRole>,
     session: SessionHandle,
     sink: WhipSink,
     sdp: String,
@@ -72,7 +75,7 @@ struct PendingClaim {
 impl PendingClaim {
     /// Claims the stream. The returned handle signals when and why the publisher must stop.
     async fn claim(self, app: &App) -> Result<PublisherControl, PublishError> {
-        let publisher = app.streams.publish(&self.stream, &self.session).await?;
+        let publisher = app.streams.publish_as(&self.stream, &self.session, self.role).await?;
         self.session.connected();
         let control = publisher.control();
         self.sink.begin(publisher, self.session, &self.sdp);

@@ -44,6 +44,7 @@ pub(super) struct ResumePoint {
     target: i64,
     /// The granted discontinuity number, used if a discontinuity is needed.
     discontinuity: DiscontinuitySeq,
+    was_standby: bool,
 }
 
 impl ResumePoint {
@@ -59,7 +60,7 @@ impl ResumePoint {
         // Every claim raises the cluster's number. Catch up before the difference gets too large,
         // since playlists need one tag per step.
         let is_far = self.discontinuity.0.saturating_sub(numbers.discontinuity.0) >= BEHIND_MAX;
-        if breaks || is_far || gap < 0 || skipped > SKIPPED_MAX {
+        if breaks || is_far && !self.was_standby || gap < 0 || skipped > SKIPPED_MAX {
             numbers.discontinuity = numbers.discontinuity.next().max(self.discontinuity);
             return;
         }
@@ -70,11 +71,16 @@ impl ResumePoint {
 }
 
 impl StreamCore {
-    /// Where a publisher that starts now resumes, if this node had one before.
-    pub(super) fn resume_point(&self, discontinuity: DiscontinuitySeq) -> Option<ResumePoint> {
+    /// Where a publisher that starts now resumes, if this node had one before. One that `was_standby` also
+    /// resumes another node's publisher, whose last frames this node has.
+    pub(super) fn resume_point(
+        &self,
+        discontinuity: DiscontinuitySeq,
+        was_standby: bool,
+    ) -> Option<ResumePoint> {
         let target = i64::from(self.target.settled_s()?) * 1_000_000;
-        let end = self.end_micros().filter(|_| self.epoch.0 > 0)?;
-        Some(ResumePoint { end, in_gap: self.gap_markers > 0, target, discontinuity })
+        let end = self.end_micros().filter(|_| self.epoch.0 > 0 || was_standby)?;
+        Some(ResumePoint { end, in_gap: self.gap_markers > 0, target, discontinuity, was_standby })
     }
 
     /// The next gap marker, once it is due; see [`write_gap_marker`].

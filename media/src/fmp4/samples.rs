@@ -1,0 +1,117 @@
+//! Reads a segment that this module has written back into its samples, to cut it or to put it in a file.
+
+use bytes::{Buf as _, Bytes};
+
+use super::boxes::{children, find};
+use super::fragment::{
+    Run, Sample, TFHD_DEFAULT_DURATION, TFHD_DEFAULT_FLAGS, TFHD_DEFAULT_SIZE, TRUN_COMPOSITION,
+    TRUN_DATA_OFFSET, TRUN_DURATION, TRUN_FIRST_FLAGS, TRUN_FLAGS, TRUN_SIZE,
+};
+
+/// The samples of a segment, at least one. Times are in ticks of its track.
+pub struct Samples {
+    sequence_number: u32,
+    /// With one payload for each sample.
+    pub(super) run: Run,
+}
+
+impl Samples {
+    /// `None` if `segment` is damaged or encrypted.
+    #[must_use]
+    pub fn parse(segment: &Bytes) -> Option<Self> {
+        let run = Run { start: 0, samples: Vec::new(), payloads: Vec::new(), payload_bytes: 0 };
+        let (mut read, mut boxes, mut size) =
+            (Self { sequence_number: 0, run }, children(segment), 0);
+        while let Some((b"moof", moof)) = boxes.next() {
+            let (b"mdat", mdat) = boxes.next()? else { return None };
+            read.add(moof, segment.slice_ref(mdat))?;
+            size += 16 + moof.len() + mdat.len();
+        }
+        (size == segment.len() && !read.run.samples.is_empty()).then_some(read)
+    }
+
+    fn add(&mut self, moof: &[u8], mut data: Bytes) -> Option<()> {
+        let traf = find(moof, &[b"traf"]).filter(|traf| find(traf, &[b"senc"]).is_none())?;
+        let start =
+            find(traf, &[b"tfdt"])?.get(4..)?.try_get_u64().ok().filter(|it| *it < 1 << 62)?;
+        let end = self.end();
+        match self.run.samples.last_mut() {
+            // A pause between two parts.
+            Some(last) => {
+                last.duration = u32::try_from(i64::from(last.duration) + start as i64 - end).ok()?
+            }
+            None => {
+                (self.run.start, self.sequence_number) =
+                    (start, find(moof, &[b"mfhd"])?.get(4..)?.try_get_u32().ok()?)
+            }
+        }
+        let (mut header, mut rows) = (find(traf, &[b"tfhd"])?, find(traf, &[b"trun"])?);
+        let field = |bytes: &mut &[u8], is_present: bool, default| {
+            if is_present { bytes.try_get_u32().ok() } else { Some(default) }
+        };
+        let (defaults, _track) = (header.try_get_u32().ok()?, header.try_get_u32().ok()?);
+        let [duration, size, flags] =
+            [TFHD_DEFAULT_DURATION, TFHD_DEFAULT_SIZE, TFHD_DEFAULT_FLAGS]
+                .map(|flag| field(&mut header, defaults & flag != 0, 0));
+        let (columns, count) = (rows.try_get_u32().ok()?, rows.try_get_u32().ok()?);
+        field(&mut rows, columns & TRUN_DATA_OFFSET != 0, 0)?;
+        let first_flags = field(&mut rows, columns & TRUN_FIRST_FLAGS != 0, flags?)?;
+        for index in 0..count.min(data.len() as u32) {
+            let sample = Sample {
+                duration: field(&mut rows, columns & TRUN_DURATION != 0, duration?)?,
+                size: field(&mut rows, columns & TRUN_SIZE != 0, size?)?,
+                flags: field(
+                    &mut rows,
+                    columns & TRUN_FLAGS != 0,
+                    if index == 0 { first_flags } else { flags? },
+                )?,
+                composition: field(&mut rows, columns & TRUN_COMPOSITION != 0, 0)?.cast_signed(),
+            };
+            self.run.payloads.push(
+                (data.len() >= sample.size as usize)
+                    .then(|| data.split_to(sample.size as usize))?,
+            );
+            self.run.payload_bytes = self.run.payload_bytes.checked_add(sample.size)?;
+            self.run.samples.push(sample);
+        }
+        Some(())
+    }
+
+    /// Each sample's presentation time, in decode order.
+    pub fn shown(&self) -> impl Iterator<Item = i64> {
+        self.run.samples.iter().scan(self.run.start as i64, |decoded, sample| {
+            let shown = *decoded + i64::from(sample.composition);
+            *decoded += i64::from(sample.duration);
+            Some(shown)
+        })
+    }
+
+    /// The sum of the samples' durations.
+    #[must_use]
+    pub fn duration(&self) -> i64 {
+        self.run.samples.iter().map(|sample| i64::from(sample.duration)).sum()
+    }
+
+    fn end(&self) -> i64 {
+        self.run.start as i64 + self.duration()
+    }
+
+    /// Keeps what is needed to show the samples before `time`, and the first in any case.
+    pub fn truncate(&mut self, time: i64) {
+        let count = self
+            .shown()
+            .enumerate()
+            .filter(|(_, shown)| *shown < time)
+            .last()
+            .map_or(1, |(at, _)| at + 1);
+        self.run.samples.truncate(count);
+        self.run.payloads.truncate(count);
+        self.run.payload_bytes = self.run.samples.iter().map(|sample| sample.size).sum();
+    }
+
+    /// The samples as one fragment.
+    #[must_use]
+    pub fn into_fragment(self) -> Option<Bytes> {
+        self.run.into_fragment(self.sequence_number, (&[], &[])).ok().map(|it| it.to_bytes())
+    }
+}

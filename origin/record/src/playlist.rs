@@ -1,0 +1,174 @@
+//! Renders a timeline as HLS playlists. Media URIs are relative to the stream's `-/` folder.
+
+use std::fmt::Write as _;
+
+use headwater_media::WallTime;
+
+use crate::index::{Entry, Format, TrackKind};
+use crate::timeline::{Selection, Slot, Timeline};
+
+/// Missing numbers in a row that a DVR playlist lists as gaps. After more, it starts anew.
+const GAPS_MAX: u64 = 1_000;
+
+fn seconds(micros: i64) -> f64 {
+    micros as f64 / 1e6
+}
+
+impl Timeline {
+    /// The multivariant playlist; `uri` gives each media playlist's. `None` without segments.
+    #[must_use]
+    pub fn multivariant(&self, uri: impl Fn(TrackKind) -> String) -> Option<String> {
+        let leader = &self.slots.last()?.leader.format;
+        let audio =
+            self.entries(TrackKind::Audio).last().filter(|_| leader.track == TrackKind::Video);
+        let bitrate = |it: &Entry| {
+            it.segment.bytes * 8_000_000 / it.segment.duration.max(500_000).unsigned_abs()
+        };
+        let peak: u64 = TrackKind::ALL
+            .into_iter()
+            .filter_map(|track| self.entries(track).map(bitrate).max())
+            .sum();
+        let mut out = format!("#EXTM3U\n#EXT-X-VERSION:9\n{}", self.start_tag());
+        let mut attributes = format!("BANDWIDTH={peak},CODECS=\"{}", leader.codecs);
+        if let Some(audio) = audio {
+            let _ = writeln!(
+                out,
+                "#EXT-X-MEDIA:TYPE=AUDIO,GROUP-ID=\"audio\",NAME=\"audio\",DEFAULT=YES,AUTOSELECT=YES,URI=\"{}\"",
+                uri(TrackKind::Audio)
+            );
+            let _ = write!(attributes, ",{}\",AUDIO=\"audio", audio.format.codecs);
+        }
+        let size = if leader.track == TrackKind::Video {
+            format!(",RESOLUTION={}x{}", leader.shape.0, leader.shape.1)
+        } else {
+            String::new()
+        };
+        Some(format!("{out}#EXT-X-STREAM-INF:{attributes}\"{size}\n{}\n", uri(leader.track)))
+    }
+
+    /// A clip starts within its first segment. A recording that still runs starts at its beginning.
+    fn start_tag(&self) -> String {
+        match (self.selection, self.slots.first()) {
+            (Selection::Clip(from, _), Some(first)) => {
+                // hls.js counts from the first decode time. A little later, so that rounding does not show the frame before.
+                let offset =
+                    (from.0 - first.leader.segment.date).max(0) + first.leader.segment.lead + 2_000;
+                format!("#EXT-X-START:TIME-OFFSET={:.6},PRECISE=YES\n", seconds(offset))
+            }
+            (Selection::Recording(_), _) => "#EXT-X-START:TIME-OFFSET=0\n".into(),
+            _ => String::new(),
+        }
+    }
+
+    /// A track's media playlist, which grows unless it `is_complete`. `None` if the track has no segments.
+    #[must_use]
+    pub fn playlist(&self, track: TrackKind, is_complete: bool) -> Option<String> {
+        let is_dvr = matches!(self.selection, Selection::Dvr(..));
+        let is_broken = |pair: &[Slot]| {
+            let (last, next) = (&pair[0].leader.segment, &pair[1].leader.segment);
+            is_dvr
+                && (next.seq - last.seq > GAPS_MAX
+                    || next.discontinuity.wrapping_sub(last.discontinuity) > GAPS_MAX)
+        };
+        let slots =
+            &self.slots[self.slots.windows(2).rposition(is_broken).map_or(0, |at| at + 1)..];
+        let (first, mut format) =
+            (&slots.first()?.leader.segment, &self.entries(track).next()?.format);
+        let target = slots
+            .iter()
+            .flat_map(|it| it.audio.iter().chain([&it.leader]))
+            .map(|it| it.segment.duration)
+            .max()?;
+        let mut out = format!(
+            "#EXTM3U\n#EXT-X-VERSION:9\n#EXT-X-TARGETDURATION:{}\n{}",
+            seconds(target).round().max(1.0),
+            self.start_tag()
+        );
+        let _ = match (is_dvr, is_complete) {
+            (true, _) => writeln!(
+                out,
+                "#EXT-X-MEDIA-SEQUENCE:{}\n#EXT-X-DISCONTINUITY-SEQUENCE:{}",
+                first.seq, first.discontinuity
+            ),
+            (false, true) => writeln!(out, "#EXT-X-PLAYLIST-TYPE:VOD"),
+            // Retention may remove its start, and a late upload add to its middle.
+            (false, false) => Ok(()),
+        };
+        let mut named = None;
+        for (at, slot) in slots.iter().enumerate() {
+            match at.checked_sub(1).map(|at| &slots[at]) {
+                Some(before) if is_dvr => write_gaps(&mut out, before, slot, target),
+                Some(before) if !slot.follows(before) => out.push_str("#EXT-X-DISCONTINUITY\n"),
+                _ => {}
+            }
+            let entry = slot.track(track);
+            format = entry.map_or(format, |it| &it.format);
+            if entry.is_some() || at == 0 {
+                write_format(
+                    &mut out,
+                    format!("{}/{}", slot.leader.recording, format.init_file()),
+                    format,
+                    &mut named,
+                );
+            }
+            self.write_segment(&mut out, entry, slot);
+        }
+        out.push_str(if is_complete { "#EXT-X-ENDLIST\n" } else { "" });
+        Some(out)
+    }
+
+    fn write_segment(&self, out: &mut String, entry: Option<&Entry>, slot: &Slot) {
+        let Entry { recording, format, segment } = entry.unwrap_or(&slot.leader);
+        let _ = writeln!(
+            out,
+            "#EXT-X-PROGRAM-DATE-TIME:{}",
+            WallTime(segment.date).to_rfc3339_micros()
+        );
+        let Some(entry) = entry else { return write_gap(out, segment.duration) };
+        let cut = self.cut(entry).filter(|_| format.keys.is_empty());
+        let query = cut
+            .map(|micros| format!("?ticks={}", micros * i64::from(format.rate) / 1_000_000))
+            .unwrap_or_default();
+        let _ = writeln!(
+            out,
+            "#EXTINF:{:.6},\n{recording}/{}{query}",
+            seconds(cut.unwrap_or(segment.duration)),
+            format.segment_file(segment)
+        );
+    }
+}
+
+/// Names the keys and the init section, where they differ from those `named` last.
+fn write_format<'a>(
+    out: &mut String,
+    init: String,
+    format: &'a Format,
+    named: &mut Option<(String, &'a str)>,
+) {
+    let (last_init, last_keys) = named.take().unwrap_or_default();
+    if last_keys != format.keys {
+        out.push_str(if format.keys.is_empty() {
+            "#EXT-X-KEY:METHOD=NONE\n"
+        } else {
+            &format.keys
+        });
+    }
+    if last_init != init {
+        let _ = writeln!(out, "#EXT-X-MAP:URI=\"{init}\"");
+    }
+    *named = Some((init, &format.keys));
+}
+
+/// A live playlist keeps the stream's own numbers, so that they stay the same as its window slides.
+fn write_gaps(out: &mut String, before: &Slot, next: &Slot, target: i64) {
+    let (last, next) = (&before.leader.segment, &next.leader.segment);
+    let missing = (next.seq - last.seq - 1) as i64;
+    (0..missing).for_each(|_| {
+        write_gap(out, ((next.date - last.end_date()) / missing).clamp(1_000, target.max(1_000)))
+    });
+    (last.discontinuity..next.discontinuity).for_each(|_| out.push_str("#EXT-X-DISCONTINUITY\n"));
+}
+
+fn write_gap(out: &mut String, micros: i64) {
+    let _ = writeln!(out, "#EXT-X-GAP\n#EXTINF:{:.6},\ngap.m4s", seconds(micros));
+}

@@ -1,0 +1,126 @@
+//! The storages in `[[record]]`, and their retention.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use headwater_media::StreamName;
+use headwater_record::{Archive, Destination, Observer, StorageError};
+use parking_lot::Mutex;
+use serde_json::json;
+use tokio::sync::watch;
+
+use super::Recordings;
+use crate::config::{Config, Record, StorageOptions, matches_any};
+use crate::webhooks::Webhooks;
+
+/// Retention runs ten times within the shortest `keep`, within these bounds.
+const EXPIRY_INTERVALS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3_600));
+
+pub(crate) struct Archives {
+    pub(super) config: watch::Receiver<Arc<Config>>,
+    webhooks: Arc<Webhooks>,
+    opened: Mutex<Vec<(String, StorageOptions, Arc<Archive>)>>,
+}
+
+impl Archives {
+    pub(super) fn new(config: watch::Receiver<Arc<Config>>, webhooks: Arc<Webhooks>) -> Self {
+        Self { config, webhooks, opened: Mutex::default() }
+    }
+
+    fn rules(&self) -> Vec<Record> {
+        self.config.borrow().extended().record.clone()
+    }
+
+    pub(crate) fn rule(&self, stream: &StreamName) -> Option<Record> {
+        self.config
+            .borrow()
+            .extended()
+            .record
+            .iter()
+            .find(|rule| matches_any(&rule.streams, stream))
+            .cloned()
+    }
+
+    /// Where a stream's recordings are, if it has a rule.
+    pub(crate) fn of(&self, stream: &StreamName) -> Result<Option<Arc<Archive>>, StorageError> {
+        self.rule(stream).and_then(|rule| rule.to).map(|to| self.archive(&to)).transpose()
+    }
+
+    /// The streams with recordings that fall under `rule`.
+    async fn streams_of(&self, rule: &Record) -> Result<Vec<StreamName>, StorageError> {
+        let mut streams = self.archive(rule.to.as_deref().unwrap_or_default())?.streams().await?;
+        streams.retain(|stream| self.rule(stream).as_ref() == Some(rule));
+        Ok(streams)
+    }
+
+    /// All streams with recordings.
+    pub(crate) async fn streams(&self) -> Result<Vec<StreamName>, StorageError> {
+        let mut streams = Vec::new();
+        for rule in self.rules() {
+            streams.extend(self.streams_of(&rule).await?);
+        }
+        Ok(streams)
+    }
+
+    /// Deletes what is older than `keep`. Every origin does, since a folder may be its own.
+    pub(super) async fn expire(&self, recordings: &Recordings) {
+        let mut config = self.config.clone();
+        while recordings.app.cluster.role() == headwater_cluster::command::Role::Origin {
+            config.mark_unchanged();
+            let rules: Vec<_> =
+                self.rules().into_iter().filter(|rule| !rule.keep.is_zero()).collect();
+            for rule in &rules {
+                if let Err(error) = self.expire_by(rule, recordings).await {
+                    tracing::warn!(to = rule.to, %error, "cannot delete old recordings now");
+                }
+            }
+            let interval = rules.iter().map(|rule| rule.keep / 10).min().unwrap_or(Duration::MAX);
+            let _ = tokio::time::timeout(
+                interval.clamp(EXPIRY_INTERVALS.0, EXPIRY_INTERVALS.1),
+                config.changed(),
+            )
+            .await;
+        }
+    }
+
+    async fn expire_by(&self, rule: &Record, recordings: &Recordings) -> Result<(), StorageError> {
+        let archive = self.archive(rule.to.as_deref().unwrap_or_default())?;
+        let before = recordings
+            .app
+            .clock
+            .now()
+            .plus_micros(-i64::try_from(rule.keep.as_micros()).unwrap_or(i64::MAX));
+        for stream in self.streams_of(rule).await? {
+            if archive.expire(&stream, before, recordings.running(&stream)).await? > 0 {
+                tracing::info!(%stream, before = before.to_rfc3339_millis(), "deleted old recordings");
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Observer for Archives {
+    fn archive(&self, to: &str) -> Result<Arc<Archive>, StorageError> {
+        let rule = self.rules().into_iter().find(|rule| rule.to.as_deref() == Some(to));
+        let options = rule
+            .ok_or_else(|| StorageError::Failed(format!("no [[record]] has to = {to:?} any more")))?
+            .options;
+        let mut opened = self.opened.lock();
+        opened.retain(|(known, known_options, _)| known != to || *known_options == options);
+        if let Some((.., archive)) = opened.iter().find(|(known, ..)| known == to) {
+            return Ok(Arc::clone(archive));
+        }
+        let archive = Arc::new(Archive::open(to, &options.0)?);
+        opened.push((to.to_owned(), options, Arc::clone(&archive)));
+        Ok(archive)
+    }
+
+    fn finished(&self, Destination { to, stream, recording }: &Destination) {
+        tracing::info!(%stream, %recording, "a recording is finished");
+        let playlist = format!("/vod/{stream}/{recording}/index.m3u8");
+        self.webhooks.report_recording(
+            stream,
+            json!({ "id": recording.to_string(), "to": to, "playlist": playlist }),
+        );
+    }
+}

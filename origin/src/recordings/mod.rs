@@ -1,0 +1,137 @@
+//! Which streams are being recorded. The cluster holds that, so a new owner goes on with the same recording.
+
+mod archives;
+mod owner;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use headwater_cluster::cluster::SharedError;
+use headwater_media::{StreamName, WallTime};
+use headwater_record::{RecordingId, Span, Spool};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio_util::sync::CancellationToken;
+
+pub(crate) use self::archives::Archives;
+use crate::http::App;
+use crate::shared_map::SharedMap;
+use crate::stream_rules::StreamRules;
+use crate::webhooks::Webhooks;
+
+static STATES: SharedMap<State> = SharedMap::new("recordings/");
+
+/// How long a node that stops waits for its uploads.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A live stream's newest recording. It is removed when the stream ends.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct State {
+    pub(crate) id: RecordingId,
+    /// When it was last started or resumed, in microseconds since 1970.
+    from: i64,
+    /// When it was paused or stopped.
+    until: Option<i64>,
+    pub(crate) is_stopped: bool,
+}
+
+impl State {
+    fn new(now: WallTime) -> Self {
+        Self { id: RecordingId::at(now), from: now.0, until: None, is_stopped: false }
+    }
+
+    fn span(self) -> Span {
+        Span { from: WallTime(self.from), until: self.until.map(WallTime) }
+    }
+
+    pub(crate) fn name(self) -> &'static str {
+        match (self.is_stopped, self.until) {
+            (true, _) => "finished",
+            (false, Some(_)) => "paused",
+            (false, None) => "recording",
+        }
+    }
+}
+
+/// What an operator asks for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Command {
+    Start,
+    Pause,
+    Stop,
+}
+
+pub(crate) struct Recordings {
+    app: Arc<App>,
+    pub(crate) archives: Arc<Archives>,
+    spool: Arc<Spool>,
+    stopping: CancellationToken,
+}
+
+impl Recordings {
+    pub(crate) fn new(app: Arc<App>, rules: &StreamRules, webhooks: Arc<Webhooks>) -> Arc<Self> {
+        let archives = Arc::new(Archives::new(rules.config(), webhooks));
+        let (folder, limit) = (
+            app.config.values().general.data.join("spool"),
+            app.config.extended().recording.spool.0,
+        );
+        Arc::new(Self {
+            spool: Spool::open(folder, limit, archives.clone()),
+            app,
+            archives,
+            stopping: CancellationToken::new(),
+        })
+    }
+
+    pub(crate) async fn run(self: Arc<Self>) {
+        tokio::join!(owner::run(&self), self.archives.expire(&self));
+    }
+
+    /// Waits for the last uploads of a node that stops.
+    pub(crate) async fn finish(&self) {
+        self.stopping.cancel();
+        if tokio::time::timeout(FINISH_TIMEOUT, self.spool.flush()).await.is_err() {
+            tracing::warn!("some recorded segments stay in the spool until the node starts again");
+        }
+    }
+
+    pub(crate) fn state(&self, stream: &StreamName) -> Option<State> {
+        STATES.get(&self.app.cluster.view().borrow(), stream)
+    }
+
+    /// The recording that may still grow.
+    pub(crate) fn running(&self, stream: &StreamName) -> Option<RecordingId> {
+        self.state(stream).filter(|it| !it.is_stopped).map(|it| it.id)
+    }
+
+    /// Returns the new state; `None` if there is no recording to pause or stop.
+    pub(crate) async fn command(
+        &self,
+        stream: &StreamName,
+        command: Command,
+    ) -> Result<Option<State>, SharedError> {
+        let now = self.app.clock.now();
+        let change = |stored: &mut Option<State>| {
+            let state = match (stored.filter(|it| !it.is_stopped), command) {
+                (None, Command::Start) => State::new(now),
+                (None, _) => return None,
+                (Some(state), Command::Start) => {
+                    State { from: state.until.map_or(state.from, |_| now.0), until: None, ..state }
+                }
+                (Some(state), _) => State {
+                    until: state.until.or(Some(now.0)),
+                    is_stopped: command == Command::Stop,
+                    ..state
+                },
+            };
+            Some(*stored.insert(state))
+        };
+        STATES.change(&self.app.cluster, stream, change).await
+    }
+
+    /// The stream's recording and this node's uploads of it, for the API.
+    pub(crate) fn describe(&self, stream: &StreamName) -> Value {
+        let describe = |state: State| json!({ "id": state.id.to_string(), "state": state.name(), "upload": self.spool.status(stream) });
+        self.state(stream).map(describe).unwrap_or_default()
+    }
+}

@@ -1,0 +1,193 @@
+//! Redundant publishers: the cluster's list of those that stand by for each stream.
+
+mod forward;
+mod switch;
+
+use std::sync::{Arc, Weak};
+
+use async_trait::async_trait;
+use headwater_cluster::cluster::SharedError;
+use headwater_cluster::id::{Incarnation, NodeId};
+use headwater_cluster::state::Publisher as PublisherState;
+use headwater_cluster::view::View;
+use headwater_live::ingest::Publisher;
+use headwater_live::ownership::ClaimError;
+use headwater_live::sessions::SessionRef;
+use headwater_live::streams::{IngestRole, PublishError, Redundancy};
+use headwater_media::{SessionId, StreamName};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio::sync::{mpsc, oneshot};
+
+pub(crate) use self::forward::published_tracks;
+use self::switch::Switch;
+use crate::http::App;
+use crate::shared_map::SharedMap;
+use crate::stream_rules::StreamRules;
+
+static STANDBYS: SharedMap<Vec<Standby>> = SharedMap::new("standbys/");
+
+/// Cues that wait for the next frame.
+const CUES_MAX: usize = 16;
+
+/// A publisher with a role. It stays listed while it is on air.
+#[derive(Clone, Serialize, Deserialize)]
+struct Standby {
+    role: IngestRole,
+    session: SessionId,
+    protocol: String,
+    node: NodeId,
+    incarnation: Incarnation,
+    /// It gives way to another publisher with its role.
+    is_silent: bool,
+    /// An operator wants it on air.
+    is_wanted: bool,
+}
+
+fn standbys(view: &View, stream: &StreamName) -> Vec<Standby> {
+    let mut all = STANDBYS.get(view, stream).unwrap_or_default();
+    all.retain(|it| view.is_alive(it.node, it.incarnation));
+    all
+}
+
+/// The session that publishes the stream, at any node.
+pub(crate) fn on_air(view: &View, stream: &StreamName) -> Option<SessionId> {
+    let record = view.stream(stream).filter(|it| it.publisher == PublisherState::Live)?;
+    view.is_alive(record.claimant.node, record.claimant.incarnation).then_some(record.session)
+}
+
+pub(crate) struct Standbys {
+    app: Arc<App>,
+    rules: Arc<StreamRules>,
+}
+
+/// What [`headwater_live::streams::Streams`] holds, which is itself part of [`App`].
+struct Hook(Weak<Standbys>);
+
+impl Standbys {
+    pub(crate) fn new(app: Arc<App>, rules: Arc<StreamRules>) -> Arc<Self> {
+        let this = Arc::new(Self { app, rules });
+        this.app.streams.set_redundancy(Arc::new(Hook(Arc::downgrade(&this))));
+        this
+    }
+
+    fn view(&self) -> Arc<View> {
+        self.app.cluster.view().borrow().clone()
+    }
+
+    async fn change<R>(
+        &self,
+        stream: &StreamName,
+        mut change: impl FnMut(&mut Vec<Standby>) -> R,
+    ) -> Result<R, SharedError> {
+        let change = |stored: &mut Option<Vec<Standby>>| {
+            let (all, view) = (stored.get_or_insert_default(), self.view());
+            all.retain(|it| view.is_alive(it.node, it.incarnation));
+            let result = change(all);
+            stored.take_if(|all| all.is_empty());
+            result
+        };
+        STANDBYS.change(&self.app.cluster, stream, change).await
+    }
+
+    /// Asks the publisher that stands by to take over. Returns its role, if there is one.
+    pub(crate) async fn switch(
+        &self,
+        stream: &StreamName,
+    ) -> Result<Option<IngestRole>, SharedError> {
+        let on_air = on_air(&self.view(), stream);
+        self.change(stream, |all| {
+            let next = all.iter_mut().find(|it| !it.is_silent && Some(it.session) != on_air)?;
+            next.is_wanted = true;
+            Some(next.role)
+        })
+        .await
+    }
+
+    /// The stream's publishers with a role, and its merged links at this node, for the API.
+    pub(crate) fn describe(&self, stream: &StreamName) -> Value {
+        let (view, sessions) = (self.view(), self.app.sessions.of(stream));
+        let describe = |it: &Standby| {
+            let state = if on_air(&view, stream) == Some(it.session) {
+                "on-air"
+            } else if it.is_silent {
+                "silent"
+            } else {
+                "standing-by"
+            };
+            json!({ "role": it.role, "state": state, "protocol": it.protocol, "node": view.node(it.node).map(|node| node.info.name.as_str()) })
+        };
+        let publishers: Vec<_> = standbys(&view, stream).iter().map(describe).collect();
+        let links =
+            sessions.iter().filter(|it| it.info.protocol == headwater_srt::LINK_PROTOCOL).count();
+        if publishers.is_empty() && links == 0 {
+            Value::Null
+        } else {
+            json!({ "publishers": publishers, "links": links })
+        }
+    }
+
+    async fn enlist(
+        &self,
+        stream: &StreamName,
+        session: &SessionRef,
+        role: IngestRole,
+    ) -> Result<(), PublishError> {
+        let (node, incarnation) = (self.app.cluster.node(), self.app.cluster.incarnation());
+        let new = Standby {
+            role,
+            session: session.id,
+            protocol: session.protocol.into(),
+            node,
+            incarnation,
+            is_silent: false,
+            is_wanted: false,
+        };
+        let add = |all: &mut Vec<Standby>| {
+            all.retain(|it| it.session != new.session && (it.role != role || !it.is_silent));
+            let is_free = all.iter().all(|it| it.role != role);
+            all.extend(is_free.then(|| new.clone()));
+            is_free
+        };
+        if self.change(stream, add).await.map_err(|_| ClaimError::NoQuorum)? {
+            return Ok(());
+        }
+        tracing::warn!(%stream, ?role, "refused a publisher: the stream has one with this role");
+        Err(PublishError::Busy(stream.clone()))
+    }
+}
+
+#[async_trait]
+impl Redundancy for Hook {
+    fn is_on_backup(&self, stream: &StreamName) -> bool {
+        let Some(view) = self.0.upgrade().map(|it| it.view()) else { return false };
+        let is_on_air = |it: &Standby| {
+            it.role == IngestRole::Backup && Some(it.session) == on_air(&view, stream)
+        };
+        standbys(&view, stream).iter().any(is_on_air)
+    }
+
+    async fn admit(
+        &self,
+        stream: &StreamName,
+        session: SessionRef,
+        role: IngestRole,
+    ) -> Result<Publisher, PublishError> {
+        let (this, stream) = (self.0.upgrade().ok_or(PublishError::Draining)?, stream.clone());
+        let (reply, answer) = oneshot::channel();
+        // On a task of its own, so that a publisher that leaves meanwhile is taken off the list.
+        tokio::spawn(async move {
+            if let Err(error) = this.enlist(&stream, &session, role).await {
+                return drop(reply.send(Err(error)));
+            }
+            let (sender, cues) = mpsc::channel(CUES_MAX);
+            // The queue is full only while the publisher stands by, when its cues do not count.
+            let publisher =
+                this.app.streams.stand_by(&stream, &session, move |cue| drop(sender.try_send(cue)));
+            let switch = Switch::new(this, &publisher, (session, role), cues);
+            drop(reply.send(Ok(publisher)));
+            switch.run().await;
+        });
+        answer.await.unwrap_or(Err(PublishError::Draining))
+    }
+}
