@@ -61,10 +61,10 @@ impl Hub {
 
     /// Follows `parent` for as long as it is some room's source.
     pub(super) async fn follow(self: Arc<Self>, parent: u64) {
+        let is_below = |room: &Arc<OpenRoom>| matches!(room.state.lock().source, Source::Parent(it) if it == parent);
         loop {
             let rooms: Vec<_> = {
                 let mut followed = self.followed.lock();
-                let is_below = |room: &Arc<OpenRoom>| matches!(room.state.lock().source, Source::Parent(it) if it == parent);
                 let rooms: Vec<_> = self.open_rooms().into_iter().filter(is_below).collect();
                 if rooms.is_empty() {
                     followed.remove(&parent);
@@ -88,7 +88,9 @@ impl Hub {
                 Ok(news) => news.into_iter().for_each(|news| self.take_news(&rooms, news)),
                 Err(error) => {
                     tracing::debug!(parent, error, "cannot follow rooms");
-                    rooms.iter().for_each(|room| room.state.lock().failures += 1);
+                    for room in rooms.iter().filter(|room| is_below(room)) {
+                        room.state.lock().failed_parent = Some(parent);
+                    }
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
             }

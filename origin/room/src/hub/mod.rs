@@ -115,8 +115,8 @@ struct RoomState {
     is_ready: bool,
     /// The highest run that this node or one below it has seen. A host must stay above it.
     highest_run: u64,
-    /// Failed requests to parents, which choose the next one.
-    failures: usize,
+    /// The parent that last failed to answer.
+    failed_parent: Option<u64>,
     used_at: u64,
     /// Counted here, and not passed to the host yet.
     reactions: BTreeMap<String, u64>,
@@ -207,7 +207,7 @@ impl Hub {
             source: Source::Unknown,
             is_ready: false,
             highest_run: 0,
-            failures: 0,
+            failed_parent: None,
             used_at: now,
             reactions: BTreeMap::new(),
         };

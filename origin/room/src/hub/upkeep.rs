@@ -89,10 +89,10 @@ impl Hub {
             self.change(room, |state| self.host_here(&room.name, state));
             return None;
         }
-        let mut parents = self.node.parents(&room.name, host);
-        parents.push(host);
+        // Only first parents form a tree: two nodes may be each other's second.
+        let planned = self.node.parents(&room.name, host).first().copied();
         let mut state = room.state.lock();
-        let parent = *parents.get(state.failures % parents.len())?;
+        let parent = planned.filter(|it| Some(*it) != state.failed_parent).unwrap_or(host);
         state.source = Source::Parent(parent);
         Some(parent)
     }

@@ -71,7 +71,9 @@ impl Socket {
             }
         };
         let _ = tokio::time::timeout(TIMEOUT, wait).await;
-        found.unwrap_or_else(|| panic!("no such message; the last is {:?}", self.received.last()))
+        found.unwrap_or_else(|| {
+            panic!("{}: no such message in {}", self.path, Value::from(&self.received[..]))
+        })
     }
 
     /// Repeats `text` until it has a receipt.
