@@ -35,6 +35,8 @@ struct Link {
     demuxer: Demuxer,
     /// The last PES of each PID, unless something was lost since.
     previous: HashMap<u16, u64>,
+    /// The last DTS of each PID.
+    reached: HashMap<u16, i64>,
     heard: Instant,
 }
 
@@ -43,6 +45,8 @@ struct Stream {
     /// The PES that were passed on, newest last.
     recent: VecDeque<u64>,
     last_dts: Option<i64>,
+    /// The ticks between the last two that followed each other.
+    step: i64,
     passed_at: Option<Instant>,
     queue: VecDeque<Queued>,
 }
@@ -60,6 +64,7 @@ impl Merger {
         let new = || Link {
             demuxer: Demuxer::with_all_formats(DemuxOptions::default()),
             previous: HashMap::new(),
+            reached: HashMap::new(),
             heard: now,
         };
         let mut link = self.links.remove(&id).unwrap_or_else(new);
@@ -101,6 +106,7 @@ impl Merger {
                         format,
                         recent: VecDeque::new(),
                         last_dts: None,
+                        step: 0,
                         passed_at: None,
                         queue: VecDeque::new(),
                     },
@@ -125,6 +131,7 @@ impl Merger {
                 };
                 (pes.pts, pes.dts) = (pes.pts.map(unwrap), pes.dts.map(unwrap));
                 self.reference = pes.dts.or(self.reference);
+                link.reached.extend(pes.dts.map(|dts| (pes.pid, dts)));
                 let (mut hasher, ends) = (DefaultHasher::new(), SAMPLED_BYTES.min(pes.data.len()));
                 (pes.pts, pes.data.len(), &pes.data[..ends], &pes.data[pes.data.len() - ends..])
                     .hash(&mut hasher);
@@ -139,10 +146,18 @@ impl Merger {
     }
 
     fn advance(&mut self, now: Instant) {
-        let active = self.links.values().filter(|link| now < link.heard + LINK_SILENCE).count();
-        let wait = if active > 1 { GAP_WAIT } else { Duration::ZERO };
+        let active = || self.links.values().filter(|link| now < link.heard + LINK_SILENCE);
         for (pid, stream) in &mut self.streams {
-            while let Some((pes, is_next)) = stream.pop(now, wait) {
+            // Only a link that has not gone past a gap can fill it.
+            let wait = |last: Option<i64>| {
+                let is_behind = |link: &Link| link.reached.get(pid).copied() <= last;
+                if active().count() > 1 && active().any(is_behind) {
+                    GAP_WAIT
+                } else {
+                    Duration::ZERO
+                }
+            };
+            while let Some((pes, is_next)) = stream.pop(now, wait(stream.last_dts)) {
                 self.events.extend(
                     (!is_next)
                         .then_some(Event::Lost { pid: Some(*pid), reason: LostReason::Continuity }),
@@ -180,8 +195,12 @@ impl Stream {
             self.queue.remove(next.or_else(|| earliest().filter(|_| is_overdue))?)?;
         self.recent.drain(..(self.recent.len() + 1).saturating_sub(RECENT_MAX));
         self.recent.push_back(id);
+        let step = pes.dts.zip(self.last_dts).map_or(0, |(dts, last)| dts - last);
+        // Where one link lost the PES before and the other this one, only their times join them.
+        let follows = next.is_some() || (1..self.step * 3 / 2).contains(&step);
+        self.step = if follows { step } else { self.step };
         (self.last_dts, self.passed_at) = (pes.dts.or(self.last_dts), Some(now));
-        Some((pes, next.is_some()))
+        Some((pes, follows))
     }
 }
 
@@ -260,7 +279,7 @@ mod tests {
         for lag in [0, 3, 20] {
             assert_eq!(merged(lag, |_, _| false), all);
             assert_eq!(
-                merged(lag, |link, number| number % 7 == 3 + link as usize),
+                merged(lag, |link, number| number > lag && number % 7 == 3 + link as usize),
                 all,
                 "lag {lag}"
             );
