@@ -93,7 +93,7 @@ pub enum PublishError {
     /// It has a publisher and the policy is to refuse a second one.
     #[error(
         "stream {0} already has a publisher; stop it, use another name, or set \
-         `[ingest] policy = \"replace\"`"
+         `[ingest] policy = \"replace\"`. One more may stand by, with `role=backup`"
     )]
     Busy(StreamName),
     /// `[limits] streams` is reached.

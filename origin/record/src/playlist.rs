@@ -70,8 +70,8 @@ impl Timeline {
                 && (next.seq - last.seq > GAPS_MAX
                     || next.discontinuity.wrapping_sub(last.discontinuity) > GAPS_MAX)
         };
-        let slots =
-            &self.slots[self.slots.windows(2).rposition(is_broken).map_or(0, |at| at + 1)..];
+        let slots = if is_complete { &self.slots } else { self.settled() };
+        let slots = &slots[slots.windows(2).rposition(is_broken).map_or(0, |at| at + 1)..];
         let (first, mut format) =
             (&slots.first()?.leader.segment, &self.entries(track).next()?.format);
         let target = slots

@@ -13,6 +13,9 @@ pub(crate) const ROUNDING_MICROS: i64 = 1_000;
 /// Segments whose times are further apart are not contiguous.
 const JUMP_MICROS: u64 = 50_000;
 
+/// How long video at the end of a growing playlist waits for its audio.
+const AUDIO_WAIT_MICROS: i64 = 3_000_000;
+
 /// What to play.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Selection {
@@ -118,6 +121,17 @@ impl Timeline {
         })
     }
 
+    /// The slots without the last ones whose audio may yet be stored. Players skip a gap for good.
+    pub(crate) fn settled(&self) -> &[Slot] {
+        let Some(heard) = self.slots.iter().rposition(|slot| slot.audio.is_some()) else {
+            return &self.slots;
+        };
+        let date = |slot: Option<&Slot>| slot.map_or(0, |it| it.leader.segment.date);
+        let has_ended =
+            date(self.slots.last()) - date(self.slots.get(heard + 1)) > AUDIO_WAIT_MICROS;
+        if has_ended { &self.slots } else { &self.slots[..=heard] }
+    }
+
     pub(crate) fn entries(&self, track: TrackKind) -> impl Iterator<Item = &Entry> {
         self.slots.iter().filter_map(move |slot| slot.track(track))
     }
@@ -126,5 +140,44 @@ impl Timeline {
     pub(crate) fn cut(&self, entry: &Entry) -> Option<i64> {
         (self.dates.end < entry.segment.end_date() - 2 * ROUNDING_MICROS)
             .then(|| (self.dates.end - entry.segment.date).max(0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::index::{Format, Segment};
+
+    /// The gaps and the segments of a growing audio playlist, of segments of one second.
+    fn audio_listed(video: u64, audio: u64) -> (usize, usize) {
+        let recording = RecordingId::at(WallTime(0));
+        let entry = |track, seq: u64| {
+            let (codecs, keys, date) = (String::new(), String::new(), seq as i64 * 1_000_000);
+            let format = Format { track, init: 0, rate: 1, codecs, shape: (1, 1), keys };
+            let segment = Segment {
+                seq,
+                discontinuity: 0,
+                date,
+                start: date,
+                lead: 0,
+                duration: 1_000_000,
+                bytes: 1,
+                independent: true,
+            };
+            Entry { recording, format: format.into(), segment }
+        };
+        let entries = (0..video)
+            .map(|seq| entry(TrackKind::Video, seq))
+            .chain((0..audio).map(|seq| entry(TrackKind::Audio, seq)));
+        let timeline =
+            Timeline::new(entries.collect(), Selection::Recording(recording), 0..i64::MAX);
+        let playlist = timeline.playlist(TrackKind::Audio, false).unwrap();
+        (playlist.matches("#EXT-X-GAP").count(), playlist.matches("/audio/").count() - 1)
+    }
+
+    #[test]
+    fn audio_is_a_gap_only_once_it_is_overdue() {
+        assert_eq!(audio_listed(5, 4), (0, 4));
+        assert_eq!(audio_listed(10, 4), (6, 4));
     }
 }

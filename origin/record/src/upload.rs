@@ -20,18 +20,18 @@ const RETRY_MAX: Duration = Duration::from_secs(15);
 
 /// What uploads need of the node.
 pub trait Observer: Send + Sync {
-    /// The storage at a location, with its current credentials.
+    /// The storage for a destination, as it is configured now.
     ///
     /// # Errors
     /// It cannot be opened.
-    fn archive(&self, to: &str) -> Result<Arc<Archive>, StorageError>;
+    fn archive(&self, destination: &Destination) -> Result<Arc<Archive>, StorageError>;
 
     /// A recording is over, and this node has uploaded its share.
     fn finished(&self, destination: &Destination);
 }
 
-/// The index file that is being written, with its date.
-type Open = Option<(i64, Chunk)>;
+/// The index file that is being written, with its storage and date.
+type Open = Option<(Arc<Archive>, (i64, Chunk))>;
 
 pub(crate) async fn run(spool: &Spool, queue: &Queue) {
     let (stream, mut open, mut pause) = (&queue.destination.stream, None, RETRY_FIRST);
@@ -83,16 +83,17 @@ async fn upload(
     files: &[PathBuf],
     (writer, open): (&str, &mut Open),
 ) -> Result<(), StorageError> {
-    let (Destination { to, stream, recording }, disk) =
+    let (Destination { stream, recording, .. }, disk) =
         (&queue.destination, |error| StorageError::Failed(format!("the spool: {error}")));
-    let archive = spool.observer.archive(to)?;
+    let archive = spool.observer.archive(&queue.destination)?;
+    let stored = open.clone().filter(|(known, _)| Arc::ptr_eq(known, &archive)).map(|it| it.1);
     let put = async |file: &str, bytes| archive.put(stream, *recording, file, bytes).await;
     let read = try_join_all(files.iter().map(|file| Queue::read(file))).await.map_err(disk)?;
     let (mut segments, mut inits) =
         (read.into_iter().flatten().collect::<Vec<Spooled>>(), Vec::new());
     segments.sort_by_key(|it| it.segment.date);
     for Spooled { format, init, .. } in &segments {
-        let is_stored = open
+        let is_stored = stored
             .iter()
             .flat_map(|(_, chunk)| &chunk.tracks)
             .any(|(known, _)| known.init_file() == format.init_file());
@@ -107,7 +108,7 @@ async fn upload(
             .map(async |it| put(&it.format.segment_file(&it.segment), it.media.clone()).await),
     )
     .await?;
-    let mut chunks: Vec<_> = open.clone().into_iter().collect();
+    let mut chunks: Vec<_> = stored.into_iter().collect();
     for Spooled { format, segment, .. } in &segments {
         if chunks
             .last()
@@ -125,7 +126,7 @@ async fn upload(
         )
         .await?;
     }
-    *open = chunks.pop();
+    *open = chunks.pop().map(|chunk| (Arc::clone(&archive), chunk));
     if files.len() > segments.len() {
         tracing::error!(%stream, count = files.len() - segments.len(), "segments in the spool were damaged, and are lost");
     }

@@ -41,14 +41,33 @@ impl Archives {
             .cloned()
     }
 
+    fn open(&self, to: &str) -> Result<Arc<Archive>, StorageError> {
+        let rule = self.rules().into_iter().find(|rule| rule.to.as_deref() == Some(to));
+        let options = rule
+            .ok_or_else(|| StorageError::Failed(format!("no [[record]] matches the stream or has to = {to:?} any more: add one, or stop the node and delete the recording in its spool folder")))?
+            .options;
+        let mut opened = self.opened.lock();
+        opened.retain(|(known, known_options, _)| known != to || *known_options == options);
+        if let Some((.., archive)) = opened.iter().find(|(known, ..)| known == to) {
+            return Ok(Arc::clone(archive));
+        }
+        let archive = Arc::new(Archive::open(to, &options.0)?);
+        opened.push((to.to_owned(), options, Arc::clone(&archive)));
+        Ok(archive)
+    }
+
+    fn location(&self, Destination { to, stream, .. }: &Destination) -> String {
+        self.rule(stream).and_then(|rule| rule.to).unwrap_or_else(|| to.clone())
+    }
+
     /// Where a stream's recordings are, if it has a rule.
     pub(crate) fn of(&self, stream: &StreamName) -> Result<Option<Arc<Archive>>, StorageError> {
-        self.rule(stream).and_then(|rule| rule.to).map(|to| self.archive(&to)).transpose()
+        self.rule(stream).and_then(|rule| rule.to).map(|to| self.open(&to)).transpose()
     }
 
     /// The streams with recordings that fall under `rule`.
     async fn streams_of(&self, rule: &Record) -> Result<Vec<StreamName>, StorageError> {
-        let mut streams = self.archive(rule.to.as_deref().unwrap_or_default())?.streams().await?;
+        let mut streams = self.open(rule.to.as_deref().unwrap_or_default())?.streams().await?;
         streams.retain(|stream| self.rule(stream).as_ref() == Some(rule));
         Ok(streams)
     }
@@ -84,7 +103,7 @@ impl Archives {
     }
 
     async fn expire_by(&self, rule: &Record, recordings: &Recordings) -> Result<(), StorageError> {
-        let archive = self.archive(rule.to.as_deref().unwrap_or_default())?;
+        let archive = self.open(rule.to.as_deref().unwrap_or_default())?;
         let before = recordings
             .app
             .clock
@@ -100,22 +119,13 @@ impl Archives {
 }
 
 impl Observer for Archives {
-    fn archive(&self, to: &str) -> Result<Arc<Archive>, StorageError> {
-        let rule = self.rules().into_iter().find(|rule| rule.to.as_deref() == Some(to));
-        let options = rule
-            .ok_or_else(|| StorageError::Failed(format!("no [[record]] has to = {to:?} any more")))?
-            .options;
-        let mut opened = self.opened.lock();
-        opened.retain(|(known, known_options, _)| known != to || *known_options == options);
-        if let Some((.., archive)) = opened.iter().find(|(known, ..)| known == to) {
-            return Ok(Arc::clone(archive));
-        }
-        let archive = Arc::new(Archive::open(to, &options.0)?);
-        opened.push((to.to_owned(), options, Arc::clone(&archive)));
-        Ok(archive)
+    /// After `to` was changed, the spool goes to the new one.
+    fn archive(&self, destination: &Destination) -> Result<Arc<Archive>, StorageError> {
+        self.open(&self.location(destination))
     }
 
-    fn finished(&self, Destination { to, stream, recording }: &Destination) {
+    fn finished(&self, destination: &Destination) {
+        let (Destination { stream, recording, .. }, to) = (destination, self.location(destination));
         tracing::info!(%stream, %recording, "a recording is finished");
         let playlist = format!("/vod/{stream}/{recording}/index.m3u8");
         self.webhooks.report_recording(
