@@ -46,6 +46,8 @@ impl Node {
             .env("HEADWATER_RTMP__LISTEN", at(2))
             .env("HEADWATER_WEBRTC__LISTEN", at(WEBRTC_PORT))
             .env("HEADWATER_LIMITS__HTTP_CONNECTIONS", (connections + 1_000).to_string())
+            // Its peers refuse no viewer for load either.
+            .env("HEADWATER_LIMITS__WEBRTC_LOAD", "0")
             .env("RUST_LOG", "error");
         let daemon = Daemon::spawn(&mut command, data, DRAIN_TIMEOUT)
             .with_context(|| format!("cannot run {}", program.display()))?;

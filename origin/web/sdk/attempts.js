@@ -17,6 +17,8 @@ const PROTOCOL_FAILURES = ['unsupported', 'media-unreachable', 'overloaded', 'ba
 const FINAL_FAILURES = ['bad-address', 'kicked', 'no-licence', 'token-required', 'token-expired', 'token-invalid', 'not-allowed'];
 /** Poll interval while a stream is not live. */
 const NOT_LIVE_RETRY_MS = 1000;
+/** Waits for a full node before another protocol is tried: a crowd that joins at once fills it for only seconds. */
+const OVERLOAD_WAITS = 2;
 
 /**
  * @typedef {object} Attempt
@@ -34,6 +36,7 @@ export class Attempts {
   #engines;
   #index = 0;
   #failures = 0;
+  #overloadWaits = 0;
   #hasEverPlayed = false;
   /**
    * Why the preferred protocol failed.
@@ -70,6 +73,10 @@ export class Attempts {
     this.isWaiting = false;
     this.#hasEverPlayed ||= hasPlayed;
     this.#failures = hasPlayed ? 0 : this.#failures + 1;
+    if (hasPlayed) {
+      this.#overloadWaits = 0;
+      if (this.#firstError?.code === 'overloaded') this.#index = 0;
+    }
     // The first retry is immediate; later ones back off, to spare full or draining nodes.
     const again = { error: null, delayMs: this.#failures > 1 ? backOff(this.#failures - 2) : 0 };
     if (!cause || this.#route.server !== server) return again;
@@ -84,6 +91,10 @@ export class Attempts {
     const later = { error, delayMs: retryDelay(this.#failures - 1, cause) };
     if (hasStatus(cause, ...DENIED) && this.#hasEverPlayed && awaitsOwnSlot(cause, this.#failures)) return { ...later, error: null };
     if (await this.#moves(cause, error, server)) return again;
+    if (error.code === 'overloaded' && this.#overloadWaits < OVERLOAD_WAITS) {
+      this.#overloadWaits += 1;
+      return later;
+    }
     if (await this.#isProtocolFailure(error, server)) return this.#nextProtocol(error, later);
     error.fatal = FINAL_FAILURES.includes(error.code);
     return later;

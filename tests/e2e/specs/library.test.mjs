@@ -83,6 +83,18 @@ test('it falls back to HTTP if WebRTC is blocked or a CDN lacks it, and to nativ
   }, 40_000);
 });
 
+test('it waits for a node that is full for a moment, and plays by HTTP if it stays full', async (t) => {
+  // A mock: the node's own refusal is tested with the load generator.
+  const refusing = (times) => `{
+    let left = ${times};
+    const real = fetch;
+    window.fetch = async (url, init) => (init?.method === 'POST' && String(url).includes('/whep/') && left-- > 0
+      ? new Response('', { status: 503, headers: { 'Retry-After': '1' } }) : real(url, init));
+  }`;
+  assert.equal(await protocolOf(await site(t, 'briefly-full', {}, { before: refusing(2) })), 'webrtc');
+  assert.equal(await protocolOf(await site(t, 'full', {}, { before: refusing(100) })), 'http');
+});
+
 test('by HTTP it follows the throughput and the quality menu over a ladder', async (t) => {
   const encoder = fixture.keep(publishRtmp('library-ladder', fixture.node, 'ladder/cam'));
   t.after(() => encoder.stop());
