@@ -15,7 +15,7 @@ import { checksums, download, downloadText, ffmpeg, scratchFolder, send } from '
 import { OUT, report, until } from '../lib/wait.mjs';
 
 const KILLS = process.env.E2E_QUIET ? 20 : 4;
-const SMALL = { size: '320x180', gop: 10 };
+const SMALL = { size: '320x180', gop: 15 };
 const fixture = {};
 const folder = scratchFolder();
 
