@@ -563,7 +563,7 @@ impl HlsService {
             .await
             .unwrap_or_else(|why| match (why, ahead) {
                 (WaitError::TimedOut, Some(last)) => Err(too_far(last)),
-                (why, _) => Err(key_unavailable(&rendition).unwrap_or_else(|| wait_failed(why))),
+                (why, _) => Err(key_unavailable(rendition).unwrap_or_else(|| wait_failed(why))),
             })?;
         let flavour = if query.skip { Flavour::Delta } else { Flavour::Full };
         let siblings = || stream.siblings(rendition.name());
