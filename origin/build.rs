@@ -13,6 +13,12 @@ use flate2::{Compression, write::GzEncoder};
 /// Below this a compressed copy saves less than a packet.
 const COMPRESS_FROM_BYTES: usize = 1400;
 
+/// Files that are served if npm has fetched them. No built-in page needs them.
+const FETCHED: [(&str, &str); 2] = [
+    ("vendor/hls.js", "node_modules/hls.js/dist/hls.min.js"),
+    ("vendor/hls.js.LICENSE.txt", "node_modules/hls.js/LICENSE"),
+];
+
 /// The player library's entry module, and the name of the joined file.
 const LIBRARY: &str = "headwater.js";
 
@@ -25,6 +31,8 @@ fn main() -> Result<(), Error> {
     for folder in ["", "css", "js", "img", "sdk"] {
         collect(&web, folder, &mut sources)?;
     }
+    let fetched = FETCHED.map(|(name, path)| (name.to_owned(), web.join(path)));
+    sources.extend(fetched.into_iter().filter(|(_, path)| path.is_file()));
     let mut library = String::from("// Headwater's player library. MIT OR Apache-2.0.\n");
     join_modules(&web.join("sdk"), LIBRARY, &mut Vec::new(), &mut library)?;
     fs::write(out.join(LIBRARY), library)?;

@@ -35,6 +35,12 @@ async function link(t, settings, options) {
   return made;
 }
 
+test('older pages can still load hls.js from the node', async () => {
+  const response = await fetch(`${fixture.node.url}/assets/vendor/hls.js`);
+  assert.match(response.headers.get('content-type'), /^text\/javascript/);
+  assert.match(await response.text(), /lowLatencyMode/);
+});
+
 const protocolOf = async (page) => (await waitForFrames(page, 'whep')).stats.protocol;
 
 for (const [protocol, attributes] of [['webrtc', {}], ['http', { protocol: 'http' }]]) {
