@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use tokio_rustls::rustls::ServerConfig;
 use tokio_util::sync::CancellationToken;
 
-use super::direct::Ended;
+use super::direct::{BodyFiles, Ended};
 use super::service::{CloseCause, HEADER_BYTES_MAX, ServerContext, ShutdownSignal};
 pub use super::service::{HttpOptions, Local, Peer, Service};
 use super::{direct, early_errors, hyper_connection, tls};
@@ -86,6 +86,7 @@ impl HttpServer {
         let shutdown = Arc::new(ShutdownSignal::default());
         let mut tasks = JoinSet::new();
         let builder = Arc::new(self.builder());
+        let files = BodyFiles::new();
         let mut failures = 0_u64;
         loop {
             let accepted = tokio::select! {
@@ -125,6 +126,7 @@ impl HttpServer {
                 builder: Arc::clone(&builder),
                 service: Arc::clone(&service),
                 shutdown: Arc::clone(&shutdown),
+                files: Arc::clone(&files),
                 peer,
                 idle: idle.clone(),
                 options: self.options,
@@ -175,6 +177,7 @@ struct Connection<S> {
     builder: Arc<auto::Builder<TokioExecutor>>,
     service: Arc<S>,
     shutdown: Arc<ShutdownSignal>,
+    files: Arc<BodyFiles>,
     peer: SocketAddr,
     idle: Idle,
     options: HttpOptions,
@@ -189,7 +192,7 @@ impl<S: Service> Connection<S> {
 
     /// Serves on the direct path until a request is not plain, then with hyper.
     async fn serve_plain(&self, stream: TcpStream) -> CloseCause {
-        match direct::serve(stream, self.peer, self.context()).await {
+        match direct::serve(stream, self.peer, self.context(), &self.files).await {
             Ended::Hyper(stream, unread) => {
                 let local = stream.local_addr().map(Local).ok();
                 // Boxed: hyper's state takes several KiB, and most connections never need it.

@@ -20,6 +20,7 @@ use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
 use tokio::time::Instant;
 
+use super::files::BodyFiles;
 use super::head::{self, HEAD_BYTES_MAX, Parsed};
 use super::outgoing::Outgoing;
 use super::timer::Timer;
@@ -46,6 +47,7 @@ pub(in crate::http) async fn serve<S: Service>(
     stream: TcpStream,
     peer: SocketAddr,
     server: ServerContext<'_, S>,
+    files: &Arc<BodyFiles>,
 ) -> Ended {
     let mut wake = pin!(server.shutdown.begun());
     std::future::poll_fn(|context| Poll::Ready(wake.as_mut().poll(context).is_ready())).await;
@@ -54,8 +56,16 @@ pub(in crate::http) async fn serve<S: Service>(
     let timer = Timer::new(sleep);
     let (read, write) = stream.into_split();
     let (writer, unread) = (Arc::new(SharedWriter::new(write)), Vec::new());
-    let mut connection =
-        Connection { read, writer, unread, timer, head_deadline, server, has_request: false };
+    let mut connection = Connection {
+        read,
+        writer,
+        unread,
+        timer,
+        head_deadline,
+        server,
+        files,
+        has_request: false,
+    };
     let cause = loop {
         match connection.serve_one(peer).await {
             Ok(Outcome::Answered) => {}
@@ -99,6 +109,7 @@ struct Connection<'a, S> {
     /// Deadline for the next request head.
     head_deadline: Instant,
     server: ServerContext<'a, S>,
+    files: &'a Arc<BodyFiles>,
     has_request: bool,
 }
 
@@ -328,7 +339,8 @@ impl<S: Service> Connection<'_, S> {
             head.extend_from_slice(one);
             body = &[];
         }
-        let sent = self.send_all(Outgoing::new(&head, body)).await;
+        let file = self.files.request(reply.body().rope());
+        let sent = self.send_all(Outgoing::new(&head, body).with_file(file.as_deref())).await;
         SCRATCH.set(head);
         sent
     }
@@ -337,7 +349,7 @@ impl<S: Service> Connection<'_, S> {
         let (mut until, mut last) = (None, None);
         std::future::poll_fn(|context| {
             while !out.is_done() {
-                match out.with(|pieces| self.writer.try_write(pieces)) {
+                match out.try_write(&self.writer) {
                     Ok(0) => {
                         return Poll::Ready(Err(io::Error::from(io::ErrorKind::WriteZero).into()));
                     }

@@ -5,6 +5,7 @@
 //! good.
 
 mod connection;
+mod files;
 mod head;
 mod outgoing;
 #[cfg(test)]
@@ -12,6 +13,7 @@ mod tests;
 mod timer;
 
 pub(super) use connection::{Ended, serve};
+pub(super) use files::BodyFiles;
 
 /// Fuzzes the request head parser.
 pub(crate) fn fuzz_target(bytes: &[u8]) {

@@ -1,8 +1,13 @@
-//! Tracks the progress of a vectored write of a response's head and body.
+//! Writes a response's head and body, as much at a time as the socket accepts.
 
-use std::io::IoSlice;
+use std::io::{self, IoSlice};
 
 use bytes::Bytes;
+use headwater_hls::service::SharedWriter;
+use rustix::net::SendFlags;
+use tokio::io::Interest;
+
+use super::files::BodyFile;
 
 /// Slices that fit on the stack: enough for a playlist or a part, which has one per frame.
 const PIECES_FEW: usize = 16;
@@ -13,6 +18,8 @@ const PIECES_MAX: usize = 1_024;
 pub(super) struct Outgoing<'a> {
     head: &'a [u8],
     body: &'a [Bytes],
+    /// A copy of the body.
+    file: Option<&'a BodyFile>,
     /// Pieces sent completely, counting the head.
     pieces_sent: usize,
     /// Bytes sent of the next piece.
@@ -21,7 +28,28 @@ pub(super) struct Outgoing<'a> {
 
 impl<'a> Outgoing<'a> {
     pub(super) fn new(head: &'a [u8], body: &'a [Bytes]) -> Self {
-        Self { head, body, pieces_sent: 0, offset: 0 }
+        Self { head, body, file: None, pieces_sent: 0, offset: 0 }
+    }
+
+    /// Sends the body from its file, if it has one.
+    pub(super) fn with_file(self, file: Option<&'a BodyFile>) -> Self {
+        Self { file, ..self }
+    }
+
+    /// Writes the next bytes without blocking, and returns their count for [`Self::sent`].
+    pub(super) fn try_write(&self, writer: &SharedWriter) -> io::Result<usize> {
+        let Some(BodyFile { file, body, .. }) = self.file else {
+            return self.with(|pieces| writer.try_write(pieces));
+        };
+        let stream = writer.stream();
+        stream.try_io(Interest::WRITABLE, || {
+            if self.pieces_sent == 0 {
+                let head = self.head.get(self.offset..).unwrap_or_default();
+                return Ok(rustix::net::send(stream, head, SendFlags::MORE | SendFlags::NOSIGNAL)?);
+            }
+            let left = self.bytes_left();
+            Ok(rustix::fs::sendfile(stream, file, Some(&mut (body.len() - left as u64)), left)?)
+        })
     }
 
     fn remaining(&self) -> impl Iterator<Item = &'a [u8]> {
@@ -42,7 +70,7 @@ impl<'a> Outgoing<'a> {
     }
 
     /// Calls `take` with the next unsent slices.
-    pub(super) fn with<R>(&self, take: impl FnOnce(&[IoSlice<'_>]) -> R) -> R {
+    fn with<R>(&self, take: impl FnOnce(&[IoSlice<'_>]) -> R) -> R {
         if self.body.len() >= self.pieces_sent + PIECES_FEW {
             return take(&self.remaining().take(PIECES_MAX).map(IoSlice::new).collect::<Vec<_>>());
         }

@@ -2,8 +2,8 @@
 #![allow(clippy::disallowed_methods, reason = "tests: they measure how long something takes")]
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
@@ -26,6 +26,9 @@ use crate::http::server::{HttpOptions, HttpServer, Service};
 /// Timeout for events that must happen.
 const TIMEOUT: Duration = Duration::from_secs(10);
 const BIG_BYTES: usize = 16 << 20;
+/// Larger than a socket's buffers, and different at every offset.
+static SEGMENT: LazyLock<Bytes> =
+    LazyLock::new(|| (0..2_u32 << 20).flat_map(u32::to_be_bytes).collect());
 
 /// Echoes the request path. `/hls/wait` and `/wait` block until `open` is set, `/hls/big` and
 /// `/big` return a large body, and `/hls/queued` waits for a shared response.
@@ -65,6 +68,8 @@ impl Service for Echo {
             self.wait().await;
         } else if path == "/hls/big" {
             body = vec![b'a'; BIG_BYTES].into();
+        } else if path == "/hls/segment" {
+            body = SEGMENT.clone();
         }
         Reply::with_body(body)
     }
@@ -276,6 +281,28 @@ async fn pipelined_requests_stay_in_order_across_the_handover_to_hyper() {
     let positions = ["\r\n\r\n/hls/1HTTP", "\r\n\r\n/hls/2HTTP", "\r\n\r\nhyper /otherHTTP"];
     let positions = positions.map(|marker| text.find(marker));
     assert!(positions.is_sorted() && positions.iter().all(Option::is_some), "{text}");
+}
+
+#[tokio::test]
+async fn a_popular_segment_is_sent_unchanged_from_a_file() {
+    let has_file = || {
+        let open = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
+        open.flat_map(|it| std::fs::metadata(it.path())).any(|it| it.len() == SEGMENT.len() as u64)
+    };
+    let server = Running::with_long_timeouts();
+    let (mut stream, begun, mut from_file) = (server.client("").await, Instant::now(), 0);
+    let mut received = vec![0; serialize(&Reply::with_body(SEGMENT.clone())).len()];
+    while from_file < 5 {
+        assert!(begun.elapsed() < TIMEOUT, "no file was made");
+        from_file += usize::from(has_file());
+        stream.write_all(get("/hls/segment").as_bytes()).await.unwrap();
+        stream.read_exact(&mut received).await.unwrap();
+        assert!(received.starts_with(b"HTTP/1.1 200 OK\r\n") && received.ends_with(&SEGMENT));
+    }
+    // A client that leaves in mid-response harms no other.
+    server.client(&get("/hls/segment")).await.read_u8().await.unwrap();
+    stream.write_all(get("/hls/last").as_bytes()).await.unwrap();
+    assert!(read_to(&mut stream, "/hls/last").await.starts_with("HTTP/1.1 200 OK"));
 }
 
 #[tokio::test]
