@@ -26,6 +26,8 @@ pub(crate) struct TrackShared {
     /// Incremented when a part completes, a group begins or ends, or the track ends. For readers
     /// that do not need to wake for every frame.
     pub(crate) parts: watch::Sender<u64>,
+    /// See [`Track::groups`].
+    pub(crate) groups: watch::Sender<u64>,
     /// Incremented on every keyframe request.
     pub(crate) keyframe_requests: watch::Sender<u64>,
     /// Groups skipped by slow readers.
@@ -51,6 +53,7 @@ impl TrackShared {
             window: ArcSwap::from_pointee(Vec::new()),
             changes: watch::channel(false).0,
             parts: watch::channel(0).0,
+            groups: watch::channel(0).0,
             keyframe_requests: watch::channel(0).0,
             groups_skipped: AtomicU64::new(0),
             shortened: ArcSwapOption::empty(),
@@ -161,6 +164,12 @@ impl Track {
     #[must_use]
     pub fn parts(&self) -> watch::Receiver<u64> {
         self.shared.parts.subscribe()
+    }
+
+    /// Changes when a group begins or ends, or the track ends.
+    #[must_use]
+    pub fn groups(&self) -> watch::Receiver<u64> {
+        self.shared.groups.subscribe()
     }
 
     /// Asks the publisher for a keyframe; requests are coalesced by the publisher's session.

@@ -221,6 +221,7 @@ impl TrackWriter {
     /// Wakes all readers at a group boundary or the end of the track.
     fn wake(&self, finished: bool) {
         self.shared.changes.send_replace(finished);
+        self.shared.groups.send_modify(|groups| *groups += 1);
         self.notify_parts();
     }
 

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use headwater_live::slots::Idle;
 use headwater_live::streams::{IngestRole, PublishError};
 use headwater_media::{Codec, StreamName, WallTime};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::cue::CueMessage;
@@ -144,45 +145,46 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     async fn drive(&mut self) -> Result<std::convert::Infallible, End> {
         let mut input = BytesMut::new();
         let mut deadline = Instant::now() + self.options.handshake_timeout;
+        // These outlive a read: registering them anew costs as much as parsing a frame.
+        let mut timer = pin!(sleep_until(deadline));
+        let mut shutdown = pin!(self.shutdown.clone().cancelled_owned());
+        let mut ended = pin!(cancelled(None));
         loop {
             input.reserve(READ_BYTES);
             if self.live.is_some() {
                 deadline = Instant::now() + self.options.idle_timeout;
             }
-            let ended = self.live.as_ref().map(|live| &live.ended);
-            let read = tokio::select! {
+            timer.as_mut().reset(deadline);
+            let count = tokio::select! {
                 biased;
-                () = self.shutdown.cancelled() => {
-                    return Err(shutting_down());
-                }
-                () = cancelled(ended) => return Err(self.ended_by_server()),
-                read = timeout_at(deadline, self.stream.read_buf(&mut input)) => read,
+                () = &mut shutdown => return Err(shutting_down()),
+                () = &mut ended => return Err(self.ended_by_server()),
+                read = self.stream.read_buf(&mut input) => read?,
+                () = &mut timer => return Err(End::Timeout(if self.live.is_some() {
+                    "The publisher sent nothing for too long."
+                } else {
+                    "No stream was published in time."
+                })),
             };
-            let count = match read {
-                Ok(Ok(0)) => return Err(End::Closed),
-                Ok(Ok(count)) => count,
-                Ok(Err(error)) => return Err(error.into()),
-                Err(_) if self.live.is_some() => {
-                    return Err(End::Timeout("The publisher sent nothing for too long."));
-                }
-                Err(_) => return Err(End::Timeout("No stream was published in time.")),
-            };
+            if count == 0 {
+                return Err(End::Closed);
+            }
             self.count_received(count);
             self.session.received(count);
             while let Some(event) = self.session.handle(&mut input)? {
                 let was_live = self.live.is_some();
                 self.event(event).await?;
-                if was_live && self.live.is_none() {
+                if was_live != self.live.is_some() {
                     deadline = Instant::now() + self.options.handshake_timeout;
+                    ended.set(cancelled(self.live.as_ref().map(|live| live.ended.clone())));
                 }
             }
             self.pass_cues();
-            let shutdown = self.shutdown.clone();
             tokio::select! {
                 biased;
                 flushed = self.flush() => flushed?,
                 // A client that does not read must not delay shutdown.
-                () = shutdown.cancelled() => return Err(shutting_down()),
+                () = &mut shutdown => return Err(shutting_down()),
             }
         }
     }
@@ -514,7 +516,7 @@ fn shutting_down() -> End {
 }
 
 /// Completes when `token`, if there is one, is cancelled.
-async fn cancelled(token: Option<&CancellationToken>) {
+async fn cancelled(token: Option<CancellationToken>) {
     match token {
         Some(token) => token.cancelled().await,
         None => std::future::pending().await,

@@ -18,7 +18,8 @@ use crate::codec::{
 /// [`PARAMETER_SET_BYTES_MAX`] bytes each.
 #[derive(Clone, Debug, Default)]
 pub struct ParameterSets {
-    sps: BTreeMap<u8, Bytes>,
+    /// With the format of their slices' numbering.
+    sps: BTreeMap<u8, (NumberingFormat, Bytes)>,
     /// With the id of the SPS that each refers to.
     pps: BTreeMap<u8, (u8, Bytes)>,
 }
@@ -27,15 +28,15 @@ impl ParameterSets {
     /// The numbering fields of a slice header, and their format.
     fn numbering(&self, slice: &[u8]) -> Option<(NumberingFormat, Numbering)> {
         let (sps, _) = self.pps.get(&Slice::parse(slice).ok()?.pps)?;
-        let (_, format) = Sps::parse_with_numbering(self.sps.get(sps)?).ok()?;
+        let (format, _) = *self.sps.get(sps)?;
         let numbering = Numbering::parse(slice, &format).ok()?;
         Some((format, numbering))
     }
 
     pub(super) fn insert(&mut self, unit: Bytes) -> Result<bool, CodecError> {
         if unit_type(&unit) == nal_type::SPS {
-            let id = Sps::parse(&unit)?.id;
-            return Ok(self.sps.insert(id, unit.clone()) != Some(unit));
+            let (sps, format) = Sps::parse_with_numbering(&unit)?;
+            return Ok(self.sps.insert(sps.id, (format, unit.clone())) != Some((format, unit)));
         }
         let (id, sps) = pps_ids(&unit)?;
         Ok(self.pps.insert(id, (sps, unit.clone())) != Some((sps, unit)))
@@ -76,7 +77,7 @@ impl InBandSets for ParameterSets {
             return None;
         }
         let pps = self.pps.values().map(|(_, set)| set.clone()).collect();
-        Some(config(self.sps.values().cloned().collect(), pps))
+        Some(config(self.sps.values().map(|(_, set)| set.clone()).collect(), pps))
     }
 
     fn observe(&mut self, unit: &[u8]) -> Result<bool, CodecError> {
@@ -91,7 +92,7 @@ impl InBandSets for ParameterSets {
     /// units per frame.
     fn holds(&self, unit: &[u8]) -> bool {
         let stored = match unit_type(unit) {
-            nal_type::SPS => sps_id(unit).ok().and_then(|id| self.sps.get(&id)),
+            nal_type::SPS => sps_id(unit).ok().and_then(|id| Some(&self.sps.get(&id)?.1)),
             nal_type::PPS => pps_ids(unit).ok().and_then(|(id, _)| Some(&self.pps.get(&id)?.1)),
             _ => None,
         };
@@ -107,7 +108,7 @@ impl InBandSets for ParameterSets {
     }
 
     fn suffice(&self, config: &H264Config, active: &Self) -> bool {
-        config.sps.first() == active.sps.values().next()
+        config.sps.first() == active.sps.values().next().map(|(_, set)| set)
             && active.pps.iter().all(|(id, set)| self.pps.get(id) == Some(set))
     }
 

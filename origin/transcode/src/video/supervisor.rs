@@ -88,16 +88,19 @@ impl Supervisor {
         }
     }
 
-    /// Runs while this node owns the stream. The source's parts set the pace.
+    /// Runs while this node owns the stream. The source's parts set the pace, or its groups if
+    /// there is nothing to transcode.
     pub(super) async fn run(mut self) {
         let (mut changes, mut requests) =
             (self.broadcast.watch(), self.broadcast.watch_rendition_requests());
         while !self.tracks.is_closed() {
             let source = self.broadcast.track(&TrackName::video());
-            let mut parts = source.as_ref().map(Track::parts);
+            let (parts, groups) = source.as_ref().map(|it| (it.parts(), it.groups())).unzip();
             self.update(source.as_ref(), Instant::now());
+            let has_no_rungs = self.rungs.as_ref().is_some_and(|(_, rungs, _)| rungs.is_empty());
+            let mut pace = if has_no_rungs && self.running.is_empty() { groups } else { parts };
             tokio::select! {
-                Some(()) = changed(&mut parts) => {}
+                Some(()) = changed(&mut pace) => {}
                 _ = changes.changed() => {}
                 _ = requests.changed() => {}
                 Some(Ok((name, outcome))) = self.threads.join_next() => self.stopped(&name, outcome),
@@ -277,8 +280,8 @@ impl Supervisor {
     }
 }
 
-async fn changed(parts: &mut Option<watch::Receiver<u64>>) -> Option<()> {
-    parts.as_mut()?.changed().await.ok()
+async fn changed(pace: &mut Option<watch::Receiver<u64>>) -> Option<()> {
+    pace.as_mut()?.changed().await.ok()
 }
 
 /// Whether the publisher sends several sizes itself.
