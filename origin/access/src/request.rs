@@ -8,7 +8,7 @@ use base64::prelude::BASE64_STANDARD;
 use headwater_media::StreamName;
 use http::header::{AUTHORIZATION, HOST, HeaderValue, ORIGIN, USER_AGENT};
 use http::uri::Authority;
-use http::{HeaderMap, Uri};
+use http::{HeaderMap, HeaderName, Uri};
 
 use crate::{Access, AccessRequest, Action, Credentials, Nearness, Protocol};
 
@@ -110,7 +110,7 @@ fn parse_hop(text: &str) -> Option<IpAddr> {
 
 /// Classifies a request by its proxy, `Host` and `Origin` headers.
 pub fn nearness(headers: &HeaderMap, uri: &Uri, access: &Access) -> Nearness {
-    if FORWARDED.iter().any(|name| headers.contains_key(*name)) {
+    if FORWARDED.iter().any(|name| headers.contains_key(name)) {
         return Nearness::Proxied;
     }
     let host = headers.get(HOST).and_then(|value| value.to_str().ok());
@@ -133,8 +133,14 @@ fn is_local_origin(origin: &HeaderValue, access: &Access) -> bool {
 }
 
 /// Headers that reveal a proxy.
-const FORWARDED: [&str; 6] =
-    ["forwarded", "x-forwarded-for", "x-forwarded-host", "x-forwarded-proto", "x-real-ip", "via"];
+static FORWARDED: [HeaderName; 6] = [
+    http::header::FORWARDED,
+    HeaderName::from_static("x-forwarded-for"),
+    HeaderName::from_static("x-forwarded-host"),
+    HeaderName::from_static("x-forwarded-proto"),
+    HeaderName::from_static("x-real-ip"),
+    http::header::VIA,
+];
 
 /// Whether `host` can only refer to this machine.
 fn is_local_host(host: &str, access: &Access) -> bool {

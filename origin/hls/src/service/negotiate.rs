@@ -28,7 +28,7 @@ pub(super) fn encoding(accept: &str) -> Encoding {
 
 /// A coding's name and its weight in thousandths.
 fn weight(entry: &str) -> (&str, u16) {
-    let (name, parameters) = entry.split_once(';').unwrap_or((entry, ""));
+    let Some((name, parameters)) = entry.split_once(';') else { return (entry.trim(), 1_000) };
     let quality = parameters.split(';').find_map(|parameter| {
         let (key, value) = parameter.split_once('=')?;
         key.trim().eq_ignore_ascii_case("q").then(|| value.trim().parse::<f32>().ok()).flatten()
