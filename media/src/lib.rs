@@ -1,7 +1,7 @@
 //! Headwater's live media model: frames, groups, tracks, broadcasts and the in-process bus that
 //! carries them, plus the codec headers and containers needed to convert between protocols.
 //!
-//! The crate has no sockets, clocks or tasks: the current time is always an argument.
+//! The crate has no sockets or tasks, and outside [`tick`] the current time is always an argument.
 
 pub mod ad_break;
 pub mod broadcast;
@@ -17,6 +17,7 @@ pub mod language;
 pub mod limits;
 pub mod rendition;
 pub mod scte35;
+pub mod tick;
 pub mod time;
 pub mod track;
 pub mod ts;

@@ -27,7 +27,7 @@ use headwater_live::clock::Clock;
 use headwater_live::listen::available;
 use headwater_live::sessions::Sessions;
 use headwater_live::streams::Streams;
-use headwater_media::Broadcast;
+use headwater_media::{Broadcast, tick};
 use headwater_relay::pulls::Pulls;
 use headwater_room::Replica;
 use headwater_rtmp::{RtmpDeps, RtmpOptions, RtmpServer};
@@ -69,9 +69,11 @@ use crate::telemetry::Telemetry;
 use crate::webhooks::Webhooks;
 
 /// Interval of stream expiry and metrics upkeep.
-const SWEEP_INTERVAL: Duration = Duration::from_millis(200);
+const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 /// The same on a node without streams.
 const EMPTY_SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+/// How long the samples of histograms wait to be counted, unless metrics are requested.
+const METRICS_UPKEEP_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A system clock step larger than this is logged.
 const CLOCK_STEP_MICROS: i64 = 2_000_000;
@@ -403,16 +405,17 @@ fn supervise(
 }
 
 async fn sweep(app: Arc<App>) {
-    let mut ticks = tokio::time::interval(SWEEP_INTERVAL);
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let (mut warned, mut changes) = (false, app.streams.watch());
+    let (mut warned, mut changes, mut upkeep_at) = (false, app.streams.watch(), Instant::now());
     loop {
         changes.mark_unchanged();
         if app.streams.is_empty() {
-            // Either is a reason to go on.
-            let _ = tokio::time::timeout(EMPTY_SWEEP_INTERVAL, changes.changed()).await;
+            tokio::select! {
+                () = tick::next(EMPTY_SWEEP_INTERVAL) => {}
+                _ = changes.changed() => {}
+            }
+        } else {
+            tick::next(SWEEP_INTERVAL).await;
         }
-        ticks.tick().await;
         let off = app.clock.off_by();
         if !warned && off.abs() > CLOCK_STEP_MICROS {
             warned = true;
@@ -431,7 +434,10 @@ async fn sweep(app: Arc<App>) {
             app.sessions.viewers(name) > 0
                 || app.packager.get(name).is_some_and(|stream| stream.viewers(now) > 0)
         });
-        crate::metrics::upkeep();
+        if now >= upkeep_at {
+            upkeep_at = now + METRICS_UPKEEP_INTERVAL;
+            crate::metrics::upkeep();
+        }
     }
 }
 

@@ -540,9 +540,10 @@ impl Pulls {
         loop {
             let notified = self.shared.changed.notified();
             let wake_at = self.step(parents.as_ref(), Instant::now());
+            let has_streams = !self.shared.table.lock().entries.is_empty();
             tokio::select! {
                 () = notified => {}
-                () = tokio::time::sleep_until(wake_at.into()) => {}
+                () = tokio::time::sleep_until(wake_at.into()), if has_streams => {}
             }
         }
     }

@@ -4,6 +4,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use headwater_media::tick;
+
 use super::Inner;
 use crate::endpoint::Alpn;
 use crate::identity::Refusal;
@@ -59,7 +61,7 @@ impl fmt::Display for Fault {
 /// for a long time on a node that its peers refuse.
 pub(super) async fn run(cluster: Arc<Inner>) {
     loop {
-        tokio::time::sleep(POLL_INTERVAL).await;
+        tick::next(POLL_INTERVAL).await;
         update_fault(&cluster);
         update_metrics(&cluster);
     }

@@ -80,9 +80,9 @@ pub(super) async fn run(cluster: Arc<Inner>, keep_alive: Duration) {
         // A single-node cluster has no peers to monitor, so it sleeps until one joins.
         while is_alone(&cluster) {
             set_raft_tick(&cluster, false);
-            let changed = tokio::time::timeout(ALONE_POLL_INTERVAL, view.changed()).await;
-            if matches!(changed, Ok(Err(_))) {
-                return;
+            tokio::select! {
+                () = headwater_media::tick::next(ALONE_POLL_INTERVAL) => {}
+                changed = view.changed() => if changed.is_err() { return },
             }
         }
         set_raft_tick(&cluster, true);

@@ -229,7 +229,7 @@ impl Tickets {
     /// Ends sessions whose grant has ended.
     pub(crate) async fn end_lapsed(&self) {
         loop {
-            tokio::time::sleep(EXPIRY_INTERVAL).await;
+            headwater_media::tick::next(EXPIRY_INTERVAL).await;
             let now = unix_now();
             self.end_if(|entry| self.check(entry.grant.expires, entry.grant.token, now).err());
         }

@@ -6,6 +6,9 @@ use std::time::Instant;
 
 use headwater_relay::wire::Load;
 
+/// A shorter time counts as this, since the kernel counts CPU time in hundredths of a second.
+const SECONDS_MIN: f64 = 0.25;
+
 /// Turns CPU time and bytes sent into rates.
 pub(super) struct LoadMeter {
     sampled_at: Instant,
@@ -16,20 +19,26 @@ pub(super) struct LoadMeter {
 
 impl LoadMeter {
     pub(super) fn new() -> Self {
-        let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
+        Self::now(std::thread::available_parallelism().map_or(1, NonZeroUsize::get) as f64)
+    }
+
+    fn now(cores: f64) -> Self {
         Self {
             sampled_at: Instant::now(),
             cpu_seconds: crate::metrics::cpu_seconds().unwrap_or_default(),
             sent_bytes: sent_bytes(),
-            cores: cores as f64,
+            cores,
         }
     }
 
     /// The load since the previous sample. Values that `/proc` lacks are 0.
     pub(super) fn sample(&mut self, children: usize) -> Load {
-        let before = std::mem::replace(self, Self { cores: self.cores, ..Self::new() });
-        let seconds =
-            self.sampled_at.saturating_duration_since(before.sampled_at).as_secs_f64().max(0.001);
+        let before = std::mem::replace(self, Self::now(self.cores));
+        let seconds = self
+            .sampled_at
+            .saturating_duration_since(before.sampled_at)
+            .as_secs_f64()
+            .max(SECONDS_MIN);
         let busy = (self.cpu_seconds - before.cpu_seconds) / seconds / self.cores;
         let sent = self.sent_bytes.saturating_sub(before.sent_bytes) as f64 / seconds;
         // The casts saturate.
@@ -78,7 +87,7 @@ Inter-|   Receive                                                |  Transmit
         // The kernel counts in hundredths of a second.
         let used = || crate::metrics::cpu_seconds().unwrap();
         let before = used();
-        while used() < before + 0.02 {}
+        while used() < before + 0.05 {}
         let load = meter.sample(3);
         assert!(load.cpu_permille > 0, "{load:?}");
         assert_eq!(load.children, 3);

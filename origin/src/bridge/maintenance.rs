@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use headwater_cluster::command::{Answer, Command, Refusal, Role};
 use headwater_cluster::state::{Publisher, StreamRecord};
 use headwater_cluster::view::View;
-use headwater_media::{Epoch, StreamName};
+use headwater_media::{Epoch, StreamName, tick};
 use headwater_relay::plan::Options as TreeOptions;
 use headwater_relay::pulls::Pull;
 
@@ -60,10 +60,7 @@ impl Bridge {
         let (mut monitor, mut meter, started) =
             (LinkMonitor::default(), LoadMeter::new(), Instant::now());
         let mut hot = HashMap::new();
-        let mut ticks = tokio::time::interval(INTERVAL);
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
-            ticks.tick().await;
             let (now, view) = (Instant::now(), self.cluster.view().borrow().clone());
             self.close_idle_hops();
             self.update_announcements(&mut meter);
@@ -106,6 +103,7 @@ impl Bridge {
             for name in due.iter().chain(expired.map(|(name, _)| name)) {
                 self.pulls.end(name);
             }
+            tick::next(INTERVAL).await;
         }
     }
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use headwater_media::{SessionId, StreamName};
+use headwater_media::{SessionId, StreamName, tick};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
@@ -60,10 +60,12 @@ impl Monitor {
         loop {
             changes.mark_unchanged();
             if self.app.streams.is_empty() {
-                // Either is a reason to go on.
-                let _ = tokio::time::timeout(IDLE_INTERVAL, changes.changed()).await;
+                tokio::select! {
+                    () = tick::next(IDLE_INTERVAL) => {}
+                    _ = changes.changed() => {}
+                }
             }
-            tokio::time::sleep(INTERVAL).await;
+            tick::next(INTERVAL).await;
             let config = self.reloader.current();
             self.quality.sweep();
             self.check_publishers();

@@ -136,8 +136,7 @@ impl SrtServer {
             received,
             sent,
         };
-        let mut report = tokio::time::interval(REPORT_INTERVAL);
-        report.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut report = std::pin::pin!(tokio::time::sleep(Duration::ZERO));
         loop {
             let now = Instant::now();
             let due = driver.listener.poll_timeout().unwrap_or(now + IDLE);
@@ -149,7 +148,10 @@ impl SrtServer {
                     driver.receive(&mut port);
                 }
                 Some(command) = inbox.recv() => driver.command(command),
-                _ = report.tick() => driver.report(),
+                () = &mut report => {
+                    driver.report();
+                    report.set(headwater_media::tick::next(REPORT_INTERVAL));
+                }
                 () = tokio::time::sleep_until(wake.into()) => {}
             }
             for _ in 0..COMMANDS_PER_TURN {
