@@ -10,6 +10,7 @@ import { Program } from '../e2e/lib/processes.mjs';
 import { percentile, until } from '../e2e/lib/wait.mjs';
 
 const ROUNDS = 3;
+const PUBLISHERS = 20;
 const PUBLISH_SECONDS = 10;
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'headwater-nginx-'));
 const words = (line) => line.split(/\s+/);
@@ -57,7 +58,7 @@ async function row(name, digits, measure) {
   console.log(`| ${name} | ${medians.join(' | ')} |`);
 }
 
-console.error('encoding the source; the measurements then take a minute and a half');
+console.error('encoding the source; the measurements then take about two minutes');
 execFileSync('ffmpeg', words(`-v error -f lavfi -i testsrc2=size=1280x720:rate=30 -f lavfi -i sine=sample_rate=48000 -t 8
   -c:v libx264 -preset ultrafast -g 60 -b:v 2500k -maxrate 2500k -bufsize 2500k -c:a aac -b:a 128k ${folder}/source.mp4`));
 const [node, nginx] = [await startNode('nginx-node'), await startNginx()];
@@ -65,9 +66,14 @@ const servers = [node, nginx];
 console.log('| | Headwater | nginx |\n| --- | --- | --- |');
 await row('idle, CPU seconds per minute', 2, () => perMinute(servers));
 
-const publishers = servers.map((server, at) => new Program(`nginx-publisher-${at}`, 'ffmpeg',
-  words(`-nostdin -re -stream_loop -1 -i ${folder}/source.mp4 -c copy -f flv rtmp://127.0.0.1:${server.ports.rtmp}/live/cost`)));
-await node.live('live/cost');
+const publishers = [];
+async function publish(name) {
+  publishers.push(...servers.map((server, at) => new Program(`nginx-publisher-${at}-${name}`, 'ffmpeg',
+    words(`-nostdin -re -stream_loop -1 -i ${folder}/source.mp4 -c copy -f flv rtmp://127.0.0.1:${server.ports.rtmp}/live/${name}`))));
+  await node.live(`live/${name}`);
+}
+
+await publish('cost');
 await until('nginx writes a playlist', () => fs.existsSync(`${folder}/hls/cost.m3u8`));
 await row('an RTMP publisher with HLS, CPU seconds per minute', 2, () => perMinute(servers));
 
@@ -77,6 +83,10 @@ const segment = Buffer.from(await (await fetch(node.url + route)).arrayBuffer())
 fs.writeFileSync(`${folder}/segment.m4s`, segment);
 await row(`a segment of ${Math.round(segment.length / 1000)} KB, µs of CPU`, 0,
   () => [microsPerRequest(node, route), microsPerRequest(nginx, '/segment.m4s')]);
+
+for (let count = 1; count < PUBLISHERS; count += 1) await publish(`cost${count}`);
+await row(`each of ${PUBLISHERS} RTMP publishers with HLS, CPU seconds per minute`, 2,
+  async () => (await perMinute(servers)).map((seconds) => seconds / PUBLISHERS));
 
 await Promise.all([...publishers, nginx.program].map((program) => program.stop()));
 await node.stop();
