@@ -19,9 +19,9 @@ pub(super) const BODY_BYTES_MIN: u64 = 128 << 10;
 pub(super) const REQUESTS_MIN: u32 = 8;
 /// Long enough for the players of a live segment, and too short for the kernel to write it to disk.
 const LIFETIME: Duration = Duration::from_secs(5);
-/// A file takes a permit for each 4 MiB or part of it: at most 64 files and 256 MiB.
+/// A file takes a permit for each 2 MiB or part of it: at most 64 files and 128 MiB.
 const PERMITS: usize = 64;
-const PERMIT_BYTES: u64 = 4 << 20;
+const PERMIT_BYTES: u64 = 2 << 20;
 /// Request counts are forgotten when there are more.
 const COUNTS_MAX: usize = 4_096;
 
