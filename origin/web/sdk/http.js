@@ -51,6 +51,7 @@ export class HttpEngine {
    * @type {Rendition | null}
    */
   #leavingFor = null;
+  #partMs = 0;
   #isPlaced = false;
   #hasStarted = false;
   #mediaAt = performance.now();
@@ -178,6 +179,7 @@ export class HttpEngine {
   /** @param {Playlist} playlist */
   #onJump({ edge, partMs }) {
     this.#isPlaced = false;
+    this.#partMs = partMs;
     this.#steering.restart(edge, performance.now() + partMs / 2);
   }
 
@@ -199,6 +201,25 @@ export class HttpEngine {
     return range ? range.end - currentTime : 0;
   }
 
+  /** After a stall, a browser may want more than is left before a hole. */
+  #isStarved() {
+    const { video } = this.#context;
+    return this.#aheadSeconds() < STARVED_SECONDS || (!video.seeking && video.readyState < video.HAVE_FUTURE_DATA);
+  }
+
+  /**
+   * Where a playhead that has reached a hole can go on already. The late parts before a hole raise the lowest lag, and
+   * waiting for that would prolong the freeze.
+   * @param {number} latestWall the capture time that the target latency allows
+   */
+  #rangeAfterHole(latestWall) {
+    const range = this.#ranges().at(-1);
+    if (!range || !this.#isPlaced || !this.#isStarved()) return null;
+    const isEnough = range.end - range.start >= START_SECONDS + this.#partMs / 1000;
+    const wall = this.#tracks[0].timeline.wallOf(range.start) ?? Infinity;
+    return isEnough && range.start > this.#context.video.currentTime && wall <= latestWall ? range : null;
+  }
+
   /** Runs with every part, since hidden tabs throttle timers. */
   #steer() {
     const { video } = this.#context;
@@ -206,10 +227,11 @@ export class HttpEngine {
     const [lowest, target] = [this.#steering.lowestLag(now), this.#targetLag() ?? -Infinity];
     if (lowest === null || !this.#tracks.every((track) => track.hasBacklog)) return;
     const wanted = this.#tracks[0].timeline.timeOf(now - Math.max(lowest, target));
-    const range = this.#ranges().filter(({ start }) => wanted !== null && start <= wanted).at(-1);
+    const range = this.#rangeAfterHole(now - target)
+      ?? this.#ranges().filter(({ start }) => wanted !== null && start <= wanted).at(-1);
     if (wanted === null || !range || (video.paused && this.#isPlaced)) return;
     const reachable = Math.max(range.start, Math.min(wanted, range.end - START_SECONDS));
-    const isAtHole = video.currentTime < range.start - 0.001 && this.#aheadSeconds() < STARVED_SECONDS;
+    const isAtHole = video.currentTime < range.start - 0.001 && this.#isStarved();
     const isFarBehind = !video.seeking && this.#steering.shouldSeek((reachable - video.currentTime) * 1000, now);
     if (!this.#isPlaced || isAtHole || isFarBehind) {
       this.#isPlaced = true;
