@@ -63,13 +63,13 @@ const save = async (url) => {
 async function playInHlsJs(url, isDone) {
   const page = await openPlayer(fixture.browser, fixture.players, 'hls.js');
   await page.evaluate((source) => {
-    // The times of the first and the last frame on screen, from the first that is buffered.
+    // The times of the frames on screen, from the first that is buffered.
     const video = document.querySelector('video');
     const note = (_, { mediaTime }) => {
-      const seconds = mediaTime - window.hls.bufferController.tracks.video.buffer.buffered.start(0);
-      window.shown = [window.shown?.[0] ?? seconds, seconds];
+      window.shown.push(mediaTime - window.hls.bufferController.tracks.video.buffer.buffered.start(0));
       video.requestVideoFrameCallback(note);
     };
+    window.shown = [];
     video.requestVideoFrameCallback(note);
     return window.play('hls.js', source);
   }, url);
@@ -112,8 +112,12 @@ test('many broadcasts are complete after an outage of the storage, and clips are
     assert.deepEqual(checksums(await save(`${other.url}/vod/live/day/clip.mp4?${query}`)), fixture.frames.slice(from, to));
     if (to - from === 1) continue;
     const { shown } = await playInHlsJs(`${other.url}/vod/live/day/clip.m3u8?${query}`, ({ ended }) => ended);
-    const [first, last] = shown.map((seconds) => from - (from % 25) + Math.round(seconds * 25));
-    assert.equal(first, from);
+    const keyframe = from - (from % 25);
+    const frames = shown.map((seconds) => keyframe + Math.round(seconds * 25));
+    // The browser may paint the keyframe before hls.js has sought to the start.
+    if (frames[0] === keyframe && keyframe < from) frames.shift();
+    assert.equal(frames[0], from, `it shows frames ${frames}`);
+    const last = frames.at(-1);
     assert.ok(to % 25 ? last >= to - 1 && last <= to + 3 : last === to - 1, `it ends with frame ${last}`);
   }
   assert.equal((await fetch(`${other.url}/vod/live/day/clip.m3u8?from=yesterday`)).status, 400);
