@@ -2,6 +2,7 @@
 //! lock on the packet path.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clocks")]
 
+mod schedstat;
 mod tcp;
 mod udp;
 
@@ -22,9 +23,10 @@ use tokio::net::{TcpListener, UdpSocket};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::{AbortHandle, LocalSet};
 
+use self::schedstat::SchedStat;
 use self::tcp::Connections;
 use self::udp::UdpSender;
-use crate::capacity::LoadMeter;
+use crate::capacity::{LoadMeter, Spent};
 use crate::config::SfuConfig;
 use crate::demux::is_dtls;
 use crate::error::{CloseReason, SfuError};
@@ -107,6 +109,7 @@ struct Context {
     wake: Notify,
     /// Total time spent on offers and handshakes, which says nothing about the lasting load.
     setup_time: Cell<Duration>,
+    schedstat: SchedStat,
 }
 
 impl Context {
@@ -120,9 +123,10 @@ impl Context {
 
     fn sample_load(&self, meter: &mut LoadMeter, now: Instant) {
         let busy = tokio::runtime::Handle::current().metrics().worker_total_busy_duration(0);
+        let runnable = self.schedstat.runnable().unwrap_or(busy);
+        let [busy, runnable] = [busy, runnable].map(|it| it.saturating_sub(self.setup_time.get()));
         let shard = self.shard.borrow();
-        let lasting = busy.saturating_sub(self.setup_time.get());
-        shard.report_load(meter.sample(now, lasting, shard.connected()));
+        shard.report_load(meter.sample(now, Spent { busy, runnable }, shard.connected()));
     }
 
     /// Handles a TCP frame. Returns false if it belongs to no session.
@@ -264,6 +268,7 @@ async fn serve(setup: Setup) -> io::Result<()> {
         readers: RefCell::default(),
         wake: Notify::new(),
         setup_time: Cell::default(),
+        schedstat: SchedStat::open(),
     });
     if let Some(listener) = tcp {
         let listener = TcpListener::from_std(listener)?;
