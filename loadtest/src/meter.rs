@@ -246,7 +246,7 @@ impl Meter {
 
     /// Whether no frame arrived although the viewer stayed long enough.
     fn is_without_frames(&self) -> bool {
-        let stayed = self.joined_us.zip(self.left_us).map(|(from, to)| to.saturating_sub(from));
+        let stayed = self.requested_us.zip(self.left_us).map(|(from, to)| to.saturating_sub(from));
         !self.has_frames() && stayed.is_none_or(|stayed| stayed >= STAY_MIN_US)
     }
 

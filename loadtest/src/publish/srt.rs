@@ -145,7 +145,7 @@ impl Publisher {
 
     fn read(&mut self) {
         let Self { caller, socket, .. } = self;
-        while socket.read(|source, bytes| caller.handle_datagram(Instant::now(), source, bytes)) {}
+        while socket.read(|meta, bytes| caller.handle_datagram(Instant::now(), meta.addr, bytes)) {}
     }
 
     fn send(&mut self) {

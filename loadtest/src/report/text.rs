@@ -89,7 +89,7 @@ fn section(out: &mut String, viewers: &Viewers, seconds: f64) -> std::fmt::Resul
         )?;
         writeln!(
             out,
-            "  freezes   {} of {} viewers, {:.1} s in total; longest gap {:.0} ms",
+            "  freezes   {} at {} viewers, {:.1} s in total; longest gap {:.0} ms",
             counts.freezes,
             viewers.frozen_viewers,
             counts.frozen_us as f64 / 1e6,

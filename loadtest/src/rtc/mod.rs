@@ -60,9 +60,10 @@ pub(crate) enum ConnectionState {
 
 /// Receives a peer's packets and events.
 pub(crate) trait Handler {
-    /// Called for each datagram before the engine sees it. Returning false drops it.
-    fn admits(&mut self, datagram: &[u8]) -> bool {
-        let _ = datagram;
+    /// Called for each datagram before the engine sees it, with the Unix time at which the kernel
+    /// received it. Returning false drops it.
+    fn admits(&mut self, datagram: &[u8], arrived: Option<Duration>) -> bool {
+        let _ = (datagram, arrived);
         true
     }
     /// Called for each event of the engine.
@@ -102,11 +103,13 @@ impl Peer {
     pub(crate) fn read(&mut self, now: Instant, handler: &mut impl Handler) -> bool {
         let Self { rtc, state, deadline, socket, outbox } = self;
         let local = socket.local();
-        let any = socket.read(|source, datagram| {
-            if !handler.admits(datagram) {
+        let any = socket.read(|meta, datagram| {
+            if !handler.admits(datagram, meta.timestamp) {
                 return;
             }
-            let Ok(receive) = Receive::new(Protocol::Udp, source, local, datagram) else { return };
+            let Ok(receive) = Receive::new(Protocol::Udp, meta.addr, local, datagram) else {
+                return;
+            };
             // One bad packet must not end the session; a failed engine shows in `drain`.
             let _ = rtc.handle_input(Input::Receive(now, receive));
             drain(rtc, state, deadline, outbox, handler, Drain::Packet);

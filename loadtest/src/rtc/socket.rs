@@ -82,7 +82,7 @@ impl BatchSocket {
 
     /// Reads up to [`MESSAGES`] messages and passes each datagram to `take`. Returns whether there
     /// were any.
-    pub(crate) fn read(&self, mut take: impl FnMut(SocketAddr, &[u8])) -> bool {
+    pub(crate) fn read(&self, mut take: impl FnMut(&RecvMeta, &[u8])) -> bool {
         BUFFER.with_borrow_mut(|buffer| {
             let mut metas = [RecvMeta::default(); MESSAGES];
             let mut slices = buffer.chunks_exact_mut(MESSAGE_BYTES).map(IoSliceMut::new);
@@ -94,7 +94,7 @@ impl BatchSocket {
             let Ok(count) = read else { return false };
             for (slice, meta) in slices.iter().zip(&metas).take(count) {
                 let bytes = slice.get(..meta.len).unwrap_or_default();
-                bytes.chunks(meta.stride.max(1)).for_each(|datagram| take(meta.addr, datagram));
+                bytes.chunks(meta.stride.max(1)).for_each(|datagram| take(meta, datagram));
             }
             true
         })

@@ -193,8 +193,8 @@ struct Viewer<'a> {
     video: Option<Ssrc>,
     keyframe_requested_at: Option<Instant>,
     random: u64,
-    /// Wall-clock time of the packets being read.
-    wall: u64,
+    /// When the packet being read reached the socket: a busy generator reads it much later.
+    arrived_us: u64,
     /// When the last packet arrived.
     last_packet: Rc<Cell<Instant>>,
     /// When it started to leave.
@@ -210,7 +210,7 @@ impl<'a> Viewer<'a> {
             video: None,
             keyframe_requested_at: None,
             random: now_us() | 1,
-            wall: now_us(),
+            arrived_us: 0,
             last_packet: Rc::new(Cell::new(Instant::now())),
             left_at: None,
             shared,
@@ -303,12 +303,17 @@ impl<'a> Viewer<'a> {
             }
             silence(&shared.http, &endpoint.server, &last_packet).await;
         };
-        tokio::select! {
+        let end = tokio::select! {
             biased;
             _ = leave.wait_for(|leave| *leave) => End::Left,
             () = play => End::Lost("the server ended the session".to_owned()),
             () = silence => End::Lost("the server stopped responding".to_owned()),
+        };
+        if !dead {
+            // What arrived while other viewers were leaving is no gap.
+            self.read(peer);
         }
+        end
     }
 
     /// Reads and runs timers until `done` returns true.
@@ -328,7 +333,6 @@ impl<'a> Viewer<'a> {
 
     fn read(&mut self, peer: &mut Peer) {
         for _ in 0..READS_MAX {
-            self.wall = now_us();
             if !peer.read(Instant::now(), self) {
                 break;
             }
@@ -340,8 +344,7 @@ impl<'a> Viewer<'a> {
 
     fn tick(&mut self, peer: &mut Peer) {
         let now = Instant::now();
-        self.wall = now_us();
-        if self.frames.drop_late(self.wall)
+        if self.frames.drop_late(now_us())
             && self.keyframe_requested_at.is_none_or(|at| at + PLI_SPACING <= now)
             && let Some(video) = self.video
             && let Some(stream) = peer.rtc.direct_api().stream_rx(&video)
@@ -378,10 +381,11 @@ impl<'a> Viewer<'a> {
 }
 
 impl Handler for Viewer<'_> {
-    fn admits(&mut self, datagram: &[u8]) -> bool {
+    fn admits(&mut self, datagram: &[u8], arrived: Option<Duration>) -> bool {
         if !is_rtp(datagram) {
             return true;
         }
+        self.arrived_us = arrived.map_or_else(now_us, |at| at.as_micros() as u64);
         self.last_packet.set(Instant::now());
         count(&self.shared.tally.packets, 1);
         count(&self.shared.tally.bytes, datagram.len() as u64);
@@ -396,11 +400,11 @@ impl Handler for Viewer<'_> {
             return;
         }
         let (number, time, marker) = (*packet.seq_no, packet.time.numer(), packet.header.marker);
-        let whole = self.frames.packet(number, time, marker, &packet.payload, self.wall);
+        let whole = self.frames.packet(number, time, marker, &packet.payload, self.arrived_us);
         let Some(stamp) = whole else { return };
         count(&self.shared.tally.frames, 1);
         self.shared.counters.tell_begin(&mut self.meter);
-        if let Some(latency) = self.meter.on_frame(stamp, self.wall) {
+        if let Some(latency) = self.meter.on_frame(stamp, self.arrived_us) {
             self.shared.tally.latency.borrow_mut().record(latency);
         }
     }
