@@ -79,6 +79,8 @@ for (const scheme of ['cbcs', 'cenc']) {
         if (counts.video < 330 || !counts.audio || keys.size < 3) throw new Error(JSON.stringify({ ...counts, keys: keys.size }));
         return true;
       }, 40_000);
+      // Leaves the CPU to the library, whose frames are counted next.
+      await page.close();
     };
     const page = await openSite(fixture, scheme, { src: `${url}/${stream}` });
     t.after(() => page.context().close());
