@@ -311,7 +311,8 @@ impl<'a> Viewer<'a> {
         };
         if !dead {
             // What arrived while other viewers were leaving is no gap.
-            self.read(peer);
+            let ended_us = now_us();
+            while peer.read(Instant::now(), self) && self.arrived_us < ended_us {}
         }
         end
     }
