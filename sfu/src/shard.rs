@@ -97,6 +97,8 @@ pub(crate) struct DiscardedDatagrams {
     pub(crate) unknown_address: u64,
     pub(crate) unknown_session: u64,
     pub(crate) too_many_addresses: u64,
+    /// Dropped because too many were waiting.
+    pub(crate) too_many_handshakes: u64,
     pub(crate) too_long: u64,
 }
 

@@ -2,18 +2,19 @@
 //! lock on the packet path.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clocks")]
 
+mod joins;
 mod schedstat;
 mod tcp;
 mod udp;
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::HashMap;
 use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::OnceLock;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Instant, SystemTime};
 
 use headwater_media::frame::FrameSlot;
 use headwater_media::{Cursor, Item, SessionId, Track, WallTime};
@@ -23,6 +24,7 @@ use tokio::net::{TcpListener, UdpSocket};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::{AbortHandle, LocalSet};
 
+use self::joins::{Handshake, Joins};
 use self::schedstat::SchedStat;
 use self::tcp::Connections;
 use self::udp::UdpSender;
@@ -107,8 +109,7 @@ struct Context {
     readers: RefCell<HashMap<FeedId, AbortHandle>>,
     /// Wakes the main loop to flush the send queue and recheck the timers.
     wake: Notify,
-    /// Total time spent on offers and handshakes, which says nothing about the lasting load.
-    setup_time: Cell<Duration>,
+    joins: RefCell<Joins>,
     schedstat: SchedStat,
 }
 
@@ -117,14 +118,23 @@ impl Context {
     fn setup<R>(&self, work: impl FnOnce() -> R) -> R {
         let began = Instant::now();
         let result = work();
-        self.setup_time.set(self.setup_time.get() + began.elapsed());
+        self.joins.borrow_mut().spend(began.elapsed());
         result
+    }
+
+    /// Handles waiting handshakes for one turn.
+    fn continue_handshakes(&self) {
+        let next = || self.joins.borrow_mut().next_in_turn();
+        while let Some(Handshake { source, local, datagram }) = next() {
+            self.setup(|| self.shard.borrow_mut().datagram(now(), false, source, local, &datagram));
+        }
     }
 
     fn sample_load(&self, meter: &mut LoadMeter, now: Instant) {
         let busy = tokio::runtime::Handle::current().metrics().worker_total_busy_duration(0);
         let runnable = self.schedstat.runnable().unwrap_or(busy);
-        let [busy, runnable] = [busy, runnable].map(|it| it.saturating_sub(self.setup_time.get()));
+        let [busy, runnable] =
+            [busy, runnable].map(|it| it.saturating_sub(self.joins.borrow().spent()));
         let shard = self.shard.borrow();
         shard.report_load(meter.sample(now, Spent { busy, runnable }, shard.connected()));
     }
@@ -154,6 +164,7 @@ impl Context {
             ("unknown_session", strays.unknown_session),
             ("too_many_addresses", strays.too_many_addresses),
             ("too_long", strays.too_long),
+            ("too_many_handshakes", strays.too_many_handshakes),
         ] {
             if count > 0 {
                 metrics::stray(reason, count);
@@ -267,7 +278,7 @@ async fn serve(setup: Setup) -> io::Result<()> {
         send_delay: metrics::SendDelay::new(),
         readers: RefCell::default(),
         wake: Notify::new(),
-        setup_time: Cell::default(),
+        joins: RefCell::default(),
         schedstat: SchedStat::open(),
     });
     if let Some(listener) = tcp {
@@ -286,6 +297,14 @@ async fn serve(setup: Setup) -> io::Result<()> {
             context.flush();
         }
         context.flush();
+        if context.joins.borrow().is_turn_over() {
+            // Lets the feeds send their frames. Publishers' packets must not wait either.
+            tokio::task::yield_now().await;
+            receiver.receive(&context);
+            context.flush();
+            context.joins.borrow_mut().begin_turn();
+        }
+        let has_handshakes = context.joins.borrow().has_waiting();
         let deadline = context.shard.borrow().deadline();
         let sleep = async {
             match deadline {
@@ -307,6 +326,7 @@ async fn serve(setup: Setup) -> io::Result<()> {
                 Some(command) => context.setup(|| execute(command, &context)),
                 None => break,
             },
+            () = std::future::ready(()), if has_handshakes => context.continue_handshakes(),
             () = sleep => {}
             () = context.wake.notified() => {}
         }
@@ -403,11 +423,15 @@ impl Receiver {
                 }
                 let (source, local) = (unmapped(meta.addr), local.to_canonical());
                 let mut handle = || shard.datagram(now, false, source, local, datagram);
-                if is_dtls(datagram) {
-                    context.setup(handle)
+                if !is_dtls(datagram) {
+                    handle();
+                } else if !context.joins.borrow().must_wait() {
+                    context.setup(handle);
                 } else {
-                    handle()
-                };
+                    let handshake = Handshake { source, local, datagram: datagram.to_vec() };
+                    let is_queued = context.joins.borrow_mut().queue(handshake);
+                    shard.strays.too_many_handshakes += u64::from(!is_queued);
+                }
             }
             bytes += data.len() as u64;
         }

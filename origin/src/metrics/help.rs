@@ -286,7 +286,7 @@ const HELP: [(&str, &str); 181] = [
     ("headwater_webrtc_sessions_total", "WebRTC sessions started, by kind."),
     (
         "headwater_webrtc_stray_packets_total",
-        "Datagrams without a session or that failed authentication.",
+        "Datagrams without a session, beyond a limit, or that failed authentication.",
     ),
     ("headwater_whip_frames_undecodable_total", "Frames skipped until the next keyframe."),
     ("headwater_whip_frames_unusable_total", "WHIP frames that could not be parsed."),
