@@ -18,7 +18,7 @@ use super::recording::{Record, Recording};
 use super::rendition_values::{EncoderName, When};
 use super::schema::{KeyDoc, Section, SetError, all_interfaces, read, secs, section, within};
 use super::sources::{ExtendedIngest, Pull, Push};
-use super::value::{Input, Value};
+use super::value::{ByteSize, Input, Value};
 
 /// The player library keeps 45 s of media.
 const TARGET_LATENCY_MAX: Duration = Duration::from_secs(30);
@@ -123,6 +123,15 @@ section! {
         client_failed_logins: u32 = ClientLimits::default().failed_logins;
         /// Invalid tokens and refusals by the webhook per minute and client address.
         client_refusals: u32 = ClientLimits::default().refusals;
+        /// The percentage of `http_connections`, and of `rtmp_connections`, that one client address may
+        /// hold. This machine and [auth] proxies may hold all.
+        client_connection_share: u32 = 25, in (1, 100);
+        /// MP4 files of recordings that are sent at once.
+        downloads: u32 = 32, in (1, 10_000);
+        /// Of those, to one subject or client address.
+        client_downloads: u32 = 2, in (1, 10_000);
+        /// Memory for the indexes and playlists of recordings. One subject or client address may take half.
+        playlist_memory: ByteSize = ByteSize::mib(256);
         /// Video renditions that this node transcodes at once.
         renditions: u32 = 64, in (1, 10_000);
         /// Further WebRTC viewers are refused once they would keep every worker busy for more than this
@@ -262,6 +271,13 @@ section! {
     Rooms ["rooms"] {
         /// Listeners on this node, in all rooms.
         listeners: u32 = 20_000, in (0, 10_000_000);
+        /// Of those, with one subject. Never more than a quarter of `listeners`.
+        subject_listeners: u32 = 100, in (1, 10_000_000);
+        /// The percentage of `listeners` that one client address may hold. This machine may hold all.
+        address_share: u32 = 25, in (1, 100);
+        /// Log entries that may wait in memory while an origin cannot write its rooms' files. Then
+        /// bids are answered with `unavailable`.
+        unwritten: u32 = 10_000, in (1, 1_000_000);
         /// Messages per second and subject, each for bids and votes, for chat, and for reactions; ten
         /// seconds' worth may come at once. 0: no limit.
         subject_rate: u32 = 10;

@@ -34,6 +34,9 @@ section! {
     Recording ["recording"] {
         /// How much may wait in the data folder while the storage is away. Then new segments are lost.
         spool: ByteSize = ByteSize::mib(8_192);
+        /// Space that recording leaves free on the data folder's disk, for the cluster's log and the
+        /// rooms. On a small disk, a quarter of it.
+        reserve: ByteSize = ByteSize::mib(1_024);
     }
 }
 

@@ -3,7 +3,7 @@
 use metrics::{KeyName, Recorder, Unit};
 
 /// Name and description, sorted by name.
-const HELP: [(&str, &str); 181] = [
+const HELP: &[(&str, &str)] = &[
     ("headwater_access_jwks_fetches_total", "Fetches of JSON Web Key Sets, by result."),
     ("headwater_access_limited_total", "Requests refused by a limit per client, by limit."),
     (
@@ -299,7 +299,7 @@ pub(super) fn of(name: &str) -> &'static str {
 
 /// Registers the descriptions.
 pub(super) fn describe(recorder: &impl Recorder) {
-    for (name, text) in HELP {
+    for &(name, text) in HELP {
         // The unit is in the name.
         recorder.describe_gauge(KeyName::from(name), None::<Unit>, text.into());
     }

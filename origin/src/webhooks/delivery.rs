@@ -4,7 +4,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 
-use aws_lc_rs::hmac;
+use aws_lc_rs::{digest, hmac};
 use bytes::Bytes;
 use headwater_access::log_limit::LogLimit;
 use headwater_access::url_for_display;
@@ -16,6 +16,7 @@ use http::{Request, StatusCode};
 use tokio::sync::mpsc;
 use tokio_util::task::TaskTracker;
 
+use super::{ReceiverId, Undelivered};
 use crate::config::{HttpUrl, Webhook};
 
 /// Queues per receiver, each with one request in flight.
@@ -24,6 +25,9 @@ const QUEUE_EVENTS_MAX: usize = 2_048;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause before each attempt, in seconds.
 const PAUSES: [u64; 6] = [0, 1, 2, 4, 8, 16];
+/// Answers that refuse the event itself. A 401 or a 404 may be a deployment's passing mistake.
+const FINAL_REFUSALS: [StatusCode; 3] =
+    [StatusCode::BAD_REQUEST, StatusCode::GONE, StatusCode::UNPROCESSABLE_ENTITY];
 
 static FAILURES: LogLimit = LogLimit::new();
 
@@ -63,6 +67,35 @@ impl Receiver {
         let Webhook { events, streams, .. } = self.webhook();
         (events.is_empty() || events.iter().any(|it| it.as_str() == event))
             && (streams.is_empty() || streams.iter().any(|it| it.matches(stream)))
+    }
+
+    /// The same on all nodes and across restarts, and no secret of the URL.
+    pub(super) fn id(&self) -> ReceiverId {
+        let hash = digest::digest(&digest::SHA256, self.sender.url().as_bytes());
+        hex(&hash.as_ref()[..8])
+    }
+
+    /// Sends an event once. `Ok`: the receiver has taken it, or has refused it for good.
+    pub(super) async fn attempt(&self, event: Bytes) -> Result<(), Undelivered> {
+        let why = match tokio::time::timeout(REQUEST_TIMEOUT, self.sender.post(event)).await {
+            Ok(Ok(status)) if status.is_success() => {
+                count("delivered");
+                return Ok(());
+            }
+            Ok(Ok(status)) if FINAL_REFUSALS.contains(&status) => {
+                self.sender.give_up("failed", &format!("it answered {status}"));
+                return Ok(());
+            }
+            Ok(Ok(status)) => format!("it answered {status}"),
+            Ok(Err(error)) => format!("{error:#}"),
+            Err(_) => format!("no answer within {REQUEST_TIMEOUT:?}"),
+        };
+        count("postponed");
+        if FAILURES.may_log() {
+            let receiver = url_for_display(self.sender.url());
+            tracing::warn!(receiver, why, "a webhook event waits for its receiver");
+        }
+        Err(Undelivered)
     }
 
     /// Never waits: if the queue is full, the event is dropped.
@@ -130,6 +163,9 @@ fn count(result: &'static str) {
 fn signature(secret: &str, time: i64, body: &[u8]) -> String {
     let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
     let tag = hmac::sign(&key, &[format!("{time}.").as_bytes(), body].concat());
-    let hex: String = tag.as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
-    format!("t={time},v1={hex}")
+    format!("t={time},v1={}", hex(tag.as_ref()))
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

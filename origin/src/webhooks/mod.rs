@@ -2,6 +2,7 @@
 
 mod delivery;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use headwater_cluster::cluster::Cluster;
 use headwater_cluster::view::View;
 use headwater_live::clock::Clock;
 use headwater_live::sessions::{SessionChange, SessionSnapshot};
-use headwater_media::StreamName;
+use headwater_media::{StreamName, WallTime};
 use headwater_tls::HttpsClient;
 use serde_json::{Value, json};
 use tokio_util::task::TaskTracker;
@@ -23,6 +24,25 @@ use crate::http::App;
 
 /// Maximum wait for queued events when the node stops.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Names a receiver by its URL.
+pub(crate) type ReceiverId = String;
+
+/// An event that its source keeps, and offers again until each receiver has answered.
+pub(crate) struct KeptEvent {
+    /// The same in every attempt, from any node.
+    pub(crate) id: String,
+    pub(crate) name: &'static str,
+    pub(crate) stream: StreamName,
+    /// When it happened.
+    pub(crate) time: WallTime,
+    /// The member of the body that describes it, and its value.
+    pub(crate) detail: (&'static str, Value),
+}
+
+/// The receiver does not have the event yet. The cause is in the log.
+#[derive(Debug)]
+pub(crate) struct Undelivered;
 
 pub(crate) struct Webhooks {
     receivers: ArcSwap<Vec<Arc<Receiver>>>,
@@ -140,6 +160,29 @@ impl Webhooks {
     /// Reports that a recording is over and stored.
     pub(crate) fn report_recording(&self, stream: &StreamName, recording: Value) {
         self.send("recording.finished", stream, stream.as_str(), ("recording", || recording));
+    }
+
+    /// This node's receivers of an event.
+    pub(crate) fn receivers_of(&self, event: &str, stream: &StreamName) -> Vec<ReceiverId> {
+        let receivers = self.receivers.load();
+        let wanting = receivers.iter().filter(|receiver| receiver.wants(event, stream));
+        let ids: BTreeSet<_> = wanting.map(|receiver| receiver.id()).collect();
+        ids.into_iter().collect()
+    }
+
+    /// Makes one attempt to deliver an event to one receiver.
+    pub(crate) async fn offer(&self, to: &str, event: &KeptEvent) -> Result<(), Undelivered> {
+        let receivers = self.receivers.load_full();
+        let receiver = receivers
+            .iter()
+            .find(|receiver| receiver.id() == to && receiver.wants(event.name, &event.stream))
+            .ok_or(Undelivered)?;
+        let (member, detail) = &event.detail;
+        let body = json!({
+            "id": event.id, "event": event.name, "time": event.time.to_rfc3339_millis(),
+            "node": self.node, "stream": event.stream.as_str(), *member: detail,
+        });
+        receiver.attempt(Bytes::from(body.to_string())).await
     }
 
     /// Queues an event. Those with the same `topic` arrive in order.

@@ -30,6 +30,7 @@ mod corruption;
 mod failover;
 mod freeze;
 mod full_disk;
+mod guards;
 mod load;
 mod partition;
 mod quorum;
