@@ -8,6 +8,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::pattern::StreamGlob;
+use crate::policy::Signer;
 use crate::question::{AccessRequest, Action, Grant, Protocol, TokenId, short_hash};
 use crate::refusal::{Reason, Refusal};
 use crate::room::RoomRights;
@@ -17,6 +18,9 @@ use crate::settings::Settings;
 const CLOCK_SKEW: f64 = 5.0;
 /// Maximum size of a compiled MediaMTX path expression.
 const REGEX_BYTES_MAX: usize = 64 << 10;
+
+/// The `aud` that names this service where `[auth] audience` is not set.
+const DEFAULT_AUDIENCE: &str = "headwater";
 
 /// One text, or a list of them.
 #[derive(Deserialize)]
@@ -102,21 +106,31 @@ impl Claims {
     /// The grant for `request`, given that `token` is authentic. `now` is in Unix seconds.
     pub(crate) fn grant(
         &self,
-        token: &str,
+        (token, signer): (&str, Signer),
         request: &AccessRequest,
         settings: &Settings,
         now: u64,
     ) -> Result<Grant, Refusal> {
         let expires = self.validate(settings, now)?;
-        if !self.allows(request.action, request.stream.as_ref()) {
+        if !self.allows(request) {
             let why = format!("the token does not allow to {}", request.wanted());
             return Err(Reason::NoRight.because(why));
         }
+        let may_operate = signer == Signer::OwnKey || self.names_this_service(settings);
+        if !may_operate && matches!(request.action, Action::Look | Action::Admin) {
+            return Err(Reason::NoRight.because(format!(
+                "a key set's token may use the API only if it was issued for this service: give it \
+                 \"aud\": \"{DEFAULT_AUDIENCE}\", or set [auth] audience"
+            )));
+        }
+        let admin = may_operate && self.admin == Some(true);
         let room = self.room.clone().and_then(|it| serde_json::from_value::<Texts>(it).ok());
         let room = RoomRights::named(texts(room.as_ref()));
-        if request.protocol == Protocol::Room && room.is_none() && self.admin != Some(true) {
+        if request.protocol == Protocol::Room && room.is_none() && !admin {
             return Err(Reason::NoRight.because("the token needs a room claim, such as [\"read\"]"));
         }
+        let mut room = room.unwrap_or_default();
+        room.moderate &= may_operate;
         let networks = texts(self.networks.as_ref()).iter().map(|text| parse_network(text));
         let networks = networks.collect::<Option<_>>().ok_or_else(|| {
             Reason::TokenMalformed.because("the token's networks are not like 198.51.100.0/24")
@@ -136,8 +150,8 @@ impl Claims {
             networks,
             countries: texts(self.countries.as_ref()).to_vec(),
             preview: self.preview == Some(true),
-            admin: self.admin == Some(true),
-            room: room.unwrap_or_default(),
+            admin,
+            room,
             public: false,
             subject,
         })
@@ -158,13 +172,20 @@ impl Claims {
         if settings.issuer.is_some() && settings.issuer != self.iss {
             return Err(Reason::TokenWrongKey.because("the token has another issuer (iss)"));
         }
-        if settings.audience.as_ref().is_some_and(|own| !texts(self.aud.as_ref()).contains(own)) {
+        if settings.audience.is_some() && !self.names_this_service(settings) {
             return Err(Reason::TokenWrongKey.because("the token is for another audience (aud)"));
         }
         Ok(expires)
     }
 
-    fn allows(&self, action: Action, stream: Option<&StreamName>) -> bool {
+    /// A provider signs for other services too, in whose tokens `admin` means their own.
+    fn names_this_service(&self, settings: &Settings) -> bool {
+        let own = settings.audience.as_deref().unwrap_or(DEFAULT_AUDIENCE);
+        texts(self.aud.as_ref()).iter().any(|audience| audience == own)
+    }
+
+    fn allows(&self, request: &AccessRequest) -> bool {
+        let (action, stream) = (request.action, request.stream.as_ref());
         let matches = |patterns: &Option<Texts>| {
             let mut globs = texts(patterns.as_ref()).iter().filter_map(|it| StreamGlob::parse(it));
             stream.is_some_and(|stream| globs.any(|glob| glob.matches(stream)))
@@ -176,14 +197,14 @@ impl Claims {
             Action::Admin => self.admin == Some(true),
         };
         let name = stream.map_or("", StreamName::as_str);
-        ours || self.mediamtx_permissions.as_ref().is_some_and(|it| it.allows(action, name))
+        ours || self.mediamtx_permissions.as_ref().is_some_and(|it| it.allows(request, name))
             || self.video.as_ref().is_some_and(|it| it.allows(action, name))
     }
 }
 
 impl Permissions {
-    fn allows(&self, action: Action, stream: &str) -> bool {
-        let any = |list: &[Permission]| list.iter().any(|it| it.allows(action, stream));
+    fn allows(&self, request: &AccessRequest, stream: &str) -> bool {
+        let any = |list: &[Permission]| list.iter().any(|it| it.allows(request, stream));
         match self {
             Self::List(list) => any(list),
             Self::Json(text) => serde_json::from_str::<Vec<_>>(text).is_ok_and(|list| any(&list)),
@@ -192,10 +213,12 @@ impl Permissions {
 }
 
 impl Permission {
-    fn allows(&self, action: Action, stream: &str) -> bool {
-        match (action, self.action.as_str()) {
+    fn allows(&self, request: &AccessRequest, stream: &str) -> bool {
+        match (request.action, self.action.as_str()) {
             (Action::Look, "api" | "metrics") => true,
-            (Action::Publish, "publish") | (Action::Play, "read") => self.covers(stream),
+            (Action::Publish, "publish") => self.covers(stream),
+            (Action::Play, "read") => !request.is_for_recordings && self.covers(stream),
+            (Action::Play, "playback") => request.is_for_recordings && self.covers(stream),
             _ => false,
         }
     }

@@ -10,6 +10,11 @@ impl Settings {
     /// One sentence for each group of streams, each user and the API. Contains no secret.
     #[must_use]
     pub fn describe(&self) -> Vec<String> {
+        if self.is_incomplete {
+            let line = "NOBODY may publish or play, and only this machine may use the API: the \
+                        [auth] of an origin cannot be read.";
+            return vec![line.into()];
+        }
         let mut lines = Vec::new();
         if self.is_protected() {
             for (index, rule) in self.rules.iter().enumerate() {
@@ -27,6 +32,11 @@ impl Settings {
                 lines.push(self.describe_streams(None));
             }
             lines.extend(self.describe_tokens());
+            if !self.jwks.is_empty() && self.audience.is_none() {
+                let line = "Without [auth] audience, a key set's tokens for ANY service may publish \
+                            and play; only those with \"aud\": \"headwater\" may use the API or moderate.";
+                lines.push(line.into());
+            }
             lines.extend(self.users.iter().map(describe_user));
             lines.extend(self.webhook.iter().map(|url| {
                 format!(

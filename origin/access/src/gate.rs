@@ -15,19 +15,22 @@ use crate::identify::{Identifier, Verdict, random, unix_now};
 use crate::leases::Lease;
 use crate::limits::{ClientLimits, Clients, Rate};
 use crate::local::{Caller, Machine};
+use crate::log_limit::LogLimit;
 use crate::pass::{Pass, PassKey, Personal};
 use crate::policy::Policy;
 use crate::question::{AccessRequest, Action, Grant, Nearness, Protocol, TokenId};
 use crate::refusal::{Reason, Refusal};
+use crate::revoked::Revoked;
 use crate::settings::{Audience, Settings};
-use crate::tickets::{Ticket, Tickets, too_many_sessions};
+use crate::shares::Claim;
+use crate::tickets::{Counted, Ticket, Tickets, too_many_sessions};
 use crate::{jwks, password};
 
 /// How often key sets are checked for being due.
 const JWKS_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Follows the stream's name in what a pass for recordings signs. Names have no spaces.
-const RECORDINGS: &str = " recordings";
+pub(crate) const RECORDINGS: &str = " recordings";
 
 /// The node's access control. Clones share their settings, sessions and counters.
 #[derive(Clone)]
@@ -116,7 +119,19 @@ impl Access {
 
     /// Replaces the revoked tokens. Their sessions end within a second.
     pub fn set_revoked(&self, tokens: HashSet<TokenId>) {
-        self.tickets.revoked.store(Arc::new(tokens));
+        self.tickets.revoked.store(Arc::new(Revoked { tokens, is_unknown: None }));
+    }
+
+    /// Like [`Self::set_revoked`], where some lists cannot be read. A token that `is_unknown` might
+    /// be in one of those, and is refused too.
+    #[doc(hidden)]
+    pub fn set_revoked_and_unknown(
+        &self,
+        tokens: HashSet<TokenId>,
+        is_unknown: impl Fn(TokenId) -> bool + Send + Sync + 'static,
+    ) {
+        let revoked = Revoked { tokens, is_unknown: Some(Box::new(is_unknown)) };
+        self.tickets.revoked.store(Arc::new(revoked));
     }
 
     /// Ends sessions on time, and keeps leases and key sets fresh. Never returns.
@@ -192,17 +207,46 @@ impl Access {
             let id = SessionId::from_random(random()?);
             request.session = Some(id);
             let grant = self.decide(&policy, &request).await?;
-            let lease = grant.limits_sessions().then(|| Tickets::new_lease(&grant, address, false));
-            let lease = lease.transpose()?;
-            self.clients().open_session(limits, address, Instant::now())?;
-            let ticket = self.tickets.issue(id, grant, lease, &request);
-            if let Some(lease) = lease {
-                self.tickets.acquire(lease).await?;
-            }
-            Ok(ticket)
+            let _share = self.take_viewer_share(limits, &request, &grant)?;
+            let account = self.clients().open_session(limits, address, Instant::now())?;
+            let counted = Counted { identifier: Arc::clone(&self.identifier), account, _share };
+            self.open_session(id, grant, &request, Some(counted)).await
         });
         let admitted = admitted.await;
         admitted.map_err(|refusal| self.refuse(&request, refusal))
+    }
+
+    /// Rooms have shares of their own. This machine and proxies may stand for many viewers.
+    fn take_viewer_share(
+        &self,
+        limits: &ClientLimits,
+        request: &AccessRequest,
+        grant: &Grant,
+    ) -> Result<Option<Claim>, Refusal> {
+        let is_viewer = request.action == Action::Play && request.protocol != Protocol::Room;
+        let is_exempt = self.is_own(request.address) || self.is_proxy(request.address);
+        if !is_viewer || is_exempt || limits.viewer_sessions == 0 {
+            return Ok(None);
+        }
+        let client = grant.client(request.address);
+        self.tickets.take_viewer_share(client, limits.viewer_sessions).map(Some)
+    }
+
+    /// Registers a session, and takes one of its token's `max_sessions`.
+    pub(crate) async fn open_session(
+        &self,
+        id: SessionId,
+        grant: Grant,
+        request: &AccessRequest,
+        counted: Option<Counted>,
+    ) -> Result<Ticket, Refusal> {
+        let new_lease = || Tickets::new_lease(&grant, request.address, false);
+        let lease = grant.limits_sessions().then(new_lease).transpose()?;
+        let ticket = self.tickets.issue(id, grant, lease, request, counted);
+        if let Some(lease) = lease {
+            self.tickets.acquire(lease).await?;
+        }
+        Ok(ticket)
     }
 
     /// Decides a request about the open session `request.session`. Its own client is allowed even
@@ -217,7 +261,7 @@ impl Access {
         self.authorize(request).await.map(drop)
     }
 
-    async fn decide(&self, policy: &Policy, request: &AccessRequest) -> Verdict {
+    pub(crate) async fn decide(&self, policy: &Policy, request: &AccessRequest) -> Verdict {
         let Some(anonymous) = self.without_credentials(policy, request)? else {
             let grant = self.identifier.identify(policy, request).await?;
             return self.within_limits(policy, request, grant);
@@ -261,6 +305,7 @@ impl Access {
                 ..Grant::default()
             })),
             Err(denied) if !policy.is_protected => Err(Reason::NoRight.because(denied.to_string())),
+            Err(_) if policy.settings.is_incomplete => policy.check_complete().map(|()| None),
             // Browsers add a remembered password, and their address, to any site's requests.
             Err(_)
                 if request.action == Action::Admin
@@ -282,6 +327,9 @@ impl Access {
     ) -> Verdict {
         self.tickets.check(grant.expires, grant.token, unix_now())?;
         policy.check_location(&grant.networks, &grant.countries, request.address)?;
+        if request.is_for_recordings {
+            Self::check_recordings(&grant)?;
+        }
         match grant.max_sessions {
             // A room accompanies a session.
             _ if request.protocol == Protocol::Room => Ok(Grant { max_sessions: None, ..grant }),
@@ -291,7 +339,7 @@ impl Access {
     }
 
     /// Counts a refusal. A client that keeps sending bad credentials gets a limit's refusal.
-    fn refuse(&self, request: &AccessRequest, refusal: Refusal) -> Refusal {
+    pub(crate) fn refuse(&self, request: &AccessRequest, refusal: Refusal) -> Refusal {
         count(request.protocol, &refusal);
         let reason = refusal.reason;
         let is_bad =
@@ -400,7 +448,7 @@ impl Access {
     /// # Errors
     /// It is forged or has ended. The refusal is not counted; [`Self::count_pass_refusal`] does it.
     pub fn check_pass(&self, stream: &StreamName, pass: &str) -> Result<(), Refusal> {
-        self.check_pass_for(stream.as_str(), stream, pass)
+        self.check_pass_for(stream.as_str(), stream, pass).map(drop)
     }
 
     /// Like [`Self::check_pass`], for the stream's recordings.
@@ -408,11 +456,17 @@ impl Access {
     /// # Errors
     /// As there.
     pub fn check_recording_pass(&self, stream: &StreamName, pass: &str) -> Result<(), Refusal> {
-        self.check_pass_for(&format!("{stream}{RECORDINGS}"), stream, pass)
+        self.check_pass_for(&format!("{stream}{RECORDINGS}"), stream, pass).map(drop)
     }
 
-    fn check_pass_for(&self, signed: &str, stream: &StreamName, pass: &str) -> Result<(), Refusal> {
+    pub(crate) fn check_pass_for(
+        &self,
+        signed: &str,
+        stream: &StreamName,
+        pass: &str,
+    ) -> Result<Pass, Refusal> {
         let policy = self.policy.load();
+        policy.check_complete()?;
         let start_again = |why| {
             let first = if signed.ends_with(RECORDINGS) {
                 "the first playlist".into()
@@ -432,10 +486,13 @@ impl Access {
             None if pass.expires <= unix_now() || policy.settings.strict => {
                 Err(start_again("the pass in this address has expired"))
             }
-            None => Ok(()),
+            None => Ok(pass),
             Some(Personal { token, lease }) => {
                 self.tickets.check(Some(pass.expires), token, unix_now())?;
-                if lease.max > 0 { self.tickets.note_player(lease) } else { Ok(()) }
+                if lease.max > 0 {
+                    self.tickets.note_player(lease)?;
+                }
+                Ok(pass)
             }
         }
     }
@@ -511,14 +568,29 @@ impl Access {
         let answer = match serde_json::from_slice(call) {
             Ok(Call::Identify(request)) => {
                 let policy = self.policy.load_full();
-                let verdict = Box::pin(self.identifier.identify(&policy, &request)).await;
+                let verdict = match policy.check_complete() {
+                    Ok(()) => Box::pin(self.identifier.identify(&policy, &request)).await,
+                    Err(refusal) => Err(refusal),
+                };
                 serde_json::to_vec(&verdict)
             }
             Ok(Call::Leases(update)) => serde_json::to_vec(&self.tickets.apply(node, &update)),
             Err(error) => Err(error),
         };
-        // The caller reports an empty answer as unreadable.
-        answer.unwrap_or_default()
+        answer.unwrap_or_else(|error| {
+            static UNREADABLE: LogLimit = LogLimit::new();
+            if UNREADABLE.may_log() {
+                // The error's text could quote credentials.
+                let error = error.classify();
+                tracing::error!(
+                    node,
+                    ?error,
+                    "cannot read a node's question about access: run the same release on all nodes"
+                );
+            }
+            // The caller takes an empty answer for unreadable, and refuses.
+            Vec::new()
+        })
     }
 
     fn clients(&self) -> &Clients {

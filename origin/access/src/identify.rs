@@ -19,14 +19,17 @@ use crate::question::{AccessRequest, Action, Grant, hash};
 use crate::refusal::{Reason, Refusal};
 use crate::room::RoomRights;
 use crate::settings::User;
+use crate::shares::{ClientId, Turns};
 use crate::table::{Expiring, Table};
 use crate::token::{TOKEN_BYTES_MAX, Token};
 use crate::{jwks, password, webhook};
 
 /// Verdicts that are cached at once: a few megabytes.
-const VERDICTS_MAX: usize = 20_000;
+const VERDICTS_MAX: u64 = 20_000;
 /// Concurrent requests to the webhook or an origin.
 const QUESTIONS_MAX: usize = 256;
+/// Of those, for one address.
+const CLIENT_QUESTIONS_MAX: usize = 64;
 /// How long a right password is remembered, so that Argon2 does not run for every request.
 const PASSWORD_CACHE: Duration = Duration::from_secs(60);
 /// How long an offer is cached at most, so that a viewer who has paid soon goes on.
@@ -77,8 +80,10 @@ pub(crate) struct Identifier {
     pub(crate) clients: Clients,
     pub(crate) verdicts: Verdicts,
     questions: Semaphore,
+    question_turns: Turns,
     /// One at a time: each check takes a core and 19 MiB.
     passwords: Arc<Semaphore>,
+    password_turns: Turns,
     nonce_key: OnceLock<Option<PassKey>>,
 }
 
@@ -91,7 +96,7 @@ impl Verdicts {
     }
 
     /// The verdict on an equal request within `lifetime`, or else that of `decide`. Failures to
-    /// decide are not kept.
+    /// decide are not kept, nor are verdicts for which the address has no room.
     async fn get(
         &self,
         request: &AccessRequest,
@@ -104,12 +109,14 @@ impl Verdicts {
             hash(&[&what, token, user, password, &request.credentials.query, &request.user_agent]);
         let now = Instant::now();
         let new = || Cached { verdict: Arc::default(), since: now, until: now + lifetime };
-        let cached = self.0.with(key, now, new, |cached| {
+        let owner = ClientId::at(request.address).into();
+        let cached = self.0.with(key, owner, now, new, |cached| {
             if cached.is_stale(now) {
                 *cached = new();
             }
             cached.clone()
         });
+        let Ok(cached) = cached else { return decide.await };
         let verdict = cached.verdict.get_or_init(|| decide).await.clone();
         if verdict.as_ref().is_err_and(|refusal| {
             matches!(refusal.reason, Reason::WebhookFailed | Reason::Unavailable | Reason::Limit)
@@ -127,7 +134,9 @@ impl Identifier {
             clients: Clients::new(),
             verdicts: Verdicts(Table::new("verdicts", VERDICTS_MAX)),
             questions: Semaphore::new(QUESTIONS_MAX),
+            question_turns: Turns::new(CLIENT_QUESTIONS_MAX),
             passwords: Arc::new(Semaphore::new(1)),
+            password_turns: Turns::new(1),
             nonce_key: OnceLock::new(),
         }
     }
@@ -192,7 +201,8 @@ impl Identifier {
         let Some(backend) = self.backend.get().filter(|_| !policy.key_sets.is_empty()) else {
             return;
         };
-        if Token::parse(token).is_ok_and(|token| token.is_asymmetric() && !policy.verifies(&token))
+        if Token::parse(token)
+            .is_ok_and(|token| token.is_asymmetric() && policy.signer(&token).is_none())
         {
             for set in &policy.key_sets {
                 set.refresh(&**backend, jwks::RETRY_INTERVAL).await;
@@ -205,8 +215,11 @@ impl Identifier {
         let may_try = || self.clients.check(limits, Rate::FailedLogins, address, Instant::now());
         may_try()?;
         let busy = || Reason::Unavailable.because("too many log-ins are waiting: try again");
-        let turn = timeout(PASSWORD_TIMEOUT, Arc::clone(&self.passwords).acquire_owned()).await;
-        let turn = turn.map_err(|_| busy())?;
+        let queued = async {
+            let own = self.password_turns.wait(ClientId::at(address)).await;
+            (own, Arc::clone(&self.passwords).acquire_owned().await)
+        };
+        let turn = timeout(PASSWORD_TIMEOUT, queued).await.map_err(|_| busy())?;
         // Attempts that waited together count against each other.
         may_try()?;
         let stored = user.password.0.clone();
@@ -254,6 +267,7 @@ impl Identifier {
         };
         let Some(backend) = self.backend.get() else { return Err(unavailable("no connection")) };
         let asked = async {
+            let _turn = self.question_turns.wait(ClientId::at(request.address)).await;
             let _slot = self.questions.acquire().await;
             self.clients.check(
                 &policy.settings.limits,
@@ -287,13 +301,12 @@ pub(crate) fn check_token(
     request: &AccessRequest,
 ) -> Result<Verdict, Refusal> {
     let token = Token::parse(text)?;
-    if !policy.verifies(&token) {
-        return Err(
-            Reason::TokenWrongKey.because("the token is signed with a wrong key, or was changed")
-        );
-    }
+    let signer = policy.signer(&token).ok_or_else(|| {
+        Reason::TokenWrongKey.because("the token is signed with a wrong key, or was changed")
+    })?;
     let claims = token.unverified_claims();
-    Ok(claims.and_then(|claims| claims.grant(text, request, &policy.settings, unix_now())))
+    Ok(claims
+        .and_then(|claims| claims.grant((text, signer), request, &policy.settings, unix_now())))
 }
 
 fn user_grant(user: &User, request: &AccessRequest) -> Verdict {

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) const RENEW_INTERVAL: Duration = Duration::from_secs(2);
 /// Survives two lost renewals.
-const LIFETIME: Duration = Duration::from_secs(7);
+pub(crate) const LIFETIME: Duration = Duration::from_secs(7);
 
 /// A session that counts towards its holder's limit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -32,6 +32,8 @@ pub(crate) struct LeaseUpdate {
     pub(crate) release: Vec<Lease>,
     pub(crate) renew: Vec<Lease>,
     pub(crate) acquire: Option<Lease>,
+    /// Takes nothing. Refused if other addresses have all of its holder's slots.
+    pub(crate) probe: Option<Lease>,
 }
 
 struct Held {
@@ -81,6 +83,15 @@ impl Leases {
             }
             held.push(Held { lease: *lease, node, until: now + LIFETIME });
         }
+        if let Some(probe) = update.probe {
+            let held = self.held.get(&probe.holder).into_iter().flatten();
+            let counted =
+                held.filter(|it| it.until > now && (it.node == node || is_serving(it.node)));
+            let is_own = counted.clone().any(|it| it.lease.client == probe.client);
+            if !is_own && counted.count() >= probe.max as usize {
+                refused.push(probe.session);
+            }
+        }
         refused
     }
 
@@ -125,6 +136,19 @@ mod tests {
         assert!(leases.update(2, &second, |_| true, now).is_empty());
         leases.sweep(now + LIFETIME);
         assert!(leases.held.is_empty());
+    }
+
+    #[test]
+    fn a_probe_takes_nothing_and_fails_only_while_others_have_all_slots() {
+        let (mut leases, now) = (Leases::default(), Instant::now());
+        let probe =
+            |client| LeaseUpdate { probe: Some(lease(9, client, true)), ..LeaseUpdate::default() };
+        assert!(leases.update(1, &probe(2), |_| true, now).is_empty());
+        assert!(leases.update(1, &acquire(lease(1, 1, true)), |_| true, now).is_empty());
+        assert!(leases.update(2, &probe(1), |_| true, now).is_empty());
+        assert_eq!(leases.update(2, &probe(2), |_| true, now), [9]);
+        assert!(leases.update(2, &probe(2), |node| node != 1, now).is_empty());
+        assert!(leases.update(2, &probe(2), |_| true, now + LIFETIME).is_empty());
     }
 
     #[test]

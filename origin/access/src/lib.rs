@@ -21,12 +21,16 @@ pub mod log_limit;
 mod pass;
 pub mod password;
 mod pattern;
+mod playback;
 mod policy;
 mod question;
 mod refusal;
 pub mod request;
+mod revoked;
 mod room;
 mod settings;
+#[doc(hidden)]
+pub mod shares;
 pub mod signing;
 mod table;
 #[cfg(test)]
@@ -43,6 +47,8 @@ pub use geo::Geo;
 pub use limits::{ClientLimits, client_network};
 pub use local::{Caller, Denied};
 pub use pattern::StreamGlob;
+#[doc(hidden)]
+pub use playback::Viewer;
 pub use question::{AccessRequest, Action, Grant, Nearness, Offer, Protocol, TokenId};
 pub use refusal::{Reason, Refusal};
 pub use room::RoomRights;

@@ -1,13 +1,19 @@
 //! Limits per client address: an IPv4 address, or an IPv6 /64.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
+
 use crate::refusal::{Reason, Refusal};
+use crate::shares::ClientId;
 use crate::table::{Expiring, Table};
 
-/// Addresses that are tracked at once: about 10 MB.
-const CLIENTS_MAX: usize = 100_000;
+/// Addresses that are tracked at once: about 20 MB.
+const CLIENTS_MAX: u64 = 100_000;
+/// Addresses for which the table has no room are counted together, in this many groups.
+const OVERFLOW_GROUPS: usize = 1_024;
 
 /// The `client_*` keys of `[limits]`. 0 is unlimited.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -23,11 +29,21 @@ pub struct ClientLimits {
     pub failed_logins: u32,
     /// Invalid tokens and refusals by the webhook per minute.
     pub refusals: u32,
+    /// Viewers' sessions of one subject, or else address: its share of the node's.
+    #[doc(hidden)]
+    pub viewer_sessions: u32,
 }
 
 impl Default for ClientLimits {
     fn default() -> Self {
-        Self { sessions: 0, requests: 0, handshakes: 100, failed_logins: 20, refusals: 600 }
+        Self {
+            sessions: 0,
+            requests: 0,
+            handshakes: 100,
+            failed_logins: 20,
+            refusals: 600,
+            viewer_sessions: 0,
+        }
     }
 }
 
@@ -77,27 +93,60 @@ struct Client {
     sessions: u32,
 }
 
+impl Client {
+    fn new(now: Instant) -> Self {
+        Self { used_until: [now; 4], sessions: 0 }
+    }
+}
+
 impl Expiring for Client {
     fn is_stale(&self, now: Instant) -> bool {
         self.sessions == 0 && self.used_until.iter().all(|until| *until <= now)
     }
 }
 
+/// Where an address is counted.
+#[derive(Clone, Copy)]
+pub(crate) enum Account {
+    Own(IpAddr),
+    Overflow(usize),
+}
+
 /// What each address has used.
-pub(crate) struct Clients(Table<IpAddr, Client>);
+pub(crate) struct Clients {
+    table: Table<IpAddr, Client>,
+    overflow: Vec<Mutex<Option<Client>>>,
+    /// Keeps a client from choosing its overflow group.
+    hasher: RandomState,
+}
 
 impl Clients {
     pub(crate) fn new() -> Self {
-        Self(Table::new("clients", CLIENTS_MAX))
+        Self::with_capacity(CLIENTS_MAX)
     }
 
-    fn with<R>(&self, address: IpAddr, now: Instant, change: impl FnOnce(&mut Client) -> R) -> R {
-        self.0.with(
-            client_network(address),
-            now,
-            || Client { used_until: [now; 4], sessions: 0 },
-            change,
-        )
+    fn with_capacity(addresses: u64) -> Self {
+        Self {
+            table: Table::new("clients", addresses),
+            overflow: (0..OVERFLOW_GROUPS).map(|_| Mutex::default()).collect(),
+            hasher: RandomState::new(),
+        }
+    }
+
+    fn with<R>(
+        &self,
+        address: IpAddr,
+        now: Instant,
+        change: impl Fn(&mut Client) -> R,
+    ) -> (R, Account) {
+        let (network, site) = (client_network(address), ClientId::Network(site(address)));
+        if let Ok(result) = self.table.with(network, site.into(), now, || Client::new(now), &change)
+        {
+            return (result, Account::Own(network));
+        }
+        let group = self.hasher.hash_one(site) as usize % OVERFLOW_GROUPS;
+        let result = change(self.overflow[group].lock().get_or_insert_with(|| Client::new(now)));
+        (result, Account::Overflow(group))
     }
 
     /// Counts one event, or refuses it.
@@ -109,7 +158,7 @@ impl Clients {
         now: Instant,
     ) -> Result<(), Refusal> {
         let Some((cost, burst)) = rate.allowance(limits) else { return Ok(()) };
-        let is_allowed = self.with(address, now, |client| {
+        let (is_allowed, _) = self.with(address, now, |client| {
             let until = &mut client.used_until[rate as usize];
             let next = now.max(*until) + cost;
             (next <= now + burst).then(|| *until = next).is_some()
@@ -125,12 +174,9 @@ impl Clients {
         address: IpAddr,
         now: Instant,
     ) -> Result<(), Refusal> {
-        let until =
-            self.0.entries.get(&client_network(address)).map(|it| it.used_until[rate as usize]);
-        match (until, rate.allowance(limits)) {
-            (Some(until), Some((cost, burst))) if until + cost > now + burst => Err(rate.refusal()),
-            _ => Ok(()),
-        }
+        let Some((cost, burst)) = rate.allowance(limits) else { return Ok(()) };
+        let (until, _) = self.with(address, now, |client| client.used_until[rate as usize]);
+        if until + cost > now + burst { Err(rate.refusal()) } else { Ok(()) }
     }
 
     /// Counts a session until [`Self::close_session`].
@@ -139,19 +185,34 @@ impl Clients {
         limits: &ClientLimits,
         address: IpAddr,
         now: Instant,
-    ) -> Result<(), Refusal> {
-        let is_allowed = self.with(address, now, |client| {
+    ) -> Result<Account, Refusal> {
+        let (is_allowed, account) = self.with(address, now, |client| {
             let has_room = limits.sessions == 0 || client.sessions < limits.sessions;
             client.sessions += u32::from(has_room);
             has_room
         });
-        if is_allowed { Ok(()) } else { Err(reached("client_sessions", "sessions")) }
+        if is_allowed { Ok(account) } else { Err(reached("client_sessions", "sessions")) }
     }
 
-    pub(crate) fn close_session(&self, address: IpAddr) {
-        if let Some(mut client) = self.0.entries.get_mut(&client_network(address)) {
-            client.sessions = client.sessions.saturating_sub(1);
+    pub(crate) fn close_session(&self, account: Account) {
+        let close = |client: &mut Client| client.sessions = client.sessions.saturating_sub(1);
+        match account {
+            Account::Own(network) => {
+                self.table.entries.entry(network).and_modify(|row| close(&mut row.value));
+            }
+            Account::Overflow(group) => self.overflow[group].lock().iter_mut().for_each(close),
         }
+    }
+}
+
+/// What one customer of a provider may control: an IPv4 address, or an IPv6 /48.
+fn site(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        IpAddr::V6(address) => {
+            let [a, b, c, ..] = address.segments();
+            IpAddr::from([a, b, c, 0, 0, 0, 0, 0])
+        }
+        address => address,
     }
 }
 
@@ -190,13 +251,37 @@ mod tests {
     #[test]
     fn the_table_is_bounded_and_forgets_idle_addresses() {
         let (clients, limits, start) =
-            (Clients(Table::new("test", 8)), ClientLimits::default(), Instant::now());
+            (Clients::with_capacity(8), ClientLimits::default(), Instant::now());
         for host in 0..100 {
             clients.take(&limits, Rate::Refusals, [10, 0, 0, host].into(), start).unwrap();
         }
-        assert_eq!(clients.0.entries.len(), 8);
+        assert_eq!(clients.table.entries.len(), 8);
         let later = start + Duration::from_secs(60);
         clients.take(&limits, Rate::Refusals, [10, 0, 1, 1].into(), later).unwrap();
-        assert_eq!(clients.0.entries.len(), 1);
+        assert_eq!(clients.table.entries.len(), 1);
+    }
+
+    #[test]
+    fn one_site_can_neither_fill_the_table_nor_escape_its_limits() {
+        let (clients, limits, now) =
+            (Clients::with_capacity(8), ClientLimits::default(), Instant::now());
+        let guess = |subnet: &u16| {
+            let address = IpAddr::from([0x2001, 0xdb8, 0, *subnet, 0, 0, 0, 1]);
+            clients.take(&limits, Rate::FailedLogins, address, now).is_ok()
+        };
+        assert_eq!((0..1_000).filter(guess).count(), 2 + 20, "two entries, and one group");
+        assert_eq!(clients.table.entries.len(), 2);
+        assert!(clients.take(&limits, Rate::FailedLogins, [10, 0, 0, 1].into(), now).is_ok());
+    }
+
+    #[test]
+    fn sessions_are_counted_while_the_table_is_full() {
+        let (clients, now) = (Clients::with_capacity(0), Instant::now());
+        let limits = ClientLimits { sessions: 1, ..ClientLimits::default() };
+        let open = || clients.open_session(&limits, [10, 0, 0, 1].into(), now);
+        let account = open().unwrap();
+        assert!(open().is_err());
+        clients.close_session(account);
+        assert!(open().is_ok());
     }
 }

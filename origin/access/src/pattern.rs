@@ -3,15 +3,24 @@
 use std::fmt;
 
 use headwater_media::StreamName;
-use serde::{Deserialize, Serialize};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
 
 /// Maximum pattern length, well above the longest stream name.
 const BYTES_MAX: usize = 1_024;
 
 /// A glob for stream names: `*` matches any characters except `/`, `**` any at all. The whole name
 /// must match: `auction/*` matches `auction/lot-7`, `auction/**` also `auction/a/b`.
-#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize)]
 pub struct StreamGlob(String);
+
+/// An invalid pattern would match nothing, so its rule would be lost.
+impl<'de> Deserialize<'de> for StreamGlob {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        Self::parse(&text).ok_or_else(|| D::Error::custom("invalid pattern for stream names"))
+    }
+}
 
 impl StreamGlob {
     /// Parses a pattern; `None` if it is invalid.

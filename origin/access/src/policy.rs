@@ -12,6 +12,15 @@ use crate::refusal::{Reason, Refusal};
 use crate::settings::{Audience, Rule, Settings};
 use crate::token::{Token, Verifier};
 
+/// Whose key has signed a token.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Signer {
+    /// One of `[[auth.keys]]`.
+    OwnKey,
+    /// One of an identity provider, which may sign for other services too.
+    KeySet,
+}
+
 pub(crate) struct Policy {
     pub(crate) settings: Settings,
     pub(crate) is_protected: bool,
@@ -33,9 +42,22 @@ impl Policy {
         Self { is_protected: settings.is_protected(), keys, key_sets, settings }
     }
 
-    pub(crate) fn verifies(&self, token: &Token<'_>) -> bool {
-        self.keys.iter().any(|key| token.is_signed_by(key))
-            || self.key_sets.iter().any(|set| set.verifies(token))
+    /// `None` if no key verifies the token.
+    pub(crate) fn signer(&self, token: &Token<'_>) -> Option<Signer> {
+        if self.keys.iter().any(|key| token.is_signed_by(key)) {
+            return Some(Signer::OwnKey);
+        }
+        self.key_sets.iter().any(|set| set.verifies(token)).then_some(Signer::KeySet)
+    }
+
+    /// Refuses while some of the settings are unknown: any of them could forbid the request.
+    pub(crate) fn check_complete(&self) -> Result<(), Refusal> {
+        if !self.settings.is_incomplete {
+            return Ok(());
+        }
+        Err(Reason::Unavailable.because(
+            "this node cannot read the [auth] of an origin, and its log says why: use another node",
+        ))
     }
 
     /// The rule for `stream`, and who may take `action` on it.
@@ -54,11 +76,12 @@ impl Policy {
     pub(crate) fn is_public(&self, stream: &StreamName) -> bool {
         let (rule, audience) = self.rule(Action::Play, Some(stream));
         let anywhere = |rule: &Rule| rule.networks.is_empty() && rule.countries.is_empty();
-        audience == Audience::Anyone && rule.is_none_or(anywhere)
+        !self.settings.is_incomplete && audience == Audience::Anyone && rule.is_none_or(anywhere)
     }
 
     /// Applies the rules to a publish or play request. `None` if it needs credentials.
     pub(crate) fn apply_rules(&self, request: &AccessRequest) -> Result<Option<Grant>, Refusal> {
+        self.check_complete()?;
         let (rule, audience) = self.rule(request.action, request.stream.as_ref());
         if audience == Audience::Nobody {
             return Err(Reason::NoRight.because(format!("nobody may {}", request.wanted())));

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::credentials::Credentials;
 use crate::room::RoomRights;
+use crate::shares::ClientId;
 
 /// What a caller wants to do.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -104,6 +105,9 @@ pub struct AccessRequest {
     pub user_agent: String,
     /// The session that the request opens or refers to.
     pub session: Option<SessionId>,
+    /// It is for the stream's recordings. Nodes that do not know this decide as for the live stream.
+    #[serde(default)]
+    pub(crate) is_for_recordings: bool,
 }
 
 impl AccessRequest {
@@ -127,6 +131,7 @@ impl AccessRequest {
             credentials: Credentials::default(),
             user_agent: String::new(),
             session: None,
+            is_for_recordings: false,
         }
     }
 
@@ -136,9 +141,15 @@ impl AccessRequest {
         Self { credentials, ..self }
     }
 
+    /// Makes a request to play one for the stream's recordings, which are a right of their own.
+    #[must_use]
+    pub fn for_recordings(self) -> Self {
+        Self { is_for_recordings: self.action == Action::Play, ..self }
+    }
+
     /// The action and its stream, as worded in messages.
     pub(crate) fn wanted(&self) -> String {
-        let verb = self.action.verb();
+        let verb = if self.is_for_recordings { "play recordings of" } else { self.action.verb() };
         self.stream.as_ref().map_or_else(|| verb.to_owned(), |stream| format!("{verb} {stream}"))
     }
 }
@@ -215,6 +226,15 @@ impl Grant {
     #[must_use]
     pub fn limits_sessions(&self) -> bool {
         self.max_sessions.is_some()
+    }
+
+    /// Whose share of the node's limits it uses: the subject's, or else that of `address`.
+    pub(crate) fn client(&self, address: IpAddr) -> ClientId {
+        match (self.max_sessions, &self.subject) {
+            (Some((holder, _)), _) => ClientId::Subject(holder),
+            (None, Some(subject)) => ClientId::Subject(short_hash(&["sub", subject])),
+            (None, None) => ClientId::at(address),
+        }
     }
 }
 

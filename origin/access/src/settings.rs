@@ -119,6 +119,9 @@ pub struct Settings {
     pub(crate) origin_has_webhook: bool,
     /// Origins have users, so clients must be offered to log in.
     pub(crate) origin_has_users: bool,
+    /// An origin's settings could not be read.
+    #[serde(skip)]
+    pub(crate) is_incomplete: bool,
     /// Proxies whose `X-Forwarded-For` is believed.
     #[serde(skip)]
     pub proxies: Vec<IpNet>,
@@ -147,6 +150,7 @@ impl Default for Settings {
             origin_checks_credentials: false,
             origin_has_webhook: false,
             origin_has_users: false,
+            is_incomplete: false,
             proxies: Vec::new(),
             geo: None,
             limits: ClientLimits::default(),
@@ -159,7 +163,14 @@ impl Settings {
     /// credentials to publish and play, like everybody.
     #[must_use]
     pub fn is_protected(&self) -> bool {
-        self.takes_credentials() || !self.rules.is_empty()
+        self.takes_credentials() || !self.rules.is_empty() || self.is_incomplete
+    }
+
+    /// Notes that an origin's settings cannot be read. Only the node's own machine is then
+    /// allowed, and only to use the API.
+    #[doc(hidden)]
+    pub fn mark_incomplete(&mut self) {
+        (self.is_incomplete, self.open) = (true, false);
     }
 
     pub(crate) fn takes_credentials(&self) -> bool {

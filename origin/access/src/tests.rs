@@ -1,5 +1,11 @@
 //! Tests of [`Access`] as a whole. Those with running nodes are in `tests/tests/access`.
 
+mod fairness;
+mod recordings;
+mod rights;
+mod services;
+mod unreadable;
+
 use std::net::IpAddr;
 
 use aws_lc_rs::encoding::AsDer as _;
@@ -41,6 +47,15 @@ fn name(stream: &str) -> StreamName {
 fn request(action: Action, stream: &str, query: &str) -> AccessRequest {
     AccessRequest::new(action, Some(&name(stream)), Protocol::Hls, CLIENT.into())
         .with(Credentials::from_query(query))
+}
+
+/// A request to play `cam` from 203.0.113.`host`.
+fn from_host(host: u8, query: &str) -> AccessRequest {
+    AccessRequest { address: [203, 0, 113, host].into(), ..request(Action::Play, "cam", query) }
+}
+
+fn reason<T>(result: Result<T, Refusal>) -> Option<Reason> {
+    result.err().map(|refusal| refusal.reason())
 }
 
 async fn refusal(access: &Access, action: Action, stream: &str, query: &str) -> Option<Reason> {

@@ -15,11 +15,14 @@ use tokio_util::sync::CancellationToken;
 
 use crate::backend::Call;
 use crate::identify::{Identifier, random, unix_now};
-use crate::leases::{Lease, LeaseUpdate, Leases, RENEW_INTERVAL};
-use crate::limits::client_network;
+use crate::leases::{LIFETIME, Lease, LeaseUpdate, Leases, RENEW_INTERVAL};
+use crate::limits::{Account, client_network};
+use crate::log_limit::LogLimit;
 use crate::question::{AccessRequest, Grant, TokenId, hash, short_hash};
 use crate::refusal::{Reason, Refusal};
-use crate::table::{Expiring, Table};
+use crate::revoked::Revoked;
+use crate::shares::{Allowance, Claim, ClientId, Exceeded, Quota, Turns};
+use crate::table::{Expiring, Owner, Table};
 
 /// A session outlives its grant by at most this long.
 const EXPIRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -28,8 +31,12 @@ const RELEASE_DELAY: Duration = Duration::from_millis(300);
 /// Leases per call, well below the cluster's message limit.
 const LEASES_PER_CALL: usize = 2_000;
 /// Counted HLS players that a node tracks, and for how long after their last request.
-const PLAYERS_MAX: usize = 200_000;
+const PLAYERS_MAX: u64 = 200_000;
 const PLAYER_MEMORY: Duration = Duration::from_secs(60);
+/// Of those, for each session that a token allows. Every reload of a page is a new player.
+const PLAYERS_PER_SESSION: u64 = 64;
+/// One holder's calls to the leader at a time, so that it cannot delay the renewals of all.
+const HOLDER_CALLS_MAX: usize = 6;
 
 /// A session's grant. Keep it for as long as the session is open.
 pub struct Ticket {
@@ -40,12 +47,25 @@ pub struct Ticket {
 
 struct Entry {
     grant: Grant,
-    address: IpAddr,
+    _counted: Option<Counted>,
     /// A hash of the credentials, if the client will repeat them.
     credentials: Option<[u8; 32]>,
     lease: Option<Lease>,
     ended: CancellationToken,
     cause: OnceLock<Refusal>,
+}
+
+/// What a session holds of its client's limits.
+pub(crate) struct Counted {
+    pub(crate) identifier: Arc<Identifier>,
+    pub(crate) account: Account,
+    pub(crate) _share: Option<Claim>,
+}
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        self.identifier.clients.close_session(self.account);
+    }
 }
 
 impl Ticket {
@@ -78,7 +98,6 @@ impl Drop for Ticket {
     fn drop(&mut self) {
         let tickets = &self.tickets;
         tickets.open.remove(&self.id);
-        tickets.identifier.clients.close_session(self.entry.address);
         if let Some(lease) = self.entry.lease {
             tickets.released.lock().push(lease);
             tickets.has_released.notify_one();
@@ -90,6 +109,8 @@ impl Drop for Ticket {
 struct Player {
     lease: Lease,
     seen: Instant,
+    /// When the leader was last asked about it.
+    renewed: Option<Instant>,
     is_refused: bool,
 }
 
@@ -101,10 +122,12 @@ impl Expiring for Player {
 
 pub(crate) struct Tickets {
     identifier: Arc<Identifier>,
-    pub(crate) revoked: ArcSwap<HashSet<TokenId>>,
-    /// Bounded by `[limits] sessions`.
+    pub(crate) revoked: ArcSwap<Revoked>,
+    /// Bounded by `[limits] sessions` and `downloads`, and `[rooms] listeners`.
     open: DashMap<SessionId, Arc<Entry>>,
+    viewers: Quota,
     players: Table<u64, Player>,
+    calls: Turns,
     released: Mutex<Vec<Lease>>,
     has_released: Notify,
     /// Used while this node is the leader.
@@ -118,6 +141,8 @@ impl Tickets {
             revoked: ArcSwap::default(),
             open: DashMap::new(),
             players: Table::new("players", PLAYERS_MAX),
+            viewers: Quota::default(),
+            calls: Turns::new(HOLDER_CALLS_MAX),
             released: Mutex::default(),
             has_released: Notify::new(),
             leases: Mutex::default(),
@@ -134,24 +159,35 @@ impl Tickets {
         if expires.is_some_and(|at| at <= now) {
             return Err(Reason::TokenExpired.because("the token has expired"));
         }
-        if token.is_some_and(|id| self.revoked.load().contains(&id)) {
-            return Err(Reason::TokenRevoked.because("the token was revoked"));
-        }
-        Ok(())
+        token.map_or(Ok(()), |id| self.revoked.load().check(id))
     }
 
-    /// Registers a session that was counted for its address.
+    /// Takes one of the `max` viewers' sessions that `client` may have on this node.
+    pub(crate) fn take_viewer_share(&self, client: ClientId, max: u32) -> Result<Claim, Refusal> {
+        let allowance = Allowance { total: u64::MAX, share: max.into() };
+        self.viewers.take(client, 1, allowance).map_err(|_| {
+            metrics::counter!("headwater_access_limited_total", "limit" => "session_share")
+                .increment(1);
+            Reason::Limit.because(format!(
+                "this subject or address has its {max} sessions on this node ([limits] \
+                 client_connection_share of sessions): close some"
+            ))
+        })
+    }
+
+    /// Registers a session.
     pub(crate) fn issue(
         self: &Arc<Self>,
         id: SessionId,
         grant: Grant,
         lease: Option<Lease>,
         request: &AccessRequest,
+        counted: Option<Counted>,
     ) -> Ticket {
         let credentials = &request.credentials;
         let entry = Arc::new(Entry {
             grant,
-            address: request.address,
+            _counted: counted,
             credentials: credentials.in_header.then(|| hash(&credentials.fields())),
             lease,
             ended: CancellationToken::new(),
@@ -184,26 +220,64 @@ impl Tickets {
     /// Takes one of the holder's slots.
     pub(crate) async fn acquire(&self, lease: Lease) -> Result<(), Refusal> {
         let update = || LeaseUpdate { acquire: Some(lease), ..LeaseUpdate::default() };
-        if self.send(update()).await.is_empty() {
+        if self.is_granted(lease, update()).await? {
             return Ok(());
         }
         tokio::time::sleep(RELEASE_DELAY).await;
-        if self.send(update()).await.is_empty() {
-            Ok(())
-        } else {
-            Err(too_many_sessions(lease.max))
-        }
+        let is_granted = self.is_granted(lease, update()).await?;
+        if is_granted { Ok(()) } else { Err(too_many_sessions(lease.max)) }
+    }
+
+    /// Refuses if other addresses have all of the holder's slots.
+    pub(crate) async fn probe(&self, lease: Lease) -> Result<(), Refusal> {
+        let update = LeaseUpdate { probe: Some(lease), ..LeaseUpdate::default() };
+        let is_granted = self.is_granted(lease, update).await?;
+        if is_granted { Ok(()) } else { Err(too_many_sessions(lease.max)) }
+    }
+
+    /// Sends an update that is about `lease` alone.
+    async fn is_granted(&self, lease: Lease, update: LeaseUpdate) -> Result<bool, Refusal> {
+        let _turn = self.calls.wait(ClientId::Subject(lease.holder)).await;
+        Ok(self.send(update).await?.is_empty())
     }
 
     /// Keeps an HLS player's lease alive, and refuses a player that has lost it.
     pub(crate) fn note_player(&self, lease: Lease) -> Result<(), Refusal> {
         let now = Instant::now();
-        let new = || Player { lease, seen: now, is_refused: false };
-        let is_refused = self.players.with(lease.session, now, new, |player| {
+        let new = || Player { lease, seen: now, renewed: None, is_refused: false };
+        let entries_max = u64::from(lease.max) * PLAYERS_PER_SESSION;
+        let owner = Owner { client: ClientId::Subject(lease.holder), entries_max };
+        let is_refused = self.players.with(lease.session, owner, now, new, |player| {
             player.seen = now;
             player.is_refused
         });
-        if is_refused { Err(too_many_sessions(lease.max)) } else { Ok(()) }
+        match is_refused {
+            Ok(false) => Ok(()),
+            Ok(true) => Err(too_many_sessions(lease.max)),
+            Err(Exceeded::Share) => Err(Reason::Limit
+                .because("this token has started too many players: try again in a minute")),
+            Err(Exceeded::Total) => Err(Reason::Unavailable
+                .because("this node cannot count more players with max_sessions: use another")),
+        }
+    }
+
+    /// Renews a noted player's lease now, unless it is known to hold.
+    pub(crate) async fn confirm_player(&self, lease: Lease) -> Result<(), Refusal> {
+        let renewed = self.players.entries.get(&lease.session).and_then(|row| row.value.renewed);
+        if renewed.is_some_and(|at| at.elapsed() < LIFETIME) {
+            return Ok(());
+        }
+        let update = LeaseUpdate { renew: vec![lease], ..LeaseUpdate::default() };
+        let is_granted = self.is_granted(lease, update).await?;
+        self.note_renewal(lease, is_granted);
+        if is_granted { Ok(()) } else { Err(too_many_sessions(lease.max)) }
+    }
+
+    fn note_renewal(&self, lease: Lease, is_granted: bool) {
+        if let Some(mut row) = self.players.entries.get_mut(&lease.session) {
+            row.value.is_refused = !is_granted;
+            row.value.renewed = Some(Instant::now());
+        }
     }
 
     /// Applies a node's update on the leader.
@@ -213,16 +287,31 @@ impl Tickets {
     }
 
     /// Sends an update to the leader, and returns the refused sessions. Without a leader nobody is
-    /// refused: the next renewals end the surplus.
-    async fn send(&self, update: LeaseUpdate) -> Vec<u64> {
-        let Some(backend) = self.identifier.backend.get() else { return self.apply(0, &update) };
-        let answer = backend.ask_leader(Call::Leases(update).encode()).await;
-        let refused =
-            answer.and_then(|it| serde_json::from_slice(&it).map_err(|it| it.to_string()));
-        refused.unwrap_or_else(|error| {
-            metrics::counter!("headwater_access_uncounted_total").increment(1);
-            tracing::debug!(error, "cannot count sessions at the leader");
-            Vec::new()
+    /// refused: the next renewals end the surplus. An unreadable answer is logged, and refuses.
+    async fn send(&self, update: LeaseUpdate) -> Result<Vec<u64>, Refusal> {
+        static UNREADABLE: LogLimit = LogLimit::new();
+        let Some(backend) = self.identifier.backend.get() else {
+            return Ok(self.apply(0, &update));
+        };
+        let count_failure = || metrics::counter!("headwater_access_uncounted_total").increment(1);
+        let answer = match backend.ask_leader(Call::Leases(update).encode()).await {
+            Ok(answer) => answer,
+            Err(error) => {
+                count_failure();
+                tracing::debug!(error, "cannot count sessions at the leader");
+                return Ok(Vec::new());
+            }
+        };
+        serde_json::from_slice(&answer).map_err(|error| {
+            count_failure();
+            if UNREADABLE.may_log() {
+                tracing::error!(
+                    %error,
+                    "cannot read the leader's count of sessions, so tokens with max_sessions are \
+                     refused: run the same release on all nodes"
+                );
+            }
+            Reason::Unavailable.because("this node cannot count the token's sessions: use another")
         })
     }
 
@@ -259,8 +348,9 @@ impl Tickets {
             let _ = due.await;
             let released = std::mem::take(&mut *self.released.lock());
             for release in released.chunks(LEASES_PER_CALL) {
-                self.send(LeaseUpdate { release: release.to_vec(), ..LeaseUpdate::default() })
-                    .await;
+                let update = LeaseUpdate { release: release.to_vec(), ..LeaseUpdate::default() };
+                // A failure is logged, and the leases then run out.
+                let _ = self.send(update).await;
             }
             if renewed.elapsed() >= RENEW_INTERVAL {
                 self.renew(std::mem::replace(&mut renewed, Instant::now())).await;
@@ -272,14 +362,15 @@ impl Tickets {
     async fn renew(&self, since: Instant) {
         self.leases.lock().sweep(Instant::now());
         let mut leases: Vec<_> = self.open.iter().filter_map(|entry| entry.lease).collect();
-        leases.extend(self.players.entries.iter().filter(|it| it.seen >= since).map(|it| it.lease));
+        let active = self.players.entries.iter().filter(|row| row.value.seen >= since);
+        leases.extend(active.map(|row| row.value.lease));
         for renew in leases.chunks(LEASES_PER_CALL) {
             let update = LeaseUpdate { renew: renew.to_vec(), ..LeaseUpdate::default() };
-            let refused: HashSet<_> = self.send(update).await.into_iter().collect();
+            // Without a verdict, each session stays allowed or refused as it was.
+            let Ok(refused) = self.send(update).await else { continue };
+            let refused: HashSet<_> = refused.into_iter().collect();
             for lease in renew {
-                if let Some(mut player) = self.players.entries.get_mut(&lease.session) {
-                    player.is_refused = refused.contains(&lease.session);
-                }
+                self.note_renewal(*lease, !refused.contains(&lease.session));
             }
             self.end_if(|entry| {
                 let lost = entry.lease.filter(|lease| refused.contains(&lease.session));

@@ -14,6 +14,9 @@ use crate::room::RoomRights;
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(2);
 
+/// An action that no service knows.
+const UNKNOWN_ACTION: &str = "unknown";
+
 const REASON_CHARS_MAX: usize = 300;
 const URL_BYTES_MAX: usize = 2_000;
 
@@ -33,7 +36,15 @@ pub(crate) async fn ask(
     request: &AccessRequest,
     now: u64,
 ) -> Result<Grant, Refusal> {
-    let (status, body) = backend.fetch(url, Some(question(request))).await.map_err(failed)?;
+    let post =
+        async |action| backend.fetch(url, Some(question(request, action))).await.map_err(failed);
+    let is_allowed = |status| (200..=299).contains(&status);
+    let (mut status, mut body) = post(action(request)).await?;
+    // A service that allows what it does not know may not know `playback` either.
+    if request.is_for_recordings && is_allowed(status) && is_allowed(post(UNKNOWN_ACTION).await?.0)
+    {
+        (status, body) = post("read").await?;
+    }
     let offer = offer(&body).filter(|_| request.action == Action::Play);
     match status {
         200..=299 => {}
@@ -47,6 +58,9 @@ pub(crate) async fn ask(
     let answer: Answer = match serde_json::from_slice(&body) {
         Ok(object @ Value::Object(_)) => serde_json::from_value(object)
             .map_err(|_| failed("expires_in, subject or admin has the wrong type".into()))?,
+        Err(_) if body.trim_ascii_start().starts_with(b"{") => {
+            return Err(failed("its answer starts like JSON, but is incomplete or invalid".into()));
+        }
         _ => Answer::default(),
     };
     let admin = answer.admin == Some(true);
@@ -88,18 +102,23 @@ pub(crate) fn failed(cause: String) -> Refusal {
     Reason::WebhookFailed.because(format!("the operator's service (webhook) failed: {cause}"))
 }
 
-fn question(request: &AccessRequest) -> Vec<u8> {
+fn action(request: &AccessRequest) -> &'static str {
+    match request.action {
+        Action::Publish => "publish",
+        Action::Play if request.is_for_recordings => "playback",
+        Action::Play => "read",
+        Action::Look | Action::Admin => "api",
+    }
+}
+
+fn question(request: &AccessRequest, action: &str) -> Vec<u8> {
     let [token, user, password] = request.credentials.fields();
     let question = json!({
         "user": user,
         "password": password,
         "token": token,
         "ip": request.address,
-        "action": match request.action {
-            Action::Publish => "publish",
-            Action::Play => "read",
-            Action::Look | Action::Admin => "api",
-        },
+        "action": action,
         "path": request.stream.as_ref().map_or("", |stream| stream.as_str()),
         "protocol": if request.protocol == Protocol::Api { "" } else { request.protocol.name() },
         "id": request.session.map(|id| id.to_string()),

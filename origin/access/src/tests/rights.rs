@@ -1,0 +1,71 @@
+//! What a key set's tokens may do, by their audience.
+
+use super::services::Services;
+use super::*;
+
+/// An origin that trusts a provider's key set, and the provider's private key.
+fn trusting_a_provider(audience: Option<&str>) -> (Access, String) {
+    let (private, public) = signing::new_key_pair().unwrap();
+    let der = BASE64_STANDARD.decode(public.lines().nth(1).unwrap()).unwrap();
+    let x = BASE64_URL_SAFE_NO_PAD.encode(&der[der.len() - 32..]);
+    let origin = access(|settings| {
+        settings.jwks = vec!["keys".into()];
+        settings.audience = audience.map(str::to_owned);
+    });
+    let key_set = json!({ "keys": [{ "kty": "OKP", "crv": "Ed25519", "x": x }] });
+    Services { key_set, ..Services::default() }.serve(&origin);
+    (origin, private)
+}
+
+/// Whether a token with every right may play, read the API, administer and moderate.
+async fn rights(access: &Access, key: &str, audience: &Value) -> [bool; 4] {
+    let claims = json!({
+        "aud": audience, "play": "cam", "admin": true, "api": true, "room": ["chat", "moderate"],
+        "mediamtx_permissions": [{ "action": "api" }, { "action": "metrics" }],
+    });
+    let query = format!("token={}", signed(key, claims));
+    let may = async |action| refusal(access, action, "cam", &query).await.is_none();
+    let room = AccessRequest { protocol: Protocol::Room, ..request(Action::Play, "cam", &query) };
+    let grant = access.authorize(&room).await;
+    let moderates = grant.is_ok_and(|grant| access.room_rights(&room, &grant).moderate);
+    [may(Action::Play).await, may(Action::Look).await, may(Action::Admin).await, moderates]
+}
+
+#[tokio::test]
+async fn only_a_key_sets_token_for_this_service_operates_it() {
+    let (all, only_play, none) = ([true; 4], [true, false, false, false], [false; 4]);
+    for (configured, audience, expected) in [
+        (None, json!("wiki"), only_play),
+        (None, json!(["wiki", "mail"]), only_play),
+        (None, json!([]), only_play),
+        (None, json!(null), only_play),
+        (None, json!("headwater"), all),
+        (None, json!(["wiki", "headwater"]), all),
+        (Some("live"), json!(["wiki", "live"]), all),
+        (Some("live"), json!("headwater"), none),
+        (Some("live"), json!(null), none),
+    ] {
+        let (origin, provider) = trusting_a_provider(configured);
+        // One relay fetches the key set, and one cannot and asks the origin.
+        let (fetching, _) = trusting_a_provider(None);
+        let asking = Access::new(false);
+        Services { origin: Some(origin.clone()), ..Services::default() }.serve(&asking);
+        assert_eq!(rights(&origin, &provider, &audience).await, expected, "{audience}");
+        fetching.policy.store(origin.policy.load_full());
+        for relay in [fetching, asking] {
+            let shared = serde_json::to_vec(&origin.policy.load().settings.for_relays()).unwrap();
+            let mut settings = Settings::default();
+            settings.inherit(serde_json::from_slice(&shared).unwrap());
+            relay.configure(settings);
+            assert_eq!(rights(&relay, &provider, &audience).await, expected, "relay, {audience}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_nodes_own_keys_need_no_audience() {
+    let (origin, _) = trusting_a_provider(None);
+    assert_eq!(rights(&origin, SECRET, &json!(null)).await, [true; 4]);
+    let described = origin.policy.load().settings.describe().join(" ");
+    assert!(described.contains("Without [auth] audience"), "{described}");
+}
