@@ -1,8 +1,12 @@
 //! The recordings in one storage: lists them, reads their index and media, and deletes what is old.
 #![allow(clippy::disallowed_methods, reason = "driver: listings expire")]
 
+mod cache;
+mod selected;
+#[cfg(test)]
+mod tests;
+
 use std::collections::HashMap;
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -14,29 +18,29 @@ use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _};
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
-use crate::index::{self, CHUNK_MICROS, Chunk, Entry, RecordingId};
+use self::cache::Cache;
+use crate::download::DownloadError;
+use crate::index::{self, CHUNK_MICROS, Chunk, Damage, Entries, RecordingId};
 use crate::storage::{self, StorageError};
 use crate::timeline::{Selection, Timeline};
 
 /// Concurrent requests of one operation.
 const REQUESTS_MAX: usize = 16;
-/// Index files in memory: a week, in about 40 MB.
-const CACHED_MAX: usize = 2_048;
 /// Viewers who poll a playlist share a listing for this long.
 const LISTING_CACHE: Duration = Duration::from_millis(500);
-/// A segment may begin this long before its recording or its index file, and last this long.
-const MARGIN_MICROS: i64 = 120_000_000;
+/// A damaged file is logged once in this time, and so many files at most.
+const REPORT_INTERVAL: Duration = Duration::from_secs(60);
+const REPORTS_MAX: usize = 100;
 
-/// An index file's size and entries.
-type Cached = (u64, Arc<Vec<Entry>>);
 type Listing = Arc<OnceCell<(Instant, Arc<Vec<ObjectMeta>>)>>;
 
 /// One bucket and prefix, or one folder.
 pub struct Archive {
     store: Arc<dyn ObjectStore>,
-    /// Index files by path and size: they only grow.
-    chunks: Mutex<HashMap<Path, Cached>>,
+    cache: Mutex<Cache>,
     listings: Mutex<HashMap<Path, Listing>>,
+    /// When each damaged file was last logged.
+    reported: Mutex<HashMap<Path, Instant>>,
 }
 
 /// The dates that a recording covers.
@@ -47,6 +51,8 @@ pub struct Summary {
     pub start: WallTime,
     /// The end of its last segment so far.
     pub end: WallTime,
+    /// An index file at its start or end cannot be read, so those dates are estimates.
+    pub is_damaged: bool,
 }
 
 impl Archive {
@@ -55,11 +61,22 @@ impl Archive {
     /// # Errors
     /// A folder cannot be created, or an option is wrong.
     pub fn open(location: &str, options: &[(String, String)]) -> Result<Self, StorageError> {
-        Ok(Self {
-            store: storage::open(location, options)?,
-            chunks: Mutex::default(),
+        storage::open(location, options).map(Self::in_store)
+    }
+
+    fn in_store(store: Arc<dyn ObjectStore>) -> Self {
+        Self {
+            store,
+            cache: Mutex::default(),
             listings: Mutex::default(),
-        })
+            reported: Mutex::default(),
+        }
+    }
+
+    /// Sets the memory for the index files that it keeps between requests.
+    #[doc(hidden)]
+    pub fn limit_cache(&self, bytes: u64) {
+        self.cache.lock().bytes_max = bytes;
     }
 
     pub(crate) async fn put(
@@ -147,87 +164,82 @@ impl Archive {
         };
         let list = async || {
             let mut files: Vec<_> = self.store.list(Some(&folder)).try_collect().await?;
-            files.retain(|file| index::chunk_date(&file.location).is_some());
+            files.retain(|file| index::is_chunk(&file.location));
             files.sort_by(|a, b| a.location.cmp(&b.location));
             Ok::<_, StorageError>((Instant::now(), Arc::new(files)))
         };
         Ok(Arc::clone(&listing.get_or_try_init(list).await?.1))
     }
 
+    /// What an index file lists. With `is_cached`, it is kept for later requests.
     async fn entries(
         &self,
         recording: RecordingId,
         file: ObjectMeta,
-    ) -> Result<Arc<Vec<Entry>>, StorageError> {
-        if let Some((_, entries)) =
-            self.chunks.lock().get(&file.location).filter(|(size, _)| *size >= file.size)
-        {
-            return Ok(Arc::clone(entries));
+        is_cached: bool,
+    ) -> Result<Entries, DownloadError> {
+        if let Some(entries) = self.cache.lock().get(&file.location, file.size) {
+            return Ok(entries);
+        }
+        if index::chunk_date(&file.location).is_none() {
+            return Err(self.report(recording, &file.location, &Damage::Name));
         }
         let json = match self.read(&file.location).await {
             // It has just expired.
-            Err(StorageError::NotFound) => return Ok(Arc::default()),
+            Err(StorageError::NotFound) => return Ok(Entries::default()),
             read => read?,
         };
-        let chunk = serde_json::from_slice::<Chunk>(&json).unwrap_or_else(|error| {
-            tracing::error!(file = %file.location, %error, "an index file is damaged, so its segments are left out");
-            Chunk::default()
-        });
-        let (entries, mut chunks) = (Arc::new(chunk.entries(recording)), self.chunks.lock());
-        if chunks.len() >= CACHED_MAX {
-            chunks.clear();
+        let chunk = Chunk::parse(&json)
+            .map_err(|damage| self.report(recording, &file.location, &damage))?;
+        let entries = chunk.entries(recording);
+        if is_cached {
+            self.cache.lock().insert(file.location, json.len() as u64, Arc::clone(&entries));
         }
-        chunks.insert(file.location, (json.len() as u64, Arc::clone(&entries)));
         Ok(entries)
     }
 
-    async fn read_index(
+    /// `None` if the file is damaged, which has been logged.
+    async fn entries_if_whole(
         &self,
         recording: RecordingId,
-        files: Vec<ObjectMeta>,
-    ) -> Result<Vec<Entry>, StorageError> {
-        let chunks: Vec<_> = stream::iter(files)
-            .map(|file| self.entries(recording, file))
-            .buffered(REQUESTS_MAX)
-            .try_collect()
-            .await?;
-        Ok(chunks.iter().flat_map(|entries| entries.iter().cloned()).collect())
+        file: ObjectMeta,
+    ) -> Result<Option<Entries>, StorageError> {
+        match self.entries(recording, file, true).await {
+            Ok(entries) => Ok(Some(entries)),
+            Err(DownloadError::DamagedIndex { .. }) => Ok(None),
+            Err(error) => Err(as_storage_error(error)),
+        }
+    }
+
+    /// Logs a damaged index file, and returns the error for what needs it.
+    fn report(&self, recording: RecordingId, file: &Path, damage: &Damage) -> DownloadError {
+        let mut reported = self.reported.lock();
+        reported.retain(|_, at| at.elapsed() < REPORT_INTERVAL);
+        if reported.len() < REPORTS_MAX && !reported.contains_key(file) {
+            reported.insert(file.clone(), Instant::now());
+            tracing::error!(
+                %file, %damage,
+                "cannot read an index file, so its part of the recording is neither played nor \
+                 deleted: restore the file, or delete it to play the recording without that part"
+            );
+        }
+        let date = index::chunk_date(file).unwrap_or(recording.micros());
+        DownloadError::DamagedIndex { date: WallTime(date) }
     }
 
     /// The segments that `selection` covers at `now`.
     ///
     /// # Errors
-    /// The storage fails.
+    /// The storage fails, or an index file that the selection needs is damaged.
     pub async fn timeline(
         &self,
         stream: &StreamName,
         selection: Selection,
         now: WallTime,
     ) -> Result<Timeline, StorageError> {
-        let (dates, mut entries) = (selection.dates(now), Vec::new());
-        let wide = |before: i64| {
-            dates.start.saturating_sub(before + MARGIN_MICROS)
-                ..dates.end.saturating_add(MARGIN_MICROS)
-        };
-        let recordings = match selection {
-            Selection::Recording(id) | Selection::Dvr(id, _) => vec![id],
-            Selection::Clip(..) => overlapping(self.recordings(stream).await?, &wide(0)),
-        };
-        for recording in recordings {
-            let is_near = |file: &&ObjectMeta| {
-                index::chunk_date(&file.location)
-                    .is_some_and(|date| wide(CHUNK_MICROS).contains(&date))
-            };
-            let files = self
-                .index_files(stream, recording)
-                .await?
-                .iter()
-                .filter(is_near)
-                .cloned()
-                .collect();
-            entries.extend(self.read_index(recording, files).await?);
-        }
-        Ok(Timeline::new(entries, selection, dates))
+        let files =
+            self.select(stream, selection, now, u64::MAX).await.map_err(as_storage_error)?;
+        Ok(files.read().await.map_err(as_storage_error)?.into_timeline())
     }
 
     /// `None` while nothing of the recording is stored.
@@ -241,20 +253,29 @@ impl Archive {
     ) -> Result<Option<Summary>, StorageError> {
         let files = self.index_files(stream, recording).await?;
         // After a failover, the last two overlap.
-        let ends =
-            files.iter().take(1).chain(files.iter().skip(1).rev().take(2)).cloned().collect();
-        let entries = self.read_index(recording, ends).await?;
-        let (start, end) = (
-            entries.iter().map(|it| it.segment.date).min(),
-            entries.iter().map(|it| it.segment.end_date()).max(),
-        );
-        Ok(start
-            .zip(end)
-            .map(|(start, end)| Summary { start: WallTime(start), end: WallTime(end) }))
+        let last = files.len().saturating_sub(2).max(1)..files.len();
+        let (mut spans, mut is_damaged) = (Vec::new(), false);
+        for at in (0..files.len().min(1)).chain(last) {
+            let file = files[at].clone();
+            let date = index::chunk_date(&file.location).unwrap_or(recording.micros());
+            match self.entries_if_whole(recording, file).await? {
+                Some(entries) => {
+                    spans.extend(entries.iter().map(|it| (it.segment.date, it.segment.end_date())));
+                }
+                None => {
+                    spans.push((date, date + CHUNK_MICROS));
+                    is_damaged = true;
+                }
+            }
+        }
+        let start = spans.iter().map(|(start, _)| WallTime(*start)).min();
+        let end = spans.iter().map(|(_, end)| WallTime(*end)).max();
+        Ok(start.zip(end).map(|(start, end)| Summary { start, end, is_damaged }))
     }
 
     /// Deletes the index files that list nothing after `before`, with their segments, and returns how many.
-    /// A recording without any is deleted whole, unless it is `running`.
+    /// A recording without any is deleted whole, unless it is `running`. A damaged index file is
+    /// logged and kept, and so is its media.
     ///
     /// # Errors
     /// The storage fails.
@@ -276,7 +297,9 @@ impl Archive {
                 .take(files.len().saturating_sub(usize::from(running == Some(recording))));
             for file in closed.take_while(|file| index::chunk_date(&file.location) < Some(before.0))
             {
-                let entries = self.entries(recording, file.clone()).await?;
+                let Some(entries) = self.entries_if_whole(recording, file.clone()).await? else {
+                    continue;
+                };
                 if entries.iter().all(|it| it.segment.end_date() < before.0) {
                     let segments = entries.iter().map(|it| {
                         index::path(stream, recording, &it.format.segment_file(&it.segment))
@@ -310,8 +333,9 @@ impl Archive {
     }
 }
 
-/// The recordings that may have something within `dates`. Each ends before the next begins.
-fn overlapping(mut recordings: Vec<RecordingId>, dates: &Range<i64>) -> Vec<RecordingId> {
-    recordings.retain(|id| id.micros() < dates.end);
-    recordings.split_off(recordings.iter().rposition(|id| id.micros() <= dates.start).unwrap_or(0))
+fn as_storage_error(error: DownloadError) -> StorageError {
+    match error {
+        DownloadError::Storage(error) => error,
+        other => StorageError::Failed(other.to_string()),
+    }
 }

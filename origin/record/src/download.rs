@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use headwater_media::fmp4::{Movie, Samples};
-use headwater_media::{ClockRate, MediaTime, StreamName};
+use headwater_media::{ClockRate, MediaTime, StreamName, WallTime};
 
 use crate::archive::Archive;
 use crate::index::{Entry, TrackKind};
@@ -18,7 +18,7 @@ const HOURS_MAX: i64 = 12;
 /// Slots that are read ahead.
 const READ_AHEAD: usize = 4;
 
-/// Why there is no MP4 file.
+/// Why a selection has no MP4 file, or no playlist.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum DownloadError {
@@ -28,6 +28,24 @@ pub enum DownloadError {
     /// A segment cannot be read.
     #[error(transparent)]
     Storage(#[from] StorageError),
+    /// An index file cannot be read, so the selection would lack some of its media.
+    #[error(
+        "the recording's index is damaged for the five minutes from {}: ask for clips that are \
+         ten minutes away from that; the node's log names the file",
+        .date.to_rfc3339_millis()
+    )]
+    #[non_exhaustive]
+    DamagedIndex {
+        /// The date from which on the file lists segments.
+        date: WallTime,
+    },
+    /// The selection's index takes more memory than is allowed.
+    #[error("only about {minutes_max} minutes fit into memory at once")]
+    #[non_exhaustive]
+    TooLong {
+        /// The length of a clip that would fit.
+        minutes_max: i64,
+    },
 }
 
 fn damaged() -> StorageError {
@@ -102,7 +120,7 @@ fn check(timeline: &Timeline) -> Result<(), String> {
             if !format.keys.is_empty() {
                 return Err("an encrypted recording plays only by HLS".into());
             } else if !is_alike {
-                let date = headwater_media::WallTime(segment.date).to_rfc3339_millis();
+                let date = WallTime(segment.date).to_rfc3339_millis();
                 return Err(format!(
                     "the {} format changes at {date}: ask for the parts before and after",
                     track.as_str()
@@ -120,13 +138,11 @@ async fn read(
     slot: Slot,
 ) -> Result<(Slot, VecDeque<Samples>), StorageError> {
     let mut all = VecDeque::new();
-    for Entry { recording, format, segment } in
-        [Some(&slot.leader), slot.audio.as_ref()].into_iter().flatten().cloned().collect::<Vec<_>>()
-    {
-        all.push_back(
-            Samples::parse(&archive.get(&name, recording, &format.segment_file(&segment)).await?)
-                .ok_or_else(damaged)?,
-        );
+    for entry in [Some(&slot.leader), slot.audio.as_ref()] {
+        let Some(entry) = entry else { continue };
+        let file = entry.format.segment_file(&entry.segment);
+        let bytes = archive.get(&name, entry.recording, &file).await?;
+        all.push_back(Samples::parse(&bytes).ok_or_else(damaged)?);
     }
     Ok((slot, all))
 }

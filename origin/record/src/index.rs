@@ -10,6 +10,7 @@
 //! what is stored. Two files may list the same segment. Released formats must keep opening.
 
 use std::fmt;
+use std::ops::Deref;
 use std::sync::Arc;
 
 use headwater_media::{StreamName, WallTime};
@@ -18,6 +19,11 @@ use serde::{Deserialize, Serialize};
 use time::{Date, Month};
 
 pub(crate) const CHUNK_MICROS: i64 = 300_000_000;
+
+/// Beyond what any segment has, and small enough that sums and products do not overflow.
+const TIME_MAX: u64 = 1 << 58;
+const LENGTH_MAX: u64 = 1 << 39;
+const RATE_MAX: u32 = 1 << 23;
 
 /// A recording's name: when it began, as `20270131T200000.123Z`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
@@ -111,6 +117,25 @@ impl Segment {
     pub(crate) fn end_date(&self) -> i64 {
         self.date.saturating_add(self.duration)
     }
+
+    fn is_possible(&self) -> bool {
+        let lengths = [self.duration.unsigned_abs(), self.bytes];
+        [self.date, self.start, self.lead].iter().all(|time| time.unsigned_abs() < TIME_MAX)
+            && lengths.iter().all(|length| *length < LENGTH_MAX)
+    }
+}
+
+/// Why an index file cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Damage {
+    #[error("its name has no date")]
+    Name,
+    #[error("{0}")]
+    Json(#[from] serde_json::Error),
+    #[error("it has version {0}, which this release does not know")]
+    Version(u32),
+    #[error("it lists nothing, or impossible values")]
+    Values,
 }
 
 /// An index file.
@@ -123,6 +148,20 @@ pub(crate) struct Chunk {
 impl Chunk {
     pub(crate) const VERSION: u32 = 1;
 
+    pub(crate) fn parse(json: &[u8]) -> Result<Self, Damage> {
+        let chunk: Self = serde_json::from_slice(json)?;
+        if chunk.version != Self::VERSION {
+            return Err(Damage::Version(chunk.version));
+        }
+        let is_possible = |(format, segments): &(Format, Vec<Segment>)| {
+            (1..=RATE_MAX).contains(&format.rate)
+                && !segments.is_empty()
+                && segments.iter().all(Segment::is_possible)
+        };
+        let is_whole = !chunk.tracks.is_empty() && chunk.tracks.iter().all(is_possible);
+        if is_whole { Ok(chunk) } else { Err(Damage::Values) }
+    }
+
     pub(crate) fn add(&mut self, format: &Format, segment: Segment) {
         match self.tracks.iter_mut().find(|(known, _)| known == format) {
             Some((_, segments)) if segments.contains(&segment) => {}
@@ -131,7 +170,9 @@ impl Chunk {
         }
     }
 
-    pub(crate) fn entries(self, recording: RecordingId) -> Vec<Entry> {
+    pub(crate) fn entries(self, recording: RecordingId) -> Entries {
+        let count = self.tracks.iter().map(|(_, segments)| segments.len()).sum();
+        let mut all = Vec::with_capacity(count);
         let entries = self.tracks.into_iter().flat_map(|(format, segments)| {
             let format = Arc::new(format);
             segments.into_iter().map(move |segment| Entry {
@@ -140,7 +181,8 @@ impl Chunk {
                 segment,
             })
         });
-        entries.collect()
+        all.extend(entries);
+        Arc::new(all)
     }
 }
 
@@ -150,6 +192,30 @@ pub(crate) struct Entry {
     pub(crate) recording: RecordingId,
     pub(crate) format: Arc<Format>,
     pub(crate) segment: Segment,
+}
+
+/// What one index file lists.
+pub(crate) type Entries = Arc<Vec<Entry>>;
+
+/// One of a file's entries, at a fraction of the size of a copy.
+#[derive(Clone, Debug)]
+pub(crate) struct EntryRef {
+    entries: Entries,
+    at: usize,
+}
+
+impl EntryRef {
+    pub(crate) fn all(entries: &Entries) -> impl Iterator<Item = Self> {
+        (0..entries.len()).map(|at| Self { entries: Arc::clone(entries), at })
+    }
+}
+
+impl Deref for EntryRef {
+    type Target = Entry;
+
+    fn deref(&self) -> &Entry {
+        &self.entries[self.at]
+    }
 }
 
 impl Format {
@@ -169,6 +235,11 @@ pub(crate) fn path(stream: &StreamName, recording: RecordingId, file: &str) -> P
     Path::parse(format!("{stream}/-/{recording}/{file}")).unwrap_or_default()
 }
 
+/// Whether a file in `index/` is part of the index, unlike a hidden file or an operator's copy.
+pub(crate) fn is_chunk(path: &Path) -> bool {
+    path.filename().is_some_and(|name| name.ends_with(".json") && !name.starts_with('.'))
+}
+
 /// The date in an index file's name.
 pub(crate) fn chunk_date(path: &Path) -> Option<i64> {
     path.filename()?
@@ -178,4 +249,5 @@ pub(crate) fn chunk_date(path: &Path) -> Option<i64> {
         .parse::<i64>()
         .ok()?
         .checked_mul(1_000)
+        .filter(|date| date.unsigned_abs() < TIME_MAX)
 }

@@ -1,6 +1,7 @@
 //! Renders a timeline as HLS playlists. Media URIs are relative to the stream's `-/` folder.
 
 use std::fmt::Write as _;
+use std::sync::Arc;
 
 use headwater_media::WallTime;
 
@@ -9,6 +10,13 @@ use crate::timeline::{Selection, Slot, Timeline};
 
 /// Missing numbers in a row that a DVR playlist lists as gaps. After more, it starts anew.
 const GAPS_MAX: u64 = 1_000;
+
+/// The most that these parts of a media playlist take.
+const HEADER_BYTES: u64 = 512;
+const SEGMENT_BYTES: u64 = 130;
+const MAP_BYTES: u64 = 100;
+const GAP_BYTES: u64 = 48;
+const DISCONTINUITY_BYTES: u64 = 21;
 
 fn seconds(micros: i64) -> f64 {
     micros as f64 / 1e6
@@ -60,6 +68,36 @@ impl Timeline {
         }
     }
 
+    /// An upper bound for the size of each media playlist.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn playlist_bytes_max(&self) -> u64 {
+        let is_dvr = matches!(self.selection, Selection::Dvr(..));
+        let between = |pair: &[Slot]| {
+            let (last, next) = (&pair[0].leader.segment, &pair[1].leader.segment);
+            if !is_dvr {
+                return if pair[1].follows(&pair[0]) { 0 } else { DISCONTINUITY_BYTES };
+            }
+            // After more than these, the playlist starts anew.
+            let listed = |count: u64| if count > GAPS_MAX { 0 } else { count };
+            listed((next.seq - last.seq).saturating_sub(1)) * GAP_BYTES
+                + listed(next.discontinuity.wrapping_sub(last.discontinuity)) * DISCONTINUITY_BYTES
+        };
+        let formats = |track| {
+            let mut last = None;
+            let is_new = |entry: &&Entry| {
+                let this = Some((entry.recording, Arc::as_ptr(&entry.format)));
+                std::mem::replace(&mut last, this) != this
+            };
+            let changes = self.entries(track).filter(is_new);
+            changes.map(|entry| MAP_BYTES + entry.format.keys.len() as u64).sum::<u64>()
+        };
+        HEADER_BYTES
+            + self.slots.len() as u64 * SEGMENT_BYTES
+            + self.slots.windows(2).map(between).sum::<u64>()
+            + TrackKind::ALL.into_iter().map(formats).max().unwrap_or(0)
+    }
+
     /// A track's media playlist, which grows unless it `is_complete`. `None` if the track has no segments.
     #[must_use]
     pub fn playlist(&self, track: TrackKind, is_complete: bool) -> Option<String> {
@@ -84,6 +122,8 @@ impl Timeline {
             seconds(target).round().max(1.0),
             self.start_tag()
         );
+        // Growing would take up to twice as much.
+        out.reserve_exact(usize::try_from(self.playlist_bytes_max()).unwrap_or(0));
         let _ = match (is_dvr, is_complete) {
             (true, _) => writeln!(
                 out,
@@ -114,6 +154,7 @@ impl Timeline {
             self.write_segment(&mut out, entry, slot);
         }
         out.push_str(if is_complete { "#EXT-X-ENDLIST\n" } else { "" });
+        out.shrink_to_fit();
         Some(out)
     }
 

@@ -1,12 +1,11 @@
 //! The segments that a request selects, in order and with audio beside video.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
 use headwater_media::WallTime;
 
-use crate::index::{Entry, RecordingId, TrackKind};
+use crate::index::{Entries, Entry, EntryRef, RecordingId, TrackKind};
 
 /// Dates come in milliseconds, so a frame this shortly before one counts as at it.
 pub(crate) const ROUNDING_MICROS: i64 = 1_000;
@@ -42,15 +41,15 @@ impl Selection {
 /// A segment of the leading track, which is video if there is any, and the audio beside it.
 #[derive(Clone, Debug)]
 pub(crate) struct Slot {
-    pub(crate) leader: Entry,
-    pub(crate) audio: Option<Entry>,
+    pub(crate) leader: EntryRef,
+    pub(crate) audio: Option<EntryRef>,
 }
 
 impl Slot {
     pub(crate) fn track(&self, track: TrackKind) -> Option<&Entry> {
-        Some(&self.leader)
+        Some(&*self.leader)
             .filter(|it| it.format.track == track)
-            .or(self.audio.as_ref().filter(|_| track == TrackKind::Audio))
+            .or(self.audio.as_deref().filter(|_| track == TrackKind::Audio))
     }
 
     /// Whether its media continues that of `before` without a jump.
@@ -68,29 +67,26 @@ pub struct Timeline {
     pub(crate) slots: Vec<Slot>,
     pub(crate) selection: Selection,
     pub(crate) dates: Range<i64>,
+    /// The entries that its slots keep in memory, at most.
+    entry_count: usize,
 }
 
 impl Timeline {
-    pub(crate) fn new(entries: Vec<Entry>, selection: Selection, dates: Range<i64>) -> Self {
+    pub(crate) fn new(chunks: &[Entries], selection: Selection, dates: Range<i64>) -> Self {
         let is_within = |it: &Entry| {
             it.segment.end_date() - 2 * ROUNDING_MICROS > dates.start && it.segment.date < dates.end
         };
-        let has_video =
-            entries.iter().any(|it| it.format.track == TrackKind::Video && is_within(it));
-        let (mut leaders, mut audio) = (BTreeMap::new(), BTreeMap::new());
-        for entry in entries {
-            let track = if (entry.format.track == TrackKind::Video) == has_video {
-                &mut leaders
-            } else {
-                &mut audio
-            };
-            track.insert((entry.recording, entry.segment.seq), entry);
-        }
-        let mut slots: Vec<Slot> = Vec::new();
-        for (key, leader) in leaders {
+        let mut all = chunks.iter().flat_map(|entries| entries.iter());
+        let has_video = all.any(|it| it.format.track == TrackKind::Video && is_within(it));
+        let audio = sorted(chunks, TrackKind::Audio);
+        let (leaders, audio) =
+            if has_video { (sorted(chunks, TrackKind::Video), audio) } else { (audio, Vec::new()) };
+        let mut slots: Vec<Slot> = Vec::with_capacity(leaders.len());
+        for leader in leaders {
             // A recording that follows another at once begins with that one's last segment.
             if slots.last().is_none_or(|last| last.leader.segment != leader.segment) {
-                slots.push(Slot { leader, audio: audio.remove(&key).filter(|_| has_video) });
+                let beside = audio.binary_search_by_key(&key(&leader), |entry| key(entry));
+                slots.push(Slot { leader, audio: beside.ok().map(|at| audio[at].clone()) });
             }
         }
         slots.truncate(
@@ -103,7 +99,16 @@ impl Timeline {
             .take(first + 1)
             .rposition(|it| it.leader.segment.independent)
             .unwrap_or(first);
-        Self { slots: slots.split_off(start), selection, dates }
+        slots.drain(..start);
+        let entry_count = chunks.iter().map(|entries| entries.len()).sum();
+        Self { slots, selection, dates, entry_count }
+    }
+
+    /// The bytes that it takes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn memory(&self) -> u64 {
+        (self.entry_count * size_of::<Entry>() + self.slots.capacity() * size_of::<Slot>()) as u64
     }
 
     /// Whether it has no segments.
@@ -143,6 +148,20 @@ impl Timeline {
     }
 }
 
+fn key(entry: &Entry) -> (RecordingId, u64) {
+    (entry.recording, entry.segment.seq)
+}
+
+/// A track's entries in order. Of two with the same number, that of the later file counts.
+fn sorted(chunks: &[Entries], track: TrackKind) -> Vec<EntryRef> {
+    let all = chunks.iter().flat_map(EntryRef::all);
+    let mut entries: Vec<_> = all.filter(|entry| entry.format.track == track).collect();
+    entries.reverse();
+    entries.sort_by_key(|entry| key(entry));
+    entries.dedup_by_key(|entry| key(entry));
+    entries
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -169,8 +188,11 @@ mod tests {
         let entries = (0..video)
             .map(|seq| entry(TrackKind::Video, seq))
             .chain((0..audio).map(|seq| entry(TrackKind::Audio, seq)));
-        let timeline =
-            Timeline::new(entries.collect(), Selection::Recording(recording), 0..i64::MAX);
+        let timeline = Timeline::new(
+            &[Entries::new(entries.collect())],
+            Selection::Recording(recording),
+            0..i64::MAX,
+        );
         let playlist = timeline.playlist(TrackKind::Audio, false).unwrap();
         (playlist.matches("#EXT-X-GAP").count(), playlist.matches("/audio/").count() - 1)
     }
