@@ -10,7 +10,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use bytes::Bytes;
-use instant_acme::{Account, NewAccount};
+use instant_acme::{Account, AccountCredentials, NewAccount};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
@@ -27,6 +27,8 @@ const RETRY_FIRST: Duration = Duration::from_secs(2);
 const RETRY_LAST: Duration = Duration::from_secs(3_600);
 /// Let's Encrypt allows five failed validations per hour, and an attempt makes two.
 const RETRY_VALIDATION: Duration = Duration::from_secs(1_800);
+/// Seconds between log lines about the same unreadable value.
+const REPORT_INTERVAL: i64 = 600;
 
 /// Named values that all nodes of a cluster share and keep.
 #[async_trait]
@@ -93,8 +95,9 @@ struct Turn {
 }
 
 impl Turn {
-    fn read(stored: Option<&Bytes>) -> Self {
-        stored.and_then(|bytes| serde_json::from_slice(bytes).ok()).unwrap_or_default()
+    fn read(stored: Option<&Bytes>) -> anyhow::Result<Self> {
+        let Some(bytes) = stored else { return Ok(Self::default()) };
+        serde_json::from_slice(bytes).context("the stored turn to order is unreadable")
     }
 }
 
@@ -106,6 +109,8 @@ pub struct Acme {
     certificates: Arc<Certificates>,
     /// The stored key and chain that were last looked at.
     installed: Option<Bytes>,
+    /// Before this Unix second, an unreadable value is not logged again.
+    next_report: i64,
 }
 
 impl Acme {
@@ -118,9 +123,12 @@ impl Acme {
         certificates: Arc<Certificates>,
     ) -> Self {
         let (shared, entry) = (Arc::clone(&store), options.entry("turn"));
-        let pending = move || Turn::read(shared.get(&entry).as_ref()).challenges;
+        // An unreadable turn answers no challenge; the origins log it.
+        let pending =
+            move || Turn::read(shared.get(&entry).as_ref()).unwrap_or_default().challenges;
         certificates.challenges.get_or_init(|| Box::new(pending));
-        let mut acme = Self { options, store, client, certificates, installed: None };
+        let mut acme =
+            Self { options, store, client, certificates, installed: None, next_report: 0 };
         acme.install();
         acme
     }
@@ -139,6 +147,7 @@ impl Acme {
             if let Some(node) = self.store.writer()
                 && self.is_due()
                 && unix_now() >= next_attempt
+                && self.may_order()
                 // Without a quorum there is no turn to take.
                 && self.take_turn(node, ORDER_TIMEOUT, Vec::new()).await.is_ok()
             {
@@ -190,6 +199,43 @@ impl Acme {
         }
     }
 
+    /// Whether all that an order would replace can be read. If not, it says so in the log.
+    fn may_order(&mut self) -> bool {
+        let Err(error) = self.check_stored() else { return true };
+        if unix_now() >= self.next_report {
+            self.next_report = unix_now() + REPORT_INTERVAL;
+            metrics::counter!("headwater_tls_acme_orders_total", "result" => "failed").increment(1);
+            tracing::error!(
+                error = format!("{error:#}"),
+                "cannot read the cluster's ACME state, so no certificate is ordered: run the same \
+                 release on all origins, restore a backup, or change `domains` to start anew"
+            );
+        }
+        false
+    }
+
+    fn check_stored(&self) -> anyhow::Result<()> {
+        Turn::read(self.store.get(&self.options.entry("turn")).as_ref())?;
+        self.stored_certificate()?;
+        self.read_account(self.store.get(&self.options.entry("account")).as_ref()).map(drop)
+    }
+
+    /// The stored key and chain, if they may be replaced.
+    fn stored_certificate(&self) -> anyhow::Result<Option<Bytes>> {
+        let stored = self.store.get(&self.options.entry("certificate"));
+        if let Some(pem) = &stored {
+            Certificate::from_pem(pem, pem).context("the stored certificate is unreadable")?;
+        }
+        Ok(stored)
+    }
+
+    fn read_account(&self, stored: Option<&Bytes>) -> anyhow::Result<Option<AccountCredentials>> {
+        let Some(sealed) = stored else { return Ok(None) };
+        let json = self.store.unseal(sealed).context("cannot decrypt the stored account")?;
+        // The parser's errors may quote the key.
+        serde_json::from_slice(&json).map(Some).ok().context("the stored account is unreadable")
+    }
+
     /// Whether less than a third of the certificate's lifetime is left.
     fn is_due(&self) -> bool {
         let current = self.certificates.current.load();
@@ -207,7 +253,7 @@ impl Acme {
     ) -> anyhow::Result<()> {
         let entry = self.options.entry("turn");
         let stored = self.store.get(&entry);
-        let turn = Turn::read(stored.as_ref());
+        let turn = Turn::read(stored.as_ref())?;
         let is_taken =
             turn.node != node && turn.until > unix_now() && self.store.is_alive(turn.node);
         let until = unix_now().saturating_add_unsigned(duration.as_secs());
@@ -237,11 +283,8 @@ impl Acme {
             };
             match ordered.await {
                 Ok(pem) => {
-                    return self
-                        .store
-                        .replace(&entry, self.store.get(&entry), pem.into())
-                        .await
-                        .map(drop);
+                    let old = self.stored_certificate()?;
+                    return self.store.replace(&entry, old, pem.into()).await.map(drop);
                 }
                 Err(error) if error.is::<NotValidated>() => failures.push(error.to_string()),
                 Err(error) => return Err(error),
@@ -255,8 +298,8 @@ impl Acme {
         let builder = || Account::builder_with_http(Box::new(self.client.clone()));
         let entry = self.options.entry("account");
         let stored = self.store.get(&entry);
-        if let Some(credentials) = stored.as_ref().and_then(|sealed| self.store.unseal(sealed)) {
-            return Ok(builder().from_credentials(serde_json::from_slice(&credentials)?).await?);
+        if let Some(credentials) = self.read_account(stored.as_ref())? {
+            return Ok(builder().from_credentials(credentials).await?);
         }
         let contact = self.options.email.as_ref().map(|email| format!("mailto:{email}"));
         let contact = contact.as_deref();
@@ -272,5 +315,72 @@ impl Acme {
             .replace(&entry, stored, sealed.context("cannot encrypt the account's key")?)
             .await?;
         Ok(account)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::HashMap;
+    use std::sync::Mutex;
+
+    use super::*;
+
+    const SEAL: &[u8] = b"sealed ";
+
+    #[derive(Default)]
+    struct Values(Mutex<HashMap<String, Bytes>>);
+
+    #[async_trait]
+    impl Store for Values {
+        fn get(&self, name: &str) -> Option<Bytes> {
+            self.0.lock().unwrap().get(name).cloned()
+        }
+
+        async fn replace(&self, name: &str, _: Option<Bytes>, new: Bytes) -> anyhow::Result<bool> {
+            self.0.lock().unwrap().insert(name.into(), new);
+            Ok(true)
+        }
+
+        fn seal(&self, plain: &[u8]) -> Option<Bytes> {
+            Some([SEAL, plain].concat().into())
+        }
+
+        fn unseal(&self, sealed: &[u8]) -> Option<Vec<u8>> {
+            sealed.strip_prefix(SEAL).map(<[u8]>::to_vec)
+        }
+
+        fn writer(&self) -> Option<u64> {
+            Some(1)
+        }
+
+        fn is_alive(&self, _: u64) -> bool {
+            true
+        }
+    }
+
+    /// The store after the first attempt to order. The directory has no host, so nothing is sent.
+    async fn after_an_attempt(what: &str, value: &'static str) -> HashMap<String, Bytes> {
+        let options = AcmeOptions::new(&["live.example".into()], "/directory".into());
+        let store = Arc::new(Values::default());
+        store.replace(&options.entry(what), None, value.into()).await.unwrap();
+        let acme =
+            Acme::new(options, store.clone(), HttpsClient::default(), Certificates::new("test"));
+        // It is polled once before the timeout is looked at.
+        assert!(timeout(Duration::ZERO, Box::pin(acme.run())).await.is_err());
+        store.0.lock().unwrap().clone()
+    }
+
+    #[tokio::test]
+    async fn unreadable_state_stops_orders_and_stays_as_it_is() {
+        assert_eq!(after_an_attempt("other", "").await.len(), 2, "without damage, a turn is taken");
+        for (what, value) in [
+            ("turn", "{\"node\":"),
+            ("certificate", "-----BEGIN CERTIFICATE-----"),
+            ("account", "sealed {}"),
+            ("account", "not sealed"),
+        ] {
+            let values: Vec<_> = after_an_attempt(what, value).await.into_values().collect();
+            assert_eq!(values, [value], "{what}");
+        }
     }
 }
