@@ -2,5 +2,7 @@
 
 pub(crate) mod revocations;
 mod sharing;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use sharing::SharedAccess;

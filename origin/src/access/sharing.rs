@@ -3,6 +3,7 @@
 //! There are two entries per origin: one that only origins can decrypt, and one for relays without
 //! anything that could sign a token or reveal a password.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use super::revocations;
+use super::revocations::Revocations;
 
 /// The entries' names, followed by the origin's id.
 const FOR_ORIGINS: &str = "access/origins/";
@@ -25,10 +26,42 @@ const FOR_RELAYS: &str = "access/relays/";
 /// Pause before storing again when there is no quorum.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
+/// A shorter secret would let anybody sign passes.
+const PASS_SECRET_BYTES_MIN: usize = 16;
+
+/// Why another origin's entry cannot be used. It quotes nothing, since entries have secrets.
+#[derive(Debug, thiserror::Error)]
+enum Unreadable {
+    #[error("this node cannot decrypt it")]
+    Sealed,
+    #[error("it is damaged, or in an unknown format")]
+    Format,
+}
+
+/// Why this origin's entries were not stored.
+#[derive(Debug, thiserror::Error)]
+enum StoreError {
+    #[error(transparent)]
+    Shared(#[from] SharedError),
+    #[error("this origin cannot encrypt with the cluster's key")]
+    Encryption,
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+}
+
 #[derive(Serialize, Deserialize)]
 struct RelayEntry {
     settings: Settings,
     pass_secret: Vec<u8>,
+}
+
+impl RelayEntry {
+    fn read(entry: &[u8]) -> Result<Self, Unreadable> {
+        let is_whole = |entry: &Self| {
+            entry.settings.is_protected() && entry.pass_secret.len() >= PASS_SECRET_BYTES_MIN
+        };
+        serde_json::from_slice(entry).ok().filter(is_whole).ok_or(Unreadable::Format)
+    }
 }
 
 /// Keeps a node's [`Access`] in step with its configuration and its cluster.
@@ -37,7 +70,9 @@ pub(crate) struct SharedAccess {
     cluster: Cluster,
     own: watch::Sender<Settings>,
     /// The other origins' entries that are in force.
-    applied: Mutex<Vec<Bytes>>,
+    applied: Mutex<Vec<(String, Bytes)>>,
+    /// The lists of revocations that were logged as unreadable.
+    unreadable_lists: Mutex<BTreeSet<u64>>,
 }
 
 impl SharedAccess {
@@ -46,9 +81,11 @@ impl SharedAccess {
         if let Some(secret) = cluster.origin_secret("pass") {
             access.set_pass_secret(&secret);
         }
-        access.set_revoked(revocations::all(&cluster.view().borrow()));
+        let view = cluster.view().borrow().clone();
+        let (applied, unreadable_lists) = Default::default();
         let shared =
-            Self { access, cluster, own: watch::Sender::default(), applied: Mutex::default() };
+            Self { access, cluster, own: watch::Sender::default(), applied, unreadable_lists };
+        shared.apply_revocations(&view);
         shared.configure(own);
         Arc::new(shared)
     }
@@ -83,7 +120,7 @@ impl SharedAccess {
             let view = views.borrow_and_update().clone();
             let version = Some(view.config().version);
             if std::mem::replace(&mut config, version) != version {
-                self.access.set_revoked(revocations::all(&view));
+                self.apply_revocations(&view);
                 self.apply(false);
             }
             if views.changed().await.is_err() {
@@ -92,20 +129,33 @@ impl SharedAccess {
         }
     }
 
+    fn apply_revocations(&self, view: &View) {
+        Revocations::of(view).apply(&self.access, &mut self.unreadable_lists.lock());
+    }
+
     fn apply(&self, own_changed: bool) {
         let mut applied = self.applied.lock();
         let (view, this) = (self.cluster.view().borrow().clone(), self.cluster.node());
-        let entries = entries(&view, if self.is_relay() { FOR_RELAYS } else { FOR_ORIGINS });
+        let all = view.shared_below(if self.is_relay() { FOR_RELAYS } else { FOR_ORIGINS });
+        let others = all.filter(|(origin, _)| node_id(origin) != Some(this));
         let entries: Vec<_> =
-            entries.filter(|(node, _)| *node != this).map(|it| it.1.clone()).collect();
+            others.map(|(origin, entry)| (origin.to_owned(), entry.clone())).collect();
         if !own_changed && entries == *applied {
             return;
         }
         let mut settings = self.own.borrow().clone();
-        for entry in &entries {
+        for (origin, entry) in &entries {
             match self.read(entry) {
-                Some(other) => settings.inherit(other),
-                None => tracing::error!("cannot read another origin's access settings"),
+                Ok(other) => settings.inherit(other),
+                Err(cause) => {
+                    tracing::error!(
+                        origin, %cause,
+                        "cannot read an origin's [auth], so this node refuses all publishers and \
+                         viewers: start that origin with the same release as this node, or remove \
+                         it while another origin has [auth]"
+                    );
+                    settings.mark_incomplete();
+                }
             }
         }
         if settings.is_protected() || self.access.is_protected() {
@@ -115,13 +165,15 @@ impl SharedAccess {
         *applied = entries;
     }
 
-    fn read(&self, entry: &[u8]) -> Option<Settings> {
-        if !self.is_relay() {
-            return serde_json::from_slice(&self.cluster.unseal(entry)?).ok();
+    fn read(&self, entry: &[u8]) -> Result<Settings, Unreadable> {
+        if self.is_relay() {
+            let RelayEntry { settings, pass_secret } = RelayEntry::read(entry)?;
+            self.access.set_pass_secret(&pass_secret);
+            return Ok(settings);
         }
-        let RelayEntry { settings, pass_secret } = serde_json::from_slice(entry).ok()?;
-        self.access.set_pass_secret(&pass_secret);
-        Some(settings)
+        let plain = self.cluster.unseal(entry).ok_or(Unreadable::Sealed)?;
+        // An origin stores only settings that protect something.
+        serde_json::from_slice(&plain).ok().filter(Settings::is_protected).ok_or(Unreadable::Format)
     }
 
     async fn keep_stored(&self) {
@@ -130,18 +182,19 @@ impl SharedAccess {
             let settings = own.borrow_and_update().clone();
             let is_stored = match self.store(&settings).await {
                 Ok(()) => true,
-                Err(SharedError::Refused(error)) => {
-                    tracing::error!(%error, "cannot share [auth] with the cluster: configure it on every origin");
-                    false
-                }
-                Err(_) => {
+                Err(StoreError::Shared(SharedError::Propose(_))) => {
                     tokio::time::sleep(RETRY_INTERVAL).await;
                     continue;
                 }
+                Err(error) => {
+                    tracing::error!(%error, "cannot share [auth] with the cluster: configure it on every origin");
+                    false
+                }
             };
             // The view may have been behind, as after a restart.
-            let is_outdated =
-                |view: &Arc<View>| is_stored && !self.changes(view, &settings).is_empty();
+            let is_outdated = |view: &Arc<View>| {
+                is_stored && !self.changes(view, &settings).is_ok_and(|all| all.is_empty())
+            };
             tokio::select! {
                 _ = own.changed() => {}
                 is_open = async { views.wait_for(is_outdated).await.is_ok() } => if !is_open { return },
@@ -149,9 +202,9 @@ impl SharedAccess {
         }
     }
 
-    async fn store(&self, settings: &Settings) -> Result<(), SharedError> {
+    async fn store(&self, settings: &Settings) -> Result<(), StoreError> {
         let view = self.cluster.view().borrow().clone();
-        for (name, value) in self.changes(&view, settings) {
+        for (name, value) in self.changes(&view, settings)? {
             self.cluster.change_shared(&name, |_| value.clone()).await?;
         }
         Ok(())
@@ -159,33 +212,65 @@ impl SharedAccess {
 
     /// The entries to write or delete. Those of a removed origin stay until another has its own, so
     /// that removing a node never opens the cluster.
-    fn changes(&self, view: &View, settings: &Settings) -> Vec<(String, Option<Bytes>)> {
+    fn changes(
+        &self,
+        view: &View,
+        settings: &Settings,
+    ) -> Result<Vec<(String, Option<Bytes>)>, StoreError> {
         let (this, mut changes) = (self.cluster.node(), Vec::new());
-        let own = |start: &str| format!("{start}{}", this.0);
-        let shared = Some(settings).filter(|it| it.is_protected());
-        let for_relays = shared.and_then(|settings| {
-            let entry = RelayEntry {
-                settings: settings.for_relays(),
-                pass_secret: self.cluster.origin_secret("pass")?,
-            };
-            serde_json::to_vec(&entry).ok().map(Bytes::from)
-        });
-        if view.shared(&own(FOR_RELAYS)) != for_relays.as_ref() {
-            changes.push((own(FOR_RELAYS), for_relays));
+        let [for_relays, for_origins] =
+            [FOR_RELAYS, FOR_ORIGINS].map(|start| format!("{start}{}", this.0));
+        if !settings.is_protected() {
+            let stored =
+                [for_relays, for_origins].into_iter().filter(|name| view.shared(name).is_some());
+            return Ok(stored.map(|name| (name, None)).collect());
         }
-        let plain = shared.and_then(|settings| serde_json::to_vec(settings).ok());
-        if view.shared(&own(FOR_ORIGINS)).and_then(|sealed| self.cluster.unseal(sealed)) != plain {
-            changes.push((own(FOR_ORIGINS), plain.and_then(|plain| self.cluster.seal(&plain))));
+        let pass_secret = self.cluster.origin_secret("pass").ok_or(StoreError::Encryption)?;
+        let public =
+            serde_json::to_vec(&RelayEntry { settings: settings.for_relays(), pass_secret })?;
+        if view.shared(&for_relays).is_none_or(|stored| *stored != public) {
+            changes.push((for_relays, Some(public.into())));
         }
-        for start in [FOR_RELAYS, FOR_ORIGINS].into_iter().filter(|_| shared.is_some()) {
-            let removed = entries(view, start)
-                .filter(|(node, _)| *node != this && view.node(*node).is_none());
-            changes.extend(removed.map(|(node, _)| (format!("{start}{}", node.0), None)));
+        let plain = serde_json::to_vec(settings)?;
+        let stored = view.shared(&for_origins).and_then(|sealed| self.cluster.unseal(sealed));
+        if stored.as_ref() != Some(&plain) {
+            let sealed = self.cluster.seal(&plain).ok_or(StoreError::Encryption)?;
+            changes.push((for_origins, Some(sealed)));
         }
-        changes
+        let is_removed = |node: NodeId| node != this && view.node(node).is_none();
+        for start in [FOR_RELAYS, FOR_ORIGINS] {
+            let removed = view
+                .shared_below(start)
+                .filter(|(origin, _)| node_id(origin).is_some_and(is_removed));
+            changes.extend(removed.map(|(origin, _)| (format!("{start}{origin}"), None)));
+        }
+        Ok(changes)
     }
 }
 
-fn entries<'a>(view: &'a View, start: &'a str) -> impl Iterator<Item = (NodeId, &'a Bytes)> {
-    view.shared_below(start).filter_map(|(id, entry)| Some((NodeId(id.parse().ok()?), entry)))
+/// The origin that the end of an entry's name stands for.
+fn node_id(name: &str) -> Option<NodeId> {
+    name.parse().ok().map(NodeId)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_relays_entry_that_is_cut_empty_or_without_its_secret_is_unreadable() {
+        let mut protected = Settings::default();
+        protected.jwks = vec!["https://id.example/keys".into()];
+        let entry = |settings: &Settings, secret_bytes| {
+            let pass_secret = vec![7; secret_bytes];
+            serde_json::to_vec(&RelayEntry { settings: settings.for_relays(), pass_secret })
+                .unwrap()
+        };
+        let whole = entry(&protected, 32);
+        assert!(RelayEntry::read(&whole).is_ok());
+        for damaged in [whole[..50].to_vec(), entry(&protected, 0), entry(&Settings::default(), 32)]
+        {
+            assert!(RelayEntry::read(&damaged).is_err());
+        }
+    }
 }

@@ -12,7 +12,7 @@ use http::request::Parts;
 
 use super::cluster::proposal_problem;
 use super::{Operator, invalid, json};
-use crate::access::revocations;
+use crate::access::revocations::{self, RevokeError};
 use crate::http::params::PathParam;
 use crate::http::{App, NodeServices, Problem, params};
 
@@ -40,11 +40,15 @@ async fn revoke(
     let until = expires.map_or(u64::MAX, |at| at.max(now).saturating_add(CLOCK_MARGIN));
     let revoked = revocations::revoke(&app.cluster, TokenId::of(&jti), until, now).await;
     revoked.map_err(|error| match error {
-        SharedError::Propose(error) => proposal_problem(&error),
-        other => {
+        RevokeError::Shared(SharedError::Propose(error)) => proposal_problem(&error),
+        RevokeError::Shared(other) => {
             let detail =
                 format!("cannot store another revocation ({other}): withdraw the key instead");
             Problem::new(StatusCode::CONFLICT, "limit-reached", "Limit reached", detail)
+        }
+        RevokeError::Unreadable => {
+            let status = StatusCode::SERVICE_UNAVAILABLE;
+            Problem::new(status, "access-unavailable", "Cannot check access", error.to_string())
         }
     })?;
     tracing::info!(%peer, ?jti, "revoked a token");
