@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::State;
@@ -21,8 +22,11 @@ use serde_json::{Value, json};
 use super::rooms::{ANY_ORIGIN, preflight};
 use super::service::Peer;
 use super::{App, NodeServices, Problem, body, errors, params};
+use crate::drm::KeyRequest;
 
 const KEYS_MAX: usize = 8;
+/// A key stays live for this long after its last segment has left `[media] window`.
+const LIVE_MARGIN: Duration = Duration::from_secs(60);
 
 pub(super) fn router() -> Router<Arc<App>> {
     Router::new().route("/drm/clearkey", post(respond).options(preflight))
@@ -72,7 +76,7 @@ async fn licence(
         let question =
             http.question(&app.access, Action::Play, Some(&wanted.stream), Protocol::Hls);
         app.access
-            .authorize(&question)
+            .authorize_licence(&question, is_live(app, &wanted, &id))
             .await
             .map_err(|it| errors::refused(&it, http, &app.access))?;
         let key = services.keys.get(&wanted).await.map_err(|why| {
@@ -83,6 +87,15 @@ async fn licence(
         keys.push(json!({ "kty": "oct", "kid": id, "k": key }));
     }
     Ok(json!({ "keys": keys, "type": "temporary" }))
+}
+
+/// Whether players of the live stream may need the key. An older one opens only recordings.
+fn is_live(app: &App, key: &KeyRequest, id: &[u8; 16]) -> bool {
+    let age_max = app.config.values().media.window + LIVE_MARGIN;
+    let oldest = app.clock.now().plus_micros(-(age_max.as_micros() as i64));
+    // A broadcast keeps the `rotate` with which it began.
+    let renditions = app.packager.get(&key.stream).map(|stream| stream.list()).unwrap_or_default();
+    !key.ended_before(oldest) || renditions.iter().any(|it| it.version().keys().contains(id))
 }
 
 fn key_ids(body: &str) -> Option<Vec<[u8; 16]>> {

@@ -17,6 +17,7 @@ mod flood;
 mod https;
 mod pebble;
 mod players;
+mod recordings;
 mod services;
 mod support;
 mod tls;

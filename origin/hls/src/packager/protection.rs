@@ -56,6 +56,13 @@ impl Keys {
         self.0.iter().rfind(|(first, _)| *first <= segment).map(|(_, key)| key)
     }
 
+    /// Whether one of them has this id.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn contains(&self, id: &[u8; 16]) -> bool {
+        self.0.iter().any(|(_, key)| key.encryption.id == *id)
+    }
+
     pub(crate) fn newest(&self) -> Option<&Arc<Key>> {
         self.0.last().map(|(_, key)| key)
     }

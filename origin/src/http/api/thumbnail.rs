@@ -33,9 +33,9 @@ pub(super) async fn respond(
     if !may_operate || app.allow(peer, parts, Action::Admin).await.is_err() {
         let question = http.question(&app.access, Action::Play, Some(stream), Protocol::Hls);
         app.access
-            .authorize(&question)
+            .authorize_beside_session(&question)
             .await
-            .and_then(|_| app.access.check_clear(stream))
+            .and_then(|()| app.access.check_clear(stream))
             .map_err(|it| errors::refused(&it, http, &app.access))?;
     }
     let broadcast = app.streams.find(stream).ok_or_else(|| errors::no_such_stream(stream))?;
