@@ -35,6 +35,8 @@ impl Config {
         settings.limits.handshakes = limits.client_handshakes;
         settings.limits.failed_logins = limits.client_failed_logins;
         settings.limits.refusals = limits.client_refusals;
+        let sessions = self.values().limits.sessions;
+        settings.limits.viewer_sessions = (sessions * limits.client_connection_share).div_ceil(100);
         Ok(settings)
     }
 

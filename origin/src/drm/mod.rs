@@ -80,6 +80,11 @@ pub(crate) struct KeyRequest {
 }
 
 impl KeyRequest {
+    /// Whether its period ended before `date`. A key that does not rotate never ends.
+    pub(crate) fn ended_before(&self, date: WallTime) -> bool {
+        (1..self.terms.period(date)).contains(&self.period)
+    }
+
     fn key_id(&self) -> [u8; 16] {
         let mut id = (u128::from(self.period) * self.terms.rotate.as_millis()).to_be_bytes();
         id[..STREAM_ID_BYTES].copy_from_slice(&self.hash("id")[..STREAM_ID_BYTES]);

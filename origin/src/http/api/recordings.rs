@@ -84,6 +84,7 @@ async fn describe(
         "stream": stream, "id": id.to_string(), "state": state,
         "start": summary.start.to_rfc3339_millis(), "end": summary.end.to_rfc3339_millis(),
         "playlist": format!("/vod/{stream}/{id}/index.m3u8"), "download": format!("/vod/{stream}/{id}/index.mp4"),
+        "damaged": summary.is_damaged,
         "preview": pass.map(|pass| format!("/vod/{stream}/-/~{pass}/")),
     })))
 }
