@@ -1,61 +1,84 @@
-//! Raises the limit on open files and divides it among the listeners.
+//! Raises the limit on open files and divides it among all that clients can make the node open.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::config::RawConfig;
+use crate::config::Config;
 
-/// File descriptors reserved for listeners, pollers, logging and the data folder. A node that
-/// cannot open its Raft log accepts no publishers.
-const RESERVED: u64 = 128;
-/// Share of the limit reserved for WebRTC over TCP and miscellaneous use.
-const OTHERS_PERCENT: u64 = 10;
+/// File descriptors reserved for listeners, pollers, logging, the operator's connections and the
+/// data folder. A node that cannot open its Raft log accepts no publishers.
+const RESERVED: usize = 128;
+/// Reserved for each WebRTC worker's sockets and poller.
+const RESERVED_PER_WORKER: usize = 8;
+/// One descriptor in this many is reserved for storage, webhooks, sources and ffmpeg.
+const OUTGOING_DIVISOR: usize = 20;
+/// Of the descriptors for clients, WebRTC over TCP gets at least one in this many, and files of
+/// popular segments and RTMP at most one in this many.
+const WEBRTC_DIVISOR: usize = 16;
+const SEGMENT_FILES_DIVISOR: usize = 32;
+const RTMP_DIVISOR: usize = 4;
+/// Files of popular segments, if descriptors are plentiful.
+pub(crate) const SEGMENT_FILES_MAX: usize = 64;
 
-/// Maximum unidentified TCP connections per WebRTC worker: `configured`, capped so that all workers
-/// together use half of [`OTHERS_PERCENT`].
-pub(crate) fn half_open(configured: usize, workers: usize) -> usize {
-    let Some(granted) = getrlimit(Resource::Nofile).current else { return configured };
-    let all = usize::try_from(granted * OTHERS_PERCENT / 200).unwrap_or(usize::MAX);
-    configured.min(all / workers.max(1)).max(2)
+/// The most descriptors that each use may hold.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Budget {
+    /// HTTP and HTTPS connections, with those upgraded to WebSockets.
+    pub(crate) http: usize,
+    /// RTMP and RTMPS connections.
+    pub(crate) rtmp: usize,
+    /// TCP connections of all WebRTC workers.
+    pub(crate) webrtc_tcp: usize,
+    /// Of those, per worker, the ones that have not identified their session.
+    pub(crate) webrtc_tcp_half_open: usize,
+    /// Temporary files of popular segments.
+    pub(crate) segment_files: usize,
 }
 
-/// Maximum HTTP and RTMP connections: as configured, capped by the limit on open files.
-pub(crate) fn connection_limits(values: &RawConfig) -> (usize, usize) {
-    let limits = &values.limits;
-    let (http, rtmp) = (u64::from(limits.http_connections), u64::from(limits.rtmp_connections));
-    let (http, rtmp) = match getrlimit(Resource::Nofile).current {
-        Some(granted) => share(http, rtmp, granted),
-        None => (http, rtmp),
-    };
-    let count = |limit: u64| usize::try_from(limit).unwrap_or(usize::MAX);
-    (count(http), count(rtmp))
-}
+impl Budget {
+    /// As configured, capped by this process's limit on open files.
+    pub(crate) fn of(config: &Config) -> Self {
+        let granted = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+        Self::divide(config, usize::try_from(granted).unwrap_or(usize::MAX))
+    }
 
-fn share(http: u64, rtmp: u64, granted: u64) -> (u64, u64) {
-    let left = (granted - granted * OTHERS_PERCENT / 100).saturating_sub(RESERVED).max(granted / 4);
-    // Encoders are few and matter most, so RTMP gets its share first.
-    let rtmp = rtmp.min(left / 4).max(1);
-    (http.min(left - left.min(rtmp)).max(1), rtmp)
+    fn divide(config: &Config, granted: usize) -> Self {
+        let (values, limits) = (config.values(), &config.values().limits);
+        let workers = if values.webrtc.enabled { config.webrtc_workers() } else { 0 };
+        let reserved = RESERVED + workers * RESERVED_PER_WORKER + granted / OUTGOING_DIVISOR;
+        let for_clients = granted.saturating_sub(reserved).max(granted / 4);
+        let segment_files = SEGMENT_FILES_MAX.min(for_clients / SEGMENT_FILES_DIVISOR);
+        // Encoders are few and matter most, so RTMP gets its part before HTTP.
+        let has_rtmp = values.rtmp.enabled || config.extended().rtmp_tls.enabled;
+        let rtmp_most = if has_rtmp { for_clients / RTMP_DIVISOR } else { 0 };
+        let rtmp = rtmp_most.min(limits.rtmp_connections as usize).max(1);
+        let webrtc_least = if workers > 0 { for_clients / WEBRTC_DIVISOR } else { 0 };
+        let left = for_clients.saturating_sub(segment_files + rtmp);
+        let http = left.saturating_sub(webrtc_least).min(limits.http_connections as usize).max(1);
+        let webrtc_tcp = left.saturating_sub(http);
+        let half_open_most = webrtc_tcp / 2 / workers.max(1);
+        let webrtc_tcp_half_open = half_open_most.min(limits.webrtc_tcp_half_open as usize).max(2);
+        Self { http, rtmp, webrtc_tcp, webrtc_tcp_half_open, segment_files }
+    }
 }
 
 /// Raises the soft limit to the hard limit, and warns if the configuration needs more.
-pub(crate) fn raise(values: &RawConfig) {
+pub(crate) fn raise(config: &Config) {
     let limit = getrlimit(Resource::Nofile);
-    let limits = &values.limits;
-    let wanted = RESERVED + u64::from(limits.http_connections) + u64::from(limits.rtmp_connections);
+    let wanted = Budget::divide(config, usize::MAX);
+    let connections = (wanted.http + wanted.rtmp + RESERVED) as u64;
     // `None` means unlimited, which macOS accepts only for the hard limit.
-    let hard = limit.maximum.unwrap_or_else(|| limit.current.unwrap_or(0).max(2 * wanted));
-    let raised = Rlimit { current: Some(hard), maximum: limit.maximum };
-    let granted = match setrlimit(Resource::Nofile, raised) {
-        Ok(()) => hard,
-        Err(error) => {
-            tracing::warn!(%error, "cannot raise the limit on open files");
-            limit.current.unwrap_or(hard)
-        }
-    };
-    if granted < wanted {
+    let hard = limit.maximum.unwrap_or_else(|| limit.current.unwrap_or(0).max(2 * connections));
+    if let Err(error) =
+        setrlimit(Resource::Nofile, Rlimit { current: Some(hard), maximum: limit.maximum })
+    {
+        tracing::warn!(%error, "cannot raise the limit on open files");
+    }
+    let budget = Budget::of(config);
+    if budget.http < wanted.http || budget.rtmp < wanted.rtmp {
         tracing::warn!(
-            granted,
-            wanted,
+            granted = getrlimit(Resource::Nofile).current,
+            http_connections = budget.http,
+            rtmp_connections = budget.rtmp,
             "the limit on open files is too low for [limits] http_connections and rtmp_connections, \
              so fewer connections are accepted: raise it (ulimit -Hn, LimitNOFILE=) or lower them"
         );
@@ -66,17 +89,36 @@ pub(crate) fn raise(values: &RawConfig) {
 mod tests {
     use super::*;
 
+    fn divide(text: &str, granted: usize) -> Budget {
+        Budget::divide(&Config::read(Some(("f", text)), &[], []).unwrap(), granted)
+    }
+
     #[test]
-    fn connections_leave_descriptors_for_the_node_itself() {
-        assert_eq!(share(20_000, 1_000, 65_536), (20_000, 1_000));
-        assert_eq!(share(40, 10, 1_024), (40, 10));
-        for granted in [64, 256, 1_024, 20_000] {
-            let (http, rtmp) = share(20_000, 1_000, granted);
-            assert!(http > rtmp / 2 && rtmp > 0, "{granted}: {http}, {rtmp}");
-            assert!(
-                http + rtmp <= granted - (granted / 4).min(RESERVED),
-                "{granted}: {http}, {rtmp}"
-            );
+    fn configured_limits_hold_where_descriptors_suffice() {
+        for granted in [65_536, usize::MAX] {
+            let budget = divide("[webrtc]\nworkers = 8", granted);
+            assert_eq!((budget.http, budget.rtmp), (20_000, 1_000));
+            assert_eq!((budget.webrtc_tcp_half_open, budget.segment_files), (128, 64));
+            assert!(budget.webrtc_tcp >= 20_000, "{budget:?}");
         }
+        let budget = divide("[limits]\nhttp_connections = 40\nrtmp_connections = 10", 1_024);
+        assert_eq!((budget.http, budget.rtmp), (40, 10));
+    }
+
+    #[test]
+    fn all_uses_together_leave_descriptors_for_the_node_itself() {
+        for (granted, workers) in [(64, 1), (256, 2), (1_024, 2), (1_024, 64), (20_000, 16)] {
+            let budget = divide(&format!("[webrtc]\nworkers = {workers}"), granted);
+            let Budget { http, rtmp, webrtc_tcp, segment_files, .. } = budget;
+            assert!(http > rtmp && rtmp > 0 && webrtc_tcp > 0, "{granted}: {budget:?}");
+            let own = (RESERVED + workers * RESERVED_PER_WORKER).min(granted / 4 * 3);
+            assert!(http + rtmp + webrtc_tcp + segment_files + own <= granted, "{budget:?}");
+        }
+    }
+
+    #[test]
+    fn http_gets_the_descriptors_of_disabled_listeners() {
+        let alone = divide("[webrtc]\nenabled = false\n[rtmp]\nenabled = false", 1_024);
+        assert!(alone.http > 800 && divide("", 1_024).http < 600, "{alone:?}");
     }
 }

@@ -15,7 +15,7 @@ use crate::engine::Engine;
 use crate::error::{CloseReason, SfuError};
 use crate::frames::{PlayTracks, PublisherSink};
 use crate::shard::{Answer, Shard};
-use crate::shared::Shared;
+use crate::shared::{Shared, TcpSlots};
 use crate::stats::SessionStats;
 use crate::worker::{self, Command, Setup};
 
@@ -92,6 +92,13 @@ impl Sfu {
     /// time. 0, the default, is no limit.
     pub fn limit_load(&self, percent: u32) {
         self.shared.limit_load(percent);
+    }
+
+    /// Closes each new TCP connection for whose address `admit` has no slots. Only the first call has
+    /// an effect.
+    #[doc(hidden)]
+    pub fn limit_tcp(&self, admit: impl Fn(IpAddr) -> Option<TcpSlots> + Send + Sync + 'static) {
+        self.shared.tcp_admission.get_or_init(|| Box::new(admit));
     }
 
     /// The addresses the workers are bound to.

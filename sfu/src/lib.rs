@@ -54,4 +54,6 @@ pub use error::{CloseReason, SfuError};
 pub use frames::{IncomingCodec, IncomingFrame, PlayTracks, PublisherSink, SinkClosed, TrackSlot};
 pub use sdp::OfferedCodecs;
 pub use shard::Answer;
+#[doc(hidden)]
+pub use shared::TcpSlots;
 pub use stats::{DropReason, SessionKind, SessionStats};

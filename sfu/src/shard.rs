@@ -125,7 +125,7 @@ pub(crate) struct Shard {
     index: usize,
     pub(crate) config: Arc<SfuConfig>,
     engine: Arc<Engine>,
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     candidates: Vec<SocketAddr>,
     next_key: PeerKey,
     slots: HashMap<PeerKey, Slot, BuildHasherDefault<KeyHasher>>,

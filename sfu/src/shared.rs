@@ -3,8 +3,9 @@
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use headwater_media::{SessionId, StreamName};
 
@@ -19,6 +20,16 @@ pub(crate) struct SessionEntry {
     pub(crate) worker: usize,
     pub(crate) counters: Arc<SessionCounters>,
 }
+
+/// What a TCP connection holds of the caller's limits.
+pub struct TcpSlots {
+    /// Dropped when the connection closes.
+    pub open: Box<dyn Send>,
+    /// Dropped once it has identified its session, or has failed to.
+    pub half_open: Box<dyn Send>,
+}
+
+type TcpAdmission = Box<dyn Fn(IpAddr) -> Option<TcpSlots> + Send + Sync>;
 
 /// Shared by all workers and the handle.
 pub(crate) struct Shared {
@@ -35,6 +46,7 @@ pub(crate) struct Shared {
     /// The percentage of its time that viewers may keep a worker busy; 0 is no limit.
     busy_percent_max: AtomicU32,
     table: Mutex<HashMap<SessionId, SessionEntry>>,
+    pub(crate) tcp_admission: OnceLock<TcpAdmission>,
 }
 
 /// See [`Shared::pending_offer`].
@@ -69,6 +81,7 @@ impl Shared {
         Self {
             sessions_max,
             half_open_max,
+            tcp_admission: OnceLock::new(),
             sessions: AtomicUsize::new(0),
             half_open: (0..workers).map(|_| AtomicUsize::new(0)).collect(),
             loads: (0..workers).map(|_| AtomicUsize::new(0)).collect(),
@@ -76,6 +89,14 @@ impl Shared {
             measured: (0..workers).map(|_| Mutex::new(Load::IDLE)).collect(),
             busy_percent_max: AtomicU32::new(0),
             table: Mutex::default(),
+        }
+    }
+
+    /// The slots for a new TCP connection; `None` if it is refused.
+    pub(crate) fn admit_tcp(&self, peer: IpAddr) -> Option<TcpSlots> {
+        match self.tcp_admission.get() {
+            Some(admit) => admit(peer),
+            None => Some(TcpSlots { open: Box::new(()), half_open: Box::new(()) }),
         }
     }
 

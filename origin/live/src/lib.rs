@@ -13,5 +13,7 @@ pub mod listen;
 pub mod ownership;
 pub mod recode;
 pub mod sessions;
+#[doc(hidden)]
+pub mod share;
 pub mod slots;
 pub mod streams;

@@ -2,11 +2,11 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use dashmap::DashMap;
-use headwater_access::Ticket;
+use headwater_access::{Access, Ticket};
 use headwater_media::{SessionId, StreamName, WallTime};
 use parking_lot::Mutex;
 use thiserror::Error;
@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::clock::Clock;
 use crate::listen::unmapped;
+use crate::share::{self, ClientShare};
 
 /// The direction of a session's media.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -151,6 +152,8 @@ struct Shared {
     /// Recent dismissals, newest last.
     dismissals: Mutex<VecDeque<(SessionId, Dismissal)>>,
     observer: OnceLock<Observer>,
+    /// See [`Sessions::client_share`].
+    client_percent: Arc<AtomicU32>,
 }
 
 impl Shared {
@@ -222,8 +225,22 @@ impl Sessions {
             viewers: DashMap::new(),
             dismissals: Mutex::default(),
             observer: OnceLock::new(),
+            client_percent: Arc::new(AtomicU32::new(share::WHOLE)),
         };
         Self { shared: Arc::new(shared) }
+    }
+
+    /// The part of each listener's connections that one client address may hold.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn client_share(&self, access: &Access) -> ClientShare {
+        ClientShare::new(Arc::clone(&self.shared.client_percent), access.clone())
+    }
+
+    /// Sets [`Self::client_share`], which is 100 at first. Open connections stay.
+    #[doc(hidden)]
+    pub fn set_client_share(&self, percent: u32) {
+        self.shared.client_percent.store(percent, Ordering::Relaxed);
     }
 
     /// Registers a connected session until the handle is dropped.

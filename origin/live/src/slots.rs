@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 
 use tokio::task::{AbortHandle, Id};
 
+use crate::share::{ClientShare, report_refusal};
+
 /// A network that uses more than 1/`FAIR_SHARE` of the slots gets only [`CROWDED_GRACE`].
 const FAIR_SHARE: usize = 4;
 /// Grace period for the idle connections of such a network: enough between two requests.
@@ -18,6 +20,8 @@ const CROWDED_GRACE: Duration = Duration::from_millis(500);
 const CANDIDATES_MAX: usize = 64;
 /// Interval between scans that find no candidate.
 const RESCAN_INTERVAL: Duration = Duration::from_millis(100);
+/// Evicted connections whose sockets may still be open while the listener accepts more.
+const CLOSING_MAX: usize = 4;
 
 /// Reference instant: times are stored as milliseconds from it, plus [`START_MS`].
 static START: LazyLock<Instant> = LazyLock::new(Instant::now);
@@ -89,6 +93,13 @@ struct Slot {
     task: AbortHandle,
 }
 
+/// Eviction candidates among the connections of a network that has its share.
+struct OwnCandidates {
+    /// The longest idle is last.
+    candidates: Vec<(u64, Id)>,
+    next_scan: Instant,
+}
+
 /// The connection slots of one listener, owned by its accept task.
 pub struct Slots {
     listener: &'static str,
@@ -99,6 +110,8 @@ pub struct Slots {
     /// Eviction candidates with the start of their idle time; the longest idle is last.
     candidates: Vec<(u64, Id)>,
     next_scan: Instant,
+    /// Only for keys of `networks`.
+    at_share: HashMap<IpAddr, OwnCandidates>,
 }
 
 impl Slots {
@@ -113,6 +126,7 @@ impl Slots {
             networks: HashMap::new(),
             candidates: Vec::new(),
             next_scan: Instant::now(),
+            at_share: HashMap::new(),
         }
     }
 
@@ -121,14 +135,64 @@ impl Slots {
     pub fn has_room(&mut self, spare: usize) -> bool {
         while self.used.len() >= self.max + spare {
             let Some(id) = self.next_to_evict(Instant::now()) else { return false };
-            if let Some(slot) = self.used.get(&id) {
-                slot.task.abort();
-            }
-            self.remove(id);
-            metrics::counter!("headwater_connections_made_way_total", "listener" => self.listener)
-                .increment(1);
+            self.evict(id);
         }
         true
+    }
+
+    /// Whether one more connection of `peer` is within its share, after evicting an idle one of its
+    /// own if necessary.
+    #[doc(hidden)]
+    pub fn is_within_share(&mut self, peer: SocketAddr, share: &ClientShare) -> bool {
+        let network = network(peer);
+        let held = self.networks.get(&network).copied().unwrap_or_default();
+        if share.of(peer.ip(), self.max).is_none_or(|most| held < most) {
+            return true;
+        }
+        let Some(id) = self.own_to_evict(network, Instant::now()) else {
+            report_refusal(peer.ip(), self.listener);
+            return false;
+        };
+        self.evict(id);
+        true
+    }
+
+    /// Whether a listener with this many connection tasks may accept. An evicted connection keeps
+    /// its file descriptor until its task has ended.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn may_accept(&self, tasks: usize) -> bool {
+        tasks < self.used.len() + CLOSING_MAX
+    }
+
+    fn evict(&mut self, id: Id) {
+        if let Some(slot) = self.used.get(&id) {
+            slot.task.abort();
+        }
+        self.remove(id);
+        metrics::counter!("headwater_connections_made_way_total", "listener" => self.listener)
+            .increment(1);
+    }
+
+    /// The connection of `network` that has been idle longest, for [`CROWDED_GRACE`] at least.
+    fn own_to_evict(&mut self, network: IpAddr, now: Instant) -> Option<Id> {
+        let until = now.checked_sub(CROWDED_GRACE).map_or(0, millis);
+        let idle_since = |slot: &Slot| slot.idle.0.load(Ordering::Relaxed);
+        let unscanned = OwnCandidates { candidates: Vec::new(), next_scan: now };
+        let own = self.at_share.entry(network).or_insert(unscanned);
+        if now >= own.next_scan {
+            own.next_scan = now + RESCAN_INTERVAL;
+            let slots = self.used.iter().filter(|(_, slot)| slot.network == network);
+            let times = slots.map(|(id, slot)| (idle_since(slot), *id));
+            own.candidates = times.filter(|(since, _)| *since <= until).collect();
+            own.candidates.sort_unstable_by_key(|(since, _)| std::cmp::Reverse(*since));
+        }
+        while let Some((since, id)) = own.candidates.pop() {
+            if self.used.get(&id).is_some_and(|slot| idle_since(slot) == since) {
+                return Some(id);
+            }
+        }
+        None
     }
 
     /// Assigns a slot to a connection.
@@ -145,6 +209,7 @@ impl Slots {
             *count -= 1;
             if *count == 0 {
                 self.networks.remove(&slot.network);
+                self.at_share.remove(&slot.network);
             }
         }
     }
@@ -256,5 +321,38 @@ mod tests {
         // The network is now within its fair share.
         assert!(listener.accept("10.0.1.2").is_none());
         assert_eq!(listener.slots.networks[&"2001:db8::".parse::<IpAddr>().unwrap()], 2);
+    }
+
+    #[tokio::test]
+    async fn a_network_at_its_share_evicts_only_its_own_idle_connections() {
+        let quarter = Arc::new(std::sync::atomic::AtomicU32::new(25));
+        let share = ClientShare::new(quarter, headwater_access::Access::new(true));
+        let (greedy, other) = ("[2001:db8::9]:1".parse().unwrap(), "10.0.0.1:1".parse().unwrap());
+        let long_ago = Instant::now().checked_sub(Duration::from_secs(30)).unwrap();
+        let mut listener = Listener::new(8, Duration::from_secs(10));
+        listener.accept("10.0.0.1").unwrap().0.set_idle_since(long_ago);
+        let own = ["2001:db8::1", "2001:db8::2"].map(|peer| listener.accept(peer).unwrap());
+        own.iter().for_each(|(idle, _)| idle.set_busy());
+        let slots = &mut listener.slots;
+        assert!(!slots.is_within_share(greedy, &share) && slots.is_within_share(other, &share));
+        assert_eq!(slots.used.len(), 3);
+        own[1].0.set_idle_since(long_ago);
+        slots.at_share.values_mut().for_each(|own| own.next_scan = long_ago);
+        assert!(slots.is_within_share(greedy, &share));
+        assert!(slots.used.len() == 2 && !slots.used.contains_key(&own[1].1));
+        slots.remove(own[0].1);
+        assert!(slots.at_share.is_empty());
+    }
+
+    #[tokio::test]
+    async fn accepting_waits_for_evicted_connections_to_close() {
+        let mut listener = Listener::new(1, Duration::ZERO);
+        for _ in 0..=CLOSING_MAX {
+            assert!(listener.slots.may_accept(listener.tasks.len()));
+            listener.accept("10.0.0.1").unwrap();
+        }
+        assert!(!listener.slots.may_accept(listener.tasks.len()));
+        listener.tasks.join_next().await.unwrap().unwrap_err();
+        assert!(listener.slots.may_accept(listener.tasks.len()));
     }
 }

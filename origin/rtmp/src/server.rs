@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use headwater_access::log_limit::LogLimit;
 use headwater_live::listen;
+use headwater_live::share::ClientShare;
 use headwater_live::slots::{Idle, Open, Slots};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{Id, JoinError, JoinSet};
@@ -30,6 +31,7 @@ pub struct RtmpServer {
     listener: TcpListener,
     options: Arc<RtmpOptions>,
     deps: RtmpDeps,
+    share: ClientShare,
     tls: Option<TlsAcceptor>,
 }
 
@@ -40,7 +42,8 @@ impl RtmpServer {
     /// If the address cannot be bound.
     pub async fn bind(options: RtmpOptions, deps: RtmpDeps) -> io::Result<Self> {
         let listener = listen::tcp(options.listen)?;
-        Ok(Self { listener, options: Arc::new(options), deps, tls: None })
+        let share = deps.sessions.client_share(&deps.access);
+        Ok(Self { listener, options: Arc::new(options), deps, share, tls: None })
     }
 
     /// Serves RTMPS.
@@ -63,14 +66,15 @@ impl RtmpServer {
         let mut slots = Slots::new("rtmp", self.options.connections, EVICTION_GRACE);
         let mut tasks = JoinSet::new();
         loop {
+            let may_accept = slots.may_accept(tasks.len());
             let accepted = tokio::select! {
                 biased;
                 () = shutdown.cancelled() => break,
-                accepted = self.listener.accept() => accepted,
                 Some(result) = tasks.join_next_with_id() => {
                     slots.remove(ended(result));
                     continue;
                 }
+                accepted = self.listener.accept(), if may_accept => accepted,
             };
             match accepted {
                 Ok((stream, peer)) => {
@@ -98,6 +102,11 @@ impl RtmpServer {
         shutdown: &CancellationToken,
     ) {
         if self.tls.is_some() && self.deps.access.count_handshake(peer.ip()).is_err() {
+            return;
+        }
+        if !slots.is_within_share(peer, &self.share) {
+            metrics::counter!("headwater_rtmp_connections_refused_total", "reason" => "share")
+                .increment(1);
             return;
         }
         if !slots.has_room(0) {

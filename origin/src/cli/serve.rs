@@ -22,7 +22,7 @@ const SIGNAL_DEBOUNCE: Duration = Duration::from_millis(500);
 pub(super) fn serve(args: ServeArgs, demo: bool) -> anyhow::Result<()> {
     let config = args.config()?;
     let _log = logging::install(&config.values().log)?;
-    fd_limit::raise(config.values());
+    fd_limit::raise(&config);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()

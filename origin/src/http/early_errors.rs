@@ -9,6 +9,7 @@ use bytes::Bytes;
 use headwater_live::slots::Idle;
 use http::StatusCode;
 use hyper::rt::{Read, ReadBufCursor, Write};
+use tokio::sync::oneshot;
 
 use super::problem::PROBLEM_TYPE;
 
@@ -36,14 +37,23 @@ fn response(
 
 /// The response of a listener at its connection limit.
 pub(super) fn full() -> Vec<u8> {
-    response(
-        StatusCode::SERVICE_UNAVAILABLE,
-        "too-many-connections",
-        "Too many connections",
+    too_many_connections(
         "the node is at its HTTP connection limit ([limits] http_connections): try again \
          in a moment",
-        "Retry-After: 2\r\n",
     )
+}
+
+/// The response to an address that has its share of the connections.
+pub(super) fn share_used() -> Vec<u8> {
+    too_many_connections(
+        "too many connections from this address ([limits] client_connection_share; behind a proxy, \
+         set [auth] proxies)",
+    )
+}
+
+fn too_many_connections(detail: &str) -> Vec<u8> {
+    let status = StatusCode::SERVICE_UNAVAILABLE;
+    response(status, "too-many-connections", "Too many connections", detail, "Retry-After: 2\r\n")
 }
 
 /// The response to plain HTTP on the HTTPS port.
@@ -88,12 +98,29 @@ pub(super) struct ErrorRewriter<T> {
     at_response_start: bool,
     /// The replacement response and how much of it is sent. Nothing may follow it.
     replacement: Option<(Vec<u8>, usize)>,
+    /// Dropped with the socket.
+    open: Option<oneshot::Sender<()>>,
 }
 
 impl<T: Write + Unpin> ErrorRewriter<T> {
     /// `unread` is returned before anything from `inner`.
     pub(super) fn new(inner: T, unread: Bytes, header_bytes_max: u32, idle: Idle) -> Self {
-        Self { inner, unread, header_bytes_max, idle, at_response_start: true, replacement: None }
+        Self {
+            inner,
+            unread,
+            header_bytes_max,
+            idle,
+            at_response_start: true,
+            replacement: None,
+            open: None,
+        }
+    }
+
+    /// Resolves once the socket is closed, whoever owns it by then.
+    pub(super) fn closed(&mut self) -> impl Future<Output = ()> + use<T> {
+        let (open, dropped) = oneshot::channel();
+        self.open = Some(open);
+        async { drop(dropped.await) }
     }
 
     /// Inspects a write; true if it is replaced.

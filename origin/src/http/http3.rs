@@ -11,6 +11,7 @@ use h3_quinn::quinn::crypto::rustls::QuicServerConfig;
 use h3_quinn::quinn::{self, Endpoint, EndpointConfig, Incoming, TokioRuntime, TransportConfig};
 use headwater_access::Access;
 use headwater_live::listen;
+use headwater_live::share::{ClientShare, ClientSlots};
 use headwater_live::slots::Open;
 use http::header::{HOST, HeaderValue};
 use http::uri::Authority;
@@ -21,6 +22,7 @@ use tokio::time::timeout;
 use tokio_rustls::rustls::ServerConfig;
 use tokio_util::sync::CancellationToken;
 
+use super::server::OPERATOR_RESERVE;
 use super::service::{HEADER_BYTES_MAX, HttpOptions, Peer};
 use super::{Routes, SDP_BYTES_MAX};
 
@@ -41,6 +43,7 @@ pub(crate) struct Http3Server {
     endpoint: Endpoint,
     options: HttpOptions,
     access: Access,
+    share: ClientShare,
 }
 
 impl Http3Server {
@@ -48,6 +51,7 @@ impl Http3Server {
         options: HttpOptions,
         tls: Arc<ServerConfig>,
         access: Access,
+        share: ClientShare,
     ) -> anyhow::Result<Self> {
         let mut transport = TransportConfig::default();
         transport
@@ -67,7 +71,7 @@ impl Http3Server {
             socket.into(),
             Arc::new(TokioRuntime),
         )?;
-        Ok(Self { endpoint, options, access })
+        Ok(Self { endpoint, options, access, share })
     }
 
     /// Serves until `drain`, then lets requests in flight finish. `force` closes what remains.
@@ -78,20 +82,21 @@ impl Http3Server {
         force: CancellationToken,
     ) {
         let mut connections = JoinSet::new();
+        let slots = ClientSlots::new("http3", self.options.connections);
         while let Some(Some(incoming)) = drain.run_until_cancelled(self.endpoint.accept()).await {
             while connections.try_join_next().is_some() {}
             let peer = listen::unmapped(incoming.remote_address());
+            let spare = if self.share.is_own(peer.ip()) { OPERATOR_RESERVE } else { 0 };
             if !incoming.remote_address_validated() {
                 // Costs a round trip; otherwise forged addresses could use up other clients' limits.
                 if let Err(error) = incoming.retry() {
                     error.into_incoming().ignore();
                 }
-            } else if connections.len() >= self.options.connections {
-                metrics::counter!("headwater_http_connections_refused_total").increment(1);
-                incoming.refuse();
+            } else if connections.len() >= self.options.connections + spare {
+                refuse(incoming);
             } else if self.access.count_handshake(peer.ip()).is_err() {
                 incoming.refuse();
-            } else {
+            } else if let Some(slot) = slots.take(peer.ip(), &self.share) {
                 let connection =
                     Connection { routes: Arc::clone(&routes), peer, options: self.options };
                 let drain = drain.clone();
@@ -99,13 +104,21 @@ impl Http3Server {
                     if let Err(error) = connection.serve(incoming, drain).await {
                         tracing::debug!(%peer, %error, "HTTP/3 connection ended");
                     }
+                    drop(slot);
                 });
+            } else {
+                refuse(incoming);
             }
         }
         self.endpoint.set_server_config(None);
         force.run_until_cancelled(connections.join_all()).await;
         self.endpoint.close(0_u8.into(), b"");
     }
+}
+
+fn refuse(incoming: Incoming) {
+    metrics::counter!("headwater_http_connections_refused_total").increment(1);
+    incoming.refuse();
 }
 
 /// Advertises HTTP/3 on the port that the client used, which differs from ours behind NAT.

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::Request;
+use http::{Request, StatusCode};
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
@@ -44,6 +44,28 @@ pub(super) async fn serve<S: Service>(
     builder: &auto::Builder<TokioExecutor>,
     server: ServerContext<'_, S>,
 ) -> CloseCause {
+    let mut socket =
+        ErrorRewriter::new(TokioIo::new(stream), unread, HEADER_BYTES_MAX, server.idle.clone());
+    let (closed, shutdown) = (socket.closed(), server.shutdown);
+    // Boxed, so that an upgraded connection does not keep the memory of hyper's state.
+    let cause = Box::pin(serve_requests(socket, peer, local, builder, server)).await;
+    // After an upgrade another task has the socket, but this one has its slot.
+    tokio::select! {
+        biased;
+        () = closed => {}
+        () = shutdown.begun() => {}
+    }
+    cause
+}
+
+/// Serves requests until the connection closes or is upgraded.
+async fn serve_requests<S: Service>(
+    socket: ErrorRewriter<TokioIo<impl AsyncRead + AsyncWrite + Unpin + Send + 'static>>,
+    peer: SocketAddr,
+    local: Option<Local>,
+    builder: &auto::Builder<TokioExecutor>,
+    server: ServerContext<'_, S>,
+) -> CloseCause {
     let options = server.options;
     let has_request = Arc::new(AtomicBool::new(false));
     let requests = Arc::new(Requests::new(server.idle.clone()));
@@ -61,12 +83,13 @@ pub(super) async fn serve<S: Service>(
             let (service, bodies) = (Arc::clone(&service), Arc::clone(&bodies));
             async move {
                 let answer = service.call(request).await;
+                if answer.status() == StatusCode::SWITCHING_PROTOCOLS {
+                    in_flight.never_end();
+                }
                 Ok::<_, Infallible>(answer.map(|body| bodies.watch(body, in_flight)))
             }
         })
     };
-    let socket =
-        ErrorRewriter::new(TokioIo::new(stream), unread, HEADER_BYTES_MAX, server.idle.clone());
     let connection = builder.serve_connection_with_upgrades(socket, handler).into_owned();
     let mut connection = std::pin::pin!(connection);
     let mut shutdown = std::pin::pin!(server.shutdown.begun());

@@ -54,6 +54,13 @@ pub(super) struct InFlight {
     requests: Arc<Requests>,
 }
 
+impl InFlight {
+    /// Keeps an upgraded connection from becoming idle: evicting it would not close its socket.
+    pub(super) fn never_end(&self) {
+        self.requests.state.lock().in_flight += 1;
+    }
+}
+
 impl Drop for InFlight {
     fn drop(&mut self) {
         let mut state = self.requests.state.lock();
@@ -82,5 +89,12 @@ mod tests {
         assert!(requests.idle_for(later()).unwrap() >= Duration::from_secs(4));
         let _third = requests.begin();
         assert_eq!(requests.idle_for(later()), None);
+    }
+
+    #[test]
+    fn an_upgraded_connection_is_never_idle() {
+        let requests = Arc::new(Requests::new(Idle::new()));
+        requests.begin().never_end();
+        assert_eq!(requests.idle_for(Instant::now()), None);
     }
 }

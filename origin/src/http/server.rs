@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use headwater_access::Access;
 use headwater_live::listen;
+use headwater_live::share::ClientShare;
 use headwater_live::slots::{Idle, Open, Slots};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use hyper_util::server::conn::auto;
@@ -21,6 +22,7 @@ use super::direct::{BodyFiles, Ended};
 use super::service::{CloseCause, HEADER_BYTES_MAX, ServerContext, ShutdownSignal};
 pub use super::service::{HttpOptions, Local, Peer, Service};
 use super::{direct, early_errors, hyper_connection, tls};
+use crate::fd_limit::SEGMENT_FILES_MAX;
 
 /// Concurrent streams per HTTP/2 connection. A player uses about ten; a shared proxy opens more
 /// connections.
@@ -30,8 +32,8 @@ const H2_QUEUE_BYTES: usize = 64 << 10;
 /// Keepalive pings on idle HTTP/2 connections.
 const H2_PING_INTERVAL: Duration = Duration::from_secs(20);
 const H2_PING_TIMEOUT: Duration = Duration::from_secs(20);
-/// Extra loopback connections beyond the limit, so that the operator can reach a full node.
-const LOOPBACK_RESERVE: usize = 8;
+/// This machine's connections beyond the limit, so that the operator can reach a full node.
+pub(super) const OPERATOR_RESERVE: usize = 8;
 /// Grace period before an idle connection may be evicted, so that polling players keep theirs.
 const IDLE_GRACE: Duration = Duration::from_secs(10);
 
@@ -41,10 +43,19 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// One in this many consecutive accept failures is logged.
 const ACCEPT_FAILURES_PER_LOG: u64 = 200;
 
+/// The limits that a node sets besides [`HttpOptions`], whose fields are fixed.
+pub(crate) struct HttpLimits {
+    /// The part of the connections that one address may hold.
+    pub(crate) share: ClientShare,
+    /// Maximum temporary files of popular segments.
+    pub(crate) segment_files: usize,
+}
+
 /// A bound listener.
 pub struct HttpServer {
     listener: TcpListener,
     options: HttpOptions,
+    limits: HttpLimits,
     tls: Option<(Arc<ServerConfig>, Access)>,
 }
 
@@ -54,7 +65,12 @@ impl HttpServer {
     /// # Errors
     /// The address cannot be bound.
     pub fn bind(options: HttpOptions) -> io::Result<Self> {
-        Ok(Self { listener: listen::tcp(options.listen)?, options, tls: None })
+        let limits = HttpLimits { share: ClientShare::whole(), segment_files: SEGMENT_FILES_MAX };
+        Ok(Self { listener: listen::tcp(options.listen)?, options, limits, tls: None })
+    }
+
+    pub(crate) fn with_limits(self, limits: HttpLimits) -> Self {
+        Self { limits, ..self }
     }
 
     /// Serves HTTPS. `access` limits each client's handshakes.
@@ -86,16 +102,19 @@ impl HttpServer {
         let shutdown = Arc::new(ShutdownSignal::default());
         let mut tasks = JoinSet::new();
         let builder = Arc::new(self.builder());
-        let files = BodyFiles::new();
+        let files = BodyFiles::new(self.limits.segment_files);
         let mut failures = 0_u64;
         loop {
+            let may_accept = slots.may_accept(tasks.len());
             let accepted = tokio::select! {
+                // Closed connections free their slots first.
+                biased;
                 () = drain.cancelled() => break,
                 Some(finished) = tasks.join_next_with_id() => {
                     slots.remove(finished.map_or_else(|error| error.id(), |(id, ())| id));
                     continue;
                 }
-                accepted = self.listener.accept() => accepted,
+                accepted = self.listener.accept(), if may_accept => accepted,
             };
             let (stream, peer) = match accepted {
                 Ok((stream, peer)) => (stream, listen::unmapped(peer)),
@@ -109,16 +128,7 @@ impl HttpServer {
                 }
             };
             failures = 0;
-            if self
-                .tls
-                .as_ref()
-                .is_some_and(|(_, access)| access.count_handshake(peer.ip()).is_err())
-            {
-                continue;
-            }
-            let spare = if peer.ip().is_loopback() { LOOPBACK_RESERVE } else { 0 };
-            if !slots.has_room(spare) {
-                refuse(&stream, self.tls.is_some());
+            if !self.admit(&stream, peer, &mut slots) {
                 continue;
             }
             let idle = Idle::new();
@@ -144,6 +154,32 @@ impl HttpServer {
         tasks.shutdown().await;
     }
 
+    /// Whether a new connection gets a slot.
+    fn admit(&self, stream: &TcpStream, peer: SocketAddr, slots: &mut Slots) -> bool {
+        if let Some((_, access)) = &self.tls
+            && access.count_handshake(peer.ip()).is_err()
+        {
+            return false;
+        }
+        let share = &self.limits.share;
+        let spare = if share.is_own(peer.ip()) { OPERATOR_RESERVE } else { 0 };
+        let response = if !slots.is_within_share(peer, share) {
+            early_errors::share_used()
+        } else if !slots.has_room(spare) {
+            early_errors::full()
+        } else {
+            return true;
+        };
+        metrics::counter!("headwater_http_connections_refused_total").increment(1);
+        // One non-blocking write, unless that would take a TLS handshake.
+        if self.tls.is_none()
+            && let Err(error) = SockRef::from(stream).send(&response)
+        {
+            tracing::debug!(%error, "cannot send 503 to a refused HTTP client");
+        }
+        false
+    }
+
     fn builder(&self) -> auto::Builder<TokioExecutor> {
         let mut builder = auto::Builder::new(TokioExecutor::new());
         builder
@@ -162,14 +198,6 @@ impl HttpServer {
             .keep_alive_interval(H2_PING_INTERVAL)
             .keep_alive_timeout(H2_PING_TIMEOUT);
         builder
-    }
-}
-
-/// Sends 503 in one non-blocking write, unless that would take a TLS handshake.
-fn refuse(stream: &TcpStream, is_tls: bool) {
-    metrics::counter!("headwater_http_connections_refused_total").increment(1);
-    if !is_tls && let Err(error) = SockRef::from(stream).send(&early_errors::full()) {
-        tracing::debug!(%error, "cannot send 503 to a refused HTTP client");
     }
 }
 
@@ -195,7 +223,7 @@ impl<S: Service> Connection<S> {
         match direct::serve(stream, self.peer, self.context(), &self.files).await {
             Ended::Hyper(stream, unread) => {
                 let local = stream.local_addr().map(Local).ok();
-                // Boxed: hyper's state takes several KiB, and most connections never need it.
+                // Boxed: most connections never need it.
                 Box::pin(hyper_connection::serve(
                     stream,
                     unread,

@@ -26,9 +26,10 @@ use headwater_transcode::video::{Ladder, VideoOptions};
 
 use crate::bridge::TreeOverrides;
 use crate::config::{Config, HlsAudio, HostPort, RawConfig, SecondPublisher, When};
-use crate::fd_limit;
-use crate::http::SDP_BYTES_MAX;
-use crate::http::server::HttpOptions;
+use crate::fd_limit::Budget;
+use crate::http::server::{HttpLimits, HttpOptions};
+use crate::http::webrtc::TcpLimit;
+use crate::http::{App, SDP_BYTES_MAX};
 
 /// The longest message that RTMP can carry, in bytes.
 const RTMP_MESSAGE_BYTES_MAX: usize = (1 << 24) - 1;
@@ -47,11 +48,22 @@ pub(super) fn http(config: &Config) -> HttpOptions {
     let values = config.values();
     HttpOptions {
         listen: available(values.http.listen),
-        connections: share(fd_limit::connection_limits(values).0, config.extended().has_https()),
+        connections: share(Budget::of(config).http, config.extended().has_https()),
         header_timeout: values.limits.http_header_timeout,
         write_timeout: values.limits.http_write_timeout,
         idle_timeout: values.limits.http_idle_timeout,
     }
+}
+
+pub(super) fn http_limits(app: &App) -> HttpLimits {
+    HttpLimits {
+        share: app.sessions.client_share(&app.access),
+        segment_files: Budget::of(&app.config).segment_files,
+    }
+}
+
+pub(super) fn webrtc_tcp(app: &App) -> TcpLimit {
+    TcpLimit::new(Budget::of(&app.config), app.sessions.client_share(&app.access))
 }
 
 pub(super) fn sfu(config: &Config) -> SfuConfig {
@@ -60,7 +72,7 @@ pub(super) fn sfu(config: &Config) -> SfuConfig {
     SfuConfig {
         listen: available(values.webrtc.listen),
         workers,
-        tcp_half_open_max: fd_limit::half_open(count(values.limits.webrtc_tcp_half_open), workers),
+        tcp_half_open_max: Budget::of(config).webrtc_tcp_half_open,
         public_addresses: values.webrtc.public_addresses.clone(),
         sessions_max: count(values.limits.sessions),
         half_open_max: count(values.limits.webrtc_half_open),
@@ -107,7 +119,7 @@ pub(super) fn rtmp(config: &Config) -> RtmpOptions {
     let message_bytes = values.limits.frame_bytes.bytes().min(RTMP_MESSAGE_BYTES_MAX);
     RtmpOptions {
         listen: available(values.rtmp.listen),
-        connections: share(fd_limit::connection_limits(values).1, is_split),
+        connections: share(Budget::of(config).rtmp, is_split),
         message_bytes,
         buffered_bytes: message_bytes + defaults.buffered_bytes / 4,
         ..defaults

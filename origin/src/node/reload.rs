@@ -54,6 +54,7 @@ impl Reloader {
         webhooks: Arc<Webhooks>,
         protection: (Arc<StreamRules>, Arc<ContentKeys>),
     ) -> Arc<Self> {
+        app.sessions.set_client_share(app.config.extended().limits.client_connection_share);
         Arc::new(Self {
             current: ArcSwap::new(Arc::clone(&app.config)),
             app: Arc::clone(app),
@@ -135,6 +136,7 @@ impl Reloader {
         if let Some(sfu) = &*self.app.sfu.load() {
             sfu.limit_load(config.extended().limits.webrtc_load);
         }
+        self.app.sessions.set_client_share(config.extended().limits.client_connection_share);
         crate::logging::set_filter(&config.values().log);
         self.current.store(Arc::clone(&config));
         self.reloaded.notify_one();

@@ -52,12 +52,14 @@ impl TlsListeners {
             let options = HttpOptions { listen, ..options::http(config) };
             let https =
                 HttpServer::bind(options).with_context(|| cannot_listen("http.tls", listen))?;
+            let https = https.with_limits(options::http_limits(app));
             if extended.http_tls.http3 {
                 let options = HttpOptions { listen: https.address()?, ..options };
                 let http3 = Http3Server::bind(
                     options,
                     certificates.server_config(&[b"h3"])?,
                     app.access.clone(),
+                    app.sessions.client_share(&app.access),
                 );
                 tls.http3 = Some(http3.with_context(|| cannot_listen("http.tls", listen))?);
             }

@@ -94,7 +94,8 @@ impl SrtServer {
         }
         let mut seed = [0; 32];
         getrandom::fill(&mut seed)?;
-        let listener = Listener::new(options.protocol(), Instant::now(), seed);
+        let mut listener = Listener::new(options.protocol(), Instant::now(), seed);
+        listener.set_client_share(deps.sessions.client_share(&deps.access));
         let socket = super::port::open(&options)?;
         let local = socket.local_addr()?;
         let port = Port::new(socket)?;

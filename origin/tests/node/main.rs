@@ -4,6 +4,8 @@
 
 mod cli;
 mod cluster;
+mod crowd;
 mod http;
+mod process;
 mod support;
 mod webrtc;

@@ -9,7 +9,7 @@ const JSON: (&str, &str) = ("Content-Type", "application/json");
 const FRAGMENT: (&str, &str) = ("Content-Type", "application/trickle-ice-sdpfrag");
 
 /// An offer with one audio and one video m-line in this direction.
-fn offer(direction: &str) -> String {
+pub(crate) fn offer(direction: &str) -> String {
     let transport = "a=ice-ufrag:abcd\r\na=ice-pwd:abcdefghijklmnopqrstuvwx\r\n\
         a=fingerprint:sha-256 00:11:22:33:44:55:66:77:88:99:AA:BB:CC:DD:EE:FF:\
         00:11:22:33:44:55:66:77:88:99:AA:BB:CC:DD:EE:FF\r\na=setup:actpass\r\na=rtcp-mux\r\n";
@@ -123,6 +123,31 @@ async fn players_that_wait_for_their_stream_have_a_limit() {
         response = send_request() => response,
     };
     assert_eq!((refused.status, &refused.json()["type"]), (503, &"limit-reached".into()));
+    node.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_address_gets_its_share_of_the_waiting_players() {
+    let node = Running::start("whep-share", |raw| {
+        raw.auth.open = true;
+        raw.limits.whep_waiting = 4;
+    })
+    .await;
+    let silent = StreamName::parse("silent").unwrap();
+    let publisher = node.app.streams.publish(&silent, &publishing(&node, &silent)).await.unwrap();
+    let play = |path, from| {
+        node.send(request("POST", path, &[SDP, ("X-Forwarded-For", from)], &offer("recvonly")))
+    };
+    for (path, from) in
+        [("/whep/a?wait=60", "203.0.113.7"), ("/whep/silent?wait=60", "203.0.113.8")]
+    {
+        let both = [Box::pin(play(path, from)), Box::pin(play(path, from))];
+        let (refused, _, _waiting) = futures_util::future::select_all(both).await;
+        let detail = refused.json()["detail"].to_string();
+        assert!(refused.status == 503 && detail.contains("client_connection_share"), "{detail}");
+        assert_eq!(play("/whep/a?wait=1", "203.0.113.9").await.status, 404, "another may wait");
+    }
+    drop(publisher);
     node.stop().await.unwrap();
 }
 

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use super::{Context, unmapped};
 use crate::metrics;
+use crate::shared::TcpSlots;
 use crate::stats::DropReason;
 
 /// A connection is closed if a write takes longer than this.
@@ -121,21 +122,25 @@ pub(super) async fn accept(listener: TcpListener, context: Rc<Context>) {
                 continue;
             }
         };
+        let peer = unmapped(peer);
+        let Some(held) = context.shard.borrow().shared.admit_tcp(peer.ip()) else {
+            metrics::refused("tcp");
+            continue;
+        };
         let connections = &context.connections;
         let Some(slot) = connections.reserve_half_open(context.config.tcp_half_open_max) else {
             metrics::refused("tcp_half_open");
             continue;
         };
         let context = Rc::clone(&context);
-        tokio::task::spawn_local(
-            async move { serve(stream, unmapped(peer), slot, &context).await },
-        );
+        tokio::task::spawn_local(async move { serve(stream, peer, held, slot, &context).await });
     }
 }
 
 async fn serve(
     stream: TcpStream,
     peer: SocketAddr,
+    held: TcpSlots,
     (number, evicted): (u64, oneshot::Receiver<()>),
     context: &Rc<Context>,
 ) {
@@ -163,6 +168,7 @@ async fn serve(
         _ = evicted => false,
     };
     connections.half_open.borrow_mut().remove(&number);
+    drop(held.half_open);
     if matched {
         let reading =
             tokio::task::spawn_local(read_frames(reader, peer, local, Rc::clone(context)));
@@ -180,6 +186,7 @@ async fn serve(
     if !writing.is_finished() && tokio::time::timeout(LINGER, &mut writing).await.is_err() {
         writing.abort();
     }
+    drop(held.open);
 }
 
 async fn read_frames(

@@ -19,8 +19,7 @@ pub(super) const BODY_BYTES_MIN: u64 = 128 << 10;
 pub(super) const REQUESTS_MIN: u32 = 8;
 /// Long enough for the players of a live segment, and too short for the kernel to write it to disk.
 const LIFETIME: Duration = Duration::from_secs(5);
-/// A file takes a permit for each 2 MiB or part of it: at most 64 files and 128 MiB.
-const PERMITS: usize = 64;
+/// A file takes a permit for each 2 MiB or part of it, so 64 permits allow 64 files and 128 MiB.
 const PERMIT_BYTES: u64 = 2 << 20;
 /// Request counts are forgotten when there are more.
 const COUNTS_MAX: usize = 4_096;
@@ -50,8 +49,9 @@ pub(super) struct BodyFile {
 }
 
 impl BodyFiles {
-    pub(in crate::http) fn new() -> Arc<Self> {
-        Arc::new(Self { state: Mutex::default(), permits: Arc::new(Semaphore::new(PERMITS)) })
+    /// At most `permits` files are open at once.
+    pub(in crate::http) fn new(permits: usize) -> Arc<Self> {
+        Arc::new(Self { state: Mutex::default(), permits: Arc::new(Semaphore::new(permits)) })
     }
 
     /// Counts a request for `body`, and returns its file if it has one.
@@ -118,6 +118,8 @@ mod tests {
 
     use super::*;
 
+    const PERMITS: usize = 5;
+
     fn piece(byte: u8) -> Bytes {
         vec![byte; BODY_BYTES_MIN as usize].into()
     }
@@ -134,7 +136,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_popular_body_has_a_file_for_a_while() {
-        let (files, first) = (BodyFiles::new(), piece(1));
+        let (files, first) = (BodyFiles::new(PERMITS), piece(1));
         let body = Rope::new([first.clone(), piece(2)]);
         let file = popular(&files, &body).await.expect("it is popular");
         let mut content = vec![0; body.len() as usize];
@@ -151,7 +153,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn small_bodies_and_those_beyond_the_limit_get_no_file() {
-        let files = BodyFiles::new();
+        let files = BodyFiles::new(PERMITS);
         assert!(popular(&files, &piece(0).slice(1..).into()).await.is_none());
         for count in 0..=PERMITS {
             assert_eq!(popular(&files, &piece(0).into()).await.is_some(), count < PERMITS);

@@ -7,6 +7,7 @@ mod layer_switch;
 mod layers;
 mod reply;
 mod sessions;
+mod tcp_slots;
 mod whep;
 mod whip;
 
@@ -27,6 +28,7 @@ use http::header::{CONTENT_ENCODING, CONTENT_TYPE, ETAG, HeaderValue, IF_MATCH};
 use http::request::Parts;
 use http::{HeaderMap, Method, StatusCode, Uri};
 pub use sessions::WebRtcSessions;
+pub(crate) use tcp_slots::TcpLimit;
 
 use super::params::PathParam;
 use super::service::{Local, Peer};

@@ -1,8 +1,10 @@
 //! WHIP and WHEP session resources. The node's list of all sessions is `headwater_live::sessions`.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use dashmap::DashMap;
+use headwater_live::share::{ClientShare, ClientSlot, ClientSlots};
 use headwater_media::{SessionId, StreamName};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
@@ -17,6 +19,13 @@ pub struct WebRtcSessions {
     /// Slots for players waiting for their stream to start. They have no session yet.
     waiting: Semaphore,
     waiting_max: usize,
+    waiting_by_client: ClientSlots,
+}
+
+/// A waiting player's slot, released on drop.
+pub(super) struct WaitingSlot<'a> {
+    _of_all: SemaphorePermit<'a>,
+    _of_client: ClientSlot,
 }
 
 struct Entry {
@@ -35,19 +44,32 @@ impl WebRtcSessions {
     #[must_use]
     pub fn new(waiting: usize) -> Self {
         let slots = Semaphore::new(waiting.min(Semaphore::MAX_PERMITS));
-        Self { open: DashMap::new(), waiting: slots, waiting_max: waiting }
+        let waiting_by_client = ClientSlots::new("whep_waiting", waiting);
+        Self { open: DashMap::new(), waiting: slots, waiting_max: waiting, waiting_by_client }
     }
 
-    /// Acquires a waiting slot, released on drop.
-    pub(super) fn wait(&self) -> Result<SemaphorePermit<'_>, Problem> {
-        self.waiting.try_acquire().map_err(|_| {
+    /// Acquires a waiting slot for a player at `client`.
+    pub(super) fn wait(
+        &self,
+        client: IpAddr,
+        share: &ClientShare,
+    ) -> Result<WaitingSlot<'_>, Problem> {
+        let refusal = |detail: String| {
             metrics::counter!("headwater_webrtc_refused_total", "limit" => "waiting").increment(1);
-            let detail = format!(
-                "{} players are already waiting for a stream ([limits] whep_waiting)",
-                self.waiting_max
-            );
             errors::limit_reached(detail, 2)
-        })
+        };
+        let of_all = self.waiting.try_acquire().map_err(|_| {
+            let count = self.waiting_max;
+            refusal(format!(
+                "{count} players are already waiting for a stream ([limits] whep_waiting)"
+            ))
+        })?;
+        let of_client = self.waiting_by_client.take(client, share).ok_or_else(|| {
+            let detail = "too many players at this address are waiting for a stream ([limits] \
+                          client_connection_share of whep_waiting)";
+            refusal(detail.into())
+        })?;
+        Ok(WaitingSlot { _of_all: of_all, _of_client: of_client })
     }
 
     pub(super) fn insert(

@@ -64,8 +64,10 @@ pub(super) async fn play(
     let target = target.map(|ms| Duration::from_millis(ms.into())).or_else(configured);
     let mut found = app.streams.find(stream);
     let wait = if found.is_none() { wait.max(app.streams.demand(stream)) } else { wait };
+    let take_slot =
+        || app.webrtc.wait(request.client().ip(), &app.sessions.client_share(&app.access));
     if found.is_none() && !wait.is_zero() {
-        let _slot = app.webrtc.wait()?;
+        let _slot = take_slot()?;
         found = app.streams.wait(stream, wait).await;
     }
     request.not_draining()?;
@@ -74,7 +76,10 @@ pub(super) async fn play(
         false => errors::no_such_stream(stream),
     })?;
     step("wait-for-tracks");
+    let may_wait_long = wait > TRACKS_WAIT && broadcast.tracks().is_empty();
+    let slot = may_wait_long.then(take_slot).transpose()?;
     wait_for_tracks(&broadcast, app.clock, wait.max(TRACKS_WAIT)).await;
+    drop(slot);
     if broadcast.tracks().is_empty() {
         if let Some(why) = broadcast.left_out() {
             return Err(errors::unsupported_codecs(&why));

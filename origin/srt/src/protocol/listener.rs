@@ -9,6 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use headwater_live::share::{ClientShare, ClientSlot, ClientSlots};
 use headwater_live::slots::network;
 use sha1::{Digest, Sha1};
 
@@ -63,6 +64,7 @@ struct Conn {
     connection: Connection,
     /// Its entry in `timers`.
     timer: Option<Instant>,
+    _slot: ClientSlot,
 }
 
 impl Conn {
@@ -88,6 +90,8 @@ pub(crate) struct Listener {
     refusals: VecDeque<Refusal>,
     rate_limiter: RateLimiter,
     stats: PortStats,
+    slots: ClientSlots,
+    share: ClientShare,
 }
 
 /// A refusal waiting for [`REFUSAL_DELAY`].
@@ -106,6 +110,8 @@ impl Listener {
             secret: options.passphrase.as_deref().map(Secret::new),
             cookies: Cookies { key: random.bytes(), began: now },
             random,
+            slots: ClientSlots::new("srt_connections", options.connections_max),
+            share: ClientShare::whole(),
             options,
             conns: HashMap::new(),
             by_caller: HashMap::new(),
@@ -116,6 +122,11 @@ impl Listener {
             rate_limiter: RateLimiter::new(now),
             stats: PortStats::default(),
         }
+    }
+
+    /// Limits the connections of one address, including callers that are not accepted yet.
+    pub(crate) fn set_client_share(&mut self, share: ClientShare) {
+        self.share = share;
     }
 
     /// Handles a received datagram.
@@ -230,6 +241,7 @@ impl Listener {
         if self.conns.len() >= self.options.connections_max {
             return Err(reject::BACKLOG);
         }
+        let slot = self.slots.take(address.ip(), &self.share).ok_or(reject::BACKLOG)?;
         let is_legacy = handshake.version == VERSION_LEGACY;
         let mut crypto = self.secret.clone().map(|it| Crypto::new(it, self.options.key_packets));
         match (&mut crypto, &requested.key_material) {
@@ -263,6 +275,7 @@ impl Listener {
             deadline: now + ANSWER_TIMEOUT,
             connection,
             timer: None,
+            _slot: slot,
         };
         self.conns.insert(id, conn);
         self.by_caller.insert((address, handshake.socket), id);

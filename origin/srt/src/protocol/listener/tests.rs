@@ -315,6 +315,34 @@ fn callers_from_one_network_leave_handshakes_for_others() {
 }
 
 #[test]
+fn callers_from_one_network_leave_connections_for_others() {
+    let now = start();
+    let options = Options { connections_max: 8, ..options(Some(SECRET)) };
+    let mut listener = Listener::new(options, now, [1; 32]);
+    let quarter = std::sync::Arc::new(std::sync::atomic::AtomicU32::new(25));
+    listener.set_client_share(ClientShare::new(quarter, headwater_access::Access::new(true)));
+    // Version 4 callers hold a connection before they have proved anything.
+    let mut connections_after = |now: Instant, from: &str, calls: u32| {
+        let from: SocketAddr = from.parse().unwrap();
+        listener.handle_timeout(now);
+        let cookie = listener.cookies.issue(now, from, 0);
+        for socket in 1..=calls {
+            let (version, extension, kind) = (VERSION_LEGACY, DATAGRAM, CONCLUSION);
+            let (initial, mtu, window) = (1, 1_500, 8_192);
+            let call = Handshake { version, extension, initial, mtu, window, kind, socket, cookie };
+            let call = Control::new(HANDSHAKE, 0, call.encode(address())).encode(0, 0);
+            listener.handle_datagram(now, from, &call);
+        }
+        listener.connections()
+    };
+    assert_eq!(connections_after(now, "[2001:db8::1]:5000", 8), 2);
+    assert_eq!(connections_after(now, "[2001:db8::2]:5000", 1), 2, "the same network");
+    assert_eq!(connections_after(now, "192.0.2.1:5000", 1), 3);
+    assert_eq!(connections_after(now, "127.0.0.1:5000", 8), 8, "this machine may have all");
+    assert_eq!(connections_after(now + ANSWER_TIMEOUT, "[2001:db8::3]:5000", 8), 2, "freed");
+}
+
+#[test]
 fn a_flood_of_half_open_callers_is_bounded_and_leaves_nothing_behind() {
     let now = start();
     let mut listener = Listener::new(options(None), now, [1; 32]);
