@@ -39,11 +39,8 @@ enum Command {
     Serve(ServeArgs),
     /// Run a node with a built-in test stream and an auction, and print their URLs
     Demo(ServeArgs),
-    /// Check a configuration file, report every error, and say what is open to whom
-    Check {
-        /// The file
-        file: PathBuf,
-    },
+    /// Check a configuration file: report errors and likely mistakes, and say what is open to whom
+    Check(CheckArgs),
     /// Show the configuration reference
     #[command(subcommand)]
     Config(ConfigCommand),
@@ -85,6 +82,17 @@ enum Command {
 enum ConfigCommand {
     /// Print the default configuration with every key explained
     Default,
+}
+
+/// The file to check, given either way.
+#[derive(Args, Debug)]
+#[group(required = true, multiple = false)]
+struct CheckArgs {
+    /// The file
+    file: Option<PathBuf>,
+    /// The file, as the other commands take it
+    #[arg(short, long, value_name = "FILE")]
+    config: Option<PathBuf>,
 }
 
 /// Options for running a node.
@@ -228,7 +236,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
     match cli.command.unwrap_or(Command::Serve(cli.serve)) {
         Command::Serve(args) => serve::serve(args, false),
         Command::Demo(args) => serve::serve(args, true),
-        Command::Check { file } => check(&file),
+        Command::Check(args) => check(&args.file.or(args.config).context("name a file")?),
         Command::Reload(find) => reload(&find),
         Command::Room(command) => room::run(command),
         Command::Token(command) => token::run(command),
@@ -249,7 +257,8 @@ fn check(file: &Path) -> anyhow::Result<()> {
     for warning in config.warnings() {
         print_error(&format!("warning: {warning}"));
     }
-    print(&format!("{} is fine\n{access}\n", file.display()))
+    let verdict = if config.warnings().is_empty() { "fine" } else { "valid, but has warnings" };
+    print(&format!("{} is {verdict}\n{access}\n", file.display()))
 }
 
 fn reload(find: &FindArgs) -> anyhow::Result<()> {

@@ -112,10 +112,8 @@ fn network(text: &str) -> Result<String, &'static str> {
 }
 
 fn lifetime(text: &str) -> Result<Duration, &'static str> {
-    let days =
-        |count: &str| Some(Duration::from_secs(u64::from(count.parse::<u16>().ok()?) * 86_400));
-    let read = text.strip_suffix('d').map_or_else(|| Duration::read(Input::Text(text)), days);
-    read.ok_or("expected a time with a unit such as 90s, 30m, 1h or 7d")
+    Duration::read(Input::Text(text))
+        .ok_or("expected a time with a unit such as 90s, 30m, 1h or 7d")
 }
 
 pub(super) fn run(command: TokenCommand) -> anyhow::Result<()> {

@@ -17,7 +17,7 @@ macro_rules! lists {
                 $allowed.into()
             }
             fn read(input: Input<'_>) -> Option<Self> {
-                input.one_or_more()?.into_iter().map($parse).collect()
+                input.items()?.into_iter().map($parse).collect()
             }
             fn render(&self) -> String {
                 quoted_list(self.iter())
@@ -143,7 +143,7 @@ impl Value for Vec<HttpUrl> {
         "a list of URLs that start with http:// or https://".into()
     }
     fn read(input: Input<'_>) -> Option<Self> {
-        input.one_or_more()?.into_iter().map(HttpUrl::parse).collect()
+        input.items()?.into_iter().map(HttpUrl::parse).collect()
     }
     fn render(&self) -> String {
         quoted_list(self.iter().map(HttpUrl::as_str))

@@ -77,6 +77,8 @@ pub(super) fn check(reading: &mut Reading) {
     tls_settings(reading, &raw);
     auth_settings(reading, &raw);
     operation_settings(reading, &raw);
+    let mistakes = super::mistakes::find(&raw, &reading.extended, &reading.given());
+    reading.warnings.extend(mistakes);
 }
 
 /// Checks joining by secret, and content steering.

@@ -95,7 +95,7 @@ section! {
         jwks: Vec<HttpUrl> = Vec::new();
         /// The `iss` that tokens must have. Empty: any.
         issuer: Option<String> = None;
-        /// The `aud` that tokens must have. Empty: any.
+        /// The `aud` that tokens must have. Empty: any, but tokens from `jwks` cannot use the API.
         audience: Option<String> = None;
         /// URL of your service, which is asked where no token or user decides.
         webhook: Option<HttpUrl> = None;
@@ -123,8 +123,9 @@ section! {
         client_failed_logins: u32 = ClientLimits::default().failed_logins;
         /// Invalid tokens and refusals by the webhook per minute and client address.
         client_refusals: u32 = ClientLimits::default().refusals;
-        /// The percentage of `http_connections`, and of `rtmp_connections`, that one client address may
-        /// hold. This machine and [auth] proxies may hold all.
+        /// The percentage that one client address may hold of `http_connections`, `rtmp_connections`,
+        /// `srt_connections`, `whep_waiting` and WebRTC's TCP connections. This machine and [auth]
+        /// proxies may hold all.
         client_connection_share: u32 = 25, in (1, 100);
         /// MP4 files of recordings that are sent at once.
         downloads: u32 = 32, in (1, 10_000);
@@ -202,7 +203,7 @@ section! {
         /// Where events are posted.
         url: Option<HttpUrl> = None;
         /// Any of "stream.started", "stream.ended", "session.started", "session.ended",
-        /// "lot.closed", "publisher.unhealthy". Empty: all.
+        /// "lot.closed", "publisher.unhealthy", "recording.finished". Empty: all.
         events: Vec<EventName> = Vec::new();
         /// Patterns of the streams whose events are sent. Empty: all.
         streams: Vec<StreamGlob> = Vec::new();

@@ -9,15 +9,20 @@ mod confusables;
 mod extended;
 mod header;
 mod ice;
+mod key;
+mod mistakes;
 mod page_origin;
+mod placeholders;
 mod protection;
 mod read;
 mod recording;
 mod remote_url;
 mod rendition_values;
 mod schema;
+mod secrets;
 mod sources;
 mod tables;
+mod units;
 mod value;
 
 use std::collections::BTreeSet;
@@ -62,7 +67,8 @@ pub struct Config {
 }
 
 impl Config {
-    /// Reads `file` (its name for messages, and its text), then `flags`, then `variables`.
+    /// Reads `file` (its name for messages, and its text), then `flags`, then `variables`, in which
+    /// `{ env = "NAME" }` is looked up too.
     ///
     /// # Errors
     /// Returns all errors at once.
@@ -80,7 +86,10 @@ impl Config {
         variables: impl IntoIterator<Item = (String, String)>,
         cross_check: bool,
     ) -> Result<Self, ConfigErrors> {
+        let variables: Vec<_> = variables.into_iter().collect();
         let mut reading = Reading::default();
+        reading.secrets = secrets::Secrets::new(&variables);
+        reading.needs_no_secrets = !cross_check;
         if let Some((_, text)) = file {
             reading.file(text);
         }
@@ -140,7 +149,7 @@ impl Config {
     }
 
     /// Like [`Self::load`], without validation across keys. For commands that only locate a running
-    /// node, which may have been started with more settings.
+    /// node, which may have been started with more settings. Secrets that cannot be read stay unset.
     ///
     /// # Errors
     /// The file cannot be read, or a single value is invalid.

@@ -121,7 +121,7 @@ impl Value for Vec<KeySystem> {
         let all =
             [KeySystem::Widevine, KeySystem::PlayReady, KeySystem::FairPlay, KeySystem::ClearKey];
         input
-            .one_or_more()?
+            .items()?
             .into_iter()
             .map(|name| all.into_iter().find(|it| it.name() == name))
             .collect()

@@ -8,7 +8,9 @@ use toml::de::{DeTable, DeValue};
 
 use super::confusables;
 use super::extended::ExtendedConfig;
-use super::schema::{RawConfig, Section, SetError};
+use super::key::{self, KeyError};
+use super::schema::{RawConfig, Section};
+use super::secrets::Secrets;
 use super::tables::TABLES;
 use super::value::Input;
 
@@ -102,6 +104,9 @@ pub struct Reading {
     origins: HashMap<String, Origin>,
     /// Whether `[rtmp.tls]` or one of its keys was given.
     pub(super) has_rtmp_tls: bool,
+    pub(super) secrets: Secrets,
+    /// Whether a secret that cannot be read leaves its key unset, without an error.
+    pub(super) needs_no_secrets: bool,
 }
 
 const VARIABLE_PREFIX: &str = "HEADWATER_";
@@ -123,6 +128,7 @@ impl Reading {
 
     /// Applies the text of a file.
     pub fn file(&mut self, text: &str) {
+        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         let confusable =
             |line: usize| confusables::describe_first(text.lines().nth(line.saturating_sub(1))?);
         let (table, errors) = DeTable::parse_recoverable(text);
@@ -155,6 +161,7 @@ impl Reading {
     pub fn variables(&mut self, variables: impl IntoIterator<Item = (String, String)>) {
         let mut ours: Vec<_> = variables.into_iter().collect();
         ours.sort();
+        let mut unknown = Vec::new();
         for (name, value) in ours {
             let Some(path) = name.strip_prefix(VARIABLE_PREFIX).map(str::to_ascii_lowercase) else {
                 continue;
@@ -175,13 +182,17 @@ impl Reading {
                 Some((section, key)) if self.is_section(section) => {
                     self.set(origin, section, key, Input::Text(&value));
                 }
-                Some((section, _)) => self.unknown_section(origin, section),
                 None if path == JOIN_TOKEN => {
                     self.set(origin, "cluster", JOIN_TOKEN, Input::Text(&value));
                 }
-                None if self.is_top_level_key(&path) => {
-                    self.set(origin, "", &path, Input::Text(&value))
-                }
+                None if self.has_key("", &path) => self.set(origin, "", &path, Input::Text(&value)),
+                _ => unknown.push((name, path)),
+            }
+        }
+        unknown.retain(|(name, _)| !self.secrets.uses(name));
+        for (name, path) in unknown {
+            match path.rsplit_once('.') {
+                Some((section, _)) => self.unknown_section(Origin::Variable(name), section),
                 None => self.warnings.push(format!("ignoring the unknown variable {name}")),
             }
         }
@@ -199,8 +210,10 @@ impl Reading {
         names.filter(|name| !name.is_empty()).chain(nested).collect()
     }
 
-    fn is_top_level_key(&self, name: &str) -> bool {
-        self.raw.general.keys().iter().any(|key| key.name == name)
+    fn has_key(&self, section: &str, name: &str) -> bool {
+        let all = self.raw.sections().into_iter().chain(self.extended.sections());
+        let mut keys = all.filter(|part| part.name() == section).flat_map(Section::keys);
+        keys.any(|key| key.name == name)
     }
 
     fn section(&mut self, section: &str, table: &DeTable<'_>, text: &str) {
@@ -213,7 +226,9 @@ impl Reading {
                     self.tables(&path, value, origin, &locate)
                 }
                 DeValue::Table(inner) if self.is_section(&path) => self.section(&path, inner, text),
-                DeValue::Table(_) => self.unknown_section(origin, &path),
+                DeValue::Table(_) if !self.has_key(section, key.get_ref()) => {
+                    self.unknown_section(origin, &path)
+                }
                 _ if self.is_section(&path) => {
                     self.error(origin, &path, format!("this is a section, write [{path}]"));
                 }
@@ -233,10 +248,41 @@ impl Reading {
         let tables = TABLES.map(|name| name.rsplit_once('.').unwrap_or(("", name)));
         let tables: Vec<_> = tables.iter().filter(|it| it.0 == section).map(|it| it.1).collect();
         let path = full_key(section, key);
-        match set_key(parts, &tables, key, input) {
-            Ok(()) => self.note_origin(&path, origin),
-            Err(message) => self.error(origin, &path, message),
+        let outcome = key::set(parts, &tables, (key, input), &mut self.secrets);
+        self.forget_warnings(&path);
+        if self.note_outcome(&path, &origin, outcome) {
+            self.note_origin(&path, origin);
         }
+    }
+
+    /// Drops the warnings about a key or repeated section that a later source replaces.
+    pub(super) fn forget_warnings(&mut self, path: &str) {
+        let is_about = |warning: &str| {
+            warning.strip_prefix(path).is_some_and(|rest| rest.starts_with([' ', '.', ':']))
+        };
+        self.warnings.retain(|warning| !is_about(warning));
+    }
+
+    /// Records the warning or error from setting a key. True if the key was set.
+    pub(super) fn note_outcome(
+        &mut self,
+        path: &str,
+        origin: &Origin,
+        outcome: Result<Option<&str>, KeyError>,
+    ) -> bool {
+        let is_set = outcome.is_ok();
+        match outcome {
+            Ok(None) => {}
+            Ok(Some(warning)) => self.warnings.push(match origin {
+                Origin::Line(line) => format!("{path} (line {line}): {warning}"),
+                Origin::Flag(flag) => format!("{path} ({flag}): {warning}"),
+                Origin::Variable(name) => format!("{path} ({name}): {warning}"),
+                Origin::Default => format!("{path}: {warning}"),
+            }),
+            Err(KeyError::NoSecret(_)) if self.needs_no_secrets => {}
+            Err(error) => self.error(origin.clone(), path, error.to_string()),
+        }
+        is_set
     }
 
     pub(super) fn note_origin(&mut self, key: &str, origin: Origin) {
@@ -253,31 +299,13 @@ impl Reading {
     }
 }
 
-/// Sets a key in whichever part of a section has it. `tables` are further names to suggest.
-pub(super) fn set_key(
-    parts: Vec<&mut dyn Section>,
-    tables: &[&str],
-    key: &str,
-    input: Input<'_>,
-) -> Result<(), String> {
-    let mut names = Vec::new();
-    for part in parts {
-        match part.set(key, input) {
-            Ok(()) => return Ok(()),
-            Err(SetError::NotAllowed(message)) => return Err(message),
-            Err(SetError::UnknownKey) => names.extend(part.keys().iter().map(|known| known.name)),
-        }
-    }
-    Err(unknown("key", key, &[&names[..], tables].concat()))
-}
-
 /// A key with its section, such as `http.listen`.
 pub(super) fn full_key(section: &str, key: &str) -> String {
     if section.is_empty() { key.to_owned() } else { format!("{section}.{key}") }
 }
 
 /// The message for an unknown key or section, with a suggestion.
-fn unknown(what: &str, name: &str, known: &[&str]) -> String {
+pub(super) fn unknown(what: &str, name: &str, known: &[&str]) -> String {
     let near = known.iter().find(|candidate| edit_distance_is_small(candidate, name));
     let hint = near.map(|near| format!(", did you mean {near}?")).unwrap_or_default();
     format!("unknown {what}{hint} (allowed: {})", known.join(", "))
@@ -376,7 +404,9 @@ mod tests {
             ("[srt]\nlatency = \"9h\"", 2, "srt.latency", "between 20ms and 8s"),
             ("[srt]\npassphrase = \"short\"", 2, "srt.passphrase", "10 to 79 characters"),
             ("[ingest]\npolicy = \"first\"", 2, "ingest.policy", "\"reject\", \"replace\""),
-            ("[limits]\ntrack_bytes = \"64MB\"", 2, "limits.track_bytes", "KiB, MiB, GiB"),
+            ("[limits]\ntrack_bytes = \"64\"", 2, "limits.track_bytes", "KiB, MiB, GiB"),
+            ("[http]\nlisten = \"${PORT}\"", 2, "http.listen", "looks like a variable"),
+            ("\u{feff}x = 1\r\n[http]\r\nlisten = 1\r\n", 3, "http.listen", "1 is not allowed"),
             ("[log]\nfilter = \"a=loud\"", 2, "log.filter", "RUST_LOG"),
             ("[http]\nlisten = ", 2, "http.listen", ""),
             ("data = a", 1, "data", "quoted"),
@@ -400,6 +430,20 @@ mod tests {
             });
             assert!(found, "{text:?} gives {errors:?}");
         }
+    }
+
+    #[test]
+    fn a_file_from_windows_is_read() {
+        let (_, public) = headwater_access::signing::new_key_pair().unwrap();
+        let text =
+            format!("\u{feff}data = 'a' # b\n[[auth.keys]]\npublic = \"\"\"\n{public}\"\"\"\n");
+        let mut reading = Reading::default();
+        reading.file(&text.replace('\n', "\r\n"));
+        assert_eq!((reading.errors, reading.warnings), (vec![], vec![]));
+        assert_eq!(
+            (reading.raw.general.data.to_str(), reading.extended.keys.len()),
+            (Some("a"), 1)
+        );
     }
 
     #[test]
@@ -450,7 +494,7 @@ mod tests {
         assert_eq!(reading.raw.http.listen.port(), 1);
         assert_eq!(reading.raw.webrtc.public_addresses.len(), 2);
         let keys: Vec<_> = reading.errors.iter().map(|error| error.key.as_str()).collect();
-        assert_eq!(keys, ["auth.open", "httb", "http.listn", "cluster.join_token"]);
+        assert_eq!(keys, ["auth.open", "http.listn", "cluster.join_token", "httb"]);
         assert_eq!(reading.warnings.len(), 1);
     }
 }

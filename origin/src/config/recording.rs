@@ -19,9 +19,10 @@ section! {
         /// "s3://BUCKET/PREFIX", "gs://…", "az://…", or a folder.
         to: Option<String> = None;
         /// Settings of the storage, such as "endpoint=URL", "region=…", "access_key_id=…" and
-        /// "secret_access_key=…". The provider's usual environment variables apply too.
+        /// "secret_access_key=…"; or a table, whose values can be { env = "NAME" } or
+        /// { file = "PATH" }. The provider's usual environment variables apply too.
         options: StorageOptions = StorageOptions::default();
-        /// What is older than this is deleted. "0s": nothing is.
+        /// What is older than this, such as "30d" or "6 months", is deleted. "0s": nothing is.
         keep: Duration = Duration::ZERO;
         /// Whether a recording starts with its stream. Otherwise the API starts it.
         automatic: bool = true;

@@ -2,6 +2,7 @@
 
 use headwater_transcode::video::{BUILT_IN_ENCODER, Rung};
 
+use super::units;
 use super::value::{Input, Value, keywords, quoted, quoted_list};
 
 impl Value for Vec<Rung> {
@@ -11,11 +12,20 @@ impl Value for Vec<Rung> {
             .into()
     }
     fn read(input: Input<'_>) -> Option<Self> {
-        input.one_or_more()?.into_iter().map(|text| text.parse().ok()).collect()
+        input.items()?.into_iter().map(rung).collect()
     }
     fn render(&self) -> String {
         quoted_list(self.iter())
     }
+}
+
+/// Takes the same spellings of a bitrate as the other keys.
+fn rung(text: &str) -> Option<Rung> {
+    text.parse().ok().or_else(|| {
+        let (size, bitrate) = text.split_once('@')?;
+        let kbps = units::bits_per_second(bitrate)? as f64 / 1e3;
+        format!("{size}@{kbps}kbps").parse().ok()
+    })
 }
 
 keywords! {
@@ -58,5 +68,16 @@ impl Value for EncoderName {
     }
     fn render(&self) -> String {
         quoted(&self.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rungs_bitrate_has_the_usual_spellings() {
+        assert_eq!(rung("480p @ 1.5 Mbit/s"), Some("480p@1500kbps".parse().unwrap()));
+        assert_eq!([rung("480p@1Gbit/s"), rung("480p@1"), rung("480")], [None; 3]);
     }
 }

@@ -52,6 +52,11 @@ pub trait Section {
     /// # Errors
     /// The key is unknown, or the value is not allowed.
     fn set(&mut self, key: &str, input: Input<'_>) -> Result<(), SetError>;
+    /// Whether the value of `key` may be a secret.
+    #[doc(hidden)]
+    fn is_secret(&self, _key: &str) -> bool {
+        false
+    }
 }
 
 pub(super) fn read<T: Value>(input: Input<'_>) -> Result<T, SetError> {
@@ -128,6 +133,10 @@ macro_rules! section {
                     _ => return Err(SetError::UnknownKey),
                 }
                 Ok(())
+            }
+
+            fn is_secret(&self, key: &str) -> bool {
+                $((key == stringify!($key) && <$ty as Value>::SECRET))||*
             }
         }
     };
@@ -390,8 +399,8 @@ section! {
         /// A publisher's bitrate, averaged over a few seconds; above it the publisher is
         /// disconnected.
         publisher_bitrate: BitRate = BitRate::mbps(100), in (BitRate(100_000), BitRate::mbps(10_000));
-        /// Open HTTP connections; local clients may open a few more. At the limit an idle
-        /// connection is evicted. With HTTPS, each of the two listeners gets half.
+        /// Open HTTP connections, with rooms' WebSockets; local clients may open a few more. At the
+        /// limit an idle connection is evicted. With HTTPS, each of the two listeners gets half.
         http_connections: u32 = 20_000, in (1, 10_000_000);
         /// Maximum time from connecting until the first request's header is complete.
         http_header_timeout: Duration = secs(10), in (ms(100), secs(300));
@@ -515,7 +524,7 @@ pub fn default_file() -> String {
     let mut text = String::from(
         "# The configuration of Headwater with every key at its default. All keys are optional.\n\
          # Environment variables override this file: HEADWATER_HTTP__LISTEN sets http.listen;\n\
-         # their lists are comma-separated.\n",
+         # their lists are comma-separated. A secret can be { env = \"NAME\" } or { file = \"PATH\" }.\n",
     );
     let (config, extended) = (RawConfig::default(), ExtendedConfig::default());
     let more = extended.sections();

@@ -5,7 +5,8 @@ use headwater_hls::service::SteeringOffer;
 use toml::de::DeValue;
 
 use super::extended::{AuthKey, AuthRule, AuthUser, Pathway, PlayRule, Renditions, Webhook};
-use super::read::{Origin, Reading, full_key, set_key};
+use super::key;
+use super::read::{Origin, Reading, full_key};
 use super::schema::Section;
 use super::value::Input;
 
@@ -45,6 +46,7 @@ impl Reading {
         origin: Origin,
         locate: &dyn Fn(usize) -> Origin,
     ) {
+        self.forget_warnings(name);
         match name {
             "auth.keys" => self.extended.keys = self.list(value, origin, locate),
             "auth.users" => self.extended.users = self.list(value, origin, locate),
@@ -77,18 +79,15 @@ impl Reading {
             return list;
         };
         for (start, table) in items {
-            let (mut item, errors_before) = (T::default(), self.errors.len());
+            let (mut item, mut is_complete) = (T::default(), true);
             for (key, value) in table {
-                if let Err(message) =
-                    set_key(vec![&mut item], &[], key.get_ref(), Input::Toml(value.get_ref()))
-                {
-                    self.error(locate(key.span().start), &full_key(name, key.get_ref()), message);
-                }
+                let setting = (key.get_ref().as_ref(), Input::Toml(value.get_ref()));
+                let outcome = key::set(vec![&mut item], &[], setting, &mut self.secrets);
+                let path = full_key(name, key.get_ref());
+                is_complete &= self.note_outcome(&path, &locate(key.span().start), outcome);
             }
-            if self.errors.len() == errors_before
-                && let Err(message) = item.validate(&list, &mut self.warnings)
-            {
-                self.error(locate(start), name, message);
+            if is_complete && let Err(message) = item.validate(&list, &mut self.warnings) {
+                self.error(locate(start), name, self.secrets.redact(&message));
             }
             list.push(item);
         }

@@ -1,6 +1,6 @@
 //! The types of configuration values, and how each is parsed and rendered.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -8,6 +8,9 @@ use headwater_cluster::id::{NodeName, Region};
 use headwater_media::StreamName;
 use toml::de::DeValue;
 use tracing_subscriber::filter::{LevelFilter, Targets};
+
+use super::schema::all_interfaces;
+use super::units;
 
 /// An unparsed value.
 #[derive(Clone, Copy)]
@@ -27,9 +30,14 @@ impl<'a> Input<'a> {
         }
     }
 
-    /// The items of a list of strings.
+    /// The items of a list of strings, or the lines of one string.
     pub(super) fn items(self) -> Option<Vec<&'a str>> {
         match self {
+            Self::Toml(DeValue::String(text)) => {
+                let lines: Vec<_> = text.lines().filter(|line| !line.trim().is_empty()).collect();
+                // An empty list often means "anywhere" or "all".
+                (!lines.is_empty()).then_some(lines)
+            }
             Self::Toml(value) => {
                 value.as_array()?.iter().map(|item| item.get_ref().as_str()).collect()
             }
@@ -38,11 +46,6 @@ impl<'a> Input<'a> {
                 Some(items.filter(|item| !item.is_empty()).collect())
             }
         }
-    }
-
-    /// Like [`Self::items`]; one string counts as a list of one.
-    pub(super) fn one_or_more(self) -> Option<Vec<&'a str>> {
-        self.items().or_else(|| Some(vec![self.text()?]))
     }
 
     /// The value for an error message, truncated.
@@ -99,7 +102,11 @@ impl Value for bool {
     fn read(input: Input<'_>) -> Option<Self> {
         match input {
             Input::Toml(value) => value.as_bool(),
-            Input::Text(text) => text.trim().parse().ok(),
+            Input::Text(text) => match text.trim().to_lowercase().as_str() {
+                "true" | "yes" | "on" | "1" => Some(true),
+                "false" | "no" | "off" | "0" => Some(false),
+                _ => None,
+            },
         }
     }
     fn render(&self) -> String {
@@ -146,11 +153,27 @@ macro_rules! string_values {
 const NAME: &str = "1 to 64 characters of A-Z a-z 0-9 . _ - such as";
 
 string_values! {
-    SocketAddr: "an IP address with a port such as \"0.0.0.0:8080\" or \"[::]:8080\"";
     IpAddr: "an IP address such as \"127.0.0.2\" or \"::1\"";
     StreamName: "a stream's name such as \"demo\" or \"auction/lot-7\"";
     NodeName: format!("{NAME} \"origin-1\"");
     Region: format!("{NAME} \"eu-west\"");
+}
+
+impl Value for SocketAddr {
+    fn allowed() -> String {
+        "an IP address with a port such as \"0.0.0.0:8080\" or \"[::]:8080\"".into()
+    }
+    fn read(input: Input<'_>) -> Option<Self> {
+        let text = input.text()?;
+        match text.split_once(':')? {
+            ("", port) => port.parse().ok().map(all_interfaces),
+            ("localhost", port) => Some((Ipv4Addr::LOCALHOST, port.parse().ok()?).into()),
+            _ => text.parse().ok(),
+        }
+    }
+    fn render(&self) -> String {
+        quoted(&self.to_string())
+    }
 }
 
 /// An optional value: the empty string is `None`.
@@ -196,30 +219,12 @@ impl Value for PathBuf {
     }
 }
 
-/// Splits `"200ms"` into its number and its unit.
-fn with_unit(text: &str) -> Option<(f64, &str)> {
-    let at = text.find(|c: char| !c.is_ascii_digit() && c != '.')?;
-    let (number, unit) = text.split_at_checked(at)?;
-    let number: f64 = number.parse().ok()?;
-    Some((number, unit.trim()))
-}
-
-/// `number` times `unit`; `None` if the product is fractional or too large.
-fn count(number: f64, unit: u64) -> Option<u64> {
-    /// `f64` represents all integers up to this exactly.
-    const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
-    let exact = number * unit as f64;
-    // 8.2 times a million is 8,199,999.999…
-    let total = exact.round();
-    let is_whole = (exact - total).abs() <= exact * 4.0 * f64::EPSILON;
-    (is_whole && (0.0..=EXACT_MAX).contains(&total)).then_some(total as u64)
-}
-
-/// Parses a number with one of `units`.
-fn read_units(input: Input<'_>, units: &[(&str, u64)]) -> Option<u64> {
-    let (number, unit) = with_unit(input.text()?)?;
-    let (_, size) = units.iter().find(|(name, _)| *name == unit)?;
-    count(number, *size)
+/// Parses a number with its unit. Zero needs none.
+fn quantity(input: Input<'_>, parse: fn(&str) -> Option<u64>) -> Option<u64> {
+    if input.text() == Some("0") || u32::read(input) == Some(0) {
+        return Some(0);
+    }
+    parse(input.text()?)
 }
 
 /// Renders with the largest unit that gives a whole number; `units` is sorted largest first.
@@ -242,10 +247,11 @@ const DURATION_UNITS: [(&str, u64); 6] = [
 
 impl Value for Duration {
     fn allowed() -> String {
-        "a duration with a unit (us, ms, s, m, h, d) such as \"200ms\" or \"10s\"".into()
+        "a duration with a unit (ms, s, min, h, d, w, months, y) such as \"200ms\" or \"1h30m\""
+            .into()
     }
     fn read(input: Input<'_>) -> Option<Self> {
-        read_units(input, &DURATION_UNITS).map(Self::from_micros)
+        quantity(input, units::microseconds).map(Self::from_micros)
     }
     fn render(&self) -> String {
         render_units(u64::try_from(self.as_micros()).unwrap_or(u64::MAX), &DURATION_UNITS)
@@ -275,10 +281,10 @@ const SIZE_UNITS: [(&str, u64); 4] =
 
 impl Value for ByteSize {
     fn allowed() -> String {
-        "a size with a unit (B, KiB, MiB, GiB) such as \"64MiB\"".into()
+        "a size with a unit (B, KiB, MiB, GiB, or kB, MB, GB) such as \"64MiB\"".into()
     }
     fn read(input: Input<'_>) -> Option<Self> {
-        read_units(input, &SIZE_UNITS).map(Self)
+        quantity(input, units::bytes).map(Self)
     }
     fn render(&self) -> String {
         render_units(self.0, &SIZE_UNITS)
@@ -305,7 +311,7 @@ impl Value for BitRate {
         "a bitrate with a unit (bps, kbps, Mbps, Gbps) such as \"50Mbps\"".into()
     }
     fn read(input: Input<'_>) -> Option<Self> {
-        read_units(input, &RATE_UNITS).map(Self)
+        quantity(input, units::bits_per_second).map(Self)
     }
     fn render(&self) -> String {
         render_units(self.0, &RATE_UNITS)
@@ -362,7 +368,7 @@ macro_rules! keywords {
                 format!("one of {}", keywords.join(", "))
             }
             fn read(input: Input<'_>) -> Option<Self> {
-                match input.text()? {
+                match input.text()?.to_lowercase().as_str() {
                     $($word => Some(Self::$variant),)*
                     _ => None,
                 }
@@ -477,9 +483,31 @@ mod tests {
         {
             assert_eq!(read::<Duration>(bad), None, "{bad}");
         }
-        for bad in ["64", "64MB", "0.3B", "MiB", "-1B"] {
+        for bad in ["64", "0.3B", "MiB", "-1B"] {
             assert_eq!(read::<ByteSize>(bad), None, "{bad}");
         }
+    }
+
+    #[test]
+    fn the_spellings_of_other_programs_are_read() {
+        assert_eq!((read("0"), read("0")), (Some(Duration::ZERO), Some(ByteSize(0))));
+        assert_eq!(["1", "Yes", "off"].map(read), [true, true, false].map(Some));
+        assert_eq!(read("JSON"), Some(LogFormat::Json));
+        for (text, meant) in [(":8080", "[::]:8080"), ("localhost:80", "127.0.0.1:80")] {
+            assert_eq!(read::<SocketAddr>(text), Some(meant.parse().unwrap()));
+        }
+        for bad in [":", "::80", "localhost:", "example.org:80"] {
+            assert_eq!(read::<SocketAddr>(bad), None, "{bad}");
+        }
+    }
+
+    #[test]
+    fn one_text_is_a_list_unless_it_is_empty() {
+        let items = |text: &'static str| {
+            Input::Toml(&DeValue::String(text.into())).items().map(|items| items.join("|"))
+        };
+        assert_eq!(items("a, b\r\n\nc"), Some("a, b|c".into()));
+        assert_eq!(items(" "), None);
     }
 
     #[test]
