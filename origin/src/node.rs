@@ -164,7 +164,7 @@ impl Node {
             config,
         });
         let mut errors = BindErrors::default();
-        let http = errors.collect(values.http.enabled.then(|| bind_http(&app.config)));
+        let http = errors.collect(values.http.enabled.then(|| bind_http(&app)));
         let sfu = errors.collect(values.webrtc.enabled.then(|| bind_webrtc(&app)));
         let rtmp = OptionFuture::from(
             values.rtmp.enabled.then(|| bind_rtmp(&app, "rtmp", values.rtmp.listen)),
@@ -469,7 +469,11 @@ impl BindErrors {
 fn bind_webrtc(app: &App) -> anyhow::Result<Sfu> {
     let listen = app.config.values().webrtc.listen;
     let load_max = app.config.extended().limits.webrtc_load;
-    let started = Sfu::start(options::sfu(&app.config)).inspect(|sfu| sfu.limit_load(load_max));
+    let tcp = options::webrtc_tcp(app);
+    let started = Sfu::start(options::sfu(&app.config)).inspect(|sfu| {
+        sfu.limit_load(load_max);
+        sfu.limit_tcp(move |peer| tcp.admit(peer));
+    });
     started.map_err(|error| match error {
         // A worker's port may differ from the configured one.
         SfuError::Bind { address, source } => {
@@ -479,9 +483,10 @@ fn bind_webrtc(app: &App) -> anyhow::Result<Sfu> {
     })
 }
 
-fn bind_http(config: &Config) -> anyhow::Result<HttpServer> {
-    let options = options::http(config);
-    HttpServer::bind(options).with_context(|| cannot_listen("http", options.listen))
+fn bind_http(app: &App) -> anyhow::Result<HttpServer> {
+    let options = options::http(&app.config);
+    let http = HttpServer::bind(options).with_context(|| cannot_listen("http", options.listen))?;
+    Ok(http.with_limits(options::http_limits(app)))
 }
 
 async fn bind_rtmp(app: &App, section: &str, listen: SocketAddr) -> anyhow::Result<RtmpServer> {
