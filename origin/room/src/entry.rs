@@ -24,6 +24,13 @@ impl Hash {
         Self(digest(&SHA256, bytes).as_ref().try_into().unwrap_or_default())
     }
 
+    /// Reads what `Display` writes.
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let byte = |at: usize| u8::from_str_radix(text.get(2 * at..2 * at + 2)?, 16).ok();
+        let bytes: Option<Vec<u8>> = (0..text.len() / 2).map(byte).collect();
+        bytes?.try_into().ok().map(Self)
+    }
+
     /// A key for a list of texts.
     pub(crate) fn key(texts: &[&str]) -> u128 {
         let Self(hash) = Self::of(Value::from(texts).to_string().as_bytes());

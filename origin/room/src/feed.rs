@@ -16,6 +16,9 @@ const TOPICS_MAX: usize = 1_500;
 /// Chat messages and bids that a new listener gets.
 const RECENT_MAX: usize = 50;
 
+/// Begins the topic of the message that empties the feed of a deleted room. The time follows.
+const DELETION: &str = "deletion/";
+
 /// What a message means for the feed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Effect {
@@ -38,6 +41,17 @@ pub(crate) struct Message {
     pub(crate) effect: Effect,
     /// One JSON object.
     pub(crate) text: String,
+}
+
+impl Message {
+    /// It empties the feed. Listeners get a `gap` in its place.
+    pub(crate) fn is_deletion(&self) -> bool {
+        matches!(&self.effect, Effect::State(topic) if topic.starts_with(DELETION))
+    }
+}
+
+pub(crate) fn deletion_topic(time: u64) -> String {
+    format!("{DELETION}{time}")
 }
 
 /// The topic of the question that was first sent at `position`.
@@ -64,6 +78,9 @@ impl Feed {
         if position <= self.newest.position {
             return;
         }
+        if message.is_deletion() {
+            *self = Self { evicted: position, ..Self::default() };
+        }
         self.newest = Cursor { position, seq: self.newest.seq.max(message.cursor.seq) };
         match &message.effect {
             Effect::State(topic) => self.set_topic(topic, position),
@@ -78,7 +95,16 @@ impl Feed {
         self.history.push_back((position, message.text.len()));
         self.history_bytes += message.text.len();
         self.messages.insert(position, Arc::new(message));
-        while self.history.len() > HISTORY_MAX || self.history_bytes > HISTORY_BYTES_MAX {
+        self.trim(HISTORY_BYTES_MAX);
+    }
+
+    pub(crate) fn history_bytes(&self) -> usize {
+        self.history_bytes
+    }
+
+    /// Evicts history until `bytes_max` remain.
+    pub(crate) fn trim(&mut self, bytes_max: usize) {
+        while self.history.len() > HISTORY_MAX || self.history_bytes > bytes_max {
             let Some((oldest, bytes)) = self.history.pop_front() else { break };
             self.history_bytes -= bytes;
             self.evicted = self.evicted.max(oldest);
@@ -92,10 +118,8 @@ impl Feed {
         let mut outdated = self.topics.insert(topic.to_owned(), position);
         if self.topics.len() > TOPICS_MAX {
             // Questions go first: clients make them.
-            let oldest = self
-                .topics
-                .iter()
-                .min_by_key(|(topic, at)| (!topic.starts_with("question/"), **at));
+            let rank = |topic: &str| (topic.starts_with(DELETION), !topic.starts_with("question/"));
+            let oldest = self.topics.iter().min_by_key(|(topic, at)| (rank(topic), **at));
             outdated =
                 oldest.map(|(topic, _)| topic.clone()).and_then(|topic| self.topics.remove(&topic));
         }

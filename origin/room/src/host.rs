@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::chain;
 use crate::cursor::{Cursor, Position};
-use crate::entry::Hash;
-use crate::feed::{Effect, Feed, Message, question_topic};
+use crate::entry::{Hash, Head};
+use crate::feed::{Effect, Feed, Message, deletion_topic, question_topic};
 use crate::message::Refused;
 use crate::rules::Room;
 
@@ -106,21 +107,44 @@ impl Host {
         (offset < log_bytes).then(|| (offset, (log_bytes - offset).min(REPLAYED_BYTES)))
     }
 
+    /// Whether all of `log`, the bytes that [`Self::unread`] named, is there and intact.
+    pub(crate) fn is_intact(&self, log: &[u8], size: u64) -> bool {
+        let mut lines = chain::lines(log).skip(self.is_mid_line.into());
+        log.len() as u64 == size
+            && log.contains(&b'\n')
+            && lines.all(|line| chain::hash_of(line).is_some())
+    }
+
+    /// Goes on after `head`, since the log cannot be read up to there. Listeners start over.
+    pub(crate) fn skip_to(&mut self, feed: &mut Feed, head: Head) {
+        (self.offset, self.is_mid_line, self.outdated) = (Some(head.bytes), false, None);
+        if feed.newest.seq < head.seq {
+            self.last.number += 1;
+            feed.evicted = self.last;
+        }
+    }
+
+    /// Empties the feed of a room that was deleted at `time`, unless that is done.
+    pub(crate) fn forget_deleted(&mut self, feed: &mut Feed, time: u64, now: u64) {
+        let topic = deletion_topic(time);
+        if feed.state_of(&topic).is_none() {
+            *self = Self { last: self.last, ..Self::new(0, 0) };
+            feed.newest.seq = 0;
+            self.send(feed, Effect::State(topic), json!({ "kind": "gap" }), now);
+        }
+    }
+
     /// Sends the entries in `log`, the bytes that [`Self::unread`] named.
     pub(crate) fn send_entries(&mut self, feed: &mut Feed, log: &[u8], now: u64) {
         let mut has_skipped = false;
-        for line in log.split_inclusive(|byte| *byte == b'\n').filter(|line| line.ends_with(b"\n"))
-        {
+        for line in chain::lines(log) {
             self.offset = self.offset.map(|offset| offset + line.len() as u64);
             if std::mem::take(&mut self.is_mid_line) {
                 has_skipped = true;
                 continue;
             }
             let Ok(entry) = serde_json::from_slice::<Value>(line) else {
-                tracing::error!(
-                    offset = self.offset,
-                    "a room's log file is damaged: delete it and restart this node"
-                );
+                tracing::error!(offset = self.offset, "an entry of a room's log is not JSON");
                 continue;
             };
             if std::mem::take(&mut has_skipped) && entry["seq"].as_u64() > Some(feed.newest.seq + 1)

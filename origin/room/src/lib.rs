@@ -4,25 +4,34 @@
 //! them into the [`entry`]s of a room's log. One origin, the room's *host*, numbers those entries, chat
 //! and reactions; the [`hub`] of every node with listeners follows it.
 
+mod chain;
 pub mod cursor;
+mod disk;
 pub mod entry;
 mod feed;
 mod host;
 pub mod hub;
 mod limits;
-mod log_files;
 pub mod message;
 mod replica;
 pub mod rules;
+#[doc(hidden)]
+pub mod testing;
 pub mod verify;
 
+#[doc(hidden)]
+pub use disk::{Disk, file_of};
 pub use replica::Replica;
+#[doc(hidden)]
+pub use replica::{Export, import_log};
 
 /// Parses untrusted bytes as everything that a room reads, for fuzzing.
 #[doc(hidden)]
 pub fn fuzz_target(bytes: &[u8]) {
     let _ = verify::verify(bytes, None);
     let _ = rules::Rooms::default().apply_encoded(1, bytes);
+    let _ = entry::Head::default().followed_by(bytes);
+    let _ = Export::decode(bytes);
     let _ = postcard::from_bytes::<hub::Call>(bytes);
     if let Ok(text) = std::str::from_utf8(bytes) {
         let _ = message::Incoming::parse(text);

@@ -66,8 +66,11 @@ pub fn verify(log: impl BufRead, receipt: Option<&Value>) -> Result<Verified, Fa
         }
         let entry = check(bytes, &mut verified).map_err(|what| Fault::Entry { line, what })?;
         if let Some(receipt) = receipt.filter(|it| it["hash"] == verified.hash.to_string()) {
+            // A receipt repeats an id that was sent as a number, and the entry has its text.
+            let text =
+                |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
             let differs = |member: &&str| {
-                receipt.get(member).is_some_and(|it| Some(it) != entry.get(*member))
+                receipt.get(member).is_some_and(|it| Some(text(it)) != entry.get(*member).map(text))
             };
             if let Some(member) = ["seq", "id", "lot", "amount"].into_iter().find(differs) {
                 return Err(Fault::OtherReceipt { line, member });

@@ -9,7 +9,7 @@ use headwater_media::StreamName;
 use serde_json::{Value, json};
 
 use super::batcher::Batcher;
-use super::calls::{Call, ask};
+use super::calls::{Call, ask_or};
 use super::{Hub, within};
 use crate::cursor::Cursor;
 use crate::host::{Author, Post, Posted, count_reaction};
@@ -133,10 +133,11 @@ impl Hub {
             }
             Request::Reaction(name) => {
                 count_reaction(&mut self.open(&client.room)?.state.lock().reactions, name, 1);
+                self.counting.lock().insert(client.room.clone());
                 return Ok(accepted);
             }
         };
-        Ok(self.operations.push(operation).await?.describe())
+        Ok(self.operations.push(operation).await??.describe())
     }
 
     /// Checks the client's rights and limits.
@@ -162,18 +163,19 @@ impl Hub {
             ));
         }
         let (settings, now, mut limits) = (self.node.settings(), self.now(), self.limits.lock());
-        if !limits.subjects.take((client.key(), class), settings.subject_rate, now) {
-            return Err(Refused::new(
-                "too-many",
-                "too many messages from this subject ([rooms] subject_rate): slow down",
-            ));
-        }
+        // The address first: a guest chooses its subjects, and each takes memory.
         if client.address.is_some_and(|it| {
             !limits.addresses.take(client_network(it), settings.address_rate, now)
         }) {
             return Err(Refused::new(
                 "too-many",
                 "too many messages from this address ([rooms] address_rate): slow down",
+            ));
+        }
+        if !limits.subjects.take((client.key(), class), settings.subject_rate, now) {
+            return Err(Refused::new(
+                "too-many",
+                "too many messages from this subject ([rooms] subject_rate): slow down",
             ));
         }
         Ok(())
@@ -233,9 +235,12 @@ impl Hub {
         }
         let start = || {
             let node = Arc::clone(&self.node);
-            Batcher::start(move |posts| {
+            Batcher::start(move |posts: Vec<_>| {
                 let node = Arc::clone(&node);
-                async move { ask(&*node, Some(host), &Call::Post(posts)).await }
+                async move {
+                    ask_or(&*node, Some(host), &Call::PostHere(posts.clone()), Call::Post(posts))
+                        .await
+                }
             })
         };
         let posted = self.posts.lock().entry(host).or_insert_with(start).push((room.clone(), post));

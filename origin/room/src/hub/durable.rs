@@ -1,41 +1,39 @@
-//! Commits operations, closes lots on time, and reads and repairs the logs.
+//! What an operator does with the replicated rooms: changes, reads, lists and deletes them.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use headwater_media::StreamName;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::Hub;
 use super::calls::{Call, ask};
-use super::{Hub, Node};
-use crate::Replica;
+use super::commit::Committer;
+use super::reader::LogReader;
+use crate::Export;
+use crate::entry::{Hash, Head};
 use crate::message::{Refused, merge};
-use crate::rules::{Action, Applied, Operation, Receipt, Room};
+use crate::rules::{Action, Note, Operation, Receipt, Room};
 
-/// Half of what the cluster's messages hold.
-const LOG_CHUNK_BYTES: u64 = 512 << 10;
-/// How often an origin with a timed lot checks whether it has become the leader.
-const LEADER_POLL_MS: u64 = 100;
-/// The least time between two looks at what is due.
-const DUE_INTERVAL: Duration = Duration::from_millis(10);
-const REPAIR_INTERVAL: Duration = Duration::from_secs(1);
+/// Rooms in one answer, which keeps it below the cluster's message limit.
+const LIST_MAX: usize = 1_000;
+/// How long a deletion waits for the receivers of the room's last closings.
+const REPORT_WAIT: Duration = Duration::from_secs(2);
 
-pub(super) async fn commit(
-    node: Arc<dyn Node>,
-    is_origin: bool,
-    batch: Vec<Operation>,
-) -> Result<Vec<Receipt>, String> {
-    if !is_origin {
-        return ask(&*node, None, &Call::Commit(batch)).await;
-    }
-    let batch = postcard::to_stdvec(&batch).map_err(|error| error.to_string())?;
-    let applied: Applied =
-        postcard::from_bytes(&node.commit(batch).await?).map_err(|error| error.to_string())?;
-    metrics::counter!("headwater_room_batches_total").increment(1);
-    for (room, entry) in &applied.closed {
-        StreamName::parse(room).into_iter().for_each(|room| node.lot_closed(&room, entry));
-    }
-    Ok(applied.receipts)
+/// A room in a list.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Summary {
+    /// Its stream's name.
+    pub room: String,
+    /// The number of entries in its log.
+    pub seq: u64,
+    /// The size of its log.
+    pub bytes: u64,
+    /// The lots that it lists.
+    pub lots: usize,
+    /// Those that take bids.
+    pub open_lots: usize,
 }
 
 impl Hub {
@@ -52,7 +50,7 @@ impl Hub {
         let id = headwater_access::signing::random_text(12).map_err(Refused::unavailable)?;
         self.operations
             .push(Operation { room: room.to_string(), subject: subject.to_owned(), id, action })
-            .await
+            .await?
     }
 
     /// A room's current state, and the size of its log.
@@ -60,7 +58,7 @@ impl Hub {
     /// # Errors
     /// No origin with a quorum answers.
     pub async fn describe(&self, room: &StreamName) -> Result<(Value, u64), String> {
-        let (text, log_bytes): (String, u64) = match self.replica {
+        let (text, log_bytes): (String, u64) = match self.committer {
             Some(_) => self.describe_here(room).await?,
             None => ask(&*self.node, None, &Call::Describe(room.clone())).await?,
         };
@@ -69,109 +67,157 @@ impl Hub {
 
     pub(super) async fn describe_here(&self, name: &StreamName) -> Result<(String, u64), String> {
         self.node.catch_up().await?;
-        let (rooms, empty) = (self.replica()?.rooms(), Room::default());
+        let (rooms, empty) = (self.committer()?.replica.rooms(), Room::default());
         let room = rooms.room(name.as_str()).unwrap_or(&empty);
         let mut described = room.describe();
         merge(&mut described, json!({ "room": name.as_str() }));
         Ok((described.to_string(), room.head.bytes))
     }
 
-    fn replica(&self) -> Result<&Replica, String> {
-        self.replica.as_deref().ok_or_else(|| "this node is a relay".to_owned())
+    /// Up to `limit` rooms, and 1,000 at most, whose names follow `after`.
+    ///
+    /// # Errors
+    /// No origin with a quorum answers.
+    #[doc(hidden)]
+    pub async fn list(&self, after: &str, limit: usize) -> Result<Vec<Summary>, String> {
+        match self.committer {
+            Some(_) => self.list_here(after, limit).await,
+            None => ask(&*self.node, None, &Call::List { after: after.to_owned(), limit }).await,
+        }
     }
 
-    /// Some of a room's log from `offset`, at least a byte, from any origin that has it.
+    pub(super) async fn list_here(
+        &self,
+        after: &str,
+        limit: usize,
+    ) -> Result<Vec<Summary>, String> {
+        self.node.catch_up().await?;
+        let summary = |(name, room): (&String, &Room)| Summary {
+            room: name.clone(),
+            seq: room.head.seq,
+            bytes: room.head.bytes,
+            lots: room.lots.len(),
+            open_lots: room.open_lots().count(),
+        };
+        let rooms = self.committer()?.replica.rooms();
+        Ok(rooms.after(after).take(limit.min(LIST_MAX)).map(summary).collect())
+    }
+
+    /// Some of a room's log from `offset`, at least a byte, from any origin that has it. Its chain is
+    /// not checked.
     ///
     /// # Errors
     /// None has.
     pub async fn read_log(&self, room: &str, offset: u64) -> Result<Vec<u8>, String> {
-        let mut read = self.read_log_here(room, offset);
+        let mut read = self.read_whole_copy(room.to_owned(), offset).await;
+        let call = Call::ReadLog { room: room.to_owned(), offset };
         for origin in self.node.origins().into_iter().filter(|origin| *origin != self.node.id()) {
             if read.is_err() {
-                read = ask(
-                    &*self.node,
-                    Some(origin),
-                    &Call::ReadLog { room: room.to_owned(), offset },
-                )
-                .await;
+                read = ask(&*self.node, Some(origin), &call).await;
             }
         }
         read
     }
 
-    pub(super) fn read_log_here(&self, room: &str, offset: u64) -> Result<Vec<u8>, String> {
-        let bytes = self
-            .replica()?
-            .files
-            .read(room, offset, LOG_CHUNK_BYTES)
-            .map_err(|error| error.to_string())?;
-        if bytes.is_empty() {
-            Err(format!("no origin has the log of {room} from byte {offset}"))
-        } else {
-            Ok(bytes)
+    /// Reads a room's whole log as it is now, checked against its chain.
+    ///
+    /// # Errors
+    /// No origin with a quorum answers.
+    #[doc(hidden)]
+    pub async fn export_log(&self, room: &StreamName) -> Result<LogReader, String> {
+        let (state, bytes) = self.describe(room).await?;
+        let end = state["seq"].as_u64().zip(state["hash"].as_str().and_then(Hash::parse));
+        let (seq, hash) = end.ok_or("the origin's description of the room has no head")?;
+        Ok(self.log_until(room.as_str(), Head { seq, hash, bytes }))
+    }
+
+    /// Reads a room's log up to `head`, checked against its chain.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn log_until(&self, room: &str, head: Head) -> LogReader {
+        let replica = self.committer.as_ref().map(|committer| &committer.replica);
+        LogReader::new(&self.node, replica, room, (Head::default(), head))
+    }
+
+    /// On an origin: all rooms as they are now.
+    ///
+    /// # Errors
+    /// There is no quorum, or this is a relay.
+    #[doc(hidden)]
+    pub async fn export(&self) -> Result<Export, String> {
+        let replica = &self.committer()?.replica;
+        self.node.catch_up().await?;
+        Ok(Export::of(replica.rooms().clone()))
+    }
+
+    /// On an origin: whether the room that `exported` has under this name was deleted since.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn was_deleted(&self, room: &str, exported: &Export) -> bool {
+        self.committer.as_ref().is_some_and(|committer| {
+            let rooms = committer.replica.rooms();
+            rooms.room(room).is_none() || rooms.deleted_at(room) > Some(exported.time())
+        })
+    }
+
+    /// Deletes a room that has no open lot, with its log, on every origin. Without `force`, every
+    /// receiver must have the room's closings.
+    ///
+    /// # Errors
+    /// There is no such room, it is in use, or the outcome is unknown.
+    pub async fn delete_room(&self, room: &StreamName, force: bool) -> Result<(), Refused> {
+        match self.committer {
+            Some(_) => self.delete_here(room, force).await,
+            None => {
+                let call = Call::Delete { room: room.clone(), force };
+                ask(&*self.node, None, &call).await.map_err(Refused::unavailable)?
+            }
         }
     }
 
-    /// As the leader, commits an empty batch whenever a lot is due to open or close.
-    pub(super) async fn keep_time(&self, replica: &Replica) {
-        let mut changes = replica.changes.subscribe();
-        loop {
-            changes.mark_unchanged();
-            let due = replica.rooms().next_due();
-            match due.map(|due| due.saturating_sub(self.now())) {
-                // The replica outlives this loop.
-                None => drop(changes.changed().await),
-                Some(0) if self.node.is_leader() => {
-                    if let Err(error) = commit(Arc::clone(&self.node), true, Vec::new()).await {
-                        tracing::debug!(error, "cannot open or close a lot yet");
-                    }
-                }
-                Some(wait @ 1..LEADER_POLL_MS) => {
-                    tokio::time::sleep(Duration::from_millis(wait)).await
-                }
-                Some(_) => tokio::time::sleep(Duration::from_millis(LEADER_POLL_MS)).await,
-            }
-            tokio::time::sleep(DUE_INTERVAL).await;
+    pub(super) async fn delete_here(&self, room: &StreamName, force: bool) -> Result<(), Refused> {
+        let (committer, room) = (self.committer().map_err(Refused::unavailable)?, room.as_str());
+        self.node.catch_up().await.map_err(Refused::unavailable)?;
+        let (head, earlier_deletion) = deletable(committer, room)?;
+        if !force {
+            await_reports(committer, room).await?;
+        }
+        if !committer.may_use_notes().await {
+            let detail = "rooms can be deleted once every origin is up and runs this version";
+            return Err(Refused::new("too-old", detail));
+        }
+        let note = Note::Delete { room: room.to_owned(), head };
+        committer.commit(Vec::new(), vec![note]).await.map_err(Refused::unavailable)?;
+        self.node.catch_up().await.map_err(Refused::unavailable)?;
+        let rooms = committer.replica.rooms();
+        match rooms.room(room).is_none() || rooms.deleted_at(room) > earlier_deletion {
+            true => Ok(()),
+            false => Err(Refused::new("in-use", "the room has changed meanwhile, so it stays")),
         }
     }
+}
 
-    /// Fetches what this origin's files lack from the other origins.
-    pub(super) async fn repair_logs(&self, replica: &Replica) {
-        let mut changes = replica.changes.subscribe();
-        loop {
-            changes.mark_unchanged();
-            let (incomplete, mut has_progressed) = (replica.incomplete(), false);
-            metrics::gauge!("headwater_room_logs_incomplete").set(incomplete.len() as f64);
-            for (room, offset) in &incomplete {
-                let write = |bytes: Vec<u8>| {
-                    replica.files.write(room, *offset, &bytes).map_err(|error| error.to_string())
-                };
-                match self.read_log(room, *offset).await.and_then(write) {
-                    Ok(_) => {
-                        has_progressed = true;
-                        if !replica.incomplete().iter().any(|(name, _)| name == room) {
-                            tracing::info!(room, "a room's log is complete again");
-                        }
-                    }
-                    Err(error) => tracing::debug!(room, error, "cannot complete a room's log yet"),
-                }
-            }
-            if has_progressed {
-                // The snapshot that these entries precede is already on disk.
-                if let Some(replica) = self.replica.clone()
-                    && let Ok(Err(error)) =
-                        tokio::task::spawn_blocking(move || replica.sync()).await
-                {
-                    tracing::error!(%error, "cannot sync a room's log");
-                }
-                replica.changes.send_replace(());
-                continue;
-            }
-            tokio::time::sleep(REPAIR_INTERVAL).await;
-            if incomplete.is_empty() {
-                // The replica outlives this loop.
-                drop(changes.changed().await);
-            }
-        }
+/// The end of the room's log, and when an earlier room of its name was deleted.
+fn deletable(committer: &Committer, name: &str) -> Result<(Head, Option<u64>), Refused> {
+    let rooms = committer.replica.rooms();
+    let room =
+        rooms.room(name).ok_or_else(|| Refused::new("not-found", "there is no such room"))?;
+    match room.open_lots().next() {
+        Some(lot) => Err(Refused::new("in-use", format!("the lot {lot} is open: close it first"))),
+        None => Ok((room.head, rooms.deleted_at(name))),
     }
+}
+
+async fn await_reports(committer: &Committer, room: &str) -> Result<(), Refused> {
+    let (mut changes, members) = (committer.replica.changes.subscribe(), committer.node.members());
+    let is_reported = || {
+        let rooms = committer.replica.rooms();
+        rooms.receivers().is_none_or(|receivers| !receivers.await_news_of(room, &members))
+    };
+    let reported = async { while !is_reported() && changes.changed().await.is_ok() {} };
+    tokio::time::timeout(REPORT_WAIT, reported).await.map_err(|_| {
+        let detail = "a webhook has not received a lot.closed of this room yet: wait for it, or \
+                      add ?force=1 to go without";
+        Refused::new("in-use", detail)
+    })
 }

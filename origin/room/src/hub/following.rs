@@ -1,131 +1,203 @@
-//! Carries feeds down the tree. A node asks each parent for news in all its rooms at once; the
-//! parent holds the request until it has some.
+//! Follows the parents from which this node gets its rooms' feeds. Their side is in `children`.
 
+use std::collections::{HashMap, HashSet};
+use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 
 use headwater_media::StreamName;
-use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
-use super::calls::{Call, ask};
-use super::{Hub, OpenRoom, Source};
-use crate::cursor::Position;
-use crate::feed::Message;
+use super::calls::{Call, NOT_UNDERSTOOD, ask};
+use super::children::{Interest, News, Watch, Watched};
+use super::{Hub, OpenRoom, RoomState, Source};
 
-/// The longest hold, and so the longest wait of a further room for its first request.
-const HOLD: Duration = Duration::from_millis(250);
-/// Half of what the cluster's messages hold.
-const NEWS_BYTES_MAX: usize = 512 << 10;
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// Changes in one request, which keeps it below the cluster's message limit.
+const CHANGES_MAX: usize = 1_000;
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
+const RETRY_PAUSE_MAX: Duration = Duration::from_millis(800);
+/// How soon a parent that had no slot for a room is asked again.
+const REFUSAL_PAUSE: Duration = Duration::from_secs(1);
 
-/// A room that a child follows.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Interest {
-    room: StreamName,
-    after: Position,
-    highest_run: u64,
-    is_ready: bool,
-}
-
-#[derive(Serialize, Deserialize)]
-pub(super) struct News {
-    room: StreamName,
-    messages: Vec<Message>,
-    /// Messages up to here may be missing.
-    evicted: Position,
-    is_all: bool,
+/// The rooms that one parent feeds.
+#[derive(Default)]
+pub(super) struct Subscription {
+    rooms: HashMap<StreamName, Arc<OpenRoom>>,
+    /// Added or dropped, and the parent not told yet.
+    changed: HashSet<StreamName>,
 }
 
 impl Hub {
-    /// Waits briefly for news in any of the rooms.
-    pub(super) async fn news_for(&self, interests: &[Interest]) -> Vec<News> {
-        let rooms: Vec<_> =
-            interests.iter().filter_map(|it| Some((it, self.open(&it.room).ok()?))).collect();
-        for (interest, room) in &rooms {
-            let mut state = room.state.lock();
-            state.highest_run = state.highest_run.max(interest.highest_run);
-        }
-        let mut changes = self.changes.subscribe();
-        let wait = async {
-            loop {
-                let mut budget = NEWS_BYTES_MAX;
-                let news: Vec<_> =
-                    rooms.iter().filter_map(|(it, room)| news_in(room, it, &mut budget)).collect();
-                if !news.is_empty() || changes.changed().await.is_err() {
-                    return news;
-                }
+    /// Changes a room's source. Returns a parent that is not being followed yet.
+    pub(super) fn set_source(
+        &self,
+        room: &Arc<OpenRoom>,
+        state: &mut RoomState,
+        parent: Option<u64>,
+    ) -> Option<u64> {
+        let mut subscriptions = self.subscriptions.lock();
+        if let Source::Parent(old) = state.source {
+            if Some(old) == parent {
+                return None;
             }
-        };
-        tokio::time::timeout(HOLD, wait).await.unwrap_or_default()
+            if let Some(subscription) = subscriptions.get_mut(&old) {
+                subscription.rooms.remove(&room.name);
+                subscription.changed.insert(room.name.clone());
+            }
+        }
+        state.source = parent.map_or(Source::Unknown, Source::Parent);
+        let is_new = !subscriptions.contains_key(&parent?);
+        let subscription = subscriptions.entry(parent?).or_default();
+        subscription.rooms.insert(room.name.clone(), Arc::clone(room));
+        subscription.changed.insert(room.name.clone());
+        parent.filter(|_| is_new)
+    }
+
+    /// Tells the parent about a room again.
+    pub(super) fn renew_interest(&self, parent: u64, room: &StreamName) {
+        if let Some(subscription) = self.subscriptions.lock().get_mut(&parent) {
+            subscription.changed.insert(room.clone());
+        }
     }
 
     /// Follows `parent` for as long as it is some room's source.
     pub(super) async fn follow(self: Arc<Self>, parent: u64) {
-        let is_below = |room: &Arc<OpenRoom>| matches!(room.state.lock().source, Source::Parent(it) if it == parent);
+        let mut pause = RETRY_PAUSE_MIN;
         loop {
-            let rooms: Vec<_> = {
-                let mut followed = self.followed.lock();
-                let rooms: Vec<_> = self.open_rooms().into_iter().filter(is_below).collect();
-                if rooms.is_empty() {
-                    followed.remove(&parent);
-                    return;
+            let began = Instant::now();
+            let error = match self.watch(parent).await {
+                Ok(()) => return,
+                Err(error) if error == NOT_UNDERSTOOD => {
+                    // An older relay may plan another tree, which could close a cycle.
+                    self.avoid(parent, self.rooms_below(parent));
+                    self.poll_older(parent).await
                 }
-                rooms
+                Err(error) => error,
             };
-            let interests = rooms.iter().map(|room| {
-                let state = room.state.lock();
-                let after = state.feed.newest.position;
-                Interest {
-                    room: room.name.clone(),
-                    after,
-                    highest_run: state.highest_run.max(after.run),
-                    is_ready: state.is_ready,
-                }
-            });
-            match ask::<Vec<News>>(&*self.node, Some(parent), &Call::Follow(interests.collect()))
-                .await
-            {
-                Ok(news) => news.into_iter().for_each(|news| self.take_news(&rooms, news)),
-                Err(error) => {
-                    tracing::debug!(parent, error, "cannot follow rooms");
-                    for room in rooms.iter().filter(|room| is_below(room)) {
-                        room.state.lock().failed_parent = Some(parent);
-                    }
-                    tokio::time::sleep(RETRY_PAUSE).await;
+            tracing::debug!(parent, error, "cannot follow rooms");
+            self.avoid(parent, self.rooms_below(parent));
+            pause = if began.elapsed() > RETRY_PAUSE_MAX { RETRY_PAUSE_MIN } else { pause };
+            tokio::time::sleep(pause).await;
+            pause = (pause * 2).min(RETRY_PAUSE_MAX);
+        }
+    }
+
+    /// Ends when no room is left, or with the first request that fails.
+    async fn watch(&self, parent: u64) -> Result<(), String> {
+        let (mut session, mut refused, mut retry_at) = (None, Vec::new(), Instant::now());
+        loop {
+            if Instant::now() >= retry_at {
+                refused.drain(..).for_each(|room| self.renew_interest(parent, &room));
+                retry_at = Instant::now() + REFUSAL_PAUSE;
+            }
+            let Some(watch) = self.next_watch(parent, session) else { return Ok(()) };
+            session = Some(watch.session);
+            match ask(&*self.node, Some(parent), &Call::Watch(watch)).await? {
+                Watched::UnknownSession => session = None,
+                Watched::News(news, full) => {
+                    news.into_iter().for_each(|news| self.take_news(parent, news));
+                    self.avoid(parent, full.iter().filter_map(|room| self.find(room)).collect());
+                    refused.extend(full);
                 }
             }
         }
     }
 
-    fn take_news(&self, rooms: &[Arc<OpenRoom>], news: News) {
-        let Some(room) = rooms.iter().find(|room| room.name == news.room) else { return };
-        self.change(room, |state| {
-            // It may have become the host meanwhile.
-            if matches!(state.source, Source::Parent(_)) {
-                if news.evicted > state.feed.newest.position {
-                    state.feed.evicted = news.evicted;
-                }
-                news.messages.into_iter().for_each(|message| state.feed.push(message));
-                state.is_ready |= news.is_all;
+    /// `None` ends the subscription, as it has no rooms.
+    fn next_watch(&self, parent: u64, session: Option<u64>) -> Option<Watch> {
+        let mut subscriptions = self.subscriptions.lock();
+        let Subscription { rooms, changed } = subscriptions.get_mut(&parent)?;
+        if rooms.is_empty() {
+            subscriptions.remove(&parent);
+            return None;
+        }
+        if session.is_none() {
+            *changed = rooms.keys().cloned().collect();
+        }
+        let (mut added, mut dropped) = (Vec::new(), Vec::new());
+        for name in changed.extract_if(|_| true).take(CHANGES_MAX) {
+            match rooms.get(&name) {
+                Some(room) => added.push(Arc::clone(room)),
+                None => dropped.push(name),
+            }
+        }
+        let has_more = !changed.is_empty();
+        changed.shrink_to(changed.len() * 2);
+        drop(subscriptions);
+        Some(Watch {
+            session: session
+                .unwrap_or_else(|| RandomState::new().hash_one((self.node.id(), self.now()))),
+            is_first: session.is_none(),
+            added: added.iter().map(|room| interest_in(room)).collect(),
+            dropped,
+            has_more,
+        })
+    }
+
+    /// Follows a parent that keeps no sessions. Returns why that has ended.
+    async fn poll_older(&self, parent: u64) -> String {
+        loop {
+            self.subscriptions.lock().entry(parent).or_default().changed.clear();
+            let interests: Vec<_> =
+                self.rooms_below(parent).iter().map(|it| interest_in(it)).collect();
+            if interests.is_empty() {
+                return "no room is left".into();
+            }
+            match ask::<Vec<News>>(&*self.node, Some(parent), &Call::Follow(interests)).await {
+                Ok(news) => news.into_iter().for_each(|news| self.take_news(parent, news)),
+                Err(error) => return error,
+            }
+        }
+    }
+
+    fn rooms_below(&self, parent: u64) -> Vec<Arc<OpenRoom>> {
+        let subscriptions = self.subscriptions.lock();
+        subscriptions
+            .get(&parent)
+            .map(|it| it.rooms.values().cloned().collect())
+            .unwrap_or_default()
+    }
+
+    /// Has these rooms follow their hosts in place of `parent`.
+    fn avoid(&self, parent: u64, rooms: Vec<Arc<OpenRoom>>) {
+        for room in rooms {
+            let mut state = room.state.lock();
+            if state.host != Some(parent) {
+                (state.failed_parent, state.host) = (Some(parent), None);
+                self.settle_now(&room.name);
+            }
+        }
+    }
+
+    fn take_news(&self, parent: u64, news: News) {
+        let Some(room) = self.find(&news.room) else { return };
+        self.change(&room, |state| {
+            // It may have got another source meanwhile. A parent that it has returned to has not been
+            // told yet where to begin.
+            let is_told = || {
+                let subscriptions = self.subscriptions.lock();
+                subscriptions.get(&parent).is_some_and(|it| !it.changed.contains(&room.name))
+            };
+            if matches!(state.source, Source::Parent(it) if it == parent) && is_told() {
+                state.take(news);
             }
         });
     }
 }
 
-fn news_in(room: &OpenRoom, interest: &Interest, budget: &mut usize) -> Option<News> {
+impl RoomState {
+    pub(super) fn take(&mut self, news: News) {
+        if news.evicted > self.feed.newest.position {
+            self.feed.evicted = news.evicted;
+        }
+        news.messages.into_iter().for_each(|message| self.feed.push(message));
+        self.is_ready |= news.is_all;
+    }
+}
+
+pub(super) fn interest_in(room: &OpenRoom) -> Interest {
     let state = room.state.lock();
-    let messages = if state.is_ready && *budget > 0 {
-        state.feed.after(interest.after, *budget)
-    } else {
-        return None;
-    };
-    *budget = budget.saturating_sub(messages.iter().map(|message| message.text.len()).sum());
-    let (evicted, is_all) = (state.feed.evicted, *budget > 0);
-    let messages: Vec<_> = messages.iter().map(|message| Message::clone(message)).collect();
-    (!messages.is_empty() || !interest.is_ready).then(|| News {
-        room: room.name.clone(),
-        messages,
-        evicted,
-        is_all,
-    })
+    let after = state.feed.newest.position;
+    let highest_run = state.highest_run.max(after.run);
+    Interest { room: room.name.clone(), after, highest_run, is_ready: state.is_ready }
 }

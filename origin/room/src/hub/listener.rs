@@ -1,13 +1,15 @@
 //! One client's view of a room's feed.
 
+use std::collections::HashMap;
+use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
+use headwater_access::client_network;
 use headwater_media::StreamName;
 use serde_json::json;
 use tokio::sync::watch;
 
-use super::{Hub, OpenRoom};
+use super::{Client, Hub, OpenRoom, count_refusal};
 use crate::cursor::Cursor;
 use crate::feed::Message;
 use crate::message::Refused;
@@ -22,7 +24,20 @@ pub struct Listener {
     changes: watch::Receiver<()>,
     /// `None` until the listener has had its introduction.
     cursor: Option<Cursor>,
+    /// Whose shares it counts against.
+    holders: Vec<Holder>,
 }
+
+/// Somebody who has a share of a node's listeners.
+#[derive(Clone, PartialEq, Eq, Hash)]
+enum Holder {
+    Everybody,
+    Subject(String),
+    Network(IpAddr),
+}
+
+#[derive(Default)]
+pub(super) struct ListenerCounts(HashMap<Holder, usize>);
 
 impl Hub {
     /// Listens from `after`, or else from the current state and some history.
@@ -34,19 +49,73 @@ impl Hub {
         room: &StreamName,
         after: Option<Cursor>,
     ) -> Result<Listener, Refused> {
+        self.listen_within(room, after, vec![Holder::Everybody])
+    }
+
+    /// Like [`Self::listen`], within the shares of the client's subject and address. The node's own
+    /// machine may take all.
+    ///
+    /// # Errors
+    /// This node or this client has too many listeners, or the node too many rooms.
+    pub fn listen_as(
+        self: &Arc<Self>,
+        client: &Client,
+        after: Option<Cursor>,
+    ) -> Result<Listener, Refused> {
+        let mut holders = vec![Holder::Everybody];
+        if let Some(address) = client.address {
+            holders.extend(client.subject.clone().map(Holder::Subject));
+            holders.push(Holder::Network(client_network(address)));
+        }
+        self.listen_within(&client.room, after, holders)
+    }
+
+    fn listen_within(
+        self: &Arc<Self>,
+        room: &StreamName,
+        after: Option<Cursor>,
+        holders: Vec<Holder>,
+    ) -> Result<Listener, Refused> {
+        let counts = &mut self.listeners.lock().0;
+        for holder in &holders {
+            self.check_share(holder, counts.get(holder).copied().unwrap_or(0))?;
+        }
         let room = self.open(room)?;
-        let count = self.listeners.fetch_add(1, Ordering::Relaxed);
+        holders.iter().for_each(|holder| *counts.entry(holder.clone()).or_default() += 1);
         metrics::gauge!("headwater_room_listeners").increment(1);
         let cursor = after.filter(|after| *after != Cursor::default());
-        let listener =
-            Listener { hub: Arc::clone(self), changes: room.changes.subscribe(), room, cursor };
-        if count >= self.node.settings().listeners_max {
-            return Err(Refused::new(
-                "too-many",
-                "this node has reached [rooms] listeners: use another",
-            ));
+        Ok(Listener {
+            hub: Arc::clone(self),
+            changes: room.changes.subscribe(),
+            room,
+            cursor,
+            holders,
+        })
+    }
+
+    fn check_share(&self, holder: &Holder, held: usize) -> Result<(), Refused> {
+        let (all, limits) = (self.node.settings().listeners_max, self.node.limits());
+        let (share, limit, detail) = match holder {
+            Holder::Everybody => {
+                (all, "listeners", "this node has reached [rooms] listeners: use another")
+            }
+            Holder::Subject(_) => (
+                limits.subject_listeners.min(all / 4).max(1),
+                "subject_listeners",
+                "this subject has too many room connections ([rooms] subject_listeners): close some",
+            ),
+            Holder::Network(_) => (
+                (all.saturating_mul(limits.address_share) / 100).max(1),
+                "address_share",
+                "this address has too many room connections ([rooms] address_share). If it is a \
+                 proxy, list it in [auth] proxies",
+            ),
+        };
+        if held >= share {
+            count_refusal(limit);
+            return Err(Refused::new("too-many", detail));
         }
-        Ok(listener)
+        Ok(())
     }
 }
 
@@ -98,8 +167,10 @@ impl Listener {
             let newest = Cursor { position: feed.newest.position.max(feed.evicted), ..feed.newest };
             // A new host may have sent entries again.
             let mut seen = std::collections::HashSet::new();
-            let is_new =
-                |message: &&Arc<Message>| !message.is_entry || seen.insert(message.cursor.seq);
+            let is_new = |message: &&Arc<Message>| match message.is_entry {
+                true => seen.insert(message.cursor.seq),
+                false => !message.is_deletion(),
+            };
             let messages = gap
                 .into_iter()
                 .chain(feed.introduction().iter().filter(is_new).map(copy))
@@ -128,7 +199,14 @@ impl Listener {
 
 impl Drop for Listener {
     fn drop(&mut self) {
-        self.hub.listeners.fetch_sub(1, Ordering::Relaxed);
+        self.room.state.lock().used_at = self.hub.now();
+        let counts = &mut self.hub.listeners.lock().0;
+        for holder in &self.holders {
+            match counts.get_mut(holder) {
+                Some(count @ 2..) => *count -= 1,
+                _ => drop(counts.remove(holder)),
+            }
+        }
         metrics::gauge!("headwater_room_listeners").decrement(1);
     }
 }

@@ -2,36 +2,57 @@
 
 mod batcher;
 mod calls;
+mod children;
 mod clients;
+mod commit;
 mod durable;
 mod following;
 mod handover;
+mod holdings;
+mod hosting;
 mod listener;
+mod reader;
+mod repair;
+mod reports;
+mod storage;
+#[cfg(test)]
+mod tests;
+mod timekeeper;
 mod upkeep;
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use headwater_media::StreamName;
 use parking_lot::Mutex;
-use tokio::sync::{Notify, OnceCell, Semaphore, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 
 use self::batcher::Batcher;
 pub(crate) use self::calls::Call;
+use self::children::{Child, Mailbox};
 pub use self::clients::Client;
 use self::clients::ClientLimits;
+use self::commit::{Committer, Decided};
+#[doc(hidden)]
+pub use self::durable::Summary;
+use self::following::Subscription;
+use self::holdings::Checks;
+#[doc(hidden)]
+pub use self::holdings::STILL_CHECKING;
 pub use self::listener::Listener;
+use self::listener::ListenerCounts;
+#[doc(hidden)]
+pub use self::reader::{LogReader, Missing};
 use crate::Replica;
+use crate::cursor::Position;
 use crate::feed::Feed;
 use crate::host::{Host, Post, Posted};
 use crate::message::Refused;
-use crate::rules::{Operation, Receipt};
+use crate::rules::Operation;
 
-/// Rooms with a feed on one node. Beyond it, the longest unused one without listeners is dropped.
-const OPEN_ROOMS_MAX: usize = 1_000;
 /// Requests to the filter in flight.
 const FILTER_REQUESTS_MAX: usize = 128;
 
@@ -46,6 +67,44 @@ pub struct Settings {
     pub address_rate: u32,
     /// The URL that is asked about each text.
     pub filter: Option<String>,
+}
+
+/// The limits of `[rooms]` that all clients share.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Limits {
+    /// Listeners with one subject. A quarter of [`Settings::listeners_max`] is never exceeded.
+    pub subject_listeners: usize,
+    /// The percentage of [`Settings::listeners_max`] that one client network may hold.
+    pub address_share: usize,
+    /// Entries that may wait for an origin's disk before it refuses bids.
+    pub unwritten: u64,
+    /// Rooms with a feed on this node. At the limit, those without listeners are dropped.
+    pub open_rooms: usize,
+    /// Bytes of recent messages in all rooms. At the limit, the largest histories are shortened.
+    pub history_bytes: usize,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self {
+            subject_listeners: 1_000,
+            address_share: 25,
+            unwritten: 50_000,
+            open_rooms: 100_000,
+            history_bytes: 256 << 20,
+        }
+    }
+}
+
+/// Two numbers that change whenever [`Node::host_of`] or [`Node::parents`] may.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct Placement {
+    /// Changes with the nodes, and the trees between them.
+    pub nodes: u64,
+    /// Changes with the streams' owners.
+    pub streams: u64,
 }
 
 /// What the hub needs of the node around it. Errors are messages without secrets.
@@ -87,8 +146,45 @@ pub trait Node: Send + Sync + 'static {
     /// Posts JSON, and returns the status and the body.
     async fn post(&self, url: &str, json: Vec<u8>) -> Result<(u16, Vec<u8>), String>;
 
-    /// Reports the entry that closed a lot.
+    /// Reports the entry that closed a lot, once, where [`Self::offer_closing`] is not in use.
     fn lot_closed(&self, room: &StreamName, entry: &str);
+
+    /// The limits in force.
+    fn limits(&self) -> Limits {
+        Limits::default()
+    }
+
+    /// All origins, also those that are down.
+    fn members(&self) -> BTreeSet<u64> {
+        self.origins().into_iter().collect()
+    }
+
+    /// The cluster's leader, if this node knows it.
+    fn leader(&self) -> Option<u64> {
+        self.is_leader().then(|| self.id())
+    }
+
+    /// `None` has every room's source checked ten times a second.
+    #[doc(hidden)]
+    fn placement(&self) -> Option<Placement> {
+        None
+    }
+
+    /// On an origin: whether all origins run at least this version, and no older one can join. Until
+    /// then rooms cannot be deleted, only elections extend lots, and closings are reported once.
+    async fn all_origins_are_current(&self) -> bool {
+        false
+    }
+
+    /// The ids of this origin's receivers of closings, which are the same on all origins.
+    fn closing_receivers(&self) -> Option<BTreeSet<String>> {
+        None
+    }
+
+    /// Sends the entry that closed a lot to one receiver, and returns whether that has answered.
+    async fn offer_closing(&self, _receiver: &str, _room: &StreamName, _entry: &str) -> bool {
+        false
+    }
 }
 
 /// Where a room's messages come from.
@@ -102,8 +198,8 @@ enum Source {
 struct OpenRoom {
     name: StreamName,
     state: Mutex<RoomState>,
-    /// Set once this node has what the earlier host had.
-    taken_over: OnceCell<()>,
+    /// Held while this node fetches what the earlier host had.
+    takeover: tokio::sync::Mutex<()>,
     /// Signals new messages.
     changes: watch::Sender<()>,
 }
@@ -111,6 +207,8 @@ struct OpenRoom {
 struct RoomState {
     feed: Feed,
     source: Source,
+    /// The host for which the source was chosen.
+    host: Option<u64>,
     /// The feed has caught up with its source once.
     is_ready: bool,
     /// The highest run that this node or one below it has seen. A host must stay above it.
@@ -118,55 +216,102 @@ struct RoomState {
     /// The parent that last failed to answer.
     failed_parent: Option<u64>,
     used_at: u64,
+    /// Another origin is taking the room over, so until then this one accepts no posts.
+    yields_until: u64,
     /// Counted here, and not passed to the host yet.
     reactions: BTreeMap<String, u64>,
+    /// The nodes that follow the room here, by session.
+    children: HashMap<u64, Arc<Mailbox>>,
+}
+
+impl OpenRoom {
+    /// Whether anybody waits for its messages.
+    fn is_followed(&self) -> bool {
+        self.changes.receiver_count() > 0 || !self.state.lock().children.is_empty()
+    }
 }
 
 /// Carries posts to one host.
 type Posts = Batcher<(StreamName, Post), Posted>;
 
-/// A node's rooms.
+/// A node's rooms. One that is quiet takes no work.
 pub struct Hub {
     node: Arc<dyn Node>,
     /// `None` on a relay.
-    replica: Option<Arc<Replica>>,
-    /// The replica has caught up since this node started.
-    has_caught_up: AtomicBool,
+    committer: Option<Arc<Committer>>,
     rooms: Mutex<HashMap<StreamName, Arc<OpenRoom>>>,
+    history_bytes: AtomicUsize,
     /// Signals new messages in any room.
     changes: watch::Sender<()>,
-    /// Signals that a room was opened.
-    opened: Notify,
-    operations: Batcher<Operation, Receipt>,
+    /// Rooms whose source is to be chosen, or whose host has work left.
+    unsettled: Mutex<HashSet<StreamName>>,
+    /// Signals that one should be settled at once.
+    upkeep: Notify,
+    /// Rooms with reactions or upvotes that are not passed on yet.
+    counting: Mutex<HashSet<StreamName>>,
+    operations: Batcher<Operation, Decided>,
     /// By host.
     posts: Mutex<HashMap<u64, Posts>>,
-    /// The parents that are being followed.
-    followed: Mutex<HashSet<u64>>,
+    /// Asks for the newest message of rooms that this node takes over, by origin.
+    handovers: Mutex<HashMap<u64, Batcher<StreamName, Position>>>,
+    handover_fetches: Semaphore,
+    /// By parent.
+    subscriptions: Mutex<HashMap<u64, Subscription>>,
+    /// By session.
+    children: Mutex<HashMap<u64, Child>>,
+    checks: Checks,
     limits: Mutex<ClientLimits>,
-    listeners: AtomicUsize,
+    listeners: Mutex<ListenerCounts>,
     filter_requests: Semaphore,
 }
 
 impl Hub {
     /// A hub for an origin, with its `replica`, or for a relay. Needs a tokio runtime, and [`Self::run`] to be polled.
     pub fn new(node: Arc<dyn Node>, replica: Option<Arc<Replica>>) -> Arc<Self> {
-        let (through, is_origin) = (Arc::clone(&node), replica.is_some());
+        let committer = replica.map(|replica| Arc::new(Committer::new(Arc::clone(&node), replica)));
+        let (through, local) = (Arc::clone(&node), committer.clone());
         Arc::new(Self {
             operations: Batcher::start(move |batch| {
-                durable::commit(Arc::clone(&through), is_origin, batch)
+                commit::decide(Arc::clone(&through), local.clone(), batch)
             }),
             node,
-            replica,
-            has_caught_up: AtomicBool::new(false),
+            committer,
             rooms: Mutex::default(),
+            history_bytes: AtomicUsize::new(0),
             changes: watch::Sender::default(),
-            opened: Notify::new(),
+            unsettled: Mutex::default(),
+            upkeep: Notify::new(),
+            counting: Mutex::default(),
             posts: Mutex::default(),
-            followed: Mutex::default(),
+            handovers: Mutex::default(),
+            handover_fetches: Semaphore::new(handover::FETCHES_MAX),
+            subscriptions: Mutex::default(),
+            children: Mutex::default(),
+            checks: Checks::default(),
             limits: Mutex::default(),
-            listeners: AtomicUsize::new(0),
+            listeners: Mutex::default(),
             filter_requests: Semaphore::new(FILTER_REQUESTS_MAX),
         })
+    }
+
+    /// Runs the rooms until the future is dropped.
+    pub async fn run(self: Arc<Self>) {
+        let origin = async {
+            let Some(committer) = &self.committer else { return };
+            let replica = &committer.replica;
+            let with_quorum = async {
+                committer.catch_up_once().await;
+                tokio::join!(
+                    timekeeper::run(committer),
+                    repair::run(committer),
+                    reports::run(committer),
+                    self.checks.run(replica),
+                    self.forward_entries(replica),
+                );
+            };
+            tokio::join!(with_quorum, storage::write(replica), storage::report_trouble(committer));
+        };
+        tokio::join!(Box::pin(origin), self.keep_rooms());
     }
 
     /// Milliseconds since 1970.
@@ -175,11 +320,21 @@ impl Hub {
         self.node.now()
     }
 
+    fn committer(&self) -> Result<&Arc<Committer>, String> {
+        self.committer.as_ref().ok_or_else(|| "this node is a relay".to_owned())
+    }
+
+    fn has_caught_up(&self) -> bool {
+        self.committer.as_ref().is_some_and(|committer| committer.has_caught_up())
+    }
+
     /// A room's host. An origin that has just started may wrongly take itself for it.
     fn host_of(&self, room: &StreamName) -> Option<u64> {
-        self.node
-            .host_of(room)
-            .filter(|host| *host != self.node.id() || self.has_caught_up.load(Ordering::Relaxed))
+        self.node.host_of(room).filter(|host| *host != self.node.id() || self.has_caught_up())
+    }
+
+    fn find(&self, name: &StreamName) -> Option<Arc<OpenRoom>> {
+        self.rooms.lock().get(name).cloned()
     }
 
     /// Finds or opens a room, and marks it as used.
@@ -190,35 +345,32 @@ impl Hub {
             room.state.lock().used_at = now;
             return Ok(Arc::clone(room));
         }
-        if rooms.len() >= OPEN_ROOMS_MAX {
-            let unused = rooms.values().filter(|room| room.changes.receiver_count() == 0);
-            let oldest =
-                unused.min_by_key(|room| room.state.lock().used_at).map(|room| room.name.clone());
-            let full = || {
-                Refused::new(
-                    "too-many",
-                    format!("this node has listeners in {OPEN_ROOMS_MAX} rooms: use another"),
-                )
-            };
-            rooms.remove(&oldest.ok_or_else(full)?);
+        let rooms_max = self.node.limits().open_rooms;
+        if rooms.len() >= rooms_max && !self.drop_least_used(&mut rooms) {
+            count_refusal("open_rooms");
+            let detail = format!("a node has listeners in {rooms_max} rooms ([rooms] open_rooms)");
+            return Err(Refused::new("too-many", detail));
         }
         let state = RoomState {
             feed: Feed::default(),
             source: Source::Unknown,
+            host: None,
             is_ready: false,
             highest_run: 0,
             failed_parent: None,
             used_at: now,
+            yields_until: 0,
             reactions: BTreeMap::new(),
+            children: HashMap::new(),
         };
         let room = Arc::new(OpenRoom {
             name: name.clone(),
             state: Mutex::new(state),
-            taken_over: OnceCell::new(),
+            takeover: tokio::sync::Mutex::default(),
             changes: watch::Sender::default(),
         });
         rooms.insert(name.clone(), Arc::clone(&room));
-        self.opened.notify_one();
+        self.settle_now(name);
         Ok(room)
     }
 
@@ -226,19 +378,36 @@ impl Hub {
         self.rooms.lock().values().cloned().collect()
     }
 
+    /// Has the upkeep look at a room on its next round.
+    fn settle_soon(&self, name: &StreamName) {
+        self.unsettled.lock().insert(name.clone());
+    }
+
+    fn settle_now(&self, name: &StreamName) {
+        self.settle_soon(name);
+        self.upkeep.notify_one();
+    }
+
     /// Changes a room, and wakes its listeners and this node's children if they have something new.
     fn change<T>(&self, room: &OpenRoom, change: impl FnOnce(&mut RoomState) -> T) -> T {
         let mut state = room.state.lock();
-        let before = (state.feed.newest, state.is_ready);
+        let (before, bytes) = ((state.feed.newest, state.is_ready), state.feed.history_bytes());
         let result = change(&mut state);
-        let has_changed = before != (state.feed.newest, state.is_ready);
-        drop(state);
-        if has_changed {
+        // Wrapping, so a shorter history subtracts.
+        let growth = state.feed.history_bytes().wrapping_sub(bytes);
+        self.history_bytes.fetch_add(growth, Ordering::Relaxed);
+        if before != (state.feed.newest, state.is_ready) {
+            state.children.values().for_each(|mailbox| mailbox.announce(&room.name));
+            drop(state);
             room.changes.send_replace(());
             self.changes.send_replace(());
         }
         result
     }
+}
+
+fn count_refusal(limit: &'static str) {
+    metrics::counter!("headwater_room_limited_total", "limit" => limit).increment(1);
 }
 
 /// Awaits `work` for at most `limit`.

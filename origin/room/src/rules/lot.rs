@@ -55,7 +55,7 @@ impl Lot {
             ..terms.clone()
         };
         let mut lot = Self { terms, state: State::Waiting, best: None, bids: 0, last_bid_at: 0 };
-        lot.advance(time);
+        lot.advance(time, time);
         Ok(lot)
     }
 
@@ -87,24 +87,41 @@ impl Lot {
         }
     }
 
-    /// Returns whether the lot has opened or closed.
-    pub(super) fn advance(&mut self, time: u64) -> bool {
+    /// From when an outage would extend it, if it has an end that can move.
+    pub(super) fn extendable_from(&self) -> Option<u64> {
+        let is_extendable = !self.is_closed() && self.terms.extend_by_ms > 0;
+        let closes_at = self.terms.closes_at.filter(|_| is_extendable)?;
+        Some(closes_at.saturating_sub(self.terms.extend_by_ms))
+    }
+
+    /// Opens or closes the lot if that is due, and returns whether it has. One that can be extended
+    /// closes only if its end is no later than `confirmed`.
+    pub(super) fn advance(&mut self, time: u64, confirmed: u64) -> bool {
         let before = self.state;
-        while self.due().is_some_and(|due| due <= time) {
-            self.state = if self.state == State::Waiting { State::Open } else { State::Closed };
+        if self.state == State::Waiting && self.due().is_some_and(|due| due <= time) {
+            self.state = State::Open;
+        }
+        if self.has_ended(if self.terms.extend_by_ms > 0 { confirmed } else { time }) {
+            self.state = State::Closed;
         }
         self.state != before
     }
 
-    /// Keeps an open lot open for `extend_by` from `time`. Returns whether that moved its end.
-    pub(super) fn extend(&mut self, time: u64) -> bool {
+    /// Whether it is open although its end has come.
+    pub(super) fn has_ended(&self, time: u64) -> bool {
+        self.is_open() && self.terms.closes_at.is_some_and(|at| at <= time)
+    }
+
+    /// Keeps an open lot open for `extend_by` from `time`. If that moves its end, `margin_ms` is
+    /// added, and the result is true.
+    pub(super) fn extend(&mut self, time: u64, margin_ms: u64) -> bool {
         let until = time.saturating_add(self.terms.extend_by_ms).min(INTEGER_MAX);
         let has_opened = !self.is_closed() && self.terms.opens_at <= Some(time);
         let moves = has_opened
             && self.terms.extend_by_ms > 0
             && self.terms.closes_at.is_some_and(|at| at < until);
         if moves {
-            self.terms.closes_at = Some(until);
+            self.terms.closes_at = Some(until.saturating_add(margin_ms).min(INTEGER_MAX));
         }
         moves
     }
@@ -120,7 +137,7 @@ impl Lot {
         }
         self.best = Some((subject.to_owned(), amount));
         (self.bids, self.last_bid_at) = (self.bids + 1, time);
-        self.extend(time);
+        self.extend(time, 0);
         Ok(())
     }
 
@@ -144,6 +161,10 @@ impl Lot {
     #[must_use]
     pub fn is_closed(&self) -> bool {
         self.state == State::Closed
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        self.state == State::Open
     }
 
     pub(super) fn closes_at(&self) -> Option<u64> {

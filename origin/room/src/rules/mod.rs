@@ -1,23 +1,34 @@
 //! The replicated state of all rooms: a pure function of the committed batches.
 //!
 //! Postcard encodes variants and fields by position, and old logs are replayed. So add variants only
-//! at the end, and never change what an existing operation does.
+//! at the end, and never change what an existing operation does. Rules that have changed apply from
+//! a cluster's first [`Batch`] with notes, which it commits once all its origins know them.
 
+mod batch;
+mod clock;
 mod lot;
 mod poll;
 mod receipts;
+mod receivers;
+mod schedule;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+pub(crate) use self::batch::{Batch, Note, UnknownFormat};
+pub(crate) use self::clock::Agenda;
+use self::clock::Clock;
 pub use self::lot::{Lot, LotTerms};
 pub use self::poll::Poll;
 use self::receipts::Receipts;
 pub use self::receipts::{Outcome, Receipt, Refusal};
+pub(crate) use self::receivers::{Receivers, Unreported};
+use self::schedule::Schedule;
 use crate::entry::{Hash, Head};
 
 /// The highest amount or time: JavaScript's numbers hold it exactly.
@@ -26,6 +37,8 @@ const ROOMS_MAX: usize = 100_000;
 /// Per room. Beyond these, the oldest closed lot or the oldest poll is forgotten; the log keeps it.
 const LOTS_MAX: usize = 1_000;
 const POLLS_MAX: usize = 100;
+/// Names of forgotten lots per room. Beyond it the room takes no further lot.
+const FORGOTTEN_MAX: usize = 1_000_000;
 const BANS_MAX: usize = 10_000;
 
 /// A request to change a room.
@@ -145,24 +158,56 @@ pub struct Rooms {
     /// Bidders may have been locked out by an election since the latest batch.
     leader_changed: bool,
     receipts: Receipts,
+    /// `None` until the first batch with notes. Snapshots have it after the fields above.
+    #[serde(skip)]
+    extension: Option<Extension>,
+    #[serde(skip)]
+    schedule: Schedule,
 }
 
-/// Writes one room's entries at one time.
-struct Writer<'a> {
-    room: &'a str,
-    time: u64,
-    lines: &'a mut Vec<Line>,
-    closed: &'a mut Vec<(String, String)>,
+/// The state that batches with notes add.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Extension {
+    clock: Clock,
+    /// By room: hashes of the names of closed lots that it no longer lists.
+    forgotten: BTreeMap<String, BTreeSet<u64>>,
+    /// When rooms were deleted, for as long as their receipts may be remembered.
+    deleted: BTreeMap<String, u64>,
+    receivers: Receivers,
 }
 
-impl Writer<'_> {
-    fn write(&mut self, head: &mut Head, body: Value) -> Outcome {
-        let (offset, closes_lot) = (head.bytes, body["kind"] == "lot" && body["state"] == "closed");
-        let text = head.append(self.room, self.time, body);
-        self.closed.extend(closes_lot.then(|| (self.room.to_owned(), text.clone())));
-        self.lines.push(Line { room: self.room.to_owned(), offset, text });
-        Ok((head.seq, head.hash))
+/// What a batch has done.
+#[derive(Debug, Default)]
+pub(crate) struct Effects {
+    pub(crate) applied: Applied,
+    /// Rooms that were deleted, before any of the lines.
+    pub(crate) deleted: Vec<String>,
+    /// Each with the end of its log before it.
+    pub(crate) lines: Vec<(Head, Line)>,
+    /// The entries that closed lots.
+    closings: Vec<(String, Unreported)>,
+}
+
+impl Effects {
+    fn write(&mut self, room: &str, head: &mut Head, time: u64, body: Value) -> (u64, Hash) {
+        let (before, closes_lot) = (*head, is_closing(&body));
+        let text = head.append(room, time, body);
+        if closes_lot {
+            self.applied.closed.push((room.to_owned(), text.clone()));
+            self.closings.push((room.to_owned(), Unreported { from: before, until: *head }));
+        }
+        self.lines.push((before, Line { room: room.to_owned(), offset: before.bytes, text }));
+        (head.seq, head.hash)
     }
+
+    fn into_lines(self) -> (Applied, Vec<Line>) {
+        (self.applied, self.lines.into_iter().map(|(_, line)| line).collect())
+    }
+}
+
+/// Whether an entry closes a lot.
+pub(crate) fn is_closing(entry: &Value) -> bool {
+    entry["kind"] == "lot" && entry["state"] == "closed"
 }
 
 impl Rooms {
@@ -175,6 +220,46 @@ impl Rooms {
     /// All rooms, by name.
     pub fn iter(&self) -> impl Iterator<Item = (&String, &Room)> {
         self.rooms.iter()
+    }
+
+    /// The rooms whose names follow `name`.
+    pub(crate) fn after(&self, name: &str) -> impl Iterator<Item = (&String, &Room)> {
+        self.rooms.range::<str, _>((Bound::Excluded(name), Bound::Unbounded))
+    }
+
+    /// The end of a room's log, which is empty if there is no such room.
+    pub(crate) fn head(&self, name: &str) -> Head {
+        self.rooms.get(name).map(|room| room.head).unwrap_or_default()
+    }
+
+    /// The latest batch's time.
+    pub(crate) fn time(&self) -> u64 {
+        self.time
+    }
+
+    pub(crate) fn extension(&self) -> Option<&Extension> {
+        self.extension.as_ref()
+    }
+
+    /// Completes a state that was decoded.
+    pub(crate) fn set_extension(&mut self, extension: Option<Extension>) {
+        self.extension = extension;
+        self.schedule = Schedule::default();
+    }
+
+    pub(crate) fn receivers(&self) -> Option<&Receivers> {
+        self.extension.as_ref().map(|extension| &extension.receivers)
+    }
+
+    /// When a room of this name was last deleted, unless that was long ago.
+    pub(crate) fn deleted_at(&self, name: &str) -> Option<u64> {
+        self.extension.as_ref()?.deleted.get(name).copied()
+    }
+
+    /// The rooms that were deleted after `time`, unless that was long ago.
+    pub(crate) fn deleted_after(&self, time: u64) -> impl Iterator<Item = &String> {
+        let deleted = self.extension.iter().flat_map(|extension| &extension.deleted);
+        deleted.filter(move |(_, at)| **at > time).map(|(name, _)| name)
     }
 
     /// When the leader must next commit a batch, even an empty one.
@@ -195,54 +280,89 @@ impl Rooms {
 
     /// Like [`Self::apply`], from and to postcard. A batch that cannot be read counts as empty.
     pub fn apply_encoded(&mut self, time: u64, batch: &[u8]) -> (Vec<u8>, Vec<Line>) {
-        let (applied, lines) =
-            self.apply(time, &postcard::from_bytes::<Vec<_>>(batch).unwrap_or_default());
+        let batch = Batch::decode(batch).unwrap_or_default();
+        let (applied, lines) = self.apply_batch(time, &batch).into_lines();
         (postcard::to_stdvec(&applied).unwrap_or_default(), lines)
     }
 
     /// Opens and closes the lots that are due at the leader's `time`, then applies `batch` in order.
     pub fn apply(&mut self, time: u64, batch: &[Operation]) -> (Applied, Vec<Line>) {
-        self.time = self.time.max(time.min(INTEGER_MAX));
-        let (time, mut applied, mut lines) = (self.time, Applied::default(), Vec::new());
-        let leader_changed = std::mem::take(&mut self.leader_changed);
-        self.timed.retain(|name| {
-            let Some(Room { head, lots, .. }) = self.rooms.get_mut(name) else { return false };
-            let mut writer =
-                Writer { room: name, time, lines: &mut lines, closed: &mut applied.closed };
-            for (name, lot) in lots.iter_mut() {
-                let is_extended = leader_changed && lot.extend(time);
-                if lot.advance(time) || is_extended {
-                    let _ = writer.write(head, lot.describe(name));
-                }
-            }
-            lots.values().any(|lot| lot.due().is_some())
-        });
-        for operation in batch {
-            let Operation { room, subject, id, action } = operation;
-            let key = Hash::key(&[room, subject, id]);
-            let asked = action.fingerprint();
-            let repeated = self.receipts.get(key).map(|(first, receipt)| match *first == asked {
-                true => receipt.clone(),
-                false => Receipt { time, outcome: Err(Refusal::IdReused), bid: None },
-            });
-            let receipt = repeated.unwrap_or_else(|| {
-                let mut writer =
-                    Writer { room, time, lines: &mut lines, closed: &mut applied.closed };
-                let outcome = self.perform(operation, &mut writer);
-                let bid = match action {
-                    Action::Bid { lot, amount, .. } => Some((lot.clone(), *amount)),
-                    _ => None,
-                };
-                self.receipts.insert(key, asked, Receipt { time, outcome, bid })
-            });
-            applied.receipts.push(receipt);
-        }
-        (applied, lines)
+        self.apply_batch(time, &Batch { operations: batch.to_vec(), notes: None }).into_lines()
     }
 
-    fn perform(&mut self, operation: &Operation, writer: &mut Writer<'_>) -> Outcome {
+    pub(crate) fn apply_batch(&mut self, time: u64, batch: &Batch) -> Effects {
+        self.time = self.time.max(time.min(INTEGER_MAX));
+        if batch.notes.is_some() && self.extension.is_none() {
+            self.set_extension(Some(Extension::default()));
+        }
+        self.prepare_schedule();
+        let mut effects = Effects::default();
+        let notes = batch.notes.as_deref().unwrap_or_default();
+        for note in notes {
+            self.take_note(note, &mut effects);
+        }
+        self.pass_time(notes, &mut effects);
+        for operation in &batch.operations {
+            let receipt = self.answer(operation, &mut effects);
+            effects.applied.receipts.push(receipt);
+        }
+        let changed: BTreeSet<_> = effects.lines.iter().map(|(_, line)| &line.room).collect();
+        changed.into_iter().for_each(|room| self.reschedule(room));
+        if let Some(Extension { receivers, .. }) = &mut self.extension {
+            effects.closings.iter().for_each(|(room, entry)| receivers.add(room, *entry));
+        }
+        effects
+    }
+
+    /// Takes the notes that are not about time.
+    fn take_note(&mut self, note: &Note, effects: &mut Effects) {
+        let Some(Extension { receivers, .. }) = &mut self.extension else { return };
+        match note {
+            Note::Receivers { origin, ids, members } => receivers.register(*origin, ids, members),
+            Note::Reported { receiver, room, until } => receivers.advance(receiver, room, *until),
+            Note::Delete { room, head } if self.room(room).is_some_and(|it| it.head == *head) => {
+                self.delete(room);
+                effects.deleted.push(room.clone());
+            }
+            _ => {}
+        }
+    }
+
+    pub(crate) fn delete(&mut self, name: &str) {
+        self.rooms.remove(name);
+        self.reschedule(name);
+        let Some(extension) = &mut self.extension else { return };
+        extension.forgotten.remove(name);
+        extension.receivers.forget(name);
+        // Receipts before this time are the deleted room's, and those from it on its successor's.
+        self.time = (self.time + 1).min(INTEGER_MAX);
+        let oldest_receipt = self.receipts.oldest_time();
+        extension.deleted.retain(|_, at| oldest_receipt.is_some_and(|oldest| oldest < *at));
+        extension.deleted.insert(name.to_owned(), self.time);
+    }
+
+    /// Decides an operation, or repeats the earlier decision.
+    fn answer(&mut self, operation: &Operation, effects: &mut Effects) -> Receipt {
+        let (Operation { room, subject, id, action }, time) = (operation, self.time);
+        let (key, asked) = (Hash::key(&[room, subject, id]), action.fingerprint());
+        let since = self.deleted_at(room).unwrap_or(0);
+        match self.receipts.get(key).filter(|(_, receipt)| receipt.time >= since) {
+            Some((first, receipt)) if *first == asked => return receipt.clone(),
+            Some(_) => return Receipt { time, outcome: Err(Refusal::IdReused), bid: None },
+            None => {}
+        }
+        let outcome = self.perform(operation, effects);
+        let bid = match action {
+            Action::Bid { lot, amount, .. } => Some((lot.clone(), *amount)),
+            _ => None,
+        };
+        self.receipts.insert(key, asked, Receipt { time, outcome, bid })
+    }
+
+    fn perform(&mut self, operation: &Operation, effects: &mut Effects) -> Outcome {
         let name = &operation.room;
-        if !self.rooms.contains_key(name) {
+        let is_new = !self.rooms.contains_key(name);
+        if is_new {
             match operation.action {
                 Action::Bid { .. } | Action::Vote { .. } => return Err(Refusal::NotOpen),
                 Action::CloseLot { .. } | Action::ClosePoll { .. } => {
@@ -252,12 +372,59 @@ impl Rooms {
                 _ => {}
             }
         }
-        if matches!(operation.action, Action::PutLot { .. }) {
-            self.timed.insert(name.clone());
-        }
         let room = self.rooms.entry(name.clone()).or_default();
-        let body = room.perform(operation, writer.time)?;
-        writer.write(&mut room.head, body)
+        let performed = match &mut self.extension {
+            Some(extension) => extension.perform(room, operation, self.time),
+            None => room.perform(operation, self.time),
+        };
+        match performed {
+            Ok(body) => Ok(effects.write(name, &mut room.head, self.time, body)),
+            Err(refusal) => {
+                if is_new && self.extension.is_some() {
+                    self.rooms.remove(name);
+                }
+                Err(refusal)
+            }
+        }
+    }
+}
+
+impl Extension {
+    /// Like [`Room::perform`], but a lot stays closed also when the room has forgotten it, and when
+    /// its end has passed and only waits to be confirmed.
+    fn perform(
+        &mut self,
+        room: &mut Room,
+        operation: &Operation,
+        time: u64,
+    ) -> Result<Value, Refusal> {
+        let (Action::Bid { lot, .. } | Action::PutLot { lot, .. } | Action::CloseLot { lot }) =
+            &operation.action
+        else {
+            return room.perform(operation, time);
+        };
+        let key = |lot: &str| Hash::key(&[lot]) as u64;
+        let forgotten = self.forgotten.get(&operation.room);
+        let is_closed = match room.lots.get(lot) {
+            Some(known) => {
+                let is_bid = matches!(operation.action, Action::Bid { .. });
+                is_bid && known.has_ended(time) && !self.clock.holds(&operation.room)
+            }
+            None => forgotten.is_some_and(|names| names.contains(&key(lot))),
+        };
+        if is_closed {
+            return Err(Refusal::Closed);
+        }
+        let is_put = matches!(operation.action, Action::PutLot { .. });
+        let displaced = room.lot_to_forget(lot).filter(|_| is_put).map(|name| key(name));
+        if displaced.is_some() && forgotten.is_some_and(|names| names.len() >= FORGOTTEN_MAX) {
+            return Err(Refusal::Full);
+        }
+        let body = room.perform(operation, time)?;
+        if let Some(displaced) = displaced {
+            self.forgotten.entry(operation.room.clone()).or_default().insert(displaced);
+        }
+        Ok(body)
     }
 }
 
@@ -326,15 +493,31 @@ impl Room {
             Some(known) => known.with_terms(terms, time)?,
             None => Lot::new(terms, time)?,
         };
-        if self.lots.len() >= LOTS_MAX && !self.lots.contains_key(name) {
-            let closed = self.lots.iter().filter(|(_, lot)| lot.is_closed());
-            let oldest =
-                closed.min_by_key(|(_, lot)| lot.closes_at()).ok_or(Refusal::Full)?.0.clone();
+        if !self.has_slot_for(name) {
+            let oldest = self.lot_to_forget(name).ok_or(Refusal::Full)?.clone();
             self.lots.remove(&oldest);
         }
         let described = lot.describe(name);
         self.lots.insert(name.to_owned(), lot);
         Ok(described)
+    }
+
+    fn has_slot_for(&self, lot: &str) -> bool {
+        self.lots.len() < LOTS_MAX || self.lots.contains_key(lot)
+    }
+
+    /// The closed lot that must give its slot to `new`.
+    fn lot_to_forget(&self, new: &str) -> Option<&String> {
+        if self.has_slot_for(new) {
+            return None;
+        }
+        let closed = self.lots.iter().filter(|(_, lot)| lot.is_closed());
+        closed.min_by_key(|(_, lot)| lot.closes_at()).map(|(name, _)| name)
+    }
+
+    /// The names of the lots that take bids.
+    pub(crate) fn open_lots(&self) -> impl Iterator<Item = &String> {
+        self.lots.iter().filter(|(_, lot)| lot.is_open()).map(|(name, _)| name)
     }
 
     fn put_poll(&mut self, name: &str, poll: Poll) -> Result<Value, Refusal> {

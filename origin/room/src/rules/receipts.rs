@@ -84,7 +84,15 @@ impl Receipts {
         self.by_key.get(&key)
     }
 
+    pub(super) fn oldest_time(&self) -> Option<u64> {
+        self.by_key.get(self.keys.front()?).map(|(_, receipt)| receipt.time)
+    }
+
     pub(super) fn insert(&mut self, key: u128, asked: u64, receipt: Receipt) -> Receipt {
+        if self.by_key.contains_key(&key) {
+            // A deleted room's receipt gives way.
+            self.keys.retain(|known| *known != key);
+        }
         if self.keys.len() >= RECEIPTS_MAX
             && let Some(oldest) = self.keys.pop_front()
         {

@@ -149,3 +149,21 @@ proptest! {
         crate::fuzz_target(&bytes);
     }
 }
+
+#[test]
+fn a_lot_stays_closed_however_many_lots_follow_it() {
+    let (mut rooms, mut ids) = (Rooms::default(), 0..);
+    let mut decide = |action: Action| {
+        let id = ids.next().unwrap();
+        let batch = Batch { operations: vec![operation("a", id, action)], notes: Some(Vec::new()) };
+        rooms.apply_batch(id, &batch).applied.receipts[0].outcome.map(drop)
+    };
+    let put = |lot: usize| Action::PutLot { lot: lot.to_string(), terms: LotTerms::default() };
+    for lot in 0..LOTS_MAX + 10 {
+        decide(put(lot)).unwrap();
+        decide(Action::CloseLot { lot: lot.to_string() }).unwrap();
+    }
+    let bid = Action::Bid { lot: "0".into(), amount: 1, shown: None };
+    assert_eq!([put(0), put(9), put(10), bid].map(&mut decide), [Err(Refusal::Closed); 4]);
+    assert!(!rooms.room("sale").unwrap().lots.contains_key("0"));
+}
