@@ -11,6 +11,19 @@ pub trait Application: Send + Sync + 'static {
     /// may be committed twice.
     fn apply(&self, now: WallTime, batch: &[u8]) -> Vec<u8>;
 
+    /// What the cluster calls in place of [`Self::apply`].
+    ///
+    /// # Errors
+    /// It cannot read the batch. The node then stops taking part, since its state would diverge.
+    fn try_apply(&self, now: WallTime, batch: &[u8]) -> io::Result<Vec<u8>> {
+        Ok(self.apply(now, batch))
+    }
+
+    /// Whether it has fetched all that a snapshot left out. A new origin votes only then.
+    fn is_complete(&self) -> bool {
+        true
+    }
+
     /// A new leader's first entry is being applied.
     fn leader_changed(&self);
 
@@ -20,7 +33,7 @@ pub trait Application: Send + Sync + 'static {
     /// Replaces the state by a [`Self::snapshot`].
     ///
     /// # Errors
-    /// It is damaged.
+    /// It is damaged, or, with [`io::ErrorKind::Unsupported`], from a newer version.
     fn restore(&self, snapshot: &[u8]) -> io::Result<()>;
 
     /// Makes what it has written durable, before the log is purged. May block.

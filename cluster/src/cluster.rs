@@ -5,6 +5,7 @@
 
 #![allow(clippy::disallowed_methods, reason = "driver: timestamps commands")]
 
+mod backup;
 mod calls;
 mod control_server;
 mod faults;
@@ -25,6 +26,7 @@ mod streams;
 #[cfg(test)]
 mod tests;
 mod upstream;
+mod versions;
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -38,6 +40,8 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, mpsc, watch as tokio_watch};
 use tokio_util::sync::CancellationToken;
 
+#[doc(hidden)]
+pub use self::backup::{Heritage, RestoreError};
 pub use self::calls::CallHandler;
 pub use self::faults::Fault;
 use self::feed_server::Feeds;
@@ -80,6 +84,7 @@ struct Inner {
     /// Shared with the admission check.
     voters_seen: Voters,
     relay_queue: Mutex<Option<mpsc::Receiver<Inbound>>>,
+    application: Option<Arc<dyn Application>>,
     call_handler: Mutex<Option<Arc<dyn CallHandler>>>,
     fault: tokio_watch::Sender<Option<Fault>>,
     /// Space on the log's disk; unused on a relay.

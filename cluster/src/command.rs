@@ -12,9 +12,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::{Incarnation, NodeId, NodeName, Region, WallTime};
 
-/// Incremented with each variant added to [`Command`]. Nodes exchange their versions, and a leader
+/// Incremented with each variant added to [`Command`], and each new format of batches. Nodes exchange their versions, and a leader
 /// proposes nothing that a voter would not understand.
-pub const COMMAND_VERSION: u16 = 5;
+pub const COMMAND_VERSION: u16 = 6;
 
 /// A node's role in the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -8,8 +8,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use openraft::{ChangeMembers, RaftMetrics};
+
 use crate::command::{NodeState, Role};
 use crate::id::NodeId;
+use crate::raft::{PeerAddress, TypeConfig};
 use crate::view::View;
 
 #[doc(hidden)]
@@ -38,6 +41,19 @@ pub struct MembershipState {
 }
 
 impl MembershipState {
+    /// What an origin's Raft knows.
+    pub(crate) fn of(metrics: &RaftMetrics<TypeConfig>, view: Arc<View>) -> MembershipState {
+        let membership = metrics.membership_config.membership();
+        let matched = metrics.replication.iter().flatten();
+        MembershipState {
+            view,
+            voters: membership.get_joint_config().clone(),
+            addresses: membership.nodes().map(|(id, node)| (*id, node.address.clone())).collect(),
+            matched: matched.map(|(id, log)| (*id, log.as_ref().map(|log| log.index))).collect(),
+            last: metrics.last_log_index.unwrap_or(0),
+        }
+    }
+
     /// A relay knows only the voters, from its feed.
     pub(crate) fn for_relay(view: Arc<View>, voters: BTreeSet<NodeId>) -> MembershipState {
         let (addresses, matched) = (BTreeMap::new(), BTreeMap::new());
@@ -58,6 +74,23 @@ pub enum Change {
     AddLearner(NodeId, String),
     /// Makes a learner a voter.
     Promote(NodeId),
+}
+
+impl Change {
+    pub(crate) fn for_raft(&self, voters: &BTreeSet<NodeId>) -> ChangeMembers<NodeId, PeerAddress> {
+        let one = |node: &NodeId| BTreeSet::from([*node]);
+        let at = |node: &NodeId, address: &String| {
+            BTreeMap::from([(*node, PeerAddress { address: address.clone() })])
+        };
+        match self {
+            Change::Settle(voters) => ChangeMembers::ReplaceAllVoters(voters.clone()),
+            Change::Remove(node) if voters.contains(node) => ChangeMembers::RemoveVoters(one(node)),
+            Change::Remove(node) => ChangeMembers::RemoveNodes(one(node)),
+            Change::Readdress(node, address) => ChangeMembers::SetNodes(at(node, address)),
+            Change::AddLearner(node, address) => ChangeMembers::AddNodes(at(node, address)),
+            Change::Promote(node) => ChangeMembers::AddVoterIds(one(node)),
+        }
+    }
 }
 
 /// The next change that is due.

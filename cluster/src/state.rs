@@ -179,5 +179,17 @@ impl State {
     }
 }
 
+impl Directory {
+    /// What a cluster that succeeds this one starts with: its configuration, no node and no stream,
+    /// and ids and numbers above all that this one has granted.
+    pub(crate) fn legacy(&self) -> Self {
+        let mut floor = self.floor;
+        self.streams.iter().for_each(|(_, record)| floor.raise_over(record));
+        let next_node = self.joining.next_node;
+        let joining = Joining { next_node, removed_below: NodeId(next_node), ..Joining::default() };
+        Self { joining: Arc::new(joining), floor, config: self.config.clone(), ..Self::default() }
+    }
+}
+
 /// The result of applying a command.
 type Applied = Result<Answer, Refusal>;

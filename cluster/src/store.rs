@@ -14,7 +14,7 @@
 //! The log is mirrored in memory: openraft reads entries right after appending them, and snapshots
 //! keep the log short.
 
-mod attached;
+pub(crate) mod attached;
 mod checksum;
 mod disk;
 mod disk_space;

@@ -148,6 +148,10 @@ async fn handle(cluster: &Inner, peer: &Subject, request: Request) -> Response {
             let forward = for_leader && peer.role == Role::Relay;
             Box::pin(cluster.route_call(from, forward, payload)).await
         }
+        Request::MayVote => match cluster.may_vote() {
+            true => Response::Done,
+            false => Response::TooBusy,
+        },
         Request::Follow { .. } => Response::Failed("a feed has no answer".into()),
     }
 }

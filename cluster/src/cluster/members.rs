@@ -1,19 +1,19 @@
 //! Applies the changes that `membership` decides while this node leads, and transfers leadership
-//! when it drains.
+//! when it drains or its disk is full.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver as _;
 
 use super::liveness::until_not_alone;
 use super::{Inner, Mode};
 use crate::command::NodeState;
+use crate::control::messages::{Request, Response};
+use crate::endpoint::Alpn;
 use crate::id::NodeId;
 use crate::membership::{Change, MembershipState, next_change, successor};
-use crate::raft::PeerAddress;
 use crate::view::View;
 
 /// Nothing signals that a learner has caught up, so it is polled.
@@ -22,7 +22,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(20);
 /// A change that takes longer is retried.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum wait for a leadership transfer.
+/// Maximum wait for a leadership transfer, or a learner's answer.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Reconciles Raft's membership with the directory until the node stops.
@@ -41,10 +41,12 @@ pub(super) async fn run(cluster: Arc<Inner>) {
         let seen = cluster.view();
         let me = seen.node(cluster.identity.node()).map(|node| node.state());
         // If there is no successor yet, keep promoting learners so that there will be one.
-        if me == Some(NodeState::Draining) && cluster.transfer_leadership().await {
+        // With a full disk it proposes nothing, so no lot would close on time.
+        let must_hand_over = me == Some(NodeState::Draining) || cluster.disk_space.is_full();
+        if must_hand_over && cluster.transfer_leadership().await {
             continue;
         }
-        let Some(change) = next_change(&cluster.membership(seen)) else { continue };
+        let Some(change) = next_safe_change(&cluster, seen).await else { continue };
         match tokio::time::timeout(CHANGE_TIMEOUT, apply(&cluster, &change)).await {
             Ok(Ok(())) => tracing::info!(?change, "membership changed"),
             Ok(Err(error)) => tracing::debug!(?change, error, "membership not changed"),
@@ -53,50 +55,51 @@ pub(super) async fn run(cluster: Arc<Inner>) {
     }
 }
 
-async fn apply(cluster: &Inner, change: &Change) -> Result<(), String> {
-    let one = |node: &NodeId| BTreeSet::from([*node]);
-    let at = |node: &NodeId, address: &String| {
-        BTreeMap::from([(*node, PeerAddress { address: address.clone() })])
-    };
-    let members = match change {
-        Change::Settle(voters) => ChangeMembers::ReplaceAllVoters(voters.clone()),
-        Change::Remove(node) if *node == cluster.identity.node() => {
-            let handed = cluster.transfer_leadership().await;
-            return handed.then_some(()).ok_or_else(|| "no other voter can lead".to_owned());
-        }
-        Change::Remove(node) => {
-            let voters = cluster.voters();
-            match voters.contains(node) {
-                true => ChangeMembers::RemoveVoters(one(node)),
-                false => ChangeMembers::RemoveNodes(one(node)),
+/// The next change, leaving out the learners that still fetch what a snapshot did not bring.
+async fn next_safe_change(cluster: &Inner, view: Arc<View>) -> Option<Change> {
+    let mut members = cluster.membership(view);
+    loop {
+        match next_change(&members)? {
+            Change::Promote(node) if !is_complete(cluster, node).await => {
+                members.matched.remove(&node);
             }
+            change => return Some(change),
         }
-        Change::Readdress(node, address) => ChangeMembers::SetNodes(at(node, address)),
-        Change::AddLearner(node, address) => ChangeMembers::AddNodes(at(node, address)),
-        Change::Promote(node) => ChangeMembers::AddVoterIds(one(node)),
-    };
+    }
+}
+
+async fn is_complete(cluster: &Inner, learner: NodeId) -> bool {
+    let link = cluster.links.get(Alpn::Control, learner).and_then(|link| link.live());
+    let cannot_tell = link.is_some_and(|live| live.hello.protocol.1 < Request::MayVote.since());
+    let asked = cluster.request(learner, &Request::MayVote, TRANSFER_TIMEOUT);
+    cannot_tell || matches!(Box::pin(asked).await, Response::Done)
+}
+
+async fn apply(cluster: &Inner, change: &Change) -> Result<(), String> {
+    if *change == Change::Remove(cluster.identity.node()) {
+        let handed = cluster.transfer_leadership().await;
+        return handed.then_some(()).ok_or_else(|| "no other voter can lead".to_owned());
+    }
+    let members = change.for_raft(&cluster.voters());
     let Some(raft) = cluster.raft() else { return Ok(()) };
     let changed = raft.change_membership(members, false).await;
     changed.map(|_| ()).map_err(|error| error.to_string())
 }
 
 impl Inner {
+    /// Whether this node has applied its own registration, and with it any snapshot, and its
+    /// application has the rest.
+    pub(super) fn may_vote(&self) -> bool {
+        self.view().node(self.identity.node()).is_some()
+            && self.application.as_ref().is_none_or(|application| application.is_complete())
+    }
+
     /// The membership as this node knows it.
     pub(super) fn membership(&self, view: Arc<View>) -> MembershipState {
         let Some(raft) = self.raft() else {
             return MembershipState::for_relay(view, self.voters());
         };
-        let metrics = raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let membership = metrics.membership_config.membership();
-        let matched = metrics.replication.iter().flatten();
-        MembershipState {
-            view,
-            voters: membership.get_joint_config().clone(),
-            addresses: membership.nodes().map(|(id, node)| (*id, node.address.clone())).collect(),
-            matched: matched.map(|(id, log)| (*id, log.as_ref().map(|log| log.index))).collect(),
-            last: metrics.last_log_index.unwrap_or(0),
-        }
+        MembershipState::of(&raft.metrics().borrow_watched(), view)
     }
 
     pub(super) fn voters(&self) -> BTreeSet<NodeId> {

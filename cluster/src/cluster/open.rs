@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
@@ -19,7 +20,7 @@ use super::registration::{Admission, Voters};
 use super::upstream::{self, Upstream};
 use super::{
     Cluster, Inner, Mode, control_server, faults, join_server, liveness, members, registration,
-    relay_liveness, renewal,
+    relay_liveness, renewal, versions,
 };
 use crate::application::Application;
 use crate::command::{NodeInfo, Role};
@@ -111,12 +112,12 @@ pub(super) async fn open(
         return Err(OpenError::NeedsEndpoint);
     }
     let mut store = open_store(&identity).await?;
-    if let Some(application) = application {
+    if let Some(application) = application.clone() {
         let file = identity.folder().path().join(SNAPSHOT_FILE);
-        store
-            .machine
-            .attach(application)
-            .map_err(|error| StoreError::Corrupted { file, what: error.to_string() })?;
+        store.machine.attach(application).map_err(|error| match error.kind() {
+            io::ErrorKind::Unsupported => StoreError::TooNew { file, what: "its rooms".into() },
+            _ => StoreError::Corrupted { file, what: error.to_string() },
+        })?;
     }
     let (view, feed, disk_space) =
         (store.view.clone(), store.feed.clone(), store.disk_space.clone());
@@ -131,7 +132,7 @@ pub(super) async fn open(
     let feeds = Arc::new(Feeds::new(feed, options.timings.suspect_after));
     let mode = Mode::Origin { raft, feeds };
     let inner = new_inner(options, identity, mode, view, (net, links, voters));
-    let inner = Arc::new(Inner { disk_space, ..inner });
+    let inner = Arc::new(Inner { application, disk_space, ..inner });
     start(&inner, queues).await;
     Ok(Cluster { inner })
 }
@@ -178,6 +179,7 @@ fn new_inner(
         proposals: Semaphore::new(options.proposals_max),
         voters_seen,
         relay_queue: Mutex::new(None),
+        application: None,
         call_handler: Mutex::new(None),
         fault: tokio_watch::Sender::new(None),
         disk_space: Arc::default(),
@@ -268,6 +270,9 @@ fn open_endpoint(
         endpoint.refused().clone(),
         keep_alive(options),
     )?;
+    if identity.folder().bars_older_programs()? {
+        registry.require_of_origins(versions::FIRST_REQUIRED);
+    }
     Ok((Some((endpoint, Arc::new(registry))), Some(queues)))
 }
 
@@ -364,6 +369,7 @@ async fn start(inner: &Arc<Inner>, queues: Option<InboundQueues>) {
     spawn(inner, renewal::run(inner.clone()));
     if inner.raft().is_some() {
         spawn(inner, members::run(inner.clone()));
+        spawn(inner, versions::enforce(inner.clone()));
     }
 }
 

@@ -10,7 +10,7 @@ use openraft::errors::{ClientWriteError, LinearizableReadError, RaftError};
 
 use super::upstream::Upstream;
 use super::{Fault, Inner};
-use crate::command::{Answer, COMMAND_VERSION, Command, NodeState};
+use crate::command::{Answer, Command, NodeState};
 use crate::control::messages::{PRIORITY, Request, Response};
 use crate::endpoint::Alpn;
 use crate::id::NodeId;
@@ -63,7 +63,7 @@ impl Inner {
         if let Some(upstream) = self.upstream() {
             return self.propose_as_relay(upstream, command).await;
         }
-        if command.since() > self.commands_understood() {
+        if !self.is_understood(&command) {
             return Err(ProposeError::TooOld);
         }
         let Ok(_permit) = self.proposals.try_acquire() else {
@@ -82,17 +82,6 @@ impl Inner {
             Response::Failed(why) => Err(ProposeError::Stopped(why)),
             _ => Err(ProposeError::NoQuorum),
         }
-    }
-
-    /// The highest command version that all connected nodes support, including relays fed from
-    /// here. Nothing newer may be proposed during a rolling upgrade.
-    fn commands_understood(&self) -> u16 {
-        let links = self.links.all(Alpn::Control);
-        let connected = links.iter().filter_map(|(_, link)| link.live());
-        let oldest = connected.map(|live| live.hello.commands).fold(COMMAND_VERSION, u16::min);
-        let view = self.view();
-        let newest = |node| view.node(node).map(|node| node.info.incarnation);
-        self.registry().map_or(oldest, |registry| registry.commands_understood(newest).min(oldest))
     }
 
     /// Waits until this replica has applied everything that was committed before this call.
@@ -250,7 +239,7 @@ impl Inner {
         if self.raft_failure().is_some() {
             return Response::NotLeader { leader: None };
         }
-        if command.since() > self.commands_understood() {
+        if !self.is_understood(&command) {
             // This node knows of an older peer that the proposer does not; a retry may find it
             // upgraded.
             return Response::TooBusy;

@@ -42,6 +42,8 @@ pub(crate) enum Request {
     ///
     /// [`CallHandler`]: crate::cluster::CallHandler
     Call { from: NodeId, for_leader: bool, payload: Vec<u8> },
+    /// Whether the receiver has all that a voter must have. The answer is `Done` if it has.
+    MayVote,
 }
 
 impl Request {
@@ -52,6 +54,7 @@ impl Request {
             Request::Silence { .. } | Request::Follow { .. } | Request::ActiveRelays(_) => 2,
             Request::Arrival { .. } => 3,
             Request::Call { .. } => 4,
+            Request::MayVote => 5,
             _ => 1,
         }
     }

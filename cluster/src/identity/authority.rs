@@ -54,7 +54,23 @@ impl Request {
 impl Authority {
     /// Creates the CA of a new cluster.
     pub fn create(cluster: ClusterId, now: SystemTime) -> Result<Authority, IdentityError> {
-        let key = KeyPair::generate().map_err(failed)?;
+        Self::with_key(cluster, KeyPair::generate().map_err(failed)?, now)
+    }
+
+    /// Creates the CA of a new cluster with an earlier one's key, from which its secrets derive.
+    pub(super) fn succeed(
+        cluster: ClusterId,
+        key_pem: &str,
+        now: SystemTime,
+    ) -> Result<Authority, IdentityError> {
+        Self::with_key(cluster, KeyPair::from_pem(key_pem).map_err(failed)?, now)
+    }
+
+    fn with_key(
+        cluster: ClusterId,
+        key: KeyPair,
+        now: SystemTime,
+    ) -> Result<Authority, IdentityError> {
         let mut params = CertificateParams::default();
         params.distinguished_name = name(format!("Headwater cluster {cluster}"));
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));

@@ -22,8 +22,12 @@ use std::path::{Path, PathBuf};
 
 use super::IdentityError;
 
-/// The only layout version that this program reads and writes.
+/// The layout version of a new folder.
 pub const FORMAT: u32 = 1;
+
+/// The version of an origin's folder once its log may have batches that older programs would take for
+/// empty ones. They refuse the folder instead. The layout is the same.
+pub(crate) const FORMAT_MAX: u32 = 2;
 
 /// Maximum size of a file outside the store, in bytes; a larger one is not ours.
 const FILE_MAX: u64 = 64 * 1024;
@@ -69,7 +73,7 @@ impl Folder {
     pub fn open(data: &Path) -> Result<Folder, IdentityError> {
         let path = Folder::path_in(data);
         let format = read(&path.join("format"))?;
-        if format.trim() != FORMAT.to_string() {
+        if !format.trim().parse().is_ok_and(|found: u32| (FORMAT..=FORMAT_MAX).contains(&found)) {
             let found = format.trim().chars().take(20).collect();
             return Err(IdentityError::Format { path, found });
         }
@@ -100,6 +104,22 @@ impl Folder {
         fs::rename(&new, &path).map_err(at(&path))?;
         sync_folder(data)?;
         Folder::open(data)
+    }
+
+    /// Whether older programs refuse the folder.
+    pub(crate) fn bars_older_programs(&self) -> Result<bool, IdentityError> {
+        Ok(self.read("format")?.trim() == FORMAT_MAX.to_string())
+    }
+
+    /// Makes older programs refuse the folder.
+    pub(crate) fn bar_older_programs(&self) -> Result<(), IdentityError> {
+        // Two writers would remove each other's temporary file.
+        static TURN: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
+        let _turn = TURN.lock();
+        match self.bars_older_programs()? {
+            true => Ok(()),
+            false => self.replace("format", Mode::Public, &format!("{FORMAT_MAX}\n")),
+        }
     }
 
     /// The folder's path. The store keeps its files here too.

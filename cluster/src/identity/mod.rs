@@ -32,6 +32,7 @@ use serde::{Deserialize, Serialize};
 
 pub use authority::{Authority, Request};
 pub use certificate::{CertificateInfo, Subject};
+use folder::FORMAT_MAX;
 pub use folder::{FORMAT, Folder};
 pub(crate) use join_token::hash_of;
 pub use join_token::{JoinToken, TokenHash};
@@ -137,8 +138,8 @@ pub enum IdentityError {
     },
     /// The folder has an unsupported layout version.
     #[error(
-        "{path} has the format {found}, and this version of headwater knows {FORMAT}: \
-         run the version that wrote it, or give the node a new data folder and let it rejoin"
+        "{path} has the format {found}, and this version of headwater knows {FORMAT} to {FORMAT_MAX}: \
+         a newer version has written it. Run that one, or give the node a new data folder and let it rejoin"
     )]
     Format {
         /// The folder.

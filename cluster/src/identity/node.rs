@@ -122,6 +122,27 @@ impl Identity {
         let cluster = ClusterId::random()?;
         let authority = Authority::create(cluster, now)?;
         let subject = Subject { cluster, node: NodeId(FIRST), role: Role::Origin };
+        Identity::first(data, &authority, subject, now)
+    }
+
+    /// Like [`Self::init`], with the CA key of an earlier cluster and an id that was free there.
+    pub(crate) fn succeed(
+        data: &Path,
+        key_pem: &str,
+        node: NodeId,
+        now: SystemTime,
+    ) -> Result<Identity, IdentityError> {
+        let cluster = ClusterId::random()?;
+        let authority = Authority::succeed(cluster, key_pem, now)?;
+        Identity::first(data, &authority, Subject { cluster, node, role: Role::Origin }, now)
+    }
+
+    fn first(
+        data: &Path,
+        authority: &Authority,
+        subject: Subject,
+        now: SystemTime,
+    ) -> Result<Identity, IdentityError> {
         let pending = PendingKey::create()?;
         let request = Request::read(pending.request())?;
         let credentials = Credentials {

@@ -133,7 +133,7 @@ pub struct Floor {
 }
 
 impl Floor {
-    fn raise_over(&mut self, record: &StreamRecord) {
+    pub(super) fn raise_over(&mut self, record: &StreamRecord) {
         // One above the record's epoch, so that a delayed claim for that epoch is stale.
         self.epoch = self.epoch.max(record.grant.epoch.next());
         self.group = self.group.max(record.reserved_to);

@@ -23,7 +23,7 @@ pub(super) enum Attached {
 impl Attached {
     pub(super) fn apply(&self, now: WallTime, batch: &[u8]) -> io::Result<Bytes> {
         match self {
-            Self::Present(application) => Ok(application.apply(now, batch).into()),
+            Self::Present(application) => application.try_apply(now, batch).map(Bytes::from),
             Self::Absent(_) => {
                 Err(io::Error::other("the log has batches: open it with Cluster::open_with"))
             }
@@ -63,7 +63,7 @@ impl fmt::Debug for Attached {
     }
 }
 
-pub(super) fn join(directory: Vec<u8>, application: &[u8]) -> Vec<u8> {
+pub(crate) fn join(directory: Vec<u8>, application: &[u8]) -> Vec<u8> {
     if application.is_empty() {
         return directory;
     }

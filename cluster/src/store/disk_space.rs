@@ -46,7 +46,11 @@ impl DiskSpace {
 }
 
 fn is_full(error: &io::Error) -> bool {
+    // A lack of file descriptors passes as well.
+    const ENFILE: i32 = 23;
+    const EMFILE: i32 = 24;
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+        || matches!(error.raw_os_error(), Some(ENFILE | EMFILE))
 }
 
 /// The log's file, whose writes wait for space. A failed sync is not retried, because the file's
@@ -120,6 +124,8 @@ mod tests {
             })
             .unwrap();
         assert_eq!((attempts, disk_space.is_full()), (3, false));
+        let mut results = [Err(io::Error::from_raw_os_error(24)), Ok(())].into_iter();
+        disk_space.write(|| results.next().unwrap()).expect("it waits for a file descriptor too");
         assert!(disk_space.write(|| Err(io::ErrorKind::PermissionDenied.into())).is_err());
         let stopped = thread::spawn({
             let disk_space = Arc::clone(&disk_space);

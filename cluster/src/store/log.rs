@@ -13,7 +13,7 @@ use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::checksum::{seal_value, unseal_value};
+use super::checksum::{seal_value, unseal, unseal_value};
 use super::{Journal, MetaKey, Recovered, StoreError, Write};
 use crate::raft::{Entry, LogId, TypeConfig, Vote};
 
@@ -96,8 +96,16 @@ impl LogStore {
                     next.unwrap_or(0)
                 )));
             }
-            let entry: Entry = unseal_value(*index, record)
-                .map_err(|what| damaged(format!("entry {index}: {what}")))?;
+            let entry: Entry = unseal_value(*index, record).map_err(|what| {
+                // With a right checksum, these are the bytes that were written.
+                match unseal(*index, record) {
+                    Some(_) => StoreError::TooNew {
+                        file: file.to_owned(),
+                        what: format!("entry {index} has an unknown command"),
+                    },
+                    None => damaged(format!("entry {index}: {what}")),
+                }
+            })?;
             if entry.index() != *index {
                 return Err(damaged(format!("entry {index} has index {}", entry.index())));
             }

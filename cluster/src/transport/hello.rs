@@ -5,6 +5,7 @@
 //! other is refused.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -12,14 +13,14 @@ use quinn::{RecvStream, SendStream};
 use serde::{Deserialize, Serialize};
 
 use super::wire::{self, HELLO_MAX, REQUESTS_MAX, WireError};
-use crate::command::COMMAND_VERSION;
+use crate::command::{COMMAND_VERSION, Role};
 use crate::endpoint::{ConnectError, Inbound, Refused, failure, refuse};
 use crate::id::{Incarnation, NodeId};
 use crate::identity::{IdentityError, Refusal, Subject, peer_of, random};
 
 /// The oldest and newest supported protocol version. For rolling upgrades each release must also
 /// support the previous version.
-pub(crate) const PROTOCOL: (u16, u16) = (1, 4);
+pub(crate) const PROTOCOL: (u16, u16) = (1, 5);
 
 /// Distinguishes foreign data from an old version.
 const MAGIC: [u8; 4] = *b"HWCL";
@@ -90,6 +91,7 @@ pub(crate) fn program() -> String {
 /// The process that currently uses a node's id.
 struct Known {
     hello: Hello,
+    is_relay: bool,
     connections: Vec<quinn::Connection>,
 }
 
@@ -100,6 +102,12 @@ pub(crate) struct Registry {
     refused: Refused,
     /// Time within which a live process sends something.
     liveness_timeout: Duration,
+    /// Origins with a lower command version are refused.
+    origin_commands_min: AtomicU16,
+}
+
+fn is_relay(connection: &quinn::Connection) -> bool {
+    peer_of(connection).is_some_and(|peer| peer.role == Role::Relay)
 }
 
 impl Registry {
@@ -121,7 +129,8 @@ impl Registry {
         // Three keep-alives plus a round trip.
         let liveness_timeout =
             keep_alive.saturating_mul(3).saturating_add(Duration::from_millis(100));
-        Ok(Registry { me, known: Mutex::default(), refused, liveness_timeout })
+        let origin_commands_min = AtomicU16::new(0);
+        Ok(Registry { me, known: Mutex::default(), refused, liveness_timeout, origin_commands_min })
     }
 
     pub(crate) fn refused(&self) -> &Refused {
@@ -133,18 +142,44 @@ impl Registry {
         self.known.lock().keys().copied().collect()
     }
 
-    /// The highest command version supported by all nodes that have connected, including
-    /// disconnected ones, which may return unchanged. Nodes with a later incarnation in `newest`
-    /// are ignored: they may have been upgraded and connect elsewhere.
-    pub(crate) fn commands_understood(
+    /// The command version of each node that has connected, including disconnected ones, which may
+    /// return unchanged, and whether it is a relay. Nodes with a later incarnation in `newest` are
+    /// left out: they may have been upgraded and connect elsewhere.
+    pub(crate) fn command_versions(
         &self,
         newest: impl Fn(NodeId) -> Option<Incarnation>,
-    ) -> u16 {
+    ) -> Vec<(NodeId, u16, bool)> {
         let known = self.known.lock();
-        let counts =
-            |hello: &Hello| newest(hello.node).is_none_or(|newest| hello.incarnation >= newest);
-        let current = known.values().map(|known| &known.hello).filter(|hello| counts(hello));
-        current.map(|hello| hello.commands).fold(self.me.commands, u16::min)
+        let is_current = |known: &&Known| {
+            newest(known.hello.node).is_none_or(|newest| known.hello.incarnation >= newest)
+        };
+        let current = known.values().filter(is_current);
+        current.map(|known| (known.hello.node, known.hello.commands, known.is_relay)).collect()
+    }
+
+    /// From now on refuses origins with a lower command version, and disconnects them.
+    pub(crate) fn require_of_origins(&self, commands: u16) {
+        self.origin_commands_min.fetch_max(commands, Ordering::Relaxed);
+        self.known.lock().retain(|_, known| {
+            let Err((refusal, detail)) = self.check_age(&known.hello, known.is_relay) else {
+                return true;
+            };
+            known.connections.iter().for_each(|connection| refuse(connection, refusal, &detail));
+            false
+        });
+    }
+
+    fn check_age(&self, hello: &Hello, is_relay: bool) -> Result<(), (Refusal, String)> {
+        let required = self.origin_commands_min.load(Ordering::Relaxed);
+        if is_relay || hello.commands >= required {
+            return Ok(());
+        }
+        let text = format!(
+            "origin {} runs an older version (log commands {}) than this cluster uses ({required}): \
+             upgrade it, as a cluster cannot be downgraded",
+            hello.node, hello.commands
+        );
+        Err((Refusal::Version, text))
     }
 
     /// The highest command version that a node last announced.
@@ -198,17 +233,20 @@ impl Registry {
                 Some(reason) => Err(failure(&reason, address)),
                 None => Err(ConnectError::Broken(error.to_string())),
             },
-            Ok(Ok(hello)) => match check(&hello) {
-                Err((refusal, detail)) => Err(refuse_for(refusal, detail)),
-                Ok(()) if hello.node == self.me.node => {
-                    Err(refuse_for(Refusal::DuplicateNode, "this node connected to itself".into()))
+            Ok(Ok(hello)) => {
+                match check(&hello).and(self.check_age(&hello, is_relay(connection))) {
+                    Err((refusal, detail)) => Err(refuse_for(refusal, detail)),
+                    Ok(()) if hello.node == self.me.node => Err(refuse_for(
+                        Refusal::DuplicateNode,
+                        "this node connected to itself".into(),
+                    )),
+                    Ok(()) if peer_of(connection).map(|peer| peer.node) != Some(hello.node) => {
+                        let text = format!("claims to be node {}", hello.node);
+                        Err(refuse_for(Refusal::ForgedNodeId, text))
+                    }
+                    Ok(()) => Ok(hello),
                 }
-                Ok(()) if peer_of(connection).map(|peer| peer.node) != Some(hello.node) => {
-                    let text = format!("claims to be node {}", hello.node);
-                    Err(refuse_for(Refusal::ForgedNodeId, text))
-                }
-                Ok(()) => Ok(hello),
-            },
+            }
         }
     }
 
@@ -265,6 +303,7 @@ impl Registry {
             .map_err(|error| (Refusal::Handshake, error.to_string()))?;
         let hello: Hello = wire::read_prefix(&mut receive, HELLO_MAX).await.map_err(refusal)?;
         check(&hello)?;
+        self.check_age(&hello, is_relay(connection))?;
         let proven = inbound.peer.map(|peer| peer.node);
         if proven != Some(hello.node) {
             let text = format!("claims to be node {}, contrary to its certificate", hello.node);
@@ -316,7 +355,10 @@ impl Registry {
             return Ok(());
         }
         let connections = vec![connection.clone()];
-        known.insert(hello.node, Known { hello: hello.clone(), connections });
+        known.insert(
+            hello.node,
+            Known { hello: hello.clone(), is_relay: is_relay(connection), connections },
+        );
         Ok(())
     }
 
@@ -341,7 +383,10 @@ impl Registry {
             }
         }
         let connections = vec![connection.clone()];
-        known.insert(hello.node, Known { hello: hello.clone(), connections });
+        known.insert(
+            hello.node,
+            Known { hello: hello.clone(), is_relay: is_relay(connection), connections },
+        );
         None
     }
 }

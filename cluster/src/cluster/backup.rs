@@ -1,0 +1,116 @@
+//! What a backup keeps of a cluster, and the new cluster that is made from it.
+//!
+//! The new one has another id, and node ids above all earlier ones, so no node of the old cluster can
+//! take part in it. It keeps the CA's key, from which the keys of recordings and sealed values derive.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::SystemTime;
+
+use headwater_media::GroupSeq;
+use openraft::Membership;
+use openraft::storage::{RaftLogStorage as _, RaftStateMachine as _};
+use serde::{Deserialize, Serialize};
+
+use super::open::{OpenError, open_store};
+use super::{Cluster, ProposeError};
+use crate::id::NodeId;
+use crate::identity::{Identity, IdentityError};
+use crate::raft::{LogId, PeerAddress, SnapshotMeta, StoredMembership, Vote};
+use crate::state::{SnapshotError, State};
+use crate::store::attached;
+use crate::view::View;
+
+/// The cluster's part of a backup. It holds secrets.
+#[derive(Serialize, Deserialize)]
+pub struct Heritage {
+    authority_key: String,
+    /// A directory without nodes and streams.
+    directory: Vec<u8>,
+}
+
+/// Why a cluster could not be made from a backup.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RestoreError {
+    /// The identity cannot be created.
+    #[error(transparent)]
+    Identity(#[from] IdentityError),
+    /// The store cannot be created.
+    #[error(transparent)]
+    Open(#[from] OpenError),
+    /// The backup's state cannot be read.
+    #[error(transparent)]
+    State(#[from] SnapshotError),
+    /// Writing failed.
+    #[error("the cluster's state could not be written: {0}")]
+    Write(#[from] std::io::Error),
+}
+
+impl Cluster {
+    /// On an origin: what a backup keeps of the cluster, as of now.
+    ///
+    /// # Errors
+    /// No quorum in time, or this is a relay.
+    #[doc(hidden)]
+    pub async fn heritage(&self) -> Result<Heritage, ProposeError> {
+        let authority = self.inner.identity.authority().map_err(|_| ProposeError::Relay)?;
+        self.linearizable().await?;
+        let directory = self.inner.view().directory().legacy().encode();
+        let directory = directory.map_err(|error| ProposeError::Stopped(error.to_string()))?;
+        Ok(Heritage { authority_key: authority.key_pem(), directory })
+    }
+}
+
+impl Heritage {
+    /// Its bytes.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        // Encoding into memory does not fail.
+        postcard::to_stdvec(self).unwrap_or_default()
+    }
+
+    /// Reads what [`Self::encode`] wrote.
+    ///
+    /// # Errors
+    /// It is damaged.
+    pub fn decode(bytes: &[u8]) -> Result<Self, SnapshotError> {
+        postcard::from_bytes(bytes).map_err(|error| SnapshotError::Damaged(error.to_string()))
+    }
+
+    /// Makes `data` the folder of a new cluster's only node, with this state of the application. All
+    /// streams start at `first_group` or above, and above the numbers that the backup knows.
+    ///
+    /// # Errors
+    /// The state is damaged, or the folder cannot be written.
+    pub async fn restore(
+        &self,
+        data: &Path,
+        application: &[u8],
+        first_group: GroupSeq,
+        now: SystemTime,
+    ) -> Result<NodeId, RestoreError> {
+        let mut directory = State::decode(&self.directory)?.directory();
+        directory.floor.group = directory.floor.group.max(first_group);
+        let me = NodeId(directory.joining.next_node);
+        let identity = Identity::succeed(data, &self.authority_key, me, now)?;
+        if View::from(directory.clone()).requires_current_origins() {
+            identity.folder().bar_older_programs()?;
+        }
+        let vote = Vote::new(1, me);
+        let last = LogId::new(vote.leader_id, 1);
+        directory.applied = last.index;
+        let members = BTreeMap::from([(me, PeerAddress::default())]);
+        let members = Membership::new(vec![BTreeSet::from([me])], members);
+        let members = StoredMembership::new(Some(last), members.map_err(std::io::Error::other)?);
+        let meta = SnapshotMeta { last_log_id: Some(last), last_membership: members };
+        let snapshot = attached::join(directory.encode()?, application);
+        let mut store = open_store(&identity).await?;
+        // A full disk is an error here: nobody would free space for this command.
+        store.disk_space.set_waiting(false);
+        store.machine.install_snapshot(&meta, snapshot.into()).await?;
+        store.log.purge(last).await?;
+        store.log.save_vote(&vote).await?;
+        Ok(me)
+    }
+}
