@@ -6,7 +6,8 @@
 //! (`check`): one owner per epoch, no acknowledged claim lost, no group number reused, and all
 //! replicas equal at the same index. In phase two the faults stop; the cluster must converge, and
 //! every stream must be claimable. Finally the history of claims must be linearizable (`linear`),
-//! and the log of an auction must agree with its receipts (`bidders`).
+//! and the log of an auction must agree with its receipts (`bidders`). `sale` has days of its own, with
+//! the rooms' files and an operator.
 //!
 //! The nightly run continues after a failure and lists all failed seeds:
 //! `SIM_SEEDS=10000 cargo test --release -p headwater-cluster --lib sim::a_bad_day -- --nocapture`
@@ -28,6 +29,7 @@ mod linear;
 mod net;
 mod node;
 mod publisher;
+mod sale;
 mod world;
 
 use std::sync::Mutex;
@@ -101,16 +103,20 @@ thread_local! {
     static TRACE_START: tokio::time::Instant = tokio::time::Instant::now();
 }
 
-/// Runs one seed in a runtime of its own.
-fn run(seed: u64, options: Options) -> Result<Report, String> {
+/// Runs one day in a runtime of its own.
+fn simulate<T>(day: impl Future<Output = Result<T, String>>) -> Result<T, String> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
         .build()
         .map_err(|e| e.to_string())?;
-    let result = runtime.block_on(chaos::run(seed, options));
+    let result = runtime.block_on(Box::pin(day));
     runtime.shutdown_background();
     result
+}
+
+fn run(seed: u64, options: Options) -> Result<Report, String> {
+    simulate(chaos::run(seed, options))
 }
 
 fn env(name: &str) -> Option<u64> {
@@ -119,17 +125,26 @@ fn env(name: &str) -> Option<u64> {
 
 /// The results of a range of seeds.
 #[derive(Default)]
-struct Outcome {
+struct Outcome<R> {
     passed: u64,
-    total: Report,
+    total: R,
     /// In the order in which they ended.
     failures: Vec<(u64, String)>,
 }
 
+fn run_seeds(first: u64, count: u64, options: Options, failures_max: usize) -> Outcome<Report> {
+    run_days((first, count), failures_max, |seed| run(seed, options), Report::add)
+}
+
 /// Runs seeds on all cores (or `SIM_THREADS`) until `failures_max` have failed.
-fn run_seeds(first: u64, count: u64, options: Options, failures_max: usize) -> Outcome {
+fn run_days<R: Default + Send>(
+    (first, count): (u64, u64),
+    failures_max: usize,
+    day: impl Fn(u64) -> Result<R, String> + Sync,
+    add: fn(&mut R, &R),
+) -> Outcome<R> {
     let next = AtomicU64::new(first);
-    let outcome = Mutex::new(Outcome::default());
+    let outcome = Mutex::new(Outcome::<R>::default());
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let threads = env("SIM_THREADS").map_or(cores, |threads| usize::try_from(threads).unwrap());
     std::thread::scope(|scope| {
@@ -141,12 +156,15 @@ fn run_seeds(first: u64, count: u64, options: Options, failures_max: usize) -> O
                     if seed >= first + count || enough {
                         break;
                     }
-                    let result = run(seed, options);
+                    let result = day(seed);
                     let mut outcome = outcome.lock().unwrap();
                     match result {
                         Ok(report) => {
                             outcome.passed += 1;
-                            outcome.total.add(&report);
+                            add(&mut outcome.total, &report);
+                            if outcome.passed % 500 == 0 {
+                                println!("{} of {count} seeds have passed", outcome.passed);
+                            }
                         }
                         Err(error) => {
                             println!("seed {seed}: {error}");

@@ -9,12 +9,13 @@ use openraft::async_runtime::WatchReceiver as _;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::bidders::Auction;
 use super::net::{Conditions, Net, Process, Raft};
 use super::node::SimNode;
 use super::publisher::Session;
 use super::world::World;
 use super::{Options, Rng, bidders};
-use crate::command::{Answer, Command, NodeState};
+use crate::command::{Command, NodeState};
 use crate::id::{Incarnation, NodeId};
 use crate::raft::PeerAddress;
 
@@ -70,6 +71,8 @@ struct Chaos {
     /// When crashed nodes start again.
     down: BTreeMap<NodeId, Instant>,
     heal_at: Option<Instant>,
+    /// Each node's newest.
+    auctions: BTreeMap<NodeId, Arc<Auction>>,
     report: Report,
 }
 
@@ -98,6 +101,7 @@ pub(super) async fn run(seed: u64, mut options: Options) -> Result<Report, Strin
         rng,
         down: BTreeMap::new(),
         heal_at: None,
+        auctions: BTreeMap::new(),
         report: Report::default(),
     };
     let result = chaos.run().await;
@@ -146,11 +150,9 @@ impl Chaos {
             self.world.ledger.lock().result()?;
         }
         self.settle(&ids).await?;
-        let nodes = self.world.nodes.lock();
         let bids = &self.world.ledger.lock().bids;
         self.report.bids = bids.len();
-        let mut replicas = nodes.values().filter_map(|node| node.running.as_ref());
-        replicas.try_for_each(|running| bidders::check(&running.auction, bids))
+        self.auctions.values().try_for_each(|auction| bidders::check(auction, bids))
     }
 
     async fn start(&mut self, id: NodeId) -> Result<(), String> {
@@ -160,21 +162,14 @@ impl Chaos {
         else {
             return Ok(());
         };
-        let running = SimNode::start(&world.net, &disk, process, config, self.options.bids).await?;
+        let auction = Arc::<Auction>::default();
+        self.auctions.insert(id, Arc::clone(&auction));
+        let application = self.options.bids.then_some(auction as _);
+        let running = SimNode::start(&world.net, &disk, process, config, application).await?;
         if let Some(node) = world.nodes.lock().get_mut(&id) {
             node.running = Some(running);
         }
-        // The node retries its registration until it is committed.
-        let mut rng = self.rng.fork();
-        tokio::spawn(async move {
-            while let Some(info) = world.with(process, |node| node.info()) {
-                let put = Command::PutNode(info);
-                if let Some((_, Answer::Done)) = world.propose(process, &put, &mut rng).await {
-                    return;
-                }
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-        });
+        tokio::spawn(world.register(process, self.rng.fork()));
         Ok(())
     }
 

@@ -8,10 +8,10 @@ use headwater_media::id::{DiscontinuitySeq, Epoch, GroupSeq, StreamName};
 use openraft::{Config, SnapshotPolicy};
 use tokio::sync::watch;
 
-use super::bidders::Auction;
 use super::disk::SimDisk;
 use super::net::{Factory, Net, Raft};
 use super::{Options, Rng};
+use crate::application::Application;
 use crate::claim::Progress;
 use crate::command::{NodeInfo, Role};
 use crate::id::{Incarnation, NodeId, NodeName, Region, WallTime};
@@ -34,7 +34,6 @@ pub(super) struct Running {
     pub(super) raft: Raft,
     pub(super) view: watch::Receiver<Arc<View>>,
     pub(super) owned: BTreeMap<StreamName, Owned>,
-    pub(super) auction: Arc<Auction>,
     /// The index that was checked last.
     pub(super) checked: u64,
 }
@@ -110,14 +109,13 @@ impl SimNode {
         disk: &SimDisk,
         process: (NodeId, u64),
         config: Config,
-        has_auction: bool,
+        application: Option<Arc<dyn Application>>,
     ) -> Result<Running, String> {
         let (journal, recovered) = disk.open();
         let mut store = Store::recover(journal, recovered, Path::new("simulated"))
             .map_err(|error| format!("node {} does not start: {error}", process.0))?;
-        let auction = Arc::<Auction>::default();
-        if has_auction {
-            store.machine.attach(auction.clone()).map_err(|e| e.to_string())?;
+        if let Some(application) = application {
+            store.machine.attach(application).map_err(|e| e.to_string())?;
         }
         let config = Arc::new(config.validate().map_err(|e| e.to_string())?);
         let factory = Factory { net: net.clone(), from: process };
@@ -125,7 +123,7 @@ impl SimNode {
             .await
             .map_err(|error| format!("node {} does not start: {error}", process.0))?;
         net.attach(process, raft.clone());
-        Ok(Running { raft, view: store.view, owned: BTreeMap::new(), auction, checked: 0 })
+        Ok(Running { raft, view: store.view, owned: BTreeMap::new(), checked: 0 })
     }
 
     /// Prepares the node's next incarnation.

@@ -101,6 +101,17 @@ impl World {
         None
     }
 
+    /// Repeats the process's registration until it is committed.
+    pub(super) async fn register(self: Arc<Self>, process: Process, mut rng: Rng) {
+        while let Some(info) = self.with(process, |node| node.info()) {
+            let put = Command::PutNode(info);
+            if let Some((_, Answer::Done)) = self.propose(process, &put, &mut rng).await {
+                return;
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    }
+
     /// Makes the process the owner of a stream; false if it has crashed.
     pub(super) fn own(&self, process: Process, stream: &StreamName, owned: Owned) -> bool {
         self.with(process, |node| {
