@@ -4,6 +4,7 @@
 mod access;
 mod ads;
 pub mod assets;
+mod backup;
 pub mod bridge;
 pub mod cli;
 pub mod config;

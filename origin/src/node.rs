@@ -209,6 +209,7 @@ impl Node {
             reloader: Arc::clone(&reloader),
             webhooks: Arc::clone(&webhooks),
             backend,
+            placement: Default::default(),
         };
         let services = Arc::new(NodeServices {
             monitor: Monitor::new(&app, Arc::clone(&reloader), Arc::clone(&webhooks)),
@@ -300,7 +301,7 @@ impl Node {
         background.spawn(Arc::clone(&services.ads).run());
         background.spawn(Arc::clone(&services.recordings).run());
         background.spawn(Arc::clone(&services.sources).run());
-        let recordings = Arc::clone(&services.recordings);
+        let finishing = Arc::clone(&services);
         background.spawn(access.run());
         background.spawn(app.access.clone().run());
         background.spawn(Arc::clone(&webhooks).report_streams(app.cluster.clone()));
@@ -361,7 +362,8 @@ impl Node {
         shutdown.cancelled().await;
         closing.cancel();
         Running { app, holder, players, record, tasks, drain, force }.drain().await;
-        recordings.finish().await;
+        finishing.rooms.finish().await;
+        finishing.recordings.finish().await;
         webhooks.finish().await;
         Ok(())
     }

@@ -216,6 +216,13 @@ impl Grant {
         self.offer.as_deref()
     }
 
+    /// Whether anybody at the client's address would get it, without credentials.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_anonymous(&self) -> bool {
+        self.public
+    }
+
     /// Whether the client may also administer the node.
     #[must_use]
     pub fn is_admin(&self) -> bool {

@@ -31,6 +31,13 @@ impl RoomRights {
 }
 
 impl crate::Access {
+    /// Whether the request would be granted without credentials.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn needs_no_credentials(&self, request: &AccessRequest) -> bool {
+        matches!(self.without_credentials(&self.policy.load(), request), Ok(Some(_)))
+    }
+
     /// The rights that come with the grant for a request by [`Protocol::Room`](crate::Protocol::Room).
     #[must_use]
     pub fn room_rights(&self, request: &AccessRequest, grant: &Grant) -> RoomRights {

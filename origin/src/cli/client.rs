@@ -27,7 +27,7 @@ pub(super) fn api(text: &str) -> Result<String, &'static str> {
 /// `[http] listen`. The last two are resolved from `--data`, `-c` and the environment, as for the
 /// node. The folder takes precedence because nodes may share a configuration file, but never a
 /// folder.
-fn find(args: &FindArgs) -> anyhow::Result<String> {
+pub(super) fn find(args: &FindArgs) -> anyhow::Result<String> {
     if let Some(url) = &args.api {
         return Ok(url.clone());
     }

@@ -1,4 +1,4 @@
-//! `headwater cluster …`. `init` and `recover` work on the data folder of a stopped node; the other
+//! `headwater cluster …`. `init`, `recover` and `restore` work on the data folder of a stopped node; the other
 //! commands call a running node.
 #![allow(clippy::disallowed_methods, reason = "driver: a new cluster's certificates begin now")]
 
@@ -14,12 +14,13 @@ use headwater_cluster::identity::{Folder, Identity};
 use headwater_live::clock::Clock;
 use headwater_live::ingest::first_group_for_unknown;
 use headwater_media::StreamName;
+use headwater_room::hub::STILL_CHECKING;
 use http::Method;
 use serde_json::Value as Json;
 
 use super::client::{call, list, send};
 use super::table::align;
-use super::{FindArgs, print, print_error, print_json, tree};
+use super::{FindArgs, backup, print, print_error, print_json, tree};
 use crate::config::{Config, Input, NodeRole, Value as _};
 
 #[derive(Subcommand, Debug)]
@@ -86,8 +87,31 @@ pub(super) enum ClusterCommand {
         /// The node's id or name; use `id:NUMBER` if the id is also another node's name
         #[arg(value_parser = node)]
         node: String,
+        /// Remove it even if no other origin has some rooms' logs, and name those rooms
+        #[arg(long)]
+        force: bool,
         #[command(flatten)]
         find: FindArgs,
+    },
+    /// Save the rooms with their logs, the keys, revocations and settings of a running cluster
+    Backup {
+        /// The file to write
+        file: PathBuf,
+        /// Encrypt the backup with the passphrase in this file
+        #[arg(long, value_name = "FILE")]
+        passphrase_file: Option<PathBuf>,
+        #[command(flatten)]
+        find: FindArgs,
+    },
+    /// Prepare an empty data folder as the first node of a new cluster, from a backup
+    Restore {
+        /// The backup
+        file: PathBuf,
+        /// The file with the passphrase of an encrypted backup
+        #[arg(long, value_name = "FILE")]
+        passphrase_file: Option<PathBuf>,
+        #[command(flatten)]
+        folder: FolderArgs,
     },
     /// Turn a stopped node into a cluster of one, after most origins are permanently lost
     Recover {
@@ -150,9 +174,12 @@ pub(super) fn run(command: ClusterCommand) -> anyhow::Result<()> {
             print("tree options changed: all nodes are replanning\n")
         }
         ClusterCommand::Drain { node, end, find } => drain(&find, &node, end),
-        ClusterCommand::Remove { node, find } => {
-            call(&find, Method::DELETE, &format!("/api/v1/cluster/nodes/{node}"))?;
-            print(&format!("{node} is removed\n"))
+        ClusterCommand::Remove { node, force, find } => remove(&find, &node, force),
+        ClusterCommand::Backup { file, passphrase_file, find } => {
+            backup::save(&find, &file, passphrase_file.as_deref())
+        }
+        ClusterCommand::Restore { file, passphrase_file, folder } => {
+            backup::restore(&file, passphrase_file.as_deref(), &folder.data()?)
         }
         ClusterCommand::Recover { force, folder } => recover(&folder, force),
     }
@@ -214,6 +241,28 @@ fn drain(find: &FindArgs, node: &str, end: bool) -> anyhow::Result<()> {
         ));
     }
     Ok(())
+}
+
+fn remove(find: &FindArgs, node: &str, force: bool) -> anyhow::Result<()> {
+    let path = format!("/api/v1/cluster/nodes/{node}{}", if force { "?force=1" } else { "" });
+    let mut has_waited = false;
+    let answer = loop {
+        match call(find, Method::DELETE, &path) {
+            // The node holds each request for a while, and goes on checking in between.
+            Err(error) if error.to_string().contains(STILL_CHECKING) => {
+                if !std::mem::replace(&mut has_waited, true) {
+                    print_error(&format!("{STILL_CHECKING}; waiting for them"));
+                }
+            }
+            answer => break answer?,
+        }
+    };
+    for room in list(&answer, "lost_rooms").iter().filter_map(Json::as_str) {
+        print_error(&format!(
+            "LOST: no other origin that is up has the whole log of the room {room}"
+        ));
+    }
+    print(&format!("{node} is removed\n"))
 }
 
 fn explain(find: &FindArgs, stream: &StreamName, json: bool) -> anyhow::Result<()> {
@@ -288,6 +337,20 @@ fn description(answer: &Json) -> String {
             );
         }
         None => {}
+    }
+    let name_of = |id: &Json| {
+        let node = nodes.iter().find(|node| node["id"] == *id);
+        node.map_or_else(|| format!("node {id}"), |node| format!("{} ({id})", text(node, "name")))
+    };
+    for fault in list(answer, "room_faults") {
+        out += &format!("FAULT of {}: {}\n", name_of(&fault["node"]), text(fault, "fault"));
+    }
+    for origin in list(answer, "older_origins") {
+        out += &format!(
+            "WARNING: {} runs an older version, or has not been heard from. Until it is upgraded or \
+             removed, rooms cannot be deleted, only elections extend lots, and lot.closed may be lost\n",
+            name_of(origin)
+        );
     }
     if let Some(warning) = answer.get("warning").and_then(Json::as_str) {
         out += &format!("WARNING: {warning}\n");

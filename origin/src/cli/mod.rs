@@ -1,6 +1,7 @@
 //! The command line. Exit codes: 0 success, 1 error, 2 bad usage. Results go to standard output,
 //! everything else to standard error.
 
+mod backup;
 mod client;
 mod cluster;
 mod live;

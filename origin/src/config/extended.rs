@@ -95,7 +95,8 @@ section! {
         jwks: Vec<HttpUrl> = Vec::new();
         /// The `iss` that tokens must have. Empty: any.
         issuer: Option<String> = None;
-        /// The `aud` that tokens must have. Empty: any, but tokens from `jwks` cannot use the API.
+        /// The `aud` that tokens must have. Empty: any, but a token from `jwks` needs "headwater" to use
+        /// the API.
         audience: Option<String> = None;
         /// URL of your service, which is asked where no token or user decides.
         webhook: Option<HttpUrl> = None;
@@ -124,8 +125,8 @@ section! {
         /// Invalid tokens and refusals by the webhook per minute and client address.
         client_refusals: u32 = ClientLimits::default().refusals;
         /// The percentage that one client address may hold of `http_connections`, `rtmp_connections`,
-        /// `srt_connections`, `whep_waiting` and WebRTC's TCP connections. This machine and [auth]
-        /// proxies may hold all.
+        /// `srt_connections`, `whep_waiting`, viewers' `sessions` and WebRTC's TCP connections. This
+        /// machine and [auth] proxies may hold all.
         client_connection_share: u32 = 25, in (1, 100);
         /// MP4 files of recordings that are sent at once.
         downloads: u32 = 32, in (1, 10_000);
@@ -273,12 +274,16 @@ section! {
         /// Listeners on this node, in all rooms.
         listeners: u32 = 20_000, in (0, 10_000_000);
         /// Of those, with one subject. Never more than a quarter of `listeners`.
-        subject_listeners: u32 = 100, in (1, 10_000_000);
+        subject_listeners: u32 = 1_000, in (1, 10_000_000);
         /// The percentage of `listeners` that one client address may hold. This machine may hold all.
         address_share: u32 = 25, in (1, 100);
         /// Log entries that may wait in memory while an origin cannot write its rooms' files. Then
         /// bids are answered with `unavailable`.
-        unwritten: u32 = 10_000, in (1, 1_000_000);
+        unwritten: u32 = 50_000, in (1, 1_000_000);
+        /// Rooms that have listeners or recent messages on this node. Set it alike on all nodes.
+        open_rooms: u32 = 100_000, in (1, 10_000_000);
+        /// Memory for the recent messages of all rooms. Beyond it the longest histories are shortened.
+        history: ByteSize = ByteSize::mib(256);
         /// Messages per second and subject, each for bids and votes, for chat, and for reactions; ten
         /// seconds' worth may come at once. 0: no limit.
         subject_rate: u32 = 10;

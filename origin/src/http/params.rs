@@ -136,6 +136,11 @@ pub(super) fn query(parts: &Parts, key: &str) -> Option<String> {
     })
 }
 
+/// Whether the query has `key=1` or `key=true`.
+pub(super) fn flag(parts: &Parts, key: &str) -> bool {
+    query(parts, key).is_some_and(|value| value == "1" || value == "true")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

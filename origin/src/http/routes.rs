@@ -192,8 +192,11 @@ async fn healthz(State(app): State<Arc<App>>) -> Response {
     health(&app, app.health.alive())
 }
 
-async fn readyz(State(app): State<Arc<App>>) -> Response {
-    let mut report = app.health.ready().and(api::not_ready_reasons(&app.cluster));
+async fn readyz(State(app): State<Arc<App>>, parts: http::request::Parts) -> Response {
+    let mut reasons = api::not_ready_reasons(&app.cluster);
+    let services = parts.extensions.get::<Arc<NodeServices>>();
+    reasons.extend(services.and_then(|services| services.rooms.not_ready_reason()));
+    let mut report = app.health.ready().and(reasons);
     if app.health.is_draining() || api::is_draining(&app.cluster) {
         report.status = "draining";
     }

@@ -11,6 +11,7 @@ use anyhow::Context as _;
 use headwater_cluster::application::Application;
 use headwater_cluster::cluster::{Cluster, ClusterOptions, OpenError};
 use headwater_cluster::endpoint;
+use headwater_cluster::identity::Folder;
 
 use super::cannot_listen;
 use crate::config::Config;
@@ -20,6 +21,20 @@ use crate::config::Config;
 /// # Errors
 /// The message tells the operator what to do.
 pub(super) async fn open(
+    config: &Config,
+    options: ClusterOptions,
+    rooms: Arc<dyn Application>,
+) -> anyhow::Result<Cluster> {
+    let is_new = options.join.is_none() && !Folder::exists(&options.data);
+    let cluster = Box::pin(open_on_some_port(config, options, rooms)).await?;
+    if is_new {
+        // It has no older version to go back to. If this fails, its first room does the same.
+        cluster.require_current_origins().await;
+    }
+    Ok(cluster)
+}
+
+async fn open_on_some_port(
     config: &Config,
     mut options: ClusterOptions,
     rooms: Arc<dyn Application>,

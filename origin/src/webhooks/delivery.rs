@@ -64,9 +64,14 @@ impl Receiver {
     }
 
     pub(super) fn wants(&self, event: &str, stream: &StreamName) -> bool {
-        let Webhook { events, streams, .. } = self.webhook();
-        (events.is_empty() || events.iter().any(|it| it.as_str() == event))
+        let streams = &self.webhook().streams;
+        self.wants_event(event)
             && (streams.is_empty() || streams.iter().any(|it| it.matches(stream)))
+    }
+
+    pub(super) fn wants_event(&self, event: &str) -> bool {
+        let events = &self.webhook().events;
+        events.is_empty() || events.iter().any(|it| it.as_str() == event)
     }
 
     /// The same on all nodes and across restarts, and no secret of the URL.

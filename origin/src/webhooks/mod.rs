@@ -25,6 +25,10 @@ use crate::http::App;
 /// Maximum wait for queued events when the node stops.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(2);
 
+const LOT_CLOSED: &str = "lot.closed";
+/// Digits of an entry's hash in the id of its event.
+const ID_DIGITS: usize = 24;
+
 /// Names a receiver by its URL.
 pub(crate) type ReceiverId = String;
 
@@ -143,14 +147,32 @@ impl Webhooks {
         self.send(event, &info.stream, &id, ("session", describe));
     }
 
-    /// Reports the entry of a room's log that closed a lot.
+    /// Reports the entry of a room's log that closed a lot, from memory.
     pub(crate) fn report_lot(&self, room: &StreamName, entry: &str) {
-        self.send(
-            "lot.closed",
-            room,
-            room.as_str(),
-            ("lot", || serde_json::from_str(entry).unwrap_or_default()),
-        );
+        let body = self.body_of(&lot_closed(room, entry));
+        let receivers = self.receivers.load();
+        let wanting = receivers.iter().filter(|receiver| receiver.wants(LOT_CLOSED, room));
+        wanting.for_each(|receiver| receiver.queue(room.as_str(), body.clone()));
+    }
+
+    /// This node's receivers of `lot.closed`, for any room.
+    pub(crate) fn lot_receivers(&self) -> BTreeSet<ReceiverId> {
+        let receivers = self.receivers.load();
+        receivers.iter().filter(|it| it.wants_event(LOT_CLOSED)).map(|it| it.id()).collect()
+    }
+
+    /// Makes one attempt to deliver a closing. A receiver that does not want this room has it already.
+    pub(crate) async fn offer_lot(
+        &self,
+        to: &str,
+        room: &StreamName,
+        entry: &str,
+    ) -> Result<(), Undelivered> {
+        let is_wanted = self.receivers_of(LOT_CLOSED, room).iter().any(|id| id == to);
+        if !is_wanted && self.lot_receivers().contains(to) {
+            return Ok(());
+        }
+        self.offer(to, &lot_closed(room, entry)).await
     }
 
     pub(crate) fn report_problem(&self, stream: &StreamName, problem: Value) {
@@ -177,12 +199,16 @@ impl Webhooks {
             .iter()
             .find(|receiver| receiver.id() == to && receiver.wants(event.name, &event.stream))
             .ok_or(Undelivered)?;
+        receiver.attempt(self.body_of(event)).await
+    }
+
+    fn body_of(&self, event: &KeptEvent) -> Bytes {
         let (member, detail) = &event.detail;
         let body = json!({
             "id": event.id, "event": event.name, "time": event.time.to_rfc3339_millis(),
             "node": self.node, "stream": event.stream.as_str(), *member: detail,
         });
-        receiver.attempt(Bytes::from(body.to_string())).await
+        body.to_string().into()
     }
 
     /// Queues an event. Those with the same `topic` arrive in order.
@@ -204,5 +230,18 @@ impl Webhooks {
         });
         let body = Bytes::from(body.to_string());
         receivers.for_each(|receiver| receiver.queue(topic, body.clone()));
+    }
+}
+
+/// The event for an entry of a room's log. It depends on nothing else.
+fn lot_closed(room: &StreamName, entry: &str) -> KeptEvent {
+    // The log's entries are JSON, with a hash and a time.
+    let entry: Value = serde_json::from_str(entry).unwrap_or_default();
+    KeptEvent {
+        id: entry["hash"].as_str().unwrap_or_default().chars().take(ID_DIGITS).collect(),
+        name: LOT_CLOSED,
+        stream: room.clone(),
+        time: WallTime(entry["time"].as_i64().unwrap_or(0).saturating_mul(1_000)),
+        detail: ("lot", entry),
     }
 }

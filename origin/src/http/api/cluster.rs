@@ -19,16 +19,18 @@ use headwater_cluster::command::{Answer, NodeState, Refusal, Role};
 use headwater_cluster::id::NodeId;
 use headwater_cluster::view::View;
 use http::StatusCode;
-use http::header::CACHE_CONTROL;
+use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE};
 use http::request::Parts;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
+use super::removal::{Removed, remove_node};
 use super::view::{ClusterNodeView, ClusterView, JoinTokenView};
 use super::{Operator, Reader, invalid, json};
+use crate::backup::About;
 use crate::config::{ExtendedCluster, Input, NodeRole, Value};
 use crate::http::params::{self, PathParam};
 use crate::http::service::Peer;
-use crate::http::{App, Problem, errors};
+use crate::http::{App, NodeServices, Problem, errors};
 use crate::node::SECRET_HEADER;
 
 /// Default lifetime of a join token.
@@ -40,6 +42,7 @@ const RETRY_SECONDS: u32 = 1;
 pub(super) fn router() -> Router<Arc<App>> {
     Router::new()
         .route("/api/v1/cluster", get(status))
+        .route("/api/v1/cluster/backup", get(backup))
         .route("/api/v1/cluster/join-tokens", post(join_token))
         .route("/api/v1/cluster/nodes/{node}", delete(remove))
         .route("/api/v1/cluster/nodes/{node}/drain", put(drain).delete(end_drain))
@@ -74,14 +77,42 @@ pub(in crate::http) fn is_draining(cluster: &Cluster) -> bool {
     view.node(cluster.node()).is_some_and(|own| own.state() == NodeState::Draining)
 }
 
-async fn status(Reader { app, .. }: Reader) -> Result<Response, Problem> {
+/// `/api/v1/cluster`.
+#[derive(Serialize)]
+struct Status {
+    #[serde(flatten)]
+    cluster: ClusterView,
+    /// What is wrong with the origins' copies of the rooms' logs.
+    room_faults: Vec<RoomFault>,
+    /// Origins that run an older version, or that this one has not heard from, while the cluster
+    /// still admits older ones.
+    older_origins: Vec<u64>,
+}
+
+#[derive(Serialize)]
+struct RoomFault {
+    /// The origin's id.
+    node: u64,
+    /// What is wrong, and the remedy.
+    fault: String,
+}
+
+fn room_faults(services: Option<&NodeServices>, is_operator: bool) -> Vec<RoomFault> {
+    let faults = services.map(|services| services.rooms.hub.faults()).unwrap_or_default();
+    // The description may name a room that the caller must not know of.
+    let hidden = "its rooms' logs need attention; an operator sees why";
+    let shown = |fault| if is_operator { fault } else { hidden.to_owned() };
+    faults.into_iter().map(|(node, fault)| RoomFault { node, fault: shown(fault) }).collect()
+}
+
+async fn status(Reader { app, services, is_operator }: Reader) -> Result<Response, Problem> {
     let quorum = app.quorum.check(&app.cluster).await;
     let status = app.cluster.status();
     let view = app.cluster.view().borrow().clone();
     let (tree, warning) = app.bridge.tree_options(&view);
     let urls = |id| view.node(id).map(|node| node.info.http.clone()).unwrap_or_default();
     let nodes = status.nodes.into_iter();
-    Ok(json(ClusterView {
+    let cluster = ClusterView {
         cluster: status.cluster,
         this: status.this.0,
         leader: status.leader.map(|leader| leader.0),
@@ -94,7 +125,32 @@ async fn status(Reader { app, .. }: Reader) -> Result<Response, Problem> {
         warning,
         fed_by: status.fed_by.map(|origin| origin.0),
         nodes: nodes.map(|node| ClusterNodeView { http: urls(node.id), node }).collect(),
+    };
+    let may_have_older = app.cluster.role() == Role::Origin && !view.requires_current_origins();
+    let older = if may_have_older { app.cluster.origins_maybe_older() } else { Vec::new() };
+    Ok(json(Status {
+        cluster,
+        room_faults: room_faults(services.as_deref(), is_operator),
+        older_origins: older.into_iter().map(|node| node.0).collect(),
     }))
+}
+
+async fn backup(
+    Operator { app, peer }: Operator,
+    Extension(services): Extension<Arc<NodeServices>>,
+) -> Result<Response, Problem> {
+    let heritage = app.cluster.heritage().await.map_err(|error| proposal_problem(&error))?;
+    let hub = Arc::clone(&services.rooms.hub);
+    let rooms = hub.export().await.map_err(|_| proposal_problem(&ProposeError::NoQuorum))?;
+    let about = About::new(app.cluster.status().cluster, app.clock.now());
+    let archive = crate::backup::archive(&about, &heritage, rooms, hub);
+    tracing::info!(peer = %peer, "sending a backup by API request");
+    let headers = [
+        (CONTENT_TYPE, "application/x-tar"),
+        (CONTENT_DISPOSITION, "attachment; filename=\"headwater-backup.tar\""),
+        (CACHE_CONTROL, "no-store"),
+    ];
+    Ok((headers, Body::from_stream(archive)).into_response())
 }
 
 /// The body of a join token request.
@@ -140,7 +196,7 @@ async fn join_token(
         ));
     }
     if let Some(name) = replaces.filter(|_| role == Role::Origin) {
-        remove_predecessor(&app, &name).await?;
+        remove_predecessor(&app, &parts, &name).await?;
     }
     let token = app.cluster.join_token(role, lifetime).await.map_err(|error| match error {
         TokenError::Propose(error) => proposal_problem(&error),
@@ -165,7 +221,7 @@ async fn join_token(
 }
 
 /// Removes the origin that has lost its data folder, which would count as a dead voter.
-async fn remove_predecessor(app: &App, name: &str) -> Result<(), Problem> {
+async fn remove_predecessor(app: &App, parts: &Parts, name: &str) -> Result<(), Problem> {
     let view = app.cluster.view().borrow().clone();
     for node in
         view.nodes().filter(|it| it.info.role == Role::Origin && it.info.name.as_str() == name)
@@ -176,7 +232,10 @@ async fn remove_predecessor(app: &App, name: &str) -> Result<(), Problem> {
             );
             return Err(errors::limit_reached(detail, RETRY_SECONDS));
         }
-        check_proposal(app.cluster.remove(node.info.id).await)?;
+        // The joiner waits and asks again, as the origin that has the logs may return.
+        remove_node(app, parts, node.info.id, false)
+            .await
+            .map_err(|refusal| refusal.for_joiner())?;
         tracing::warn!(node = %node.info.id, name, "removed a dead origin, whose name joins again with an empty data folder");
     }
     Ok(())
@@ -226,7 +285,11 @@ async fn end_drain(Operator { app, peer }: Operator, path: PathParam) -> Result<
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-async fn remove(Operator { app, peer }: Operator, path: PathParam) -> Result<Response, Problem> {
+async fn remove(
+    Operator { app, peer }: Operator,
+    path: PathParam,
+    parts: Parts,
+) -> Result<Response, Problem> {
     let node = node_in_path(&app, path)?;
     let view = app.cluster.view().borrow().clone();
     let origin = |id: NodeId| {
@@ -236,9 +299,12 @@ async fn remove(Operator { app, peer }: Operator, path: PathParam) -> Result<Res
         let detail = "cannot remove the cluster's last origin";
         return Err(Problem::new(StatusCode::CONFLICT, "last-origin", "Last origin", detail));
     }
-    check_proposal(app.cluster.remove(node).await)?;
-    tracing::warn!(%node, peer = %peer, "removed the node by API request");
-    Ok(StatusCode::NO_CONTENT.into_response())
+    let lost_rooms = remove_node(&app, &parts, node, params::flag(&parts, "force")).await?;
+    tracing::warn!(%node, peer = %peer, lost_rooms = lost_rooms.len(), "removed the node by API request");
+    match lost_rooms.is_empty() {
+        true => Ok(StatusCode::NO_CONTENT.into_response()),
+        false => Ok(json(Removed { lost_rooms })),
+    }
 }
 
 /// Resolves the node id or name in the path.

@@ -7,6 +7,7 @@ pub(crate) mod measure;
 pub(super) mod page_status;
 mod quorum;
 mod recordings;
+mod removal;
 mod rooms;
 mod stream_actions;
 mod thumbnail;

@@ -1,23 +1,25 @@
-//! `/api/v1/rooms/{stream}`: a room's state and log, its lots and polls, and moderation.
+//! `/api/v1/rooms/{stream}`: a room's state and log, its lots and polls, moderation, and its deletion.
 
 use std::net::SocketAddr;
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use axum::routing::any;
+use axum::routing::{any, get};
 use axum::{Extension, Router};
-use headwater_access::Action as Right;
+use futures_util::{StreamExt as _, stream};
+use headwater_access::{Action as Right, Grant};
 use headwater_media::StreamName;
-use headwater_room::hub::Hub;
+use headwater_room::hub::{Hub, LogReader, Summary};
 use headwater_room::message::{NAME_MAX, Refused, TEXT_MAX, integer, text};
 use headwater_room::rules::{Action, LotTerms, Product};
 use http::header::{ALLOW, CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, HeaderValue};
 use http::request::Parts;
 use http::{Method, StatusCode};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -31,6 +33,7 @@ use crate::http::service::Peer;
 use crate::http::{App, NodeServices, Problem};
 
 const CHOICES: std::ops::RangeInclusive<usize> = 2..=20;
+const LIST_MAX: usize = 1_000;
 const SUBJECT_MAX: usize = 256;
 /// A smaller time or duration was meant as seconds.
 const TIME_MIN: u64 = 100_000_000_000;
@@ -38,7 +41,62 @@ const DURATION_MIN_MS: u64 = 100;
 const DURATION_MAX: Duration = Duration::from_secs(86_400);
 
 pub(super) fn router() -> Router<Arc<App>> {
-    Router::new().route("/api/v1/rooms/{*stream}", any(respond))
+    Router::new().route("/api/v1/rooms", get(list)).route("/api/v1/rooms/{*stream}", any(respond))
+}
+
+/// How much of a room a caller may read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Sight {
+    /// An operator, or a holder of the right `api`.
+    All,
+    /// Anybody on an open node: what a listener gets, of the rooms that need no credentials.
+    Stranger,
+}
+
+impl Sight {
+    fn of(grant: &Grant) -> Self {
+        if grant.is_anonymous() && !grant.is_admin() { Self::Stranger } else { Self::All }
+    }
+}
+
+/// `GET /api/v1/rooms`.
+#[derive(Serialize)]
+struct RoomList {
+    /// By name.
+    rooms: Vec<Summary>,
+    /// `?after=` for the next page; null on the last.
+    next: Option<String>,
+}
+
+fn unavailable(why: impl ToString) -> Problem {
+    problem(&Refused::new(Refused::UNAVAILABLE, why.to_string())).retry_after(1)
+}
+
+async fn list(
+    State(app): State<Arc<App>>,
+    Extension(services): Extension<Arc<NodeServices>>,
+    Extension(Peer(peer)): Extension<Peer>,
+    parts: Parts,
+) -> Result<Response, Problem> {
+    let sight = Sight::of(&app.allow(peer, &parts, Right::Look).await?);
+    let limit = params::number::<NonZeroUsize>(&parts, "limit", "a whole number from 1")?;
+    let limit = limit.map_or(LIST_MAX, |limit| limit.get().min(LIST_MAX));
+    let is_visible = |summary: &Summary| {
+        let visit = |room| Visit::new(&app, &services, (peer, &parts), room);
+        sight == Sight::All
+            || StreamName::parse(&summary.room).is_ok_and(|room| visit(room).is_open_to_strangers())
+    };
+    let (mut rooms, mut after) = (Vec::new(), params::query(&parts, "after").unwrap_or_default());
+    // One more than the page shows whether another follows.
+    while rooms.len() <= limit {
+        let page = services.rooms.hub.list(&after, LIST_MAX).await.map_err(unavailable)?;
+        let Some(last) = page.last() else { break };
+        after.clone_from(&last.room);
+        rooms.extend(page.into_iter().filter(is_visible));
+    }
+    let next = rooms.get(limit).and(rooms.get(limit - 1)).map(|last| last.room.clone());
+    rooms.truncate(limit);
+    Ok(json(RoomList { rooms, next }))
 }
 
 /// What follows `/-/`.
@@ -74,7 +132,8 @@ impl<'a> Resource<'a> {
 
     fn methods(&self) -> &'static str {
         match self {
-            Self::State | Self::Log => "GET, HEAD",
+            Self::State => "GET, HEAD, DELETE",
+            Self::Log => "GET, HEAD",
             Self::Lot(_) | Self::Poll(_) | Self::SlowMode => "PUT",
             Self::LotClosing(_) | Self::PollClosing(_) => "POST",
             Self::Message(_) => "DELETE",
@@ -115,8 +174,8 @@ async fn respond(
         return Err(wrong.with_header(ALLOW, HeaderValue::from_static(methods)));
     }
     let act = async {
-        authorize(&app, &services, (peer, &parts), &room, &resource).await?;
-        act(&app, &services.rooms.hub, (&parts, body), &room, &resource).await
+        let sight = authorize(&app, &services, (peer, &parts), &room, &resource).await?;
+        act(&app, &services.rooms.hub, (&parts, body), (&room, sight), &resource).await
     };
     // Moderators work from the customer's pages.
     Ok((resource.is_moderation().then_some(ANY_ORIGIN), act.await).into_response())
@@ -128,14 +187,23 @@ async fn authorize(
     (peer, parts): (SocketAddr, &Parts),
     room: &StreamName,
     resource: &Resource<'_>,
-) -> Result<(), Problem> {
+) -> Result<Sight, Problem> {
     let right = if parts.method.is_safe() { Right::Look } else { Right::Admin };
-    let Err(refused) = app.allow(peer, parts, right).await else { return Ok(()) };
-    if resource.is_moderation() && refused.status() == StatusCode::FORBIDDEN {
-        let client = Visit::new(app, services, (peer, parts), room.clone()).authorize().await;
-        if client.is_ok_and(|client| client.rights.moderate) {
-            return Ok(());
+    let visit = Visit::new(app, services, (peer, parts), room.clone());
+    let refused = match app.allow(peer, parts, right).await.map(|grant| Sight::of(&grant)) {
+        Ok(Sight::Stranger) if matches!(resource, Resource::Log) => {
+            let detail = "a room's log names its bidders, voters and bans: read it on the node's \
+                          machine, or with the right `api`";
+            return Err(problem(&Refused::new("not-allowed", detail)));
         }
+        Ok(Sight::Stranger) => return visit.authorize().await.map(|_| Sight::Stranger),
+        Ok(Sight::All) => return Ok(Sight::All),
+        Err(refused) => refused,
+    };
+    let may_moderate = async || visit.authorize().await.is_ok_and(|client| client.rights.moderate);
+    if resource.is_moderation() && refused.status() == StatusCode::FORBIDDEN && may_moderate().await
+    {
+        return Ok(Sight::All);
     }
     Err(refused)
 }
@@ -144,17 +212,24 @@ async fn act(
     app: &App,
     hub: &Arc<Hub>,
     (parts, body): (&Parts, Body),
-    room: &StreamName,
+    (room, sight): (&StreamName, Sight),
     resource: &Resource<'_>,
 ) -> Result<Response, Problem> {
-    let unavailable =
-        |why: String| problem(&Refused::new(Refused::UNAVAILABLE, why)).retry_after(1);
     let name = |name: &str, what| text(&name.into(), what, NAME_MAX);
     let action = match *resource {
-        Resource::State => return Ok(json(hub.describe(room).await.map_err(unavailable)?.0)),
-        Resource::Log => {
-            return Ok(log(hub, room, hub.describe(room).await.map_err(unavailable)?.1));
+        Resource::State if parts.method == Method::DELETE => {
+            hub.delete_room(room, params::flag(parts, "force")).await.map_err(|it| problem(&it))?;
+            tracing::info!(%room, "deleted a room by API request");
+            return Ok(StatusCode::NO_CONTENT.into_response());
         }
+        Resource::State => {
+            let (mut state, _) = hub.describe(room).await.map_err(unavailable)?;
+            if let Some(members) = state.as_object_mut().filter(|_| sight == Sight::Stranger) {
+                members.remove("bans");
+            }
+            return Ok(json(state));
+        }
+        Resource::Log => return log(hub.export_log(room).await.map_err(unavailable)?).await,
         Resource::Message(cursor) => {
             let only_chat = |_| {
                 Refused::invalid(
@@ -196,25 +271,18 @@ async fn act(
     Ok(json(receipt.describe()))
 }
 
-/// The first `size` bytes of a room's log. If some cannot be read, the response breaks off.
-fn log(hub: &Arc<Hub>, room: &StreamName, size: u64) -> Response {
-    let chunks = futures_util::stream::try_unfold(
-        (Arc::clone(hub), room.clone(), 0),
-        move |(hub, room, offset)| async move {
-            if offset >= size {
-                return Ok(None);
-            }
-            let mut chunk = hub
-                .read_log(room.as_str(), offset)
-                .await
-                .inspect_err(|error| tracing::warn!(%room, error, "cannot export a room's log"))?;
-            chunk.truncate(usize::try_from(size - offset).unwrap_or(usize::MAX));
-            let next = offset + chunk.len() as u64;
-            Ok::<_, String>(Some((chunk, (hub, room, next))))
-        },
-    );
+/// If entries after the first chunk are missing, the response breaks off short of its length.
+async fn log(mut reader: LogReader) -> Result<Response, Problem> {
+    let size = reader.remaining();
+    let first = reader.next().await.map_err(unavailable)?;
+    let rest = stream::try_unfold(reader, |mut reader| async move {
+        let next = reader.next().await;
+        let next = next.inspect_err(|error| tracing::warn!(%error, "cannot export a room's log"));
+        next.map(|chunk| chunk.map(|chunk| (chunk, reader)))
+    });
+    let body = Body::from_stream(stream::iter(first.map(Ok)).chain(rest));
     let headers = [(CONTENT_TYPE, "application/x-ndjson"), (CACHE_CONTROL, "no-store")];
-    (headers, [(CONTENT_LENGTH, size)], Body::from_stream(chunks)).into_response()
+    Ok((headers, [(CONTENT_LENGTH, size)], body).into_response())
 }
 
 #[derive(Deserialize)]

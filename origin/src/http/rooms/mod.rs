@@ -74,6 +74,11 @@ impl<'a> Visit<'a> {
         self.client(&grant.map_err(|it| errors::refused(&it, self.http, &self.app.access))?)
     }
 
+    /// Whether a client without credentials may listen. A refusal is not counted against it.
+    pub(super) fn is_open_to_strangers(&self) -> bool {
+        self.app.access.needs_no_credentials(&self.question)
+    }
+
     fn client(&self, grant: &Grant) -> Result<Client, Problem> {
         let (access, AccessRequest { address, nearness, .. }) = (&self.app.access, &self.question);
         let mut client = Client {
@@ -127,19 +132,13 @@ impl<'a> Visit<'a> {
             .map(|it| it.parse())
             .transpose()
             .map_err(|why| problem(&Refused::invalid(format!("after: {why}"))))?;
+        let client = self.client(ticket.grant())?;
         let listener = rooms
             .hub
-            .listen(&self.room, after)
+            .listen_as(&client, after)
             .map_err(|refused| errors::limit_reached(refused.detail, 5))?;
         let (hub, closing) = (Arc::clone(&rooms.hub), rooms.closing.clone());
-        Ok(Listening {
-            client: self.client(ticket.grant())?,
-            takes_guests: self.takes_guests(),
-            hub,
-            listener,
-            ticket,
-            closing,
-        })
+        Ok(Listening { client, takes_guests: self.takes_guests(), hub, listener, ticket, closing })
     }
 }
 
