@@ -2,10 +2,14 @@
 //! beside them. Video on demand, clips and DVR are a [`Timeline`] over that index.
 
 mod archive;
+mod capacity;
+mod disk;
 mod download;
 mod index;
 mod playlist;
+mod queue;
 mod recorder;
+mod segment_file;
 mod spool;
 mod storage;
 mod timeline;

@@ -1,29 +1,29 @@
-//! Segments that wait on disk for their upload, also across a restart.
-//!
-//! Each writer has a folder with `destination.json`, a file for each segment, and at last `finished`. A
-//! segment's file is a line of JSON, its init section, and its media.
+//! Segments that wait on disk for their upload, also across a restart. Each writer has a [`Queue`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use bytes::Bytes;
 use headwater_hls::packager::Rope;
 use headwater_media::StreamName;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use tokio::sync::Notify;
 
+use crate::capacity::{Admission, Capacity, Full, Usage};
+use crate::disk::{Disk, LocalDisk, blocking};
 use crate::index::{Format, RecordingId, Segment};
+use crate::queue::{Leftover, Queue};
+use crate::segment_file;
 use crate::upload::{self, Observer};
 
-const DESTINATION: &str = "destination.json";
-const FINISHED: &str = "finished";
-const SEGMENT: &str = "segment";
+/// The folder in which damaged segments are set aside.
+const DAMAGED: &str = "damaged";
 const FLUSH_POLL: Duration = Duration::from_millis(20);
+/// Interval between attempts to read the folders that have no queue.
+const RESCAN_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Where a folder's segments go.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -42,7 +42,7 @@ pub struct Destination {
 pub struct UploadStatus {
     /// Bytes that wait.
     pub spooled_bytes: u64,
-    /// Segments that could not be spooled.
+    /// Segments that could not be spooled, gave way to another stream's, or were damaged.
     pub lost_segments: u64,
     /// The cause of the last failure, until something succeeds.
     pub problem: Option<String>,
@@ -51,31 +51,16 @@ pub struct UploadStatus {
 /// The spool of all recordings.
 pub struct Spool {
     root: PathBuf,
-    limit: u64,
+    capacity: Capacity,
+    disk: Arc<dyn Disk>,
     pub(crate) observer: Arc<dyn Observer>,
     queues: Mutex<BTreeMap<String, Arc<Queue>>>,
-}
-
-/// One folder.
-pub(crate) struct Queue {
-    /// Unique among all nodes' folders.
-    pub(crate) name: String,
-    pub(crate) destination: Destination,
-    folder: PathBuf,
-    bytes: AtomicU64,
-    lost: AtomicU64,
-    /// Of writing, and of uploading.
-    pub(crate) problems: Mutex<[Option<String>; 2]>,
-    pub(crate) has_writer: AtomicBool,
-    pub(crate) changed: Notify,
-}
-
-/// A spooled segment.
-pub(crate) struct Spooled {
-    pub(crate) format: Format,
-    pub(crate) segment: Segment,
-    pub(crate) init: Bytes,
-    pub(crate) media: Bytes,
+    /// Held from a check of the free space until the write that it allows.
+    pub(crate) turn: Arc<tokio::sync::Mutex<()>>,
+    /// Bytes in damaged files, and in folders that cannot be read.
+    unusable_bytes: AtomicU64,
+    /// The folders that the last scan could not read, and has logged.
+    unread: Mutex<BTreeSet<PathBuf>>,
 }
 
 /// Adds segments of one recording. Its uploads go on after it is dropped.
@@ -88,88 +73,198 @@ impl Spool {
     /// A spool in `root` of `limit` bytes at most. It goes on with the uploads that were left there.
     #[must_use]
     pub fn open(root: PathBuf, limit: u64, observer: Arc<dyn Observer>) -> Arc<Self> {
-        let spool = Arc::new(Self { root, limit, observer, queues: Mutex::default() });
-        for folder in std::fs::read_dir(&spool.root).into_iter().flatten().flatten() {
-            let read = std::fs::read(folder.path().join(DESTINATION))
-                .and_then(|json| Ok(serde_json::from_slice(&json)?));
-            match read {
-                Ok(destination) => drop(spool.start(
-                    folder.file_name().to_string_lossy().into(),
-                    destination,
-                    false,
-                )),
-                Err(error) => {
-                    tracing::warn!(folder = %folder.path().display(), %error, "cannot upload what is in a spool folder")
+        Self::open_with_reserve(root, limit, 0, observer)
+    }
+
+    /// Like [`Self::open`]. It leaves `reserve` bytes free on its disk, and so do uploads to a folder
+    /// on the disk of the folder above `root`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn open_with_reserve(
+        root: PathBuf,
+        limit: u64,
+        reserve: u64,
+        observer: Arc<dyn Observer>,
+    ) -> Arc<Self> {
+        Self::open_on(Arc::new(LocalDisk), root, Capacity { spool: limit, reserve }, observer)
+    }
+
+    fn open_on(
+        disk: Arc<dyn Disk>,
+        root: PathBuf,
+        capacity: Capacity,
+        observer: Arc<dyn Observer>,
+    ) -> Arc<Self> {
+        let spool = Arc::new(Self {
+            root,
+            capacity,
+            disk,
+            observer,
+            queues: Mutex::default(),
+            turn: Arc::default(),
+            unusable_bytes: AtomicU64::new(0),
+            unread: Mutex::default(),
+        });
+        spool.scan();
+        tokio::spawn(rescan(Arc::downgrade(&spool)));
+        spool
+    }
+
+    /// Starts the uploads of the folders that have no queue. What it cannot read stays as it is.
+    fn scan(self: &Arc<Self>) {
+        let (mut problems, mut unusable_bytes) = (BTreeMap::new(), 0);
+        let listing = self.disk.list(&self.root).unwrap_or_else(|error| {
+            problems.insert(self.root.clone(), error.to_string());
+            Vec::new()
+        });
+        for folder in listing.into_iter().filter(|listed| listed.is_folder) {
+            let path = self.root.join(&folder.name);
+            match self.recover(folder.name) {
+                Ok((bytes, problem)) => {
+                    unusable_bytes += bytes;
+                    problems.extend(problem.map(|problem| (path, problem)));
                 }
+                Err(error) => drop(problems.insert(path, error.to_string())),
             }
         }
-        spool
+        self.unusable_bytes.store(unusable_bytes, Ordering::Relaxed);
+        let mut unread = self.unread.lock();
+        for (folder, problem) in problems.iter().filter(|(folder, _)| !unread.contains(*folder)) {
+            tracing::error!(folder = %folder.display(), problem,
+                "cannot upload what is in a spool folder; it is kept until you repair or delete it");
+        }
+        *unread = problems.into_keys().collect();
+        self.measure();
+    }
+
+    /// Returns the bytes in a folder that cannot be uploaded, and the cause unless it is known damage.
+    fn recover(self: &Arc<Self>, name: String) -> io::Result<(u64, Option<String>)> {
+        let folder = self.root.join(&name);
+        if name == DAMAGED {
+            return Ok((self.disk.list(&folder)?.iter().map(|file| file.bytes).sum(), None));
+        }
+        if self.queues.lock().contains_key(&name) {
+            return Ok((0, None));
+        }
+        match Queue::recover(Arc::clone(&self.disk), &self.root, name)? {
+            Leftover::Queue(queue) => self.start(&queue),
+            Leftover::Nothing => {}
+            Leftover::Unreadable { bytes, cause } => return Ok((bytes, Some(cause))),
+        }
+        Ok((0, None))
     }
 
     /// Starts a writer.
     #[must_use]
     pub fn writer(self: &Arc<Self>, destination: Destination) -> SpoolWriter {
-        let name = format!(
-            "{}-{:08x}",
-            destination.recording,
-            getrandom::u32().unwrap_or_else(|_| std::process::id())
-        );
-        SpoolWriter { spool: Arc::clone(self), queue: self.start(name, destination, true) }
+        let unique = getrandom::u32().unwrap_or_else(|_| std::process::id());
+        let name = format!("{}-{unique:08x}", destination.recording);
+        let queue = Arc::new(Queue::new(Arc::clone(&self.disk), &self.root, name, destination));
+        self.start(&queue);
+        SpoolWriter { spool: Arc::clone(self), queue }
     }
 
-    fn start(
-        self: &Arc<Self>,
-        name: String,
-        destination: Destination,
-        has_writer: bool,
-    ) -> Arc<Queue> {
-        let folder = self.root.join(&name);
-        let bytes = segment_files(&folder)
-            .iter()
-            .filter_map(|file| file.metadata().ok())
-            .map(|it| it.len())
-            .sum();
-        let queue = Arc::new(Queue {
-            name: name.clone(),
-            destination,
-            folder,
-            bytes: AtomicU64::new(bytes),
-            lost: AtomicU64::new(0),
-            problems: Mutex::default(),
-            has_writer: AtomicBool::new(has_writer),
-            changed: Notify::new(),
-        });
-        self.queues.lock().insert(name.clone(), Arc::clone(&queue));
-        let (spool, uploading) = (Arc::clone(self), Arc::clone(&queue));
+    fn start(self: &Arc<Self>, queue: &Arc<Queue>) {
+        self.queues.lock().insert(queue.name.clone(), Arc::clone(queue));
+        let (spool, uploading) = (Arc::clone(self), Arc::clone(queue));
         tokio::spawn(async move {
             upload::run(&spool, &uploading).await;
-            spool.queues.lock().remove(&name);
+            spool.queues.lock().remove(&uploading.name);
         });
-        queue
     }
 
-    /// Bytes that wait, of all streams.
+    /// In the order of their recordings.
+    fn queues(&self) -> Vec<Arc<Queue>> {
+        self.queues.lock().values().cloned().collect()
+    }
+
+    /// Bytes in the spool, of all streams.
     pub(crate) fn measure(&self) -> u64 {
-        let bytes =
-            self.queues.lock().values().map(|queue| queue.bytes.load(Ordering::Relaxed)).sum();
+        let waiting: u64 = self.queues().iter().map(|queue| queue.bytes()).sum();
+        let bytes = waiting + self.unusable_bytes.load(Ordering::Relaxed);
         metrics::gauge!("headwater_record_spool_bytes").set(bytes as f64);
         bytes
+    }
+
+    /// Makes room for `bytes` of `stream`, if another stream must give way. Needs the turn.
+    fn make_room(&self, stream: &StreamName, bytes: u64) -> io::Result<()> {
+        let (queues, mut by_stream) = (self.queues(), BTreeMap::<&StreamName, u64>::new());
+        for queue in &queues {
+            *by_stream.entry(&queue.destination.stream).or_default() += queue.bytes();
+        }
+        let own = by_stream.get(stream).copied().unwrap_or(0);
+        let (largest_stream, largest) =
+            by_stream.into_iter().max_by_key(|(_, bytes)| *bytes).unwrap_or((stream, 0));
+        let usage = Usage { total: self.measure(), own, largest };
+        let (mut excess, cause) =
+            match self.capacity.admit(bytes, usage, self.disk.space(&self.root)?) {
+                Admission::Fits => return Ok(()),
+                Admission::Refuse(cause) => return Err(io::Error::other(cause)),
+                Admission::Evict { bytes, cause } => (bytes, cause),
+            };
+        for queue in queues.iter().rev().filter(|queue| queue.destination.stream == *largest_stream)
+        {
+            while excess > 0
+                && let Some(file) = queue.newest()
+            {
+                // It counts as lost even if an upload that has read it succeeds.
+                if let Some(freed) = queue.remove(&file)? {
+                    queue.lose(cause.to_string());
+                    excess = excess.saturating_sub(freed);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether `folder` is on the data folder's disk.
+    pub(crate) fn shares_disk(&self, folder: &Path) -> io::Result<bool> {
+        let data = self.root.parent().filter(|data| !data.as_os_str().is_empty());
+        let data = self.disk.space(data.unwrap_or(Path::new(".")))?;
+        Ok(self.disk.space(folder)?.device == data.device)
+    }
+
+    /// Checks that `bytes` may be uploaded to a `folder` on the data folder's disk. Needs the turn.
+    pub(crate) fn check_upload(&self, folder: &Path, bytes: u64) -> io::Result<()> {
+        let space = self.disk.space(folder)?;
+        let is_move = self.disk.space(&self.root)?.device == space.device;
+        match self.capacity.admits_upload(bytes, space, is_move) {
+            true => Ok(()),
+            false => Err(io::Error::other(Full::Disk)),
+        }
+    }
+
+    /// Counts a damaged file as lost, and keeps it for the operator if there is room.
+    pub(crate) fn set_aside(&self, queue: &Queue, file: &str, cause: &str) -> io::Result<()> {
+        let Some(bytes) = queue.size_of(file) else { return Ok(()) };
+        let unusable_bytes = self.unusable_bytes.load(Ordering::Relaxed) + bytes;
+        let is_kept = bytes > 0 && self.capacity.keeps_damaged(unusable_bytes);
+        let folder = self.root.join(DAMAGED);
+        let left = if is_kept { queue.move_to(file, &folder)? } else { queue.remove(file)? };
+        if left.is_some() {
+            self.unusable_bytes.fetch_add(if is_kept { bytes } else { 0 }, Ordering::Relaxed);
+            queue.lose(format!("a file in the spool {cause}"));
+        }
+        Ok(())
     }
 
     /// `None` if nothing of the stream is being written or uploaded.
     #[must_use]
     pub fn status(&self, stream: &StreamName) -> Option<UploadStatus> {
-        let mut status = None::<UploadStatus>;
-        for queue in self.queues.lock().values().filter(|queue| queue.destination.stream == *stream)
-        {
-            let status = status.get_or_insert_default();
-            status.spooled_bytes += queue.bytes.load(Ordering::Relaxed);
-            status.lost_segments += queue.lost.load(Ordering::Relaxed);
-            let problems: Vec<_> = queue.problems.lock().iter().flatten().cloned().collect();
-            status.problem =
-                status.problem.take().or((!problems.is_empty()).then(|| problems.join("; ")));
-        }
-        status
+        let queues = self.queues.lock();
+        let of_stream = queues.values().filter(|queue| queue.destination.stream == *stream);
+        of_stream.map(|queue| queue.status()).reduce(|sum, next| UploadStatus {
+            spooled_bytes: sum.spooled_bytes + next.spooled_bytes,
+            lost_segments: sum.lost_segments + next.lost_segments,
+            problem: sum.problem.or(next.problem),
+        })
+    }
+
+    /// The recordings that are being written or uploaded.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn destinations(&self) -> Vec<Destination> {
+        self.queues.lock().values().map(|queue| queue.destination.clone()).collect()
     }
 
     /// Waits until everything is uploaded and all writers are gone.
@@ -180,126 +275,52 @@ impl Spool {
     }
 }
 
-/// Oldest first.
-fn segment_files(folder: &Path) -> Vec<PathBuf> {
-    let files = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|file| file.path());
-    let mut files: Vec<_> =
-        files.filter(|file| file.extension().is_some_and(|it| it == SEGMENT)).collect();
-    files.sort();
-    files
+/// Notices folders that have become readable, and files that an operator has deleted.
+async fn rescan(spool: Weak<Spool>) {
+    loop {
+        tokio::time::sleep(RESCAN_INTERVAL).await;
+        let Some(spool) = spool.upgrade() else { return };
+        if spool.unusable_bytes.load(Ordering::Relaxed) == 0 && spool.unread.lock().is_empty() {
+            continue;
+        }
+        if let Err(error) = tokio::task::spawn_blocking(move || spool.scan()).await {
+            tracing::error!(%error, "cannot scan the spool");
+        }
+    }
 }
 
 impl SpoolWriter {
-    /// A segment that does not fit is lost: older ones are kept.
+    /// A segment that does not fit is lost: the stream's older ones are kept.
     pub(crate) async fn write(&self, format: Format, segment: Segment, init_and_media: Rope) {
-        let (queue, stream) = (Arc::clone(&self.queue), &self.queue.destination.stream);
-        let written = match self.spool.measure() + init_and_media.len() > self.spool.limit {
-            true => Err(io::Error::other("the spool is full ([recording] spool)")),
-            false => {
-                tokio::task::spawn_blocking(move || queue.write(&format, segment, &init_and_media))
-                    .await
-                    .unwrap_or_else(|it| Err(it.into()))
-            }
-        };
-        let problem = written.err().map(|error| format!("segments are lost: {error}"));
-        if problem.is_some() {
-            self.queue.lost.fetch_add(1, Ordering::Relaxed);
-            metrics::counter!("headwater_record_segments_total", "result" => "lost").increment(1);
+        let (spool, queue) = (Arc::clone(&self.spool), Arc::clone(&self.queue));
+        let turn = Arc::clone(&spool.turn).lock_owned().await;
+        let written = blocking(move || {
+            let _turn = turn;
+            let (file, content) = segment_file::encode(&format, segment, &init_and_media)?;
+            spool.make_room(&queue.destination.stream, content.len() as u64)?;
+            queue.add(file, &content)
+        });
+        if let Err(error) = written.await {
+            self.queue.lose(error.to_string());
         }
-        if let (None, Some(problem)) =
-            (std::mem::replace(&mut self.queue.problems.lock()[0], problem.clone()), problem)
-        {
-            tracing::error!(%stream, problem, "cannot record");
-        }
-        self.queue.changed.notify_one();
+        self.spool.measure();
     }
 
     /// Notes that the recording is over, which the observer is told after the last upload.
     pub async fn finish(self) {
         let queue = Arc::clone(&self.queue);
-        let marked = tokio::task::spawn_blocking(move || {
-            queue.create().and_then(|()| std::fs::write(queue.folder.join(FINISHED), ""))
-        });
-        if let Err(error) = marked.await.unwrap_or_else(|it| Err(it.into())) {
-            tracing::warn!(stream = %self.queue.destination.stream, %error, "cannot note the end of a recording");
+        if let Err(error) = blocking(move || queue.finish()).await {
+            let stream = &self.queue.destination.stream;
+            tracing::warn!(%stream, %error, "cannot note the end of a recording on disk");
         }
     }
 }
 
 impl Drop for SpoolWriter {
     fn drop(&mut self) {
-        self.queue.has_writer.store(false, Ordering::SeqCst);
-        self.queue.changed.notify_one();
+        self.queue.release_writer();
     }
 }
 
-impl Queue {
-    fn create(&self) -> io::Result<()> {
-        if self.folder.join(DESTINATION).exists() {
-            return Ok(());
-        }
-        std::fs::create_dir_all(&self.folder)?;
-        self.put(DESTINATION, &serde_json::to_vec(&self.destination)?)
-    }
-
-    /// A file appears whole or not at all.
-    fn put(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
-        let partial = self.folder.join("partial");
-        std::fs::write(&partial, bytes)?;
-        std::fs::rename(partial, self.folder.join(name))
-    }
-
-    fn write(&self, format: &Format, segment: Segment, data: &Rope) -> io::Result<()> {
-        self.create()?;
-        let mut bytes = serde_json::to_vec(&(format, segment, data.len() - segment.bytes))?;
-        bytes.push(b'\n');
-        data.pieces().iter().for_each(|piece| bytes.extend_from_slice(piece));
-        let size = bytes.len() as u64;
-        // Before the uploader can see the file.
-        self.bytes.fetch_add(size, Ordering::Relaxed);
-        let written =
-            self.put(&format!("{:020}-{}.{SEGMENT}", segment.seq, format.track.as_str()), &bytes);
-        self.bytes.fetch_sub(if written.is_ok() { 0 } else { size }, Ordering::Relaxed);
-        written
-    }
-
-    pub(crate) async fn files(&self) -> Vec<PathBuf> {
-        let folder = self.folder.clone();
-        tokio::task::spawn_blocking(move || segment_files(&folder)).await.unwrap_or_default()
-    }
-
-    /// `None` if the file is damaged, as after a power cut.
-    pub(crate) async fn read(file: &Path) -> io::Result<Option<Spooled>> {
-        let mut bytes = Bytes::from(tokio::fs::read(file).await?);
-        let line =
-            bytes.split_to(bytes.iter().position(|byte| *byte == b'\n').map_or(0, |at| at + 1));
-        let header = serde_json::from_slice::<(Format, Segment, usize)>(&line).ok();
-        let header = header.filter(|(_, segment, init)| {
-            (bytes.len() as u64).checked_sub(*init as u64) == Some(segment.bytes)
-        });
-        Ok(header.map(|(format, segment, init)| Spooled {
-            format,
-            segment,
-            init: bytes.split_to(init),
-            media: bytes,
-        }))
-    }
-
-    pub(crate) async fn remove(&self, file: &Path) -> io::Result<()> {
-        let size = tokio::fs::metadata(file).await?.len();
-        tokio::fs::remove_file(file).await?;
-        self.bytes.fetch_sub(size, Ordering::Relaxed);
-        Ok(())
-    }
-
-    /// Removes the empty folder. Returns whether its recording is over.
-    pub(crate) async fn close(&self) -> bool {
-        let is_finished = tokio::fs::try_exists(self.folder.join(FINISHED)).await.unwrap_or(false);
-        if let Err(error) = tokio::fs::remove_dir_all(&self.folder).await
-            && error.kind() != io::ErrorKind::NotFound
-        {
-            tracing::warn!(folder = %self.folder.display(), %error, "cannot remove a spool folder");
-        }
-        is_finished
-    }
-}
+#[cfg(test)]
+mod tests;

@@ -1,5 +1,6 @@
 //! Opens a bucket or a folder.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -60,6 +61,15 @@ pub fn validate_location(location: &str, options: &[(String, String)]) -> Result
         .iter()
         .find(|(name, _)| !is_known(name))
         .map_or(Ok(()), |(name, _)| Err(format!("{scheme}:// has no option {name:?}")))
+}
+
+/// The folder that a location names, unless it is a bucket.
+pub(crate) fn folder(location: &str) -> Option<&Path> {
+    match location.split_once("://") {
+        Some(("file", folder)) => Some(Path::new(folder)),
+        Some(_) => None,
+        None => Some(Path::new(location)),
+    }
 }
 
 /// `options` override the provider's usual environment variables.
