@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use headwater_cluster::cluster::SharedError;
+use headwater_cluster::view::View;
 use headwater_live::ingest::PlacedCue;
 use headwater_media::ad_break::Ad;
 use headwater_media::scte35::{Cue, CueKind};
@@ -20,7 +20,7 @@ use tokio::sync::{mpsc, watch};
 
 use self::schedule::Outcome;
 use crate::http::App;
-use crate::shared_map::SharedMap;
+use crate::shared_map::{ChangeError, SharedMap, Unreadable};
 use crate::stream_rules::StreamRules;
 
 static BREAKS: SharedMap<Vec<AdBreak>> = SharedMap::new("ad-breaks/");
@@ -70,6 +70,23 @@ impl AdService {
         }
     }
 
+    /// Checks that the stream's breaks can be read.
+    pub(crate) fn check(&self, stream: &StreamName) -> Result<(), Unreadable> {
+        BREAKS.get(&self.app.cluster.view().borrow(), stream).map(drop)
+    }
+
+    /// A stream whose breaks have become unreadable keeps those that its playlists have announced.
+    fn read(&self, view: &View) -> Breaks {
+        let readable = BREAKS.readable(view).into_iter();
+        let mut all: Breaks = readable.map(|(stream, breaks)| (stream, Arc::new(breaks))).collect();
+        for (stream, known) in self.breaks.borrow().iter() {
+            if !all.contains_key(stream) && BREAKS.get(view, stream).is_err() {
+                all.insert(stream.clone(), Arc::clone(known));
+            }
+        }
+        all
+    }
+
     /// Keeps the broadcasts' breaks current.
     async fn follow(&self) {
         let (mut views, mut streams, mut known) =
@@ -77,11 +94,7 @@ impl AdService {
         loop {
             let view = views.borrow_and_update().clone();
             if known.replace(view.config().version) != Some(view.config().version) {
-                let all = BREAKS
-                    .all(&view)
-                    .into_iter()
-                    .map(|(stream, breaks)| (stream, Arc::new(breaks)))
-                    .collect();
+                let all = self.read(&view);
                 self.breaks.send_if_modified(|breaks| std::mem::replace(breaks, all) != *breaks);
             }
             for broadcast in self.app.streams.list() {
@@ -126,7 +139,7 @@ impl AdService {
         stream: &StreamName,
         cue: &Cue,
         date: WallTime,
-    ) -> Result<Outcome, SharedError> {
+    ) -> Result<Outcome, ChangeError> {
         self.change(stream, |breaks| schedule::apply(breaks, cue, date, self.app.clock.now())).await
     }
 
@@ -134,7 +147,7 @@ impl AdService {
         &self,
         stream: &StreamName,
         mut change: impl FnMut(&mut Vec<AdBreak>) -> R,
-    ) -> Result<R, SharedError> {
+    ) -> Result<R, ChangeError> {
         let change = |stored: &mut Option<Vec<AdBreak>>| {
             let result = change(stored.get_or_insert_default());
             stored.take_if(|breaks| breaks.is_empty());
@@ -149,7 +162,7 @@ impl AdService {
         stream: &StreamName,
         (start, duration): (WallTime, Duration),
         ad: Option<Ad>,
-    ) -> Result<Option<AdBreak>, SharedError> {
+    ) -> Result<Option<AdBreak>, ChangeError> {
         let cue = Cue::immediate(
             (start.micros() / 1_000) as u32,
             CueKind::Out(Some(duration.as_micros() as i64)),
@@ -169,7 +182,7 @@ impl AdService {
     }
 
     /// Ends a break now, or withdraws it if it has not begun. False if there is no such break.
-    pub(crate) async fn end(&self, stream: &StreamName, id: &str) -> Result<bool, SharedError> {
+    pub(crate) async fn end(&self, stream: &StreamName, id: &str) -> Result<bool, ChangeError> {
         let now = self.app.clock.now();
         let end = |breaks: &mut Vec<AdBreak>| {
             let Some(found) = breaks.iter().find(|it| it.id() == id) else { return false };

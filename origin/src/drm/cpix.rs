@@ -72,7 +72,7 @@ pub(super) async fn fetch(
 
 /// One key for audio and video. A stream's name needs no escaping.
 fn document(request: &KeyRequest) -> String {
-    let (KeyRequest { stream, terms, period }, id) = (request, uuid(&request.key_id()));
+    let (KeyRequest { stream, terms, period, .. }, id) = (request, uuid(&request.key_id()));
     let mut systems = String::new();
     for system in terms.systems.iter().filter(|system| **system != KeySystem::ClearKey) {
         let pssh = if *system == KeySystem::FairPlay {

@@ -2,6 +2,8 @@
 //! origin that has them.
 
 mod cpix;
+mod enforce;
+mod key_ids;
 mod systems;
 
 use std::collections::HashMap;
@@ -14,27 +16,39 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use headwater_access::log_limit::LogLimit;
 use headwater_cluster::cluster::Cluster;
-use headwater_cluster::command::NodeState;
+use headwater_cluster::command::{NodeState, Role};
 use headwater_cluster::id::NodeId;
 use headwater_hls::packager::protection::{Key, KeySource, Protector};
 use headwater_media::fmp4::cenc::{Encryption, Scheme};
 use headwater_media::{StreamName, WallTime};
 use headwater_tls::HttpsClient;
 use parking_lot::Mutex;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::OnceCell;
 
+use self::enforce::{EndRequest, Packaged};
+use self::key_ids::{STREAM_BYTES, Style};
 use crate::config::{self, KeySupply, KeySystem};
-use crate::stream_rules::StreamRules;
+use crate::http::App;
+use crate::shared_map::Unreadable;
+use crate::stream_rules::{Protection, StreamRules};
 
-/// Precedes a call for a key.
+/// Precedes a call for a key, or for the end of a clear broadcast.
 pub(crate) const CALL_PREFIX: u8 = b'K';
 /// Keys that are kept. At the limit, all are fetched anew when needed.
 const CACHED_MAX: usize = 10_000;
-/// A key id is this many bytes of its stream's hash, and then its period's start in milliseconds.
-const STREAM_ID_BYTES: usize = 10;
+/// With this `rotate`, which no rule can have, a request's period is the start in a key id.
+const BY_ID: Duration = Duration::from_millis(1);
+/// Pause before asking for the style of key ids again when there is no quorum.
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// Attempts to get the next period's key in advance, spread over the current period.
 const PREFETCH_ATTEMPTS: u32 = 4;
+
+const FOREIGN_KEY: &str = "this key was made by another cluster, whose key material this one does \
+    not have: restore that cluster from its backup";
+const OTHER_KEY: &str =
+    "the origin's [[drm]] for this stream has another key: set the section alike on all origins";
 
 /// What every node must know of a `[[drm]]`.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
@@ -66,6 +80,12 @@ impl Terms {
         }
     }
 
+    /// Terms under which no viewer gets anything.
+    pub(crate) fn closed() -> Self {
+        let (scheme, rotate) = (Scheme::Cbcs, Duration::ZERO);
+        Self { scheme, systems: Vec::new(), rotate, key_id: None, clear_webrtc: false }
+    }
+
     fn period(&self, date: WallTime) -> u64 {
         (date.micros().max(0) as u128).checked_div(self.rotate.as_micros()).unwrap_or(0) as u64
     }
@@ -77,6 +97,9 @@ pub(crate) struct KeyRequest {
     pub(crate) stream: StreamName,
     terms: Terms,
     period: u64,
+    /// Whether only the key with exactly [`Self::key_id`] will do. Released nodes do not say.
+    #[serde(default)]
+    is_for_licence: bool,
 }
 
 impl KeyRequest {
@@ -85,9 +108,14 @@ impl KeyRequest {
         (1..self.terms.period(date)).contains(&self.period)
     }
 
+    fn is_by_id(&self) -> bool {
+        self.is_for_licence || self.terms.rotate == BY_ID
+    }
+
     fn key_id(&self) -> [u8; 16] {
-        let mut id = (u128::from(self.period) * self.terms.rotate.as_millis()).to_be_bytes();
-        id[..STREAM_ID_BYTES].copy_from_slice(&self.hash("id")[..STREAM_ID_BYTES]);
+        let start = u128::from(self.period).wrapping_mul(self.terms.rotate.as_millis());
+        let mut id = start.to_be_bytes();
+        id[..STREAM_BYTES].copy_from_slice(&self.hash("id")[..STREAM_BYTES]);
         self.terms.key_id.unwrap_or(id)
     }
 
@@ -110,18 +138,47 @@ pub(crate) struct ContentKeys {
     cluster: Cluster,
     client: HttpsClient,
     cache: Mutex<HashMap<KeyRequest, Arc<OnceCell<Arc<Key>>>>>,
+    packaged: Packaged,
 }
 
 impl ContentKeys {
     pub(crate) fn new(rules: Arc<StreamRules>, cluster: Cluster, client: HttpsClient) -> Arc<Self> {
-        Arc::new(Self { rules, cluster, client, cache: Mutex::default() })
+        Arc::new(Self {
+            rules,
+            cluster,
+            client,
+            cache: Mutex::default(),
+            packaged: Packaged::default(),
+        })
+    }
+
+    /// Runs until it is dropped.
+    pub(crate) async fn run(self: Arc<Self>, app: Arc<App>) {
+        // At once: only a founder's first run knows that the cluster has issued no untagged id.
+        let decide_style = async {
+            while self.cluster.role() == Role::Origin
+                && let Err(error) = Style::of(&self.cluster).await
+            {
+                if !error.is_temporary() {
+                    return tracing::error!(%error, "this origin cannot make ClearKey keys");
+                }
+                tokio::time::sleep(RETRY_INTERVAL).await;
+            }
+        };
+        tokio::join!(decide_style, self.enforce(&app));
     }
 
     /// For the packager.
     pub(crate) fn protector(self: &Arc<Self>) -> Protector {
         let keys = Arc::clone(self);
         Arc::new(move |stream| {
-            let (terms, _) = keys.rules.protection(stream)?;
+            let protection = keys.rules.protection_of(stream);
+            keys.packaged.begin(stream, protection.clone());
+            let terms = match protection {
+                Protection::Clear => return None,
+                Protection::Encrypted(terms) => terms,
+                Protection::Unknown(unreadable) => return Some(Arc::new(NoKeys(unreadable))),
+            };
             let (keys, stream) = (Arc::clone(&keys), stream.clone());
             Some(Arc::new(StreamKeys { keys, stream, terms, prefetched: Mutex::default() }))
         })
@@ -135,31 +192,36 @@ impl ContentKeys {
         now: WallTime,
     ) -> Option<KeyRequest> {
         let (mut terms, _) = self.rules.protection(stream)?;
-        let start =
-            id[STREAM_ID_BYTES..].iter().fold(0, |start, byte| start << 8 | u64::from(*byte));
-        let (start, rotate) =
-            (if terms.key_id.is_some() { 0 } else { start }, terms.rotate.as_millis() as u64);
+        let (start, earliest) = match terms.key_id {
+            Some(_) => (0, 0),
+            None => (key_ids::start(id), key_ids::earliest(id)),
+        };
+        let rotate = terms.rotate.as_millis() as u64;
         // The owner's clock may be ahead.
         let is_allowed = terms.systems.contains(&KeySystem::ClearKey)
-            && start <= (now.micros() as u64 / 1_000).saturating_add(rotate);
+            && earliest <= (now.micros() as u64 / 1_000).saturating_add(rotate);
         if !start.is_multiple_of(rotate) {
-            // A recording from when `rotate` was another.
-            terms.rotate = Duration::from_millis(1);
+            // A tagged id, or a recording from when `rotate` was another.
+            terms.rotate = BY_ID;
         }
         let period = start.checked_div(terms.rotate.as_millis() as u64).unwrap_or(0);
-        Some(KeyRequest { stream: stream.clone(), terms, period })
+        Some(KeyRequest { stream: stream.clone(), terms, period, is_for_licence: true })
             .filter(|it| is_allowed && it.key_id() == *id)
     }
 
     /// Equal requests share one fetch. A failure is not kept.
     pub(crate) async fn get(&self, request: &KeyRequest) -> Result<Arc<Key>, String> {
         static FAILURES: LogLimit = LogLimit::new();
+        // A licence has the key that the packager got from the key server.
+        let rule = self.rules.own_drm(&request.stream);
+        let is_fetched = rule.is_some_and(|rule| matches!(rule.keys, KeySupply::Cpix(_)));
+        let is_for_licence = request.is_for_licence && !is_fetched;
         let cell = {
             let mut cache = self.cache.lock();
             if cache.len() >= CACHED_MAX {
                 cache.clear();
             }
-            Arc::clone(cache.entry(request.clone()).or_default())
+            Arc::clone(cache.entry(KeyRequest { is_for_licence, ..request.clone() }).or_default())
         };
         let fetch = async || {
             let key = self.fetch(request).await;
@@ -171,7 +233,11 @@ impl ContentKeys {
             }
             key.map(Arc::new)
         };
-        cell.get_or_try_init(fetch).await.cloned()
+        let key = cell.get_or_try_init(fetch).await?;
+        if request.is_by_id() && key.encryption.id != request.key_id() {
+            return Err(OTHER_KEY.to_owned());
+        }
+        Ok(Arc::clone(key))
     }
 
     /// Drops the cached keys, whose source may have changed.
@@ -183,14 +249,10 @@ impl ContentKeys {
         let (rule, secret) =
             (self.rules.own_drm(&request.stream), self.cluster.origin_secret("drm"));
         let Some((rule, secret)) = rule.zip(secret) else { return self.ask_origins(request).await };
-        let id = request.key_id();
         let issued = match &rule.keys {
             KeySupply::Cpix(url) => cpix::fetch(&self.client, url, &rule.headers, request).await?,
             KeySupply::Static { id, key } => cpix::Issued::plain(*id, *key),
-            KeySupply::Cluster => cpix::Issued::plain(
-                id,
-                first_block(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &secret), &id).as_ref()),
-            ),
+            KeySupply::Cluster => self.derive(&secret, request).await?,
         };
         let Terms { scheme, systems, rotate, .. } = &request.terms;
         let signals: Vec<_> =
@@ -206,14 +268,34 @@ impl ContentKeys {
         Ok(Key { encryption, signals })
     }
 
+    /// The key depends only on its id and on the key of the cluster's CA.
+    async fn derive(&self, secret: &[u8], request: &KeyRequest) -> Result<cpix::Issued, String> {
+        let style = Style::of(&self.cluster).await.map_err(|error| error.to_string())?;
+        let (secret, wanted) = (hmac::Key::new(hmac::HMAC_SHA256, secret), request.key_id());
+        let id = match request.is_by_id() {
+            true if style.may_have_issued(&secret, wanted) => wanted,
+            true => return Err(FOREIGN_KEY.to_owned()),
+            false => style.issue(&secret, wanted),
+        };
+        Ok(cpix::Issued::plain(id, first_block(hmac::sign(&secret, &id).as_ref())))
+    }
+
+    async fn call<T: DeserializeOwned>(
+        &self,
+        node: NodeId,
+        request: &impl Serialize,
+    ) -> Result<T, String> {
+        let json = serde_json::to_vec(request).map_err(|error| error.to_string())?;
+        let answer = self.cluster.call_node(node, [vec![CALL_PREFIX], json].concat()).await?;
+        serde_json::from_slice(&answer).map_err(|_| "an origin's answer is unreadable")?
+    }
+
     async fn ask_origins(&self, request: &KeyRequest) -> Result<Key, String> {
         let view = self.cluster.view().borrow().clone();
         let is_up = |node: &NodeId| {
             *node != self.cluster.node()
                 && view.node(*node).is_some_and(|it| it.state() != NodeState::Down)
         };
-        let call =
-            [vec![CALL_PREFIX], serde_json::to_vec(request).map_err(|it| it.to_string())?].concat();
         let mut result = Err("no origin with this stream's [[drm]] is up".to_owned());
         for node in self
             .rules
@@ -222,10 +304,7 @@ impl ContentKeys {
             .flat_map(|(_, nodes)| nodes)
             .filter(is_up)
         {
-            let answer = self.cluster.call_node(node, call.clone()).await;
-            result = answer.and_then(|json| {
-                serde_json::from_slice(&json).map_err(|_| "an origin's answer is unreadable")?
-            });
+            result = self.call(node, request).await;
             if result.is_ok() {
                 break;
             }
@@ -235,14 +314,32 @@ impl ContentKeys {
 
     /// Answers another node's call.
     pub(crate) async fn answer(&self, call: &[u8]) -> Vec<u8> {
+        // The caller reports an empty answer as unreadable.
+        if let Ok(request) = serde_json::from_slice::<EndRequest>(call) {
+            return serde_json::to_vec(&self.end_broadcast(&request)).unwrap_or_default();
+        }
         let key = match serde_json::from_slice::<KeyRequest>(call) {
             Ok(request) if self.rules.own_drm(&request.stream).is_some() => {
                 self.get(&request).await
             }
-            _ => Err("the origin has no [[drm]] for this stream".to_owned()),
+            Ok(_) => Err("the origin has no [[drm]] for this stream".to_owned()),
+            Err(_) => Err("the origin cannot read the request for a key: upgrade it".to_owned()),
         };
-        // The caller reports an empty answer as unreadable.
         serde_json::to_vec(&key.as_deref()).unwrap_or_default()
+    }
+}
+
+/// Refuses a broadcast whose `[[drm]]` cannot be read.
+#[derive(Debug)]
+struct NoKeys(Unreadable);
+
+impl KeySource for NoKeys {
+    fn period(&self, _: WallTime) -> u64 {
+        0
+    }
+
+    fn key(&self, _: u64) -> BoxFuture<'static, Result<Arc<Key>, String>> {
+        std::future::ready(Err(self.0.to_string())).boxed()
     }
 }
 
@@ -262,7 +359,12 @@ impl KeySource for StreamKeys {
 
     fn key(&self, period: u64) -> BoxFuture<'static, Result<Arc<Key>, String>> {
         let (keys, rotate) = (Arc::clone(&self.keys), self.terms.rotate);
-        let request = KeyRequest { stream: self.stream.clone(), terms: self.terms.clone(), period };
+        let request = KeyRequest {
+            stream: self.stream.clone(),
+            terms: self.terms.clone(),
+            period,
+            is_for_licence: false,
+        };
         if !rotate.is_zero()
             && std::mem::replace(&mut *self.prefetched.lock(), period + 1) != period + 1
         {

@@ -3,28 +3,33 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use headwater_cluster::cluster::Cluster;
 use headwater_media::StreamName;
 use headwater_record::{Archive, Destination, Observer, StorageError};
 use parking_lot::Mutex;
-use serde_json::json;
 use tokio::sync::watch;
 
-use super::Recordings;
+use super::announcer::Announcer;
+use super::{Recordings, STATES, State};
 use crate::config::{Config, Record, StorageOptions, matches_any};
-use crate::webhooks::Webhooks;
 
 /// Retention runs ten times within the shortest `keep`, within these bounds.
 const EXPIRY_INTERVALS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3_600));
 
 pub(crate) struct Archives {
     pub(super) config: watch::Receiver<Arc<Config>>,
-    webhooks: Arc<Webhooks>,
+    cluster: Cluster,
+    announcer: Arc<Announcer>,
     opened: Mutex<Vec<(String, StorageOptions, Arc<Archive>)>>,
 }
 
 impl Archives {
-    pub(super) fn new(config: watch::Receiver<Arc<Config>>, webhooks: Arc<Webhooks>) -> Self {
-        Self { config, webhooks, opened: Mutex::default() }
+    pub(super) fn new(
+        config: watch::Receiver<Arc<Config>>,
+        cluster: Cluster,
+        announcer: Arc<Announcer>,
+    ) -> Self {
+        Self { config, cluster, announcer, opened: Mutex::default() }
     }
 
     fn rules(&self) -> Vec<Record> {
@@ -56,12 +61,18 @@ impl Archives {
         Ok(archive)
     }
 
-    fn location(&self, Destination { to, stream, .. }: &Destination) -> String {
-        self.rule(stream).and_then(|rule| rule.to).unwrap_or_else(|| to.clone())
+    /// Like [`Self::storage_of`], for playing: a recording that may still grow must not pass for complete.
+    pub(crate) fn of(&self, stream: &StreamName) -> Result<Option<Arc<Archive>>, StorageError> {
+        let state = STATES.get(&self.cluster.view().borrow(), stream);
+        state.map_err(|error| StorageError::Failed(error.to_string()))?;
+        self.storage_of(stream)
     }
 
     /// Where a stream's recordings are, if it has a rule.
-    pub(crate) fn of(&self, stream: &StreamName) -> Result<Option<Arc<Archive>>, StorageError> {
+    pub(crate) fn storage_of(
+        &self,
+        stream: &StreamName,
+    ) -> Result<Option<Arc<Archive>>, StorageError> {
         self.rule(stream).and_then(|rule| rule.to).map(|to| self.open(&to)).transpose()
     }
 
@@ -110,7 +121,9 @@ impl Archives {
             .now()
             .plus_micros(-i64::try_from(rule.keep.as_micros()).unwrap_or(i64::MAX));
         for stream in self.streams_of(rule).await? {
-            if archive.expire(&stream, before, recordings.running(&stream)).await? > 0 {
+            // Any of its recordings may be the one that runs.
+            let Ok(state) = recordings.state(&stream) else { continue };
+            if archive.expire(&stream, before, state.and_then(State::running)).await? > 0 {
                 tracing::info!(%stream, before = before.to_rfc3339_millis(), "deleted old recordings");
             }
         }
@@ -125,12 +138,16 @@ impl Observer for Archives {
     }
 
     fn finished(&self, destination: &Destination) {
-        let (Destination { stream, recording, .. }, to) = (destination, self.location(destination));
+        let Destination { stream, recording, .. } = destination;
         tracing::info!(%stream, %recording, "a recording is finished");
-        let playlist = format!("/vod/{stream}/{recording}/index.m3u8");
-        self.webhooks.report_recording(
-            stream,
-            json!({ "id": recording.to_string(), "to": to, "playlist": playlist }),
-        );
+        self.announcer.finished((stream.clone(), *recording), self.location(destination));
+    }
+
+    fn location(&self, Destination { to, stream, .. }: &Destination) -> String {
+        self.rule(stream).and_then(|rule| rule.to).unwrap_or_else(|| to.clone())
+    }
+
+    fn is_ready_for_end(&self, Destination { stream, recording, .. }: &Destination) -> bool {
+        self.announcer.is_ready_for_end(&(stream.clone(), *recording))
     }
 }

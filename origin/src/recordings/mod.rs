@@ -1,21 +1,24 @@
 //! Which streams are being recorded. The cluster holds that, so a new owner goes on with the same recording.
 
+mod announcer;
 mod archives;
+mod notices;
 mod owner;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use headwater_cluster::cluster::SharedError;
 use headwater_media::{StreamName, WallTime};
-use headwater_record::{RecordingId, Span, Spool};
+use headwater_record::{Destination, Observer as _, RecordingId, Span, Spool};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
+use self::announcer::{Announcer, Uploads};
 pub(crate) use self::archives::Archives;
+use self::notices::NOTICES;
 use crate::http::App;
-use crate::shared_map::SharedMap;
+use crate::shared_map::{ChangeError, SharedMap, Unreadable};
 use crate::stream_rules::StreamRules;
 use crate::webhooks::Webhooks;
 
@@ -38,6 +41,10 @@ pub(crate) struct State {
 impl State {
     fn new(now: WallTime) -> Self {
         Self { id: RecordingId::at(now), from: now.0, until: None, is_stopped: false }
+    }
+
+    fn running(self) -> Option<RecordingId> {
+        (!self.is_stopped).then_some(self.id)
     }
 
     fn span(self) -> Span {
@@ -64,27 +71,43 @@ pub(crate) enum Command {
 pub(crate) struct Recordings {
     app: Arc<App>,
     pub(crate) archives: Arc<Archives>,
+    announcer: Arc<Announcer>,
     spool: Arc<Spool>,
     stopping: CancellationToken,
 }
 
 impl Recordings {
     pub(crate) fn new(app: Arc<App>, rules: &StreamRules, webhooks: Arc<Webhooks>) -> Arc<Self> {
-        let archives = Arc::new(Archives::new(rules.config(), webhooks));
-        let (folder, limit) = (
-            app.config.values().general.data.join("spool"),
-            app.config.extended().recording.spool.0,
-        );
+        let announcer = Announcer::new(app.cluster.clone(), app.clock, webhooks);
+        let archives = Archives::new(rules.config(), app.cluster.clone(), Arc::clone(&announcer));
+        let archives = Arc::new(archives);
+        let folder = app.config.values().general.data.join("spool");
+        let limits = &app.config.extended().recording;
         Arc::new(Self {
-            spool: Spool::open(folder, limit, archives.clone()),
+            spool: Spool::open_with_reserve(
+                folder,
+                limits.spool.0,
+                limits.reserve.0,
+                archives.clone(),
+            ),
             app,
             archives,
+            announcer,
             stopping: CancellationToken::new(),
         })
     }
 
     pub(crate) async fn run(self: Arc<Self>) {
-        tokio::join!(owner::run(&self), self.archives.expire(&self));
+        let announce = self.announcer.run(|| self.uploads());
+        tokio::join!(owner::run(&self), self.archives.expire(&self), announce);
+    }
+
+    fn uploads(&self) -> Uploads {
+        let upload = |destination: Destination| {
+            let location = self.archives.location(&destination);
+            ((destination.stream, destination.recording), location)
+        };
+        self.spool.destinations().into_iter().map(upload).collect()
     }
 
     /// Waits for the last uploads of a node that stops.
@@ -93,15 +116,22 @@ impl Recordings {
         if tokio::time::timeout(FINISH_TIMEOUT, self.spool.flush()).await.is_err() {
             tracing::warn!("some recorded segments stay in the spool until the node starts again");
         }
+        self.announcer.finish().await;
     }
 
-    pub(crate) fn state(&self, stream: &StreamName) -> Option<State> {
+    /// Checks that the cluster's values about the stream's recordings can be read.
+    pub(crate) fn check(&self, stream: &StreamName) -> Result<(), Unreadable> {
+        self.state(stream)?;
+        NOTICES.get(&self.app.cluster.view().borrow(), stream).map(drop)
+    }
+
+    pub(crate) fn state(&self, stream: &StreamName) -> Result<Option<State>, Unreadable> {
         STATES.get(&self.app.cluster.view().borrow(), stream)
     }
 
-    /// The recording that may still grow.
+    /// The recording that may still grow. [`Archives::of`] refuses while that cannot be read.
     pub(crate) fn running(&self, stream: &StreamName) -> Option<RecordingId> {
-        self.state(stream).filter(|it| !it.is_stopped).map(|it| it.id)
+        self.state(stream).ok()??.running()
     }
 
     /// Returns the new state; `None` if there is no recording to pause or stop.
@@ -109,7 +139,7 @@ impl Recordings {
         &self,
         stream: &StreamName,
         command: Command,
-    ) -> Result<Option<State>, SharedError> {
+    ) -> Result<Option<State>, ChangeError> {
         let now = self.app.clock.now();
         let change = |stored: &mut Option<State>| {
             let state = match (stored.filter(|it| !it.is_stopped), command) {
@@ -132,6 +162,11 @@ impl Recordings {
     /// The stream's recording and this node's uploads of it, for the API.
     pub(crate) fn describe(&self, stream: &StreamName) -> Value {
         let describe = |state: State| json!({ "id": state.id.to_string(), "state": state.name(), "upload": self.spool.status(stream) });
-        self.state(stream).map(describe).unwrap_or_default()
+        match self.state(stream) {
+            Ok(state) => state.map(describe).unwrap_or_default(),
+            Err(_) => {
+                json!({ "id": null, "state": "unknown", "upload": self.spool.status(stream) })
+            }
+        }
     }
 }

@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use headwater_access::log_limit::LogLimit;
+use headwater_cluster::id::NodeId;
+use headwater_cluster::view::View;
 use headwater_hls::packager::StreamRenditions;
 use headwater_media::{BroadcastState, StreamName, WallTime};
 use headwater_record::{Destination, RecordingId, Span, SpoolWriter, record};
@@ -11,6 +14,8 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::{Recordings, STATES, State};
+use crate::config::Record;
+use crate::shared_map::ChangeError;
 
 /// The packager follows a new stream a moment later, and a change may have found no quorum.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -27,63 +32,62 @@ struct Recorder {
     released: CancellationToken,
 }
 
+type Recorders = BTreeMap<StreamName, Recorder>;
+
+/// The cluster has not taken a change, which is tried again.
+struct Unstored;
+
+impl From<ChangeError> for Unstored {
+    fn from(error: ChangeError) -> Self {
+        static REFUSALS: LogLimit = LogLimit::new();
+        if error.is_temporary() {
+            tracing::debug!(%error, "cannot begin or end a recording yet");
+        } else if REFUSALS.may_log() {
+            tracing::error!(%error, "cannot begin or end a recording");
+        }
+        Self
+    }
+}
+
+fn owner(view: &View, stream: &StreamName) -> Option<NodeId> {
+    view.stream(stream)?.owner().map(|owner| owner.node)
+}
+
 /// Ends when the node stops.
 pub(super) async fn run(recordings: &Recordings) {
-    let (app, mut recorders) = (&recordings.app, BTreeMap::<StreamName, Recorder>::new());
+    let (app, mut recorders) = (&recordings.app, Recorders::new());
     let (mut views, mut config) = (app.cluster.view(), recordings.archives.config.clone());
     loop {
         let view = views.borrow_and_update().clone();
-        let (mut states, mut must_retry) = (STATES.all(&view), false);
-        let owner =
-            |stream: &StreamName| view.stream(stream).and_then(|it| it.owner()).map(|it| it.node);
-        for stream in
-            states.keys().filter(|stream| app.cluster.is_leader() && owner(stream).is_none())
-        {
-            must_retry |= STATES.change(&app.cluster, stream, |state| *state = None).await.is_err();
+        let (states, mut must_retry) = (STATES.readable(&view), false);
+        let is_ended = |stream: &&StreamName| owner(&view, stream).is_none();
+        for stream in states.keys().filter(|_| app.cluster.is_leader()).filter(is_ended) {
+            let removed = STATES.change(&app.cluster, stream, |state| *state = None).await;
+            must_retry |= removed.map_err(Unstored::from).is_err();
         }
-        let mut current = BTreeMap::new();
-        for stream in app
-            .streams
-            .names()
-            .0
-            .into_iter()
-            .filter(|stream| owner(stream) == Some(app.cluster.node()))
-        {
-            let Some(rule) = recordings.archives.rule(&stream) else { continue };
-            let Some(state) = states.remove(&stream) else {
-                let now = app.clock.now();
-                let begin = |state: &mut Option<State>| {
-                    *state =
-                        state.or(Some(State { from: now.0 - HEAD_START_MICROS, ..State::new(now) }))
-                };
-                must_retry |=
-                    rule.automatic && STATES.change(&app.cluster, &stream, begin).await.is_err();
+        let mut current = Recorders::new();
+        for stream in app.streams.names().0 {
+            if owner(&view, &stream) != Some(app.cluster.node()) {
                 continue;
+            }
+            let Some(rule) = recordings.archives.rule(&stream) else { continue };
+            let state = states.get(&stream).map(|state| Ok(Some(*state)));
+            let recorder = match state.unwrap_or_else(|| STATES.get(&view, &stream)) {
+                Ok(Some(state)) => follow(recordings, &mut recorders, (&stream, rule), state).await,
+                Ok(None) if rule.automatic => begin(recordings, &stream).await.map(|()| None),
+                Ok(None) => Ok(None),
+                // A recording that runs goes on, and none begins.
+                Err(_) => Ok(recorders.remove(&stream)),
             };
-            let Some(renditions) = app.packager.get(&stream) else { continue };
-            let known = recorders
-                .get(&stream)
-                .is_some_and(|it| it.id == state.id && Arc::ptr_eq(&it.renditions, &renditions));
-            let recorder = match known.then(|| recorders.remove(&stream)).flatten() {
-                Some(recorder) => recorder,
-                None if state.is_stopped => continue,
-                None => {
-                    let destination = Destination {
-                        to: rule.to.unwrap_or_default(),
-                        stream: stream.clone(),
-                        recording: state.id,
-                    };
-                    tracing::info!(%stream, recording = %state.id, "recording");
-                    Recorder::start(renditions, recordings.spool.writer(destination), state)
-                }
-            };
-            recorder.follow(state);
-            current.insert(stream, recorder);
+            must_retry |= recorder.is_err();
+            if let Some(recorder) = recorder.unwrap_or_else(|Unstored| recorders.remove(&stream)) {
+                current.insert(stream, recorder);
+            }
         }
         for (stream, recorder) in std::mem::replace(&mut recorders, current) {
             let is_replaced =
-                recordings.state(&stream).is_some_and(|state| state.id != recorder.id);
-            recorder.release(app.clock.now(), owner(&stream).is_none() || is_replaced);
+                matches!(recordings.state(&stream), Ok(Some(state)) if state.id != recorder.id);
+            recorder.release(app.clock.now(), owner(&view, &stream).is_none() || is_replaced);
         }
         let is_busy = must_retry
             || !config.borrow_and_update().extended().record.is_empty() && !app.streams.is_empty();
@@ -98,11 +102,50 @@ pub(super) async fn run(recordings: &Recordings) {
         }
     }
     for (stream, recorder) in recorders {
-        recorder.release(
-            app.clock.now(),
-            views.borrow().stream(&stream).and_then(|it| it.owner()).is_none(),
-        );
+        recorder.release(app.clock.now(), owner(&views.borrow(), &stream).is_none());
     }
+}
+
+/// Starts an automatic recording.
+async fn begin(recordings: &Recordings, stream: &StreamName) -> Result<(), Unstored> {
+    let now = recordings.app.clock.now();
+    let new = State { from: now.0 - HEAD_START_MICROS, ..State::new(now) };
+    let begin = |state: &mut Option<State>| *state = state.or(Some(new));
+    STATES.change(&recordings.app.cluster, stream, begin).await.map_err(Unstored::from)
+}
+
+/// The recorder that `state` calls for, which is taken from `recorders` if it runs already.
+async fn follow(
+    recordings: &Recordings,
+    recorders: &mut Recorders,
+    (stream, rule): (&StreamName, Record),
+    state: State,
+) -> Result<Option<Recorder>, Unstored> {
+    let Some(renditions) = recordings.app.packager.get(stream) else { return Ok(None) };
+    let owned = recordings.app.streams.owned(stream);
+    let is_current = owned.is_some_and(|(broadcast, _)| broadcast.is(renditions.broadcast()));
+    let known = recorders.get(stream).filter(|recorder| recorder.id == state.id);
+    let recorder = match known.map(|known| Arc::ptr_eq(&known.renditions, &renditions)) {
+        Some(true) => recorders.remove(stream),
+        // The publisher was back before the leader saw the stream's end.
+        Some(false) => {
+            let end = |stored: &mut Option<State>| *stored = stored.filter(|it| it.id != state.id);
+            STATES.change(&recordings.app.cluster, stream, end).await?;
+            None
+        }
+        None if state.is_stopped => None,
+        // The packager has yet to follow the new broadcast.
+        None if !is_current => None,
+        None => {
+            let to = rule.to.unwrap_or_default();
+            let destination = Destination { to, stream: stream.clone(), recording: state.id };
+            tracing::info!(%stream, recording = %state.id, "recording");
+            let writer = recordings.spool.writer(destination);
+            recordings.announcer.wake.notify_one();
+            Some(Recorder::start(renditions, writer, state))
+        }
+    };
+    Ok(recorder.inspect(|recorder| recorder.follow(state)))
 }
 
 impl Recorder {

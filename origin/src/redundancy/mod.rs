@@ -6,7 +6,6 @@ mod switch;
 use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
-use headwater_cluster::cluster::SharedError;
 use headwater_cluster::id::{Incarnation, NodeId};
 use headwater_cluster::state::Publisher as PublisherState;
 use headwater_cluster::view::View;
@@ -22,7 +21,7 @@ use tokio::sync::{mpsc, oneshot};
 pub(crate) use self::forward::published_tracks;
 use self::switch::Switch;
 use crate::http::App;
-use crate::shared_map::SharedMap;
+use crate::shared_map::{ChangeError, SharedMap, Unreadable};
 use crate::stream_rules::StreamRules;
 
 static STANDBYS: SharedMap<Vec<Standby>> = SharedMap::new("standbys/");
@@ -44,10 +43,10 @@ struct Standby {
     is_wanted: bool,
 }
 
-fn standbys(view: &View, stream: &StreamName) -> Vec<Standby> {
-    let mut all = STANDBYS.get(view, stream).unwrap_or_default();
+fn standbys(view: &View, stream: &StreamName) -> Result<Vec<Standby>, Unreadable> {
+    let mut all = STANDBYS.get(view, stream)?.unwrap_or_default();
     all.retain(|it| view.is_alive(it.node, it.incarnation));
-    all
+    Ok(all)
 }
 
 /// The session that publishes the stream, at any node.
@@ -79,7 +78,7 @@ impl Standbys {
         &self,
         stream: &StreamName,
         mut change: impl FnMut(&mut Vec<Standby>) -> R,
-    ) -> Result<R, SharedError> {
+    ) -> Result<R, ChangeError> {
         let change = |stored: &mut Option<Vec<Standby>>| {
             let (all, view) = (stored.get_or_insert_default(), self.view());
             all.retain(|it| view.is_alive(it.node, it.incarnation));
@@ -90,11 +89,16 @@ impl Standbys {
         STANDBYS.change(&self.app.cluster, stream, change).await
     }
 
+    /// Checks that the stream's list can be read.
+    pub(crate) fn check(&self, stream: &StreamName) -> Result<(), Unreadable> {
+        standbys(&self.view(), stream).map(drop)
+    }
+
     /// Asks the publisher that stands by to take over. Returns its role, if there is one.
     pub(crate) async fn switch(
         &self,
         stream: &StreamName,
-    ) -> Result<Option<IngestRole>, SharedError> {
+    ) -> Result<Option<IngestRole>, ChangeError> {
         let on_air = on_air(&self.view(), stream);
         self.change(stream, |all| {
             let next = all.iter_mut().find(|it| !it.is_silent && Some(it.session) != on_air)?;
@@ -117,7 +121,8 @@ impl Standbys {
             };
             json!({ "role": it.role, "state": state, "protocol": it.protocol, "node": view.node(it.node).map(|node| node.info.name.as_str()) })
         };
-        let publishers: Vec<_> = standbys(&view, stream).iter().map(describe).collect();
+        // The stream's warnings tell of a list that cannot be read.
+        let publishers: Vec<_> = standbys(&view, stream).iter().flatten().map(describe).collect();
         let links =
             sessions.iter().filter(|it| it.info.protocol == headwater_srt::LINK_PROTOCOL).count();
         if publishers.is_empty() && links == 0 {
@@ -149,7 +154,11 @@ impl Standbys {
             all.extend(is_free.then(|| new.clone()));
             is_free
         };
-        if self.change(stream, add).await.map_err(|_| ClaimError::NoQuorum)? {
+        let refusal = |error: ChangeError| match error.is_temporary() {
+            true => ClaimError::NoQuorum,
+            false => ClaimError::NotHere(format!("none with a role, since {error}")),
+        };
+        if self.change(stream, add).await.map_err(refusal)? {
             return Ok(());
         }
         tracing::warn!(%stream, ?role, "refused a publisher: the stream has one with this role");
@@ -164,7 +173,8 @@ impl Redundancy for Hook {
         let is_on_air = |it: &Standby| {
             it.role == IngestRole::Backup && Some(it.session) == on_air(&view, stream)
         };
-        standbys(&view, stream).iter().any(is_on_air)
+        // Without a readable list, `[ingest] policy` decides about a publisher that has no role.
+        standbys(&view, stream).is_ok_and(|all| all.iter().any(is_on_air))
     }
 
     async fn admit(

@@ -91,9 +91,13 @@ impl Switch {
             reason = self.alternate() => control.end(reason),
         }
         // While the cluster cannot be changed, the entry would keep the encoder from returning.
-        while list.change(stream, |all| all.retain(|it| it.session != session.id)).await.is_err()
+        let leave = |all: &mut Vec<Standby>| all.retain(|it| it.session != session.id);
+        while let Err(error) = list.change(stream, leave).await
             && !list.app.streams.is_draining()
         {
+            if !error.is_temporary() {
+                return tracing::error!(%stream, %error, "a publisher that has left stays listed");
+            }
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
     }
@@ -145,8 +149,10 @@ impl Switch {
         while !app.streams.is_draining() {
             tokio::time::sleep(TICK).await;
             let (view, keys) = (self.list.view(), config.borrow().extended().ingest.clone());
-            if listed.0.replace(view.config().version) != Some(view.config().version) {
-                listed.1 = standbys(&view, stream);
+            if listed.0.replace(view.config().version) != Some(view.config().version)
+                && let Ok(readable) = standbys(&view, stream)
+            {
+                listed.1 = readable;
             }
             // Also keeps the stream coming from another node, so that it goes on here without a break.
             let broadcast = app.streams.find(stream);
@@ -206,11 +212,9 @@ async fn keep_listed(list: &Standbys, source: &Broadcast, session: &SessionRef) 
         let view = list.view();
         let is_silent = sent.age(position(source)) >= gives_way_after;
         let is_on_air = on_air(&view, stream) == Some(session.id);
-        let entry = super::STANDBYS
-            .get(&view, stream)
-            .into_iter()
-            .flatten()
-            .find(|it| it.session == session.id);
+        // A list that cannot be read does not say that the publisher has given way.
+        let Ok(listed) = super::STANDBYS.get(&view, stream) else { continue };
+        let entry = listed.into_iter().flatten().find(|it| it.session == session.id);
         let Some(entry) = entry else { if was_listed { break } else { continue } };
         was_listed = true;
         let update = |all: &mut Vec<Standby>| {

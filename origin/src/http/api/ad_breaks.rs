@@ -14,8 +14,8 @@ use http::request::Parts;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::cluster::shared_problem;
 use super::rooms::{duration, time};
+use super::stream_actions::{change_problem, unreadable_problem};
 use super::{invalid, json, request};
 use crate::ads::{Breaks, is_web_url};
 use crate::http::{App, NodeServices, Problem, errors, params};
@@ -77,8 +77,9 @@ fn describe_all(breaks: &Breaks, stream: &StreamName) -> Value {
     breaks.get(stream).map(Arc::as_ref).into_iter().flatten().map(describe).collect()
 }
 
-pub(super) fn list(services: &NodeServices, stream: &StreamName) -> Response {
-    json(json!({ "breaks": describe_all(&services.ads.breaks.borrow(), stream) }))
+pub(super) fn list(services: &NodeServices, stream: &StreamName) -> Result<Response, Problem> {
+    services.ads.check(stream).map_err(unreadable_problem)?;
+    Ok(json(json!({ "breaks": describe_all(&services.ads.breaks.borrow(), stream) })))
 }
 
 pub(super) async fn add(
@@ -94,7 +95,7 @@ pub(super) async fn add(
         return Err(errors::no_such_stream(stream));
     }
     let added =
-        services.ads.insert(stream, span, ad).await.map_err(shared_problem)?.ok_or_else(|| {
+        services.ads.insert(stream, span, ad).await.map_err(change_problem)?.ok_or_else(|| {
             let detail =
                 "this break would overlap another, or the stream has 16 to come: end one, or choose another `start`";
             Problem::new(StatusCode::CONFLICT, "break-overlaps", "Breaks overlap", detail)
@@ -107,7 +108,7 @@ pub(super) async fn end(
     stream: &StreamName,
     id: &str,
 ) -> Result<Response, Problem> {
-    match services.ads.end(stream, id).await.map_err(shared_problem)? {
+    match services.ads.end(stream, id).await.map_err(change_problem)? {
         true => Ok(StatusCode::NO_CONTENT.into_response()),
         false => Err(Problem::new(
             StatusCode::NOT_FOUND,
@@ -119,7 +120,12 @@ pub(super) async fn end(
 }
 
 /// A stream's breaks with a version. If that is the one in `?after=`, it waits for another.
-pub(super) async fn watch(services: &NodeServices, stream: &StreamName, parts: &Parts) -> Response {
+pub(super) async fn watch(
+    services: &NodeServices,
+    stream: &StreamName,
+    parts: &Parts,
+) -> Result<Response, Problem> {
+    services.ads.check(stream).map_err(unreadable_problem)?;
     let versioned = |breaks: &Breaks| {
         let (described, mut hasher) = (describe_all(breaks, stream), DefaultHasher::new());
         described.hash(&mut hasher);
@@ -138,5 +144,5 @@ pub(super) async fn watch(services: &NodeServices, stream: &StreamName, parts: &
             () = services.rooms.closing.cancelled() => {}
         }
     }
-    json(versioned(&breaks.borrow()))
+    Ok(json(versioned(&breaks.borrow())))
 }

@@ -116,7 +116,7 @@ pub(in crate::http) async fn respond_with_breaks(
 ) -> Response {
     let response = async {
         authorize(app, (peer, parts), Action::Play, stream).await?;
-        Ok::<_, Problem>(ad_breaks::watch(services, stream, parts).await)
+        ad_breaks::watch(services, stream, parts).await
     };
     ([(ACCESS_CONTROL_ALLOW_ORIGIN, "*")], response.await).into_response()
 }

@@ -12,7 +12,7 @@ use http::StatusCode;
 use http::request::Parts;
 use serde_json::{Value, json};
 
-use super::cluster::shared_problem;
+use super::stream_actions::change_problem;
 use super::{Reader, json};
 use crate::http::{App, NodeServices, Problem, errors, params};
 use crate::recordings::Command;
@@ -43,7 +43,7 @@ pub(super) async fn list(
         None => archives.streams().await.map_err(unavailable)?,
     };
     let of_stream = |stream: StreamName| async move {
-        let Some(archive) = archives.of(&stream)? else { return Ok(Vec::new()) };
+        let Some(archive) = archives.storage_of(&stream)? else { return Ok(Vec::new()) };
         Ok(archive
             .recordings(&stream)
             .await?
@@ -74,11 +74,11 @@ async fn describe(
     (stream, id, archive): (StreamName, RecordingId, Arc<Archive>),
 ) -> Result<Option<Value>, StorageError> {
     let Some(summary) = archive.summary(&stream, id).await? else { return Ok(None) };
-    let state = services
-        .recordings
-        .state(&stream)
-        .filter(|it| it.id == id)
-        .map_or("finished", |it| it.name());
+    let state = match services.recordings.state(&stream) {
+        Ok(Some(state)) if state.id == id => state.name(),
+        Ok(_) => "finished",
+        Err(_) => "unknown",
+    };
     let pass = reader.app.access.operator_recording_pass(&stream).filter(|_| reader.is_operator);
     Ok(Some(json!({
         "stream": stream, "id": id.to_string(), "state": state,
@@ -105,7 +105,7 @@ pub(super) async fn command(
             "no [[record]] of this node matches the stream: add one, with automatic = false if only the API starts it",
         ));
     }
-    let state = services.recordings.command(stream, command).await.map_err(shared_problem)?;
+    let state = services.recordings.command(stream, command).await.map_err(change_problem)?;
     let state =
         state.ok_or_else(|| conflict("not-recording", "the stream is not being recorded"))?;
     Ok(json(

@@ -17,6 +17,19 @@ use crate::http::params::{self, PathParam};
 use crate::http::service::Peer;
 use crate::http::{App, NodeServices, Problem};
 use crate::recordings::Command;
+use crate::shared_map::{ChangeError, Unreadable};
+
+pub(super) fn unreadable_problem(error: Unreadable) -> Problem {
+    let status = StatusCode::SERVICE_UNAVAILABLE;
+    Problem::new(status, "state-unreadable", "Stored state unreadable", error.to_string())
+}
+
+pub(super) fn change_problem(error: ChangeError) -> Problem {
+    match error {
+        ChangeError::Unreadable(error) => unreadable_problem(error),
+        ChangeError::Cluster(error) => shared_problem(error),
+    }
+}
 
 pub(super) async fn respond(
     State(app): State<Arc<App>>,
@@ -69,7 +82,7 @@ pub(super) async fn respond(
             recordings::command(&app, services, stream, command).await
         }
         ("switch", _) => {
-            let role = services.standbys.switch(stream).await.map_err(shared_problem)?.ok_or_else(
+            let role = services.standbys.switch(stream).await.map_err(change_problem)?.ok_or_else(
                 || {
                     Problem::new(
                         StatusCode::CONFLICT,
@@ -83,6 +96,6 @@ pub(super) async fn respond(
         }
         (_, &Method::POST) => ad_breaks::add(&app, services, stream, (&parts, body)).await,
         (_, &Method::DELETE) => ad_breaks::end(services, stream, id).await,
-        _ => Ok(ad_breaks::list(services, stream)),
+        _ => ad_breaks::list(services, stream),
     }
 }

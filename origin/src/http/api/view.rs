@@ -4,11 +4,13 @@ use std::net::SocketAddr;
 
 use headwater_cluster::cluster::NodeStatus;
 use headwater_live::sessions::SessionSnapshot;
-use headwater_media::{Broadcast, BroadcastState, MediaKind, PlannedRendition, SessionId, Track};
+use headwater_media::{
+    Broadcast, BroadcastState, MediaKind, PlannedRendition, SessionId, StreamName, Track,
+};
 use serde::Serialize;
 
 use super::measure::measure;
-use crate::http::Addresses;
+use crate::http::{Addresses, NodeServices};
 
 /// `/api/v1/node`.
 #[derive(Serialize, Debug)]
@@ -124,6 +126,17 @@ pub(super) struct StreamWithRenditions {
     pub(super) health: serde_json::Value,
     pub(super) redundancy: serde_json::Value,
     pub(super) recording: serde_json::Value,
+}
+
+/// Warnings about a stream's rules that are not in force, and its shared values that cannot be read.
+pub(super) fn service_warnings(services: &NodeServices, stream: &StreamName) -> Vec<String> {
+    let checks = [
+        services.recordings.check(stream),
+        services.ads.check(stream),
+        services.standbys.check(stream),
+    ];
+    let unreadable = checks.into_iter().filter_map(Result::err).map(|error| error.to_string());
+    services.keys.warnings(stream).into_iter().chain(unreadable).collect()
 }
 
 /// A video rendition that the stream's owner can transcode.
