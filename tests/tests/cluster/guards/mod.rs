@@ -1,1 +1,7 @@
 //! Protection and recordings when values cannot be read, disks fill and nodes die.
+
+mod disk;
+mod drm;
+mod finished;
+mod support;
+mod unreadable;
