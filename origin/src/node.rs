@@ -298,6 +298,7 @@ impl Node {
         }
         background.spawn(hub.run());
         background.spawn(Arc::clone(&services.rules).run());
+        background.spawn(Arc::clone(&services.keys).run(Arc::clone(&app)));
         background.spawn(Arc::clone(&services.ads).run());
         background.spawn(Arc::clone(&services.recordings).run());
         background.spawn(Arc::clone(&services.sources).run());

@@ -364,6 +364,21 @@ impl Streams {
         self.changed();
     }
 
+    /// Ends a broadcast at once, if this node owns it in `epoch`. Its publisher may start the next.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn end(&self, name: &StreamName, epoch: Epoch) -> bool {
+        let ended = self.end_where(|stream| {
+            stream.broadcast.name() == name
+                && stream.epoch() == epoch
+                && !stream.has_pending_claim()
+        });
+        if ended {
+            self.changed();
+        }
+        ended
+    }
+
     /// Ends and removes the published streams that match; returns whether there were any.
     fn end_where(&self, should_end: impl Fn(&Published) -> bool) -> bool {
         let mut ended = false;

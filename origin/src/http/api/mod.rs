@@ -104,6 +104,7 @@ impl Reader {
         let monitor = &services.monitor;
         let quality = monitor.quality.of_cluster().await;
         for (name, view) in views {
+            view.stream.warnings.extend(view::service_warnings(services, name));
             (view.quality, view.health) = (quality.of(name), monitor.health_of(name));
             (view.redundancy, view.recording) =
                 (services.standbys.describe(name), services.recordings.describe(name));
