@@ -27,6 +27,10 @@ pub trait Disk: Send + Sync + 'static {
     /// Writes and syncs, and creates the file if necessary.
     fn write(&self, file: &str, offset: u64, bytes: &[u8]) -> io::Result<()>;
 
+    /// Drops a file's cached pages, so that the next read shows what the disk has. After a failed
+    /// sync the cache may hold bytes that never reach it.
+    fn forget_cache(&self, file: &str) -> io::Result<()>;
+
     /// Whether there is such a file.
     fn has(&self, file: &str) -> io::Result<bool>;
 
@@ -78,6 +82,17 @@ impl Disk for Folder {
         let file = File::options().write(true).create(true).truncate(false).open(path)?;
         file.write_all_at(bytes, offset)?;
         file.sync_data()
+    }
+
+    #[cfg(target_os = "linux")]
+    fn forget_cache(&self, file: &str) -> io::Result<()> {
+        let forget = |file| Ok(rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed)?);
+        unless_missing(File::open(self.0.join(file)).and_then(forget), ())
+    }
+
+    #[cfg(not(target_os = "linux"))]
+    fn forget_cache(&self, _: &str) -> io::Result<()> {
+        Ok(())
     }
 
     fn has(&self, file: &str) -> io::Result<bool> {

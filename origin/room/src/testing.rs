@@ -188,6 +188,15 @@ impl Disk for MemoryDisk {
         })
     }
 
+    fn forget_cache(&self, file: &str) -> io::Result<()> {
+        self.access(|shelf| {
+            if let Some(file) = shelf.names.get(file).map(|at| &mut shelf.files[*at]) {
+                file.cached.clone_from(&file.durable);
+            }
+            Ok(())
+        })
+    }
+
     fn has(&self, file: &str) -> io::Result<bool> {
         self.access(|shelf| Ok(shelf.names.contains_key(file)))
     }

@@ -348,6 +348,10 @@ impl Disk for Planted {
         self.files.write(file, offset, bytes)
     }
 
+    fn forget_cache(&self, file: &str) -> io::Result<()> {
+        self.files.forget_cache(file)
+    }
+
     fn has(&self, file: &str) -> io::Result<bool> {
         self.files.has(file)
     }

@@ -97,13 +97,18 @@ async fn check_all(replica: &Arc<Replica>, takes_rests: bool) -> (Lacking, Durat
     if !takes_rests && let Err(error) = replica.with_files(Replica::flush).await {
         tracing::debug!(%error, "some entries stay unwritten");
     }
+    // An earlier process may have renamed a file, and died before that was durable.
+    let synced = replica.with_files(|replica| replica.disk.sync_names()).await;
+    let are_names_durable = synced
+        .inspect_err(|error| tracing::debug!(%error, "cannot sync the folder of the rooms' logs"))
+        .is_ok();
     let mut lacking = Lacking::new();
     for (room, head) in heads {
         let holds = holds(replica, &room, head, &mut pace).await.unwrap_or_else(|error| {
             tracing::debug!(room, %error, "cannot check a room's log");
             false
         });
-        lacking.extend((!holds).then(|| key_of(&room)));
+        lacking.extend((!holds || !are_names_durable).then(|| key_of(&room)));
     }
     (lacking, pace.work + pace.since.elapsed())
 }

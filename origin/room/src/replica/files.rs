@@ -127,11 +127,13 @@ impl Replica {
         from: Head,
         until: Head,
     ) -> io::Result<Option<Head>> {
-        let mut end = from;
-        let read = self.disk.read(&file_of(room), from.bytes, CHUNK_BYTES).map(|bytes| {
-            end = from.follow(&bytes, until);
-            end != from
-        });
+        let (file, mut end) = (file_of(room), from);
+        let uncached = if from.bytes == 0 { self.disk.forget_cache(&file) } else { Ok(()) };
+        let read =
+            uncached.and_then(|()| self.disk.read(&file, from.bytes, CHUNK_BYTES)).map(|bytes| {
+                end = from.follow(&bytes, until);
+                end != from
+            });
         Ok(unless_unreadable(read)?.then_some(end))
     }
 

@@ -161,7 +161,13 @@ impl Replica {
         }
         let changed = names.iter().chain(removals.keys()).cloned().collect();
         let logs = Logs::after_snapshot(Unwritten { tails, removals }, names);
-        *state = State { rooms, logs, changed };
+        let earlier = std::mem::replace(&mut *state, State { rooms, logs, changed });
+        // What a failed write has left in such a file may look right, and be in the cache alone.
+        for (room, tail) in &earlier.logs.unwritten.tails {
+            if state.stored(room).bytes > tail.from.bytes {
+                state.logs.found_defect(room);
+            }
+        }
         self.changes.send_replace(());
         self.defects_found.notify_one();
         Ok(())

@@ -33,6 +33,24 @@ async fn entries_that_cannot_be_written_survive_a_snapshot_and_a_loss_of_power()
 }
 
 #[tokio::test(start_paused = true)]
+async fn bytes_whose_sync_has_failed_do_not_count_as_stored_after_another_origins_snapshot() {
+    for restarts in [false, true] {
+        let world = World::start(2).await;
+        world.sell("sale", 1).await;
+        world.disk(2).set(Condition::FailsToSync);
+        world.bid(1, "sale", 10).await;
+        pass(1.0).await;
+        world.disk(2).set(Condition::Healthy);
+        match restarts {
+            true => world.join(2, 1),
+            false => world.replica(2).restore(&world.replica(1).snapshot()).unwrap(),
+        }
+        pass(if restarts { 11.0 } else { 1.0 }).await;
+        assert_eq!(world.file(2, "sale"), world.file(1, "sale"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn past_the_limit_of_unwritten_entries_bids_are_unavailable_and_lots_still_close() {
     let world = World::start(1).await;
     world.launch(RELAY, &[]);
