@@ -27,7 +27,8 @@ pub(crate) fn read(archive: impl Read, logs: Option<&Path>) -> anyhow::Result<Co
     let mut archive = tar::Archive::new(archive);
     let mut entries = archive.entries()?;
     let mut next = |name: &str| {
-        let entry = entries.next().context(CUT_SHORT)??;
+        let entry =
+            entries.next().context(CUT_SHORT)?.context("the backup is cut short or damaged")?;
         ensure!(*entry.path_bytes() == *name.as_bytes(), "the backup is damaged: it lacks {name}");
         Ok(entry)
     };

@@ -274,7 +274,7 @@ fn explain(find: &FindArgs, stream: &StreamName, json: bool) -> anyhow::Result<(
 const RECOVER: &str = "\
 This turns the data folder's node into a cluster of one, with the state that it has. Use it only \
 when most of the cluster's origins are permanently lost.
-- Changes that this node had not received are lost: the most recent claims and stream ends. Choose \
+- Changes that this node had not received are lost: the most recent claims, stream ends and bids. Choose \
 the most up-to-date origin; see `applied` in `cluster status --json`.
 - All other origins are removed. They must never run again on their old data, or two clusters will \
 assign the same numbers. Stop them first, then rejoin them with empty data folders.";

@@ -81,6 +81,11 @@ pub(super) fn earliest(id: &KeyId) -> u64 {
     start(id) / ROTATING_TAGS * ROTATING_TAGS
 }
 
+/// The latest start of the period that an id may stand for; `None` if its key does not rotate.
+pub(super) fn latest(id: &KeyId) -> Option<u64> {
+    (start(id) >= FIXED_TAGS).then(|| earliest(id) + ROTATING_TAGS)
+}
+
 fn with_start(mut id: KeyId, start: u64) -> KeyId {
     id[STREAM_BYTES..].copy_from_slice(&u128::from(start).to_be_bytes()[STREAM_BYTES..]);
     id
@@ -102,6 +107,15 @@ mod tests {
     fn plain_ids() -> impl Iterator<Item = KeyId> {
         let starts = (0..100).map(|period| NOW_MS + period * 5_000);
         [0].into_iter().chain(starts).map(|start| with_start([7; 16], start))
+    }
+
+    #[test]
+    fn a_tag_never_makes_a_key_seem_older_than_it_is() {
+        for plain in plain_ids() {
+            let latest = latest(&Style::Tagged.issue(&secret("own"), plain));
+            assert_eq!(latest.is_none(), start(&plain) == 0);
+            assert!(latest.is_none_or(|latest| latest >= start(&plain)));
+        }
     }
 
     #[test]

@@ -103,11 +103,6 @@ pub(crate) struct KeyRequest {
 }
 
 impl KeyRequest {
-    /// Whether its period ended before `date`. A key that does not rotate never ends.
-    pub(crate) fn ended_before(&self, date: WallTime) -> bool {
-        (1..self.terms.period(date)).contains(&self.period)
-    }
-
     fn is_by_id(&self) -> bool {
         self.is_for_licence || self.terms.rotate == BY_ID
     }
@@ -207,6 +202,14 @@ impl ContentKeys {
         let period = start.checked_div(terms.rotate.as_millis() as u64).unwrap_or(0);
         Some(KeyRequest { stream: stream.clone(), terms, period, is_for_licence: true })
             .filter(|it| is_allowed && it.key_id() == *id)
+    }
+
+    /// Whether the period of a stream's key ended before `date`. A key that does not rotate never ends.
+    pub(crate) fn ended_before(&self, stream: &StreamName, id: &[u8; 16], date: WallTime) -> bool {
+        let Some((terms, _)) = self.rules.protection(stream) else { return true };
+        let latest_end = |start: u64| start.saturating_add(terms.rotate.as_millis() as u64);
+        let start = key_ids::latest(id).filter(|_| terms.key_id.is_none());
+        start.is_some_and(|start| latest_end(start) <= date.micros().max(0) as u64 / 1_000)
     }
 
     /// Equal requests share one fetch. A failure is not kept.

@@ -76,7 +76,7 @@ async fn licence(
         let question =
             http.question(&app.access, Action::Play, Some(&wanted.stream), Protocol::Hls);
         app.access
-            .authorize_licence(&question, is_live(app, &wanted, &id))
+            .authorize_licence(&question, is_live(app, services, &wanted, &id))
             .await
             .map_err(|it| errors::refused(&it, http, &app.access))?;
         let key = services.keys.get(&wanted).await.map_err(|why| {
@@ -90,12 +90,13 @@ async fn licence(
 }
 
 /// Whether players of the live stream may need the key. An older one opens only recordings.
-fn is_live(app: &App, key: &KeyRequest, id: &[u8; 16]) -> bool {
+fn is_live(app: &App, services: &NodeServices, key: &KeyRequest, id: &[u8; 16]) -> bool {
     let age_max = app.config.values().media.window + LIVE_MARGIN;
     let oldest = app.clock.now().plus_micros(-(age_max.as_micros() as i64));
     // A broadcast keeps the `rotate` with which it began.
     let renditions = app.packager.get(&key.stream).map(|stream| stream.list()).unwrap_or_default();
-    !key.ended_before(oldest) || renditions.iter().any(|it| it.version().keys().contains(id))
+    !services.keys.ended_before(&key.stream, id, oldest)
+        || renditions.iter().any(|it| it.version().keys().contains(id))
 }
 
 fn key_ids(body: &str) -> Option<Vec<[u8; 16]>> {

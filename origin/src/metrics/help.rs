@@ -5,7 +5,10 @@ use metrics::{KeyName, Recorder, Unit};
 /// Name and description, sorted by name.
 const HELP: &[(&str, &str)] = &[
     ("headwater_access_jwks_fetches_total", "Fetches of JSON Web Key Sets, by result."),
-    ("headwater_access_limited_total", "Requests refused by a limit per client, by limit."),
+    (
+        "headwater_access_limited_total",
+        "Requests refused by a limit per client, or on recordings, by limit.",
+    ),
     (
         "headwater_access_refused_total",
         "Requests refused by access control, by protocol and reason.",
@@ -13,7 +16,7 @@ const HELP: &[(&str, &str)] = &[
     ("headwater_access_sessions_ended_total", "Sessions ended with their grant, by reason."),
     (
         "headwater_access_table_full_total",
-        "Clients or verdicts that a full table could not track, by table.",
+        "Entries for which a table, or a client's share of it, had no room, by table.",
     ),
     ("headwater_access_uncounted_total", "Updates for max_sessions that did not reach the leader."),
     (
@@ -213,12 +216,19 @@ const HELP: &[(&str, &str)] = &[
         "headwater_room_gaps_total",
         "Listeners that missed messages, because they were too slow or away too long.",
     ),
+    ("headwater_room_limited_total", "Times that a shared limit of [rooms] took effect, by limit."),
     ("headwater_room_listeners", "Clients that listen to a room."),
     (
         "headwater_room_logs_incomplete",
         "Rooms whose log this origin still has to fetch from another.",
     ),
+    ("headwater_room_logs_repaired_total", "Rooms' logs that were fetched or repaired."),
     ("headwater_room_messages_total", "Messages from clients, by result."),
+    (
+        "headwater_room_unwritten_entries",
+        "Entries of rooms' logs that wait for this origin's disk.",
+    ),
+    ("headwater_room_write_failures_total", "Failed attempts to write the rooms' logs."),
     ("headwater_rooms", "Rooms that this node hosts or follows."),
     ("headwater_rtmp_accept_errors_total", "Failures to accept an RTMP connection."),
     ("headwater_rtmp_connections", "Open RTMP connections."),

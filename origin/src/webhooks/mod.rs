@@ -179,11 +179,6 @@ impl Webhooks {
         self.send("publisher.unhealthy", stream, stream.as_str(), ("problem", || problem));
     }
 
-    /// Reports that a recording is over and stored.
-    pub(crate) fn report_recording(&self, stream: &StreamName, recording: Value) {
-        self.send("recording.finished", stream, stream.as_str(), ("recording", || recording));
-    }
-
     /// This node's receivers of an event.
     pub(crate) fn receivers_of(&self, event: &str, stream: &StreamName) -> Vec<ReceiverId> {
         let receivers = self.receivers.load();

@@ -193,7 +193,7 @@ impl Rig {
         let (folder, mut numbers) = (self.recording_folder(stream), BTreeSet::new());
         for index in files_below(&folder.join("index")) {
             let chunk: Chunk = serde_json::from_slice(&std::fs::read(index).unwrap()).unwrap();
-            for entry in chunk.entries(destination(stream).recording) {
+            for entry in chunk.entries(destination(stream).recording).iter() {
                 let read = |file: String| std::fs::read(folder.join(file)).unwrap();
                 let init = read(entry.format.init_file());
                 let media = read(entry.format.segment_file(&entry.segment));
