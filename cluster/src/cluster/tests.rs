@@ -1,6 +1,7 @@
 //! Tests of whole clusters in one process, on loopback. Partitions and crashes are in `sim`.
 
 mod hostile;
+mod keeping;
 mod life;
 mod relays;
 

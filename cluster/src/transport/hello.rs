@@ -48,6 +48,14 @@ pub(crate) struct Hello {
 }
 
 #[cfg(test)]
+impl Registry {
+    /// Makes this process announce an older release's commands.
+    pub(crate) fn pretend_commands(&mut self, commands: u16) {
+        self.me.commands = commands;
+    }
+}
+
+#[cfg(test)]
 impl Hello {
     pub(crate) fn for_test(node: NodeId, protocol: (u16, u16)) -> Hello {
         Hello {

@@ -1,9 +1,6 @@
 //! A node with a full disk reports it and stops taking part in decisions, while its streams and the
 //! cluster continue.
 
-use std::io::Write as _;
-use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::Arc;
 
 use headwater_tests::cluster::member::{TIMEOUT, until};
@@ -11,6 +8,7 @@ use headwater_tests::cluster::{Clip, Publisher, Recorder, Trio, claims};
 use headwater_tests::skip;
 
 use crate::assert_consistent;
+use crate::small_disk::Disk;
 
 const STREAM: &str = "live/cam";
 
@@ -18,7 +16,7 @@ const STREAM: &str = "live/cam";
 async fn a_node_reports_a_full_disk_while_its_streams_and_the_cluster_continue() {
     let mut trio = Trio::start("disk", &[]).await.expect("three origins");
     trio.members[2].kill().await.expect("the node was running");
-    let Some(disk) = Disk::mount_over(&trio.members[2].data()) else {
+    let Some(disk) = Disk::mount_over(&trio.members[2].data(), "2m") else {
         return skip::or_fail("no file system can be mounted here (root)");
     };
     trio.members[2].restart().await.expect("the node restarts");
@@ -59,42 +57,4 @@ async fn a_node_reports_a_full_disk_while_its_streams_and_the_cluster_continue()
     disk.empty();
     trio.members[2].ready().await.expect("the node recovers without a restart");
     trio.wait_healthy().await.expect("the node catches up");
-}
-
-/// A small file system mounted over a directory, with a copy of its content.
-struct Disk(PathBuf);
-
-impl Disk {
-    fn mount_over(folder: &Path) -> Option<Self> {
-        let before = folder.with_extension("before");
-        std::fs::rename(folder, &before).expect("the folder is moved");
-        std::fs::create_dir(folder).expect("an empty folder");
-        let run = |program: &str, words: &[&std::ffi::OsStr]| {
-            Command::new(program).args(words).status().is_ok_and(|status| status.success())
-        };
-        let mount = ["-t", "tmpfs", "-o", "size=2m", "tmpfs"].map(std::ffi::OsStr::new);
-        run("mount", &[&mount[..], &[folder.as_os_str()]].concat()).then_some(())?;
-        let disk = Self(folder.to_owned());
-        let all = before.join(".");
-        assert!(run("cp", &["-a".as_ref(), all.as_ref(), folder.as_ref()]), "the data fits");
-        Some(disk)
-    }
-
-    /// Uses up all free space.
-    fn fill(&self) {
-        let mut file = std::fs::File::create(self.0.join("fill")).expect("a file");
-        while file.write_all(&[1; 4_096]).is_ok() {}
-    }
-
-    fn empty(&self) {
-        std::fs::remove_file(self.0.join("fill")).expect("the filler file exists");
-    }
-}
-
-impl Drop for Disk {
-    fn drop(&mut self) {
-        // The node may still have files open there.
-        let ended = Command::new("umount").arg("-l").arg(&self.0).status();
-        assert!(ended.is_ok_and(|status| status.success()) || std::thread::panicking());
-    }
 }

@@ -12,6 +12,7 @@
 //! CLUSTER_BLACKOUTS=10        how often all nodes are killed at once during claims (2)
 //! CLUSTER_CACHED_VIEWERS=200  viewers behind a cache (30)
 //! CLUSTER_ROOM_KILLS=10       auctions in which the owner and then the leader are killed (1)
+//! CLUSTER_STORM_SECONDS=1800  bids while disks fill, files rot and origins are replaced (15)
 //! CLUSTER_STRICT=1            enforce time limits without slack; needs an idle machine
 //! CLUSTER_KEEP=1              keep the nodes' directories and logs when a test fails
 //! ```
@@ -31,6 +32,7 @@ mod failover;
 mod freeze;
 mod full_disk;
 mod guards;
+mod kept;
 mod load;
 mod partition;
 mod quorum;
@@ -39,6 +41,7 @@ mod released;
 mod renditions;
 mod rooms;
 mod slow_disk;
+mod small_disk;
 mod tree;
 
 use std::time::Duration;

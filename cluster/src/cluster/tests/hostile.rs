@@ -367,3 +367,34 @@ async fn a_duplicate_node_is_refused_and_reports_the_fault() {
     second.shutdown().await;
     nodes.close().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_older_relay_holds_no_batch_up_and_an_older_origin_is_shut_out_once_it_has_left() {
+    let nodes = Nodes::open(1).await;
+    let (cluster, format) = (&nodes.clusters[0], nodes.folders[0].path().join("cluster/format"));
+    let older = |node, role| {
+        let mut rogue = Rogue::of(&nodes, node, role);
+        rogue.registry.pretend_commands(4);
+        rogue
+    };
+    let batch = Command::Batch { now: crate::id::WallTime(0), batch: Default::default() };
+    let (relay, origin) = (older(8, Role::Relay), older(9, Role::Origin));
+    let _fed = relay.send_hello(&nodes, Alpn::Control).await;
+    assert!(cluster.inner.is_understood(&batch));
+    let _member = origin.send_hello(&nodes, Alpn::Control).await;
+    assert!(!cluster.inner.is_understood(&batch) && !cluster.require_current_origins().await);
+    assert_eq!(cluster.origins_maybe_older(), [NodeId(9)]);
+    assert_eq!(std::fs::read_to_string(&format).unwrap(), "1\n");
+
+    let registry = cluster.inner.registry().unwrap();
+    registry.disconnect(NodeId(9));
+    assert!(cluster.require_current_origins().await);
+    assert_eq!(std::fs::read_to_string(&format).unwrap(), "2\n", "older programs read only 1");
+    let connection = origin.call(&nodes, Alpn::Control).await;
+    // It is refused in the hello, or disconnected right after it.
+    drop(origin.registry.send_hello(&connection, "").await);
+    let (refusal, text) = refusal_of(&connection.closed().await).unwrap();
+    assert!(refusal == Refusal::Version && text.contains("downgraded"), "{text}");
+    relay.send_hello(&nodes, Alpn::Control).await;
+    nodes.close().await;
+}

@@ -3,5 +3,5 @@
 mod disk;
 mod drm;
 mod finished;
-mod support;
+pub(crate) mod support;
 mod unreadable;

@@ -27,15 +27,15 @@ use tokio_util::task::AbortOnDropHandle;
 const OPUS_FRAME: &[u8] = &[0xf8, 0xff, 0xfe];
 
 /// A folder that is removed with the test.
-pub(super) struct Scratch(pub(super) PathBuf);
+pub(crate) struct Scratch(pub(crate) PathBuf);
 
 impl Scratch {
-    pub(super) fn new(name: &str) -> Self {
+    pub(crate) fn new(name: &str) -> Self {
         Self(std::env::temp_dir().join(format!("headwater-{name}-{}", std::process::id())))
     }
 
     /// A `[[record]]` for all streams, to a folder in this one.
-    pub(super) fn record(&self) -> String {
+    pub(crate) fn record(&self) -> String {
         format!("[[record]]\nstreams = \"**\"\nto = {:?}\n", self.0.join("recordings"))
     }
 }
@@ -47,15 +47,15 @@ impl Drop for Scratch {
     }
 }
 
-pub(super) struct Embedded {
-    pub(super) app: Arc<App>,
-    pub(super) client: Client,
+pub(crate) struct Embedded {
+    pub(crate) app: Arc<App>,
+    pub(crate) client: Client,
     shutdown: CancellationToken,
     task: AbortOnDropHandle<anyhow::Result<()>>,
 }
 
 impl Embedded {
-    pub(super) async fn start(scratch: &Scratch, sections: &str) -> Self {
+    pub(crate) async fn start(scratch: &Scratch, sections: &str) -> Self {
         let mut text = format!("data = {:?}\n", scratch.0.join("data"));
         for listener in ["http", "webrtc", "srt", "rtmp", "cluster"] {
             text += &format!("[{listener}]\nlisten = \"127.0.0.1:0\"\n");
@@ -72,27 +72,27 @@ impl Embedded {
         Self { app, client, shutdown, task }
     }
 
-    pub(super) async fn stop(self) {
+    pub(crate) async fn stop(self) {
         self.shutdown.cancel();
         self.task.await.expect("no panic").expect("the node stops");
     }
 
-    pub(super) async fn set_shared(&self, name: &str, value: &str) {
+    pub(crate) async fn set_shared(&self, name: &str, value: &str) {
         let value = Bytes::from(value.to_owned());
         self.app.cluster.change_shared(name, |_| Some(value.clone())).await.expect("a quorum");
     }
 
-    pub(super) fn shared(&self, name: &str) -> String {
+    pub(crate) fn shared(&self, name: &str) -> String {
         let view = self.app.cluster.view().borrow().clone();
         String::from_utf8_lossy(view.shared(name).map_or(&[], |value| value)).into_owned()
     }
 
     /// Publishes silence until the handle is dropped, or the publisher is ended.
-    pub(super) async fn publish(&self, stream: &str) -> AbortOnDropHandle<()> {
+    pub(crate) async fn publish(&self, stream: &str) -> AbortOnDropHandle<()> {
         self.publish_as(stream, None).await.expect("the stream is free")
     }
 
-    pub(super) async fn publish_as(
+    pub(crate) async fn publish_as(
         &self,
         stream: &str,
         role: Option<IngestRole>,
@@ -122,17 +122,17 @@ impl Embedded {
     }
 }
 
-pub(super) fn session_info(role: Role, stream: &str) -> SessionInfo {
+pub(crate) fn session_info(role: Role, stream: &str) -> SessionInfo {
     let stream = StreamName::parse(stream).expect("a name");
     SessionInfo { role, protocol: "test", stream, peer: ([127, 0, 0, 1], 0).into() }
 }
 
 /// The status and the body; status 0 without an answer.
-pub(super) async fn get(client: &Client, path: &str) -> (u16, String) {
+pub(crate) async fn get(client: &Client, path: &str) -> (u16, String) {
     send(client, "GET", path, "").await
 }
 
-pub(super) async fn send(client: &Client, method: &str, path: &str, json: &str) -> (u16, String) {
+pub(crate) async fn send(client: &Client, method: &str, path: &str, json: &str) -> (u16, String) {
     let request = http::Request::builder().method(method).uri(path);
     let request = request.header("content-type", "application/json");
     match client.send(request, json.to_owned().into()).await {
@@ -142,7 +142,7 @@ pub(super) async fn send(client: &Client, method: &str, path: &str, json: &str) 
 }
 
 /// Waits for an answer that contains `text`, and returns it.
-pub(super) async fn answer_with(client: &Client, path: &str, text: &str) -> (u16, String) {
+pub(crate) async fn answer_with(client: &Client, path: &str, text: &str) -> (u16, String) {
     let end = tokio::time::Instant::now() + TIMEOUT;
     loop {
         let (status, body) = get(client, path).await;
@@ -155,14 +155,14 @@ pub(super) async fn answer_with(client: &Client, path: &str, text: &str) -> (u16
 }
 
 /// Waits until some of a stream's recording is stored, and returns the recording's id.
-pub(super) async fn recording_of(client: &Client, stream: &str) -> Value {
+pub(crate) async fn recording_of(client: &Client, stream: &str) -> Value {
     let (_, list) =
         answer_with(client, &format!("/api/v1/recordings?stream={stream}"), "\"id\"").await;
     serde_json::from_str::<Value>(&list).expect("JSON")["recordings"][0]["id"].take()
 }
 
-/// Takes `recording.finished` while it is up, and else answers 503.
-pub(super) struct Receiver {
+/// Takes events while it is up, and else answers 503.
+pub(crate) struct Receiver {
     address: SocketAddr,
     is_up: Arc<AtomicBool>,
     /// Each event that was offered, and whether it was taken.
@@ -171,7 +171,7 @@ pub(super) struct Receiver {
 }
 
 impl Receiver {
-    pub(super) async fn start(is_up: bool) -> Self {
+    pub(crate) async fn start(is_up: bool) -> Self {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
         let (is_up, offers) = (Arc::new(AtomicBool::new(is_up)), Arc::<Mutex<Vec<_>>>::default());
@@ -185,24 +185,29 @@ impl Receiver {
         Self { address, is_up, offers, _server: AbortOnDropHandle::new(tokio::spawn(server)) }
     }
 
-    pub(super) fn section(&self) -> String {
-        let url = format!("http://{}/", self.address);
-        format!("[[webhooks]]\nurl = {url:?}\nevents = [\"recording.finished\"]\n")
+    /// Its section for `recording.finished`.
+    pub(crate) fn section(&self) -> String {
+        self.section_for("recording.finished")
     }
 
-    pub(super) fn come_up(&self) {
+    pub(crate) fn section_for(&self, event: &str) -> String {
+        let url = format!("http://{}/", self.address);
+        format!("[[webhooks]]\nurl = {url:?}\nevents = [{event:?}]\n")
+    }
+
+    pub(crate) fn come_up(&self) {
         self.is_up.store(true, Ordering::SeqCst);
     }
 
     /// The events that it has taken, or refused.
-    pub(super) fn events(&self, were_taken: bool) -> Vec<Value> {
+    pub(crate) fn events(&self, were_taken: bool) -> Vec<Value> {
         let offers = self.offers.lock();
         let matching = offers.iter().filter(|(_, is_taken)| *is_taken == were_taken);
         matching.map(|(event, _)| event.clone()).collect()
     }
 
     /// Waits until it has taken, or refused, `count` events.
-    pub(super) async fn wait_for(&self, count: usize, were_taken: bool) -> Vec<Value> {
+    pub(crate) async fn wait_for(&self, count: usize, were_taken: bool) -> Vec<Value> {
         let arrived = async {
             while self.events(were_taken).len() < count {
                 tokio::time::sleep(POLL_INTERVAL).await;

@@ -1,9 +1,12 @@
 //! Rooms on real nodes: an auction through the death of nodes, and what single clients can do.
 
 mod auction;
+mod backup;
 mod clients;
 mod history;
+mod keeping;
 mod socket;
+mod storm;
 
 use headwater_tests::cluster::Member;
 use serde_json::Value;
@@ -11,7 +14,7 @@ use serde_json::Value;
 const GUESTS: (&str, &str) = ("ROOMS__GUESTS", "sale/**");
 
 /// Returns the status and the body.
-async fn call(node: &Member, method: &str, path: &str, body: &Value) -> (u16, Value) {
+pub(crate) async fn call(node: &Member, method: &str, path: &str, body: &Value) -> (u16, Value) {
     let body = if body.is_null() { String::new() } else { body.to_string() };
     let mut request = http::Request::builder()
         .method(method)
@@ -26,7 +29,7 @@ async fn call(node: &Member, method: &str, path: &str, body: &Value) -> (u16, Va
 }
 
 /// An operator's request, repeated while there is no leader.
-async fn operate(node: &Member, method: &str, path: &str, body: &Value) -> Value {
+pub(crate) async fn operate(node: &Member, method: &str, path: &str, body: &Value) -> Value {
     for _ in 0..20 {
         match call(node, method, &format!("/api/v1/rooms/{path}"), body).await {
             (200 | 204, answer) => return answer,
@@ -37,7 +40,7 @@ async fn operate(node: &Member, method: &str, path: &str, body: &Value) -> Value
     panic!("{method} {path}: the cluster stays unavailable");
 }
 
-async fn log_of(node: &Member, room: &str) -> Vec<u8> {
+pub(crate) async fn log_of(node: &Member, room: &str) -> Vec<u8> {
     let response = node.client().get(&format!("/api/v1/rooms/{room}/-/log")).await.expect("a log");
     assert_eq!(response.status, 200);
     response.body.to_vec()

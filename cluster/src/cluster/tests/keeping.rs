@@ -1,0 +1,80 @@
+//! What outlives an origin: a new one votes only when it has all, and a backup makes a new cluster.
+
+use std::io;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use super::*;
+use crate::application::Application;
+use crate::cluster::Heritage;
+use crate::id::{NodeId, WallTime};
+
+#[derive(Default)]
+struct Fetching {
+    is_complete: AtomicBool,
+    asked: AtomicUsize,
+}
+
+impl Application for Fetching {
+    fn apply(&self, _: WallTime, _: &[u8]) -> Vec<u8> {
+        Vec::new()
+    }
+
+    fn is_complete(&self) -> bool {
+        self.asked.fetch_add(1, Ordering::SeqCst);
+        self.is_complete.load(Ordering::SeqCst)
+    }
+
+    fn leader_changed(&self) {}
+
+    fn snapshot(&self) -> Vec<u8> {
+        Vec::new()
+    }
+
+    fn restore(&self, _: &[u8]) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_origin_votes_only_once_its_application_is_complete() {
+    let (mut nodes, folder) = (Nodes::open(1).await, TestFolder::new());
+    let (first, application) = (nodes.clusters[0].clone(), Arc::<Fetching>::default());
+    let token = first.join_token(Role::Origin, Duration::from_secs(60)).await.unwrap();
+    let mut options = with_endpoint(folder.path().to_owned());
+    options.join = Some(Join { address: first.local_address().unwrap().to_string(), token });
+    nodes.clusters.push(Cluster::open_with(options, application.clone()).await.unwrap());
+    until("the leader has asked often", || application.asked.load(Ordering::SeqCst) > 3).await;
+    assert_eq!(first.inner.voters(), [first.node()].into());
+    application.is_complete.store(true, Ordering::SeqCst);
+    nodes.wait_for_voters().await;
+    nodes.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restored_cluster_has_the_old_ones_secrets_and_values_but_no_node_or_number_of_it() {
+    let old = Nodes::open(2).await;
+    let first = &old.clusters[0];
+    let request = ClaimRequest { first_group: GroupSeq(9_000), ..claim_request(first, "cam") };
+    first.claim(request).await.unwrap();
+    first.change_shared("sealed", |_| first.seal(b"secret")).await.unwrap();
+    let heritage = Heritage::decode(&old.clusters[1].heritage().await.unwrap().encode()).unwrap();
+
+    let folder = TestFolder::new();
+    let now = std::time::SystemTime::now();
+    assert_eq!(heritage.restore(folder.path(), &[], GroupSeq(5), now).await.unwrap(), NodeId(3));
+    assert!(heritage.restore(folder.path(), &[], GroupSeq(5), now).await.is_err());
+    let restored = Cluster::open(with_endpoint(folder.path().to_owned())).await.unwrap();
+    let mut new = Nodes { clusters: vec![restored], folders: vec![folder] };
+    new.join().await;
+    let joined = &new.clusters[1];
+    assert_ne!(joined.status().cluster, first.status().cluster);
+    assert_eq!(joined.unseal(joined.inner.view().shared("sealed").unwrap()).unwrap(), b"secret");
+    let grant = joined.claim(claim_request(joined, "cam")).await.unwrap();
+    assert!(grant.first_group > GroupSeq(9_000), "{grant:?}");
+    old.close().await;
+    new.close().await;
+}
