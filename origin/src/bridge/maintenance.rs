@@ -149,7 +149,7 @@ impl Bridge {
 
     /// Proposes this node's tree options if the cluster has none yet.
     async fn seed_tree_options(&self, view: &View) {
-        if tree_policy::read(view).is_some() {
+        if tree_policy::read(view).is_some() || tree_policy::is_unreadable(view) {
             return;
         }
         let command = tree_policy::set_options(view, self.overrides.over(TreeOptions::default()));
@@ -166,6 +166,9 @@ impl Bridge {
         }
         let known = tree_policy::links(view);
         let Some(links) = monitor.sample(&self.hops(), (view, me), &known, now) else { return };
+        if tree_policy::is_unreadable(view) {
+            return;
+        }
         tracing::info!("the link grades to other regions have changed");
         let answer = self.cluster.propose(tree_policy::set_links(view, &links)).await;
         match answer {

@@ -137,7 +137,12 @@ impl Bridge {
     pub fn tree_options(&self, view: &View) -> (TreeOptions, Option<String>) {
         match tree_policy::read(view) {
             Some(agreed) => (agreed, self.overrides.conflict_warning(agreed)),
-            None => (self.overrides.over(TreeOptions::default()), None),
+            None => {
+                let warning = "the cluster's tree options cannot be read: upgrade this node, or \
+                               replace them with `headwater cluster set`";
+                let warning = tree_policy::is_unreadable(view).then(|| warning.to_owned());
+                (self.overrides.over(TreeOptions::default()), warning)
+            }
         }
     }
 

@@ -71,6 +71,13 @@ fn policy(view: &View) -> Map<String, Value> {
     policy.and_then(|bytes| serde_json::from_slice(bytes).ok()).unwrap_or_default()
 }
 
+/// Whether the cluster has a policy that this version cannot read. Only an operator replaces it.
+pub(crate) fn is_unreadable(view: &View) -> bool {
+    let Some(bytes) = view.config().policies.get(ALL) else { return false };
+    let parsed = serde_json::from_slice::<Map<String, Value>>(bytes);
+    parsed.map_or(true, |policy| policy.contains_key(TREE) && read(view).is_none())
+}
+
 /// The cluster's tree options; `None` until the first leader has set them.
 pub(crate) fn read(view: &View) -> Option<Options> {
     let policy = policy(view);
@@ -134,6 +141,19 @@ mod tests {
     use headwater_cluster::state::{NODES_MAX, State as Directory};
 
     use super::*;
+
+    #[test]
+    fn a_policy_that_cannot_be_read_is_not_taken_for_none() {
+        let mut state = Directory::default();
+        assert!(!is_unreadable(&View::from(state.directory())));
+        for (text, expected) in
+            [("{}", false), ("[", true), (r#"{"tree": {"gateways": "all"}}"#, true)]
+        {
+            let put = Command::PutPolicy { glob: ALL.into(), policy: text.into(), expects: None };
+            state.apply(1, &put);
+            assert_eq!(is_unreadable(&View::from(state.directory())), expected, "{text}");
+        }
+    }
 
     fn relay(id: u64) -> Command {
         Command::PutNode(NodeInfo {

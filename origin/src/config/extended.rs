@@ -125,8 +125,8 @@ section! {
         /// Invalid tokens and refusals by the webhook per minute and client address.
         client_refusals: u32 = ClientLimits::default().refusals;
         /// The percentage that one client address may hold of `http_connections`, `rtmp_connections`,
-        /// `srt_connections`, `whep_waiting`, viewers' `sessions` and WebRTC's TCP connections. This
-        /// machine and [auth] proxies may hold all.
+        /// `srt_connections`, `hls_waiting`, `whep_waiting`, viewers' `sessions` and WebRTC's TCP
+        /// connections. This machine and [auth] proxies may hold all.
         client_connection_share: u32 = 25, in (1, 100);
         /// MP4 files of recordings that are sent at once.
         downloads: u32 = 32, in (1, 10_000);

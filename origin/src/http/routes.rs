@@ -1,6 +1,6 @@
 //! The route table, and the handlers for health, metrics and pages.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,12 +14,13 @@ use bytes::Bytes;
 use headwater_access::request::HttpRequest;
 use headwater_access::{Access, Action};
 use headwater_hls::service::{HlsService, Reply, SharedWriter};
+use headwater_live::share::{ClientShare, ClientSlot, ClientSlots};
 use http::header::{
     ACCESS_CONTROL_ALLOW_ORIGIN, ALT_SVC, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE,
     HeaderValue, SERVER,
 };
 use http::request::Parts;
-use http::{HeaderMap, Method, Request, StatusCode, Uri};
+use http::{HeaderMap, Method, Request, StatusCode, Uri, Version};
 use hyper::body::Incoming;
 use serde::Serialize;
 use tower::ServiceExt as _;
@@ -45,6 +46,9 @@ pub struct Routes {
     access: Access,
     services: Option<Arc<NodeServices>>,
     advertises_http3: bool,
+    /// Requests for media that share a connection with others. The limit on connections bounds the rest.
+    multiplexed: Arc<ClientSlots>,
+    share: ClientShare,
 }
 
 impl Routes {
@@ -55,12 +59,15 @@ impl Routes {
         if let Some(origin) = origin.and_then(|it| HeaderValue::from_str(it.as_str()).ok()) {
             Reply::allow_origin(origin);
         }
+        let waiting_max = app.config.values().limits.hls_waiting as usize;
         Self {
             router: router(app),
             hls,
             access: app.access.clone(),
             services: None,
             advertises_http3: false,
+            multiplexed: Arc::new(ClientSlots::new("hls_waiting", waiting_max)),
+            share: app.sessions.client_share(&app.access),
         }
     }
 
@@ -95,6 +102,18 @@ impl Routes {
             && !path.contains("/-/")
     }
 
+    /// Keeps one address from taking all of `[limits] hls_waiting` with a few connections.
+    fn take_share(&self, peer: IpAddr, version: Version) -> Result<Option<ClientSlot>, Problem> {
+        if version < Version::HTTP_2 || self.share.of(peer, 1).is_none() {
+            return Ok(None);
+        }
+        self.multiplexed.take(peer, &self.share).map(Some).ok_or_else(|| {
+            let detail = "too many requests from this address are waiting for media ([limits] \
+                          client_connection_share of hls_waiting)";
+            errors::limit_reached(detail, 1)
+        })
+    }
+
     /// HLS and DASH bypass the router, since thousands of requests wait there at once.
     async fn route<B>(&self, mut request: Request<B>) -> Response
     where
@@ -106,6 +125,12 @@ impl Routes {
                     .into_response();
             }
             if is_media(request.uri().path()) {
+                let _slot = match self.take_share(peer.ip(), request.version()) {
+                    Ok(slot) => slot,
+                    Err(problem) => {
+                        return ([(ACCESS_CONTROL_ALLOW_ORIGIN, "*")], problem).into_response();
+                    }
+                };
                 if let Some(growing) = self.hls.handle_growing(&request, peer.ip()) {
                     return growing.map(Body::new);
                 }

@@ -271,3 +271,38 @@ async fn a_crowd_leaves_descriptors_for_the_nodes_files_and_its_operator() {
     until("the room has its file", has_file).await.unwrap();
     assert!(!node.log().contains("Too many open files"), "{}", node.log());
 }
+
+#[tokio::test]
+async fn one_http2_connection_gets_only_its_addresss_share_of_the_waiting_requests() {
+    if !is_in_own_network() {
+        return;
+    }
+    // Players of a source that does not answer wait for it.
+    let source = "[[pull]]\nstream = 'cam'\nfrom = 'rtsp://127.0.0.1:8554/cam'\nwhen = 'watched'";
+    let _camera = tokio::net::TcpListener::bind("127.0.0.1:8554").await.unwrap();
+    let config = format!("{OPEN}hls_waiting = 8\n{source}");
+    let node = Process::start(empty_folder("crowd-hls"), &config, 1_024).await;
+    let mut requests = tokio::task::JoinSet::new();
+    for (host, count) in [(7, 8), (8, 2)] {
+        let io = hyper_util::rt::TokioIo::new(connect(host, HTTP).await);
+        let handshake =
+            hyper::client::conn::http2::handshake(hyper_util::rt::TokioExecutor::new(), io);
+        let (mut sender, connection) = handshake.await.unwrap();
+        tokio::spawn(connection);
+        for _ in 0..count {
+            let response =
+                sender.send_request(request("GET", "http://a/hls/cam/index.m3u8", &[], ""));
+            requests.spawn(async move { (host, response.await.unwrap().status().as_u16()) });
+        }
+    }
+    for _ in 0..6 {
+        assert_eq!(requests.join_next().await.unwrap().unwrap(), (7, 503));
+    }
+    let four_wait = async || {
+        let metrics = node.call("GET", "/metrics", "").await.body;
+        String::from_utf8_lossy(&metrics)
+            .contains("headwater_hls_waiting_requests 4\n")
+            .then_some(())
+    };
+    until("each address has two requests waiting", four_wait).await;
+}
