@@ -231,7 +231,7 @@ fn must_be_caught(bug: Bug, first: u64, words: &str) {
 
 #[test]
 fn a_snapshot_that_forgets_unwritten_entries_is_caught() {
-    must_be_caught(Bug::SnapshotDropsUnwritten, 0, "no origin ");
+    must_be_caught(Bug::SnapshotDropsUnwritten, 3, "no origin ");
 }
 
 #[test]
@@ -246,20 +246,20 @@ fn damage_that_is_not_noticed_is_caught() {
 
 #[test]
 fn a_log_that_is_overwritten_is_caught() {
-    must_be_caught(Bug::Overwrites, 0, "earlier log");
+    must_be_caught(Bug::Overwrites, 1, "earlier log");
 }
 
 #[test]
 fn a_replacement_without_regard_to_the_logs_is_caught() {
-    must_be_caught(Bug::UnguardedReplacement, 0, "no origin ");
+    must_be_caught(Bug::UnguardedReplacement, 3, "no origin ");
 }
 
 #[test]
 fn a_lot_that_closes_in_an_outage_is_caught() {
-    must_be_caught(Bug::OutageUnnoticed, 0, "nobody could bid");
+    must_be_caught(Bug::OutageUnnoticed, 1, "nobody could bid");
 }
 
 #[test]
 fn a_closing_that_is_sent_only_once_is_caught() {
-    must_be_caught(Bug::ClosingsFromMemory, 0, "never reached");
+    must_be_caught(Bug::ClosingsFromMemory, 1, "never reached");
 }

@@ -92,7 +92,7 @@ impl Faults {
             })
         };
         if sale.permille(3)
-            && self.down.is_empty()
+            && ids.iter().all(|id| sale.hub(*id).is_some())
             && let Some(leader) = ids.iter().copied().find(leads)
         {
             let until = now + sale.range(1_200, 2_200);

@@ -301,6 +301,7 @@ impl Hub {
             let replica = &committer.replica;
             let with_quorum = async {
                 committer.catch_up_once().await;
+                replica.first_use().await;
                 tokio::join!(
                     timekeeper::run(committer),
                     repair::run(committer),

@@ -62,7 +62,6 @@ pub(super) async fn report_trouble(committer: &Committer) {
     let (node, replica) = (&*committer.node, &committer.replica);
     let (mut reported, mut backlogged_since) = (Trouble::default(), None);
     loop {
-        tokio::time::sleep(REPORT_INTERVAL).await;
         let (unwritten, defects) = {
             let logs = &replica.state().logs;
             (logs.unwritten_entries(), logs.defects.len())
@@ -88,6 +87,8 @@ pub(super) async fn report_trouble(committer: &Committer) {
             join_all(others.map(tell)).await;
         }
         reported = trouble;
+        replica.first_use().await;
+        tokio::time::sleep(REPORT_INTERVAL).await;
     }
 }
 

@@ -16,8 +16,11 @@ const LEADER_POLL: Duration = Duration::from_millis(100);
 const INTERVAL: Duration = Duration::from_millis(250);
 /// The least time between two batches, or two looks at what is due.
 const INTERVAL_MIN: Duration = Duration::from_millis(10);
-/// A longer time from one batch to the next is an outage, unless the batches before were slow too.
+/// A longer time from one batch to the next is an outage.
 const OUTAGE_MIN: Duration = Duration::from_secs(1);
+/// After so many batches in a row that took longer and were committed, the cluster is merely slow.
+/// Its lots must still close.
+const SLOW_BATCHES: u32 = 3;
 /// Keeps the note well below the cluster's message limit.
 const BLOCKED_ROOMS_MAX: usize = 1_000;
 
@@ -29,6 +32,8 @@ struct Previous {
     time: Option<u64>,
     /// How soon the next must begin.
     limit: Duration,
+    /// The slow batches right before it.
+    slow_batches: u32,
 }
 
 pub(super) async fn run(committer: &Committer) {
@@ -44,7 +49,7 @@ pub(super) async fn run(committer: &Committer) {
                 let since = previous.map_or(INTERVAL, |previous| previous.began.elapsed());
                 match INTERVAL.saturating_sub(since).min(until(due)) {
                     Duration::ZERO => {
-                        previous = tick(committer, previous).await;
+                        previous = Some(tick(committer, previous).await);
                         Duration::ZERO
                     }
                     pause => pause,
@@ -65,14 +70,18 @@ pub(super) async fn run(committer: &Committer) {
     }
 }
 
-async fn tick(committer: &Committer, previous: Option<Previous>) -> Option<Previous> {
+async fn tick(committer: &Committer, previous: Option<Previous>) -> Previous {
     let began = Instant::now();
     let mut notes = Vec::new();
-    let mut limit = OUTAGE_MIN;
+    let (mut limit, mut slow_batches) = (OUTAGE_MIN, 0);
     if let Some(previous) = previous {
         let cycle = began - previous.began;
-        // On a slow disk or a long link, lots must still close.
-        limit = limit.max(cycle.min(previous.limit) * 2);
+        if cycle > OUTAGE_MIN && previous.time.is_some() {
+            slow_batches = previous.slow_batches.saturating_add(1);
+        }
+        if slow_batches >= SLOW_BATCHES {
+            limit = cycle * 2;
+        }
         notes.push(match previous.time.filter(|_| cycle <= previous.limit) {
             Some(at) => Note::Confirmed { at, until: at + (cycle + limit * 2).as_millis() as u64 },
             None => Note::Interrupted,
@@ -83,7 +92,7 @@ async fn tick(committer: &Committer, previous: Option<Previous>) -> Option<Previ
     let time = committed
         .inspect_err(|error| tracing::debug!(error, "cannot open or close a lot yet"))
         .map_or(None, |committed| committed.time);
-    Some(Previous { began, time, limit })
+    Previous { began, time, limit, slow_batches }
 }
 
 /// Names the rooms with timed lots that take no bids, if those are others than before.

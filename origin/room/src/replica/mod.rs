@@ -193,11 +193,10 @@ impl Replica {
         self.state().logs.awaited.len()
     }
 
-    /// Whether the disk's calls may block their thread.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn blocks(&self) -> bool {
-        self.disk.blocks()
+    /// Waits until the cluster has used rooms, so that an origin without any does no periodic work.
+    pub(crate) async fn first_use(&self) {
+        let mut changes = self.changes.subscribe();
+        while self.rooms().time() == 0 && changes.changed().await.is_ok() {}
     }
 
     /// Up to `limit` bytes of a log from `offset`, unchecked. Blocks.

@@ -38,6 +38,8 @@ struct Shared {
     limits: Limits,
     /// Batches are stamped and kept here, with no answer.
     uncommitted: Option<Vec<(u64, Vec<u8>)>>,
+    /// Added to the time that a commit takes, in seconds.
+    commit_delay: f64,
     /// Nodes that know only the calls of the released version.
     older: BTreeSet<u64>,
     /// Nodes that are up and do not answer.
@@ -246,7 +248,8 @@ impl Node for TestNode {
             pass(2.0).await;
             return Err("no quorum".into());
         }
-        pass(0.002).await;
+        let delay = self.world.shared.lock().commit_delay;
+        pass(0.002 + delay).await;
         Ok(self.world.apply(time, &batch))
     }
 

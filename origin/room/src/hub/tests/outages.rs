@@ -82,3 +82,15 @@ async fn a_lot_waits_while_its_bids_are_refused_for_the_disk_or_a_lost_log() {
         assert_eq!(world.lot("sale").await["state"], "closed");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn one_slow_commit_is_an_outage_and_a_cluster_that_is_always_slow_still_closes_its_lots() {
+    let world = World::start(1).await;
+    let closes_at = open(&world, "sale", 500).await;
+    world.shared.lock().commit_delay = 0.9;
+    pass(9.05).await;
+    world.shared.lock().commit_delay = 1.5;
+    pass(30.0).await;
+    let lot = world.lot("sale").await;
+    assert!(lot["state"] == "closed" && lot["closes_at"].as_u64() > Some(closes_at), "{lot}");
+}
