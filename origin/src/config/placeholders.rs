@@ -7,6 +7,8 @@ const VARIABLE: &str = "looks like a variable, but is taken literally: a secret 
                         HEADWATER_SECTION__KEY";
 const TEMPLATE: &str = "looks like a template that was not filled in, and is taken literally";
 const EXAMPLE: &str = "looks like a placeholder, and is taken literally: put your own value there";
+const PATH: &str = "looks like the path of a file, but is itself taken as the secret: write \
+                    { file = \"PATH\" }";
 const HOME: &str = "`~` is taken literally, not as the home folder: write the whole path";
 
 /// What the manual and others write in capitals for the reader to replace.
@@ -49,8 +51,21 @@ pub(super) fn describe(key: &str, input: Input<'_>) -> Option<&'static str> {
     texts.into_iter().find_map(|text| match key {
         "push.to" => in_text(&text.replace("{stream}", "a")),
         "record.to" if text.contains("%path") => Some(TEMPLATE),
+        _ if is_secret(key) && is_path(text) => Some(PATH),
         _ => in_text(text),
     })
+}
+
+fn is_secret(key: &str) -> bool {
+    ["secret", "password", "passphrase", "token"].iter().any(|word| key.ends_with(word))
+}
+
+/// Base64 may begin with a slash too, but then soon has a capital.
+fn is_path(text: &str) -> bool {
+    let folder =
+        text.strip_prefix('/').and_then(|rest| rest.split_once('/')).map(|(first, _)| first);
+    folder.is_some_and(|name| name.len() > 2 && name.bytes().all(|byte| byte.is_ascii_lowercase()))
+        || ["file:", "./", "../", "@/"].iter().any(|start| text.starts_with(start))
 }
 
 fn in_text(text: &str) -> Option<&'static str> {
@@ -138,6 +153,16 @@ mod tests {
         ] {
             assert_eq!(in_text(text), None, "{text}");
         }
+    }
+
+    #[test]
+    fn a_path_in_the_place_of_a_secret_is_found() {
+        let secret = |text| describe("auth.keys.secret", Input::Text(text));
+        for path in ["/run/secrets/key", "file:/run/secrets/key", "./key.txt"] {
+            assert_eq!(secret(path), Some(PATH), "{path}");
+        }
+        assert_eq!(secret("/9kQ/z8+AbCd"), None);
+        assert_eq!(describe("record.to", Input::Text("/srv/recordings")), None);
     }
 
     #[test]
