@@ -27,6 +27,11 @@ pub fn http_head(bytes: &[u8]) {
     crate::quality::Report::parse([&*String::from_utf8_lossy(bytes)]);
 }
 
+/// A backup's archive.
+pub fn backup(bytes: &[u8]) {
+    drop(crate::backup::read(bytes, None));
+}
+
 /// Datagrams for the SRT port, each with a two-byte prefix.
 pub fn srt_port(bytes: &[u8]) {
     headwater_srt::fuzz_target(bytes);

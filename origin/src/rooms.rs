@@ -200,6 +200,10 @@ impl Node for Surroundings {
         self.app.cluster.leader().map(|leader| leader.0)
     }
 
+    fn fault(&self) -> Option<String> {
+        self.app.cluster.fault().borrow().as_ref().map(ToString::to_string)
+    }
+
     fn placement(&self) -> Option<Placement> {
         let (view, mut cached) = (self.app.cluster.view().borrow().clone(), self.placement.lock());
         if cached.0 != view.index() {

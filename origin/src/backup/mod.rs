@@ -5,7 +5,7 @@
 //! cluster        the CA's key, the shared values, the next node id and segment number
 //! rooms          the rooms' state
 //! logs/N-ROOM    each room's log up to that state, in the order of the rooms' names
-//! end.json       the SHA-256 of `cluster` and `rooms`; which logs are padded with zeros, and why
+//! end.json       the SHA-256 of `cluster` and `rooms`; which logs are not whole, and why
 //! ```
 
 mod cipher;
@@ -49,6 +49,11 @@ struct End {
     incomplete: Vec<String>,
     /// Rooms that were deleted before their logs were read.
     deleted: Vec<String>,
+}
+
+/// Whether a file that begins with these bytes is a backup.
+pub(crate) fn begins(start: &[u8]) -> bool {
+    start.starts_with(ENCRYPTED) || start.starts_with(ABOUT.as_bytes())
 }
 
 /// The logs need none: each is checked against its head in `rooms`.

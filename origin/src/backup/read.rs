@@ -1,9 +1,9 @@
 //! Reads a backup's archive, and checks all of it.
 
-use std::io::Read;
+use std::io::{ErrorKind, Read};
 use std::path::Path;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, anyhow, ensure};
 use headwater_cluster::cluster::Heritage;
 use headwater_room::{Export, file_of, import_log};
 
@@ -27,8 +27,13 @@ pub(crate) fn read(archive: impl Read, logs: Option<&Path>) -> anyhow::Result<Co
     let mut archive = tar::Archive::new(archive);
     let mut entries = archive.entries()?;
     let mut next = |name: &str| {
-        let entry =
-            entries.next().context(CUT_SHORT)?.context("the backup is cut short or damaged")?;
+        // The library's messages quote a header's bytes.
+        let entry = entries.next().context(CUT_SHORT)?.map_err(|error| match error.kind() {
+            ErrorKind::Other if error.to_string().contains(char::REPLACEMENT_CHARACTER) => {
+                anyhow!("a header is damaged")
+            }
+            _ => anyhow!(error).context("the backup is cut short or damaged"),
+        })?;
         ensure!(*entry.path_bytes() == *name.as_bytes(), "the backup is damaged: it lacks {name}");
         Ok(entry)
     };

@@ -12,13 +12,13 @@ use headwater_room::hub::{Hub, LogReader};
 use super::{ABOUT, About, CLUSTER, END, End, ROOMS, checksum, log_name};
 
 const BLOCK_BYTES: u64 = 512;
-const ZEROS_MAX: u64 = 512 << 10;
 
 /// What comes next.
 enum Step {
     Header,
     Log(LogReader),
-    Zeros(u64),
+    /// The rest of a log that no origin has whole, as this one has it.
+    Salvage(LogReader),
     Done,
 }
 
@@ -53,37 +53,35 @@ pub(crate) fn archive(
 
 impl Writer {
     async fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
-        loop {
-            match &mut self.step {
-                Step::Header => return self.next_header().map(Some),
-                Step::Log(reader) => {
-                    let read = reader.next().await;
-                    if let Ok(Some(entries)) = read {
-                        return Ok(Some(entries));
-                    }
-                    let (room, head) = &self.heads[self.begun - 1];
-                    self.step = Step::Zeros(reader.remaining() + padding(head.bytes));
-                    // One room's trouble must not cost the backup of all others.
-                    match read {
-                        Err(_) if self.hub.was_deleted(room, &self.rooms) => {
-                            self.end.deleted.push(room.clone())
-                        }
-                        Err(error) => {
-                            tracing::warn!(%error, "a backup lacks a part of a room's log");
-                            self.end.incomplete.push(room.clone());
-                        }
-                        Ok(_) => {}
-                    }
+        let (mut reader, is_intact) = match std::mem::replace(&mut self.step, Step::Header) {
+            Step::Header => return self.next_header().map(Some),
+            Step::Log(reader) => (reader, true),
+            Step::Salvage(reader) => (reader, false),
+            Step::Done => return Ok(None),
+        };
+        let (room, head) = &self.heads[self.begun - 1];
+        if reader.remaining() == 0 {
+            return Ok(Some(vec![0; padding(head.bytes) as usize]));
+        }
+        if is_intact {
+            // One room's trouble must not cost the backup of all others.
+            match reader.next().await {
+                Ok(entries) => {
+                    self.step = Step::Log(reader);
+                    return Ok(Some(entries.unwrap_or_default()));
                 }
-                Step::Zeros(0) => self.step = Step::Header,
-                Step::Zeros(left) => {
-                    let size = ZEROS_MAX.min(*left);
-                    *left -= size;
-                    return Ok(Some(vec![0; size as usize]));
+                Err(_) if self.hub.was_deleted(room, &self.rooms) => {
+                    self.end.deleted.push(room.clone())
                 }
-                Step::Done => return Ok(None),
+                Err(error) => {
+                    tracing::warn!(%error, "a backup lacks a part of a room's log");
+                    self.end.incomplete.push(room.clone());
+                }
             }
         }
+        let rest = reader.salvage().await;
+        self.step = Step::Salvage(reader);
+        Ok(Some(rest))
     }
 
     fn next_header(&mut self) -> io::Result<Vec<u8>> {

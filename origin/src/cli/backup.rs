@@ -53,8 +53,7 @@ fn sync_folder(folder: &Path) -> io::Result<()> {
 /// Downloads a backup and checks it. An earlier `file` is replaced only by a complete one.
 pub(super) fn save(find: &FindArgs, file: &Path, passphrase: Option<&Path>) -> anyhow::Result<()> {
     let passphrase = passphrase.map(passphrase_in).transpose()?;
-    let is_special = fs::metadata(file).is_ok_and(|found| !found.is_file());
-    ensure!(!is_special, "{} is no ordinary file: name the file to write", file.display());
+    let file = &target(file)?;
     let download = Download::start(&client::find(find)?)?;
     let draft = with_suffix(file, &format!(".part-{}", std::process::id()));
     let out = File::options().write(true).create_new(true).mode(0o600).open(&draft);
@@ -83,6 +82,24 @@ pub(super) fn save(find: &FindArgs, file: &Path, passphrase: Option<&Path>) -> a
         file.display()
     );
     print(&format!("{} has {}\n", file.display(), describe(&contents)))
+}
+
+/// Where the backup goes: through a link, and over nothing but an earlier backup.
+fn target(file: &Path) -> anyhow::Result<PathBuf> {
+    let linked = fs::read_link(file).map(|to| file.parent().unwrap_or(file).join(to));
+    let file = fs::canonicalize(file).or(linked).unwrap_or_else(|_| file.to_owned());
+    let is_special =
+        file == Path::new("-") || fs::metadata(&file).is_ok_and(|found| !found.is_file());
+    ensure!(!is_special, "{} is no ordinary file: name the file to write", file.display());
+    if file.exists() {
+        let mut start = Vec::new();
+        let read = File::open(&file)
+            .and_then(|file| file.take(ENCRYPTED.len() as u64).read_to_end(&mut start));
+        read.with_context(|| format!("cannot read {}", file.display()))?;
+        let is_replaceable = start.is_empty() || backup::begins(&start);
+        ensure!(is_replaceable, "{} exists and is no backup: name another file", file.display());
+    }
+    Ok(file)
 }
 
 /// Writes the archive, and reads it on the way as a restore would.
@@ -151,6 +168,10 @@ impl Download {
         if status.is_success() {
             return Ok(download);
         }
+        ensure!(
+            status != http::StatusCode::NOT_FOUND,
+            "{url} is too old for backups, or no Headwater node"
+        );
         let problem: serde_json::Value = serde_json::from_reader(&mut download)
             .with_context(|| format!("{url} is not a Headwater node"))?;
         anyhow::bail!("{}", problem["detail"].as_str().unwrap_or(status.as_str()))
@@ -183,9 +204,21 @@ pub(super) fn restore(file: &Path, passphrase: Option<&Path>, data: &Path) -> an
     prepared.with_context(|| format!("cannot write to {}", data.display()))?;
     let restored = restore_from(archive, &draft, data);
     remove_draft().with_context(|| format!("cannot remove {}", draft.display()))?;
-    let contents = restored.with_context(|| format!("cannot restore {}", file.display()))?;
+    let (contents, suspended) =
+        restored.with_context(|| format!("cannot restore {}", file.display()))?;
     for room in &contents.incomplete {
         print_error(&format!("WARNING: the backup lacks a part of the log of the room {room}"));
+    }
+    for (room, lot) in suspended {
+        print_error(&format!(
+            "WARNING: the end of the lot {lot} in the room {room} has passed since the backup, so its \
+             result may have been another. It stays open until you close it or give it a new end"
+        ));
+    }
+    if let open @ 1.. = contents.rooms.open_lots() {
+        print_error(&format!(
+            "WARNING: lots that were open lack the bids after the backup. Open lots: {open}"
+        ));
     }
     print(&format!(
         "{0} has {1}\nIt is the first origin of a new cluster. Start it with the earlier configuration: \
@@ -198,7 +231,13 @@ pub(super) fn restore(file: &Path, passphrase: Option<&Path>, data: &Path) -> an
 fn open(file: &Path, passphrase: Option<&Path>) -> anyhow::Result<Box<dyn Read>> {
     let unreadable = || format!("cannot read {}", file.display());
     let mut input = BufReader::new(File::open(file).with_context(unreadable)?);
-    if !input.fill_buf().with_context(unreadable)?.starts_with(ENCRYPTED) {
+    let start = input.fill_buf().with_context(unreadable)?;
+    ensure!(
+        backup::begins(start),
+        "{} is no backup of a Headwater cluster; if it is compressed, unpack it first",
+        file.display()
+    );
+    if !start.starts_with(ENCRYPTED) {
         return Ok(Box::new(input));
     }
     input.consume(ENCRYPTED.len());
@@ -207,10 +246,16 @@ fn open(file: &Path, passphrase: Option<&Path>) -> anyhow::Result<Box<dyn Read>>
     Ok(Box::new(Decrypting::new(input, &passphrase_in(passphrase)?).with_context(unreadable)?))
 }
 
-fn restore_from(archive: impl Read, draft: &Path, data: &Path) -> anyhow::Result<Contents> {
+/// Also returns the lots that have lost their ends, each with its room.
+fn restore_from(
+    archive: impl Read,
+    draft: &Path,
+    data: &Path,
+) -> anyhow::Result<(Contents, Vec<(String, String)>)> {
     let contents = backup::read(archive, Some(&draft.join(ROOMS)))?;
-    let (rooms, first_group) =
-        (contents.rooms.encode(), first_group_for_unknown(Clock::start().now()));
+    let now = Clock::start().now();
+    let (rooms, suspended) = contents.rooms.resume(u64::try_from(now.micros() / 1_000)?);
+    let first_group = first_group_for_unknown(now);
     let cluster = contents.heritage.restore(draft, &rooms, first_group, SystemTime::now());
     runtime()?.block_on(Box::pin(cluster))?;
     // The cluster's files go last: with them the folder counts as a node's.
@@ -219,5 +264,5 @@ fn restore_from(archive: impl Read, draft: &Path, data: &Path) -> anyhow::Result
     }
     fs::rename(Folder::path_in(draft), Folder::path_in(data))?;
     sync_folder(data)?;
-    Ok(contents)
+    Ok((contents, suspended))
 }

@@ -331,6 +331,10 @@ fn description(answer: &Json) -> String {
     match answer.get("fault").and_then(Json::as_str) {
         // A faulty node cannot tell whether the others have a quorum.
         Some(fault) => out += &format!("FAULT of this node: {fault}\n"),
+        None if !is(answer, "quorum") && !list(answer, "room_faults").is_empty() => {
+            out += "NO QUORUM: too many origins are down or have a fault. Mend the faults below \
+                    first; live streams continue, new publishers and bids are refused\n";
+        }
         None if !is(answer, "quorum") => {
             out += &format!(
                 "NO QUORUM: {NO_QUORUM}; live streams continue, new publishers are refused\n"
@@ -402,6 +406,9 @@ no connection to a-long-name (2): silent
         for line in ["WITHOUT A LEADER", "NO QUORUM", "WARNING: it has no effect"] {
             assert!(text.contains(line), "{text}");
         }
+        answer["room_faults"] = serde_json::json!([{ "node": 2, "fault": "no space" }]);
+        let text = description(&answer);
+        assert!(text.contains("FAULT of node 2: no space") && !text.contains("recover"), "{text}");
         answer["fault"] = "its disk is full".into();
         let text = description(&answer);
         assert!(text.contains("FAULT of this node: its disk is full"), "{text}");

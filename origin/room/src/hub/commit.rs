@@ -102,7 +102,7 @@ impl Committer {
         let refusal = |Operation { room, action, .. }: &Operation| {
             let cause = match (action, state.logs.defects.get(room)) {
                 (Action::CloseLot { .. } | Action::ClosePoll { .. }, _) => return None,
-                (_, Some(Defect::Lost(_))) => "no origin that is up has this room's whole log",
+                (_, Some(Defect::Lost(..))) => "no origin that is up has this room's whole log",
                 _ if is_backlogged => {
                     count_refusal("unwritten");
                     "the rooms' logs cannot be written"

@@ -10,9 +10,11 @@ use super::Hub;
 use super::calls::{Call, ask};
 use super::commit::Committer;
 use super::reader::LogReader;
+use super::storage::describe;
 use crate::Export;
 use crate::entry::{Hash, Head};
 use crate::message::{Refused, merge};
+use crate::replica::Defect;
 use crate::rules::{Action, Note, Operation, Receipt, Room};
 
 /// Rooms in one answer, which keeps it below the cluster's message limit.
@@ -122,10 +124,16 @@ impl Hub {
     /// Reads a room's whole log as it is now, checked against its chain.
     ///
     /// # Errors
-    /// No origin with a quorum answers.
+    /// No origin with a quorum answers, or none has the log.
     #[doc(hidden)]
     pub async fn export_log(&self, room: &StreamName) -> Result<LogReader, String> {
         let (state, bytes) = self.describe(room).await?;
+        if let Some(committer) = &self.committer
+            && let Some(lost @ Defect::Lost(..)) =
+                committer.replica.state().logs.defects.get(room.as_str())
+        {
+            return Err(describe(room.as_str(), lost));
+        }
         let end = state["seq"].as_u64().zip(state["hash"].as_str().and_then(Hash::parse));
         let (seq, hash) = end.ok_or("the origin's description of the room has no head")?;
         Ok(self.log_until(room.as_str(), Head { seq, hash, bytes }))

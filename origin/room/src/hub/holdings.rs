@@ -48,7 +48,8 @@ pub(super) struct Checks {
 
 impl Checks {
     pub(super) async fn run(&self, replica: &Arc<Replica>) {
-        let mut pause = PAUSE_MIN;
+        // The first at once: a restart must not hide damage that was known before it.
+        let mut pause = Duration::ZERO;
         loop {
             let background = async {
                 tokio::time::sleep(pause).await;

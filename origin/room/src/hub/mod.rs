@@ -164,6 +164,11 @@ pub trait Node: Send + Sync + 'static {
         self.is_leader().then(|| self.id())
     }
 
+    /// What keeps this node from taking part in the cluster, for the other origins to show.
+    fn fault(&self) -> Option<String> {
+        None
+    }
+
     /// `None` has every room's source checked ten times a second.
     #[doc(hidden)]
     fn placement(&self) -> Option<Placement> {

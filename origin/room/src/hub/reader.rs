@@ -23,10 +23,12 @@ enum Source {
     "no origin that answers has entry {seq} of the room {room} intact; see `headwater cluster status`"
 )]
 pub struct Missing {
-    room: String,
+    pub(super) room: String,
     pub(super) seq: u64,
     /// Every copy was read, so none is merely out of reach.
     pub(super) is_certain: bool,
+    /// Why the operator's copy does not help, if there is one.
+    pub(super) supplied: Option<String>,
 }
 
 /// Yields only entries that continue the chain, and ends only with the expected head.
@@ -85,13 +87,19 @@ impl LogReader {
         if self.at == self.until {
             return Ok(None);
         }
-        let mut is_certain = true;
+        let (mut is_certain, mut supplied) = (true, None);
         for index in 0..self.sources.len() {
             let source = self.sources[index];
             let read = self.read(source).await.inspect_err(|error| {
                 tracing::debug!(room = self.room, error, "cannot read a copy of a room's log");
             });
-            is_certain &= read.is_ok();
+            match (source, &read) {
+                (Source::Supplied, Err(error)) => supplied = Some(error.clone()),
+                (Source::Supplied, Ok(bytes)) if !bytes.is_empty() => {
+                    supplied = Some("it does not have that entry".to_owned());
+                }
+                _ => is_certain &= read.is_ok(),
+            }
             let Ok(mut bytes) = read else { continue };
             let end = self.at.follow(&bytes, self.until);
             if end != self.at {
@@ -104,7 +112,28 @@ impl LogReader {
                 replica.suspect(&self.room);
             }
         }
-        Err(Missing { room: self.room.clone(), seq: self.at.seq + 1, is_certain })
+        Err(Missing { room: self.room.clone(), seq: self.at.seq + 1, is_certain, supplied })
+    }
+
+    /// After [`Missing`]: the next bytes as this origin has them, unchecked, with zeros for those that
+    /// it lacks. The entries after a damaged one may be intact. Empty at the end.
+    pub async fn salvage(&mut self) -> Vec<u8> {
+        let mut size = self.remaining().min(CHUNK_BYTES);
+        if let Some(replica) = &self.replica {
+            // The tail is read by itself.
+            let stored = replica.state().stored(&self.room).bytes;
+            size = stored
+                .checked_sub(self.at.bytes)
+                .filter(|rest| *rest > 0)
+                .map_or(size, |rest| rest.min(size));
+        }
+        let mut bytes = self.read(Source::Own).await.unwrap_or_else(|error| {
+            tracing::warn!(room = self.room, error, "cannot read the rest of a damaged log");
+            Vec::new()
+        });
+        bytes.resize(size as usize, 0);
+        self.at.bytes += size;
+        bytes
     }
 
     async fn read(&self, source: Source) -> Result<Vec<u8>, String> {

@@ -97,7 +97,7 @@ async fn repair(committer: &Committer, room: &str, is_patient: bool) {
             return tracing::info!(room, "a room's log is complete again");
         }
         Err(Failure::Missing(missing)) if missing.is_certain || !is_patient => {
-            Some(Defect::Lost(missing.seq))
+            Some(Defect::Lost(missing.seq, missing.supplied))
         }
         Err(Failure::Missing(_) | Failure::Outdated) => None,
         Err(Failure::Disk(error)) => Some(Defect::Unwritable(error.to_string())),
@@ -111,7 +111,7 @@ async fn repair(committer: &Committer, room: &str, is_patient: bool) {
             tracing::error!(room, "a fault of this node: {}", describe(room, &defect));
         }
         // Only that room waits for a log that nobody has.
-        if matches!(defect, Defect::Lost(_)) {
+        if matches!(defect, Defect::Lost(..)) {
             logs.awaited.remove(room);
         }
         *known = defect;
@@ -121,7 +121,7 @@ async fn repair(committer: &Committer, room: &str, is_patient: bool) {
 /// Tries each copy as the first: one of another log is found out only at its end.
 async fn rebuild(committer: &Committer, room: &str) -> Result<(), Failure> {
     let (node, replica) = (&committer.node, &committer.replica);
-    let mut furthest: Option<Missing> = None;
+    let mut failure: Option<Missing> = None;
     for first in 0.. {
         let stored = stored_head(replica, room)?;
         let mut reader = LogReader::new(node, Some(replica), room, (Head::default(), stored));
@@ -132,17 +132,17 @@ async fn rebuild(committer: &Committer, room: &str) -> Result<(), Failure> {
             Err(Failure::Missing(missing)) => missing,
             done => return done,
         };
-        if let Some(earlier) = furthest {
-            missing.seq = missing.seq.max(earlier.seq);
-            missing.is_certain &= earlier.is_certain;
+        if let Some(earlier) = failure {
+            // The operator's copy, which is tried last, may be any log.
+            missing = Missing { is_certain: missing.is_certain && earlier.is_certain, ..earlier };
         }
         let has_no_start = missing.seq == 1;
-        furthest = Some(missing);
+        failure = Some(missing);
         if has_no_start {
             break;
         }
     }
-    Err(furthest.map_or(Failure::Outdated, Failure::Missing))
+    Err(failure.map_or(Failure::Outdated, Failure::Missing))
 }
 
 /// How far the file must hold the log, unless the room or its defect is gone, or its removal pending.

@@ -68,7 +68,8 @@ pub(super) async fn report_trouble(committer: &Committer) {
         };
         metrics::gauge!("headwater_room_unwritten_entries").set(unwritten as f64);
         metrics::gauge!("headwater_room_logs_incomplete").set(defects as f64);
-        let trouble = committer.trouble();
+        let mut trouble = committer.trouble();
+        trouble.faults.extend(node.fault());
         let is_alone_in_it = trouble.is_backlogged && !committer.is_cluster_backlogged();
         backlogged_since = is_alone_in_it.then(|| backlogged_since.unwrap_or_else(Instant::now));
         let limit = node.limits().unwritten;
@@ -128,11 +129,10 @@ impl Committer {
         let mut faults = Vec::new();
         if logs.write_error.is_some() || is_backlogged {
             faults.push(format!(
-                "it cannot write the rooms' logs ({}). {} entries wait, and it takes {}. Free some \
-                 space, or mend its disk",
+                "it cannot write the rooms' logs ({}). {} entries wait; past [rooms] unwritten it \
+                 takes no bids. Free some space, or mend its disk",
                 logs.write_error.as_deref().unwrap_or("the disk is too slow"),
                 logs.unwritten_entries(),
-                if is_backlogged { "no bids" } else { "bids up to [rooms] unwritten" },
             ));
         }
         let mut lasting = logs.defects.iter().filter(|(_, defect)| **defect != Defect::Found);
@@ -148,11 +148,15 @@ impl Committer {
 pub(super) fn describe(room: &str, defect: &Defect) -> String {
     match defect {
         Defect::Found => format!("its copy of the log of the room {room} is being repaired"),
-        Defect::Lost(seq) => format!(
+        Defect::Lost(seq, supplied) => format!(
             "no origin that is up has entry {seq} of the room {room} intact, so that room takes no \
-             bids. Start an origin that has it; or save an export of the log as rooms/{} in this \
-             node's data folder; or delete the room",
-            supplied_copy_of(room)
+             bids. Start an origin that has it; or restart this one, which writes the newest entries \
+             again; or save an export of the log as rooms/{} in its data folder{}. If nothing helps, \
+             make a backup and delete the room",
+            supplied_copy_of(room),
+            supplied
+                .as_ref()
+                .map_or_else(String::new, |why| format!(" (the file there is of no use: {why})")),
         ),
         Defect::Unwritable(error) => format!(
             "it cannot repair its copy of the log of the room {room} ({error}). Free some space, or \

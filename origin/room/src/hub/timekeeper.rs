@@ -99,7 +99,7 @@ async fn tick(committer: &Committer, previous: Option<Previous>) -> Previous {
 fn blocked(committer: &Committer) -> Option<Note> {
     let (is_everywhere, now) = (committer.is_cluster_backlogged(), committer.node.now());
     let state = committer.replica.state();
-    let is_lost = |room: &&String| matches!(state.logs.defects.get(*room), Some(Defect::Lost(_)));
+    let is_lost = |room: &&String| matches!(state.logs.defects.get(*room), Some(Defect::Lost(..)));
     let blocked = state.rooms.attended(now).filter(|room| is_everywhere || is_lost(room));
     let blocked: BTreeSet<_> = blocked.take(BLOCKED_ROOMS_MAX + 1).cloned().collect();
     if blocked.len() > BLOCKED_ROOMS_MAX {

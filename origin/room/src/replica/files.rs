@@ -3,6 +3,7 @@
 //! A write only ever appends to a file, or repeats bytes that it has. A file that does not fit the
 //! replicated state is replaced as a whole, and kept under another name.
 
+use std::collections::HashSet;
 use std::io::{self, ErrorKind};
 
 use super::logs::Tail;
@@ -185,11 +186,11 @@ impl Replica {
     /// Gives the file a second name, and returns that. Only a damaged copy of this very log is later
     /// deleted with the room.
     fn keep_aside(&self, file: &str, draft: &str) -> io::Result<String> {
-        let first_hash = |file| {
-            let bytes = self.disk.read(file, 0, CHUNK_BYTES).ok()?;
-            chain::lines(&bytes).next().and_then(chain::hash_of)
-        };
-        let is_same_log = first_hash(file).is_some_and(|hash| first_hash(draft) == Some(hash));
+        // A file whose start cannot be read is kept for good.
+        let [old, new] =
+            [file, draft].map(|file| self.disk.read(file, 0, CHUNK_BYTES).unwrap_or_default());
+        let entries: HashSet<_> = chain::lines(&new).collect();
+        let is_same_log = chain::lines(&old).any(|line| entries.contains(line));
         let kind = if is_same_log { "damaged" } else { "kept" };
         let mut number = 1_u64;
         while self.disk.has(&format!("{file}.{kind}-{number}"))? {

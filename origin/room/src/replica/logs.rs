@@ -28,8 +28,9 @@ impl Tail {
 pub(crate) enum Defect {
     /// It waits for its repair.
     Found,
-    /// No origin that answers has the log from this entry on.
-    Lost(u64),
+    /// No origin that answers has the log from this entry on; with why the operator's copy does not
+    /// help, if there is one.
+    Lost(u64, Option<String>),
     /// The repair cannot be written.
     Unwritable(String),
 }

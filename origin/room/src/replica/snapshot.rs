@@ -6,10 +6,10 @@
 use std::io::{self, Read};
 use std::path::Path;
 
-use super::logs::Unwritten;
+use super::logs::{Logs, Unwritten};
 use crate::disk::{Disk as _, Folder, file_of};
 use crate::entry::Head;
-use crate::rules::{Rooms, UnknownFormat};
+use crate::rules::{Effects, Rooms, UnknownFormat};
 
 const FORMAT: u8 = 2;
 
@@ -71,6 +71,26 @@ impl Export {
         self.0.iter().map(|(name, room)| (name.clone(), room.head)).collect()
     }
 
+    /// The snapshot with which a new cluster starts at `now`, and the lots whose ends it has removed
+    /// since they are past, each with its room.
+    #[must_use]
+    pub fn resume(&self, now: u64) -> (Vec<u8>, Vec<(String, String)>) {
+        let (mut rooms, mut effects, mut logs) =
+            (self.0.clone(), Effects::default(), Logs::default());
+        let suspended = rooms.suspend_overdue(now, &mut effects);
+        for (from, line) in effects.lines {
+            let until = rooms.head(&line.room);
+            logs.append(line.room, from, &line.text, until);
+        }
+        (encode(&rooms, &logs.unwritten), suspended)
+    }
+
+    /// The number of lots that take bids.
+    #[must_use]
+    pub fn open_lots(&self) -> usize {
+        self.0.iter().map(|(_, room)| room.open_lots().count()).sum()
+    }
+
     /// Leaves a room out.
     pub fn delete(&mut self, room: &str) {
         self.0.delete(room);
@@ -89,16 +109,18 @@ pub fn import_log(
     folder: Option<&Path>,
 ) -> io::Result<bool> {
     let (folder, file) = (folder.map(|path| Folder(path.to_owned())), file_of(room));
-    let (mut checked, mut chunk) = (Head::default(), Vec::new());
-    while checked != until {
+    let (mut checked, mut written, mut chunk) = (Head::default(), 0, Vec::new());
+    loop {
         log.by_ref().take(super::CHUNK_BYTES - chunk.len() as u64).read_to_end(&mut chunk)?;
-        let end = checked.follow(&chunk, until);
-        if end == checked {
+        if chunk.is_empty() {
             break;
         }
-        let intact: Vec<_> = chunk.drain(..(end.bytes - checked.bytes) as usize).collect();
-        folder.iter().try_for_each(|folder| folder.write(&file, checked.bytes, &intact))?;
-        checked = end;
+        let end = if written == checked.bytes { checked.follow(&chunk, until) } else { checked };
+        // What follows damage is kept too: another copy may have just the entries that are missing.
+        let size = if end == checked { chunk.len() } else { (end.bytes - checked.bytes) as usize };
+        folder.iter().try_for_each(|folder| folder.write(&file, written, &chunk[..size]))?;
+        chunk.drain(..size);
+        (checked, written) = (end, written + size as u64);
     }
     folder.iter().try_for_each(Folder::sync_names)?;
     Ok(checked == until)

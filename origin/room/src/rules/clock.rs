@@ -117,6 +117,28 @@ impl Rooms {
         };
     }
 
+    /// For a state from a backup: lots that have ended since stay open without an end. They may have
+    /// had later bids, so closing them would name a second winner. Returns each with its room.
+    pub(crate) fn suspend_overdue(
+        &mut self,
+        now: u64,
+        effects: &mut Effects,
+    ) -> Vec<(String, String)> {
+        let mut suspended = Vec::new();
+        for name in self.timed.clone() {
+            let Some(room) = self.rooms.get_mut(&name) else { continue };
+            for (lot_name, lot) in &mut room.lots {
+                if lot.suspend(now) {
+                    self.time = self.time.max(now);
+                    effects.write(&name, &mut room.head, self.time, lot.describe(lot_name));
+                    suspended.push((name.clone(), lot_name.clone()));
+                }
+            }
+            self.reschedule(&name);
+        }
+        suspended
+    }
+
     /// Brings the lots up to the batch's time.
     pub(super) fn pass_time(&mut self, notes: &[Note], effects: &mut Effects) {
         let (time, follows_election) = (self.time, std::mem::take(&mut self.leader_changed));

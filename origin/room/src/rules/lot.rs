@@ -163,6 +163,15 @@ impl Lot {
         self.state == State::Closed
     }
 
+    /// Takes its end away, if that has come and it has not closed. Returns whether it did.
+    pub(super) fn suspend(&mut self, time: u64) -> bool {
+        let is_overdue = !self.is_closed() && self.terms.closes_at.is_some_and(|at| at <= time);
+        if is_overdue {
+            (self.state, self.terms.closes_at) = (State::Open, None);
+        }
+        is_overdue
+    }
+
     pub(super) fn is_open(&self) -> bool {
         self.state == State::Open
     }

@@ -33,6 +33,8 @@ use crate::http::service::Peer;
 use crate::http::{App, NodeServices, Problem};
 
 const CHOICES: std::ops::RangeInclusive<usize> = 2..=20;
+/// So much of a log is read before the answer begins, so that damage in it gets a status and a reason.
+const READ_FIRST_BYTES: usize = 2 << 20;
 const LIST_MAX: usize = 1_000;
 const SUBJECT_MAX: usize = 256;
 /// A smaller time or duration was meant as seconds.
@@ -271,16 +273,21 @@ async fn act(
     Ok(json(receipt.describe()))
 }
 
-/// If entries after the first chunk are missing, the response breaks off short of its length.
+/// If entries are missing beyond the part that is read first, the response breaks off short of its length.
 async fn log(mut reader: LogReader) -> Result<Response, Problem> {
     let size = reader.remaining();
-    let first = reader.next().await.map_err(unavailable)?;
+    let mut first = Vec::new();
+    while first.len() < READ_FIRST_BYTES
+        && let Some(entries) = reader.next().await.map_err(unavailable)?
+    {
+        first.extend(entries);
+    }
     let rest = stream::try_unfold(reader, |mut reader| async move {
         let next = reader.next().await;
         let next = next.inspect_err(|error| tracing::warn!(%error, "cannot export a room's log"));
         next.map(|chunk| chunk.map(|chunk| (chunk, reader)))
     });
-    let body = Body::from_stream(stream::iter(first.map(Ok)).chain(rest));
+    let body = Body::from_stream(stream::iter([Ok(first)]).chain(rest));
     let headers = [(CONTENT_TYPE, "application/x-ndjson"), (CACHE_CONTROL, "no-store")];
     Ok((headers, [(CONTENT_LENGTH, size)], body).into_response())
 }

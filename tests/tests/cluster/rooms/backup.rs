@@ -112,6 +112,9 @@ async fn a_damaged_backup_or_a_full_disk_is_named_and_leaves_nothing_behind() {
         );
         assert_eq!(std::fs::read_dir(&data).expect("the folder").count(), 0);
     }
+    for wrong in [changed.as_path(), "-".as_ref()] {
+        assert!(back_up(node, wrong, "").await.err.contains("name "), "{}", wrong.display());
+    }
     assert!(restore(&file, &node.data(), None).await.err.contains("empty folder"));
 
     let Some(disk) = Disk::mount_over(&data, "2m") else {

@@ -276,3 +276,47 @@ fn what_a_newer_version_wrote_is_refused() {
     let newer = [replica.snapshot(), vec![3]].concat();
     assert_eq!(replica.restore(&newer).unwrap_err().kind(), std::io::ErrorKind::Unsupported);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_hides_no_damage_and_a_useless_copy_is_named() {
+    let world = World::start(1).await;
+    let (log, other) = (world.sell("sale", 5).await, world.sell("other", 9).await);
+    flip(&world, 1, "sale", 20);
+    world.restart(1);
+    pass(0.5).await;
+    assert!(faults(&world, 1).contains("entry 1 of the room sale"), "{}", faults(&world, 1));
+    let copy = format!("{}.copy", file_of("sale"));
+    world.disk(1).edit(&copy, |content| *content = b"<html>\n".to_vec());
+    pass(5.0).await;
+    assert!(faults(&world, 1).contains("is of no use"), "{}", faults(&world, 1));
+    world.disk(1).edit(&copy, |content| content.clone_from(&other));
+    pass(5.0).await;
+    assert_ne!(world.file(1, "sale")[..100], other[..100]);
+    world.disk(1).edit(&copy, |content| *content = log[..log.len() / 3].to_vec());
+    pass(5.0).await;
+    assert_eq!(world.file(1, "sale"), log);
+    assert!(world.disk(1).files().contains_key(&format!("{}.damaged-1", file_of("sale"))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_follows_the_damage_in_a_lost_log_is_salvaged_and_imported() {
+    let world = World::start(1).await;
+    let log = world.sell("sale", 5).await;
+    flip(&world, 1, "sale", log.len() / 2);
+    pass(11.0).await;
+    world.close_lot("sale", "1").await;
+    let head = world.replica(1).rooms().head("sale");
+    let (mut reader, mut saved) = (world.hub(1).log_until("sale", head), Vec::new());
+    while let Ok(Some(entries)) = reader.next().await {
+        saved.extend(entries);
+    }
+    while reader.remaining() > 0 {
+        saved.extend(reader.salvage().await);
+    }
+    let folder = std::env::temp_dir().join(format!("headwater-import-{}", std::process::id()));
+    assert!(!crate::import_log(("sale", head), &saved[..], Some(&folder)).unwrap());
+    let mut imported = std::fs::read(folder.join(file_of("sale"))).unwrap();
+    std::fs::remove_dir_all(&folder).unwrap();
+    imported[log.len() / 2] ^= 1;
+    assert_eq!(verify(&imported[..], None).unwrap().hash, head.hash);
+}

@@ -94,3 +94,28 @@ async fn one_slow_commit_is_an_outage_and_a_cluster_that_is_always_slow_still_cl
     let lot = world.lot("sale").await;
     assert!(lot["state"] == "closed" && lot["closes_at"].as_u64() > Some(closes_at), "{lot}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn after_a_restore_a_lot_whose_end_has_passed_names_no_winner_by_itself() {
+    let world = World::start(1).await;
+    open(&world, "fixed", 0).await;
+    open(&world, "sale", 2_000).await;
+    world.bid(1, "sale", 100).await;
+    pass(5.0).await;
+    let later = open(&world, "later", 0).await;
+    pass(0.5).await;
+    let backup = world.hub(1).export().await.unwrap();
+    world.kill(1);
+    pass(6.0).await;
+    let (snapshot, suspended) = backup.resume(world.now());
+    assert_eq!(suspended, ["fixed", "sale"].map(|room| (room.to_owned(), "1".to_owned())));
+    world.launch(1, &snapshot);
+    pass(60.0).await;
+    for (room, state, end) in
+        [("fixed", "open", None), ("sale", "open", None), ("later", "closed", Some(later))]
+    {
+        let lot = world.lot(room).await;
+        assert_eq!((&lot["state"], lot["closes_at"].as_u64()), (&json!(state), end), "{room}");
+        crate::verify::verify(&world.file(1, room)[..], None).unwrap();
+    }
+}
