@@ -213,13 +213,21 @@ async fn a_licence_for_an_old_key_needs_the_right_to_recordings() {
     let studio = Studio::start("recorded-keys", "[[drm]]\nstreams = '**'\nrotate = '10m'").await;
     let keys = studio.stored_video().unwrap().0["keys"].take();
     let hex = &keys.as_str().unwrap().split_once("KEYID=0x").unwrap().1[..32];
-    // An id ends with the start of its period, in milliseconds.
     let current = u128::from_str_radix(hex, 16).unwrap();
-    let old = current - 86_400_000;
     let licence = async |token: &str, id: u128| {
         let body = json!({ "kids": [BASE64_URL_SAFE_NO_PAD.encode(id.to_be_bytes())] });
         studio.send((1, token), &format!("/drm/clearkey?stream={STREAM}"), body.to_string()).await
     };
+    // An id ends with the start of its period in milliseconds, whose last 12 bits are the cluster's tag.
+    let (yesterday, token) = ((current - 86_400_000) & !0xfff, mediamtx(&studio.key, "playback"));
+    let mut issued = Vec::new();
+    for id in yesterday..=yesterday | 0xfff {
+        match licence(&token, id).await.status {
+            200 => issued.push(id),
+            status => assert_eq!(status, 503),
+        }
+    }
+    let [old] = issued[..] else { panic!("a period has one key, not {}", issued.len()) };
     for (action, id, expected) in [
         ("read", current, 200),
         ("read", old, 403),
