@@ -230,7 +230,7 @@ impl Webhooks {
 
 /// The event for an entry of a room's log. It depends on nothing else.
 fn lot_closed(room: &StreamName, entry: &str) -> KeptEvent {
-    // The log's entries are JSON, with a hash and a time.
+    // The rooms offer only entries that they have just written or parsed, with a hash and a time.
     let entry: Value = serde_json::from_str(entry).unwrap_or_default();
     KeptEvent {
         id: entry["hash"].as_str().unwrap_or_default().chars().take(ID_DIGITS).collect(),

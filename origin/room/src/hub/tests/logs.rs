@@ -268,6 +268,27 @@ async fn a_deleted_room_leaves_every_disk_and_its_name_starts_afresh() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn without_an_origin_or_a_quorum_no_room_is_listed_backed_up_or_deleted() {
+    let world = World::start(1).await;
+    world.launch(RELAY, &[]);
+    world.sell("sale", 3).await;
+    world.close_lot("sale", "1").await;
+    let assert_refused = async |node| {
+        let hub = world.hub(node);
+        assert!(hub.list("", 10).await.is_err() && hub.export().await.is_err());
+        assert_eq!(hub.delete_room(&name("sale"), true).await.unwrap_err().reason, "unavailable");
+    };
+    world.shared.lock().silent.insert(1);
+    assert_refused(RELAY).await;
+    world.shared.lock().silent.clear();
+    world.shared.lock().uncommitted = Some(Vec::new());
+    assert_refused(RELAY).await;
+    assert_refused(1).await;
+    world.shared.lock().uncommitted = None;
+    assert_eq!(world.hub(RELAY).list("", 10).await.unwrap()[0].room, "sale");
+}
+
 #[test]
 fn what_a_newer_version_wrote_is_refused() {
     let replica = Replica::on(Box::new(MemoryDisk::default()));
