@@ -20,6 +20,7 @@ mod recover;
 mod registration;
 mod relay_liveness;
 mod renewal;
+mod reserve;
 mod shared;
 mod status;
 mod streams;

@@ -18,6 +18,8 @@ pub(crate) mod attached;
 mod checksum;
 mod disk;
 mod disk_space;
+#[cfg(test)]
+mod full;
 mod journal;
 mod log;
 mod machine;

@@ -282,12 +282,13 @@ impl Node {
             self;
         let values = app.config.values();
         log_startup(&app, &addresses, services.addresses);
-        let record = addresses.http.map(|http| record::write(&values.general.data, http));
-        let record = record.transpose()?;
         let (drain, force) = (CancellationToken::new(), CancellationToken::new());
         let tasks = TaskTracker::new();
         // Aborted when this function returns.
         let mut background = JoinSet::new();
+        let data = &values.general.data;
+        let record = addresses.http.map(|http| record::write(data, http, &mut background));
+        let record = record.transpose()?;
         let mut players = None;
         let (hub, closing) = (Arc::clone(&services.rooms.hub), services.rooms.closing.clone());
         app.cluster.serve_calls(Arc::new(Calls(app.access.clone(), Arc::clone(&services))));

@@ -20,7 +20,7 @@ use super::registration::{Admission, Voters};
 use super::upstream::{self, Upstream};
 use super::{
     Cluster, Inner, Mode, control_server, faults, join_server, liveness, members, registration,
-    relay_liveness, renewal, versions,
+    relay_liveness, renewal, reserve, versions,
 };
 use crate::application::Application;
 use crate::command::{NodeInfo, Role};
@@ -30,7 +30,7 @@ use crate::endpoint::{self, Endpoint, InboundQueues};
 use crate::feed::follower::Follower;
 use crate::identity::{ClusterId, Folder, Identity, IdentityError, PendingKey};
 use crate::raft::{PeerAddress, TypeConfig};
-use crate::store::{SNAPSHOT_FILE, StateMachine, Store, StoreError, relay_cache};
+use crate::store::{DiskSpace, SNAPSHOT_FILE, StateMachine, Store, StoreError, relay_cache};
 use crate::transport::hello::Registry;
 use crate::transport::link::Links;
 use crate::transport::raft_client::RaftNetwork;
@@ -128,7 +128,7 @@ pub(super) async fn open(
     let network = RaftNetwork(links.clone());
     let raft = Raft::new(identity.node(), config, network, store.log, store.machine);
     let raft = Box::pin(raft).await.map_err(|error| OpenError::Raft(error.to_string()))?;
-    bootstrap(&raft, &identity, &address).await?;
+    bootstrap(&raft, &identity, &address, &disk_space).await?;
     let feeds = Arc::new(Feeds::new(feed, options.timings.suspect_after));
     let mode = Mode::Origin { raft, feeds };
     let inner = new_inner(options, identity, mode, view, (net, links, voters));
@@ -295,7 +295,7 @@ fn address(options: &ClusterOptions, endpoint: Option<&Endpoint>) -> String {
     }
 }
 
-fn raft_config(timings: &Timings) -> Result<Config, OpenError> {
+pub(super) fn raft_config(timings: &Timings) -> Result<Config, OpenError> {
     let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let config = Config {
         cluster_name: "headwater".into(),
@@ -313,10 +313,11 @@ fn raft_config(timings: &Timings) -> Result<Config, OpenError> {
 
 /// Initializes a new cluster on its first node, and elects a sole voter without waiting for a
 /// timeout.
-async fn bootstrap(
+pub(super) async fn bootstrap(
     raft: &Raft<TypeConfig, StateMachine>,
     identity: &Identity,
     address: &str,
+    disk_space: &DiskSpace,
 ) -> Result<(), OpenError> {
     let failed = |error: String| OpenError::Raft(error);
     let me = identity.node();
@@ -334,7 +335,11 @@ async fn bootstrap(
     }
     let leads =
         raft.wait(Some(ELECTION_TIMEOUT)).current_leader(me, "a cluster of one leads").await;
-    leads.map(|_| ()).map_err(|error| failed(error.to_string()))
+    match leads {
+        // On a full disk its vote waits for space, and the node reports that.
+        Err(error) if !disk_space.is_full() => Err(failed(error.to_string())),
+        _ => Ok(()),
+    }
 }
 
 /// Starts the background tasks.
@@ -367,6 +372,7 @@ async fn start(inner: &Arc<Inner>, queues: Option<InboundQueues>) {
     spawn(inner, registration::run(inner.clone(), info));
     spawn(inner, faults::run(inner.clone()));
     spawn(inner, renewal::run(inner.clone()));
+    spawn(inner, reserve::run(inner.clone()));
     if inner.raft().is_some() {
         spawn(inner, members::run(inner.clone()));
         spawn(inner, versions::enforce(inner.clone()));

@@ -121,7 +121,7 @@ impl Inner {
             if let Some(fault) = &*self.fault.borrow()
                 && *fault != Fault::Duplicate
                 && !(raft_failed && matches!(fault, Fault::Stopped(_)))
-                && !(*fault == Fault::DiskFull && request.is_owner_update())
+                && !(*fault == Fault::DiskFull && self.needs_no_disk(request))
             {
                 return Err(ProposeError::Stopped(fault.to_string()));
             }
@@ -156,6 +156,13 @@ impl Inner {
                 response => return Ok(response),
             }
         }
+    }
+
+    /// Whether a request can succeed while this node's disk is full. A leader has all that was
+    /// committed, so a single origin can still be read and backed up.
+    fn needs_no_disk(&self, request: &Request) -> bool {
+        let is_leader = self.leader() == Some(self.identity.node());
+        request.is_owner_update() || (is_leader && matches!(request, Request::ReadIndex))
     }
 
     /// The node to ask: the hinted node, the known leader, or each connected node in turn.

@@ -9,6 +9,7 @@
 //!              ca-key.pem    the CA's key (origins only; mode 0600)
 //!              node.pem      this node's key and certificate, in one file so that both change
 //!                            together (mode 0600)
+//!              reserve.N     space for a start on a full disk (`reserve`)
 //!              raft.redb     log and vote (`store`)
 //!              raft.begun    marks that log or vote have been written (`store`)
 //!              snapshot      the newest snapshot (`store`)

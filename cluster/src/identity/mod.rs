@@ -18,6 +18,7 @@ mod certificate;
 mod folder;
 mod join_token;
 mod node;
+mod reserve;
 #[cfg(test)]
 mod tests;
 mod verify;
@@ -37,6 +38,7 @@ pub use folder::{FORMAT, Folder};
 pub(crate) use join_token::hash_of;
 pub use join_token::{JoinToken, TokenHash};
 pub use node::{Credentials, Identity, Peer, PendingKey, RENEW_BEFORE, VALIDITY};
+pub(crate) use reserve::Reserve;
 pub use verify::Refusal;
 pub(crate) use verify::{client_config, join_client_config, peer_of, server_config};
 

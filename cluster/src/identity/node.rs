@@ -16,8 +16,8 @@ use serde::{Deserialize, Serialize};
 use super::authority;
 use super::folder::Mode;
 use super::{
-    Authority, CertificateInfo, ClusterId, Folder, IdentityError, NodeId, Request, Role, Subject,
-    failed, provider,
+    Authority, CertificateInfo, ClusterId, Folder, IdentityError, NodeId, Request, Reserve, Role,
+    Subject, failed, provider,
 };
 use crate::id::Incarnation;
 
@@ -202,6 +202,9 @@ impl Identity {
         if info.subject != subject {
             return Err(folder.malformed("node.pem", "names another node than node.json"));
         }
+        Reserve::in_folder(folder.path())
+            .make_room()
+            .map_err(|source| IdentityError::File { path: folder.path().to_owned(), source })?;
         let incarnation = next_incarnation(&folder)?;
         Ok(Identity {
             folder,

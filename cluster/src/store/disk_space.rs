@@ -21,6 +21,11 @@ pub(crate) struct DiskSpace {
 }
 
 impl DiskSpace {
+    #[cfg(test)]
+    pub(super) fn full() -> Self {
+        Self { full: true.into(), waits: true.into() }
+    }
+
     /// Whether a write is waiting for space.
     pub(crate) fn is_full(&self) -> bool {
         self.full.load(Ordering::Relaxed)

@@ -274,10 +274,22 @@ impl Member {
     /// # Errors
     /// It exits, or is not ready in time.
     pub async fn ready(&mut self) -> anyhow::Result<()> {
+        self.wait_for("/readyz").await
+    }
+
+    /// Waits until it answers, which it also does with a fault.
+    ///
+    /// # Errors
+    /// As [`Self::ready`].
+    pub async fn listening(&mut self) -> anyhow::Result<()> {
+        self.wait_for("/healthz").await
+    }
+
+    async fn wait_for(&mut self, path: &str) -> anyhow::Result<()> {
         let (client, end) = (self.client(), Instant::now() + TIMEOUT);
-        while !client.get("/readyz").await.is_ok_and(|response| response.status == 200) {
+        while !client.get(path).await.is_ok_and(|response| response.status == 200) {
             if !self.is_running() || Instant::now() > end {
-                bail!("node {} did not become ready:\n{}", self.index + 1, tail(&self.log()));
+                bail!("node {} did not pass {path}:\n{}", self.index + 1, tail(&self.log()));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }

@@ -16,7 +16,7 @@ const STREAM: &str = "live/cam";
 async fn a_node_reports_a_full_disk_while_its_streams_and_the_cluster_continue() {
     let mut trio = Trio::start("disk", &[]).await.expect("three origins");
     trio.members[2].kill().await.expect("the node was running");
-    let Some(disk) = Disk::mount_over(&trio.members[2].data(), "2m") else {
+    let Some(disk) = Disk::mount_over(&trio.members[2].data(), "4m") else {
         return skip::or_fail("no file system can be mounted here (root)");
     };
     trio.members[2].restart().await.expect("the node restarts");

@@ -29,7 +29,8 @@ impl Disk {
 
     /// Uses up all free space.
     pub(crate) fn fill(&self) {
-        let mut file = std::fs::File::create(self.0.join("fill")).expect("a file");
+        let file = std::fs::File::options().create(true).append(true).open(self.0.join("fill"));
+        let mut file = file.expect("a file");
         while file.write_all(&[1; 64 << 10]).is_ok() {}
     }
 

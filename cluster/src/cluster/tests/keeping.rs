@@ -3,10 +3,14 @@
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use openraft::Raft;
+
 use super::*;
 use crate::application::Application;
 use crate::cluster::Heritage;
 use crate::id::{NodeId, WallTime};
+use crate::store::Store;
+use crate::transport::raft_client::RaftNetwork;
 
 #[derive(Default)]
 struct Fetching {
@@ -52,6 +56,42 @@ async fn a_new_origin_votes_only_once_its_application_is_complete() {
     application.is_complete.store(true, Ordering::SeqCst);
     nodes.wait_for_voters().await;
     nodes.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn this_version_is_required_only_once_the_data_folder_says_so() {
+    let nodes = Nodes::open(1).await;
+    let (cluster, folder) = (&nodes.clusters[0], nodes.clusters[0].inner.identity.folder());
+    let (format, moved) = (folder.path().join("format"), folder.path().join("moved"));
+    std::fs::rename(&format, &moved).unwrap();
+    assert!(!cluster.require_current_origins().await);
+    std::fs::rename(&moved, &format).unwrap();
+    assert!(cluster.require_current_origins().await && folder.bars_older_programs().unwrap());
+    nodes.close().await;
+}
+
+#[tokio::test]
+async fn a_single_origin_starts_while_its_vote_waits_for_disk_space() {
+    let folder = TestFolder::new();
+    let identity = Identity::init(folder.path(), std::time::SystemTime::now()).unwrap();
+    let config = Arc::new(open::raft_config(&options(PathBuf::new()).timings).unwrap());
+    let start = async |store: Store| {
+        let network = RaftNetwork(Arc::new(Links::new(None, None)));
+        let raft = Raft::new(identity.node(), config.clone(), network, store.log, store.machine);
+        let raft = Box::pin(raft).await.unwrap();
+        open::bootstrap(&raft, &identity, "", &store.disk_space).await.unwrap();
+        raft
+    };
+    start(Store::open(identity.folder().path()).unwrap()).await.shutdown().await.unwrap();
+
+    let mut store = None;
+    until("the store is closed", || {
+        store = Store::on_a_full_disk(identity.folder().path());
+        store.is_some()
+    })
+    .await;
+    tokio::time::pause();
+    assert_eq!(start(store.unwrap()).await.current_leader().await, None);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -3,6 +3,7 @@
 mod auction;
 mod backup;
 mod clients;
+mod full_disk;
 mod history;
 mod keeping;
 mod socket;

@@ -122,14 +122,13 @@ async fn every_receipt_outlasts_full_disks_damage_and_replaced_origins() {
                     (0..=random.below(3)).map(|more| &disks[(victim + more) % 3]).collect();
                 full.iter().for_each(|disk| disk.fill());
                 tokio::time::sleep(wait).await;
-                let is_killed = round % 4 == 2;
-                if is_killed {
-                    trio.members[victim].kill().await.expect("it was running");
+                if round % 4 == 2 {
+                    let node = &mut trio.members[victim];
+                    node.kill().await.expect("it was running");
+                    node.launch(None).expect("a process");
+                    node.listening().await.expect("it starts on its full disk");
                 }
                 full.iter().for_each(|disk| disk.empty());
-                if is_killed {
-                    trio.members[victim].restart().await.expect("it restarts");
-                }
                 trio.wait_healthy().await.expect("the cluster recovers");
             }
             1 => tokio::time::sleep(wait).await,
