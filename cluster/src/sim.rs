@@ -16,10 +16,6 @@
 //! network, disks, workload and election timeouts, but not openraft's tick phase or the polling
 //! order of tokio's `select!`. A failure may therefore need several runs to reproduce
 //! (`SIM_REPEAT=50`).
-//!
-//! Known issue: rarely (once in the 40 seeds from 5460) a follower lacks an entry that its leader
-//! considers acknowledged, and an openraft assertion stops the leader's task ("log reversion is not
-//! allowed"). No invariant was violated; the cause is unknown.
 
 mod bidders;
 mod chaos;
