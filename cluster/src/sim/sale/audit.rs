@@ -128,8 +128,8 @@ fn check_lots(entries: &[Value], books: &Books) -> Result<(), String> {
     for closing in closings() {
         let end = closing["closes_at"].as_u64().unwrap();
         let mut outages = books.outages.iter().filter(|it| it.end - it.start >= OUTAGE_MIN_MS);
-        if outages.any(|outage| (outage.start + IN_FLIGHT_MS..outage.end).contains(&end)) {
-            return Err(format!("lot {} closed while nobody could bid", closing["lot"]));
+        if let Some(outage) = outages.find(|it| (it.start + IN_FLIGHT_MS..it.end).contains(&end)) {
+            return Err(format!("a lot closed while nobody could bid, in {outage:?}: {closing}"));
         }
     }
     if let Some(closing) = closings().find(|entry| !books.closings.contains(&hash_of(entry))) {

@@ -1,7 +1,7 @@
 //! As the leader, commits the batches by which lots open and close on time, and confirms that bids
 //! get through while a lot that can be extended nears its end.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -36,20 +36,37 @@ struct Previous {
     slow_batches: u32,
 }
 
+/// The ends of the lots as the leader last saw them, by room and lot.
+#[derive(Default)]
+struct SeenEnds(BTreeMap<(String, String), u64>);
+
+impl SeenEnds {
+    /// Returns whether an end has passed before it could be seen. The batch that set it was then held
+    /// up, and no bidder knew of it in time.
+    fn update(&mut self, ends: BTreeMap<(String, String), u64>, now: u64) -> bool {
+        let seen = std::mem::replace(&mut self.0, ends);
+        self.0.iter().any(|(lot, end)| *end <= now && seen.get(lot).is_none_or(|seen| seen > end))
+    }
+}
+
 pub(super) async fn run(committer: &Committer) {
     let (node, replica) = (&committer.node, &committer.replica);
     let (mut changes, mut previous) = (replica.changes.subscribe(), None::<Previous>);
+    let mut seen = SeenEnds::default();
     loop {
         changes.mark_unchanged();
         let now = node.now();
-        let agenda = replica.rooms().agenda(now);
+        let (agenda, has_missed_an_end) = {
+            let mut rooms = replica.rooms();
+            (rooms.agenda(now), seen.update(rooms.watched_ends(now), now))
+        };
         let until = |time: u64| Duration::from_millis(time.saturating_sub(now));
         let pause = match agenda {
             Some(Agenda { from, due }) if from <= now && node.is_leader() => {
                 let since = previous.map_or(INTERVAL, |previous| previous.began.elapsed());
                 match INTERVAL.saturating_sub(since).min(until(due)) {
                     Duration::ZERO => {
-                        previous = Some(tick(committer, previous).await);
+                        previous = Some(tick(committer, previous, has_missed_an_end).await);
                         Duration::ZERO
                     }
                     pause => pause,
@@ -70,7 +87,11 @@ pub(super) async fn run(committer: &Committer) {
     }
 }
 
-async fn tick(committer: &Committer, previous: Option<Previous>) -> Previous {
+async fn tick(
+    committer: &Committer,
+    previous: Option<Previous>,
+    has_missed_an_end: bool,
+) -> Previous {
     let began = Instant::now();
     let mut notes = Vec::new();
     let (mut limit, mut slow_batches) = (OUTAGE_MIN, 0);
@@ -87,6 +108,7 @@ async fn tick(committer: &Committer, previous: Option<Previous>) -> Previous {
             None => Note::Interrupted,
         });
     }
+    notes.extend(has_missed_an_end.then_some(Note::Interrupted));
     notes.extend(blocked(committer));
     let committed = committer.commit(Vec::new(), notes).await;
     let time = committed

@@ -5,7 +5,7 @@
 //! and confirms each in the next. The lot closes once a time after its end is confirmed. If the
 //! confirmations break off, it is extended.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -93,6 +93,19 @@ impl Rooms {
     /// The rooms with a lot that is due, or that an outage would extend.
     pub(crate) fn attended(&self, now: u64) -> impl Iterator<Item = &String> {
         self.schedule.iter().take_while(move |(from, _)| *from <= now).map(|(_, room)| room)
+    }
+
+    /// The end of each lot that the leader's batches watch over, by room and lot.
+    pub(crate) fn watched_ends(&self, now: u64) -> BTreeMap<(String, String), u64> {
+        let mut ends = BTreeMap::new();
+        for room in self.attended(now) {
+            for (name, lot) in self.rooms.get(room).into_iter().flat_map(|room| &room.lots) {
+                let end =
+                    lot.movable_end().filter(|_| lot.extendable_from() <= Some(now + LEAD_MS));
+                ends.extend(end.map(|end| ((room.clone(), name.clone()), end)));
+            }
+        }
+        ends
     }
 
     pub(super) fn prepare_schedule(&mut self) {

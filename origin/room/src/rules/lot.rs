@@ -87,11 +87,14 @@ impl Lot {
         }
     }
 
+    /// Its end, if it can still be extended.
+    pub(super) fn movable_end(&self) -> Option<u64> {
+        self.terms.closes_at.filter(|_| !self.is_closed() && self.terms.extend_by_ms > 0)
+    }
+
     /// From when an outage would extend it, if it has an end that can move.
     pub(super) fn extendable_from(&self) -> Option<u64> {
-        let is_extendable = !self.is_closed() && self.terms.extend_by_ms > 0;
-        let closes_at = self.terms.closes_at.filter(|_| is_extendable)?;
-        Some(closes_at.saturating_sub(self.terms.extend_by_ms))
+        Some(self.movable_end()?.saturating_sub(self.terms.extend_by_ms))
     }
 
     /// Opens or closes the lot if that is due, and returns whether it has. One that can be extended

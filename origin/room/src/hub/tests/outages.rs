@@ -44,6 +44,26 @@ async fn an_outage_over_the_end_extends_the_lot_however_late_it_begins() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_end_that_is_set_and_passes_within_one_outage_does_not_close_the_lot() {
+    for is_new in [true, false] {
+        let world = World::start(3).await;
+        world.open_lot("sale", if is_new { "2" } else { "1" }).await;
+        let closes_at = Some(world.now() + 500);
+        let terms = LotTerms { closes_at, extend_by_ms: 5_000, ..LotTerms::default() };
+        let (hub, room) = (world.hub(1), name("sale"));
+        let put = async {
+            pass(0.1).await;
+            hub.perform(&room, "", Action::PutLot { lot: "1".into(), terms }).await
+        };
+        assert!(tokio::join!(world.lose_quorum(1.2), put).1.is_err());
+        pass(3.0).await;
+        assert_eq!(world.bid(2, "sale", 1).await["accepted"], true, "a new lot: {is_new}");
+        pass(10.0).await;
+        assert_eq!(world.lot("sale").await["state"], "closed");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_first_bid_after_an_outage_is_accepted() {
     let world = World::start(3).await;
     open(&world, "sale", 5_000).await;
