@@ -18,7 +18,7 @@ use headwater_live::sessions::{OpenError, Role, SessionCounters, SessionInfo, Se
 use headwater_live::streams::{PublishError, Streams};
 use headwater_media::codec::h264;
 use headwater_media::codec::opus::OpusConfig;
-use headwater_media::{ClockRate, Codec, MediaKind, MediaTime, StreamName};
+use headwater_media::{ClockRate, Codec, MediaKind, MediaTime, StreamName, WallTime};
 use openh264::OpenH264API;
 use openh264::encoder::{
     BitRate, Encoder, EncoderConfig, FrameRate, IntraFramePeriod, Profile, RateControlMode,
@@ -204,7 +204,7 @@ impl Generator {
         };
         // Empty if rate control skipped the frame.
         if !frame.payload.is_empty() {
-            self.push(self.video, frame)?;
+            self.push(self.video, frame, now)?;
         }
         while self.tone.position_micros() < now.micros() - self.start {
             let at = MediaTime::new(self.tone.position_samples(), ClockRate::OPUS);
@@ -215,15 +215,50 @@ impl Generator {
                 capture: Some(now),
                 payload: Bytes::from(self.tone.packet(self.start)?),
             };
-            self.push(self.audio, frame)?;
+            self.push(self.audio, frame, now)?;
         }
         Ok(self)
     }
 
-    fn push(&mut self, track: TrackId, frame: RawFrame) -> Result<(), PushError> {
+    /// A stream is dated from its first frame's arrival, and that frame is the slowest to encode. So
+    /// a frame counts as arriving when it was `drawn`, or later ones would be dated in the future.
+    fn push(&mut self, track: TrackId, frame: RawFrame, drawn: WallTime) -> Result<(), PushError> {
         let bytes = u64::try_from(frame.payload.len()).unwrap_or(u64::MAX);
         self.counters.bytes_in.fetch_add(bytes, Ordering::Relaxed);
         self.counters.frames_in.fetch_add(1, Ordering::Relaxed);
-        self.publisher.push(track, frame, self.clock.now())
+        self.publisher.push(track, frame, drawn)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use headwater_live::ownership::Standalone;
+    use headwater_live::streams::StreamsOptions;
+    use headwater_media::upstream::NoUpstream;
+    use headwater_media::{Item, Start, TrackName};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn frames_are_dated_when_they_were_drawn() {
+        let clock = Clock::start();
+        let streams = Streams::new(clock, StreamsOptions::default(), Standalone::new(), NoUpstream);
+        let (options, shutdown) = (DemoOptions::default(), CancellationToken::new());
+        let (name, sessions) = (options.stream.clone(), Sessions::new(clock, 1));
+        let demo = tokio::spawn(run(options, streams.clone(), sessions, clock, shutdown.clone()));
+
+        let broadcast = streams.wait(&name, Duration::from_secs(60)).await.unwrap();
+        let mut changes = broadcast.watch();
+        while broadcast.track(&TrackName::video()).is_none() {
+            assert!(changes.changed().await);
+        }
+        let mut cursor = broadcast.track(&TrackName::video()).unwrap().read(Start::Newest);
+        let Item::Group { group, .. } = cursor.next().await else { panic!("no group") };
+        let Item::Frame(first) = cursor.next().await else { panic!("no frame") };
+        let ahead = group.header().wall.micros_since(first.frame().unwrap().capture);
+        assert!(ahead.abs() < 1_000, "dated {ahead} µs after it was drawn");
+
+        shutdown.cancel();
+        demo.await.unwrap().unwrap();
     }
 }
