@@ -18,6 +18,11 @@ const MAP_BYTES: u64 = 100;
 const GAP_BYTES: u64 = 48;
 const DISCONTINUITY_BYTES: u64 = 21;
 
+/// Players start three target durations before the end of a live playlist. One more is a margin.
+const HOLD_BACK_TARGETS: f64 = 4.0;
+/// A start this far into a segment is within it on both tracks.
+const START_MARGIN_MICROS: i64 = 200_000;
+
 fn seconds(micros: i64) -> f64 {
     micros as f64 / 1e6
 }
@@ -56,15 +61,19 @@ impl Timeline {
 
     /// A clip starts within its first segment. A recording that still runs starts at its beginning.
     fn start_tag(&self) -> String {
-        match (self.selection, self.slots.first()) {
-            (Selection::Clip(from, _), Some(first)) => {
-                // hls.js counts from the first decode time. A little later, so that rounding does not show the frame before.
-                let offset =
-                    (from.0 - first.leader.segment.date).max(0) + first.leader.segment.lead + 2_000;
+        let Some(first) = self.slots.first().map(|it| &it.leader.segment) else {
+            return String::new();
+        };
+        // hls.js counts from the first decode time, and may skip frames if it starts before the first
+        // is shown. A little later, so that rounding does not show the frame before.
+        let shown = first.lead + 2_000;
+        match self.selection {
+            Selection::Clip(from, _) => {
+                let offset = (from.0 - first.date).max(0) + shown;
                 format!("#EXT-X-START:TIME-OFFSET={:.6},PRECISE=YES\n", seconds(offset))
             }
-            (Selection::Recording(_), _) => "#EXT-X-START:TIME-OFFSET=0\n".into(),
-            _ => String::new(),
+            Selection::Recording(_) => format!("#EXT-X-START:TIME-OFFSET={:.6}\n", seconds(shown)),
+            Selection::Dvr(..) => String::new(),
         }
     }
 
@@ -117,11 +126,14 @@ impl Timeline {
             .flat_map(|it| it.audio.iter().chain([&it.leader]))
             .map(|it| it.segment.duration)
             .max()?;
+        let target_seconds = seconds(target).round().max(1.0);
         let mut out = format!(
-            "#EXTM3U\n#EXT-X-VERSION:9\n#EXT-X-TARGETDURATION:{}\n{}",
-            seconds(target).round().max(1.0),
+            "#EXTM3U\n#EXT-X-VERSION:9\n#EXT-X-TARGETDURATION:{target_seconds}\n{}",
             self.start_tag()
         );
+        if is_dvr && !is_complete {
+            write_start_after_gap(&mut out, slots, target_seconds);
+        }
         // Growing would take up to twice as much.
         out.reserve_exact(usize::try_from(self.playlist_bytes_max()).unwrap_or(0));
         let _ = match (is_dvr, is_complete) {
@@ -179,6 +191,24 @@ impl Timeline {
     }
 }
 
+/// Starts players after a gap that is near the end: hls.js never plays if it starts within one.
+fn write_start_after_gap(out: &mut String, slots: &[Slot], target_seconds: f64) {
+    let has_audio = slots.iter().any(|slot| slot.audio.is_some());
+    let has_gap = |pair: &[Slot]| {
+        pair[1].leader.segment.seq - pair[0].leader.segment.seq > 1
+            || has_audio && pair[0].audio.is_none()
+    };
+    let Some(before) = slots.windows(2).rposition(has_gap) else { return };
+    let after = slots[before + 1..].iter().map(|slot| &slot.leader.segment);
+    let mut playable = after.skip_while(|segment| !segment.independent).peekable();
+    let Some(first) = playable.peek() else { return };
+    let margin = START_MARGIN_MICROS.min(first.duration / 2);
+    let left = seconds(playable.map(|segment| segment.duration).sum::<i64>() - margin);
+    if left < HOLD_BACK_TARGETS * target_seconds {
+        let _ = writeln!(out, "#EXT-X-START:TIME-OFFSET=-{left:.6}");
+    }
+}
+
 /// Names the keys and the init section, where they differ from those `named` last.
 fn write_format<'a>(
     out: &mut String,
@@ -212,4 +242,82 @@ fn write_gaps(out: &mut String, before: &Slot, next: &Slot, target: i64) {
 
 fn write_gap(out: &mut String, micros: i64) {
     let _ = writeln!(out, "#EXT-X-GAP\n#EXTINF:{:.6},\ngap.m4s", seconds(micros));
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::index::{Entries, RecordingId, Segment};
+
+    const LEAD_MICROS: i64 = 80_000;
+
+    fn recording() -> RecordingId {
+        RecordingId::at(WallTime(0))
+    }
+
+    fn dvr() -> Selection {
+        Selection::Dvr(recording(), Duration::from_secs(3_600))
+    }
+
+    /// The segments with these numbers, of one second each.
+    fn timeline(selection: Selection, video: &[u64], audio: &[u64]) -> Timeline {
+        let entry = |track, seq: u64| {
+            let (codecs, keys, date) = (String::new(), String::new(), seq as i64 * 1_000_000);
+            let format = Format { track, init: 0, rate: 1, codecs, shape: (1, 1), keys };
+            let segment = Segment {
+                seq,
+                discontinuity: 0,
+                date,
+                start: date,
+                lead: if track == TrackKind::Video { LEAD_MICROS } else { 0 },
+                duration: 1_000_000,
+                bytes: 1,
+                independent: true,
+            };
+            Entry { recording: recording(), format: format.into(), segment }
+        };
+        let video = video.iter().map(|seq| entry(TrackKind::Video, *seq));
+        let audio = audio.iter().map(|seq| entry(TrackKind::Audio, *seq));
+        Timeline::new(&[Entries::new(video.chain(audio).collect())], selection, 0..i64::MAX)
+    }
+
+    /// The start that the media playlists name, which is the same in both.
+    fn start(timeline: &Timeline, is_complete: bool) -> Option<String> {
+        let [video, audio] = [TrackKind::Video, TrackKind::Audio].map(|track| {
+            let playlist = timeline.playlist(track, is_complete).unwrap();
+            let named = |line: &str| Some(line.strip_prefix("#EXT-X-START:TIME-OFFSET=")?.into());
+            playlist.lines().find_map(named)
+        });
+        assert_eq!(video, audio);
+        video
+    }
+
+    #[test]
+    fn a_recording_starts_where_its_first_frame_is_shown() {
+        let whole = timeline(Selection::Recording(recording()), &[0, 1], &[0, 1]);
+        assert_eq!(start(&whole, true).unwrap(), "0.082000");
+        assert_eq!(start(&whole, false).unwrap(), "0.082000");
+    }
+
+    #[test]
+    fn dvr_starts_after_a_gap_until_players_would_by_themselves() {
+        let start_of = |numbers: &[u64]| start(&timeline(dvr(), numbers, numbers), false);
+        assert_eq!(start_of(&[0, 1]), None);
+        assert_eq!(start_of(&[0, 1, 9]).unwrap(), "-0.800000");
+        assert_eq!(start_of(&[0, 2, 3, 9, 10, 11, 12]).unwrap(), "-3.800000");
+        assert_eq!(start_of(&[0, 1, 9, 10, 11, 12, 13]), None);
+    }
+
+    #[test]
+    fn dvr_starts_after_a_gap_in_its_audio() {
+        let late = timeline(dvr(), &[0, 1, 2, 3, 4], &[0, 1, 3, 4]);
+        assert_eq!(start(&late, false).unwrap(), "-1.800000");
+    }
+
+    #[test]
+    fn dvr_that_has_ended_starts_at_its_beginning() {
+        assert_eq!(start(&timeline(dvr(), &[0, 9], &[0, 9]), true), None);
+    }
 }

@@ -158,6 +158,22 @@ test('a recording goes on at another origin, and the killed one uploads its spoo
   await playInHlsJs(third.url + playlist, ({ time, duration }) => time > duration - 0.3);
 });
 
+test('DVR plays for a viewer who joins just after a gap', async (t) => {
+  const node = await startNode('record-gap', { env: { HEADWATER_RECORD: `[{streams="**",to="${folder}/gap"}]` } });
+  const encoder = publishRtmp('record-gap-encoder', node, 'live/gap', SMALL);
+  t.after(() => Promise.all([encoder.kill(), node.kill()]));
+  const { id } = await until('it is recorded', async () => (await recordingsOf(node, 'live/gap'))[0]);
+  const route = '/api/v1/streams/live/gap/-/record';
+  await send(node, 'POST', `${route}/pause`);
+  await sleep(5000);
+  const page = await openPlayer(fixture.browser, fixture.players, 'hls.js');
+  await send(node, 'POST', route);
+  await until('the gap is listed', async () => (await downloadText(`${node.url}/vod/live/gap/-/video.m3u8?dvr=1h&recording=${id}`)).includes('#EXT-X-GAP'));
+  await page.evaluate((url) => window.play('hls.js', url), `${node.url}/hls/live/gap/index.m3u8?dvr=1h`);
+  await until('it plays', () => page.evaluate(() => window.counts().video > 60));
+  await page.context().close();
+});
+
 test('a folder: started, paused and stopped by the API, only for viewers of the stream, and deleted when old', async (t) => {
   const access = await serve(({ body }) => ({ status: JSON.parse(body).action === 'read' && JSON.parse(body).token !== 'paid' ? 403 : 200, body: '{"admin": true}' }));
   const node = await startNode('record-folder', { env: { HEADWATER_AUTH__WEBHOOK: `${access.url}/`,
