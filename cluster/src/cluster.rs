@@ -32,6 +32,7 @@ mod versions;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use headwater_media::id::StreamName;
@@ -90,6 +91,7 @@ struct Inner {
     fault: tokio_watch::Sender<Option<Fault>>,
     /// Space on the log's disk; unused on a relay.
     disk_space: Arc<DiskSpace>,
+    is_low_on_space: AtomicBool,
     stop: CancellationToken,
 }
 
@@ -228,6 +230,12 @@ impl Cluster {
     #[must_use]
     pub fn fault(&self) -> tokio_watch::Receiver<Option<Fault>> {
         self.inner.fault.subscribe()
+    }
+
+    /// Whether the data folder's disk lacks the space to refill what a start took from its reserve.
+    #[must_use]
+    pub fn is_low_on_space(&self) -> bool {
+        self.inner.is_low_on_space.load(Ordering::Relaxed)
     }
 
     /// Counts of refusals on the cluster port; `None` without an endpoint.

@@ -46,7 +46,7 @@ impl fmt::Display for Fault {
             ),
             Fault::DiskFull => f.write_str(
                 "the disk that has the node's data folder is full: live streams go on, and no new ones \
-                 begin here until space is freed",
+                 begin here until space is freed. Bids need a majority of origins that can write",
             ),
             Fault::Stopped(why) => write!(
                 f,

@@ -7,6 +7,7 @@ use std::future::Future;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant, SystemTime};
 
 use openraft::{Config, Raft, SnapshotPolicy};
@@ -182,6 +183,7 @@ fn new_inner(
         application: None,
         call_handler: Mutex::new(None),
         fault: tokio_watch::Sender::new(None),
+        is_low_on_space: AtomicBool::new(false),
         disk_space: Arc::default(),
         stop: CancellationToken::new(),
         identity,

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::Inner;
@@ -15,7 +16,9 @@ pub(super) async fn run(cluster: Arc<Inner>) {
     loop {
         let reserve = Reserve::in_folder(cluster.identity.folder().path());
         let refilled = tokio::task::spawn_blocking(move || reserve.refill()).await;
-        let failure = refilled.map_err(io::Error::other).flatten().err();
+        let refilled = refilled.map_err(io::Error::other).flatten();
+        cluster.is_low_on_space.store(matches!(refilled, Ok(false)), Ordering::Relaxed);
+        let failure = refilled.err();
         if let Some(error) = failure.as_ref().filter(|_| !has_warned) {
             tracing::warn!(%error, "cannot set space aside: the node may not start on a full disk");
         }

@@ -40,22 +40,23 @@ impl Reserve {
         Ok(())
     }
 
-    /// Writes the missing pieces, as far as the disk can spare the space.
-    pub(crate) fn refill(&self) -> io::Result<()> {
+    /// Writes the missing pieces, as far as the disk can spare the space. Returns whether the
+    /// reserve is complete.
+    pub(crate) fn refill(&self) -> io::Result<bool> {
         let is_whole =
             |piece: &Path| fs::metadata(piece).is_ok_and(|it| it.len() == PIECE_BYTES as u64);
         for piece in self.pieces().filter(|piece| !is_whole(piece)) {
             let space = rustix::fs::statvfs(&self.folder)?;
             if space.f_bavail.saturating_mul(space.f_frsize) < FREE_MIN {
-                break;
+                return Ok(false);
             }
             match write_piece(&piece) {
                 // A quota does not show in the free space.
-                Err(error) if is_full(&error) => break,
+                Err(error) if is_full(&error) => return Ok(false),
                 written => written?,
             }
         }
-        Ok(())
+        Ok(true)
     }
 
     fn pieces(&self) -> impl Iterator<Item = PathBuf> {
@@ -107,10 +108,10 @@ mod tests {
         assert_eq!(sizes(&folder), [PIECE_BYTES as u64; PIECES - 1]);
 
         symlink("/dev/full", folder.path().join("reserve.0")).unwrap();
-        reserve.refill().expect("a full disk only puts it off");
+        assert!(!reserve.refill().expect("a full disk only puts it off"));
         assert_eq!(sizes(&folder), [PIECE_BYTES as u64; PIECES - 1]);
         fs::write(folder.path().join("reserve.1"), "cut short by a crash").unwrap();
-        reserve.refill().unwrap();
+        assert!(reserve.refill().unwrap());
         assert_eq!(sizes(&folder), [PIECE_BYTES as u64; PIECES]);
     }
 

@@ -356,6 +356,10 @@ fn description(answer: &Json) -> String {
             name_of(origin)
         );
     }
+    if is(answer, "low_on_space") {
+        out += "WARNING: this node's disk is nearly full, and the node may not start again. Free \
+                some space\n";
+    }
     if let Some(warning) = answer.get("warning").and_then(Json::as_str) {
         out += &format!("WARNING: {warning}\n");
     }

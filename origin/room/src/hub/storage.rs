@@ -129,8 +129,9 @@ impl Committer {
         let mut faults = Vec::new();
         if logs.write_error.is_some() || is_backlogged {
             faults.push(format!(
-                "it cannot write the rooms' logs ({}). {} entries wait; past [rooms] unwritten it \
-                 takes no bids. Free some space, or mend its disk",
+                "it cannot write the rooms' logs ({}). {} entries wait; it takes no bids past \
+                 [rooms] unwritten, or while no majority of the origins can write. Free some \
+                 space, or mend its disk",
                 logs.write_error.as_deref().unwrap_or("the disk is too slow"),
                 logs.unwritten_entries(),
             ));

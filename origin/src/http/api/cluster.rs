@@ -87,6 +87,8 @@ struct Status {
     /// Origins that run an older version, or that this one has not heard from, while the cluster
     /// still admits older ones.
     older_origins: Vec<u64>,
+    /// This node's disk is too full for its reserve.
+    low_on_space: bool,
 }
 
 #[derive(Serialize)]
@@ -132,6 +134,7 @@ async fn status(Reader { app, services, is_operator }: Reader) -> Result<Respons
         cluster,
         room_faults: room_faults(services.as_deref(), is_operator),
         older_origins: older.into_iter().map(|node| node.0).collect(),
+        low_on_space: app.cluster.is_low_on_space(),
     }))
 }
 

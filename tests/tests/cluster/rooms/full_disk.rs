@@ -27,6 +27,15 @@ async fn assert_readable(node: &Member, receipts: &[Value]) {
     assert!(saved.status.success(), "{}", saved.err);
 }
 
+async fn until_warning_is(node: &Member, is_shown: bool) {
+    until("the status tells whether the disk is nearly full", || async {
+        let status = node.command("cluster status").await.expect("the command");
+        status.status.success() && status.out.contains("nearly full") == is_shown
+    })
+    .await
+    .expect("no timeout");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_origin_with_a_full_disk_is_backed_up_and_starts_again() {
     let settings = [GUESTS, ("ROOMS__SUBJECT_RATE", "0"), ("ROOMS__ADDRESS_RATE", "0")];
@@ -62,8 +71,10 @@ async fn an_origin_with_a_full_disk_is_backed_up_and_starts_again() {
         assert_readable(node, &receipts).await;
     }
     assert!(node.log().contains("starts with space from its reserve"));
+    until_warning_is(node, true).await;
 
     disk.empty();
     node.ready().await.expect("it recovers");
+    until_warning_is(node, false).await;
     assert_eq!(bid(node, 100_000).await["accepted"], true);
 }
