@@ -1,5 +1,6 @@
 //! Raises the limit on open files and divides it among all that clients can make the node open.
 
+use headwater_http::server::SEGMENT_FILES_MAX;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::config::Config;
@@ -16,8 +17,6 @@ const OUTGOING_DIVISOR: usize = 20;
 const WEBRTC_DIVISOR: usize = 16;
 const SEGMENT_FILES_DIVISOR: usize = 32;
 const RTMP_DIVISOR: usize = 4;
-/// Files of popular segments, if descriptors are plentiful.
-pub(crate) const SEGMENT_FILES_MAX: usize = 64;
 
 /// The most descriptors that each use may hold.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -23,7 +23,7 @@ pub fn credentials(text: &str) {
 
 /// The bytes that an HTTP client sends.
 pub fn http_head(bytes: &[u8]) {
-    crate::http::fuzz_target(bytes);
+    headwater_http::fuzz_target(bytes);
     crate::quality::Report::parse([&*String::from_utf8_lossy(bytes)]);
 }
 

@@ -30,7 +30,11 @@ mod steering;
 mod stream_rules;
 mod telemetry;
 mod webhooks;
-pub mod whip;
 
 #[doc(hidden)]
 pub use deprecated::{auth, clock, ingest, packager, pictures, sessions, streams, transcode};
+
+/// The receiving end of a WHIP session.
+pub mod whip {
+    pub use headwater_whip::WhipSink;
+}

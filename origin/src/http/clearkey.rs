@@ -1,5 +1,6 @@
 //! `POST /drm/clearkey`: ClearKey licences (W3C Encrypted Media Extensions), for clients that may play.
 
+use headwater_http::cors::{ANY_ORIGIN, preflight};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,8 +20,7 @@ use http::request::Parts;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::rooms::{ANY_ORIGIN, preflight};
-use super::service::Peer;
+use super::server::Peer;
 use super::{App, NodeServices, Problem, body, errors, params};
 use crate::drm::KeyRequest;
 

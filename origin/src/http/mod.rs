@@ -1,27 +1,11 @@
 //! The HTTP listener and its routes.
 
 pub mod api;
-mod body;
-mod body_guard;
 mod clearkey;
-mod direct;
-mod early_errors;
-mod errors;
-pub mod health;
 mod hls_audio;
-pub(crate) mod http3;
-mod hyper_connection;
-mod idle;
-mod params;
-pub mod problem;
 mod reports;
-mod response_budget;
 mod rooms;
 mod routes;
-pub mod server;
-mod service;
-mod stall;
-mod tls;
 mod vod;
 pub mod webrtc;
 
@@ -31,10 +15,10 @@ use std::sync::{Arc, OnceLock};
 pub use api::Quorum;
 use arc_swap::ArcSwapOption;
 pub use body::SDP_BYTES_MAX;
-pub(crate) use direct::fuzz_target;
 use headwater_access::{Access, Action, Grant, Protocol};
 use headwater_cluster::cluster::Cluster;
 use headwater_hls::packager::Packager;
+use headwater_http::{body, body_guard, errors, params};
 use headwater_live::clock::Clock;
 use headwater_live::sessions::Sessions;
 use headwater_live::streams::Streams;
@@ -66,6 +50,21 @@ use crate::sources::Sources;
 use crate::steering::Steering;
 use crate::stream_rules::StreamRules;
 use crate::telemetry::Telemetry;
+
+/// Liveness and readiness of the node's components.
+pub mod health {
+    pub use headwater_http::health::{Health, Report};
+}
+
+/// Error responses as `application/problem+json`.
+pub mod problem {
+    pub use headwater_http::problem::{PROBLEM_TYPE, Problem};
+}
+
+/// The HTTP listener.
+pub mod server {
+    pub use headwater_http::server::{HttpOptions, HttpServer, Local, Peer, Service};
+}
 
 /// The bound listener addresses; `None` for disabled listeners.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]

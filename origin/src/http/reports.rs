@@ -1,5 +1,6 @@
 //! What players tell the node besides their requests: CMCD events, and questions to the steering server.
 
+use headwater_http::cors::{ANY_ORIGIN, preflight};
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 
@@ -14,8 +15,7 @@ use http::header::CACHE_CONTROL;
 use http::request::Parts;
 
 use super::params::{self, PathParam};
-use super::rooms::{ANY_ORIGIN, preflight};
-use super::service::Peer;
+use super::server::Peer;
 use super::{App, NodeServices, Problem, body, errors};
 use crate::quality::Report;
 use crate::steering::Question;

@@ -1,5 +1,8 @@
 //! The route table, and the handlers for health, metrics and pages.
 
+use headwater_http::http3;
+use headwater_http::response_budget::{self, ResponseLimit};
+use http_body_util::Full;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,10 +30,9 @@ use tower::ServiceExt as _;
 
 use super::health::Report;
 use super::params::PathParam;
-use super::response_budget::{self, ResponseLimit};
-use super::service::{Peer, Service};
+use super::server::{Peer, Service};
 use super::{
-    App, NodeServices, Problem, api, clearkey, errors, http3, params, reports, rooms, vod, webrtc,
+    App, NodeServices, Problem, api, clearkey, errors, params, reports, rooms, vod, webrtc,
 };
 use crate::assets;
 
@@ -179,6 +181,12 @@ impl Service for Routes {
     }
 }
 
+impl http3::Responder for Routes {
+    async fn respond(&self, request: Request<Full<Bytes>>) -> Response {
+        Self::respond(self, request).await
+    }
+}
+
 fn is_media(path: &str) -> bool {
     // `/dash/whip` and `/dash/whep` are endpoints of a stream called `dash`.
     path.starts_with("/hls/") || path.starts_with("/dash/") && path.ends_with(".mpd")
@@ -186,13 +194,13 @@ fn is_media(path: &str) -> bool {
 
 /// The routes served by axum.
 pub(super) fn router(app: &Arc<App>) -> Router {
+    let response_bytes = app.config.values().limits.api_answers.bytes();
+    let response_limit = ResponseLimit::new(app.access.clone(), response_bytes);
     let api_routes = Router::new().route("/metrics", get(metrics)).merge(api::router());
     Router::new()
         .route("/healthz", get(healthz))
         .route("/readyz", get(readyz))
-        .merge(
-            api_routes.layer(from_fn_with_state(ResponseLimit::new(app), response_budget::enforce)),
-        )
+        .merge(api_routes.layer(from_fn_with_state(response_limit, response_budget::enforce)))
         .merge(webrtc::router())
         .merge(rooms::router())
         .merge(reports::router())

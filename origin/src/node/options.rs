@@ -1,5 +1,6 @@
 //! Maps configuration keys to the options of each component.
 
+use headwater_http::server::{HttpLimits, HttpOptions};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -27,7 +28,6 @@ use headwater_transcode::video::{Ladder, VideoOptions};
 use crate::bridge::TreeOverrides;
 use crate::config::{Config, HlsAudio, HostPort, RawConfig, SecondPublisher, When};
 use crate::fd_limit::Budget;
-use crate::http::server::{HttpLimits, HttpOptions};
 use crate::http::webrtc::TcpLimit;
 use crate::http::{App, SDP_BYTES_MAX};
 

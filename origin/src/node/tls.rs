@@ -1,5 +1,6 @@
 //! Binds the listeners for HTTPS, HTTP/3 and RTMPS, and keeps their certificates current.
 
+use headwater_http::http3::Http3Server;
 use std::sync::Arc;
 
 use anyhow::Context as _;
@@ -15,7 +16,6 @@ use headwater_tls::{
 use super::{bind_rtmp, cannot_listen, options};
 use crate::config::{self, AcmeChallenge};
 use crate::http::App;
-use crate::http::http3::Http3Server;
 use crate::http::server::{HttpOptions, HttpServer};
 
 /// The node's TLS listeners.

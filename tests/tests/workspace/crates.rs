@@ -19,12 +19,15 @@ const GRAPH: &[(&str, &[&str])] = &[
     ("origin/transcode", &["live", "media"]),
     ("origin/room", &["access", "media"]),
     ("origin/record", &["hls", "media"]),
+    ("origin/http", &["access", "hls", "live", "media"]),
+    ("origin/whip", &["live", "media", "sfu"]),
     (
         "origin",
         &[
             "access",
             "cluster",
             "hls",
+            "http",
             "live",
             "media",
             "record",
@@ -35,6 +38,7 @@ const GRAPH: &[(&str, &[&str])] = &[
             "srt",
             "tls",
             "transcode",
+            "whip",
         ],
     ),
     ("loadtest", &["media", "relay", "rtmp"]),

@@ -29,7 +29,7 @@ use super::{Operator, Reader, invalid, json};
 use crate::backup::About;
 use crate::config::{ExtendedCluster, Input, NodeRole, Value};
 use crate::http::params::{self, PathParam};
-use crate::http::service::Peer;
+use crate::http::server::Peer;
 use crate::http::{App, NodeServices, Problem, errors};
 use crate::node::SECRET_HEADER;
 

@@ -45,7 +45,7 @@ use self::view::{
     RenditionView, StreamWithRenditions, StreamsWithRenditions, SubjectSession, SubjectSessionList,
 };
 use super::params::PathParam;
-use super::service::Peer;
+use super::server::Peer;
 use super::{App, NodeServices, Problem, body, errors, params};
 #[doc(hidden)]
 pub use crate::deprecated::http::api::*;

@@ -1,5 +1,6 @@
 //! `/api/v1/rooms/{stream}`: a room's state and log, its lots and polls, moderation, and its deletion.
 
+use headwater_http::cors::{ANY_ORIGIN, preflight};
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -28,8 +29,8 @@ use super::{json, request};
 use crate::ads::is_web_url;
 use crate::config::{Input, Value as _};
 use crate::http::params::{self, PathParam};
-use crate::http::rooms::{ANY_ORIGIN, Visit, preflight, problem};
-use crate::http::service::Peer;
+use crate::http::rooms::{Visit, problem};
+use crate::http::server::Peer;
 use crate::http::{App, NodeServices, Problem};
 
 const CHOICES: std::ops::RangeInclusive<usize> = 2..=20;

@@ -14,7 +14,7 @@ use http::{Method, StatusCode};
 use super::cluster::shared_problem;
 use super::{ad_breaks, json, recordings};
 use crate::http::params::{self, PathParam};
-use crate::http::service::Peer;
+use crate::http::server::Peer;
 use crate::http::{App, NodeServices, Problem};
 use crate::recordings::Command;
 use crate::shared_map::{ChangeError, Unreadable};

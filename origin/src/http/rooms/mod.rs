@@ -2,6 +2,7 @@
 
 mod listening;
 
+use headwater_http::cors::{ANY_ORIGIN, preflight};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -17,33 +18,18 @@ use headwater_media::StreamName;
 use headwater_room::hub::Client;
 use headwater_room::message::{self, NAME_MAX, Refused};
 use http::StatusCode;
-use http::header::{
-    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
-    ACCESS_CONTROL_MAX_AGE, CACHE_CONTROL, CONTENT_TYPE, HeaderValue, RETRY_AFTER,
-};
+use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use http::request::Parts;
 use serde_json::{Value, json};
 
 use self::listening::Listening;
 use super::params::{self, PathParam};
 use super::problem::PROBLEM_TYPE;
-use super::service::Peer;
+use super::server::Peer;
 use super::{App, NodeServices, Problem, body, errors};
-
-/// Pages of any origin may use a room: tokens decide, never cookies.
-pub(super) const ANY_ORIGIN: [(http::HeaderName, &str); 1] = [(ACCESS_CONTROL_ALLOW_ORIGIN, "*")];
 
 pub(super) fn router() -> Router<Arc<App>> {
     Router::new().route("/rooms/{*stream}", get(listen).post(send).options(preflight))
-}
-
-pub(super) async fn preflight() -> Response {
-    let headers = [
-        (ACCESS_CONTROL_ALLOW_METHODS, "GET, POST, PUT, DELETE"),
-        (ACCESS_CONTROL_ALLOW_HEADERS, "Authorization, Content-Type, Last-Event-ID"),
-        (ACCESS_CONTROL_MAX_AGE, "86400"),
-    ];
-    (StatusCode::NO_CONTENT, ANY_ORIGIN, headers).into_response()
 }
 
 /// A request to a room.

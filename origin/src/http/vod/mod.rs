@@ -9,6 +9,7 @@ mod playlist;
 mod problems;
 mod target;
 
+use headwater_http::cors::{ANY_ORIGIN, preflight};
 use std::collections::HashSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -30,8 +31,7 @@ use self::problems::{invalid, not_found, not_served, storage_failed};
 use self::target::Target;
 use super::body_guard::{Guard, guarded};
 use super::params::{self, PathParam};
-use super::rooms::{ANY_ORIGIN, preflight};
-use super::service::Peer;
+use super::server::Peer;
 use super::{App, NodeServices, Problem, errors};
 
 pub(super) fn router() -> Router<Arc<App>> {

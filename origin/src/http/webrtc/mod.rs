@@ -31,7 +31,7 @@ pub use sessions::WebRtcSessions;
 pub(crate) use tcp_slots::TcpLimit;
 
 use super::params::PathParam;
-use super::service::{Local, Peer};
+use super::server::{Local, Peer};
 use super::{App, NodeServices, Problem, body, errors, params};
 use crate::telemetry::Trace;
 

@@ -22,9 +22,9 @@ use tokio::time::timeout;
 use tokio_rustls::rustls::ServerConfig;
 use tokio_util::sync::CancellationToken;
 
-use super::server::OPERATOR_RESERVE;
-use super::service::{HEADER_BYTES_MAX, HttpOptions, Peer};
-use super::{Routes, SDP_BYTES_MAX};
+use crate::body::SDP_BYTES_MAX;
+use crate::server::OPERATOR_RESERVE;
+use crate::service::{HEADER_BYTES_MAX, HttpOptions, Peer};
 
 /// Concurrent requests per connection. A player makes about ten.
 const STREAMS_MAX: u32 = 64;
@@ -38,8 +38,17 @@ const CLOSE_DELAY: Duration = Duration::from_millis(300);
 
 type Stream = RequestStream<h3_quinn::BidiStream<Bytes>, Bytes>;
 
+/// Answers the requests.
+pub trait Responder: Send + Sync + 'static {
+    /// The request carries the [`Peer`] extension.
+    fn respond(
+        &self,
+        request: Request<Full<Bytes>>,
+    ) -> impl Future<Output = axum::response::Response> + Send;
+}
+
 /// A bound listener.
-pub(crate) struct Http3Server {
+pub struct Http3Server {
     endpoint: Endpoint,
     options: HttpOptions,
     access: Access,
@@ -47,7 +56,7 @@ pub(crate) struct Http3Server {
 }
 
 impl Http3Server {
-    pub(crate) fn bind(
+    pub fn bind(
         options: HttpOptions,
         tls: Arc<ServerConfig>,
         access: Access,
@@ -75,9 +84,9 @@ impl Http3Server {
     }
 
     /// Serves until `drain`, then lets requests in flight finish. `force` closes what remains.
-    pub(crate) async fn run(
+    pub async fn run(
         self,
-        routes: Arc<Routes>,
+        routes: Arc<impl Responder>,
         drain: CancellationToken,
         force: CancellationToken,
     ) {
@@ -101,7 +110,7 @@ impl Http3Server {
                     Connection { routes: Arc::clone(&routes), peer, options: self.options };
                 let drain = drain.clone();
                 connections.spawn(async move {
-                    if let Err(error) = connection.serve(incoming, drain).await {
+                    if let Err(error) = Arc::new(connection).serve(incoming, drain).await {
                         tracing::debug!(%peer, %error, "HTTP/3 connection ended");
                     }
                     drop(slot);
@@ -122,21 +131,24 @@ fn refuse(incoming: Incoming) {
 }
 
 /// Advertises HTTP/3 on the port that the client used, which differs from ours behind NAT.
-pub(super) fn alt_svc<B>(request: &Request<B>) -> Option<HeaderValue> {
+pub fn alt_svc<B>(request: &Request<B>) -> Option<HeaderValue> {
     let host = || Authority::try_from(request.headers().get(HOST)?.as_bytes()).ok();
     let port = request.uri().authority().cloned().or_else(host)?.port_u16().unwrap_or(443);
     format!("h3=\":{port}\"; ma=3600").try_into().ok()
 }
 
-#[derive(Clone)]
-struct Connection {
-    routes: Arc<Routes>,
+struct Connection<R> {
+    routes: Arc<R>,
     peer: SocketAddr,
     options: HttpOptions,
 }
 
-impl Connection {
-    async fn serve(self, incoming: Incoming, drain: CancellationToken) -> anyhow::Result<()> {
+impl<R: Responder> Connection<R> {
+    async fn serve(
+        self: Arc<Self>,
+        incoming: Incoming,
+        drain: CancellationToken,
+    ) -> anyhow::Result<()> {
         let _open = Open::new(metrics::gauge!("headwater_http_connections"));
         let handshake = async {
             let quic = h3_quinn::Connection::new(incoming.await?);
@@ -152,7 +164,7 @@ impl Connection {
         loop {
             tokio::select! {
                 request = connection.accept() => match request? {
-                    Some(request) => drop(requests.spawn(self.clone().answer(request))),
+                    Some(request) => drop(requests.spawn(Arc::clone(&self).answer(request))),
                     None => break,
                 },
                 Some(answered) = requests.join_next() => if let Err(error) = answered? {
@@ -169,7 +181,7 @@ impl Connection {
     }
 
     async fn answer(
-        self,
+        self: Arc<Self>,
         request: RequestResolver<h3_quinn::Connection, Bytes>,
     ) -> anyhow::Result<()> {
         let HttpOptions { header_timeout, write_timeout, .. } = self.options;

@@ -18,11 +18,13 @@ use tokio::task::JoinSet;
 use tokio_rustls::rustls::ServerConfig;
 use tokio_util::sync::CancellationToken;
 
-use super::direct::{BodyFiles, Ended};
-use super::service::{CloseCause, HEADER_BYTES_MAX, ServerContext, ShutdownSignal};
 pub use super::service::{HttpOptions, Local, Peer, Service};
-use super::{direct, early_errors, hyper_connection, tls};
-use crate::fd_limit::SEGMENT_FILES_MAX;
+use crate::direct::{BodyFiles, Ended};
+use crate::service::{CloseCause, HEADER_BYTES_MAX, ServerContext, ShutdownSignal};
+use crate::{direct, early_errors, hyper_connection, tls};
+
+/// Files of popular segments, if descriptors are plentiful.
+pub const SEGMENT_FILES_MAX: usize = 64;
 
 /// Concurrent streams per HTTP/2 connection. A player uses about ten; a shared proxy opens more
 /// connections.
@@ -33,7 +35,7 @@ const H2_QUEUE_BYTES: usize = 64 << 10;
 const H2_PING_INTERVAL: Duration = Duration::from_secs(20);
 const H2_PING_TIMEOUT: Duration = Duration::from_secs(20);
 /// This machine's connections beyond the limit, so that the operator can reach a full node.
-pub(super) const OPERATOR_RESERVE: usize = 8;
+pub(crate) const OPERATOR_RESERVE: usize = 8;
 /// Grace period before an idle connection may be evicted, so that polling players keep theirs.
 const IDLE_GRACE: Duration = Duration::from_secs(10);
 
@@ -44,11 +46,11 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 const ACCEPT_FAILURES_PER_LOG: u64 = 200;
 
 /// The limits that a node sets besides [`HttpOptions`], whose fields are fixed.
-pub(crate) struct HttpLimits {
+pub struct HttpLimits {
     /// The part of the connections that one address may hold.
-    pub(crate) share: ClientShare,
+    pub share: ClientShare,
     /// Maximum temporary files of popular segments.
-    pub(crate) segment_files: usize,
+    pub segment_files: usize,
 }
 
 /// A bound listener.
@@ -69,12 +71,16 @@ impl HttpServer {
         Ok(Self { listener: listen::tcp(options.listen)?, options, limits, tls: None })
     }
 
-    pub(crate) fn with_limits(self, limits: HttpLimits) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_limits(self, limits: HttpLimits) -> Self {
         Self { limits, ..self }
     }
 
     /// Serves HTTPS. `access` limits each client's handshakes.
-    pub(crate) fn with_tls(self, config: Arc<ServerConfig>, access: Access) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_tls(self, config: Arc<ServerConfig>, access: Access) -> Self {
         Self { tls: Some((config, access)), ..self }
     }
 

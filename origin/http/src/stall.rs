@@ -8,21 +8,21 @@ use std::time::{Duration, Instant};
 use axum::body::{Body, HttpBody as _};
 use parking_lot::Mutex;
 
-use super::body_guard::{Guard, guarded};
-use super::idle::InFlight;
+use crate::body_guard::{Guard, guarded};
+use crate::idle::InFlight;
 
 /// Minimum average read rate after the initial timeout. A slower client could only play audio,
 /// whose responses are small.
 const MIN_BYTES_PER_SECOND: u32 = 64 << 10;
 
 /// Extra time allowed for a response of this size.
-pub(super) fn time_for(bytes: usize) -> Duration {
+pub(crate) fn time_for(bytes: usize) -> Duration {
     Duration::from_secs(bytes as u64) / MIN_BYTES_PER_SECOND
 }
 
 /// The response bodies of one connection.
 #[derive(Debug)]
-pub(super) struct Bodies {
+pub(crate) struct Bodies {
     /// Maximum time a client may read nothing.
     timeout: Duration,
     open: Mutex<Open>,
@@ -49,13 +49,13 @@ impl Open {
 }
 
 impl Bodies {
-    pub(super) fn new(timeout: Duration) -> Self {
+    pub(crate) fn new(timeout: Duration) -> Self {
         let open = Open { bodies: Vec::new(), prune_at: PRUNE_MIN };
         Self { timeout, open: Mutex::new(open) }
     }
 
     /// Watches a response body. The request stays in flight until the body is sent.
-    pub(super) fn watch(&self, body: Body, in_flight: InFlight) -> Body {
+    pub(crate) fn watch(&self, body: Body, in_flight: InFlight) -> Body {
         if body.is_end_stream() {
             return body;
         }
@@ -65,7 +65,7 @@ impl Bodies {
     }
 
     /// Counts bodies past their deadline, and prunes finished ones.
-    pub(super) fn stalled(&self) -> usize {
+    pub(crate) fn stalled(&self) -> usize {
         let now = Instant::now();
         let mut stalled = 0;
         self.open.lock().bodies.retain(|backlog| {

@@ -1,5 +1,5 @@
 //! WHIP ingest: passes a session's frames from the SFU's threads to its [`Publisher`]. Frames are
-//! timed by their capture times, which are aligned across tracks. Signalling is in `http::webrtc`.
+//! timed by their capture times, which are aligned across tracks. Signalling is not here.
 
 mod parser;
 mod sdp;

@@ -7,10 +7,10 @@ use headwater_media::StreamName;
 use http::StatusCode;
 use http::header::WWW_AUTHENTICATE;
 
-use super::Problem;
+use crate::Problem;
 
 /// 503 for a new viewer under `[limits] uplink_load`.
-pub(super) fn uplink_full() -> Problem {
+pub fn uplink_full() -> Problem {
     metrics::counter!("headwater_viewers_refused_total").increment(1);
     limit_reached(
         "this node's uplink is full ([limits] uplink_load): try another node, or later",
@@ -19,7 +19,7 @@ pub(super) fn uplink_full() -> Problem {
 }
 
 /// 404 for a session.
-pub(super) fn no_such_session() -> Problem {
+pub fn no_such_session() -> Problem {
     Problem::new(
         StatusCode::NOT_FOUND,
         "session-not-found",
@@ -29,7 +29,7 @@ pub(super) fn no_such_session() -> Problem {
 }
 
 /// 404 for a stream that is published on another node and not relayed to this one.
-pub(super) fn published_elsewhere(name: &StreamName) -> Problem {
+pub fn published_elsewhere(name: &StreamName) -> Problem {
     let detail = format!(
         "{name} is published on another node and has no viewers here; \
          `headwater cluster explain {name}` shows where it is"
@@ -38,14 +38,14 @@ pub(super) fn published_elsewhere(name: &StreamName) -> Problem {
 }
 
 /// 404 for a stream that is not live.
-pub(super) fn no_such_stream(name: &StreamName) -> Problem {
+pub fn no_such_stream(name: &StreamName) -> Problem {
     let detail = format!("{name} has no publisher; try again when it is live");
     Problem::new(StatusCode::NOT_FOUND, "stream-not-found", "Stream not found", detail)
         .retry_after(2)
 }
 
 /// 404 for a stream with a publisher but no playable track.
-pub(super) fn nothing_to_play(name: &StreamName, warnings: &[String]) -> Problem {
+pub fn nothing_to_play(name: &StreamName, warnings: &[String]) -> Problem {
     let why = match warnings {
         [] => "its publisher has sent no audio or video yet".to_owned(),
         warnings => warnings.join("; "),
@@ -56,13 +56,13 @@ pub(super) fn nothing_to_play(name: &StreamName, warnings: &[String]) -> Problem
 }
 
 /// 404 for a live stream with only unsupported codecs; `why` says what to change.
-pub(super) fn unsupported_codecs(why: &str) -> Problem {
+pub fn unsupported_codecs(why: &str) -> Problem {
     let detail = format!("the stream uses only unsupported codecs: {why}");
     Problem::new(StatusCode::NOT_FOUND, "codec-not-carried", "Codec not carried", detail)
 }
 
 /// 503 for a remote stream that has not reached this node yet.
-pub(super) fn not_relayed_yet(name: &StreamName) -> Problem {
+pub fn not_relayed_yet(name: &StreamName) -> Problem {
     let detail =
         format!("{name} is published on another node and has not reached this one yet; try again");
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "media-not-ready", "Media not ready", detail)
@@ -70,29 +70,29 @@ pub(super) fn not_relayed_yet(name: &StreamName) -> Problem {
 }
 
 /// 503 for a node at its session limit.
-pub(super) fn session_limit(error: OpenError) -> Problem {
+pub fn session_limit(error: OpenError) -> Problem {
     limit_reached(error.to_string(), 2)
 }
 
 /// 503 for a limit that may have room again after `retry_seconds`.
-pub(super) fn limit_reached(detail: impl Into<String>, retry_seconds: u32) -> Problem {
+pub fn limit_reached(detail: impl Into<String>, retry_seconds: u32) -> Problem {
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "limit-reached", "Limit reached", detail)
         .retry_after(retry_seconds)
 }
 
 /// 415 for a request body.
-pub(super) fn unsupported_media_type(detail: impl Into<String>) -> Problem {
+pub fn unsupported_media_type(detail: impl Into<String>) -> Problem {
     let status = StatusCode::UNSUPPORTED_MEDIA_TYPE;
     Problem::new(status, "unsupported-media-type", "Unsupported media type", detail)
 }
 
 /// 400 for a body that cannot be read or parsed.
-pub(super) fn malformed_body(detail: impl Into<String>) -> Problem {
+pub fn malformed_body(detail: impl Into<String>) -> Problem {
     Problem::new(StatusCode::BAD_REQUEST, "malformed-body", "Malformed body", detail)
 }
 
 /// The response to a refusal by access control.
-pub(super) fn refused(refusal: &Refusal, request: HttpRequest<'_>, access: &Access) -> Problem {
+pub fn refused(refusal: &Refusal, request: HttpRequest<'_>, access: &Access) -> Problem {
     let status = StatusCode::from_u16(refusal.status()).unwrap_or(StatusCode::FORBIDDEN);
     let (slug, title) = refusal.problem();
     let problem = Problem::new(status, slug, title, refusal.to_string()).offering(refusal.offer());

@@ -15,10 +15,10 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFuture};
 
 /// Maximum request header size. Enough for long tokens and the cookies of other services on the
 /// host.
-pub(super) const HEADER_BYTES_MAX: u32 = 32 << 10;
+pub(crate) const HEADER_BYTES_MAX: u32 = 32 << 10;
 /// Maximum number of header fields. hyper has this limit for HTTP/1 but none for HTTP/2, where a
 /// one-byte field can expand to a hundred bytes in memory.
-pub(super) const HEADER_FIELDS_MAX: usize = 100;
+pub(crate) const HEADER_FIELDS_MAX: usize = 100;
 
 /// Listener options.
 #[derive(Clone, Copy, Debug)]
@@ -77,42 +77,42 @@ pub trait Service: Send + Sync + 'static {
 }
 
 /// Server state that a connection driver borrows.
-pub(super) struct ServerContext<'a, S> {
-    pub(super) service: &'a Arc<S>,
-    pub(super) options: &'a HttpOptions,
-    pub(super) shutdown: &'a ShutdownSignal,
+pub(crate) struct ServerContext<'a, S> {
+    pub(crate) service: &'a Arc<S>,
+    pub(crate) options: &'a HttpOptions,
+    pub(crate) shutdown: &'a ShutdownSignal,
     /// Set while the connection has no request in flight.
-    pub(super) idle: &'a Idle,
+    pub(crate) idle: &'a Idle,
 }
 
 /// Tells connections to close between requests. Each registers its waker once and afterwards only
 /// checks the flag.
 #[derive(Default)]
-pub(super) struct ShutdownSignal {
+pub(crate) struct ShutdownSignal {
     now: AtomicBool,
     wake: CancellationToken,
 }
 
 impl ShutdownSignal {
     /// Stops connections from waiting for further requests.
-    pub(super) fn begin(&self) {
+    pub(crate) fn begin(&self) {
         self.now.store(true, Ordering::Release);
         self.wake.cancel();
     }
 
     /// Resolves once [`Self::begin`] was called.
-    pub(super) fn begun(&self) -> WaitForCancellationFuture<'_> {
+    pub(crate) fn begun(&self) -> WaitForCancellationFuture<'_> {
         self.wake.cancelled()
     }
 
-    pub(super) fn has_begun(&self) -> bool {
+    pub(crate) fn has_begun(&self) -> bool {
         self.now.load(Ordering::Acquire)
     }
 }
 
 /// Why a connection closed.
 #[derive(Debug)]
-pub(super) enum CloseCause {
+pub(crate) enum CloseCause {
     /// The client closed it or asked to, or the node is draining.
     Normal,
     /// The first request did not arrive in time.

@@ -12,15 +12,15 @@ use http::header::{CONNECTION, HOST, HeaderValue};
 use http::request::Parts;
 use http::{HeaderMap, Request, StatusCode, Uri, Version};
 
-use super::Problem;
-use super::errors::no_such_session;
-use super::service::HEADER_FIELDS_MAX;
+use crate::Problem;
+use crate::errors::no_such_session;
+use crate::service::HEADER_FIELDS_MAX;
 
 /// A path parameter as the router extracts it.
-pub(super) type PathParam = Result<Path<String>, PathRejection>;
+pub type PathParam = Result<Path<String>, PathRejection>;
 
 /// Unwraps a path parameter.
-pub(super) fn path(path: PathParam) -> Result<String, Problem> {
+pub fn path(path: PathParam) -> Result<String, Problem> {
     path.map(|Path(text)| text).map_err(|_| invalid_name("the path is not UTF-8".to_owned()))
 }
 
@@ -31,7 +31,7 @@ fn invalid_name(detail: String) -> Problem {
 
 /// The client's address, for display and fair sharing; never for authorization. Besides `[auth]
 /// proxies`, a proxy on this machine is trusted for the `X-Forwarded-For` entry that it appended.
-pub(super) fn client(peer: SocketAddr, headers: &HeaderMap, access: &Access) -> SocketAddr {
+pub fn client(peer: SocketAddr, headers: &HeaderMap, access: &Access) -> SocketAddr {
     if access.is_proxy(peer.ip()) && headers.contains_key("x-forwarded-for") {
         let request = HttpRequest { peer: peer.ip(), uri: &Uri::default(), headers };
         return SocketAddr::new(request.address(access), 0);
@@ -47,7 +47,7 @@ pub(super) fn client(peer: SocketAddr, headers: &HeaderMap, access: &Access) -> 
 
 /// Requires exactly one valid `Host` in HTTP/1.1 and at most one otherwise (RFC 9112 §3.2). An
 /// intermediary could interpret other requests differently than this server.
-pub(super) fn host<B>(request: &Request<B>) -> Result<(), Problem> {
+pub fn host<B>(request: &Request<B>) -> Result<(), Problem> {
     let mut hosts = request.headers().get_all(HOST).iter();
     let detail = match (hosts.next(), hosts.next()) {
         (None, _) if request.version() == Version::HTTP_11 => "HTTP/1.1 requires a Host header",
@@ -65,7 +65,7 @@ pub(super) fn host<B>(request: &Request<B>) -> Result<(), Problem> {
 }
 
 /// Enforces [`HEADER_FIELDS_MAX`].
-pub(super) fn fields<B>(request: &Request<B>) -> Result<(), Problem> {
+pub fn fields<B>(request: &Request<B>) -> Result<(), Problem> {
     if request.headers().len() <= HEADER_FIELDS_MAX {
         return Ok(());
     }
@@ -75,7 +75,7 @@ pub(super) fn fields<B>(request: &Request<B>) -> Result<(), Problem> {
 }
 
 /// Whether `text` matches `uri-host [":" port]` (RFC 9110 §7.2), which may be empty.
-pub(super) fn is_host(text: &str) -> bool {
+pub fn is_host(text: &str) -> bool {
     let (is_valid, port) = match text.strip_prefix('[').map(|rest| rest.split_once(']')) {
         Some(Some((literal, port))) => (literal.parse::<Ipv6Addr>().is_ok(), port),
         Some(None) => return false,
@@ -94,12 +94,12 @@ pub(super) fn is_host(text: &str) -> bool {
 const HOST_PUNCTUATION: &[u8] = b"-._~%!$&'()*+,;=";
 
 /// Parses a stream name.
-pub(super) fn stream(text: &str) -> Result<StreamName, Problem> {
+pub fn stream(text: &str) -> Result<StreamName, Problem> {
     StreamName::parse(text).map_err(|error| invalid_name(error.to_string()))
 }
 
 /// Parses `{stream}` or `{stream}/-/{session}`, leaving the session unparsed.
-pub(super) fn stream_and_session(path: &str) -> Result<(StreamName, Option<&str>), Problem> {
+pub fn stream_and_session(path: &str) -> Result<(StreamName, Option<&str>), Problem> {
     match path.split_once("/-/") {
         Some((name, session)) => Ok((stream(name)?, Some(session))),
         None => Ok((stream(path)?, None)),
@@ -107,21 +107,17 @@ pub(super) fn stream_and_session(path: &str) -> Result<(StreamName, Option<&str>
 }
 
 /// Parses a session id; a malformed id is a 404.
-pub(super) fn session(text: &str) -> Result<SessionId, Problem> {
+pub fn session(text: &str) -> Result<SessionId, Problem> {
     text.parse().map_err(|_| no_such_session())
 }
 
 /// The request as access control sees it.
-pub(super) fn for_access(peer: SocketAddr, parts: &Parts) -> HttpRequest<'_> {
+pub fn for_access(peer: SocketAddr, parts: &Parts) -> HttpRequest<'_> {
     HttpRequest { peer: peer.ip(), uri: &parts.uri, headers: &parts.headers }
 }
 
 /// Parses the query parameter `key`, if present. `expected` describes it in the error.
-pub(super) fn number<T: FromStr>(
-    parts: &Parts,
-    key: &str,
-    expected: &str,
-) -> Result<Option<T>, Problem> {
+pub fn number<T: FromStr>(parts: &Parts, key: &str, expected: &str) -> Result<Option<T>, Problem> {
     query(parts, key).map(|text| text.parse()).transpose().map_err(|_| {
         let detail = format!("{key} must be {expected}");
         Problem::new(StatusCode::BAD_REQUEST, "invalid-query", "Invalid query", detail)
@@ -129,7 +125,7 @@ pub(super) fn number<T: FromStr>(
 }
 
 /// The first value of `key` in the query, percent-decoded.
-pub(super) fn query(parts: &Parts, key: &str) -> Option<String> {
+pub fn query(parts: &Parts, key: &str) -> Option<String> {
     parts.uri.query()?.split('&').find_map(|pair| {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
         (name == key).then(|| percent_decoded(&value.replace('+', " ")).into_owned())
@@ -137,7 +133,7 @@ pub(super) fn query(parts: &Parts, key: &str) -> Option<String> {
 }
 
 /// Whether the query has `key=1` or `key=true`.
-pub(super) fn flag(parts: &Parts, key: &str) -> bool {
+pub fn flag(parts: &Parts, key: &str) -> bool {
     query(parts, key).is_some_and(|value| value == "1" || value == "true")
 }
 

@@ -1,6 +1,7 @@
 //! Limits the memory of large API responses, which a slow client pins until it has read them. Media
 //! and playlists are shared by all players and not counted.
 
+use headwater_access::Access;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,9 +14,9 @@ use headwater_access::request::nearness;
 use headwater_live::slots::network;
 use http_body::Body as _;
 
-use super::body_guard::{Guard, guarded};
-use super::service::Peer;
-use super::{App, errors, params};
+use crate::body_guard::{Guard, guarded};
+use crate::service::Peer;
+use crate::{errors, params};
 
 /// Responses up to this size are not counted: they cost no more than their requests.
 const SMALL_BYTES: usize = 2 << 10;
@@ -26,28 +27,23 @@ const RETRY_SECONDS: u32 = 5;
 
 /// Middleware state for [`enforce`].
 #[derive(Clone)]
-pub(super) struct ResponseLimit {
-    app: Arc<App>,
+pub struct ResponseLimit {
+    access: Access,
     budget: Arc<Budget>,
 }
 
 impl ResponseLimit {
-    /// Sized by `[limits] api_answers`.
-    pub(super) fn new(app: &Arc<App>) -> Self {
-        let bytes = app.config.values().limits.api_answers.bytes();
-        Self { app: Arc::clone(app), budget: Arc::new(Budget::new(bytes)) }
+    /// `bytes` is `[limits] api_answers`.
+    pub fn new(access: Access, bytes: usize) -> Self {
+        Self { access, budget: Arc::new(Budget::new(bytes)) }
     }
 }
 
 /// Replaces the response with 503 if it exceeds the budget. The node's own machine is exempt.
-pub(super) async fn enforce(
-    State(limit): State<ResponseLimit>,
-    request: Request,
-    next: Next,
-) -> Response {
+pub async fn enforce(State(limit): State<ResponseLimit>, request: Request, next: Next) -> Response {
     let (parts, body) = request.into_parts();
     let client = parts.extensions.get::<Peer>().and_then(|Peer(peer)| {
-        let access = &limit.app.access;
+        let access = &limit.access;
         let is_operator =
             access.is_operator(peer.ip(), nearness(&parts.headers, &parts.uri, access));
         (!is_operator).then(|| network(params::client(*peer, &parts.headers, access)))

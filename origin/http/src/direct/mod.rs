@@ -12,11 +12,11 @@ mod outgoing;
 mod tests;
 mod timer;
 
-pub(super) use connection::{Ended, serve};
-pub(super) use files::BodyFiles;
+pub(crate) use connection::{Ended, serve};
+pub(crate) use files::BodyFiles;
 
 /// Fuzzes the request head parser.
-pub(crate) fn fuzz_target(bytes: &[u8]) {
+pub fn fuzz_target(bytes: &[u8]) {
     let text = bytes::Bytes::copy_from_slice(bytes);
     match head::read(text, |path| path.starts_with("/hls/")) {
         head::Parsed::Plain { rest, .. } => assert!(rest.len() < bytes.len()),

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 /// The requests of one connection.
 #[derive(Debug)]
-pub(super) struct Requests {
+pub(crate) struct Requests {
     state: Mutex<State>,
     /// Read by the listener to evict idle connections.
     idle: Idle,
@@ -24,12 +24,12 @@ struct State {
 
 impl Requests {
     /// Keeps `idle` up to date.
-    pub(super) fn new(idle: Idle) -> Self {
+    pub(crate) fn new(idle: Idle) -> Self {
         Self { state: Mutex::default(), idle }
     }
 
     /// Counts a request as in flight until the returned guard is dropped.
-    pub(super) fn begin(self: &Arc<Self>) -> InFlight {
+    pub(crate) fn begin(self: &Arc<Self>) -> InFlight {
         let mut state = self.state.lock();
         state.in_flight += 1;
         state.idle_since = None;
@@ -37,12 +37,12 @@ impl Requests {
         InFlight { requests: Arc::clone(self) }
     }
 
-    pub(super) fn in_flight(&self) -> usize {
+    pub(crate) fn in_flight(&self) -> usize {
         self.state.lock().in_flight
     }
 
     /// Time since the last request ended; `None` during a request and before the first.
-    pub(super) fn idle_for(&self, now: Instant) -> Option<Duration> {
+    pub(crate) fn idle_for(&self, now: Instant) -> Option<Duration> {
         let since = self.state.lock().idle_since?;
         Some(now.saturating_duration_since(since))
     }
@@ -50,13 +50,13 @@ impl Requests {
 
 /// A request whose response has not been sent completely.
 #[derive(Debug)]
-pub(super) struct InFlight {
+pub(crate) struct InFlight {
     requests: Arc<Requests>,
 }
 
 impl InFlight {
     /// Keeps an upgraded connection from becoming idle: evicting it would not close its socket.
-    pub(super) fn never_end(&self) {
+    pub(crate) fn never_end(&self) {
         self.requests.state.lock().in_flight += 1;
     }
 }

@@ -13,7 +13,7 @@ use http_body::{Body as HttpBody, Frame, SizeHint};
 const CHUNK_BYTES: usize = 16 << 10;
 
 /// Observes a body until its last chunk is written.
-pub(super) trait Guard: Send + Sync + 'static {
+pub trait Guard: Send + Sync + 'static {
     /// A chunk of `bytes` was handed to hyper.
     fn queued(&self, bytes: usize) {
         let _ = bytes;
@@ -26,7 +26,7 @@ pub(super) trait Guard: Send + Sync + 'static {
 }
 
 /// Wraps `body` so that `guard` lives until all of it is sent.
-pub(super) fn guarded(body: Body, guard: impl Guard) -> Body {
+pub fn guarded(body: Body, guard: impl Guard) -> Body {
     Body::new(Guarded { body, rest: Bytes::new(), guard: Arc::new(guard) })
 }
 

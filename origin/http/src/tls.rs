@@ -9,10 +9,10 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::server::TlsStream;
 
-use super::early_errors;
+use crate::early_errors;
 
 /// Completes the handshake. A client that speaks plain HTTP is told so.
-pub(super) async fn accept(
+pub(crate) async fn accept(
     config: Arc<ServerConfig>,
     mut stream: TcpStream,
 ) -> io::Result<TlsStream<TcpStream>> {

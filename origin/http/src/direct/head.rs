@@ -10,7 +10,7 @@ use http::header::{
 };
 use http::{Method, Request, Uri};
 
-use crate::http::params::is_host;
+use crate::params::is_host;
 
 /// Maximum header fields in a plain request. Browsers send about fifteen.
 const FIELDS_MAX: usize = 48;

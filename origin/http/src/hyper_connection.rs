@@ -16,10 +16,10 @@ use hyper_util::server::conn::auto;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 
-use super::early_errors::ErrorRewriter;
-use super::idle::Requests;
-use super::service::{CloseCause, HEADER_BYTES_MAX, Local, Peer, ServerContext, Service};
-use super::stall::Bodies;
+use crate::early_errors::ErrorRewriter;
+use crate::idle::Requests;
+use crate::service::{CloseCause, HEADER_BYTES_MAX, Local, Peer, ServerContext, Service};
+use crate::stall::Bodies;
 
 /// How many write timeouts other requests may continue for beside a stalled response. Without a
 /// limit, an event stream would keep the connection open forever.
@@ -36,7 +36,7 @@ enum TimerPhase {
 }
 
 /// Serves a connection until it closes. `unread` was already read from the socket.
-pub(super) async fn serve<S: Service>(
+pub(crate) async fn serve<S: Service>(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     unread: Bytes,
     peer: SocketAddr,

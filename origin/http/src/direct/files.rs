@@ -28,7 +28,7 @@ const COUNTS_MAX: usize = 4_096;
 type Key = (usize, u64);
 
 /// The files of one listener.
-pub(in crate::http) struct BodyFiles {
+pub(crate) struct BodyFiles {
     state: Mutex<State>,
     permits: Arc<Semaphore>,
 }
@@ -50,7 +50,7 @@ pub(super) struct BodyFile {
 
 impl BodyFiles {
     /// At most `permits` files are open at once.
-    pub(in crate::http) fn new(permits: usize) -> Arc<Self> {
+    pub(crate) fn new(permits: usize) -> Arc<Self> {
         Arc::new(Self { state: Mutex::default(), permits: Arc::new(Semaphore::new(permits)) })
     }
 

@@ -6,18 +6,18 @@ use headwater_media::MediaKind;
 
 /// An m-line that the publisher may send on.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct MediaLine {
-    pub(super) kind: MediaKind,
+pub(crate) struct MediaLine {
+    pub(crate) kind: MediaKind,
     /// Its index in the answer.
-    pub(super) index: usize,
+    pub(crate) index: usize,
     /// The publisher's preferred simulcast layer (RFC 8853 §5.1); `None` without simulcast.
-    pub(super) first_layer: Option<String>,
+    pub(crate) first_layer: Option<String>,
 }
 
 impl MediaLine {
     /// Whether `index` and `rid` identify this m-line's primary stream: its only one, or its first
     /// layer.
-    pub(super) fn is_primary(&self, index: usize, rid: Option<&str>) -> bool {
+    pub(crate) fn is_primary(&self, index: usize, rid: Option<&str>) -> bool {
         self.index == index
             && match (&self.first_layer, rid) {
                 (Some(first), Some(rid)) => first == rid,
@@ -27,7 +27,7 @@ impl MediaLine {
 }
 
 /// The m-lines answered with `recvonly`. Lenient, since it only reads our own answers.
-pub(super) fn accepted_lines(answer: &str) -> Vec<MediaLine> {
+pub(crate) fn accepted_lines(answer: &str) -> Vec<MediaLine> {
     let mut lines = Vec::new();
     let mut current: Option<MediaLine> = None;
     let mut receives = false;
@@ -61,14 +61,14 @@ pub(super) fn accepted_lines(answer: &str) -> Vec<MediaLine> {
 /// Whether the publisher sends keyframes on request. One that offers FIR must honour it (RFC 5104
 /// §3.5.1), as all browsers do. OBS and ffmpeg omit FIR and keep a fixed keyframe interval,
 /// although OBS offers PLI.
-pub(super) fn sends_keyframes_on_request(offer: &str) -> bool {
+pub(crate) fn sends_keyframes_on_request(offer: &str) -> bool {
     let feedback = offer.lines().filter_map(|line| line.strip_prefix("a=rtcp-fb:"));
     feedback.filter_map(|text| text.split_once(' ')).any(|(_, kind)| kind.trim() == "ccm fir")
 }
 
 /// The offer's H.264 `sprop-parameter-sets` (RFC 6184 §8.1), by m-line. Some publishers never send
 /// them in band.
-pub(super) fn parameter_sets(offer: &str) -> Vec<Vec<Vec<u8>>> {
+pub(crate) fn parameter_sets(offer: &str) -> Vec<Vec<Vec<u8>>> {
     const NAME: &str = "sprop-parameter-sets=";
     let lenient =
         GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);

@@ -70,7 +70,7 @@ impl Problem {
     }
 
     /// Adds how a refused viewer can get access.
-    pub(super) fn offering(mut self, offer: Option<&Offer>) -> Self {
+    pub(crate) fn offering(mut self, offer: Option<&Offer>) -> Self {
         self.body.offer = offer.cloned().map(Box::new);
         self
     }

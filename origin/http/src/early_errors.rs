@@ -11,7 +11,7 @@ use http::StatusCode;
 use hyper::rt::{Read, ReadBufCursor, Write};
 use tokio::sync::oneshot;
 
-use super::problem::PROBLEM_TYPE;
+use crate::problem::PROBLEM_TYPE;
 
 /// A complete response that closes the connection.
 fn response(
@@ -36,7 +36,7 @@ fn response(
 }
 
 /// The response of a listener at its connection limit.
-pub(super) fn full() -> Vec<u8> {
+pub(crate) fn full() -> Vec<u8> {
     too_many_connections(
         "the node is at its HTTP connection limit ([limits] http_connections): try again \
          in a moment",
@@ -44,7 +44,7 @@ pub(super) fn full() -> Vec<u8> {
 }
 
 /// The response to an address that has its share of the connections.
-pub(super) fn share_used() -> Vec<u8> {
+pub(crate) fn share_used() -> Vec<u8> {
     too_many_connections(
         "too many connections from this address ([limits] client_connection_share; behind a proxy, \
          set [auth] proxies)",
@@ -57,7 +57,7 @@ fn too_many_connections(detail: &str) -> Vec<u8> {
 }
 
 /// The response to plain HTTP on the HTTPS port.
-pub(super) fn needs_tls() -> Vec<u8> {
+pub(crate) fn needs_tls() -> Vec<u8> {
     let detail = "this port speaks HTTPS: start the URL with https://";
     response(StatusCode::BAD_REQUEST, "needs-https", "HTTPS needed", detail, "")
 }
@@ -86,7 +86,7 @@ fn replacement_for(written: &[u8], header_bytes_max: u32) -> Option<Vec<u8>> {
 }
 
 /// A socket that replaces hyper's bare error responses and passes everything else through.
-pub(super) struct ErrorRewriter<T> {
+pub(crate) struct ErrorRewriter<T> {
     inner: T,
     /// Bytes that the direct path has already read.
     unread: Bytes,
@@ -104,7 +104,7 @@ pub(super) struct ErrorRewriter<T> {
 
 impl<T: Write + Unpin> ErrorRewriter<T> {
     /// `unread` is returned before anything from `inner`.
-    pub(super) fn new(inner: T, unread: Bytes, header_bytes_max: u32, idle: Idle) -> Self {
+    pub(crate) fn new(inner: T, unread: Bytes, header_bytes_max: u32, idle: Idle) -> Self {
         Self {
             inner,
             unread,
@@ -117,7 +117,7 @@ impl<T: Write + Unpin> ErrorRewriter<T> {
     }
 
     /// Resolves once the socket is closed, whoever owns it by then.
-    pub(super) fn closed(&mut self) -> impl Future<Output = ()> + use<T> {
+    pub(crate) fn closed(&mut self) -> impl Future<Output = ()> + use<T> {
         let (open, dropped) = oneshot::channel();
         self.open = Some(open);
         async { drop(dropped.await) }

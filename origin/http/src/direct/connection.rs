@@ -24,8 +24,8 @@ use super::files::BodyFiles;
 use super::head::{self, HEAD_BYTES_MAX, Parsed};
 use super::outgoing::Outgoing;
 use super::timer::Timer;
-use crate::http::service::{CloseCause, ServerContext, Service};
-use crate::http::stall;
+use crate::service::{CloseCause, ServerContext, Service};
+use crate::stall;
 
 /// Read buffer size. Most request heads are under 1 KiB.
 const READ_BYTES: usize = 4 << 10;
@@ -36,14 +36,14 @@ const COPIED_BYTES_MAX: usize = 8 << 10;
 
 /// How the direct path ended.
 #[derive(Debug)]
-pub(in crate::http) enum Ended {
+pub(crate) enum Ended {
     Closed(CloseCause),
     /// hyper takes over, starting with these bytes.
     Hyper(TcpStream, Bytes),
 }
 
 /// Serves a connection while its requests are plain.
-pub(in crate::http) async fn serve<S: Service>(
+pub(crate) async fn serve<S: Service>(
     stream: TcpStream,
     peer: SocketAddr,
     server: ServerContext<'_, S>,

@@ -13,17 +13,17 @@ use headwater_sfu::IncomingCodec;
 
 /// A frame in the bus format.
 #[derive(Debug, PartialEq)]
-pub(super) struct Unit {
+pub(crate) struct Unit {
     /// Empty when there is nothing to decode.
-    pub(super) payload: Bytes,
-    pub(super) keyframe: bool,
+    pub(crate) payload: Bytes,
+    pub(crate) keyframe: bool,
     /// The codec configuration, if it changed.
-    pub(super) config: Option<Codec>,
-    pub(super) stamp: Option<FrameStamp>,
+    pub(crate) config: Option<Codec>,
+    pub(crate) stamp: Option<FrameStamp>,
 }
 
 /// Parses the frames of one encoded stream.
-pub(super) struct FrameParser {
+pub(crate) struct FrameParser {
     kind: Kind,
     /// For codecs whose frame boundaries come from RTP.
     times: FrameTimes,
@@ -42,7 +42,7 @@ enum Kind {
 
 impl FrameParser {
     /// `sets` are the H.264 parameter sets from the offer.
-    pub(super) fn new(codec: IncomingCodec, sets: &[Vec<u8>]) -> Self {
+    pub(crate) fn new(codec: IncomingCodec, sets: &[Vec<u8>]) -> Self {
         let kind = match codec {
             IncomingCodec::H264 => {
                 let mut assembler = Box::<Assembler<_>>::default();
@@ -67,7 +67,7 @@ impl FrameParser {
     }
 
     /// The video resolution, if `data` declares it.
-    pub(super) fn size(codec: IncomingCodec, sets: &[Vec<u8>], data: &Bytes) -> Option<Resolution> {
+    pub(crate) fn size(codec: IncomingCodec, sets: &[Vec<u8>], data: &Bytes) -> Option<Resolution> {
         let config = match codec {
             IncomingCodec::H264 => {
                 let mut units = h264::AccessUnits::new();
@@ -80,7 +80,7 @@ impl FrameParser {
     }
 
     /// Discards partial state after packet loss.
-    pub(super) fn reset(&mut self) {
+    pub(crate) fn reset(&mut self) {
         if let Kind::H264(assembler) = &mut self.kind {
             assembler.reset();
         }
@@ -88,7 +88,7 @@ impl FrameParser {
 
     /// Takes the data up to an RTP marker, which need not be one frame, and returns the completed
     /// frames.
-    pub(super) fn take(
+    pub(crate) fn take(
         &mut self,
         data: &Bytes,
         stamp: FrameStamp,
@@ -111,7 +111,7 @@ impl FrameParser {
 
     /// Whether the stream uses intra refresh, so that decoding can start only at its first
     /// keyframe.
-    pub(super) fn has_intra_refresh(&self) -> bool {
+    pub(crate) fn has_intra_refresh(&self) -> bool {
         matches!(&self.kind, Kind::H264(assembler) if assembler.has_intra_refresh())
     }
 

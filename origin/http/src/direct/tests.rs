@@ -21,7 +21,7 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::http::server::{HttpOptions, HttpServer, Service};
+use crate::server::{HttpOptions, HttpServer, Service};
 
 /// Timeout for events that must happen.
 const TIMEOUT: Duration = Duration::from_secs(10);

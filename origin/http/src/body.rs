@@ -7,8 +7,8 @@ use http::StatusCode;
 use http_body::Body as _;
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 
-use super::Problem;
-use super::errors::malformed_body;
+use crate::Problem;
+use crate::errors::malformed_body;
 
 /// Maximum size of an SDP offer or ICE fragment. Browsers send 3 to 10 kB.
 pub const SDP_BYTES_MAX: usize = 64 << 10;
@@ -17,7 +17,7 @@ pub const SDP_BYTES_MAX: usize = 64 << 10;
 ///
 /// # Errors
 /// 413 above [`SDP_BYTES_MAX`], 408 after `timeout`, 400 if truncated or not UTF-8.
-pub(super) async fn text(body: Body, timeout: Duration) -> Result<String, Problem> {
+pub async fn text(body: Body, timeout: Duration) -> Result<String, Problem> {
     let too_large = || {
         let detail = format!("the body exceeds {SDP_BYTES_MAX} bytes");
         let title = "Body too large";
