@@ -5,7 +5,6 @@ use std::time::Duration;
 use headwater_relay::plan::Options as TreeOptions;
 
 use crate::bridge::{Bridge, TreeOverrides};
-use crate::config::ConfigErrors;
 #[deprecated(note = "use the crate `headwater-access`")]
 pub use headwater_access as auth;
 #[deprecated(note = "use `headwater_hls::packager`")]
@@ -80,15 +79,6 @@ impl TreeOverrides {
     #[deprecated(note = "use `conflict_warning`")]
     pub fn objection(self, agreed: TreeOptions) -> Option<String> {
         self.conflict_warning(agreed)
-    }
-}
-
-impl ConfigErrors {
-    /// See [`Self::is_usage_error`].
-    #[must_use]
-    #[deprecated(note = "use `is_usage_error`")]
-    pub fn are_of_flags(&self) -> bool {
-        self.is_usage_error()
     }
 }
 

@@ -250,7 +250,8 @@ fn run(cli: Cli) -> anyhow::Result<()> {
 
 fn check(file: &Path) -> anyhow::Result<()> {
     let config = Config::load(Some(file), &[])?;
-    for (section, files) in [("http.tls", config.https_files()), ("rtmp.tls", config.rtmps_files())]
+    for (section, files) in
+        [("http.tls", config.tree().https_files()), ("rtmp.tls", config.tree().rtmps_files())]
     {
         files.map(|files| files.check()).transpose().context(section)?;
     }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::value::{Input, Value, quoted_list};
+use headwater_config::Item;
 
 /// A STUN or TURN server: a URI, followed for TURN by a user name and a credential, separated by
 /// spaces: `turn:turn.example.org:3478?transport=udp alice secret`.
@@ -52,25 +52,27 @@ impl fmt::Debug for IceServer {
     }
 }
 
-impl Value for Vec<IceServer> {
+impl Item for IceServer {
     const SECRET: bool = true;
     fn allowed() -> String {
         "a list such as [\"stun:stun.example.org:3478\", \"turn:turn.example.org user secret\"]"
             .into()
     }
-    fn read(input: Input<'_>) -> Option<Self> {
-        input.items()?.into_iter().map(IceServer::parse).collect()
+    fn read(text: &str) -> Option<Self> {
+        Self::parse(text)
     }
-    fn render(&self) -> String {
-        quoted_list(self.iter().map(|server| match &server.login {
-            None => server.uri.clone(),
-            Some((user, credential)) => format!("{} {user} {credential}", server.uri),
-        }))
+    fn text(&self) -> String {
+        match &self.login {
+            None => self.uri.clone(),
+            Some((user, credential)) => format!("{} {user} {credential}", self.uri),
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use headwater_config::{Input, Value as _};
+
     use super::*;
 
     #[test]

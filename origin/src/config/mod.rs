@@ -1,69 +1,76 @@
 //! The node's configuration, from a TOML file, flags and `HEADWATER_*` variables. Everything is
 //! validated before any listener is bound.
 
-mod access;
-mod access_values;
-mod check;
-mod cluster;
-mod confusables;
-mod extended;
-mod header;
+mod ads;
+mod demo;
+mod drm;
 mod ice;
-mod key;
-mod mistakes;
-mod page_origin;
-mod placeholders;
-mod protection;
-mod read;
-mod recording;
+mod mesh;
+mod observe;
+mod reading;
+mod record;
 mod remote_url;
-mod rendition_values;
-mod schema;
-mod secrets;
+mod room;
 mod sources;
-mod tables;
-mod units;
-mod value;
+#[cfg(test)]
+mod tests;
+mod views;
+mod webrtc;
 
-use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Arc;
 
-pub use access_values::{AcmeChallenge, Country, Domain, EventName, HttpUrl};
-pub use cluster::{BaseUrl, HostPort};
-pub(crate) use extended::matches_any;
-pub use extended::{
-    Acme, AuthKey, AuthRule, AuthUser, ExtendedAuth, ExtendedCluster, ExtendedConfig, ExtendedHls,
-    ExtendedLimits, HttpTls, Pathway, Play, PlayRule, Renditions, Rooms, RtmpTls, Steering,
-    Telemetry, Transcode, Webhook,
-};
-pub use header::Header;
 pub use headwater_access::StreamGlob;
-pub use ice::IceServer;
-pub use page_origin::PageOrigin;
-pub(crate) use protection::parse_key;
-pub use protection::{Ads, Drm, KeySupply, KeySystem};
-pub use read::{ConfigError, ConfigErrors, FlagValue, Origin, Reading};
-pub use recording::{Record, Recording, StorageOptions};
-pub(crate) use remote_url::RemoteProtocol;
-pub use remote_url::RemoteUrl;
-pub use rendition_values::{EncoderName, When};
-pub use schema::{
-    Auth, Cluster, Demo, General, Hls, Http, Ingest, KeyDoc, Limits, Log, Media, RawConfig, Relay,
-    Rtmp, Section, SetError, Srt, WebRtc, default_file,
+pub(crate) use headwater_config::matches_any;
+pub use headwater_config::{
+    Acme, AcmeChallenge, Auth, AuthKey, AuthRule, AuthUser, BaseUrl, BitRate, ByteSize, Cluster,
+    ConfigError, ConfigErrors, Country, Domain, EncoderName, ExtendedAuth, ExtendedCluster,
+    ExtendedHls, ExtendedLimits, FlagValue, General, Header, Hls, HlsAudio, HostPort, Http,
+    HttpTls, HttpUrl, Ingest, Input, KeyDoc, Limits, Log, LogFilter, LogFormat, Media, NodeRole,
+    Origin, PageOrigin, Passphrase, Play, PlayRule, Renditions, Rtmp, RtmpTls, SecondPublisher,
+    Section, SetError, Srt, Transcode, Value, When,
 };
-pub use sources::{ExtendedIngest, Pull, Push};
-pub use value::{
-    BitRate, ByteSize, HlsAudio, Input, LogFilter, LogFormat, NodeRole, Passphrase,
-    SecondPublisher, Value,
-};
+use headwater_config::{Schema, Sources, Tree, View as _};
+
+pub use self::ads::Ads;
+pub use self::demo::Demo;
+pub(crate) use self::demo::DemoSection;
+pub(crate) use self::drm::parse_key;
+pub use self::drm::{Drm, KeySupply, KeySystem};
+pub use self::ice::IceServer;
+pub use self::mesh::Relay;
+use self::mesh::RelaySection;
+pub use self::observe::{EventName, Pathway, Steering, Telemetry, Webhook};
+pub use self::reading::Reading;
+pub(crate) use self::record::RecordLimits;
+pub use self::record::{Record, Recording, StorageOptions};
+pub(crate) use self::remote_url::RemoteProtocol;
+pub use self::remote_url::RemoteUrl;
+pub use self::room::Rooms;
+pub use self::sources::{Backups as ExtendedIngest, Pull, Push};
+pub use self::views::{ExtendedConfig, RawConfig};
+pub use self::webrtc::WebRtc;
+use self::webrtc::WebRtcSection;
+
+/// What the capabilities add to the tree.
+pub(crate) const SCHEMAS: &[Schema] = &[
+    webrtc::SCHEMA,
+    mesh::SCHEMA,
+    demo::SCHEMA,
+    room::SCHEMA,
+    observe::SCHEMA,
+    drm::SCHEMA,
+    ads::SCHEMA,
+    record::SCHEMA,
+    sources::SCHEMA,
+];
 
 /// A validated configuration, required to start a node.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Config {
     values: RawConfig,
     extended: ExtendedConfig,
-    warnings: Vec<String>,
-    given: BTreeSet<String>,
+    tree: Arc<Tree>,
 }
 
 impl Config {
@@ -77,41 +84,16 @@ impl Config {
         flags: &[FlagValue],
         variables: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, ConfigErrors> {
-        Self::read_with(file, flags, variables, true)
+        let variables = variables.into_iter().collect();
+        Tree::read(SCHEMAS, Sources { file, flags, variables, is_partial: false }).map(Self::of)
     }
 
-    fn read_with(
-        file: Option<(&str, &str)>,
-        flags: &[FlagValue],
-        variables: impl IntoIterator<Item = (String, String)>,
-        cross_check: bool,
-    ) -> Result<Self, ConfigErrors> {
-        let variables: Vec<_> = variables.into_iter().collect();
-        let mut reading = Reading::default();
-        reading.secrets = secrets::Secrets::new(&variables);
-        reading.needs_no_secrets = !cross_check;
-        if let Some((_, text)) = file {
-            reading.file(text);
+    fn of(tree: Tree) -> Self {
+        Self {
+            values: RawConfig::of(&tree),
+            extended: ExtendedConfig::of(&tree),
+            tree: tree.into(),
         }
-        reading.flags(flags);
-        reading.variables(variables);
-        let given = reading.given();
-        reading.extended.rtmp_tls.enabled |=
-            reading.has_rtmp_tls && !given.contains("rtmp.tls.enabled");
-        check::bind(&mut reading);
-        if cross_check {
-            check::check(&mut reading);
-        }
-        let Reading { raw, extended, mut errors, warnings, .. } = reading;
-        if errors.is_empty() {
-            return Ok(Self { values: raw, extended, warnings, given });
-        }
-        errors.sort_by_key(|error| match error.origin {
-            Origin::Line(line) => line,
-            Origin::Flag(_) | Origin::Variable(_) | Origin::Default => usize::MAX,
-        });
-        let file = file.map_or_else(String::new, |(name, _)| name.to_owned());
-        Err(ConfigErrors { file, errors })
     }
 
     /// Validates values built in code. A value that differs from its default counts as given.
@@ -127,17 +109,10 @@ impl Config {
     /// # Errors
     /// Values conflict with each other.
     pub fn from_parts(raw: RawConfig, extended: ExtendedConfig) -> Result<Self, ConfigErrors> {
-        let mut reading = Reading::default();
-        let given = different((&raw, &extended), (&reading.raw, &reading.extended));
-        (reading.raw, reading.extended) = (raw, extended);
-        check::bind(&mut reading);
-        check::check(&mut reading);
-        let Reading { raw, extended, errors, warnings, .. } = reading;
-        if errors.is_empty() {
-            Ok(Self { values: raw, extended, warnings, given })
-        } else {
-            Err(ConfigErrors { file: String::new(), errors })
-        }
+        let mut tree = Tree::new(SCHEMAS);
+        raw.apply(&mut tree);
+        extended.apply(&mut tree);
+        tree.validate(SCHEMAS).map(Self::of)
     }
 
     /// Reads the file at `path`, if any, then `flags` and the process's environment.
@@ -177,7 +152,9 @@ impl Config {
         let variables = std::env::vars_os().filter_map(|(name, value)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))
         });
-        Ok(Self::read_with(file, flags, variables, cross_check)?)
+        let sources =
+            Sources { file, flags, variables: variables.collect(), is_partial: !cross_check };
+        Ok(Self::of(Tree::read(SCHEMAS, sources)?))
     }
 
     /// The values.
@@ -192,27 +169,35 @@ impl Config {
         &self.extended
     }
 
-    /// The keys whose value differs in `other`, apart from repeated sections.
-    pub(crate) fn differences(&self, other: &Self) -> BTreeSet<String> {
-        different((&self.values, &self.extended), (&other.values, &other.extended))
+    /// All sections, of which [`Self::values`] and [`Self::extended`] are views.
+    pub(crate) fn tree(&self) -> &Arc<Tree> {
+        &self.tree
+    }
+
+    /// The node's own access settings.
+    ///
+    /// # Errors
+    /// The file in `auth.geo` cannot be used.
+    pub fn access_settings(&self) -> anyhow::Result<headwater_access::Settings> {
+        self.tree.access_settings()
     }
 
     /// Whether a key such as `cluster.listen` was set by file, flag or variable.
     #[must_use]
     pub fn is_given(&self, key: &str) -> bool {
-        self.given.contains(key)
+        self.tree.is_given(key)
     }
 
     /// Warnings to log at startup.
     #[must_use]
     pub fn warnings(&self) -> &[String] {
-        &self.warnings
+        self.tree.warnings()
     }
 
     /// The number of SFU workers: as configured, otherwise one per core.
     #[must_use]
     pub fn webrtc_workers(&self) -> usize {
-        workers(&self.values)
+        self.tree.section::<WebRtcSection>().worker_count()
     }
 }
 
@@ -226,107 +211,9 @@ fn text(bytes: Vec<u8>) -> Result<String, ConfigError> {
     })
 }
 
-fn workers(values: &RawConfig) -> usize {
-    match values.webrtc.workers {
-        0 => std::thread::available_parallelism().map_or(1, std::num::NonZero::get),
-        count => usize::try_from(count).unwrap_or(usize::MAX),
-    }
-}
-
-/// The full names of the keys whose values differ.
-fn different<'a>(
-    one: (&'a RawConfig, &'a ExtendedConfig),
-    other: (&'a RawConfig, &'a ExtendedConfig),
-) -> BTreeSet<String> {
-    let sections = |(raw, extended): (&'a RawConfig, &'a ExtendedConfig)| {
-        raw.sections().into_iter().chain(extended.sections())
-    };
-    let mut keys = BTreeSet::new();
-    for (one, other) in sections(one).zip(sections(other)) {
-        let changed = one.keys().into_iter().zip(other.keys()).filter(|(a, b)| a.value != b.value);
-        keys.extend(changed.map(|(key, _)| read::full_key(one.name(), key.name)));
-    }
-    keys
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn invalid_utf8_is_reported_with_its_line() {
-        assert_eq!(text("[http]\n# für alle".into()).unwrap(), "[http]\n# für alle");
-        let error = text(b"[http]\n# f\xfcr alle\n".to_vec()).unwrap_err();
-        assert_eq!(error.origin, Origin::Line(2));
-    }
-
-    #[test]
-    fn a_key_is_given_by_file_flag_or_variable_or_by_differing_from_its_default() {
-        let variable = ("HEADWATER_CLUSTER__LISTEN".to_owned(), "127.0.0.1:4443".to_owned());
-        let config = Config::read(Some(("f", "[http]\nenabled = true")), &[], [variable]).unwrap();
-        for (key, given) in [("cluster.listen", true), ("http.enabled", true), ("data", false)] {
-            assert_eq!(config.is_given(key), given, "{key}");
-        }
-        let mut raw = RawConfig::default();
-        raw.cluster.listen.set_port(0);
-        let config = Config::from_raw(raw).unwrap();
-        assert!(config.is_given("cluster.listen") && !config.is_given("http.listen"));
-    }
-
-    #[test]
-    fn bind_moves_every_listener_that_is_not_given() {
-        let text = "bind = \"127.0.0.2\"\n[srt]\nlisten = \"0.0.0.0:8890\"";
-        let config = Config::read(Some(("f", text)), &[], []).unwrap();
-        let values = config.values();
-        for (listen, expected) in [
-            (values.http.listen, "127.0.0.2:8080"),
-            (values.webrtc.listen, "127.0.0.2:8189"),
-            (values.rtmp.listen, "127.0.0.2:1935"),
-            (values.cluster.listen, "127.0.0.2:4443"),
-            (values.srt.listen, "0.0.0.0:8890"),
-        ] {
-            assert_eq!(listen.to_string(), expected);
-        }
-        assert!(!config.is_given("cluster.listen"));
-        let everywhere = Config::read(Some(("f", "bind = \"::\"")), &[], []).unwrap();
-        assert_eq!(everywhere.values().http.listen.to_string(), "[::]:8080");
-        assert_eq!(everywhere.values().cluster.listen.to_string(), "127.0.0.1:4443");
-    }
-
-    #[test]
-    fn the_default_file_reads_back_as_the_defaults() {
-        let text = default_file();
-        let config = Config::read(Some(("default", &text)), &[], []).unwrap();
-        assert_eq!(*config.values(), RawConfig::default());
-        assert_eq!(*config.extended(), ExtendedConfig::default());
-        assert!(config.warnings().is_empty());
-    }
-
-    #[test]
-    fn nested_and_repeated_sections_come_from_the_file_or_from_variables() {
-        let text = "[rtmp.tls]\n[[auth.users]]\nname = 'a'\npassword = 'hidden'\nplay = '**'";
-        let variables = [
-            ("HEADWATER_HTTP__TLS__ACME__DOMAINS", "a.example, b.example"),
-            ("HEADWATER_AUTH__KEYS", "[{ secret = 'hidden' }]"),
-        ];
-        let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let config = Config::read(Some(("f", text)), &[], variables).unwrap();
-        let extended = config.extended();
-        assert!(extended.has_https() && extended.rtmp_tls.enabled);
-        assert_eq!((extended.acme.domains.len(), extended.keys.len()), (2, 1));
-        assert_eq!(config.access_settings().unwrap().users[0].play.len(), 1);
-        assert!(config.warnings()[0].contains("shorter than 32 bytes"));
-        assert!(!format!("{config:?}").contains("hidden"));
-    }
-
-    #[test]
-    fn errors_are_listed_by_line_with_the_files_name() {
-        let text = "[srt]\nlatency = 1\n[http]\nlisten = 2\n";
-        let errors = Config::read(Some(("node.toml", text)), &[], []).unwrap_err();
-        let shown = errors.to_string();
-        let lines: Vec<_> = shown.lines().collect();
-        assert_eq!(lines.len(), 2);
-        assert!(lines[0].starts_with("node.toml:2: srt.latency: 1 is not allowed"), "{shown}");
-        assert!(lines[1].starts_with("node.toml:4: http.listen: 2 is not allowed"), "{shown}");
-    }
+/// The default configuration as an annotated file.
+#[must_use]
+pub fn default_file() -> String {
+    let first: Vec<_> = RawConfig::default().sections().into_iter().map(Section::name).collect();
+    headwater_config::reference(&Tree::new(SCHEMAS), &first)
 }

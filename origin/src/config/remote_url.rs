@@ -6,7 +6,7 @@ use headwater_access::request::percent_decoded;
 use headwater_media::StreamName;
 use url::Url;
 
-use super::value::{Input, Value, quoted};
+use headwater_config::{Input, Value, quoted};
 
 /// Shorter parts of a path or a query are no secrets, and would match ordinary words.
 const SECRET_CHARS_MIN: usize = 6;

@@ -49,7 +49,7 @@ pub(super) async fn fetch(
     let request = Request::post(url.as_str())
         .header(CONTENT_TYPE, "application/xml")
         .header("x-speke-version", "2.0");
-    let request = headers.iter().fold(request, |request, it| request.header(&it.name, &it.value));
+    let request = headers.iter().fold(request, |request, header| header.add_to(request));
     let request = request.body(Bytes::from(document(wanted))).map_err(|error| error.to_string())?;
     let response = tokio::time::timeout(TIMEOUT, client.send(request)).await;
     let response =

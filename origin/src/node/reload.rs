@@ -143,7 +143,7 @@ impl Reloader {
         for warning in config.warnings() {
             tracing::warn!("{warning}");
         }
-        let changed = self.app.config.differences(&config).into_iter();
+        let changed = self.app.config.tree().differences(config.tree()).into_iter();
         Ok(changed.filter(|key| !RELOADED.iter().any(|start| key.starts_with(start))).collect())
     }
 }

@@ -38,7 +38,7 @@ impl TlsListeners {
     ) -> anyhow::Result<Self> {
         let (config, mut tls) = (&app.config, Self::default());
         let extended = config.extended();
-        if let Some(files) = config.https_files() {
+        if let Some(files) = config.tree().https_files() {
             tls.certificates = Some(tls.follow("http.tls", files)?);
         } else if extended.has_https() {
             let certificates = Certificates::new("http.tls");
@@ -68,7 +68,7 @@ impl TlsListeners {
                 Some(https.with_tls(certificates.server_config(&protocols)?, app.access.clone()));
         }
         if extended.rtmp_tls.enabled {
-            let certificates = match config.rtmps_files() {
+            let certificates = match config.tree().rtmps_files() {
                 Some(files) => tls.follow("rtmp.tls", files)?,
                 None => tls.certificates.clone().context("RTMPS has no certificate")?,
             };

@@ -122,7 +122,7 @@ impl Telemetry {
         let mut request = Request::post(format!("{base}/v1/{signal}"))
             .header(CONTENT_TYPE, "application/x-protobuf");
         for header in &settings.headers {
-            request = request.header(header.name.clone(), header.value.clone());
+            request = header.add_to(request);
         }
         let (cluster, view) = (&self.app.cluster, self.app.cluster.view().borrow().clone());
         let name = view

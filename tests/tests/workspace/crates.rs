@@ -19,6 +19,7 @@ const GRAPH: &[(&str, &[&str])] = &[
     ("origin/transcode", &["live", "media"]),
     ("origin/room", &["access", "media"]),
     ("origin/record", &["hls", "media"]),
+    ("origin/config", &["access", "cluster", "media", "tls", "transcode"]),
     ("origin/http", &["access", "hls", "live", "media"]),
     ("origin/whip", &["live", "media", "sfu"]),
     (
@@ -26,6 +27,7 @@ const GRAPH: &[(&str, &[&str])] = &[
         &[
             "access",
             "cluster",
+            "config",
             "hls",
             "http",
             "live",

@@ -21,8 +21,15 @@ pub(super) async fn respond(visit: &Visit<'_>, archive: Arc<Archive>) -> Result<
     let stream = &visit.target.stream;
     let (selection, _) = target::select(visit.services, &visit.target, visit.parts)?;
     let slots = Allowance {
-        total: visit.app.config.extended().limits.downloads.into(),
-        share: visit.services.reloader.current().extended().limits.client_downloads.into(),
+        total: visit.app.config.tree().section::<crate::config::RecordLimits>().downloads.into(),
+        share: visit
+            .services
+            .reloader
+            .current()
+            .tree()
+            .section::<crate::config::RecordLimits>()
+            .client_downloads
+            .into(),
     };
     let slot = visit.limits.download(visit.client, slots)?;
     // `HEAD` must not take one of the token's sessions.

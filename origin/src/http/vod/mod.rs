@@ -145,7 +145,7 @@ impl<'a> Visit<'a> {
     }
 
     fn memory(&self) -> Memory {
-        Memory(self.app.config.extended().limits.playlist_memory.0)
+        Memory(self.app.config.tree().section::<crate::config::RecordLimits>().playlist_memory.0)
     }
 
     /// The selection's timeline, and the memory that is reserved for it and a playlist.

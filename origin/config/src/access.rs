@@ -1,0 +1,74 @@
+//! Turns `[auth]` and the TLS sections into settings, reading the files that they name.
+
+use crate::{AuthRule, AuthUser, Tree};
+use anyhow::Context as _;
+use headwater_access::{Geo, Rule, Secret, Settings, User};
+use headwater_tls::CertificateFiles;
+
+impl Tree {
+    /// The node's own access settings.
+    ///
+    /// # Errors
+    /// The file in `auth.geo` cannot be used.
+    pub fn access_settings(&self) -> anyhow::Result<Settings> {
+        let (auth, limits) = (&self.auth, &self.limits);
+        let mut settings = Settings::default();
+        settings.open = self.auth.open;
+        settings.strict = auth.strict;
+        settings.short_lived = auth.short_lived;
+        settings.keys = self.keys.iter().filter_map(|key| key.key()).collect();
+        settings.jwks = auth.jwks.iter().map(|url| url.as_str().to_owned()).collect();
+        settings.issuer.clone_from(&auth.issuer);
+        settings.audience.clone_from(&auth.audience);
+        settings.users = self.users.iter().map(user).collect();
+        settings.rules = self.rules.iter().flat_map(rules).collect();
+        settings.webhook = auth.webhook.as_ref().map(|url| Secret(url.as_str().to_owned()));
+        settings.webhook_cache = auth.webhook_cache;
+        settings.proxies.clone_from(&auth.proxies);
+        let geo = auth.geo.as_deref().map(Geo::open).transpose();
+        settings.geo = geo.map_err(anyhow::Error::msg).context("auth.geo")?;
+        settings.limits.sessions = limits.client_sessions;
+        settings.limits.requests = limits.client_requests;
+        settings.limits.handshakes = limits.client_handshakes;
+        settings.limits.failed_logins = limits.client_failed_logins;
+        settings.limits.refusals = limits.client_refusals;
+        let sessions = self.limits.sessions;
+        settings.limits.viewer_sessions = (sessions * limits.client_connection_share).div_ceil(100);
+        Ok(settings)
+    }
+
+    /// The certificate in `[http.tls]`.
+    pub fn https_files(&self) -> Option<CertificateFiles> {
+        let tls = &self.http_tls;
+        Some(CertificateFiles::new(tls.certificate.as_ref()?, tls.key.as_deref()))
+    }
+
+    /// The certificate in `[rtmp.tls]`, if RTMPS is on.
+    pub fn rtmps_files(&self) -> Option<CertificateFiles> {
+        let tls = &self.rtmp_tls;
+        let certificate = tls.certificate.as_ref().filter(|_| tls.enabled)?;
+        Some(CertificateFiles::new(certificate, tls.key.as_deref()))
+    }
+}
+
+fn user(given: &AuthUser) -> User {
+    let mut user = User::default();
+    user.name = given.name.clone().unwrap_or_default();
+    user.password = given.password.clone().unwrap_or_default();
+    user.publish.clone_from(&given.publish);
+    user.play.clone_from(&given.play);
+    (user.api, user.admin) = (given.api, given.admin);
+    user.networks.clone_from(&given.networks);
+    user
+}
+
+/// One rule for each pattern.
+fn rules(given: &AuthRule) -> impl Iterator<Item = Rule> {
+    given.streams.iter().map(|pattern| {
+        let mut rule = Rule::new(pattern.clone());
+        (rule.play, rule.publish) = (given.play, given.publish);
+        rule.networks.clone_from(&given.networks);
+        rule.countries = given.countries.iter().map(ToString::to_string).collect();
+        rule
+    })
+}

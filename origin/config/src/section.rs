@@ -1,0 +1,165 @@
+//! What a section is, and the macro that declares one.
+
+use std::fmt;
+
+use crate::{Input, Value};
+
+/// A key with its documentation and value.
+pub struct KeyDoc {
+    /// Its name within the section.
+    pub name: &'static str,
+    /// Its doc comment, line by line.
+    pub doc: &'static [&'static str],
+    /// Its current value, as TOML.
+    pub value: String,
+}
+
+/// Why a key was not set.
+#[derive(Debug, PartialEq, Eq)]
+pub enum SetError {
+    /// The section has no such key.
+    UnknownKey,
+    /// The value is invalid. The message says what is allowed and quotes the value unless it is
+    /// secret.
+    NotAllowed(String),
+}
+
+/// A section whose keys are accessible by name.
+pub trait Section {
+    /// The section's name; empty for top-level keys.
+    fn name(&self) -> &'static str;
+    /// The section's doc comment, line by line.
+    fn doc(&self) -> &'static [&'static str];
+    /// Its keys in order.
+    fn keys(&self) -> Vec<KeyDoc>;
+    /// Sets one key.
+    ///
+    /// # Errors
+    /// The key is unknown, or the value is not allowed.
+    fn set(&mut self, key: &str, input: Input<'_>) -> Result<(), SetError>;
+    /// Whether the value of `key` may be a secret.
+    #[doc(hidden)]
+    fn is_secret(&self, _key: &str) -> bool {
+        false
+    }
+}
+
+pub fn read<T: Value>(input: Input<'_>) -> Result<T, SetError> {
+    T::read(input).ok_or_else(|| refusal::<T>(input, &T::allowed()))
+}
+
+fn refusal<T: Value>(input: Input<'_>, allowed: &str) -> SetError {
+    let shown = if T::SECRET { "the value".into() } else { input.shown() };
+    SetError::NotAllowed(format!("{shown} is not allowed, expected {allowed}"))
+}
+
+/// Checks that a value is within its bounds.
+pub fn within<T: Value + PartialOrd>(
+    value: T,
+    (low, high): (T, T),
+    input: Input<'_>,
+) -> Result<T, SetError> {
+    if (&low..=&high).contains(&&value) {
+        return Ok(value);
+    }
+    let range = format!("between {} and {}", low.render(), high.render()).replace('"', "");
+    Err(refusal::<T>(input, &range))
+}
+
+/// A section that can be repeated, such as `[[auth.keys]]`.
+pub trait List: Section + Default + Clone + PartialEq + fmt::Debug + Send + Sync + 'static {
+    /// Checks the section as a whole.
+    ///
+    /// # Errors
+    /// What is wrong with it, and the remedy.
+    fn validate(&self, earlier: &[Self], warnings: &mut Vec<String>) -> Result<(), String>;
+}
+
+/// A released struct with some of the keys of the section `S`.
+pub trait View<S> {
+    /// Copies its keys from the section.
+    fn of(section: &S) -> Self;
+    /// Copies its keys to the section.
+    fn apply(self, section: &mut S);
+}
+
+/// Declares a section: struct, defaults, documentation and setter from one list of keys. Each
+/// `as NAME { … }` holds the keys of a released struct, which becomes a [`View`]. New keys go into
+/// the plain braces.
+#[macro_export]
+macro_rules! section {
+    ($(#[doc = $doc:literal])* $name:ident [$path:literal] $($rest:tt)*) => {
+        $crate::section!(@all [$($doc)*] $name $path $($rest)*);
+    };
+    (
+        @all $docs:tt $name:ident $path:literal
+        $(as $(#[$attribute:meta])? $view:ident { $($view_keys:tt)* })*
+        $({ $($keys:tt)* })?
+    ) => {
+        $crate::section!(@struct $docs [non_exhaustive] $name $path $($($view_keys)*)* $($($keys)*)?);
+        $(
+            $crate::section!(@struct $docs [$($attribute)?] $view $path $($view_keys)*);
+            $crate::section!(@view $name $view $($view_keys)*);
+        )*
+    };
+    (
+        @view $name:ident $view:ident
+        $($(#[doc = $doc:literal])* $key:ident: $ty:ty = $default:expr $(, in $bounds:expr)?;)*
+    ) => {
+        impl $crate::View<$name> for $view {
+            fn of(section: &$name) -> Self {
+                Self { $($key: Clone::clone(&section.$key),)* }
+            }
+            fn apply(self, section: &mut $name) {
+                $(section.$key = self.$key;)*
+            }
+        }
+    };
+    (
+        @struct [$($section_doc:literal)*] [$($attribute:meta)?] $name:ident $path:literal
+        $($(#[doc = $doc:literal])* $key:ident: $ty:ty = $default:expr $(, in $bounds:expr)?;)*
+    ) => {
+        $(#[doc = $section_doc])*
+        $(#[$attribute])?
+        #[derive(Clone, PartialEq, Debug)]
+        pub struct $name {
+            $($(#[doc = $doc])* pub $key: $ty,)*
+        }
+
+        impl Default for $name {
+            fn default() -> Self {
+                Self { $($key: $default,)* }
+            }
+        }
+
+        impl $crate::Section for $name {
+            fn name(&self) -> &'static str {
+                $path
+            }
+            fn doc(&self) -> &'static [&'static str] {
+                &[$($section_doc),*]
+            }
+            fn keys(&self) -> Vec<$crate::KeyDoc> {
+                vec![$($crate::KeyDoc {
+                    name: stringify!($key),
+                    doc: &[$($doc),*],
+                    value: $crate::Value::render(&self.$key),
+                },)*]
+            }
+            fn set(&mut self, key: &str, input: $crate::Input<'_>) -> Result<(), $crate::SetError> {
+                match key {
+                    $(stringify!($key) => {
+                        let value = $crate::section::read::<$ty>(input)?;
+                        $(let value = $crate::section::within(value, $bounds, input)?;)?
+                        self.$key = value;
+                    })*
+                    _ => return Err($crate::SetError::UnknownKey),
+                }
+                Ok(())
+            }
+            fn is_secret(&self, key: &str) -> bool {
+                $((key == stringify!($key) && <$ty as $crate::Value>::SECRET))||*
+            }
+        }
+    };
+}
