@@ -14,6 +14,7 @@ pub mod feed;
 pub mod id;
 pub mod identity;
 pub mod membership;
+mod metric_help;
 pub mod raft;
 #[cfg(test)]
 mod sim;
@@ -23,3 +24,6 @@ pub mod store;
 mod test_folder;
 mod transport;
 pub mod view;
+
+#[doc(hidden)]
+pub use metric_help::METRICS;

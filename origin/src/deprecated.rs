@@ -1,10 +1,5 @@
 //! Old paths and names of public items.
 
-use std::time::Duration;
-
-use headwater_relay::plan::Options as TreeOptions;
-
-use crate::bridge::{Bridge, TreeOverrides};
 #[deprecated(note = "use the crate `headwater-access`")]
 pub use headwater_access as auth;
 #[deprecated(note = "use `headwater_hls::packager`")]
@@ -59,29 +54,6 @@ pub(crate) mod logging {
     pub use crate::logging::LogGuard as Written;
 }
 
-impl Bridge {
-    /// See [`Self::send_goaway`].
-    #[deprecated(note = "use `send_goaway`")]
-    pub fn say_goodbye(&self) {
-        self.send_goaway();
-    }
-
-    /// See [`Self::wait_for_children`].
-    #[deprecated(note = "use `wait_for_children`")]
-    pub async fn children_left(&self, limit: Duration) {
-        self.wait_for_children(limit).await;
-    }
-}
-
-impl TreeOverrides {
-    /// See [`Self::conflict_warning`].
-    #[must_use]
-    #[deprecated(note = "use `conflict_warning`")]
-    pub fn objection(self, agreed: TreeOptions) -> Option<String> {
-        self.conflict_warning(agreed)
-    }
-}
-
 pub(crate) mod ownership {
     #[deprecated(note = "use `headwater_live::ownership`")]
     pub use headwater_live::ownership::{Ask, ClaimError, Granted, News, Ownership, Pulse};
@@ -100,7 +72,7 @@ pub(crate) mod ownership {
         use headwater_relay::pulls::{PullOptions, Pulls};
         use parking_lot::Mutex;
 
-        use crate::ownership::granted;
+        use headwater_mesh::ownership::granted;
 
         const NODE: NodeId = NodeId(1);
         const START: Incarnation = Incarnation(1);

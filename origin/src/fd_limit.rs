@@ -1,9 +1,9 @@
 //! Raises the limit on open files and divides it among all that clients can make the node open.
 
+use headwater_config::Tree;
 use headwater_http::server::SEGMENT_FILES_MAX;
+use headwater_webrtc::WebRtcSection;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-
-use crate::config::Config;
 
 /// File descriptors reserved for listeners, pollers, logging, the operator's connections and the
 /// data folder. A node that cannot open its Raft log accepts no publishers.
@@ -35,19 +35,23 @@ pub(crate) struct Budget {
 
 impl Budget {
     /// As configured, capped by this process's limit on open files.
-    pub(crate) fn of(config: &Config) -> Self {
+    pub(crate) fn of(config: &Tree) -> Self {
         let granted = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         Self::divide(config, usize::try_from(granted).unwrap_or(usize::MAX))
     }
 
-    fn divide(config: &Config, granted: usize) -> Self {
-        let (values, limits) = (config.values(), &config.values().limits);
-        let workers = if values.webrtc.enabled { config.webrtc_workers() } else { 0 };
+    fn divide(config: &Tree, granted: usize) -> Self {
+        let limits = &config.limits;
+        let workers = if config.section::<WebRtcSection>().enabled {
+            config.section::<WebRtcSection>().worker_count()
+        } else {
+            0
+        };
         let reserved = RESERVED + workers * RESERVED_PER_WORKER + granted / OUTGOING_DIVISOR;
         let for_clients = granted.saturating_sub(reserved).max(granted / 4);
         let segment_files = SEGMENT_FILES_MAX.min(for_clients / SEGMENT_FILES_DIVISOR);
         // Encoders are few and matter most, so RTMP gets its part before HTTP.
-        let has_rtmp = values.rtmp.enabled || config.extended().rtmp_tls.enabled;
+        let has_rtmp = config.rtmp.enabled || config.rtmp_tls.enabled;
         let rtmp_most = if has_rtmp { for_clients / RTMP_DIVISOR } else { 0 };
         let rtmp = rtmp_most.min(limits.rtmp_connections as usize).max(1);
         let webrtc_least = if workers > 0 { for_clients / WEBRTC_DIVISOR } else { 0 };
@@ -61,7 +65,7 @@ impl Budget {
 }
 
 /// Raises the soft limit to the hard limit, and warns if the configuration needs more.
-pub(crate) fn raise(config: &Config) {
+pub(crate) fn raise(config: &Tree) {
     let limit = getrlimit(Resource::Nofile);
     let wanted = Budget::divide(config, usize::MAX);
     let connections = (wanted.http + wanted.rtmp + RESERVED) as u64;
@@ -87,9 +91,10 @@ pub(crate) fn raise(config: &Config) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::SCHEMAS;
 
     fn divide(text: &str, granted: usize) -> Budget {
-        Budget::divide(&Config::read(Some(("f", text)), &[], []).unwrap(), granted)
+        Budget::divide(&Tree::parse(SCHEMAS, text).unwrap(), granted)
     }
 
     #[test]

@@ -24,12 +24,12 @@ pub fn credentials(text: &str) {
 /// The bytes that an HTTP client sends.
 pub fn http_head(bytes: &[u8]) {
     headwater_http::fuzz_target(bytes);
-    crate::quality::Report::parse([&*String::from_utf8_lossy(bytes)]);
+    headwater_observe::fuzz_target(&String::from_utf8_lossy(bytes));
 }
 
 /// A backup's archive.
 pub fn backup(bytes: &[u8]) {
-    drop(crate::backup::read(bytes, None));
+    drop(headwater_room::backup::read(bytes, None));
 }
 
 /// Datagrams for the SRT port, each with a two-byte prefix.
@@ -69,4 +69,10 @@ pub fn rtmp_session(bytes: &[u8]) {
         while tracks.poll().is_some() {}
         assert!(session.take_output().len() < 64 << 10, "answers grow without bound");
     }
+}
+
+/// The answer of a key server, and of an ad server.
+pub fn xml_answers(text: &str) {
+    headwater_drm::fuzz_target(text);
+    headwater_ads::fuzz_target(text);
 }

@@ -1,35 +1,23 @@
 //! The Headwater node as a library: configuration, command line, HTTP routes and the wiring of the
-//! protocol crates. To embed a node, start at [`node::Node`].
+//! protocols and capabilities. To embed a node, start at [`node::Node`].
 
 mod access;
-mod ads;
+mod app;
 pub mod assets;
-mod backup;
-pub mod bridge;
+mod capabilities;
 pub mod cli;
 pub mod config;
 pub mod demo;
 mod deprecated;
-mod drm;
 mod fd_limit;
 #[doc(hidden)]
 pub mod fuzz;
 pub mod http;
 pub mod logging;
 pub mod metrics;
-mod monitor;
 pub mod node;
-pub mod ownership;
-mod quality;
-mod recordings;
-mod redundancy;
-mod rooms;
-mod shared_map;
-mod sources;
-mod steering;
-mod stream_rules;
-mod telemetry;
-mod webhooks;
+mod quorum;
+mod reload;
 
 #[doc(hidden)]
 pub use deprecated::{auth, clock, ingest, packager, pictures, sessions, streams, transcode};
@@ -37,4 +25,20 @@ pub use deprecated::{auth, clock, ingest, packager, pictures, sessions, streams,
 /// The receiving end of a WHIP session.
 pub mod whip {
     pub use headwater_whip::WhipSink;
+}
+
+/// Media links to other nodes.
+pub mod bridge {
+    pub use headwater_mesh::{Bridge, BridgeParts, HopReport, TreeOverrides};
+
+    #[doc(hidden)]
+    pub use crate::deprecated::bridge::*;
+}
+
+/// Stream ownership as the cluster decides it.
+pub mod ownership {
+    pub use headwater_mesh::ownership::{Clustered, NewsQueue, StreamsHolder};
+
+    #[doc(hidden)]
+    pub use crate::deprecated::ownership::*;
 }

@@ -8,7 +8,6 @@ mod drain;
 mod join;
 mod options;
 mod record;
-mod reload;
 mod tls;
 
 use std::io;
@@ -21,15 +20,23 @@ use arc_swap::ArcSwapOption;
 use futures_util::future::OptionFuture;
 use headwater_access::Access;
 use headwater_cluster::cluster::{Cluster, Fault};
+use headwater_context::Context;
+use headwater_context::stream_rules::StreamRules;
+use headwater_drm::ContentKeys;
 use headwater_hls::packager::Packager;
 use headwater_hls::service::HlsService;
+use headwater_http::health::Health;
+use headwater_http::server::HttpServer;
 use headwater_live::clock::Clock;
 use headwater_live::listen::available;
 use headwater_live::sessions::Sessions;
 use headwater_live::streams::Streams;
 use headwater_media::{Broadcast, tick};
+use headwater_mesh::ownership::{Clustered, NewsQueue, StreamsHolder};
+use headwater_mesh::{Bridge, BridgeParts};
+use headwater_observe::{steering_offer, warn_of_little_memory};
 use headwater_relay::pulls::Pulls;
-use headwater_room::Replica;
+use headwater_room::{Replica, Replicated, RoomService};
 use headwater_rtmp::{RtmpDeps, RtmpOptions, RtmpServer};
 use headwater_sfu::{Sfu, SfuError};
 use headwater_srt::{SrtDeps, SrtServer};
@@ -37,10 +44,10 @@ use headwater_tls::HttpsClient;
 use headwater_transcode::audio;
 use headwater_transcode::audio::AudioBridges;
 use headwater_transcode::video::{self, Thumbnails};
-pub(crate) use join::SECRET_HEADER;
+use headwater_webrtc::{WebRtcSection, WebRtcSessions};
 pub(crate) use record::api_url;
 pub use record::{Record, read_record};
-pub use reload::Reloader;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -49,24 +56,12 @@ use self::backend::{Calls, NodeBackend};
 use self::drain::Running;
 use self::tls::TlsListeners;
 use crate::access::SharedAccess;
-use crate::ads::AdService;
-use crate::bridge::{Bridge, BridgeParts};
+use crate::app::{Addresses, App, TlsAddresses};
+use crate::capabilities::Capabilities;
 use crate::config::Config;
-use crate::drm::ContentKeys;
-use crate::http::server::HttpServer;
-use crate::http::{
-    Addresses, App, Health, HlsAudio, NodeServices, Quorum, Routes, TlsAddresses, WebRtcSessions,
-};
-use crate::monitor::{Monitor, warn_of_little_memory};
-use crate::ownership::{Clustered, NewsQueue, StreamsHolder};
-use crate::recordings::Recordings;
-use crate::redundancy::Standbys;
-use crate::rooms::{Replicated, RoomService, Surroundings};
-use crate::sources::Sources;
-use crate::steering::{self, Steering};
-use crate::stream_rules::StreamRules;
-use crate::telemetry::Telemetry;
-use crate::webhooks::Webhooks;
+use crate::http::{HlsAudio, Routes, Services, Site};
+use crate::quorum::Quorum;
+pub use crate::reload::Reloader;
 
 /// Interval of stream expiry and metrics upkeep.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
@@ -89,9 +84,10 @@ pub struct Node {
     srt: Option<SrtServer>,
     tls: TlsListeners,
     addresses: Addresses,
-    services: Arc<NodeServices>,
+    context: Arc<Context>,
+    services: Arc<Services>,
     access: Arc<SharedAccess>,
-    webhooks: Arc<Webhooks>,
+    rules: StreamRules,
 }
 
 impl Node {
@@ -101,77 +97,77 @@ impl Node {
     /// An address cannot be bound; the message names its configuration key.
     pub async fn bind(config: Config) -> anyhow::Result<Self> {
         crate::metrics::install();
-        let values = config.values().clone();
+        let tree = Arc::clone(config.tree());
         let settings = config.access_settings()?;
         let clock = Clock::start();
         let holder = StreamsHolder::default();
-        let mut opening = options::cluster(&config, Arc::new(holder.clone()))?;
-        Box::pin(join::prepare(&config.extended().cluster, &mut opening)).await?;
-        let hop = options::hop(&values, opening.name.as_str());
+        let mut opening = options::cluster(&tree, Arc::new(holder.clone()))?;
+        Box::pin(join::prepare(&tree.cluster, &mut opening)).await?;
+        let hop = options::hop(&tree, opening.name.as_str());
         let replica = Arc::new(Replica::new(opening.data.join("rooms")));
         let cluster =
-            cluster::open(&config, opening, Arc::new(Replicated(Arc::clone(&replica)))).await?;
+            cluster::open(&tree, opening, Arc::new(Replicated(Arc::clone(&replica)))).await?;
         let (ownership, news) = Clustered::new(cluster.clone());
-        let pulls = Pulls::new(options::pulls(&values));
+        let pulls = Pulls::new(options::pulls(&tree));
         let ownership = Arc::new(ownership);
         let streams =
-            Streams::new(clock, options::streams(&values), ownership.clone(), pulls.clone());
+            Streams::new(clock, options::streams(&tree), ownership.clone(), pulls.clone());
         holder.set(streams.clone());
         let here = streams.clone();
         let local_source = Arc::new(move |broadcast: &Broadcast| here.transcoded_tracks(broadcast));
-        let bridges = AudioBridges::new(clock, options::audio(&values), local_source);
+        let bridges = AudioBridges::new(clock, options::audio(&tree), local_source);
         let media = BridgeParts {
             clock,
             streams: streams.clone(),
             pulls,
             bridges: bridges.clone(),
-            reconnect_window: values.ingest.reconnect_window,
-            tree: options::tree(&config),
-            hot: options::hot(&values),
+            reconnect_window: tree.ingest.reconnect_window,
+            tree: options::tree(&tree),
+            hot: options::hot(&tree),
         };
         let bridge = Bridge::new(cluster.clone(), media, hop);
         ownership.set_bridge(&bridge);
-        let mut access = Access::new(values.auth.open).named(options::host_name());
-        if values.http.enabled {
-            access = access.at(values.http.listen.ip());
+        let mut access = Access::new(tree.auth.open).named(options::host_name());
+        if tree.http.enabled {
+            access = access.at(tree.http.listen.ip());
         }
         let client = HttpsClient::default();
         let backend = Arc::new(NodeBackend::new(cluster.clone(), client.clone()));
         access.connect(backend.clone());
         let shared_access = SharedAccess::new(access.clone(), cluster.clone(), settings);
         let config = Arc::new(config);
-        let rules = StreamRules::new(cluster.clone(), Arc::clone(&config));
-        let keys = ContentKeys::new(Arc::clone(&rules), cluster.clone(), client.clone());
-        let protected = Arc::clone(&rules);
-        access.require_encryption(move |stream| {
-            protected.protection(stream).is_some_and(|(terms, _)| !terms.clear_webrtc)
-        });
+        let (current, reloads) = watch::channel(Arc::clone(&tree));
+        let mut rules = StreamRules::new(cluster.clone(), reloads.clone());
+        let keys = ContentKeys::new(rules.share(), cluster.clone(), client.clone());
+        let protected = Arc::clone(&keys);
+        access.require_encryption(move |stream| protected.requires_encryption(stream));
         let app = Arc::new(App {
             cluster,
             quorum: Quorum::default(),
             bridge,
             access,
             clock,
-            sessions: Sessions::new(clock, options::count(values.limits.sessions)),
+            sessions: Sessions::new(clock, options::count(tree.limits.sessions)),
             streams,
-            packager: Packager::new(options::packager(&values)).with_protector(keys.protector()),
+            packager: Packager::new(options::packager(&tree)).with_protector(keys.protector()),
             bridges,
             sfu: ArcSwapOption::empty(),
-            webrtc: WebRtcSessions::new(options::count(values.limits.whep_waiting)),
+            webrtc: WebRtcSessions::new(options::count(tree.limits.whep_waiting)),
             health: Health::default(),
             addresses: OnceLock::new(),
             started: clock.now(),
             config,
         });
         let mut errors = BindErrors::default();
-        let http = errors.collect(values.http.enabled.then(|| bind_http(&app)));
-        let sfu = errors.collect(values.webrtc.enabled.then(|| bind_webrtc(&app)));
+        let http = errors.collect(tree.http.enabled.then(|| bind_http(&app)));
+        let sfu =
+            errors.collect(tree.section::<WebRtcSection>().enabled.then(|| bind_webrtc(&app)));
         let rtmp = OptionFuture::from(
-            values.rtmp.enabled.then(|| bind_rtmp(&app, "rtmp", values.rtmp.listen)),
+            tree.rtmp.enabled.then(|| bind_rtmp(&app, "rtmp", tree.rtmp.listen)),
         )
         .await;
         let rtmp = errors.collect(rtmp);
-        let srt = errors.collect(values.srt.enabled.then(|| bind_srt(&app)));
+        let srt = errors.collect(tree.srt.enabled.then(|| bind_srt(&app)));
         let tls =
             errors.collect(Some(TlsListeners::bind(&app, backend.clone(), client.clone()).await));
         errors.check()?;
@@ -197,34 +193,19 @@ impl Node {
         addresses.cluster = app.cluster.local_address();
         // Cannot fail: it is only set here.
         let _ = app.addresses.set(addresses.clone());
-        let webhooks = Webhooks::new(&app, client.clone());
-        let reloader = Reloader::new(
-            &app,
-            Arc::clone(&shared_access),
-            Arc::clone(&webhooks),
-            (Arc::clone(&rules), Arc::clone(&keys)),
-        );
-        let around = Surroundings {
-            app: Arc::clone(&app),
-            reloader: Arc::clone(&reloader),
-            webhooks: Arc::clone(&webhooks),
-            backend,
-            placement: Default::default(),
-        };
-        let services = Arc::new(NodeServices {
-            monitor: Monitor::new(&app, Arc::clone(&reloader), Arc::clone(&webhooks)),
-            ads: AdService::new(Arc::clone(&app), Arc::clone(&rules), client.clone()),
-            standbys: Standbys::new(Arc::clone(&app), Arc::clone(&rules)),
-            recordings: Recordings::new(Arc::clone(&app), &rules, Arc::clone(&webhooks)),
-            sources: Sources::new(Arc::clone(&app), Arc::clone(&rules), client.clone()),
-            rules,
-            keys,
-            telemetry: Telemetry::new(Arc::clone(&app), Arc::clone(&reloader), client),
-            steering: Steering::default(),
-            reloader,
-            rooms: RoomService::new(around, replica),
+        let context = app.context(reloads, client);
+        let capabilities = Capabilities::new(&app, &context, &mut rules, replica, keys);
+        let services = Arc::new(Services {
+            reloader: Reloader::new(
+                &app,
+                current,
+                Arc::clone(&shared_access),
+                capabilities.all.clone(),
+            ),
+            capabilities,
+            removal: Default::default(),
             certificates: tls.certificates.clone(),
-            thumbnails: Thumbnails::new(&options::video(&app.config)),
+            thumbnails: Thumbnails::new(&options::video(app.config.tree())),
             addresses: TlsAddresses {
                 https: tls.https.as_ref().map(HttpServer::address).transpose()?,
                 rtmps: tls.rtmps.as_ref().map(RtmpServer::local_addr).transpose()?,
@@ -239,9 +220,10 @@ impl Node {
             srt,
             tls,
             addresses,
+            context,
             services,
             access: shared_access,
-            webhooks,
+            rules,
         })
     }
 
@@ -258,7 +240,7 @@ impl Node {
     }
 
     pub(crate) fn rooms(&self) -> &RoomService {
-        &self.services.rooms
+        &self.services.capabilities.rooms
     }
 
     /// The bound addresses.
@@ -278,57 +260,67 @@ impl Node {
     /// # Errors
     /// The data folder cannot be written.
     pub async fn run(self, shutdown: CancellationToken) -> anyhow::Result<()> {
-        let Self { app, holder, news, http, rtmp, srt, tls, addresses, services, access, webhooks } =
-            self;
-        let values = app.config.values();
+        let Self {
+            app,
+            holder,
+            news,
+            http,
+            rtmp,
+            srt,
+            tls,
+            addresses,
+            context,
+            services,
+            access,
+            rules,
+        } = self;
+        let tree = &*context.startup;
         log_startup(&app, &addresses, services.addresses);
         let (drain, force) = (CancellationToken::new(), CancellationToken::new());
         let tasks = TaskTracker::new();
         // Aborted when this function returns.
         let mut background = JoinSet::new();
-        let data = &values.general.data;
+        let data = &tree.general.data;
         let record = addresses.http.map(|http| record::write(data, http, &mut background));
         let record = record.transpose()?;
         let mut players = None;
-        let (hub, closing) = (Arc::clone(&services.rooms.hub), services.rooms.closing.clone());
-        app.cluster.serve_calls(Arc::new(Calls(app.access.clone(), Arc::clone(&services))));
-        background.spawn(Arc::clone(&services.monitor).run());
-        background.spawn(Arc::clone(&services.telemetry).run(Arc::clone(&services.monitor)));
-        if app.config.extended().cluster.ephemeral {
+        let capabilities = &services.capabilities;
+        app.cluster.serve_calls(Arc::new(Calls(app.access.clone(), capabilities.all.clone())));
+        if tree.cluster.ephemeral {
             background.spawn(fail_on_removal(app.cluster.clone(), app.health.clone()));
         }
-        background.spawn(hub.run());
-        background.spawn(Arc::clone(&services.rules).run());
-        background.spawn(Arc::clone(&services.keys).run(Arc::clone(&app)));
-        background.spawn(Arc::clone(&services.ads).run());
-        background.spawn(Arc::clone(&services.recordings).run());
-        background.spawn(Arc::clone(&services.sources).run());
-        let finishing = Arc::clone(&services);
+        for capability in &capabilities.all {
+            background.spawn(Arc::clone(capability).run());
+        }
+        background.spawn(rules.run());
         background.spawn(access.run());
         background.spawn(app.access.clone().run());
-        background.spawn(Arc::clone(&webhooks).report_streams(app.cluster.clone()));
         for renewal in tls.renewals {
             background.spawn(renewal);
         }
         background.spawn(sweep(Arc::clone(&app)));
         background.spawn(Clustered::run(app.cluster.clone(), app.streams.clone(), news));
-        background.spawn(Arc::clone(&app.bridge).run());
         background.spawn(audio::resume_bridges(app.streams.clone(), app.bridges.clone()));
-        let reloader = Arc::clone(&services.reloader);
-        let ladder_of = move |stream: &_| options::ladder(&reloader.current(), stream);
-        background.spawn(video::run(app.streams.clone(), options::video(&app.config), ladder_of));
+        let reloaded = Arc::clone(&context);
+        let ladder_of = move |stream: &_| options::ladder(&reloaded.config(), stream);
+        background.spawn(video::run(
+            app.streams.clone(),
+            options::video(app.config.tree()),
+            ladder_of,
+        ));
         if let Some(http) = http {
             let packager = app.packager.clone();
             let following = packager.clone();
             let (streams, until) = (app.streams.clone(), force.clone());
             background.spawn(async move { following.follow(streams, until).await });
             let demand = Arc::new(HlsAudio::new(app.streams.clone(), app.bridges.clone()));
-            let hls = HlsService::new(packager, app.access.clone(), demand, options::hls(values))
-                .with_observer(services.monitor.quality.clone())
-                .with_steering(steering::offer(Arc::clone(&services.reloader)));
+            let reloads = context.reloads.clone();
+            let hls = HlsService::new(packager, app.access.clone(), demand, options::hls(tree))
+                .with_observer(capabilities.observer.requests())
+                .with_steering(move || steering_offer(&reloads.borrow()));
             players = Some(hls.clone());
             background.spawn(close_hls_on_removal(app.cluster.clone(), hls.clone()));
-            let routes = Routes::new(&app, hls).with_services(services);
+            let routes = Routes::of(Site::whole(&app, &context, &services), hls);
             if let Some(https) = tls.https {
                 let routes = Arc::new(routes.clone().advertising_http3(tls.http3.is_some()));
                 supervise(
@@ -362,11 +354,11 @@ impl Node {
             });
         }
         shutdown.cancelled().await;
-        closing.cancel();
+        context.closing.cancel();
         Running { app, holder, players, record, tasks, drain, force }.drain().await;
-        finishing.rooms.finish().await;
-        finishing.recordings.finish().await;
-        webhooks.finish().await;
+        for capability in &capabilities.all {
+            capability.finish().await;
+        }
         Ok(())
     }
 }
@@ -471,10 +463,10 @@ impl BindErrors {
 }
 
 fn bind_webrtc(app: &App) -> anyhow::Result<Sfu> {
-    let listen = app.config.values().webrtc.listen;
-    let load_max = app.config.extended().limits.webrtc_load;
+    let listen = app.config.tree().section::<WebRtcSection>().listen;
+    let load_max = app.config.tree().limits.webrtc_load;
     let tcp = options::webrtc_tcp(app);
-    let started = Sfu::start(options::sfu(&app.config)).inspect(|sfu| {
+    let started = Sfu::start(options::sfu(app.config.tree())).inspect(|sfu| {
         sfu.limit_load(load_max);
         sfu.limit_tcp(move |peer| tcp.admit(peer));
     });
@@ -488,14 +480,14 @@ fn bind_webrtc(app: &App) -> anyhow::Result<Sfu> {
 }
 
 fn bind_http(app: &App) -> anyhow::Result<HttpServer> {
-    let options = options::http(&app.config);
+    let options = options::http(app.config.tree());
     let http = HttpServer::bind(options).with_context(|| cannot_listen("http", options.listen))?;
     Ok(http.with_limits(options::http_limits(app)))
 }
 
 async fn bind_rtmp(app: &App, section: &str, listen: SocketAddr) -> anyhow::Result<RtmpServer> {
     let listen = available(listen);
-    let options = RtmpOptions { listen, ..options::rtmp(&app.config) };
+    let options = RtmpOptions { listen, ..options::rtmp(app.config.tree()) };
     let deps = RtmpDeps {
         access: Arc::new(app.access.clone()),
         sessions: app.sessions.clone(),
@@ -506,7 +498,7 @@ async fn bind_rtmp(app: &App, section: &str, listen: SocketAddr) -> anyhow::Resu
 }
 
 fn bind_srt(app: &App) -> anyhow::Result<SrtServer> {
-    let options = options::srt(app.config.values());
+    let options = options::srt(app.config.tree());
     let listen = options.listen;
     let deps = SrtDeps {
         clock: app.clock,

@@ -13,6 +13,7 @@ mod deprecated;
 pub mod drop_policy;
 pub mod hop;
 pub mod intake;
+mod metric_help;
 pub mod parent;
 pub mod plan;
 pub mod pulls;
@@ -23,3 +24,5 @@ pub mod wire;
 
 #[doc(hidden)]
 pub use deprecated::feed;
+#[doc(hidden)]
+pub use metric_help::METRICS;

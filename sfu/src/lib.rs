@@ -28,6 +28,7 @@ pub mod fuzz;
 mod keyframe_replay;
 mod keyframes;
 mod loss;
+mod metric_help;
 mod metrics;
 mod now;
 mod pacer;
@@ -52,6 +53,8 @@ pub use client::{Client, ClientError};
 pub use config::SfuConfig;
 pub use error::{CloseReason, SfuError};
 pub use frames::{IncomingCodec, IncomingFrame, PlayTracks, PublisherSink, SinkClosed, TrackSlot};
+#[doc(hidden)]
+pub use metric_help::METRICS;
 pub use sdp::OfferedCodecs;
 pub use shard::Answer;
 #[doc(hidden)]

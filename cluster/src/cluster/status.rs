@@ -1,5 +1,6 @@
 //! The cluster's status as seen from this node.
 
+use schemars::JsonSchema;
 use std::collections::BTreeMap;
 
 use serde::Serialize;
@@ -33,17 +34,20 @@ pub struct ClusterStatus {
 }
 
 /// One node's status.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct NodeStatus {
     /// The node's id.
+    #[schemars(with = "u64")]
     pub id: NodeId,
     /// Its display name.
     pub name: String,
     /// `origin` or `relay`.
+    #[schemars(extend("enum" = ["origin", "relay"]))]
     pub role: &'static str,
     /// Its region.
     pub region: String,
     /// `up`, `down` or `draining`.
+    #[schemars(extend("enum" = ["up", "down", "draining"]))]
     pub state: &'static str,
     /// Whether it is the leader.
     pub leader: bool,

@@ -18,6 +18,7 @@ mod leases;
 mod limits;
 mod local;
 pub mod log_limit;
+mod metric_help;
 mod pass;
 pub mod password;
 mod pattern;
@@ -46,6 +47,8 @@ pub use gate::Access;
 pub use geo::Geo;
 pub use limits::{ClientLimits, client_network};
 pub use local::{Caller, Denied};
+#[doc(hidden)]
+pub use metric_help::METRICS;
 pub use pattern::StreamGlob;
 #[doc(hidden)]
 pub use playback::Viewer;

@@ -1,5 +1,6 @@
 //! The question that every entry asks, and the positive answer.
 
+use schemars::JsonSchema;
 use std::net::IpAddr;
 
 use aws_lc_rs::digest;
@@ -167,7 +168,7 @@ impl TokenId {
 }
 
 /// What the operator's service offers a viewer who has yet to pay.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Offer {
     /// What to tell the viewer.

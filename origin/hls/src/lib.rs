@@ -2,5 +2,9 @@
 //! [`service`] answers HTTP requests for them.
 
 mod deprecated;
+mod metric_help;
 pub mod packager;
 pub mod service;
+
+#[doc(hidden)]
+pub use metric_help::METRICS;

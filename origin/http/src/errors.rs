@@ -104,3 +104,18 @@ pub fn refused(refusal: &Refusal, request: HttpRequest<'_>, access: &Access) -> 
         None => problem,
     }
 }
+
+/// 400 for a request that is well-formed, but wrong.
+pub fn invalid(detail: impl Into<String>) -> Problem {
+    Problem::new(StatusCode::BAD_REQUEST, "invalid-request", "Invalid request", detail)
+}
+
+/// 404 for a resource.
+pub fn not_found(detail: impl Into<String>) -> Problem {
+    Problem::new(StatusCode::NOT_FOUND, "not-found", "Not found", detail)
+}
+
+/// 405; the caller adds `Allow`.
+pub fn wrong_method(detail: impl Into<String>) -> Problem {
+    Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed", "Wrong method", detail)
+}

@@ -1,9 +1,10 @@
 //! The HTTP listeners, with their limits and the direct path for media, and what all routes share:
-//! problem documents, parameters and bodies. It knows no capability.
+//! problem documents, parameters, bodies and the API's table. It knows no capability.
 //!
 //! Internal to Headwater: only what the crate `headwater` re-exports is a stable API.
 #![doc(hidden)]
 
+pub mod api;
 pub mod body;
 pub mod body_guard;
 pub mod cors;
@@ -14,6 +15,7 @@ pub mod health;
 pub mod http3;
 mod hyper_connection;
 mod idle;
+mod metric_help;
 pub mod params;
 pub mod problem;
 pub mod response_budget;
@@ -23,5 +25,6 @@ mod stall;
 mod tls;
 
 pub use direct::fuzz_target;
+pub use metric_help::METRICS;
 pub use problem::Problem;
 pub use service::{Local, Peer};

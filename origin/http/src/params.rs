@@ -21,7 +21,11 @@ pub type PathParam = Result<Path<String>, PathRejection>;
 
 /// Unwraps a path parameter.
 pub fn path(path: PathParam) -> Result<String, Problem> {
-    path.map(|Path(text)| text).map_err(|_| invalid_name("the path is not UTF-8".to_owned()))
+    path.map(|Path(text)| text).map_err(|_| path_is_not_text())
+}
+
+pub(crate) fn path_is_not_text() -> Problem {
+    invalid_name("the path is not UTF-8".to_owned())
 }
 
 fn invalid_name(detail: String) -> Problem {

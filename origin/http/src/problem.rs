@@ -6,6 +6,7 @@ use headwater_access::Offer;
 use http::StatusCode;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue, RETRY_AFTER};
 use http_body_util::Full;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 /// The media type of [`Problem`]'s body.
@@ -19,16 +20,21 @@ pub struct Problem {
     body: Box<Members>,
 }
 
-/// The members of RFC 9457 §3.1 and its extensions.
-#[derive(Clone, Debug, Serialize)]
-struct Members {
+/// An error, as in RFC 9457.
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[schemars(rename = "Problem")]
+pub(crate) struct Members {
+    /// A stable name such as `stream-not-found`.
     #[serde(rename = "type")]
     slug: &'static str,
     title: &'static str,
     status: u16,
+    /// Cause and remedy.
     detail: String,
+    /// The id prefix of the session that publishes the stream on another node.
     #[serde(skip_serializing_if = "Option::is_none")]
     publisher_elsewhere: Option<String>,
+    /// How a refused viewer can get access.
     #[serde(skip_serializing_if = "Option::is_none")]
     offer: Option<Box<Offer>>,
 }

@@ -10,6 +10,7 @@ mod deprecated;
 pub mod ingest;
 pub mod layers;
 pub mod listen;
+mod metric_help;
 pub mod ownership;
 pub mod recode;
 pub mod sessions;
@@ -17,3 +18,6 @@ pub mod sessions;
 pub mod share;
 pub mod slots;
 pub mod streams;
+
+#[doc(hidden)]
+pub use metric_help::METRICS;

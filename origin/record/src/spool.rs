@@ -1,5 +1,6 @@
 //! Segments that wait on disk for their upload, also across a restart. Each writer has a [`Queue`].
 
+use schemars::JsonSchema;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -37,7 +38,8 @@ pub struct Destination {
 }
 
 /// How a stream's uploads are doing on this node.
-#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, JsonSchema)]
+#[schemars(rename = "Upload")]
 #[non_exhaustive]
 pub struct UploadStatus {
     /// Bytes that wait.

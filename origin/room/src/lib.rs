@@ -4,7 +4,11 @@
 //! them into the [`entry`]s of a room's log. One origin, the room's *host*, numbers those entries, chat
 //! and reactions; the [`hub`] of every node with listeners follows it.
 
+mod api;
+#[doc(hidden)]
+pub mod backup;
 mod chain;
+mod config;
 pub mod cursor;
 mod disk;
 pub mod entry;
@@ -13,17 +17,27 @@ mod host;
 pub mod hub;
 mod limits;
 pub mod message;
+mod metric_help;
 mod replica;
+mod routes;
 pub mod rules;
+#[doc(hidden)]
+mod service;
 #[doc(hidden)]
 pub mod testing;
 pub mod verify;
 
 #[doc(hidden)]
+pub use config::{Rooms, SCHEMA};
+#[doc(hidden)]
 pub use disk::{Disk, file_of};
+#[doc(hidden)]
+pub use metric_help::METRICS;
 pub use replica::Replica;
 #[doc(hidden)]
 pub use replica::{Export, import_log};
+#[doc(hidden)]
+pub use service::{Replicated, RoomService};
 
 /// Parses untrusted bytes as everything that a room reads, for fuzzing.
 #[doc(hidden)]

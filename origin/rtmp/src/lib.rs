@@ -13,6 +13,7 @@ pub mod error;
 pub mod flv;
 pub mod handshake;
 mod login;
+mod metric_help;
 #[cfg(test)]
 mod mutation_tests;
 mod options;
@@ -25,5 +26,7 @@ pub mod target;
 pub(crate) mod testing;
 pub mod tracks;
 
+#[doc(hidden)]
+pub use metric_help::METRICS;
 pub use options::{RtmpDeps, RtmpOptions};
 pub use server::RtmpServer;

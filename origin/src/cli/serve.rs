@@ -9,7 +9,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use super::ServeArgs;
-use crate::config::Demo;
+use crate::config::DemoSection;
 use crate::demo::{self, DemoOptions};
 use crate::node::{Node, Reloader, api_url};
 use crate::{fd_limit, logging};
@@ -22,7 +22,7 @@ const SIGNAL_DEBOUNCE: Duration = Duration::from_millis(500);
 pub(super) fn serve(args: ServeArgs, demo: bool) -> anyhow::Result<()> {
     let config = args.config()?;
     let _log = logging::install(&config.values().log)?;
-    fd_limit::raise(&config);
+    fd_limit::raise(config.tree());
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
@@ -70,7 +70,7 @@ pub(super) fn serve(args: ServeArgs, demo: bool) -> anyhow::Result<()> {
 /// Publishes the test stream and prints its player URL.
 fn start_demo(node: &Node, shutdown: CancellationToken) {
     let app = node.app();
-    let options = demo_options(&app.config.values().demo);
+    let options = demo_options(&app.config.tree().section());
     match node.addresses().http {
         Some(http) => {
             let page = format!("{}/play/{}\n", api_url(http), options.stream);
@@ -94,7 +94,7 @@ fn start_demo(node: &Node, shutdown: CancellationToken) {
     });
 }
 
-fn demo_options(demo: &Demo) -> DemoOptions {
+fn demo_options(demo: &DemoSection) -> DemoOptions {
     let even = |pixels: u32| usize::try_from(pixels & !1).unwrap_or(usize::MAX);
     DemoOptions {
         stream: demo.stream.clone(),

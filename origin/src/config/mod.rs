@@ -1,27 +1,17 @@
 //! The node's configuration, from a TOML file, flags and `HEADWATER_*` variables. Everything is
 //! validated before any listener is bound.
 
-mod ads;
 mod demo;
-mod drm;
-mod ice;
-mod mesh;
-mod observe;
 mod reading;
-mod record;
-mod remote_url;
-mod room;
-mod sources;
 #[cfg(test)]
 mod tests;
 mod views;
-mod webrtc;
 
 use std::path::Path;
 use std::sync::Arc;
 
 pub use headwater_access::StreamGlob;
-pub(crate) use headwater_config::matches_any;
+pub use headwater_ads::Ads;
 pub use headwater_config::{
     Acme, AcmeChallenge, Auth, AuthKey, AuthRule, AuthUser, BaseUrl, BitRate, ByteSize, Cluster,
     ConfigError, ConfigErrors, Country, Domain, EncoderName, ExtendedAuth, ExtendedCluster,
@@ -31,38 +21,32 @@ pub use headwater_config::{
     Section, SetError, Srt, Transcode, Value, When,
 };
 use headwater_config::{Schema, Sources, Tree, View as _};
+pub use headwater_drm::{Drm, KeySupply, KeySystem};
+pub use headwater_mesh::Relay;
+use headwater_mesh::RelaySection;
+pub use headwater_observe::{EventName, Pathway, Steering, Telemetry, Webhook};
+pub use headwater_record::{Record, Recording, StorageOptions};
+pub use headwater_room::Rooms;
+pub use headwater_sources::{Backups as ExtendedIngest, Pull, Push, RemoteUrl};
+use headwater_webrtc::WebRtcSection;
+pub use headwater_webrtc::{IceServer, WebRtc};
 
-pub use self::ads::Ads;
 pub use self::demo::Demo;
 pub(crate) use self::demo::DemoSection;
-pub(crate) use self::drm::parse_key;
-pub use self::drm::{Drm, KeySupply, KeySystem};
-pub use self::ice::IceServer;
-pub use self::mesh::Relay;
-use self::mesh::RelaySection;
-pub use self::observe::{EventName, Pathway, Steering, Telemetry, Webhook};
 pub use self::reading::Reading;
-pub(crate) use self::record::RecordLimits;
-pub use self::record::{Record, Recording, StorageOptions};
-pub(crate) use self::remote_url::RemoteProtocol;
-pub use self::remote_url::RemoteUrl;
-pub use self::room::Rooms;
-pub use self::sources::{Backups as ExtendedIngest, Pull, Push};
 pub use self::views::{ExtendedConfig, RawConfig};
-pub use self::webrtc::WebRtc;
-use self::webrtc::WebRtcSection;
 
 /// What the capabilities add to the tree.
 pub(crate) const SCHEMAS: &[Schema] = &[
-    webrtc::SCHEMA,
-    mesh::SCHEMA,
+    headwater_webrtc::SCHEMA,
+    headwater_mesh::SCHEMA,
     demo::SCHEMA,
-    room::SCHEMA,
-    observe::SCHEMA,
-    drm::SCHEMA,
-    ads::SCHEMA,
-    record::SCHEMA,
-    sources::SCHEMA,
+    headwater_room::SCHEMA,
+    headwater_observe::SCHEMA,
+    headwater_drm::SCHEMA,
+    headwater_ads::SCHEMA,
+    headwater_record::SCHEMA,
+    headwater_sources::SCHEMA,
 ];
 
 /// A validated configuration, required to start a node.

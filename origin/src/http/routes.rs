@@ -1,7 +1,13 @@
-//! The route table, and the handlers for health, metrics and pages.
+//! The route table, from the node's own routes and those of its capabilities.
 
+use super::{Site, api, pages, probes};
+use crate::app::App;
+use headwater_context::meeting::StartObserver;
+use headwater_http::api::Api;
 use headwater_http::http3;
 use headwater_http::response_budget::{self, ResponseLimit};
+use headwater_http::server::Service;
+use headwater_http::{Peer, Problem, errors, params};
 use http_body_util::Full;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -14,27 +20,15 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{BoxError, Extension, Router};
 use bytes::Bytes;
+use headwater_access::Access;
 use headwater_access::request::HttpRequest;
-use headwater_access::{Access, Action};
 use headwater_hls::service::{HlsService, Reply, SharedWriter};
 use headwater_live::share::{ClientShare, ClientSlot, ClientSlots};
-use http::header::{
-    ACCESS_CONTROL_ALLOW_ORIGIN, ALT_SVC, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE,
-    HeaderValue, SERVER,
-};
+use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, ALT_SVC, HeaderValue, SERVER};
 use http::request::Parts;
-use http::{HeaderMap, Method, Request, StatusCode, Uri, Version};
+use http::{Method, Request, StatusCode, Version};
 use hyper::body::Incoming;
-use serde::Serialize;
 use tower::ServiceExt as _;
-
-use super::health::Report;
-use super::params::PathParam;
-use super::server::{Peer, Service};
-use super::{
-    App, NodeServices, Problem, api, clearkey, errors, params, reports, rooms, vod, webrtc,
-};
-use crate::assets;
 
 /// `Server` of every response.
 const SERVER_VALUE: HeaderValue =
@@ -46,7 +40,7 @@ pub struct Routes {
     router: Router,
     hls: HlsService,
     access: Access,
-    services: Option<Arc<NodeServices>>,
+    starts: Option<Arc<dyn StartObserver>>,
     advertises_http3: bool,
     /// Requests for media that share a connection with others. The limit on connections bounds the rest.
     multiplexed: Arc<ClientSlots>,
@@ -54,27 +48,29 @@ pub struct Routes {
 }
 
 impl Routes {
-    /// Builds all routes.
+    /// Builds the routes for media, WHIP and WHEP, the pages, and the API of the node and its cluster.
     #[must_use]
     pub fn new(app: &Arc<App>, hls: HlsService) -> Self {
+        Self::of(Site::of(app), hls)
+    }
+
+    pub(crate) fn of(site: Site, hls: HlsService) -> Self {
+        let site = Arc::new(site);
+        let app = &site.app;
         let origin = app.config.extended().hls.allow_origin.as_ref();
         if let Some(origin) = origin.and_then(|it| HeaderValue::from_str(it.as_str()).ok()) {
             Reply::allow_origin(origin);
         }
         let waiting_max = app.config.values().limits.hls_waiting as usize;
         Self {
-            router: router(app),
+            router: router(&site),
             hls,
             access: app.access.clone(),
-            services: None,
+            starts: site.named().map(|named| named.observer.clone() as _),
             advertises_http3: false,
             multiplexed: Arc::new(ClientSlots::new("hls_waiting", waiting_max)),
             share: app.sessions.client_share(&app.access),
         }
-    }
-
-    pub(crate) fn with_services(self, services: Arc<NodeServices>) -> Self {
-        Self { services: Some(services), ..self }
     }
 
     /// Whether responses carry `Alt-Svc`.
@@ -99,7 +95,7 @@ impl Routes {
 
     /// Whether `path` starts an HLS player on a full node. DASH players poll their manifest, so it is served.
     fn refuses_start(&self, path: &str) -> bool {
-        self.services.as_ref().is_some_and(|services| services.monitor.is_uplink_full())
+        self.starts.as_ref().is_some_and(|starts| starts.is_uplink_full())
             && path.starts_with("/hls/")
             && !path.contains("/-/")
     }
@@ -117,7 +113,7 @@ impl Routes {
     }
 
     /// HLS and DASH bypass the router, since thousands of requests wait there at once.
-    async fn route<B>(&self, mut request: Request<B>) -> Response
+    async fn route<B>(&self, request: Request<B>) -> Response
     where
         B: http_body::Body<Data = Bytes, Error: Into<BoxError>> + Send + Sync + 'static,
     {
@@ -144,9 +140,6 @@ impl Routes {
                 let problem = errors::refused(&refusal, http, &self.access);
                 return ([(ACCESS_CONTROL_ALLOW_ORIGIN, "*")], problem).into_response();
             }
-        }
-        if let Some(services) = &self.services {
-            request.extensions_mut().insert(Arc::clone(services));
         }
         let answer = self.router.clone().oneshot(request.map(Body::new)).await;
         answer.unwrap_or_else(|never| match never {})
@@ -193,159 +186,43 @@ fn is_media(path: &str) -> bool {
 }
 
 /// The routes served by axum.
-pub(super) fn router(app: &Arc<App>) -> Router {
-    let response_bytes = app.config.values().limits.api_answers.bytes();
-    let response_limit = ResponseLimit::new(app.access.clone(), response_bytes);
-    let api_routes = Router::new().route("/metrics", get(metrics)).merge(api::router());
-    Router::new()
-        .route("/healthz", get(healthz))
-        .route("/readyz", get(readyz))
-        .merge(api_routes.layer(from_fn_with_state(response_limit, response_budget::enforce)))
-        .merge(webrtc::router())
-        .merge(rooms::router())
-        .merge(reports::router())
-        .merge(clearkey::router())
-        .merge(vod::router())
-        .route("/", get(page))
-        .route("/recordings", get(page))
-        .route("/publish/{*stream}", get(stream_page))
-        .route("/play/{*stream}", get(stream_page))
-        .route("/embed/{*stream}", get(embed))
-        .route("/examples/{*page}", get(page))
-        .route("/sdk/headwater.js", get(page))
-        .route("/assets/{*file}", get(page))
-        .route("/favicon.ico", get(page))
-        .route("/.well-known/acme-challenge/{token}", get(acme_challenge))
+fn router(site: &Arc<Site>) -> Router {
+    let (access, limits) = (&site.app.access, &site.context.startup.limits);
+    let (mut api, mut router) = (Api::default(), Router::new());
+    api::add(site, &mut api);
+    for capability in &site.capabilities {
+        Arc::clone(capability).api(&mut api);
+        router = router.merge(Arc::clone(capability).routes());
+    }
+    let response_limit = ResponseLimit::new(access.clone(), limits.api_answers.bytes());
+    let large_responses = api
+        .into_router(access, limits.http_body_timeout)
+        .route("/metrics", get(probes::metrics).with_state(Arc::clone(site)))
+        .layer(from_fn_with_state(response_limit, response_budget::enforce));
+    pages::router()
+        .route("/healthz", get(probes::healthz))
+        .route("/readyz", get(probes::readyz))
         .fallback(fallback)
+        .with_state(Arc::clone(site))
+        .merge(router)
+        .merge(large_responses)
         .method_not_allowed_fallback(wrong_method)
-        .with_state(Arc::clone(app))
-}
-
-async fn healthz(State(app): State<Arc<App>>) -> Response {
-    health(&app, app.health.alive())
-}
-
-async fn readyz(State(app): State<Arc<App>>, parts: http::request::Parts) -> Response {
-    let mut reasons = api::not_ready_reasons(&app.cluster);
-    let services = parts.extensions.get::<Arc<NodeServices>>();
-    reasons.extend(services.and_then(|services| services.rooms.not_ready_reason()));
-    let mut report = app.health.ready().and(reasons);
-    if app.health.is_draining() || api::is_draining(&app.cluster) {
-        report.status = "draining";
-    }
-    // Players poll this to learn when to move, also from other nodes' pages.
-    ([(ACCESS_CONTROL_ALLOW_ORIGIN, "*")], health(&app, report)).into_response()
-}
-
-/// The body of a health response.
-#[derive(Serialize)]
-struct HealthBody {
-    #[serde(flatten)]
-    report: Report,
-    /// The node's clock, from which pages compute latency.
-    time: String,
-}
-
-fn health(app: &App, report: Report) -> Response {
-    let status = if report.is_ok() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    let no_store = [(CACHE_CONTROL, "no-store")];
-    let time = app.clock.now().to_rfc3339_millis();
-    (status, no_store, axum::Json(HealthBody { report, time })).into_response()
-}
-
-async fn metrics(
-    State(app): State<Arc<App>>,
-    Extension(Peer(peer)): Extension<Peer>,
-    parts: Parts,
-) -> Result<Response, Problem> {
-    app.allow(peer, &parts, Action::Look).await?;
-    let services = parts.extensions.get::<Arc<NodeServices>>();
-    let headers =
-        [(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8"), (CACHE_CONTROL, "no-store")];
-    Ok((headers, services.map_or_else(crate::metrics::render, |it| it.monitor.metrics()))
-        .into_response())
-}
-
-/// A page whose path contains a stream name, or the status that it polls.
-async fn stream_page(
-    State(app): State<Arc<App>>,
-    Extension(Peer(peer)): Extension<Peer>,
-    path: PathParam,
-    parts: Parts,
-) -> Result<Response, Problem> {
-    let name = params::path(path)?;
-    if let Some(name) = name.strip_suffix("/-/status") {
-        let action =
-            if parts.uri.path().starts_with("/publish/") { Action::Publish } else { Action::Play };
-        return Ok(
-            api::page_status::respond(&app, peer, &parts, action, &params::stream(name)?).await
-        );
-    }
-    if let Some((name, services)) =
-        name.strip_suffix("/-/breaks").zip(parts.extensions.get::<Arc<NodeServices>>())
-    {
-        return Ok(api::page_status::respond_with_breaks(
-            &app,
-            services,
-            (peer, &parts),
-            &params::stream(name)?,
-        )
-        .await);
-    }
-    params::stream(name.strip_suffix('/').unwrap_or(&name))?;
-    page(parts.uri, parts.headers).await
-}
-
-/// The player alone, for other sites' iframes.
-async fn embed(
-    State(app): State<Arc<App>>,
-    Extension(Peer(peer)): Extension<Peer>,
-    path: PathParam,
-    parts: Parts,
-) -> Result<Response, Problem> {
-    let policy =
-        assets::embedding_policy(&app.current_config(&parts).extended().play.frame_ancestors);
-    let mut response = stream_page(State(app), Extension(Peer(peer)), path, parts).await?;
-    if let Ok(policy) = HeaderValue::try_from(policy) {
-        response.headers_mut().insert(CONTENT_SECURITY_POLICY, policy);
-    }
-    Ok(response)
-}
-
-/// ACME's `http-01` challenge.
-async fn acme_challenge(
-    services: Option<Extension<Arc<NodeServices>>>,
-    token: PathParam,
-    uri: Uri,
-) -> Result<String, Problem> {
-    let answer = || services?.certificates.as_ref()?.http_challenge(&token.ok()?);
-    answer().ok_or_else(|| not_found(&uri))
-}
-
-async fn page(uri: Uri, headers: HeaderMap) -> Result<Response, Problem> {
-    let Some(asset) = assets::find(uri.path()) else { return Err(not_found(&uri)) };
-    Ok(assets::respond(asset, &headers).map(Body::from))
 }
 
 /// Unmatched paths. MediaMTX-style endpoints arrive here, since they start with the stream name.
 async fn fallback(
-    State(app): State<Arc<App>>,
+    State(site): State<Arc<Site>>,
     Extension(Peer(peer)): Extension<Peer>,
     parts: Parts,
     body: Body,
 ) -> Response {
-    if let Some(response) = webrtc::stream_first(&app, peer, &parts, body).await {
+    if let Some(response) = site.webrtc.stream_first(peer, &parts, body).await {
         return response;
     }
     if parts.method == Method::OPTIONS {
         return alive();
     }
-    not_found(&parts.uri).into_response()
-}
-
-fn not_found(uri: &Uri) -> Problem {
-    let detail = format!("there is nothing at {}", uri.path());
-    Problem::new(StatusCode::NOT_FOUND, "not-found", "Not found", detail)
+    pages::not_found(&parts.uri).into_response()
 }
 
 async fn wrong_method(method: Method) -> Response {
@@ -353,8 +230,7 @@ async fn wrong_method(method: Method) -> Response {
         return alive();
     }
     let detail = "this resource does not support this method; see the Allow header";
-    let status = StatusCode::METHOD_NOT_ALLOWED;
-    Problem::new(status, "method-not-allowed", "Wrong method", detail).into_response()
+    errors::wrong_method(detail).into_response()
 }
 
 /// The response to `OPTIONS` on any path, which load balancers use as a health check (HAProxy's

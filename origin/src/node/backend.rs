@@ -1,5 +1,6 @@
 //! Connects access control and ACME to the network and the cluster.
 
+use headwater_context::Capability;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -13,9 +14,6 @@ use headwater_tls::{HttpsClient, Store};
 use http::Request;
 use http::header::CONTENT_TYPE;
 use tokio::sync::Semaphore;
-
-use crate::http::NodeServices;
-use crate::{drm, quality, rooms, sources, telemetry};
 
 /// Calls of each kind in flight. They share a connection with the cluster's own requests.
 const CALLS_MAX: usize = 24;
@@ -107,8 +105,8 @@ impl Store for NodeBackend {
     }
 }
 
-/// Answers other nodes' questions about credentials, sessions, keys, rooms, viewers' quality and traces.
-pub(super) struct Calls(pub(super) Access, pub(super) Arc<NodeServices>);
+/// Answers other nodes' calls: by the capability that has their prefix, or else by access control.
+pub(super) struct Calls(pub(super) Access, pub(super) Vec<Arc<dyn Capability>>);
 
 impl CallHandler for Calls {
     fn answer(
@@ -116,21 +114,14 @@ impl CallHandler for Calls {
         from: NodeId,
         payload: Vec<u8>,
     ) -> Pin<Box<dyn Future<Output = Vec<u8>> + Send>> {
-        let (access, services) = (self.0.clone(), Arc::clone(&self.1));
+        let answers = |capability: &&Arc<dyn Capability>| {
+            payload.first().is_some_and(|prefix| capability.call_prefixes().contains(prefix))
+        };
+        let (access, capability) = (self.0.clone(), self.1.iter().find(answers).cloned());
         Box::pin(async move {
-            match payload.split_first() {
-                Some((&rooms::CALL_PREFIX, call)) => services.rooms.hub.answer(call).await,
-                Some((&drm::CALL_PREFIX, call)) => services.keys.answer(call).await,
-                Some((&sources::CALL_PREFIX, stream)) => {
-                    services.sources.note_viewers(stream);
-                    Vec::new()
-                }
-                Some((&quality::CALL_PREFIX, _)) => services.monitor.quality.answer(),
-                Some((&telemetry::CALL_PREFIX, call)) => {
-                    services.telemetry.answer(call).await;
-                    Vec::new()
-                }
-                _ => access.answer(from.0, &payload).await,
+            match capability.zip(payload.split_first()) {
+                Some((capability, (prefix, call))) => capability.answer(*prefix, call).await,
+                None => access.answer(from.0, &payload).await,
             }
         })
     }

@@ -4,6 +4,7 @@
 //! machine, for example), it starts without one and warns. This is an error instead if `[cluster]
 //! listen` is set, the node is joining, or it knows other nodes.
 
+use headwater_config::Tree;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
 
@@ -14,14 +15,13 @@ use headwater_cluster::endpoint;
 use headwater_cluster::identity::Folder;
 
 use super::cannot_listen;
-use crate::config::Config;
 
 /// Resumes from the data folder, joins a cluster, or starts a cluster of one.
 ///
 /// # Errors
 /// The message tells the operator what to do.
 pub(super) async fn open(
-    config: &Config,
+    config: &Tree,
     options: ClusterOptions,
     rooms: Arc<dyn Application>,
 ) -> anyhow::Result<Cluster> {
@@ -35,11 +35,11 @@ pub(super) async fn open(
 }
 
 async fn open_on_some_port(
-    config: &Config,
+    config: &Tree,
     mut options: ClusterOptions,
     rooms: Arc<dyn Application>,
 ) -> anyhow::Result<Cluster> {
-    let listen = config.values().cluster.listen;
+    let listen = config.cluster.listen;
     let port_is_optional = options.join.is_none() && !config.is_given("cluster.listen");
     // Probe the port by binding and releasing it.
     let bind_error = match &options.endpoint {

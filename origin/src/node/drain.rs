@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::record::RecordFile;
-use crate::http::App;
+use crate::app::App;
 use crate::ownership::StreamsHolder;
 
 /// How long ended playlists are still served: with parts of 200 ms a player reloads several times.
@@ -76,7 +76,7 @@ impl Running {
     /// Shuts the node down within `drain_timeout`.
     pub(super) async fn drain(self) {
         let Self { app, holder, players, record, tasks, drain, force } = self;
-        let (started, limit) = (Instant::now(), app.config.values().general.drain_timeout);
+        let (started, limit) = (Instant::now(), app.config.tree().general.drain_timeout);
         tracing::info!(limit_seconds = limit.as_secs_f32(), "draining");
         app.health.draining();
         app.streams.refuse_publishers();

@@ -1,6 +1,8 @@
 //! `[cluster] join_url`: a node with an empty data folder fetches its own join token.
 #![allow(clippy::disallowed_methods, reason = "driver: waits for an origin")]
 
+use crate::http::api::SECRET_HEADER;
+use headwater_config::ClusterSection;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
@@ -12,10 +14,6 @@ use http::header::CONTENT_TYPE;
 use http::{Request, StatusCode};
 use serde_json::{Value, json};
 
-use crate::config::ExtendedCluster;
-
-/// Carries `[cluster] join_secret` or `relay_secret`.
-pub(crate) const SECRET_HEADER: &str = "headwater-join-secret";
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// How long `[cluster] first` looks for a cluster before it begins one.
@@ -28,7 +26,7 @@ const LOGGED_TRIES: u32 = 30;
 /// # Errors
 /// The origin refuses the secret, or an ephemeral relay's folder cannot be emptied.
 pub(super) async fn prepare(
-    keys: &ExtendedCluster,
+    keys: &ClusterSection,
     options: &mut ClusterOptions,
 ) -> anyhow::Result<()> {
     if keys.ephemeral {

@@ -1,6 +1,13 @@
 //! Maps configuration keys to the options of each component.
 
+use crate::app::App;
+use headwater_config::Tree;
+use headwater_config::{HlsAudio, HostPort, SecondPublisher, When};
+use headwater_http::body::SDP_BYTES_MAX;
 use headwater_http::server::{HttpLimits, HttpOptions};
+use headwater_mesh::{RelaySection, TreeOverrides};
+use headwater_webrtc::TcpLimit;
+use headwater_webrtc::WebRtcSection;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -25,11 +32,7 @@ use headwater_srt::SrtOptions;
 use headwater_transcode::audio::AudioOptions;
 use headwater_transcode::video::{Ladder, VideoOptions};
 
-use crate::bridge::TreeOverrides;
-use crate::config::{Config, HlsAudio, HostPort, RawConfig, SecondPublisher, When};
 use crate::fd_limit::Budget;
-use crate::http::webrtc::TcpLimit;
-use crate::http::{App, SDP_BYTES_MAX};
 
 /// The longest message that RTMP can carry, in bytes.
 const RTMP_MESSAGE_BYTES_MAX: usize = (1 << 24) - 1;
@@ -44,81 +47,84 @@ fn share(connections: usize, is_split: bool) -> usize {
     if is_split { connections.div_ceil(2) } else { connections }
 }
 
-pub(super) fn http(config: &Config) -> HttpOptions {
-    let values = config.values();
+pub(super) fn http(config: &Tree) -> HttpOptions {
     HttpOptions {
-        listen: available(values.http.listen),
-        connections: share(Budget::of(config).http, config.extended().has_https()),
-        header_timeout: values.limits.http_header_timeout,
-        write_timeout: values.limits.http_write_timeout,
-        idle_timeout: values.limits.http_idle_timeout,
+        listen: available(config.http.listen),
+        connections: share(Budget::of(config).http, config.has_https()),
+        header_timeout: config.limits.http_header_timeout,
+        write_timeout: config.limits.http_write_timeout,
+        idle_timeout: config.limits.http_idle_timeout,
     }
 }
 
 pub(super) fn http_limits(app: &App) -> HttpLimits {
     HttpLimits {
         share: app.sessions.client_share(&app.access),
-        segment_files: Budget::of(&app.config).segment_files,
+        segment_files: Budget::of(app.config.tree()).segment_files,
     }
 }
 
 pub(super) fn webrtc_tcp(app: &App) -> TcpLimit {
-    TcpLimit::new(Budget::of(&app.config), app.sessions.client_share(&app.access))
+    let budget = Budget::of(app.config.tree());
+    TcpLimit::new(
+        budget.webrtc_tcp,
+        budget.webrtc_tcp_half_open,
+        app.sessions.client_share(&app.access),
+    )
 }
 
-pub(super) fn sfu(config: &Config) -> SfuConfig {
-    let (values, defaults) = (config.values(), SfuConfig::default());
-    let workers = config.webrtc_workers();
+pub(super) fn sfu(config: &Tree) -> SfuConfig {
+    let defaults = SfuConfig::default();
+    let workers = config.section::<WebRtcSection>().worker_count();
     SfuConfig {
-        listen: available(values.webrtc.listen),
+        listen: available(config.section::<WebRtcSection>().listen),
         workers,
         tcp_half_open_max: Budget::of(config).webrtc_tcp_half_open,
-        public_addresses: values.webrtc.public_addresses.clone(),
-        sessions_max: count(values.limits.sessions),
-        half_open_max: count(values.limits.webrtc_half_open),
-        handshake_timeout: values.limits.webrtc_connect_timeout,
-        keyframe_interval: values.ingest.keyframe_interval,
+        public_addresses: config.section::<WebRtcSection>().public_addresses.clone(),
+        sessions_max: count(config.limits.sessions),
+        half_open_max: count(config.limits.webrtc_half_open),
+        handshake_timeout: config.limits.webrtc_connect_timeout,
+        keyframe_interval: config.ingest.keyframe_interval,
         // Advertise less than the limit, so that a compliant publisher survives a brief overshoot.
-        publisher_bitrate_max: values.limits.publisher_bitrate.0 / 5 * 4,
+        publisher_bitrate_max: config.limits.publisher_bitrate.0 / 5 * 4,
         sdp_bytes_max: SDP_BYTES_MAX,
         ..defaults
     }
 }
 
-pub(super) fn audio(values: &RawConfig) -> AudioOptions {
+pub(super) fn audio(config: &Tree) -> AudioOptions {
     AudioOptions {
-        part_target: values.hls.part_target,
-        bridges_max: count(values.limits.audio_bridges),
+        part_target: config.hls.part_target,
+        bridges_max: count(config.limits.audio_bridges),
         ..AudioOptions::default()
     }
 }
 
-pub(super) fn video(config: &Config) -> VideoOptions {
-    let (keys, mut options) = (config.extended(), VideoOptions::default());
-    options.ffmpeg.clone_from(&keys.transcode.ffmpeg);
-    options.encoder = keys.transcode.encoder.as_str().to_owned();
-    options.repair = keys.transcode.repair;
-    options.renditions_max = count(keys.limits.renditions);
+pub(super) fn video(config: &Tree) -> VideoOptions {
+    let mut options = VideoOptions::default();
+    options.ffmpeg.clone_from(&config.transcode.ffmpeg);
+    options.encoder = config.transcode.encoder.as_str().to_owned();
+    options.repair = config.transcode.repair;
+    options.renditions_max = count(config.limits.renditions);
     options
 }
 
 /// The ladder of the first `[[renditions]]` that matches `stream`.
-pub(super) fn ladder(config: &Config, stream: &StreamName) -> Ladder {
-    let mut sections = config.extended().renditions.iter();
+pub(super) fn ladder(config: &Tree, stream: &StreamName) -> Ladder {
+    let mut sections = config.renditions.iter();
     let section = sections.find(|it| it.streams.iter().any(|pattern| pattern.matches(stream)));
     section
         .map(|it| Ladder { rungs: it.ladder.clone(), always: it.when == When::Always })
         .unwrap_or_default()
 }
 
-pub(super) fn rtmp(config: &Config) -> RtmpOptions {
-    let values = config.values();
-    let is_split = values.rtmp.enabled && config.extended().rtmp_tls.enabled;
+pub(super) fn rtmp(config: &Tree) -> RtmpOptions {
+    let is_split = config.rtmp.enabled && config.rtmp_tls.enabled;
     let defaults = RtmpOptions::default();
     // A message is one frame plus a small header; other messages are buffered alongside it.
-    let message_bytes = values.limits.frame_bytes.bytes().min(RTMP_MESSAGE_BYTES_MAX);
+    let message_bytes = config.limits.frame_bytes.bytes().min(RTMP_MESSAGE_BYTES_MAX);
     RtmpOptions {
-        listen: available(values.rtmp.listen),
+        listen: available(config.rtmp.listen),
         connections: share(Budget::of(config).rtmp, is_split),
         message_bytes,
         buffered_bytes: message_bytes + defaults.buffered_bytes / 4,
@@ -126,58 +132,58 @@ pub(super) fn rtmp(config: &Config) -> RtmpOptions {
     }
 }
 
-pub(super) fn srt(values: &RawConfig) -> SrtOptions {
+pub(super) fn srt(config: &Tree) -> SrtOptions {
     SrtOptions {
-        listen: available(values.srt.listen),
-        latency: values.srt.latency,
-        passphrase: values.srt.passphrase.get().map(str::to_owned),
-        default_stream: values.srt.default_stream.clone(),
-        connections_max: count(values.limits.srt_connections),
-        handshakes_per_second: values.limits.srt_handshakes,
+        listen: available(config.srt.listen),
+        latency: config.srt.latency,
+        passphrase: config.srt.passphrase.get().map(str::to_owned),
+        default_stream: config.srt.default_stream.clone(),
+        connections_max: count(config.limits.srt_connections),
+        handshakes_per_second: config.limits.srt_handshakes,
         ..SrtOptions::default()
     }
 }
 
-pub(super) fn streams(values: &RawConfig) -> StreamsOptions {
+pub(super) fn streams(config: &Tree) -> StreamsOptions {
     StreamsOptions {
-        policy: match values.ingest.policy {
+        policy: match config.ingest.policy {
             SecondPublisher::Reject => Policy::Reject,
             SecondPublisher::Replace => Policy::Replace,
         },
-        reconnect_window: values.ingest.reconnect_window,
-        pause_max: values.cluster.suspect_after,
-        streams_max: count(values.limits.streams),
+        reconnect_window: config.ingest.reconnect_window,
+        pause_max: config.cluster.suspect_after,
+        streams_max: count(config.limits.streams),
         ingest: IngestOptions {
-            part_target: values.hls.part_target,
-            keyframe_interval: values.ingest.keyframe_interval,
-            max_group: values.media.max_group,
-            publisher_bitrate_bps: values.limits.publisher_bitrate.0,
+            part_target: config.hls.part_target,
+            keyframe_interval: config.ingest.keyframe_interval,
+            max_group: config.media.max_group,
+            publisher_bitrate_bps: config.limits.publisher_bitrate.0,
         },
         bus: BusLimits {
-            window: values.media.window,
-            track_bytes: values.limits.track_bytes.bytes(),
-            group_frames: values.limits.group_frames,
-            frame_bytes: values.limits.frame_bytes.bytes(),
-            tracks: count(values.limits.tracks),
+            window: config.media.window,
+            track_bytes: config.limits.track_bytes.bytes(),
+            group_frames: config.limits.group_frames,
+            frame_bytes: config.limits.frame_bytes.bytes(),
+            tracks: count(config.limits.tracks),
         },
         ..StreamsOptions::default()
     }
 }
 
-pub(super) fn pulls(values: &RawConfig) -> PullOptions {
+pub(super) fn pulls(config: &Tree) -> PullOptions {
     PullOptions {
-        linger: values.relay.linger,
+        linger: config.section::<RelaySection>().linger,
         // A longer reconnect window must also apply to viewers on other nodes.
-        orphaned_after: values.media.window.max(values.ingest.reconnect_window),
-        limits: streams(values).bus,
-        streams_max: count(values.limits.streams),
+        orphaned_after: config.media.window.max(config.ingest.reconnect_window),
+        limits: streams(config).bus,
+        streams_max: count(config.limits.streams),
         ..PullOptions::default()
     }
 }
 
 /// The tree options that are set explicitly.
-pub(super) fn tree(config: &Config) -> TreeOverrides {
-    let relay = &config.values().relay;
+pub(super) fn tree(config: &Tree) -> TreeOverrides {
+    let relay = config.section::<RelaySection>();
     let given = |key, number| config.is_given(key).then_some(number);
     TreeOverrides {
         gateways: given("relay.gateways", relay.gateways),
@@ -186,72 +192,71 @@ pub(super) fn tree(config: &Config) -> TreeOverrides {
 }
 
 /// Selects the streams that are pulled before they have a viewer.
-pub(super) fn hot(values: &RawConfig) -> Box<dyn Fn(&StreamName) -> bool + Send + Sync> {
-    let patterns = values.relay.hot.clone();
+pub(super) fn hot(config: &Tree) -> Box<dyn Fn(&StreamName) -> bool + Send + Sync> {
+    let patterns = config.section::<RelaySection>().hot.clone();
     Box::new(move |name| patterns.iter().any(|pattern| pattern.matches(name)))
 }
 
 /// Hop options for the node called `name`.
-pub(super) fn hop(values: &RawConfig, name: &str) -> HopOptions {
+pub(super) fn hop(config: &Tree, name: &str) -> HopOptions {
     let defaults = HopOptions::new(name);
-    let streams_max = values.limits.streams;
+    let streams_max = config.limits.streams;
     HopOptions {
         subscriptions_max: count(streams_max).max(defaults.subscriptions_max),
         // Four tracks per stream, each with one group ending while the next starts.
         group_streams_max: streams_max.saturating_mul(8).clamp(defaults.group_streams_max, 1 << 16),
-        limits: streams(values).bus,
-        ping_interval: values.cluster.keep_alive,
-        silent_after: values.cluster.suspect_after,
+        limits: streams(config).bus,
+        ping_interval: config.cluster.keep_alive,
+        silent_after: config.cluster.suspect_after,
         ..defaults
     }
 }
 
-pub(super) fn packager(values: &RawConfig) -> PackagerOptions {
+pub(super) fn packager(config: &Tree) -> PackagerOptions {
     PackagerOptions {
         window: WindowOptions {
-            segments: count(values.hls.segments),
-            track_bytes: values.limits.hls_track_bytes.0,
+            segments: count(config.hls.segments),
+            track_bytes: config.limits.hls_track_bytes.0,
         },
-        ended_linger: values.hls.ended_linger,
+        ended_linger: config.hls.ended_linger,
     }
 }
 
-pub(super) fn hls(values: &RawConfig) -> HlsOptions {
+pub(super) fn hls(config: &Tree) -> HlsOptions {
     HlsOptions {
-        audio: match values.hls.audio {
+        audio: match config.hls.audio {
             HlsAudio::Opus => AudioChoice::Opus,
             HlsAudio::Aac => AudioChoice::Aac,
             HlsAudio::Both => AudioChoice::Both,
         },
-        waiting: count(values.limits.hls_waiting),
+        waiting: count(config.limits.hls_waiting),
         ..HlsOptions::default()
     }
 }
 
 /// # Errors
 /// The node must join a cluster and has no token.
-pub(super) fn cluster(config: &Config, holder: Arc<dyn Holder>) -> anyhow::Result<ClusterOptions> {
-    let values = config.values();
-    let own = &values.cluster;
+pub(super) fn cluster(config: &Tree, holder: Arc<dyn Holder>) -> anyhow::Result<ClusterOptions> {
+    let own = &config.cluster;
     let defaults = EndpointOptions::new(own.listen);
     let endpoint = EndpointOptions {
         keep_alive: own.keep_alive,
         // Keep the connection at least until the peer is suspected.
         idle_timeout: defaults.idle_timeout.max(own.suspect_after + own.keep_alive),
-        connections_max: count(values.limits.cluster_connections),
-        strangers_max: count(values.limits.cluster_strangers),
+        connections_max: count(config.limits.cluster_connections),
+        strangers_max: count(config.limits.cluster_strangers),
         ..defaults
     };
     Ok(ClusterOptions {
-        data: values.general.data.clone(),
+        data: config.general.data.clone(),
         name: own.name.clone().unwrap_or_else(|| node_name(&host_name())),
         region: own.region.clone(),
         role: own.role.into(),
-        http: base_urls(values),
+        http: base_urls(config),
         capacity_mbps: u32::try_from(own.capacity.0 / 1_000_000).unwrap_or(u32::MAX),
         endpoint: own.enabled.then_some(endpoint),
         advertise: own.advertise.as_ref().map(|address| address.as_str().to_owned()),
-        join: join(values)?,
+        join: join(config)?,
         meeting: own.join.as_ref().map(|address| address.as_str().to_owned()),
         timings: Timings {
             heartbeat: own.heartbeat,
@@ -259,24 +264,24 @@ pub(super) fn cluster(config: &Config, holder: Arc<dyn Holder>) -> anyhow::Resul
             propose_within: own.propose_within,
             suspect_after: own.suspect_after,
         },
-        proposals_max: count(values.limits.cluster_proposals),
+        proposals_max: count(config.limits.cluster_proposals),
         holder,
     })
 }
 
 /// The join settings, if any. Once the data folder belongs to a cluster, the token only verifies
 /// that it is the same cluster, and may be missing.
-fn join(values: &RawConfig) -> anyhow::Result<Option<Join>> {
-    let Some(address) = &values.cluster.join else { return Ok(None) };
-    match join_token(values, address) {
+fn join(config: &Tree) -> anyhow::Result<Option<Join>> {
+    let Some(address) = &config.cluster.join else { return Ok(None) };
+    match join_token(config, address) {
         Ok(token) => Ok(Some(Join { address: address.as_str().to_owned(), token })),
-        Err(_) if Folder::exists(&values.general.data) => Ok(None),
+        Err(_) if Folder::exists(&config.general.data) => Ok(None),
         Err(error) => Err(error),
     }
 }
 
-fn join_token(values: &RawConfig, address: &HostPort) -> anyhow::Result<JoinToken> {
-    let own = &values.cluster;
+fn join_token(config: &Tree, address: &HostPort) -> anyhow::Result<JoinToken> {
+    let own = &config.cluster;
     Ok(match (&own.join_token, &own.join_token_file) {
         (Some(token), _) => token.clone(),
         (None, Some(path)) => {
@@ -295,13 +300,13 @@ fn join_token(values: &RawConfig, address: &HostPort) -> anyhow::Result<JoinToke
 }
 
 /// The URLs at which viewers reach the node. Empty for port 0, which is not known in advance.
-fn base_urls(values: &RawConfig) -> Vec<String> {
-    let own = &values.cluster;
-    let listen = values.http.listen;
+fn base_urls(config: &Tree) -> Vec<String> {
+    let own = &config.cluster;
+    let listen = config.http.listen;
     if !own.http.is_empty() {
         return own.http.iter().map(|url| url.as_str().to_owned()).collect();
     }
-    if !values.http.enabled || listen.port() == 0 {
+    if !config.http.enabled || listen.port() == 0 {
         return Vec::new();
     }
     let here = match (&own.advertise, listen.ip().is_unspecified()) {
@@ -337,9 +342,10 @@ mod tests {
     use headwater_relay::hop::WallClock;
 
     use super::*;
+    use crate::config::SCHEMAS;
 
     fn read(text: &str) -> anyhow::Result<ClusterOptions> {
-        cluster(&Config::read(Some(("f", text)), &[], [])?, Arc::new(HoldsNothing))
+        cluster(&Tree::parse(SCHEMAS, text)?, Arc::new(HoldsNothing))
     }
 
     #[test]
@@ -392,7 +398,7 @@ mod tests {
 
     #[test]
     fn defaults_of_the_configuration_and_of_the_components_agree() {
-        let raw = RawConfig::default();
+        let raw = Tree::new(SCHEMAS);
         let (ours, theirs) = (streams(&raw), StreamsOptions::default());
         assert_eq!(format!("{ours:?}"), format!("{theirs:?}"));
         assert_eq!(packager(&raw), PackagerOptions::default());
@@ -401,21 +407,21 @@ mod tests {
 
     #[test]
     fn a_parent_is_silent_when_a_node_would_be_suspected() {
-        let mut raw = RawConfig::default();
+        let mut raw = Tree::new(SCHEMAS);
         raw.cluster.suspect_after = Duration::from_millis(1_234);
         assert_eq!(hop(&raw, "a").silent_after, Duration::from_millis(1_234));
     }
 
     /// Renders the options of one component.
-    type Component = fn(&Config) -> String;
+    type Component = fn(&Tree) -> String;
 
-    fn hop_text(config: &Config) -> String {
+    fn hop_text(config: &Tree) -> String {
         // A fixed clock keeps the text stable.
         let wall = WallClock::new(|| WallTime(0));
-        format!("{:?}", HopOptions { wall, ..hop(config.values(), "a") })
+        format!("{:?}", HopOptions { wall, ..hop(config, "a") })
     }
 
-    fn cluster_text(config: &Config) -> String {
+    fn cluster_text(config: &Tree) -> String {
         let options = cluster(config, Arc::new(HoldsNothing)).unwrap();
         let node = (
             options.name,
@@ -455,7 +461,7 @@ mod tests {
                 ],
             ),
             (
-                |config| format!("{:?}", audio(config.values())),
+                |config| format!("{:?}", audio(config)),
                 &["hls.part_target = \"100ms\"", "limits.audio_bridges = 1"],
             ),
             (
@@ -467,7 +473,7 @@ mod tests {
                 ],
             ),
             (
-                |config| format!("{:?}", srt(config.values())),
+                |config| format!("{:?}", srt(config)),
                 &[
                     "srt.listen = \"127.0.0.1:1\"",
                     "srt.latency = \"1s\"",
@@ -476,7 +482,7 @@ mod tests {
                 ],
             ),
             (
-                |config| format!("{:?}", streams(config.values())),
+                |config| format!("{:?}", streams(config)),
                 &[
                     "cluster.suspect_after = \"1s\"",
                     "media.window = \"60s\"",
@@ -494,7 +500,7 @@ mod tests {
                 ],
             ),
             (
-                |config| format!("{:?}", pulls(config.values())),
+                |config| format!("{:?}", pulls(config)),
                 &[
                     "relay.linger = \"1s\"",
                     "media.window = \"60s\"",
@@ -508,7 +514,7 @@ mod tests {
                 &["relay.gateways = 3", "relay.max_children = 3"],
             ),
             (
-                |config| hot(config.values())(&StreamName::parse("a/b").unwrap()).to_string(),
+                |config| hot(config)(&StreamName::parse("a/b").unwrap()).to_string(),
                 &["relay.hot = [\"a/*\"]"],
             ),
             (
@@ -520,7 +526,7 @@ mod tests {
                 ],
             ),
             (
-                |config| format!("{:?}", packager(config.values())),
+                |config| format!("{:?}", packager(config)),
                 &[
                     "hls.segments = 3",
                     "hls.ended_linger = \"1s\"",
@@ -528,7 +534,7 @@ mod tests {
                 ],
             ),
             (
-                |config| format!("{:?}", hls(config.values())),
+                |config| format!("{:?}", hls(config)),
                 &["hls.audio = \"both\"", "limits.hls_waiting = 1"],
             ),
             (
@@ -553,7 +559,7 @@ mod tests {
                 ],
             ),
         ];
-        let read = |text: &str| Config::read(Some(("f", text)), &[], []).unwrap();
+        let read = |text: &str| Tree::parse(SCHEMAS, text).unwrap();
         let defaults = read("");
         for (part, keys) in parts {
             let baseline = part(&defaults);

@@ -14,8 +14,8 @@ use headwater_tls::{
 };
 
 use super::{bind_rtmp, cannot_listen, options};
+use crate::app::App;
 use crate::config::{self, AcmeChallenge};
-use crate::http::App;
 use crate::http::server::{HttpOptions, HttpServer};
 
 /// The node's TLS listeners.
@@ -36,24 +36,23 @@ impl TlsListeners {
         store: Arc<dyn Store>,
         client: HttpsClient,
     ) -> anyhow::Result<Self> {
-        let (config, mut tls) = (&app.config, Self::default());
-        let extended = config.extended();
-        if let Some(files) = config.tree().https_files() {
+        let (config, mut tls) = (app.config.tree(), Self::default());
+        if let Some(files) = config.https_files() {
             tls.certificates = Some(tls.follow("http.tls", files)?);
-        } else if extended.has_https() {
+        } else if config.has_https() {
             let certificates = Certificates::new("http.tls");
             let acme =
-                Acme::new(acme_options(&extended.acme), store, client, Arc::clone(&certificates));
+                Acme::new(acme_options(&config.acme), store, client, Arc::clone(&certificates));
             tls.renewals.push(acme.run().boxed());
             tls.certificates = Some(certificates);
         }
         if let Some(certificates) = &tls.certificates {
-            let listen = available(extended.http_tls.listen);
+            let listen = available(config.http_tls.listen);
             let options = HttpOptions { listen, ..options::http(config) };
             let https =
                 HttpServer::bind(options).with_context(|| cannot_listen("http.tls", listen))?;
             let https = https.with_limits(options::http_limits(app));
-            if extended.http_tls.http3 {
+            if config.http_tls.http3 {
                 let options = HttpOptions { listen: https.address()?, ..options };
                 let http3 = Http3Server::bind(
                     options,
@@ -67,12 +66,12 @@ impl TlsListeners {
             tls.https =
                 Some(https.with_tls(certificates.server_config(&protocols)?, app.access.clone()));
         }
-        if extended.rtmp_tls.enabled {
-            let certificates = match config.tree().rtmps_files() {
+        if config.rtmp_tls.enabled {
+            let certificates = match config.rtmps_files() {
                 Some(files) => tls.follow("rtmp.tls", files)?,
                 None => tls.certificates.clone().context("RTMPS has no certificate")?,
             };
-            let rtmps = bind_rtmp(app, "rtmp.tls", extended.rtmp_tls.listen).await?;
+            let rtmps = bind_rtmp(app, "rtmp.tls", config.rtmp_tls.listen).await?;
             tls.rtmps = Some(rtmps.with_tls(certificates.server_config(&[])?));
         }
         Ok(tls)

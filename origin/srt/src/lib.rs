@@ -7,6 +7,7 @@ mod callers;
 mod command;
 mod links;
 mod merge;
+mod metric_help;
 mod metrics;
 mod options;
 mod pipe;
@@ -18,6 +19,8 @@ mod streamid;
 pub mod ts;
 
 pub use callers::LINK_PROTOCOL;
+#[doc(hidden)]
+pub use metric_help::METRICS;
 pub use options::{PASSPHRASE_BYTES, SrtOptions};
 pub use pipe::write_ts;
 #[doc(hidden)]

@@ -5,12 +5,15 @@ mod acme;
 mod certificates;
 mod client;
 mod files;
+mod metric_help;
 mod order;
 
 pub use acme::{Acme, AcmeOptions, Store};
 pub use certificates::Certificates;
 pub use client::HttpsClient;
 pub use files::CertificateFiles;
+#[doc(hidden)]
+pub use metric_help::METRICS;
 pub use order::{ACME_PROTOCOL, ChallengeKind};
 
 use std::sync::Arc;

@@ -2,4 +2,8 @@
 
 pub mod audio;
 mod deprecated;
+mod metric_help;
 pub mod video;
+
+#[doc(hidden)]
+pub use metric_help::METRICS;

@@ -1,8 +1,12 @@
 //! WHIP ingest: passes a session's frames from the SFU's threads to its [`Publisher`]. Frames are
 //! timed by their capture times, which are aligned across tracks. Signalling is not here.
 
+mod metric_help;
 mod parser;
 mod sdp;
+
+#[doc(hidden)]
+pub use metric_help::METRICS;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -192,13 +192,13 @@ const PUBLIC: [&str; 14] = [
     "/.well-known/acme-challenge/{token}",
 ];
 
-/// The paths of all `.route("…")` calls below `folder`.
+/// The paths of all `.route("…")` calls in the Rust source below `folder`.
 fn routes_in(folder: &std::path::Path) -> Vec<String> {
     let mut routes = Vec::new();
     for path in std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
-        if path.is_dir() {
+        if path.is_dir() && !path.ends_with("web") && !path.ends_with("tests") {
             routes.extend(routes_in(&path));
-        } else {
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
             let source = std::fs::read_to_string(path).unwrap();
             let calls = source
                 .split(".route(")
@@ -228,9 +228,11 @@ async fn no_route_in_the_source_serves_a_client_without_credentials() {
         .iter()
         .filter_map(|link| link.to_str().unwrap().split(['<', '>']).nth(1));
 
-    let mut paths = routes_in(concat!(env!("CARGO_MANIFEST_DIR"), "/../origin/src/http").as_ref());
+    let mut paths = routes_in(concat!(env!("CARGO_MANIFEST_DIR"), "/../origin").as_ref());
+    let document = json_of(&get(node, "/api/v1/openapi.json").await);
+    paths.extend(document["paths"].as_object().unwrap().keys().cloned());
     assert!(
-        paths.len() > 25 && PUBLIC.iter().all(|public| paths.iter().any(|it| it == public)),
+        paths.len() > 55 && PUBLIC.iter().all(|public| paths.iter().any(|it| it == public)),
         "{paths:?}"
     );
     // These only explain that the stream's name is missing.
@@ -262,7 +264,7 @@ async fn no_route_in_the_source_serves_a_client_without_credentials() {
     );
     for route in paths {
         let fill = |part| match part {
-            "{*stream}" | "{*path}" => STREAM,
+            "{*stream}" | "{stream}" | "{*path}" => STREAM,
             "{session}" => session,
             part if str::starts_with(part, '{') => "1",
             part => part,

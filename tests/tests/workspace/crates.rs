@@ -4,45 +4,43 @@ use std::collections::BTreeSet;
 
 use crate::root;
 
-/// Each crate's folder, and the workspace crates that it depends on outside its tests.
-const GRAPH: &[(&str, &[&str])] = &[
-    ("media", &[]),
+/// The folders of the crates, from the bottom up. A crate depends only on those in earlier layers.
+const LAYERS: &[&[&str]] = &[
+    &["media", "origin/tls"],
+    &["sfu", "relay", "cluster", "origin/access"],
+    &["origin/live"],
+    &["origin/srt", "origin/rtmp", "origin/whip", "origin/hls", "origin/transcode"],
+    &["origin/config", "origin/http"],
+    &["origin/context"],
+    CAPABILITIES,
+    &["origin", "loadtest"],
+    &["tests"],
+];
+
+const CAPABILITIES: &[&str] = &[
+    "origin/webrtc",
+    "origin/mesh",
+    "origin/room",
+    "origin/record",
+    "origin/sources",
+    "origin/drm",
+    "origin/ads",
+    "origin/observe",
+];
+
+/// Crates that may use less than the layers below them.
+const NARROW: &[(&str, &[&str])] = &[
+    ("origin/tls", &[]),
     ("sfu", &["media"]),
     ("relay", &["media"]),
     ("cluster", &["media"]),
     ("origin/access", &["media"]),
-    ("origin/tls", &[]),
     ("origin/live", &["access", "media"]),
     ("origin/srt", &["access", "live", "media"]),
     ("origin/rtmp", &["access", "live", "media"]),
     ("origin/hls", &["access", "live", "media"]),
     ("origin/transcode", &["live", "media"]),
-    ("origin/room", &["access", "media"]),
-    ("origin/record", &["hls", "media"]),
-    ("origin/config", &["access", "cluster", "media", "tls", "transcode"]),
     ("origin/http", &["access", "hls", "live", "media"]),
-    ("origin/whip", &["live", "media", "sfu"]),
-    (
-        "origin",
-        &[
-            "access",
-            "cluster",
-            "config",
-            "hls",
-            "http",
-            "live",
-            "media",
-            "record",
-            "relay",
-            "room",
-            "rtmp",
-            "sfu",
-            "srt",
-            "tls",
-            "transcode",
-            "whip",
-        ],
-    ),
     ("loadtest", &["media", "relay", "rtmp"]),
 ];
 
@@ -51,14 +49,30 @@ fn manifest(folder: &str) -> toml::Table {
     text.parse().expect("valid TOML")
 }
 
+/// The workspace crates that a crate uses outside its tests, without `headwater-`.
+fn dependencies(folder: &str) -> BTreeSet<String> {
+    let manifest = manifest(folder);
+    let names = manifest["dependencies"].as_table().unwrap().keys();
+    let ours = names.filter(|name| name.starts_with("headwater"));
+    ours.map(|name| name.strip_prefix("headwater-").unwrap_or("origin").to_owned()).collect()
+}
+
 #[test]
-fn crates_depend_on_each_other_as_drawn() {
-    for (folder, expected) in GRAPH {
-        let manifest = manifest(folder);
-        let names = manifest["dependencies"].as_table().unwrap().keys();
-        let ours = names.filter(|name| name.starts_with("headwater"));
-        let ours: BTreeSet<_> = ours.map(|name| name.trim_start_matches("headwater-")).collect();
-        assert_eq!(ours, expected.iter().copied().collect(), "{folder}");
+fn a_crate_depends_only_on_lower_layers() {
+    let mut below = BTreeSet::new();
+    for layer in LAYERS {
+        for folder in *layer {
+            let upward: Vec<_> = dependencies(folder).difference(&below).cloned().collect();
+            assert!(upward.is_empty(), "{folder} depends on {upward:?}");
+        }
+        below.extend(layer.iter().map(|folder| folder.trim_start_matches("origin/").to_owned()));
+    }
+}
+
+#[test]
+fn the_cores_know_no_more_than_they_must() {
+    for (folder, expected) in NARROW {
+        assert_eq!(Vec::from_iter(dependencies(folder)), *expected, "{folder}");
     }
 }
 
@@ -67,5 +81,5 @@ fn every_crate_is_drawn() {
     let workspace = manifest(".");
     let members = workspace["workspace"]["members"].as_array().unwrap();
     let members: BTreeSet<_> = members.iter().filter_map(toml::Value::as_str).collect();
-    assert_eq!(members, GRAPH.iter().map(|(folder, _)| *folder).chain(["tests"]).collect());
+    assert_eq!(members, LAYERS.concat().into_iter().collect());
 }

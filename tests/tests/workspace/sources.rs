@@ -133,8 +133,9 @@ fn no_file_contains_a_machine_specific_path() {
 
 #[test]
 fn every_metric_has_a_help_text() {
-    let help = root().join("origin/src/metrics/help.rs");
-    let help = fs::read_to_string(help).expect("the metric help texts");
+    let tables =
+        files(&["metric_help.rs"]).into_iter().chain([root().join("origin/src/metrics.rs")]);
+    let help: String = tables.map(|path| fs::read_to_string(path).expect("a table")).collect();
     let mut seen = 0;
     let mut problems = Vec::new();
     for path in files(&[".rs"]) {
@@ -149,7 +150,7 @@ fn every_metric_has_a_help_text() {
                 }
                 seen += 1;
                 if !help.contains(&format!("\"{name}\",")) {
-                    problems.push(format!("{}: {name} is not in metrics/help.rs", relative(&path)));
+                    problems.push(format!("{}: {name} is not in metric_help.rs", relative(&path)));
                 }
             }
         }

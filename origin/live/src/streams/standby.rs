@@ -1,5 +1,6 @@
 //! Publishers that stand by: each feeds a broadcast of its own, from which the node takes the stream over.
 
+use schemars::JsonSchema;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -18,7 +19,7 @@ use crate::sessions::{SessionHandle, SessionRef};
 const WINDOW: std::time::Duration = std::time::Duration::from_secs(4);
 
 /// A publisher's place among a stream's redundant publishers: its `role`.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum IngestRole {
     /// The preferred one.

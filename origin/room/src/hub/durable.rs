@@ -1,5 +1,6 @@
 //! What an operator does with the replicated rooms: changes, reads, lists and deletes them.
 
+use schemars::JsonSchema;
 use std::time::Duration;
 
 use headwater_media::StreamName;
@@ -13,7 +14,7 @@ use super::reader::LogReader;
 use super::storage::describe;
 use crate::Export;
 use crate::entry::{Hash, Head};
-use crate::message::{Refused, merge};
+use crate::message::Refused;
 use crate::replica::Defect;
 use crate::rules::{Action, Note, Operation, Receipt, Room};
 
@@ -23,7 +24,8 @@ const LIST_MAX: usize = 1_000;
 const REPORT_WAIT: Duration = Duration::from_secs(2);
 
 /// A room in a list.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "RoomSummary")]
 #[non_exhaustive]
 pub struct Summary {
     /// Its stream's name.
@@ -71,8 +73,7 @@ impl Hub {
         self.node.catch_up().await?;
         let (rooms, empty) = (self.committer()?.replica.rooms(), Room::default());
         let room = rooms.room(name.as_str()).unwrap_or(&empty);
-        let mut described = room.describe();
-        merge(&mut described, json!({ "room": name.as_str() }));
+        let described = json!(room.view(Some(name.as_str())));
         Ok((described.to_string(), room.head.bytes))
     }
 

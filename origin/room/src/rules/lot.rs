@@ -1,5 +1,6 @@
 //! A lot of an ascending auction.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -24,7 +25,8 @@ pub struct LotTerms {
     pub currency: Option<String>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "LotState")]
 #[serde(rename_all = "lowercase")]
 enum State {
     Waiting,
@@ -183,17 +185,52 @@ impl Lot {
         self.terms.closes_at
     }
 
-    /// The members of its `lot` message.
     pub(crate) fn describe(&self, name: &str) -> Value {
-        let LotTerms { opens_at, closes_at, start, increment, extend_by_ms, title, currency } =
-            &self.terms;
-        json!({
-            "kind": "lot", "lot": name, "state": self.state, "bids": self.bids,
-            "price": self.best.as_ref().map_or(*start, |(_, price)| *price),
-            "leader": self.best.as_ref().map(|(subject, _)| subject),
-            "minimum": self.minimum().min(INTEGER_MAX),
-            "opens_at": opens_at, "closes_at": closes_at, "start": start, "increment": increment,
-            "extend_by": extend_by_ms, "title": title, "currency": currency,
-        })
+        json!(self.view(name))
     }
+
+    pub(super) fn view<'a>(&'a self, name: &'a str) -> LotView<'a> {
+        let LotTerms { opens_at, closes_at, start, increment, extend_by_ms, .. } = self.terms;
+        LotView {
+            kind: "lot",
+            lot: name,
+            state: self.state,
+            bids: self.bids,
+            price: self.best.as_ref().map_or(start, |(_, price)| *price),
+            leader: self.best.as_ref().map(|(subject, _)| subject.as_str()),
+            minimum: self.minimum().min(INTEGER_MAX),
+            opens_at,
+            closes_at,
+            start,
+            increment,
+            extend_by: extend_by_ms,
+            title: self.terms.title.as_deref(),
+            currency: self.terms.currency.as_deref(),
+        }
+    }
+}
+
+/// A lot. Amounts are in minor units, and times in milliseconds since 1970.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Lot")]
+pub(super) struct LotView<'a> {
+    #[schemars(extend("const" = "lot"))]
+    kind: &'static str,
+    lot: &'a str,
+    state: State,
+    /// The number of accepted bids.
+    bids: u64,
+    /// The highest bid, or else `start`.
+    price: u64,
+    leader: Option<&'a str>,
+    /// The least next bid.
+    minimum: u64,
+    opens_at: Option<u64>,
+    closes_at: Option<u64>,
+    start: u64,
+    increment: u64,
+    /// Milliseconds that a late bid leaves for an answer.
+    extend_by: u64,
+    title: Option<&'a str>,
+    currency: Option<&'a str>,
 }

@@ -14,6 +14,7 @@ mod schedule;
 #[cfg(test)]
 mod tests;
 
+use schemars::JsonSchema;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
@@ -71,7 +72,7 @@ pub enum Action {
 }
 
 /// Something for sale, which pages show beside the video.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Product {
     /// Its name.
     pub title: String,
@@ -548,14 +549,40 @@ impl Room {
     /// The state, as the API shows it.
     #[must_use]
     pub fn describe(&self) -> Value {
-        json!({
-            "seq": self.head.seq,
-            "hash": self.head.hash.to_string(),
-            "lots": self.lots.iter().map(|(name, lot)| lot.describe(name)).collect::<Vec<_>>(),
-            "polls": self.polls.iter().map(|(name, poll)| poll.describe(name)).collect::<Vec<_>>(),
-            "bans": self.bans,
-            "slow_mode": self.slow_mode_ms,
-            "product": self.product,
-        })
+        json!(self.view(None))
     }
+
+    pub(crate) fn view<'a>(&'a self, name: Option<&'a str>) -> RoomView<'a> {
+        RoomView {
+            room: name,
+            seq: self.head.seq,
+            hash: self.head.hash.to_string(),
+            lots: self.lots.iter().map(|(name, lot)| lot.view(name)).collect(),
+            polls: self.polls.iter().map(|(name, poll)| poll.view(name)).collect(),
+            bans: Some(&self.bans),
+            slow_mode: self.slow_mode_ms,
+            product: self.product.as_ref(),
+        }
+    }
+}
+
+/// A room's state.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Room")]
+pub(crate) struct RoomView<'a> {
+    /// Its stream's name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    room: Option<&'a str>,
+    /// The number of entries in its log.
+    seq: u64,
+    /// Of the last entry.
+    hash: String,
+    lots: Vec<lot::LotView<'a>>,
+    polls: Vec<poll::PollView<'a>>,
+    /// Banned subjects. Callers without credentials do not get them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    bans: Option<&'a BTreeSet<String>>,
+    /// The least milliseconds between a subject's chat messages.
+    slow_mode: u64,
+    product: Option<&'a Product>,
 }

@@ -1,5 +1,6 @@
 //! A poll, with one vote per subject.
 
+use schemars::JsonSchema;
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
@@ -63,13 +64,38 @@ impl Poll {
         self.opened_at
     }
 
-    /// The members of its `poll` message.
     pub(crate) fn describe(&self, name: &str) -> Value {
-        let (choices, votes): (Vec<_>, Vec<_>) = self.choices.iter().cloned().unzip();
-        let state = if self.voters.is_some() { "open" } else { "closed" };
-        json!({
-            "kind": "poll", "poll": name, "state": state, "question": self.question, "choices": choices,
-            "votes": votes, "opened_at": self.opened_at,
-        })
+        json!(self.view(name))
     }
+
+    pub(super) fn view<'a>(&'a self, name: &'a str) -> PollView<'a> {
+        let (choices, votes) =
+            self.choices.iter().map(|(text, votes)| (text.as_str(), *votes)).unzip();
+        let state = if self.voters.is_some() { "open" } else { "closed" };
+        PollView {
+            kind: "poll",
+            poll: name,
+            state,
+            question: &self.question,
+            choices,
+            votes,
+            opened_at: self.opened_at,
+        }
+    }
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Poll")]
+pub(super) struct PollView<'a> {
+    #[schemars(extend("const" = "poll"))]
+    kind: &'static str,
+    poll: &'a str,
+    #[schemars(extend("enum" = ["open", "closed"]))]
+    state: &'static str,
+    question: &'a str,
+    choices: Vec<&'a str>,
+    /// For each of `choices`.
+    votes: Vec<u64>,
+    /// Milliseconds since 1970.
+    opened_at: u64,
 }

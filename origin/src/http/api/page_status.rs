@@ -1,22 +1,20 @@
 //! `/play/{stream}/-/status` and `/publish/{stream}/-/status`: what players and pages need to
 //! know, for clients that may play or publish the stream but not read the API.
 
+use super::view;
+use crate::app::App;
+use crate::http::Site;
+use headwater_http::api::Json;
+use headwater_http::{Problem, params};
 use std::net::SocketAddr;
-use std::sync::Arc;
 
-use axum::response::{IntoResponse, Response};
 use headwater_access::{Action, Grant, Offer, Protocol};
 use headwater_media::{Broadcast, MediaKind, StreamName, Track};
-use http::header::ACCESS_CONTROL_ALLOW_ORIGIN;
 use http::request::Parts;
 use serde::Serialize;
 
-use super::{ad_breaks, json, view};
-use crate::http::{App, NodeServices, Problem, errors, params};
-use crate::quality::Report;
-
 #[derive(Serialize)]
-struct PageStatus {
+pub(in crate::http) struct PageStatus {
     /// `live`, `waiting` or `ended`; none if the stream is not on this node.
     state: Option<&'static str>,
     /// The clock of the stream's owner, which dates its frames.
@@ -71,65 +69,35 @@ struct Node {
     http: Vec<String>,
 }
 
-/// Responds to a client that may do `action` with `stream`. Allows cross-origin requests, since
-/// pages fail over to other nodes.
-pub(in crate::http) async fn respond(
-    app: &App,
-    peer: SocketAddr,
-    parts: &Parts,
-    action: Action,
-    stream: &StreamName,
-) -> Response {
-    let services = parts.extensions.get::<Arc<NodeServices>>();
-    let response = authorize(app, (peer, parts), action, stream).await.map(|grant| {
-        let ads = services.and_then(|services| services.rules.ads(stream));
-        if let Some((services, report)) =
-            services.zip(Report::of_request(parts.uri.query(), &parts.headers))
-        {
-            services.monitor.quality.take(stream, &report);
-        }
-        let broadcast = app.streams.get(stream);
-        let tracks = broadcast.as_ref().map(Broadcast::tracks).unwrap_or_default();
-        let owner_ahead_micros = tracks.first().map_or(0, Track::clock_ahead_micros);
-        let target = app.current_config(parts).extended().target_latency(stream);
-        json(PageStatus {
-            time: app.clock.now().plus_micros(owner_ahead_micros).to_rfc3339_millis(),
-            target_latency_ms: target.map(|it| it.as_millis()),
-            has_video: tracks.iter().any(|it| it.kind() == MediaKind::Video && !it.is_finished()),
-            has_ads: ads.is_some(),
-            slate: ads.flatten(),
-            preview: Preview::of(app, &grant),
-            state: broadcast.map(|broadcast| view::state_name(broadcast.state())),
-            publisher: if action == Action::Publish { publisher(app, stream) } else { None },
-            nodes: params::query(parts, "nodes").map(|_| nodes(app)),
-        })
-    });
-    ([(ACCESS_CONTROL_ALLOW_ORIGIN, "*")], response).into_response()
-}
-
-/// Responds to a player's request for the ad breaks.
-pub(in crate::http) async fn respond_with_breaks(
-    app: &App,
-    services: &NodeServices,
-    (peer, parts): (SocketAddr, &Parts),
-    stream: &StreamName,
-) -> Response {
-    let response = async {
-        authorize(app, (peer, parts), Action::Play, stream).await?;
-        ad_breaks::watch(services, stream, parts).await
-    };
-    ([(ACCESS_CONTROL_ALLOW_ORIGIN, "*")], response.await).into_response()
-}
-
-async fn authorize(
-    app: &App,
+/// For a client that may do `action` with `stream`.
+pub(in crate::http) async fn get(
+    site: &Site,
     (peer, parts): (SocketAddr, &Parts),
     action: Action,
     stream: &StreamName,
-) -> Result<Grant, Problem> {
-    let http = params::for_access(peer, parts);
-    let question = http.question(&app.access, action, Some(stream), Protocol::WebRtc);
-    app.access.authorize(&question).await.map_err(|it| errors::refused(&it, http, &app.access))
+) -> Result<Json<PageStatus>, Problem> {
+    let grant = site.context.authorize((peer, parts), action, stream, Protocol::WebRtc).await?;
+    if let Some(named) = site.named() {
+        named.observer.take_report(stream, parts);
+    }
+    let (app, ads) = (&site.app, site.named().and_then(|named| named.ads.rule(stream)));
+    let broadcast = app.streams.get(stream);
+    let tracks = broadcast.as_ref().map(Broadcast::tracks).unwrap_or_default();
+    let owner_ahead_micros = tracks.first().map_or(0, Track::clock_ahead_micros);
+    let target = site.context.config().target_latency(stream);
+    Ok(Json(PageStatus {
+        time: app.clock.now().plus_micros(owner_ahead_micros).to_rfc3339_millis(),
+        target_latency_ms: target.map(|target| target.as_millis()),
+        has_video: tracks
+            .iter()
+            .any(|track| track.kind() == MediaKind::Video && !track.is_finished()),
+        has_ads: ads.is_some(),
+        slate: ads.and_then(|rule| rule.slate),
+        preview: Preview::of(app, &grant),
+        state: broadcast.map(|broadcast| view::state_name(broadcast.state())),
+        publisher: if action == Action::Publish { publisher(app, stream) } else { None },
+        nodes: params::query(parts, "nodes").map(|_| nodes(app)),
+    }))
 }
 
 fn publisher(app: &App, stream: &StreamName) -> Option<Publisher> {

@@ -1,21 +1,19 @@
 //! Removes a node, unless entries of the rooms' logs would leave with it.
 
-use std::sync::Arc;
-
+use crate::http::Site;
 use headwater_cluster::command::Role;
 use headwater_cluster::id::NodeId;
+use headwater_context::problems::{check_proposal, proposal_problem};
+use headwater_http::Problem;
 use http::StatusCode;
-use http::request::Parts;
+use schemars::JsonSchema;
 use serde::Serialize;
-
-use super::cluster::{check_proposal, proposal_problem};
-use crate::http::{App, NodeServices, Problem};
 
 /// Rooms that a refusal names.
 const NAMED_MAX: usize = 10;
 
 /// The answer to a removal by force that has cost logs.
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 pub(super) struct Removed {
     /// The rooms of whose logs no remaining origin that is up has a whole copy.
     pub(super) lost_rooms: Vec<String>,
@@ -66,23 +64,23 @@ impl Kept {
 
 /// Returns the rooms that are lost, of which there are none without `force`.
 pub(super) async fn remove_node(
-    app: &App,
-    parts: &Parts,
+    site: &Site,
     node: NodeId,
     force: bool,
 ) -> Result<Vec<String>, Kept> {
+    let (app, services) = (&site.app, site.services.as_ref());
     let is_origin =
         app.cluster.view().borrow().node(node).is_some_and(|it| it.info.role == Role::Origin);
-    let services = parts.extensions.get::<Arc<NodeServices>>();
     let Some(services) = services.filter(|_| is_origin && app.cluster.role() == Role::Origin)
     else {
         check_proposal(app.cluster.remove(node).await)?;
         return Ok(Vec::new());
     };
-    let _turn = services.rooms.removal.lock().await;
+    let _turn = services.removal.lock().await;
     app.cluster.linearizable().await.map_err(|error| proposal_problem(&error))?;
-    let lost =
-        Box::pin(services.rooms.hub.rooms_lost_without(node.0, force)).await.map_err(|cause| {
+    let lost = Box::pin(services.capabilities.rooms.hub.rooms_lost_without(node.0, force))
+        .await
+        .map_err(|cause| {
             let detail = format!(
                 "it is not known yet whether this origin can be spared: {cause}; try again"
             );

@@ -1,36 +1,42 @@
 //! `GET /api/v1/streams/{stream}/-/thumbnail.jpg`.
 
-use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::response::{IntoResponse as _, Response};
 use headwater_access::{Action, Protocol};
-use headwater_media::{Broadcast, MediaKind, StreamName};
-use headwater_transcode::video::{ThumbnailError, Thumbnails};
-use http::StatusCode;
+use headwater_http::api::{Call, Scope};
+use headwater_http::{Problem, errors, params};
+use headwater_media::{Broadcast, MediaKind};
+use headwater_transcode::video::ThumbnailError;
 use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE};
-use http::request::Parts;
+use http::{Method, StatusCode};
 
-use crate::http::{App, Problem, errors, params};
+use crate::http::Site;
 
-/// What follows the stream's name.
-pub(super) const SUFFIX: &str = "/-/thumbnail.jpg";
 /// Maximum wait for the first keyframe of a stream that is new on this node, and its polling interval.
 const KEYFRAME_WAIT: (Duration, Duration) = (Duration::from_secs(2), Duration::from_millis(50));
 
+pub(super) fn add(api: &mut Scope<'_, Site>) {
+    let route = (Method::GET, "/api/v1/streams/{stream}/-/thumbnail.jpg");
+    let summary = "The newest keyframe, at 360p or less; for operators, and for those who may play";
+    api.add(route, "getThumbnail", summary, get)
+        .checks_access_itself()
+        .sends("image/jpeg")
+        .fails(&[404]);
+}
+
 /// A thumbnail shows the video, so reading the API is not enough: the client must be an operator or
 /// be allowed to play the stream.
-pub(super) async fn respond(
-    app: &App,
-    thumbnails: &Thumbnails,
-    (peer, parts): (SocketAddr, &Parts),
-    stream: &StreamName,
-) -> Result<Response, Problem> {
+async fn get(site: Arc<Site>, call: Call) -> Result<Response, Problem> {
+    let (app, peer, parts, stream) = (&site.app, call.peer, &call.parts, &call.stream()?);
+    let services =
+        site.services.as_ref().ok_or_else(|| errors::not_found("this node makes no thumbnails"))?;
     let http = params::for_access(peer, parts);
     // Only a likely operator is asked about first: every refusal is counted.
     let may_operate =
         peer.ip().to_canonical().is_loopback() || parts.headers.contains_key(AUTHORIZATION);
-    if !may_operate || app.allow(peer, parts, Action::Admin).await.is_err() {
+    if !may_operate || call.allow(Action::Admin).await.is_err() {
         let question = http.question(&app.access, Action::Play, Some(stream), Protocol::Hls);
         app.access
             .authorize_beside_session(&question)
@@ -46,7 +52,7 @@ pub(super) async fn respond(
     };
     // Without a keyframe, the error below says so.
     let _ = tokio::time::timeout(KEYFRAME_WAIT.0, arrived).await;
-    let jpeg = thumbnails.get(&broadcast).await.map_err(|error| {
+    let jpeg = services.thumbnails.get(&broadcast).await.map_err(|error| {
         let status = match error {
             ThumbnailError::NoKeyframe => StatusCode::NOT_FOUND,
             _ => StatusCode::SERVICE_UNAVAILABLE,

@@ -1,16 +1,15 @@
-//! The API's response types, as described in `openapi.json`.
+//! The API's released response types. They cannot grow, so handlers wrap them.
 
+use headwater_context::measure::measure;
+use schemars::JsonSchema;
 use std::net::SocketAddr;
 
 use headwater_cluster::cluster::NodeStatus;
 use headwater_live::sessions::SessionSnapshot;
-use headwater_media::{
-    Broadcast, BroadcastState, MediaKind, PlannedRendition, SessionId, StreamName, Track,
-};
+use headwater_media::{BroadcastState, MediaKind, SessionId, Track};
 use serde::Serialize;
 
-use super::measure::measure;
-use crate::http::{Addresses, NodeServices};
+use crate::app::Addresses;
 
 /// `/api/v1/node`.
 #[derive(Serialize, Debug)]
@@ -34,7 +33,7 @@ pub struct NodeView {
 }
 
 /// `/api/v1/cluster`.
-#[derive(Serialize, Debug)]
+#[derive(Serialize, Debug, JsonSchema)]
 pub struct ClusterView {
     /// The cluster's id.
     pub cluster: String,
@@ -63,7 +62,8 @@ pub struct ClusterView {
 }
 
 /// A node of the cluster.
-#[derive(Serialize, Debug)]
+#[derive(Serialize, Debug, JsonSchema)]
+#[schemars(rename = "ClusterNode")]
 pub struct ClusterNodeView {
     /// Its status in the cluster.
     #[serde(flatten)]
@@ -73,11 +73,12 @@ pub struct ClusterNodeView {
 }
 
 /// A new join token.
-#[derive(Serialize, Debug)]
+#[derive(Serialize, Debug, JsonSchema)]
 pub struct JoinTokenView {
     /// The token.
     pub token: String,
     /// Expiry time, RFC 3339.
+    #[schemars(extend("format" = "date-time"))]
     pub expires: String,
 }
 
@@ -89,13 +90,15 @@ pub struct StreamList {
 }
 
 /// A stream.
-#[derive(Serialize, Debug)]
+#[derive(Serialize, Debug, JsonSchema)]
 pub struct StreamView {
     /// Its name.
     pub name: String,
     /// `live`, `waiting` (for its publisher's return) or `ended`.
+    #[schemars(extend("enum" = ["live", "waiting", "ended"]))]
     pub state: &'static str,
     /// When it was first published, RFC 3339.
+    #[schemars(extend("format" = "date-time"))]
     pub since: String,
     /// Its publisher's session, while it has one.
     pub publisher: Option<SessionView>,
@@ -111,64 +114,9 @@ pub struct StreamView {
     pub warnings: Vec<String>,
 }
 
-/// [`StreamList`] with each stream's renditions.
-#[derive(Serialize)]
-pub(super) struct StreamsWithRenditions {
-    pub(super) streams: Vec<StreamWithRenditions>,
-}
-
-#[derive(Serialize)]
-pub(super) struct StreamWithRenditions {
-    #[serde(flatten)]
-    pub(super) stream: StreamView,
-    pub(super) renditions: Vec<RenditionView>,
-    pub(super) quality: serde_json::Value,
-    pub(super) health: serde_json::Value,
-    pub(super) redundancy: serde_json::Value,
-    pub(super) recording: serde_json::Value,
-}
-
-/// Warnings about a stream's rules that are not in force, and its shared values that cannot be read.
-pub(super) fn service_warnings(services: &NodeServices, stream: &StreamName) -> Vec<String> {
-    let checks = [
-        services.recordings.check(stream),
-        services.ads.check(stream),
-        services.standbys.check(stream),
-    ];
-    let unreadable = checks.into_iter().filter_map(Result::err).map(|error| error.to_string());
-    services.keys.warnings(stream).into_iter().chain(unreadable).collect()
-}
-
-/// A video rendition that the stream's owner can transcode.
-#[derive(Serialize)]
-pub(super) struct RenditionView {
-    name: String,
-    /// `ladder`, or `repair` for one that only WebRTC viewers get.
-    purpose: &'static str,
-    /// `running`, `idle`, or its problem.
-    state: &'static str,
-    resolution: ResolutionView,
-    bitrate: u32,
-}
-
-impl RenditionView {
-    pub(super) fn of(plan: &PlannedRendition, broadcast: &Broadcast) -> Self {
-        let state = if broadcast.track(&plan.name).is_some() { "running" } else { "idle" };
-        Self {
-            name: plan.name.to_string(),
-            purpose: if plan.is_listed { "ladder" } else { "repair" },
-            state: plan.problem.map_or(state, |problem| problem.as_str()),
-            resolution: ResolutionView {
-                width: plan.resolution.width,
-                height: plan.resolution.height,
-            },
-            bitrate: plan.bitrate,
-        }
-    }
-}
-
 /// A video resolution.
-#[derive(Serialize, Debug)]
+#[derive(Serialize, Debug, JsonSchema)]
+#[schemars(rename = "Resolution")]
 pub struct ResolutionView {
     /// Width in pixels.
     pub width: u32,
@@ -177,11 +125,13 @@ pub struct ResolutionView {
 }
 
 /// A track.
-#[derive(Serialize, Debug)]
+#[derive(Serialize, Debug, JsonSchema)]
+#[schemars(rename = "Track")]
 pub struct TrackView {
     /// Its name, which is also its rendition name.
     pub name: String,
     /// `video` or `audio`.
+    #[schemars(extend("enum" = ["video", "audio"]))]
     pub kind: &'static str,
     /// `h264`, `h265`, `av1`, `vp8`, `vp9`, `aac` or `opus`; none before the first frame.
     pub codec: Option<&'static str>,
@@ -240,19 +190,22 @@ pub struct SessionList {
 }
 
 /// A session.
-#[derive(Serialize, Debug)]
+#[derive(Serialize, Debug, JsonSchema)]
+#[schemars(rename = "Session")]
 pub struct SessionView {
     /// Its id.
     pub id: String,
     /// `publisher` or `viewer`.
+    #[schemars(extend("enum" = ["publisher", "viewer"]))]
     pub role: &'static str,
-    /// `whip`, `whep`, `srt`, `rtmp` or `demo`.
+    /// Such as `whip`, `whep`, `srt`, `rtmp`, `pull` or `demo`.
     pub protocol: &'static str,
     /// The stream's name.
     pub stream: String,
     /// The peer's address.
     pub peer: String,
     /// When it opened, RFC 3339.
+    #[schemars(extend("format" = "date-time"))]
     pub since: String,
     /// Bytes received from the peer.
     pub bytes_in: u64,
@@ -264,22 +217,6 @@ pub struct SessionView {
     pub frames_out: u64,
     /// Frames dropped.
     pub frames_dropped: u64,
-}
-
-/// [`SessionList`] with each session's subject.
-#[derive(Serialize)]
-pub(super) struct SubjectSessionList {
-    pub(super) sessions: Vec<SubjectSession>,
-    pub(super) total: usize,
-}
-
-#[derive(Serialize)]
-pub(super) struct SubjectSession {
-    #[serde(flatten)]
-    pub(super) session: SessionView,
-    /// Whose session it is; only for operators.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) subject: Option<String>,
 }
 
 /// The prefix of a session id that is safe to show to anyone.

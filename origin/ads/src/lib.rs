@@ -1,0 +1,335 @@
+//! Ad breaks: from a publisher's cues or the API into the cluster's shared state, and from there onto
+//! the broadcasts of every node.
+//!
+//! Internal to Headwater: only what the crate `headwater` re-exports is a stable API.
+#![doc(hidden)]
+
+mod api;
+mod config;
+mod metric_help;
+mod schedule;
+mod vast;
+
+pub use self::config::{Ads, SCHEMA};
+pub use self::metric_help::METRICS;
+pub use self::vast::fuzz_target;
+use async_trait::async_trait;
+use headwater_access::StreamGlob;
+use headwater_config::{Tree, matches_any};
+use headwater_context::Capability;
+use headwater_context::Context;
+use headwater_context::stream_rules::{Rule, Rules};
+use headwater_http::api::Api;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use headwater_cluster::view::View;
+use headwater_live::ingest::PlacedCue;
+use headwater_media::ad_break::Ad;
+use headwater_media::scte35::{Cue, CueKind};
+use headwater_media::{AdBreak, StreamName, WallTime};
+use tokio::sync::{mpsc, watch};
+
+use self::schedule::Outcome;
+use headwater_context::shared_map::{ChangeError, SharedMap, Unreadable};
+
+static BREAKS: SharedMap<Vec<AdBreak>> = SharedMap::new("ad-breaks/");
+
+/// Cues that wait to be stored, and ad decisions in flight.
+const PENDING_MAX: usize = 256;
+/// The JSON of a stream's ads. Several streams share a value of 64 KiB.
+const ADS_BYTES_MAX: usize = 24 << 10;
+/// An ad may be this much longer than what is left of its break.
+const OVERRUN_MS: i64 = 500;
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
+
+/// All streams' breaks.
+pub(crate) type Breaks = BTreeMap<StreamName, Arc<Vec<AdBreak>>>;
+
+/// What every node must know of an `[[ads]]`.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct AdRule {
+    /// What the player library shows while there is no publisher.
+    pub slate: Option<String>,
+}
+
+impl Rule for AdRule {
+    type Streams = Vec<StreamGlob>;
+    const MEMBER: &'static str = "ads";
+    const SECTION: &'static str = "an [[ads]]";
+
+    fn all_of(config: &Tree) -> Vec<(Self::Streams, Self)> {
+        let slate = |ads: &Ads| ads.slate.as_ref().map(|url| url.as_str().to_owned());
+        config
+            .list::<Ads>()
+            .iter()
+            .map(|ads| (ads.streams.clone(), Self { slate: slate(ads) }))
+            .collect()
+    }
+}
+
+/// The ad breaks of all streams.
+pub struct AdService {
+    context: Arc<Context>,
+    rules: Rules<AdRule>,
+    breaks: watch::Sender<Breaks>,
+}
+
+#[async_trait]
+impl Capability for AdService {
+    fn api(self: Arc<Self>, api: &mut Api) {
+        api::add(self, api);
+    }
+
+    /// Ends with the cluster.
+    async fn run(self: Arc<Self>) {
+        let (sender, cues) = mpsc::channel(PENDING_MAX);
+        self.context.streams.observe_cues(move |stream, cue| {
+            if sender.try_send((stream.clone(), cue)).is_err() {
+                count_cue("dropped");
+            }
+        });
+        tokio::select! {
+            () = self.follow() => {}
+            () = self.take_cues(cues) => {}
+            () = self.expire() => {}
+        }
+    }
+
+    fn warnings(&self, stream: &StreamName) -> Vec<String> {
+        let unreadable = self.check(stream).err().map(|error| error.to_string());
+        self.rules.entries().warnings(stream).into_iter().chain(unreadable).collect()
+    }
+}
+
+impl AdService {
+    pub fn new(context: &Arc<Context>, rules: Rules<AdRule>) -> Arc<Self> {
+        Arc::new(Self { context: Arc::clone(context), rules, breaks: watch::Sender::default() })
+    }
+
+    /// The rule of a stream that may have ads. One that cannot be read has no slate.
+    pub fn rule(&self, stream: &StreamName) -> Option<AdRule> {
+        let entries = self.rules.entries();
+        entries.of(stream).next()?;
+        let readable = entries.of(stream).find_map(|(_, rule)| rule.as_ref().ok().cloned());
+        Some(readable.unwrap_or(AdRule { slate: None }))
+    }
+
+    /// Checks that the stream's breaks can be read.
+    pub(crate) fn check(&self, stream: &StreamName) -> Result<(), Unreadable> {
+        BREAKS.get(&self.context.cluster.view().borrow(), stream).map(drop)
+    }
+
+    /// A stream whose breaks have become unreadable keeps those that its playlists have announced.
+    fn read(&self, view: &View) -> Breaks {
+        let readable = BREAKS.readable(view).into_iter();
+        let mut all: Breaks = readable.map(|(stream, breaks)| (stream, Arc::new(breaks))).collect();
+        for (stream, known) in self.breaks.borrow().iter() {
+            if !all.contains_key(stream) && BREAKS.get(view, stream).is_err() {
+                all.insert(stream.clone(), Arc::clone(known));
+            }
+        }
+        all
+    }
+
+    /// Keeps the broadcasts' breaks current.
+    async fn follow(&self) {
+        let (mut views, mut streams, mut known) =
+            (self.context.cluster.view(), self.context.streams.watch(), None);
+        loop {
+            let view = views.borrow_and_update().clone();
+            if known.replace(view.config().version) != Some(view.config().version) {
+                let all = self.read(&view);
+                self.breaks.send_if_modified(|breaks| std::mem::replace(breaks, all) != *breaks);
+            }
+            for broadcast in self.context.streams.list() {
+                broadcast.set_ad_breaks(
+                    self.breaks.borrow().get(broadcast.name()).cloned().unwrap_or_default(),
+                );
+            }
+            tokio::select! {
+                changed = views.changed() => if changed.is_err() { return },
+                _ = streams.changed() => {}
+            }
+        }
+    }
+
+    async fn take_cues(self: &Arc<Self>, mut cues: mpsc::Receiver<(StreamName, PlacedCue)>) {
+        let mut decisions = FuturesUnordered::new();
+        loop {
+            let (stream, PlacedCue { cue, date, .. }) = tokio::select! {
+                Some(cue) = cues.recv() => cue,
+                Some(_) = decisions.next() => continue,
+                else => return,
+            };
+            match self.apply(&stream, &cue, date).await {
+                Ok(Outcome::Began(new)) if decisions.len() < PENDING_MAX => {
+                    count_cue("applied");
+                    let this = Arc::clone(self);
+                    decisions.push(tokio::spawn(async move { this.fill(&stream, &new).await }));
+                }
+                Ok(outcome) => {
+                    count_cue(if outcome == Outcome::Ignored { "ignored" } else { "applied" })
+                }
+                Err(error) => {
+                    count_cue("dropped");
+                    tracing::warn!(%stream, %error, "cannot store an SCTE-35 cue");
+                }
+            }
+        }
+    }
+
+    async fn apply(
+        &self,
+        stream: &StreamName,
+        cue: &Cue,
+        date: WallTime,
+    ) -> Result<Outcome, ChangeError> {
+        self.change(stream, |breaks| schedule::apply(breaks, cue, date, self.context.clock.now()))
+            .await
+    }
+
+    async fn change<R>(
+        &self,
+        stream: &StreamName,
+        mut change: impl FnMut(&mut Vec<AdBreak>) -> R,
+    ) -> Result<R, ChangeError> {
+        let change = |stored: &mut Option<Vec<AdBreak>>| {
+            let result = change(stored.get_or_insert_default());
+            stored.take_if(|breaks| breaks.is_empty());
+            result
+        };
+        BREAKS.change(&self.context.cluster, stream, change).await
+    }
+
+    /// Adds a break with `ad`, or else with the ad server's. `None` if it would overlap another.
+    pub(crate) async fn insert(
+        &self,
+        stream: &StreamName,
+        (start, duration): (WallTime, Duration),
+        ad: Option<Ad>,
+    ) -> Result<Option<AdBreak>, ChangeError> {
+        let cue = Cue::immediate(
+            (start.micros() / 1_000) as u32,
+            CueKind::Out(Some(duration.as_micros() as i64)),
+        );
+        let add = |breaks: &mut Vec<AdBreak>| {
+            let mut changed = breaks.clone();
+            let Outcome::Began(new) =
+                schedule::apply(&mut changed, &cue, start, self.context.clock.now())
+            else {
+                return None;
+            };
+            *breaks = changed;
+            set_ads(breaks, &new, ad.iter().cloned().collect(), self.context.clock.now())
+        };
+        let Some(new) = self.change(stream, add).await? else { return Ok(None) };
+        Ok(Some(if ad.is_some() { new } else { self.fill(stream, &new).await.unwrap_or(new) }))
+    }
+
+    /// Ends a break now, or withdraws it if it has not begun. False if there is no such break.
+    pub(crate) async fn end(&self, stream: &StreamName, id: &str) -> Result<bool, ChangeError> {
+        let now = self.context.clock.now();
+        let end = |breaks: &mut Vec<AdBreak>| {
+            let Some(found) = breaks.iter().find(|it| it.id() == id) else { return false };
+            let cue = Cue::immediate(
+                found.event,
+                if found.start < now.0 { CueKind::In } else { CueKind::Cancel },
+            );
+            if now < found.end() {
+                schedule::apply(breaks, &cue, now, now);
+            }
+            true
+        };
+        self.change(stream, end).await
+    }
+
+    /// Fills a break from the stream's ad server, if it has one. After a failure the stream plays on.
+    async fn fill(&self, stream: &StreamName, one: &AdBreak) -> Option<AdBreak> {
+        let (now, length_ms) = (self.context.clock.now(), (one.end().0 - one.start) / 1_000);
+        let config = self.context.config();
+        let own = config.list::<Ads>().iter().find(|ads| matches_any(&ads.streams, stream))?;
+        let url = own
+            .vast
+            .as_ref()?
+            .as_str()
+            .replace("[STREAM]", &stream.as_str().replace('/', "%2F"))
+            .replace("[BREAKMAXDURATION]", &(length_ms / 1_000).to_string())
+            .replace("[CACHEBUSTING]", &format!("{:08}", now.micros() % 100_000_000))
+            .replace("[TIMESTAMP]", &now.to_rfc3339_millis().replace(':', "%3A"));
+        let filled = async {
+            let (mut ads, mut left_ms) =
+                (vast::fetch(&self.context.client, &url).await?, length_ms + OVERRUN_MS);
+            ads.retain(|ad| {
+                let fits = ad.duration_ms as i64 <= left_ms;
+                left_ms -= if fits { ad.duration_ms as i64 } else { 0 };
+                fits
+            });
+            self.change(stream, |breaks| set_ads(breaks, one, ads.clone(), now))
+                .await
+                .map_err(|it| it.to_string())
+        };
+        let filled = filled.await.inspect_err(
+            |why| tracing::warn!(%stream, why, "the ad server has failed, so a break has no ads"),
+        );
+        let result = match &filled {
+            Ok(Some(one)) if !one.ads.is_empty() => "filled",
+            Ok(_) => "empty",
+            Err(_) => "failed",
+        };
+        metrics::counter!("headwater_ad_decisions_total", "result" => result).increment(1);
+        filled.ok()?
+    }
+
+    /// The leader removes old breaks.
+    async fn expire(&self) {
+        loop {
+            tokio::time::sleep(EXPIRY_INTERVAL).await;
+            let (now, all) = (self.context.clock.now(), self.breaks.borrow().clone());
+            let is_old = |it: &AdBreak| now.micros_since(it.end()) >= schedule::KEPT_MICROS;
+            for (stream, _) in all
+                .iter()
+                .filter(|(_, breaks)| self.context.cluster.is_leader() && breaks.iter().any(is_old))
+            {
+                if let Err(error) =
+                    self.change(stream, |breaks| schedule::expire(breaks, now)).await
+                {
+                    tracing::debug!(%stream, %error, "cannot remove old ad breaks yet");
+                }
+            }
+        }
+    }
+}
+
+/// Gives a break as many of `ads` as there is room for, and returns it.
+fn set_ads(
+    breaks: &mut [AdBreak],
+    which: &AdBreak,
+    mut ads: Vec<Ad>,
+    now: WallTime,
+) -> Option<AdBreak> {
+    breaks
+        .iter_mut()
+        .filter(|it| it.end() < now)
+        .flat_map(|it| &mut it.ads)
+        .for_each(|ad| ad.trackers.clear());
+    let size = |ads: &[Ad]| serde_json::to_vec(ads).map_or(0, |json| json.len());
+    let used: usize = breaks.iter().map(|it| size(&it.ads)).sum();
+    while used + size(&ads) > ADS_BYTES_MAX && ads.pop().is_some() {
+        tracing::warn!(
+            "an ad is left out of a break: the URLs of a stream's ads may have {ADS_BYTES_MAX} bytes"
+        );
+    }
+    let found = breaks.iter_mut().find(|it| it.id() == which.id())?;
+    found.ads = ads;
+    Some(found.clone())
+}
+
+fn count_cue(result: &'static str) {
+    metrics::counter!("headwater_ad_cues_total", "result" => result).increment(1);
+}

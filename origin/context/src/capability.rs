@@ -1,0 +1,55 @@
+//! What the node asks of each of its capabilities.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use axum::Router;
+use headwater_config::Tree;
+use headwater_http::api::Api;
+use headwater_media::StreamName;
+
+/// A part of the product with its own routes and tasks. It implements only what it needs.
+#[async_trait]
+pub trait Capability: Send + Sync + 'static {
+    /// Its routes outside the API. Each must check access itself.
+    fn routes(self: Arc<Self>) -> Router {
+        Router::new()
+    }
+
+    /// Adds its operations below `/api/v1`.
+    fn api(self: Arc<Self>, _api: &mut Api) {}
+
+    /// Its background work, which is dropped when the node stops.
+    async fn run(self: Arc<Self>) {}
+
+    /// The first bytes of the calls between nodes that it answers. Those of access control are JSON.
+    fn call_prefixes(&self) -> &'static [u8] {
+        &[]
+    }
+
+    /// Answers another node's call, which began with `prefix`.
+    async fn answer(&self, _prefix: u8, _call: &[u8]) -> Vec<u8> {
+        Vec::new()
+    }
+
+    /// May refuse a configuration before a reload applies any of it.
+    fn check_reload(&self, _new: &Tree) -> anyhow::Result<()> {
+        Ok(())
+    }
+
+    /// Follows a reload, after which [`Context::config`](crate::Context::config) is `new`.
+    fn reloaded(&self, _old: &Tree, _new: &Tree) {}
+
+    /// Why the node should get no traffic yet.
+    fn not_ready_reason(&self) -> Option<String> {
+        None
+    }
+
+    /// What the API shows in a stream's `warnings`.
+    fn warnings(&self, _stream: &StreamName) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Its last work, once the node has drained and left its cluster.
+    async fn finish(&self) {}
+}

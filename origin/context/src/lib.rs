@@ -1,0 +1,19 @@
+//! What a capability may use of its node, and what the node asks of a capability.
+//!
+//! Internal to Headwater: only what the crate `headwater` re-exports is a stable API.
+#![doc(hidden)]
+
+mod capability;
+mod context;
+pub mod measure;
+pub mod meeting;
+mod metric_help;
+pub mod metrics;
+pub mod problems;
+pub mod shared_map;
+pub mod stream_rules;
+pub mod values;
+
+pub use capability::Capability;
+pub use context::Context;
+pub use metric_help::METRICS;

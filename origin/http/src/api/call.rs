@@ -1,0 +1,176 @@
+//! What a handler gets: the caller, the names in the path, the query and the body.
+
+use std::marker::PhantomData;
+use std::net::SocketAddr;
+use std::str::FromStr;
+use std::time::Duration;
+
+use axum::body::Body;
+use headwater_access::{Access, Action, Grant, Protocol};
+use headwater_media::StreamName;
+use http::header::CONTENT_TYPE;
+use http::request::Parts;
+use parking_lot::Mutex;
+use percent_encoding::percent_decode_str;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde::de::DeserializeOwned;
+
+use super::template::Values;
+use crate::{Problem, body, errors, params};
+
+/// A request to the API, whose body is a `B` in JSON.
+pub struct Call<B = NoBody> {
+    pub peer: SocketAddr,
+    pub parts: Parts,
+    body: Mutex<Body>,
+    body_type: PhantomData<fn() -> B>,
+    body_timeout: Duration,
+    values: Values,
+    access: Access,
+    is_operator: bool,
+}
+
+/// The body type of a call.
+pub trait Input: 'static {
+    fn describe(generator: &mut SchemaGenerator) -> Option<Schema>;
+}
+
+/// The body of a call that takes none.
+pub struct NoBody;
+
+impl Input for NoBody {
+    fn describe(_: &mut SchemaGenerator) -> Option<Schema> {
+        None
+    }
+}
+
+impl<T: JsonSchema + DeserializeOwned + 'static> Input for T {
+    fn describe(generator: &mut SchemaGenerator) -> Option<Schema> {
+        Some(generator.subschema_for::<T>())
+    }
+}
+
+/// A parameter of the type `T`, for its handler and for the document.
+pub struct Parameter<T> {
+    pub(super) name: &'static str,
+    pub(super) description: &'static str,
+    expected: &'static str,
+    value: PhantomData<fn() -> T>,
+}
+
+impl<T> Parameter<T> {
+    pub const fn new(name: &'static str, description: &'static str) -> Self {
+        Self { name, description, expected: "a whole number", value: PhantomData }
+    }
+
+    /// What a refusal says that it must be, in place of "a whole number".
+    pub const fn expecting(self, expected: &'static str) -> Self {
+        Self { expected, ..self }
+    }
+}
+
+/// Authorizes a request to the API.
+///
+/// # Errors
+/// Access control refuses it.
+pub async fn allow(
+    access: &Access,
+    peer: SocketAddr,
+    parts: &Parts,
+    action: Action,
+) -> Result<Grant, Problem> {
+    let http = params::for_access(peer, parts);
+    let question = http.question(access, action, None, Protocol::Api);
+    access.authorize(&question).await.map_err(|refusal| errors::refused(&refusal, http, access))
+}
+
+impl Call {
+    pub(super) fn new(
+        peer: SocketAddr,
+        (parts, body): (Parts, Body),
+        values: Values,
+        access: Access,
+        body_timeout: Duration,
+    ) -> Self {
+        let (body, body_type) = (Mutex::new(body), PhantomData);
+        Self { peer, parts, body, body_type, body_timeout, values, access, is_operator: false }
+    }
+
+    pub(super) async fn require(&mut self, action: Action) -> Result<(), Problem> {
+        self.is_operator = self.allow(action).await?.is_admin();
+        Ok(())
+    }
+
+    pub(super) fn with_body_type<B>(self) -> Call<B> {
+        let Self { peer, parts, body, body_timeout, values, access, is_operator, .. } = self;
+        Call {
+            peer,
+            parts,
+            body,
+            body_type: PhantomData,
+            body_timeout,
+            values,
+            access,
+            is_operator,
+        }
+    }
+}
+
+impl<B> Call<B> {
+    /// Whether the caller has `admin`. False in a handler that checks access itself.
+    pub fn is_operator(&self) -> bool {
+        self.is_operator
+    }
+
+    /// For a handler that checks access itself.
+    pub async fn allow(&self, action: Action) -> Result<Grant, Problem> {
+        allow(&self.access, self.peer, &self.parts, action).await
+    }
+
+    /// The path's `{stream}`.
+    pub fn stream(&self) -> Result<StreamName, Problem> {
+        params::stream(&self.name("stream").map_err(|_| params::path_is_not_text())?)
+    }
+
+    /// The path's `{name}`.
+    pub fn name(&self, name: &str) -> Result<String, Problem> {
+        let value = self.values.iter().find(|(known, _)| *known == name);
+        let decoded = value.and_then(|(_, text)| percent_decode_str(text).decode_utf8().ok());
+        decoded.map(String::from).ok_or_else(|| errors::invalid(format!("`{name}` is not UTF-8")))
+    }
+
+    /// A parameter of the query, if it is given.
+    pub fn query<T: FromStr>(&self, parameter: &Parameter<T>) -> Result<Option<T>, Problem> {
+        params::number(&self.parts, parameter.name, parameter.expected)
+    }
+
+    /// A parameter of the query that names a stream.
+    pub fn query_stream(
+        &self,
+        parameter: &Parameter<String>,
+    ) -> Result<Option<StreamName>, Problem> {
+        self.query(parameter)?.map(|name| params::stream(&name)).transpose()
+    }
+
+    /// Whether a parameter of the query is `1` or `true`.
+    pub fn flag(&self, parameter: &Parameter<bool>) -> bool {
+        params::flag(&self.parts, parameter.name)
+    }
+}
+
+impl<B: DeserializeOwned> Call<B> {
+    /// Reads the body, once.
+    pub async fn body(&self) -> Result<B, Problem> {
+        let kind = self.parts.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
+        let kind = kind.and_then(|kind| kind.split(';').next()).unwrap_or_default();
+        if !kind.trim().eq_ignore_ascii_case("application/json") {
+            return Err(errors::unsupported_media_type(
+                "send an application/json body, at least {}",
+            ));
+        }
+        let body = std::mem::take(&mut *self.body.lock());
+        let text = body::text(body, self.body_timeout).await?;
+        serde_json::from_str(&text)
+            .map_err(|error| errors::invalid(format!("invalid JSON body: {error}")))
+    }
+}

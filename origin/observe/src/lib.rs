@@ -1,0 +1,141 @@
+//! What the node tells of itself and its viewers: quality, publishers' health, load, telemetry and
+//! webhooks; and content steering, which follows players' reports.
+//!
+//! Internal to Headwater: only what the crate `headwater` re-exports is a stable API.
+#![doc(hidden)]
+
+mod config;
+mod metric_help;
+mod monitor;
+mod probes;
+mod quality;
+mod reports;
+mod steering;
+mod telemetry;
+mod webhooks;
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use axum::Router;
+use headwater_config::Tree;
+use headwater_context::meeting::{Events, StartObserver, StartTrace};
+use headwater_context::{Capability, Context};
+use headwater_hls::service::RequestObserver;
+use headwater_media::StreamName;
+use http::HeaderMap;
+use http::request::Parts;
+
+pub use self::config::{EventName, Pathway, SCHEMA, Steering, Telemetry, Webhook};
+pub use self::metric_help::METRICS;
+use self::monitor::Monitor;
+pub use self::monitor::{HealthView, Load, warn_of_little_memory};
+pub use self::probes::Probes;
+use self::quality::Report;
+pub use self::quality::{ClusterQuality, QualityView};
+pub use self::steering::steering_offer;
+use self::webhooks::Webhooks;
+
+/// Observes a node.
+pub struct Observer {
+    context: Arc<Context>,
+    monitor: Arc<Monitor>,
+    telemetry: Arc<telemetry::Telemetry>,
+    webhooks: Arc<Webhooks>,
+    steering: steering::Steering,
+}
+
+impl Observer {
+    pub fn new(context: &Arc<Context>, probes: Probes) -> Arc<Self> {
+        let webhooks = Webhooks::new(context);
+        Arc::new(Self {
+            context: Arc::clone(context),
+            monitor: Monitor::new(context, probes.clone(), Arc::clone(&webhooks)),
+            telemetry: telemetry::Telemetry::new(Arc::clone(context), probes),
+            webhooks,
+            steering: steering::Steering::default(),
+        })
+    }
+
+    /// For capabilities with events of their own.
+    pub fn events(&self) -> Arc<dyn Events> {
+        self.webhooks.clone()
+    }
+
+    /// For the HLS service.
+    pub fn requests(&self) -> Arc<dyn RequestObserver> {
+        self.monitor.quality.clone()
+    }
+
+    /// Takes the CMCD in the request of a client that may play `stream`.
+    pub fn take_report(&self, stream: &StreamName, request: &Parts) {
+        if let Some(report) = Report::of_request(request.uri.query(), &request.headers) {
+            self.monitor.quality.take(stream, &report);
+        }
+    }
+
+    pub async fn quality(&self) -> ClusterQuality {
+        self.monitor.quality.of_cluster().await
+    }
+
+    /// `None` unless the stream's publisher is connected to this node.
+    pub fn health_of(&self, stream: &StreamName) -> Option<HealthView> {
+        self.monitor.health_of(stream)
+    }
+
+    /// All metrics as Prometheus text.
+    pub fn metrics(&self) -> String {
+        self.monitor.metrics()
+    }
+}
+
+#[async_trait]
+impl Capability for Observer {
+    fn routes(self: Arc<Self>) -> Router {
+        reports::router().with_state(self)
+    }
+
+    async fn run(self: Arc<Self>) {
+        // On tasks of their own, so that a slow one delays no other.
+        let mut tasks = tokio::task::JoinSet::new();
+        tasks.spawn(Arc::clone(&self.monitor).run());
+        tasks.spawn(Arc::clone(&self.telemetry).run(Arc::clone(&self.monitor)));
+        tasks.spawn(Arc::clone(&self.webhooks).report_streams(self.context.cluster.clone()));
+        while tasks.join_next().await.is_some() {}
+    }
+
+    fn call_prefixes(&self) -> &'static [u8] {
+        &[quality::CALL_PREFIX, telemetry::CALL_PREFIX]
+    }
+
+    async fn answer(&self, prefix: u8, call: &[u8]) -> Vec<u8> {
+        if prefix == quality::CALL_PREFIX {
+            return self.monitor.quality.answer();
+        }
+        self.telemetry.answer(call).await;
+        Vec::new()
+    }
+
+    fn reloaded(&self, _: &Tree, new: &Tree) {
+        self.webhooks.configure(new.list());
+    }
+
+    async fn finish(&self) {
+        self.webhooks.finish().await;
+    }
+}
+
+impl StartObserver for Observer {
+    fn is_uplink_full(&self) -> bool {
+        self.monitor.is_uplink_full()
+    }
+
+    fn trace(&self, stream: &StreamName, headers: &HeaderMap) -> Option<Box<dyn StartTrace>> {
+        Some(Box::new(self.telemetry.trace(stream, headers)?))
+    }
+}
+
+/// Reads untrusted text as a player's report, for fuzzing.
+pub fn fuzz_target(text: &str) {
+    Report::parse([text]);
+}

@@ -1,0 +1,64 @@
+//! Measures a publisher's stream on the bus.
+
+use headwater_context::Context;
+use headwater_context::meeting::CurrentSfu;
+use headwater_live::layers::newest;
+use headwater_media::{Broadcast, Codec, MediaKind, SessionId, Track};
+
+use super::publisher::Sample;
+use headwater_context::measure::measure;
+
+/// Enough to span keyframes that are far apart.
+const GROUPS_MAX: usize = 8;
+
+pub(super) fn take(
+    context: &Context,
+    sfu: &CurrentSfu,
+    session: SessionId,
+    broadcast: &Broadcast,
+) -> Sample {
+    let tracks = broadcast.tracks();
+    // Transcoded tracks come after the published ones.
+    let [video, audio] = [MediaKind::Video, MediaKind::Audio]
+        .map(|kind| tracks.iter().find(|it| it.kind() == kind && !it.is_finished()));
+    let rates = |track: Option<&Track>| measure(&track?.window());
+    let config = video.and_then(Track::config);
+    let pixels = config
+        .as_ref()
+        .and_then(|it| it.codec.resolution())
+        .map(|it| f64::from(it.width) * f64::from(it.height));
+    let (now, captured) = (context.clock.now(), [video, audio].map(|track| newest(track?)));
+    let webrtc_loss = || Some(sfu()?.session(session)?.loss.max(0.0));
+    Sample {
+        at_ms: now.micros() / 1_000,
+        media_ms: [video, audio]
+            .into_iter()
+            .flatten()
+            .filter_map(|it| Some(it.newest()?.end().micros() / 1_000))
+            .max(),
+        bitrate: [video, audio].into_iter().filter_map(rates).map(|it| it.bitrate).sum(),
+        bits_per_pixel: rates(video)
+            .zip(pixels)
+            .map(|(it, pixels)| it.bitrate as f64 / it.frame_rate.max(1.0) / pixels),
+        keyframe_interval_ms: video.and_then(keyframe_interval_ms),
+        has_b_frames: config
+            .is_some_and(|it| matches!(&it.codec, Codec::H264(it) if it.reorder_frames > 0)),
+        loss: context.sessions.loss(session).or_else(webrtc_loss),
+        audio_delay_ms: captured[0]
+            .zip(captured[1])
+            .map(|(video, audio)| video.micros_since(audio) / 1_000),
+    }
+}
+
+/// The time between the last two keyframes, or since the last one if that is longer.
+fn keyframe_interval_ms(track: &Track) -> Option<i64> {
+    let window = track.window();
+    let keyframes = window
+        .iter()
+        .rev()
+        .take(GROUPS_MAX)
+        .filter(|group| group.header().independent && !group.is_empty());
+    let mut starts = keyframes.map(|group| group.header().start.micros());
+    let (end, last) = (window.last()?.end().micros(), starts.next()?);
+    Some((last - starts.next()?).max(end - last) / 1_000)
+}

@@ -1,0 +1,177 @@
+//! Delivers events to one receiver: signed, with retries, from bounded queues.
+
+use headwater_config::HttpUrl;
+use headwater_context::meeting::{ReceiverId, Undelivered};
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::Arc;
+use std::time::Duration;
+
+use aws_lc_rs::{digest, hmac};
+use bytes::Bytes;
+use headwater_access::log_limit::LogLimit;
+use headwater_access::url_for_display;
+use headwater_live::clock::Clock;
+use headwater_media::StreamName;
+use headwater_tls::HttpsClient;
+use http::header::CONTENT_TYPE;
+use http::{Request, StatusCode};
+use tokio::sync::mpsc;
+use tokio_util::task::TaskTracker;
+
+use crate::config::Webhook;
+
+/// Queues per receiver, each with one request in flight.
+const QUEUES: usize = 8;
+const QUEUE_EVENTS_MAX: usize = 2_048;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause before each attempt, in seconds.
+const PAUSES: [u64; 6] = [0, 1, 2, 4, 8, 16];
+/// Answers that refuse the event itself. A 401 or a 404 may be a deployment's passing mistake.
+const FINAL_REFUSALS: [StatusCode; 3] =
+    [StatusCode::BAD_REQUEST, StatusCode::GONE, StatusCode::UNPROCESSABLE_ENTITY];
+
+static FAILURES: LogLimit = LogLimit::new();
+
+pub(super) struct Receiver {
+    sender: Arc<Sender>,
+    queues: [mpsc::Sender<Bytes>; QUEUES],
+    hasher: RandomState,
+}
+
+impl Receiver {
+    /// Its tasks end once it is dropped and its queues are empty.
+    pub(super) fn start(
+        webhook: &Webhook,
+        client: &HttpsClient,
+        clock: Clock,
+        tasks: &TaskTracker,
+    ) -> Self {
+        let sender = Arc::new(Sender { webhook: webhook.clone(), client: client.clone(), clock });
+        let queues = std::array::from_fn(|_| {
+            let (queue, mut events) = mpsc::channel(QUEUE_EVENTS_MAX);
+            let sender = Arc::clone(&sender);
+            tasks.spawn(async move {
+                while let Some(event) = events.recv().await {
+                    sender.deliver(event).await;
+                }
+            });
+            queue
+        });
+        Self { sender, queues, hasher: RandomState::new() }
+    }
+
+    pub(super) fn webhook(&self) -> &Webhook {
+        &self.sender.webhook
+    }
+
+    pub(super) fn wants(&self, event: &str, stream: &StreamName) -> bool {
+        let streams = &self.webhook().streams;
+        self.wants_event(event)
+            && (streams.is_empty() || streams.iter().any(|it| it.matches(stream)))
+    }
+
+    pub(super) fn wants_event(&self, event: &str) -> bool {
+        let events = &self.webhook().events;
+        events.is_empty() || events.iter().any(|it| it.as_str() == event)
+    }
+
+    /// The same on all nodes and across restarts, and no secret of the URL.
+    pub(super) fn id(&self) -> ReceiverId {
+        let hash = digest::digest(&digest::SHA256, self.sender.url().as_bytes());
+        hex(&hash.as_ref()[..8])
+    }
+
+    /// Sends an event once. `Ok`: the receiver has taken it, or has refused it for good.
+    pub(super) async fn attempt(&self, event: Bytes) -> Result<(), Undelivered> {
+        let why = match tokio::time::timeout(REQUEST_TIMEOUT, self.sender.post(event)).await {
+            Ok(Ok(status)) if status.is_success() => {
+                count("delivered");
+                return Ok(());
+            }
+            Ok(Ok(status)) if FINAL_REFUSALS.contains(&status) => {
+                self.sender.give_up("failed", &format!("it answered {status}"));
+                return Ok(());
+            }
+            Ok(Ok(status)) => format!("it answered {status}"),
+            Ok(Err(error)) => format!("{error:#}"),
+            Err(_) => format!("no answer within {REQUEST_TIMEOUT:?}"),
+        };
+        count("postponed");
+        if FAILURES.may_log() {
+            let receiver = url_for_display(self.sender.url());
+            tracing::warn!(receiver, why, "a webhook event waits for its receiver");
+        }
+        Err(Undelivered)
+    }
+
+    /// Never waits: if the queue is full, the event is dropped.
+    pub(super) fn queue(&self, topic: &str, event: Bytes) {
+        let queue = self.queues.get(self.hasher.hash_one(topic) as usize % QUEUES);
+        if queue.is_none_or(|queue| queue.try_send(event).is_err()) {
+            self.sender.give_up("dropped", "too many events are waiting for it");
+        }
+    }
+}
+
+struct Sender {
+    webhook: Webhook,
+    client: HttpsClient,
+    clock: Clock,
+}
+
+impl Sender {
+    fn url(&self) -> &str {
+        self.webhook.url.as_ref().map_or("", HttpUrl::as_str)
+    }
+
+    async fn deliver(&self, event: Bytes) {
+        let mut why = String::new();
+        for pause in PAUSES {
+            tokio::time::sleep(Duration::from_secs(pause)).await;
+            match tokio::time::timeout(REQUEST_TIMEOUT, self.post(event.clone())).await {
+                Ok(Ok(status)) if status.is_success() => return count("delivered"),
+                Ok(Ok(status)) => {
+                    why = format!("it answered {status}");
+                    let is_temporary = [StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS]
+                        .contains(&status);
+                    if !is_temporary && !status.is_server_error() {
+                        break;
+                    }
+                }
+                Ok(Err(error)) => why = format!("{error:#}"),
+                Err(_) => why = format!("no answer within {REQUEST_TIMEOUT:?}"),
+            }
+        }
+        self.give_up("failed", &why);
+    }
+
+    async fn post(&self, event: Bytes) -> anyhow::Result<StatusCode> {
+        let mut request = Request::post(self.url()).header(CONTENT_TYPE, "application/json");
+        if let Some(secret) = &self.webhook.secret {
+            let time = self.clock.now().0 / 1_000_000;
+            request = request.header("headwater-signature", signature(&secret.0, time, &event));
+        }
+        Ok(self.client.send(request.body(event)?).await?.status())
+    }
+
+    fn give_up(&self, result: &'static str, why: &str) {
+        count(result);
+        if FAILURES.may_log() {
+            tracing::warn!(receiver = url_for_display(self.url()), why, "a webhook event is lost");
+        }
+    }
+}
+
+fn count(result: &'static str) {
+    metrics::counter!("headwater_webhook_events_total", "result" => result).increment(1);
+}
+
+fn signature(secret: &str, time: i64, body: &[u8]) -> String {
+    let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
+    let tag = hmac::sign(&key, &[format!("{time}.").as_bytes(), body].concat());
+    format!("t={time},v1={}", hex(tag.as_ref()))
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}

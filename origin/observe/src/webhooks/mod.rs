@@ -1,0 +1,199 @@
+//! `[[webhooks]]`: tells the operator's services about streams, sessions, lots and publishers' problems.
+
+mod delivery;
+
+use async_trait::async_trait;
+use headwater_context::Context;
+use headwater_context::meeting::{Events, KeptEvent, ReceiverId, Undelivered};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use bytes::Bytes;
+use headwater_access::signing::random_text;
+use headwater_cluster::cluster::Cluster;
+use headwater_cluster::view::View;
+use headwater_live::clock::Clock;
+use headwater_live::sessions::{SessionChange, SessionSnapshot};
+use headwater_media::StreamName;
+use headwater_tls::HttpsClient;
+use serde_json::{Value, json};
+use tokio_util::task::TaskTracker;
+
+use self::delivery::Receiver;
+use crate::config::Webhook;
+
+/// Maximum wait for queued events when the node stops.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub(crate) struct Webhooks {
+    receivers: ArcSwap<Vec<Arc<Receiver>>>,
+    client: HttpsClient,
+    clock: Clock,
+    node: u64,
+    tasks: TaskTracker,
+}
+
+impl Webhooks {
+    /// Starts reporting the node's sessions.
+    pub(crate) fn new(context: &Context) -> Arc<Self> {
+        let (receivers, tasks) = (ArcSwap::default(), TaskTracker::new());
+        let webhooks = Arc::new(Self {
+            receivers,
+            client: context.client.clone(),
+            clock: context.clock,
+            node: context.cluster.node().0,
+            tasks,
+        });
+        webhooks.configure(context.startup.list());
+        let observer = Arc::clone(&webhooks);
+        context.sessions.observe(move |change, session, subject| {
+            observer.report_session(change, session, subject)
+        });
+        webhooks
+    }
+
+    /// Replaces the receivers. Events that are queued are still delivered.
+    pub(crate) fn configure(&self, webhooks: &[Webhook]) {
+        let known = self.receivers.load();
+        let receiver = |webhook| match known.iter().find(|it| it.webhook() == webhook) {
+            Some(receiver) => Arc::clone(receiver),
+            None => Arc::new(Receiver::start(webhook, &self.client, self.clock, &self.tasks)),
+        };
+        self.receivers.store(Arc::new(webhooks.iter().map(receiver).collect()));
+    }
+
+    /// Gives queued events a moment to leave.
+    pub(crate) async fn finish(&self) {
+        self.receivers.store(Arc::default());
+        self.tasks.close();
+        if tokio::time::timeout(FINISH_TIMEOUT, self.tasks.wait()).await.is_err() {
+            tracing::warn!("the node stops before all webhook events are delivered");
+        }
+    }
+
+    /// Reports streams as the cluster records them, so a failover is neither an end nor a start.
+    pub(crate) async fn report_streams(self: Arc<Self>, cluster: Cluster) {
+        let mut views = cluster.view();
+        let mut before = views.borrow_and_update().clone();
+        while views.changed().await.is_ok() {
+            let now = views.borrow_and_update().clone();
+            if !self.receivers.load().is_empty() {
+                self.report_changes(&cluster, &before, &now);
+            }
+            before = now;
+        }
+    }
+
+    /// A stream's owner reports it; if that has died, the leader does.
+    fn report_changes(&self, cluster: &Cluster, before: &View, now: &View) {
+        for (event, owned, other) in
+            [("stream.ended", before, now), ("stream.started", now, before)]
+        {
+            for (name, record) in owned.owned_streams() {
+                let owner = record.claimant;
+                let is_own =
+                    (owner.node, owner.incarnation) == (cluster.node(), cluster.incarnation());
+                let is_orphan =
+                    event == "stream.ended" && !now.is_alive(owner.node, owner.incarnation);
+                let has_changed = other.stream(name).is_none_or(|it| it.owner().is_none());
+                if has_changed && (is_own || is_orphan && cluster.is_leader()) {
+                    self.send(event, name, name.as_str(), ("session", || Value::Null));
+                }
+            }
+        }
+    }
+
+    fn report_session(
+        &self,
+        change: SessionChange,
+        session: &SessionSnapshot,
+        subject: Option<&str>,
+    ) {
+        let event = match change {
+            SessionChange::Started => "session.started",
+            SessionChange::Ended => "session.ended",
+        };
+        let (id, info) = (session.id.to_string(), &session.info);
+        let describe = || {
+            json!({
+                "id": id, "role": info.role.as_str(), "protocol": info.protocol,
+                "ip": info.peer.ip(), "subject": subject, "since": session.since.to_rfc3339_millis(),
+                "bytes_in": session.bytes_in, "bytes_out": session.bytes_out,
+            })
+        };
+        self.send(event, &info.stream, &id, ("session", describe));
+    }
+
+    pub(crate) fn report_problem(&self, stream: &StreamName, problem: Value) {
+        self.send("publisher.unhealthy", stream, stream.as_str(), ("problem", || problem));
+    }
+
+    fn body_of(&self, event: &KeptEvent) -> Bytes {
+        let (member, detail) = &event.detail;
+        let body = json!({
+            "id": event.id, "event": event.name, "time": event.time.to_rfc3339_millis(),
+            "node": self.node, "stream": event.stream.as_str(), *member: detail,
+        });
+        body.to_string().into()
+    }
+
+    /// Queues an event. Those with the same `topic` arrive in order.
+    fn send(
+        &self,
+        event: &str,
+        stream: &StreamName,
+        topic: &str,
+        (member, describe): (&str, impl FnOnce() -> Value),
+    ) {
+        let receivers = self.receivers.load();
+        let mut receivers = receivers.iter().filter(|it| it.wants(event, stream)).peekable();
+        if receivers.peek().is_none() {
+            return;
+        }
+        let body = json!({
+            "id": random_text(12).ok(), "event": event, "time": self.clock.now().to_rfc3339_millis(),
+            "node": self.node, "stream": stream.as_str(), member: describe(),
+        });
+        let body = Bytes::from(body.to_string());
+        receivers.for_each(|receiver| receiver.queue(topic, body.clone()));
+    }
+}
+
+#[async_trait]
+impl Events for Webhooks {
+    fn receivers_of(&self, event: &str, stream: &StreamName) -> Vec<ReceiverId> {
+        let receivers = self.receivers.load();
+        let wanting = receivers.iter().filter(|receiver| receiver.wants(event, stream));
+        let ids: BTreeSet<_> = wanting.map(|receiver| receiver.id()).collect();
+        ids.into_iter().collect()
+    }
+
+    async fn offer(&self, to: &str, event: &KeptEvent) -> Result<(), Undelivered> {
+        let receivers = self.receivers.load_full();
+        let receiver = receivers
+            .iter()
+            .find(|receiver| receiver.id() == to && receiver.wants(event.name, &event.stream))
+            .ok_or(Undelivered)?;
+        receiver.attempt(self.body_of(event)).await
+    }
+
+    fn all_receivers_of(&self, event: &str) -> BTreeSet<ReceiverId> {
+        let receivers = self.receivers.load();
+        receivers
+            .iter()
+            .filter(|receiver| receiver.wants_event(event))
+            .map(|receiver| receiver.id())
+            .collect()
+    }
+
+    fn queue(&self, event: &KeptEvent) {
+        let (body, receivers) = (self.body_of(event), self.receivers.load());
+        for receiver in
+            receivers.iter().filter(|receiver| receiver.wants(event.name, &event.stream))
+        {
+            receiver.queue(event.stream.as_str(), body.clone());
+        }
+    }
+}

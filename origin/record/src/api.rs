@@ -1,0 +1,160 @@
+//! `/api/v1/recordings` and `/api/v1/streams/{stream}/-/record`.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use headwater_http::api::{Api, Call, Json, Parameter};
+use headwater_http::{Problem, errors};
+use headwater_media::StreamName;
+use http::{Method, StatusCode};
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::recordings::{Command, Recordings};
+use crate::{Archive, RecordingId, StorageError};
+
+const STREAM: Parameter<String> = Parameter::new("stream", "Only the recordings of this stream");
+const LIMIT: Parameter<usize> = Parameter::new("limit", "The most to return; by default 100");
+const LIMIT_DEFAULT: usize = 100;
+/// Concurrent requests to the storage.
+const REQUESTS_MAX: usize = 16;
+
+pub(crate) fn add(recordings: Arc<Recordings>, api: &mut Api) {
+    const RECORD: &str = "/api/v1/streams/{stream}/-/record";
+    const PAUSE: &str = "/api/v1/streams/{stream}/-/record/pause";
+    let mut api = api.with(recordings);
+    api.add(
+        (Method::GET, "/api/v1/recordings"),
+        "listRecordings",
+        "Recordings, newest first",
+        list,
+    )
+    .parameter(&STREAM)
+    .parameter(&LIMIT);
+    let start = |recordings, call| command(recordings, call, Command::Start);
+    api.add((Method::POST, RECORD), "startRecording", "Starts or resumes a recording", start)
+        .fails(&[404, 409]);
+    let stop = |recordings, call| command(recordings, call, Command::Stop);
+    api.add((Method::DELETE, RECORD), "stopRecording", "Stops the recording", stop)
+        .fails(&[404, 409]);
+    let pause = |recordings, call| command(recordings, call, Command::Pause);
+    api.add((Method::POST, PAUSE), "pauseRecording", "Pauses the recording", pause)
+        .fails(&[404, 409]);
+}
+
+#[derive(Serialize, JsonSchema)]
+struct RecordingList {
+    recordings: Vec<RecordingView>,
+    /// The count before the limit is applied.
+    total: usize,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Recording")]
+struct RecordingView {
+    stream: String,
+    id: String,
+    /// `unknown` if the cluster's value cannot be read.
+    #[schemars(extend("enum" = ["recording", "paused", "finished", "unknown"]))]
+    state: &'static str,
+    #[schemars(extend("format" = "date-time"))]
+    start: String,
+    #[schemars(extend("format" = "date-time"))]
+    end: String,
+    /// The path of its HLS playlist.
+    playlist: String,
+    /// The path of its MP4 file.
+    download: String,
+    /// Whether some of its index cannot be read.
+    damaged: bool,
+    /// For operators: a folder below which it plays without a token.
+    preview: Option<String>,
+}
+
+/// A recording after a command.
+#[derive(Serialize, JsonSchema)]
+struct RecordingChange {
+    id: String,
+    #[schemars(extend("enum" = ["recording", "paused", "finished"]))]
+    state: &'static str,
+    /// The path of its HLS playlist.
+    playlist: String,
+}
+
+type Stored = (StreamName, RecordingId, Arc<Archive>);
+
+fn unavailable(error: StorageError) -> Problem {
+    let status = StatusCode::SERVICE_UNAVAILABLE;
+    Problem::new(status, "storage-unavailable", "Storage unavailable", error.to_string())
+        .retry_after(2)
+}
+
+async fn list(recordings: Arc<Recordings>, call: Call) -> Result<Json<RecordingList>, Problem> {
+    let limit = call.query(&LIMIT)?.unwrap_or(LIMIT_DEFAULT);
+    let streams = match call.query_stream(&STREAM)? {
+        Some(stream) => vec![stream],
+        None => recordings.archives.streams().await.map_err(unavailable)?,
+    };
+    let of_streams = stream::iter(streams).map(|stream| stored(&recordings, stream));
+    let mut all = of_streams.buffered(REQUESTS_MAX).try_concat().await.map_err(unavailable)?;
+    all.sort_by_key(|(_, id, _)| Reverse(*id));
+    let total = all.len();
+    let newest = all.into_iter().take(limit);
+    let views: Vec<_> = newest.map(|one| describe(&recordings, one, call.is_operator())).collect();
+    let views: Vec<_> =
+        stream::iter(views).buffered(REQUESTS_MAX).try_collect().await.map_err(unavailable)?;
+    Ok(Json(RecordingList { recordings: views.into_iter().flatten().collect(), total }))
+}
+
+async fn stored(recordings: &Recordings, stream: StreamName) -> Result<Vec<Stored>, StorageError> {
+    let Some(archive) = recordings.archives.storage_of(&stream)? else { return Ok(Vec::new()) };
+    let ids = archive.recordings(&stream).await?;
+    Ok(ids.into_iter().map(|id| (stream.clone(), id, Arc::clone(&archive))).collect())
+}
+
+async fn describe(
+    recordings: &Recordings,
+    (stream, id, archive): Stored,
+    is_operator: bool,
+) -> Result<Option<RecordingView>, StorageError> {
+    let Some(summary) = archive.summary(&stream, id).await? else { return Ok(None) };
+    let pass = recordings.context.access.operator_recording_pass(&stream).filter(|_| is_operator);
+    Ok(Some(RecordingView {
+        stream: stream.to_string(),
+        id: id.to_string(),
+        state: match recordings.state(&stream) {
+            Ok(Some(state)) if state.id == id => state.name(),
+            Ok(_) => "finished",
+            Err(_) => "unknown",
+        },
+        start: summary.start.to_rfc3339_millis(),
+        end: summary.end.to_rfc3339_millis(),
+        playlist: format!("/vod/{stream}/{id}/index.m3u8"),
+        download: format!("/vod/{stream}/{id}/index.mp4"),
+        damaged: summary.is_damaged,
+        preview: pass.map(|pass| format!("/vod/{stream}/-/~{pass}/")),
+    }))
+}
+
+async fn command(
+    recordings: Arc<Recordings>,
+    call: Call,
+    command: Command,
+) -> Result<Json<RecordingChange>, Problem> {
+    let (stream, view) = (call.stream()?, recordings.context.cluster.view().borrow().clone());
+    let conflict = |kind, detail| Problem::new(StatusCode::CONFLICT, kind, "Not recording", detail);
+    if view.stream(&stream).and_then(|record| record.owner()).is_none() {
+        return Err(errors::no_such_stream(&stream));
+    }
+    if command == Command::Start && recordings.archives.rule(&stream).is_none() {
+        let detail = "no [[record]] of this node matches the stream: add one, with automatic = \
+                      false if only the API starts it";
+        return Err(conflict("no-storage", detail));
+    }
+    let state = recordings.command(&stream, command).await?;
+    let state =
+        state.ok_or_else(|| conflict("not-recording", "the stream is not being recorded"))?;
+    let playlist = format!("/vod/{stream}/{}/index.m3u8", state.id);
+    Ok(Json(RecordingChange { id: state.id.to_string(), state: state.name(), playlist }))
+}

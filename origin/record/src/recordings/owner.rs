@@ -1,0 +1,198 @@
+//! Runs a recorder for each recorded stream that this node owns.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::{Destination, RecordingId, Span, SpoolWriter, record};
+use headwater_access::log_limit::LogLimit;
+use headwater_cluster::id::NodeId;
+use headwater_cluster::view::View;
+use headwater_hls::packager::StreamRenditions;
+use headwater_media::{BroadcastState, StreamName, WallTime};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use super::{Recordings, STATES, State};
+use crate::config::Record;
+use headwater_context::shared_map::ChangeError;
+
+/// The packager follows a new stream a moment later, and a change may have found no quorum.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// An automatic recording includes what its stream sent before the cluster knew of it.
+const HEAD_START_MICROS: i64 = 10_000_000;
+
+struct Recorder {
+    id: RecordingId,
+    renditions: Arc<StreamRenditions>,
+    span: watch::Sender<Span>,
+    /// Cancelled when the recording is over, unlike one that goes on at another node.
+    stopped: CancellationToken,
+    /// Cancelled when the last segment is the end of this node's work.
+    released: CancellationToken,
+}
+
+type Recorders = BTreeMap<StreamName, Recorder>;
+
+/// The cluster has not taken a change, which is tried again.
+struct Unstored;
+
+impl From<ChangeError> for Unstored {
+    fn from(error: ChangeError) -> Self {
+        static REFUSALS: LogLimit = LogLimit::new();
+        if error.is_temporary() {
+            tracing::debug!(%error, "cannot begin or end a recording yet");
+        } else if REFUSALS.may_log() {
+            tracing::error!(%error, "cannot begin or end a recording");
+        }
+        Self
+    }
+}
+
+fn owner(view: &View, stream: &StreamName) -> Option<NodeId> {
+    view.stream(stream)?.owner().map(|owner| owner.node)
+}
+
+/// Ends when the node stops.
+pub(super) async fn run(recordings: &Recordings) {
+    let (context, mut recorders) = (&recordings.context, Recorders::new());
+    let (mut views, mut config) = (context.cluster.view(), recordings.archives.config.clone());
+    loop {
+        let view = views.borrow_and_update().clone();
+        let (states, mut must_retry) = (STATES.readable(&view), false);
+        let is_ended = |stream: &&StreamName| owner(&view, stream).is_none();
+        for stream in states.keys().filter(|_| context.cluster.is_leader()).filter(is_ended) {
+            let removed = STATES.change(&context.cluster, stream, |state| *state = None).await;
+            must_retry |= removed.map_err(Unstored::from).is_err();
+        }
+        let mut current = Recorders::new();
+        for stream in context.streams.names().0 {
+            if owner(&view, &stream) != Some(context.cluster.node()) {
+                continue;
+            }
+            let Some(rule) = recordings.archives.rule(&stream) else { continue };
+            let state = states.get(&stream).map(|state| Ok(Some(*state)));
+            let recorder = match state.unwrap_or_else(|| STATES.get(&view, &stream)) {
+                Ok(Some(state)) => follow(recordings, &mut recorders, (&stream, rule), state).await,
+                Ok(None) if rule.automatic => begin(recordings, &stream).await.map(|()| None),
+                Ok(None) => Ok(None),
+                // A recording that runs goes on, and none begins.
+                Err(_) => Ok(recorders.remove(&stream)),
+            };
+            must_retry |= recorder.is_err();
+            if let Some(recorder) = recorder.unwrap_or_else(|Unstored| recorders.remove(&stream)) {
+                current.insert(stream, recorder);
+            }
+        }
+        for (stream, recorder) in std::mem::replace(&mut recorders, current) {
+            let is_replaced =
+                matches!(recordings.state(&stream), Ok(Some(state)) if state.id != recorder.id);
+            recorder.release(context.clock.now(), owner(&view, &stream).is_none() || is_replaced);
+        }
+        let is_busy = must_retry
+            || !config.borrow_and_update().list::<Record>().is_empty()
+                && !context.streams.is_empty();
+        let mut streams = context.streams.watch();
+        streams.mark_unchanged();
+        tokio::select! {
+            changed = views.changed() => if changed.is_err() { break },
+            () = recordings.stopping.cancelled() => break,
+            _ = config.changed() => {}
+            _ = streams.changed() => {}
+            () = tokio::time::sleep(RETRY_INTERVAL), if is_busy => {}
+        }
+    }
+    for (stream, recorder) in recorders {
+        recorder.release(context.clock.now(), owner(&views.borrow(), &stream).is_none());
+    }
+}
+
+/// Starts an automatic recording.
+async fn begin(recordings: &Recordings, stream: &StreamName) -> Result<(), Unstored> {
+    let now = recordings.context.clock.now();
+    let new = State { from: now.0 - HEAD_START_MICROS, ..State::new(now) };
+    let begin = |state: &mut Option<State>| *state = state.or(Some(new));
+    STATES.change(&recordings.context.cluster, stream, begin).await.map_err(Unstored::from)
+}
+
+/// The recorder that `state` calls for, which is taken from `recorders` if it runs already.
+async fn follow(
+    recordings: &Recordings,
+    recorders: &mut Recorders,
+    (stream, rule): (&StreamName, Record),
+    state: State,
+) -> Result<Option<Recorder>, Unstored> {
+    let Some(renditions) = recordings.context.packager.get(stream) else { return Ok(None) };
+    let owned = recordings.context.streams.owned(stream);
+    let is_current = owned.is_some_and(|(broadcast, _)| broadcast.is(renditions.broadcast()));
+    let known = recorders.get(stream).filter(|recorder| recorder.id == state.id);
+    let recorder = match known.map(|known| Arc::ptr_eq(&known.renditions, &renditions)) {
+        Some(true) => recorders.remove(stream),
+        // The publisher was back before the leader saw the stream's end.
+        Some(false) => {
+            let end = |stored: &mut Option<State>| *stored = stored.filter(|it| it.id != state.id);
+            STATES.change(&recordings.context.cluster, stream, end).await?;
+            None
+        }
+        None if state.is_stopped => None,
+        // The packager has yet to follow the new broadcast.
+        None if !is_current => None,
+        None => {
+            let to = rule.to.unwrap_or_default();
+            let destination = Destination { to, stream: stream.clone(), recording: state.id };
+            tracing::info!(%stream, recording = %state.id, "recording");
+            let writer = recordings.spool.writer(destination);
+            recordings.announcer.wake.notify_one();
+            Some(Recorder::start(renditions, writer, state))
+        }
+    };
+    Ok(recorder.inspect(|recorder| recorder.follow(state)))
+}
+
+impl Recorder {
+    fn start(renditions: Arc<StreamRenditions>, writer: SpoolWriter, state: State) -> Self {
+        let span = watch::Sender::new(state.span());
+        let this = Self {
+            id: state.id,
+            renditions,
+            span,
+            stopped: CancellationToken::new(),
+            released: CancellationToken::new(),
+        };
+        let (renditions, stopped, released) =
+            (Arc::clone(&this.renditions), this.stopped.clone(), this.released.clone());
+        // The sender outlives `this`, so that the last segment is waited for.
+        let (span, mut changes) = (this.span.clone(), this.span.subscribe());
+        tokio::spawn(async move {
+            let has_ended = || renditions.broadcast().state() == BroadcastState::Ended;
+            loop {
+                record(&renditions, &writer, span.subscribe()).await;
+                let resumed = async { changes.wait_for(|span| span.until.is_none()).await.is_ok() };
+                if has_ended() || released.run_until_cancelled(resumed).await != Some(true) {
+                    break;
+                }
+            }
+            released.cancelled().await;
+            if stopped.is_cancelled() {
+                writer.finish().await;
+            }
+        });
+        this
+    }
+
+    fn follow(&self, state: State) {
+        self.span.send_if_modified(|span| std::mem::replace(span, state.span()) != *span);
+        if state.is_stopped {
+            self.stopped.cancel();
+            self.released.cancel();
+        }
+    }
+
+    fn release(self, now: WallTime, is_over: bool) {
+        self.span.send_modify(|span| span.until = span.until.or(Some(now)));
+        if is_over || self.renditions.broadcast().state() == BroadcastState::Ended {
+            self.stopped.cancel();
+        }
+        self.released.cancel();
+    }
+}

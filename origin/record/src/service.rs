@@ -1,0 +1,50 @@
+//! Recording as a capability of a node.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use axum::Router;
+use headwater_context::meeting::Events;
+use headwater_context::{Capability, Context};
+use headwater_http::api::Api;
+use headwater_media::StreamName;
+
+use crate::recordings::{RecordingStatus, Recordings};
+use crate::{api, vod};
+
+/// Records a node's streams, and serves recordings.
+pub struct RecordService(Arc<Recordings>);
+
+impl RecordService {
+    pub fn new(context: &Arc<Context>, events: Arc<dyn Events>) -> Arc<Self> {
+        Arc::new(Self(Recordings::new(Arc::clone(context), events)))
+    }
+
+    /// The stream's recording and this node's uploads of it, for the API.
+    pub fn describe(&self, stream: &StreamName) -> Option<RecordingStatus> {
+        self.0.describe(stream)
+    }
+}
+
+#[async_trait]
+impl Capability for RecordService {
+    fn routes(self: Arc<Self>) -> Router {
+        vod::router().with_state(Arc::clone(&self.0))
+    }
+
+    fn api(self: Arc<Self>, api: &mut Api) {
+        api::add(Arc::clone(&self.0), api);
+    }
+
+    async fn run(self: Arc<Self>) {
+        Arc::clone(&self.0).run().await;
+    }
+
+    fn warnings(&self, stream: &StreamName) -> Vec<String> {
+        self.0.check(stream).err().iter().map(ToString::to_string).collect()
+    }
+
+    async fn finish(&self) {
+        self.0.finish().await;
+    }
+}

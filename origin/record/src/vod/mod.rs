@@ -1,0 +1,185 @@
+//! `/vod/`: recordings as playlists, segments and MP4 files.
+//!
+//! As in `/hls/`, a first request is authorized, and what it leads to lies below `{stream}/-/`, or below
+//! `{stream}/-/~PASS/` if the stream needs credentials.
+
+mod download;
+mod limits;
+mod playlist;
+mod problems;
+mod target;
+
+use crate::config::{Record, RecordLimits};
+use crate::recordings::Recordings;
+use headwater_context::Context;
+use headwater_http::Problem;
+use headwater_http::cors::{ANY_ORIGIN, preflight};
+use headwater_http::errors;
+use std::collections::HashSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use crate::{Archive, DownloadError, RecordingId, Selection, StorageError, Timeline};
+use axum::body::Body;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use axum::{Extension, Router};
+use headwater_access::request::HttpRequest;
+use headwater_access::shares::{Claim, ClientId, Turn};
+use headwater_access::{Action, Protocol, Refusal, Viewer};
+use http::header::{CACHE_CONTROL, CONTENT_TYPE};
+use http::request::Parts;
+
+use self::limits::{Limits, Memory};
+use self::problems::{invalid, not_found, not_served, storage_failed};
+use self::target::Target;
+use headwater_http::Peer;
+use headwater_http::body_guard::{Guard, guarded};
+use headwater_http::params::{self, PathParam};
+
+pub(crate) fn router() -> Router<Arc<Recordings>> {
+    let route = get(respond).options(preflight).layer(Extension(Arc::new(Limits::new())));
+    Router::new().route("/vod/{*path}", route)
+}
+
+async fn respond(
+    State(recordings): State<Arc<Recordings>>,
+    Extension(limits): Extension<Arc<Limits>>,
+    Extension(Peer(peer)): Extension<Peer>,
+    path: PathParam,
+    parts: Parts,
+) -> Response {
+    let answer = async {
+        let path = params::path(path)?;
+        let target = Target::parse(&path)?;
+        let visit = Visit::authorize(&recordings, &limits, (peer, &parts), target).await?;
+        Box::pin(visit.answer()).await
+    };
+    (ANY_ORIGIN, answer.await).into_response()
+}
+
+/// The request of a client that may get the stream's recordings.
+struct Visit<'a> {
+    context: &'a Context,
+    recordings: &'a Recordings,
+    limits: &'a Limits,
+    parts: &'a Parts,
+    http: HttpRequest<'a>,
+    target: Target<'a>,
+    viewer: Viewer,
+    client: ClientId,
+}
+
+/// What a response holds of the limits until it is sent.
+struct Held {
+    _turn: Turn,
+    _memory: Option<Claim>,
+}
+
+impl Guard for Held {}
+
+impl<'a> Visit<'a> {
+    async fn authorize(
+        recordings: &'a Recordings,
+        limits: &'a Limits,
+        (peer, parts): (SocketAddr, &'a Parts),
+        target: Target<'a>,
+    ) -> Result<Self, Problem> {
+        let context = &*recordings.context;
+        let (access, http) = (&context.access, params::for_access(peer, parts));
+        let question = http.question(access, Action::Play, Some(&target.stream), Protocol::Hls);
+        let viewer = access.authorize_recordings(question, target.pass).await;
+        let viewer = viewer.map_err(|refusal| errors::refused(&refusal, http, access))?;
+        let client = viewer.client(params::client(peer, &parts.headers, access).ip());
+        Ok(Self { context, recordings, limits, parts, http, target, viewer, client })
+    }
+
+    fn refused(&self, refusal: &Refusal) -> Problem {
+        errors::refused(refusal, self.http, &self.context.access)
+    }
+
+    async fn answer(&self) -> Result<Response, Problem> {
+        let archive = self.recordings.archives.of(&self.target.stream);
+        let archive = archive.map_err(storage_failed)?;
+        let archive =
+            archive.ok_or_else(|| not_found("no [[record]] of this node matches the stream"))?;
+        if self.target.is_download() {
+            return download::respond(self, archive).await;
+        }
+        if self.target.inward.is_none() {
+            self.context.access.continue_playback(&self.viewer).map_err(|it| self.refused(&it))?;
+        }
+        match self.target.recording.filter(|_| self.target.file.contains('/')) {
+            Some(recording) => self.segment(&archive, recording).await,
+            None => playlist::respond(self, &archive).await,
+        }
+    }
+
+    async fn segment(
+        &self,
+        archive: &Archive,
+        recording: RecordingId,
+    ) -> Result<Response, Problem> {
+        let target = &self.target;
+        let (track, name) = target.file.split_once('/').unwrap_or_default();
+        let number =
+            name.strip_suffix(".m4s").or_else(|| name.strip_prefix("init-")?.strip_suffix(".mp4"));
+        if !matches!(track, "video" | "audio") || number.is_none_or(|it| it.parse::<u64>().is_err())
+        {
+            return Err(storage_failed(StorageError::NotFound));
+        }
+        let turn = self.limits.turn(self.client).await?;
+        let slot = self.limits.read(&turn).await?;
+        let mut bytes =
+            archive.get(&target.stream, recording, target.file).await.map_err(storage_failed)?;
+        drop(slot);
+        if let Some(ticks) = params::number(self.parts, "ticks", "a whole number")? {
+            bytes =
+                crate::shorten(&bytes, ticks).ok_or_else(|| invalid("this file cannot be cut"))?;
+        }
+        // A shared cache must not answer those without a pass.
+        let cache = if target.pass.is_some() {
+            "max-age=86400, immutable"
+        } else {
+            "private, max-age=86400, immutable"
+        };
+        let headers = [(CONTENT_TYPE, format!("{track}/mp4")), (CACHE_CONTROL, cache.into())];
+        let body = guarded(Body::from(bytes), Held { _turn: turn, _memory: None });
+        Ok((headers, body).into_response())
+    }
+
+    fn memory(&self) -> Memory {
+        Memory(self.context.startup.section::<RecordLimits>().playlist_memory.0)
+    }
+
+    /// The selection's timeline, and the memory that is reserved for it and a playlist.
+    async fn timeline(
+        &self,
+        archive: &Archive,
+        selection: Selection,
+        turn: &Turn,
+    ) -> Result<(Timeline, Claim), Problem> {
+        let (memory, config) = (self.memory(), self.context.config());
+        let storages: HashSet<_> = config.list::<Record>().iter().map(|rule| &rule.to).collect();
+        archive.limit_cache(memory.for_caches() / storages.len().max(1) as u64);
+
+        let slot = self.limits.read(turn).await?;
+        let (stream, now) = (&self.target.stream, self.context.clock.now());
+        let files = archive.select(stream, selection, now, memory.for_requests().share).await;
+        let files = files.map_err(|error| match error {
+            DownloadError::TooLong { .. } if self.target.is_download() => problems::not_one_file(
+                "this is too long for one file: ask for parts, with from and to".into(),
+            ),
+            other => not_served(other),
+        })?;
+        drop(slot);
+        let claim = self.limits.memory(self.client, files.memory(), memory).await?;
+        let slot = self.limits.read(turn).await?;
+        let entries = files.read().await.map_err(not_served)?;
+        drop(slot);
+        // The claim goes along, since the task outlives a client that disconnects.
+        let made = tokio::task::spawn_blocking(move || (entries.into_timeline(), claim));
+        made.await.map_err(|error| problems::not_made(&error))
+    }
+}

@@ -1,0 +1,72 @@
+//! The error responses below `/vod/`.
+
+use crate::{DownloadError, StorageError};
+use headwater_http::Problem;
+use http::StatusCode;
+
+pub(super) fn not_found(detail: &str) -> Problem {
+    Problem::new(StatusCode::NOT_FOUND, "recording-not-found", "Recording not found", detail)
+}
+
+pub(super) fn invalid(detail: &str) -> Problem {
+    Problem::new(StatusCode::BAD_REQUEST, "invalid-query", "Invalid query", detail)
+}
+
+/// Viewers do not learn the storage's address.
+pub(super) fn storage_failed(error: StorageError) -> Problem {
+    if matches!(error, StorageError::NotFound) {
+        return not_found("the recording has no such file");
+    }
+    tracing::debug!(%error, "cannot read a recording");
+    let detail = "the storage cannot be read; /api/v1/recordings tells an operator why";
+    Problem::new(
+        StatusCode::SERVICE_UNAVAILABLE,
+        "storage-unavailable",
+        "Storage unavailable",
+        detail,
+    )
+    .retry_after(2)
+}
+
+pub(super) fn nothing_stored() -> Problem {
+    not_found("nothing of this is stored, or not yet")
+}
+
+pub(super) fn not_one_file(detail: String) -> Problem {
+    Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "not-one-file", "Cannot be one file", detail)
+}
+
+/// A playlist that would take more than one client's share of memory.
+pub(super) fn too_long(minutes_max: Option<i64>) -> Problem {
+    metrics::counter!("headwater_access_limited_total", "limit" => "playlist_length").increment(1);
+    let length = match minutes_max {
+        Some(minutes @ 120..) => format!("of up to {} hours", minutes / 60),
+        Some(minutes @ 1..) => format!("of up to {minutes} minutes"),
+        _ => "that are shorter".into(),
+    };
+    let detail = format!(
+        "this is too long for one playlist ([limits] playlist_memory): ask for parts {length}, \
+         with clip.m3u8?from=TIME&to=TIME or a shorter dvr"
+    );
+    Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "playlist-too-long", "Playlist too long", detail)
+}
+
+/// Why a selection cannot be served.
+pub(super) fn not_served(error: DownloadError) -> Problem {
+    match error {
+        DownloadError::Storage(error) => storage_failed(error),
+        DownloadError::TooLong { minutes_max, .. } => too_long(Some(minutes_max)),
+        DownloadError::DamagedIndex { .. } => {
+            let status = StatusCode::INTERNAL_SERVER_ERROR;
+            Problem::new(status, "recording-damaged", "Recording damaged", error.to_string())
+        }
+        other => not_one_file(other.to_string()),
+    }
+}
+
+/// The task that makes a timeline was cancelled, or has panicked.
+pub(super) fn not_made(error: &tokio::task::JoinError) -> Problem {
+    tracing::error!(%error, "cannot make a recording's timeline");
+    let detail = "this node could not make the playlist, and its log says why: use another";
+    Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", "Internal error", detail)
+}

@@ -1,0 +1,114 @@
+//! `/api/v1/rooms`: rooms' states and logs, their lots and polls, moderation, and the backup.
+
+mod bodies;
+mod changes;
+mod reading;
+
+use std::sync::Arc;
+
+use headwater_access::{Action, Grant};
+use headwater_http::Problem;
+use headwater_http::api::{Api, Call, Operation};
+use headwater_media::StreamName;
+use http::Method;
+
+use crate::message::Refused;
+use crate::routes::Visit;
+use crate::service::RoomService;
+
+const ROOM: &str = "/api/v1/rooms/{stream}";
+const LOG: &str = "/api/v1/rooms/{stream}/-/log";
+const LOT: &str = "/api/v1/rooms/{stream}/-/lots/{lot}";
+const LOT_END: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/close";
+const POLL: &str = "/api/v1/rooms/{stream}/-/polls/{poll}";
+const POLL_END: &str = "/api/v1/rooms/{stream}/-/polls/{poll}/close";
+const PRODUCT: &str = "/api/v1/rooms/{stream}/-/product";
+const MESSAGE: &str = "/api/v1/rooms/{stream}/-/messages/{cursor}";
+const BAN: &str = "/api/v1/rooms/{stream}/-/bans/{subject}";
+const SLOW_MODE: &str = "/api/v1/rooms/{stream}/-/slow-mode";
+/// The statuses with which a room refuses a change.
+const REFUSALS: &[u16] = &[404, 409, 413];
+
+pub(crate) fn add(rooms: Arc<RoomService>, api: &mut Api) {
+    use changes::*;
+    use reading::*;
+    let mut api = api.with(rooms);
+    api.add(
+        (Method::GET, "/api/v1/rooms"),
+        "listRooms",
+        "The rooms that have a log, by name",
+        list,
+    )
+    .checks_access_itself()
+    .parameter(&LIMIT)
+    .parameter(&AFTER);
+    let summary = "A room's lots, polls, bans and slow mode, and the head of its log";
+    api.add((Method::GET, ROOM), "getRoom", summary, state).checks_access_itself();
+    api.add((Method::GET, LOG), "getRoomLog", "A room's log, one entry per line", log)
+        .checks_access_itself()
+        .sends("application/x-ndjson");
+    let summary = "A backup of the rooms, keys, revocations and settings, for `headwater cluster \
+                   restore`. It is not encrypted, and needs `admin`";
+    api.add((Method::GET, "/api/v1/cluster/backup"), "getBackup", summary, backup)
+        .checks_access_itself()
+        .sends("application/x-tar")
+        .fails(&[409]);
+
+    let summary = "Deletes a room that has no open lot, with its log, on every origin";
+    api.add((Method::DELETE, ROOM), "deleteRoom", summary, delete_room)
+        .parameter(&FORCE)
+        .fails(REFUSALS);
+    api.add((Method::PUT, LOT), "putLot", "Creates a lot, or changes its terms", put_lot)
+        .fails(REFUSALS);
+    api.add((Method::POST, LOT_END), "closeLot", "Closes a lot now", close_lot).fails(REFUSALS);
+    api.add((Method::PUT, POLL), "putPoll", "Opens a poll", put_poll).fails(REFUSALS);
+    api.add((Method::POST, POLL_END), "closePoll", "Closes a poll", close_poll).fails(REFUSALS);
+    api.add(
+        (Method::PUT, PRODUCT),
+        "showProduct",
+        "Shows a product beside the video",
+        show_product,
+    )
+    .fails(REFUSALS);
+    api.add((Method::DELETE, PRODUCT), "hideProduct", "Shows no product", hide_product)
+        .fails(REFUSALS);
+
+    let summary = "Deletes a chat message or a question";
+    for_moderators(api.add((Method::DELETE, MESSAGE), "deleteMessage", summary, delete_message));
+    for_moderators(api.add((Method::PUT, BAN), "banSubject", "Bans a subject", ban));
+    for_moderators(api.add((Method::DELETE, BAN), "liftBan", "Lifts a ban", ban));
+    let summary = "Sets the least time between a subject's chat messages";
+    for_moderators(api.add((Method::PUT, SLOW_MODE), "setSlowMode", summary, set_slow_mode));
+}
+
+/// Moderators work from the customer's pages, with a token for the room.
+fn for_moderators(operation: &mut Operation) {
+    operation.checks_access_itself().any_origin().preflight().fails(REFUSALS);
+}
+
+/// How much of a room a caller may read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Sight {
+    /// An operator, or a holder of the right `api`.
+    All,
+    /// Anybody on an open node: what a listener gets, of the rooms that need no credentials.
+    Stranger,
+}
+
+impl Sight {
+    fn of(grant: &Grant) -> Self {
+        if grant.is_anonymous() && !grant.is_admin() { Self::Stranger } else { Self::All }
+    }
+}
+
+fn unavailable(why: impl ToString) -> Problem {
+    Problem::from(Refused::new(Refused::UNAVAILABLE, why.to_string())).retry_after(1)
+}
+
+fn visit<'a, B>(rooms: &'a RoomService, call: &'a Call<B>, room: &StreamName) -> Visit<'a> {
+    Visit::new(rooms, (call.peer, &call.parts), room.clone())
+}
+
+async fn sight(call: &Call) -> Result<Sight, Problem> {
+    call.allow(Action::Look).await.map(|grant| Sight::of(&grant))
+}

@@ -1,0 +1,125 @@
+//! The operations that read rooms.
+
+use std::num::NonZeroUsize;
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::response::{IntoResponse as _, Response};
+use futures_util::{StreamExt as _, stream};
+use headwater_access::Action;
+use headwater_cluster::cluster::ProposeError;
+use headwater_context::problems::proposal_problem;
+use headwater_http::Problem;
+use headwater_http::api::{Call, Json, Parameter};
+use headwater_media::StreamName;
+use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_TYPE};
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::Value;
+
+use super::{Sight, sight, unavailable, visit};
+use crate::backup::{self, About};
+use crate::hub::{LogReader, Summary};
+use crate::message::Refused;
+use crate::rules::RoomView;
+use crate::service::RoomService;
+
+pub(super) const LIMIT: Parameter<NonZeroUsize> =
+    Parameter::new("limit", "The most to return, up to 1,000").expecting("a whole number from 1");
+pub(super) const AFTER: Parameter<String> =
+    Parameter::new("after", "The `next` of the page before");
+/// So much of a log is read before the answer begins, so that damage in it gets a status and a reason.
+const READ_FIRST_BYTES: usize = 2 << 20;
+const LIST_MAX: usize = 1_000;
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct RoomList {
+    /// By name.
+    rooms: Vec<Summary>,
+    /// `?after=` for the next page; null on the last.
+    next: Option<String>,
+}
+
+/// Passed on as an origin has written it, which may be a newer release.
+#[derive(Serialize, JsonSchema)]
+#[serde(transparent)]
+pub(super) struct RoomState(#[schemars(with = "RoomView<'static>")] Value);
+
+pub(super) async fn list(service: Arc<RoomService>, call: Call) -> Result<Json<RoomList>, Problem> {
+    let sight = sight(&call).await?;
+    let limit = call.query(&LIMIT)?.map_or(LIST_MAX, |limit| limit.get().min(LIST_MAX));
+    let is_open = |room| visit(&service, &call, &room).is_open_to_strangers();
+    let is_visible = |summary: &Summary| {
+        sight == Sight::All || StreamName::parse(&summary.room).is_ok_and(is_open)
+    };
+    let (mut rooms, mut after) = (Vec::new(), call.query(&AFTER)?.unwrap_or_default());
+    // One more than the page shows whether another follows.
+    while rooms.len() <= limit {
+        let page = service.hub.list(&after, LIST_MAX).await.map_err(unavailable)?;
+        let Some(last) = page.last() else { break };
+        after.clone_from(&last.room);
+        rooms.extend(page.into_iter().filter(is_visible));
+    }
+    let next = rooms.get(limit).and(rooms.get(limit - 1)).map(|last| last.room.clone());
+    rooms.truncate(limit);
+    Ok(Json(RoomList { rooms, next }))
+}
+
+pub(super) async fn state(rooms: Arc<RoomService>, call: Call) -> Result<Json<RoomState>, Problem> {
+    let room = call.stream()?;
+    let is_stranger = sight(&call).await? == Sight::Stranger;
+    if is_stranger {
+        visit(&rooms, &call, &room).authorize().await?;
+    }
+    let (mut state, _) = rooms.hub.describe(&room).await.map_err(unavailable)?;
+    if let Some(members) = state.as_object_mut().filter(|_| is_stranger) {
+        members.remove("bans");
+    }
+    Ok(Json(RoomState(state)))
+}
+
+pub(super) async fn log(rooms: Arc<RoomService>, call: Call) -> Result<Response, Problem> {
+    let room = call.stream()?;
+    if sight(&call).await? == Sight::Stranger {
+        let detail = "a room's log names its bidders, voters and bans: read it on the node's \
+                      machine, or with the right `api`";
+        return Err(Refused::new("not-allowed", detail).into());
+    }
+    send_log(rooms.hub.export_log(&room).await.map_err(unavailable)?).await
+}
+
+/// If entries are missing beyond the part that is read first, the response breaks off short of its length.
+async fn send_log(mut reader: LogReader) -> Result<Response, Problem> {
+    let size = reader.remaining();
+    let mut first = Vec::new();
+    while first.len() < READ_FIRST_BYTES
+        && let Some(entries) = reader.next().await.map_err(unavailable)?
+    {
+        first.extend(entries);
+    }
+    let rest = stream::try_unfold(reader, |mut reader| async move {
+        let next = reader.next().await;
+        let next = next.inspect_err(|error| tracing::warn!(%error, "cannot export a room's log"));
+        next.map(|chunk| chunk.map(|chunk| (chunk, reader)))
+    });
+    let body = Body::from_stream(stream::iter([Ok(first)]).chain(rest));
+    let headers = [(CONTENT_TYPE, "application/x-ndjson"), (CACHE_CONTROL, "no-store")];
+    Ok((headers, [(CONTENT_LENGTH, size)], body).into_response())
+}
+
+pub(super) async fn backup(service: Arc<RoomService>, call: Call) -> Result<Response, Problem> {
+    call.allow(Action::Admin).await?;
+    let context = &service.context;
+    let heritage = context.cluster.heritage().await.map_err(|error| proposal_problem(&error))?;
+    let hub = Arc::clone(&service.hub);
+    let rooms = hub.export().await.map_err(|_| proposal_problem(&ProposeError::NoQuorum))?;
+    let about = About::new(context.cluster.status().cluster, context.clock.now());
+    let archive = backup::archive(&about, &heritage, rooms, hub);
+    tracing::info!(peer = %call.peer, "sending a backup by API request");
+    let headers = [
+        (CONTENT_TYPE, "application/x-tar"),
+        (CONTENT_DISPOSITION, "attachment; filename=\"headwater-backup.tar\""),
+        (CACHE_CONTROL, "no-store"),
+    ];
+    Ok((headers, Body::from_stream(archive)).into_response())
+}

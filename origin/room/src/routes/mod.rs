@@ -1,0 +1,224 @@
+//! `/rooms/{stream}`: a WebSocket, or `POST` for one message and `/-/events` to listen.
+
+mod listening;
+
+use crate::config::Rooms;
+use crate::service::RoomService;
+use headwater_context::Context;
+use headwater_http::Problem;
+use headwater_http::cors::{ANY_ORIGIN, preflight};
+use headwater_http::errors;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use crate::hub::Client;
+use crate::message::{self, NAME_MAX, Refused};
+use axum::body::Body;
+use axum::extract::ws::WebSocketUpgrade;
+use axum::extract::{FromRequestParts as _, State};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use axum::{Extension, Json, Router};
+use headwater_access::request::HttpRequest;
+use headwater_access::{AccessRequest, Action, Grant, Nearness, Protocol, RoomRights};
+use headwater_media::StreamName;
+use http::StatusCode;
+use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue, RETRY_AFTER};
+use http::request::Parts;
+use serde_json::{Value, json};
+
+use self::listening::Listening;
+use headwater_http::Peer;
+use headwater_http::params::{self, PathParam};
+use headwater_http::problem::PROBLEM_TYPE;
+
+pub(crate) fn router() -> Router<Arc<RoomService>> {
+    Router::new().route("/rooms/{*stream}", get(listen).post(send).options(preflight))
+}
+
+/// A request to a room.
+pub(crate) struct Visit<'a> {
+    context: &'a Context,
+    rooms: &'a RoomService,
+    parts: &'a Parts,
+    http: HttpRequest<'a>,
+    room: StreamName,
+    question: AccessRequest,
+}
+
+impl<'a> Visit<'a> {
+    pub(crate) fn new(
+        rooms: &'a RoomService,
+        (peer, parts): (SocketAddr, &'a Parts),
+        room: StreamName,
+    ) -> Self {
+        let (context, http) = (&*rooms.context, params::for_access(peer, parts));
+        let question = http.question(&context.access, Action::Play, Some(&room), Protocol::Room);
+        Self { context, rooms, parts, http, room, question }
+    }
+
+    /// Decides a single request.
+    pub(crate) async fn authorize(&self) -> Result<Client, Problem> {
+        let grant = self.context.access.authorize(&self.question).await;
+        self.client(&grant.map_err(|it| errors::refused(&it, self.http, &self.context.access))?)
+    }
+
+    /// Whether a client without credentials may listen. A refusal is not counted against it.
+    pub(crate) fn is_open_to_strangers(&self) -> bool {
+        self.context.access.needs_no_credentials(&self.question)
+    }
+
+    fn client(&self, grant: &Grant) -> Result<Client, Problem> {
+        let (access, AccessRequest { address, nearness, .. }) =
+            (&self.context.access, &self.question);
+        let mut client = Client {
+            room: self.room.clone(),
+            subject: grant.subject().map(str::to_owned),
+            rights: access.room_rights(&self.question, grant),
+            address: Some(*address)
+                .filter(|it| !access.is_own(*it) || *nearness == Nearness::Proxied),
+        };
+        if let Some(name) = params::query(self.parts, "name")
+            .filter(|_| client.subject.is_none() && self.takes_guests())
+        {
+            let name = message::text(&name.into(), "name", NAME_MAX / 2)?;
+            client.subject = Some(format!("guest:{}", name.trim()));
+            client.rights =
+                RoomRights { moderate: client.rights.moderate, ..RoomRights::PARTICIPANT };
+        }
+        Ok(client)
+    }
+
+    fn takes_guests(&self) -> bool {
+        let config = self.context.config();
+        self.rooms.demo.get() == Some(&self.room)
+            || config.section::<Rooms>().guests.iter().any(|it| it.matches(&self.room))
+    }
+
+    /// Opens a session that listens.
+    async fn listen(&self) -> Result<Listening, Problem> {
+        let rooms = &self.rooms;
+        let ticket = self.context.access.admit(self.question.clone()).await;
+        let ticket = ticket.map_err(|it| errors::refused(&it, self.http, &self.context.access))?;
+        if self.context.closing.is_cancelled() {
+            let detail = "this node is shutting down: use another";
+            return Err(Problem::new(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "shutting-down",
+                "Shutting down",
+                detail,
+            ));
+        }
+        let resumed = self
+            .parts
+            .headers
+            .get("last-event-id")
+            .and_then(|it| it.to_str().ok())
+            .map(str::to_owned);
+        let after =
+            resumed.or_else(|| params::query(self.parts, "after")).filter(|it| !it.is_empty());
+        let after = after
+            .map(|it| it.parse())
+            .transpose()
+            .map_err(|why| Refused::invalid(format!("after: {why}")))?;
+        let client = self.client(ticket.grant())?;
+        let listener = rooms
+            .hub
+            .listen_as(&client, after)
+            .map_err(|refused| errors::limit_reached(refused.detail, 5))?;
+        let (hub, closing) = (Arc::clone(&rooms.hub), self.context.closing.clone());
+        Ok(Listening { client, takes_guests: self.takes_guests(), hub, listener, ticket, closing })
+    }
+}
+
+async fn listen(
+    State(rooms): State<Arc<RoomService>>,
+    Extension(Peer(peer)): Extension<Peer>,
+    path: PathParam,
+    mut parts: Parts,
+) -> Response {
+    let upgrade = WebSocketUpgrade::from_request_parts(&mut parts, &()).await;
+    let respond = async {
+        let path = params::path(path)?;
+        let events = path.strip_suffix("/-/events");
+        let room = params::stream(events.unwrap_or(&path))?;
+        let listening = Visit::new(&rooms, (peer, &parts), room).listen().await?;
+        match upgrade {
+            _ if events.is_some() => Ok(listening.into_events()),
+            Ok(upgrade) => Ok(listening.into_socket(upgrade)),
+            Err(_) => {
+                let detail = format!(
+                    "open a WebSocket here, or GET /rooms/{path}/-/events; a proxy must pass Upgrade on"
+                );
+                Err(Problem::new(
+                    StatusCode::UPGRADE_REQUIRED,
+                    "upgrade-required",
+                    "WebSocket needed",
+                    detail,
+                ))
+            }
+        }
+    };
+    (ANY_ORIGIN, respond.await).into_response()
+}
+
+async fn send(
+    State(rooms): State<Arc<RoomService>>,
+    Extension(Peer(peer)): Extension<Peer>,
+    path: PathParam,
+    parts: Parts,
+    body: Body,
+) -> Response {
+    let respond = async {
+        let room = params::stream(&params::path(path)?)?;
+        let client = Visit::new(&rooms, (peer, &parts), room).authorize().await?;
+        let text = rooms.context.body_text(body).await?;
+        Ok::<_, Problem>(answer(rooms.hub.handle(&client, &text, None).await))
+    };
+    (ANY_ORIGIN, respond.await).into_response()
+}
+
+/// The status, type and title of a refusal.
+fn kind_of(reason: &str) -> (StatusCode, &'static str, &'static str) {
+    match reason {
+        "invalid" => (StatusCode::BAD_REQUEST, "invalid-request", "Invalid request"),
+        "too-large" => (StatusCode::PAYLOAD_TOO_LARGE, "body-too-large", "Too large"),
+        "not-allowed" => (StatusCode::FORBIDDEN, "not-allowed", "Not allowed"),
+        "not-found" => (StatusCode::NOT_FOUND, "not-found", "Not found"),
+        "too-many" => (StatusCode::TOO_MANY_REQUESTS, "too-many", "Too many"),
+        Refused::UNAVAILABLE | "filter-failed" => {
+            (StatusCode::SERVICE_UNAVAILABLE, "unavailable", "Unavailable")
+        }
+        _ => (StatusCode::CONFLICT, "refused", "Refused"),
+    }
+}
+
+impl From<Refused> for Problem {
+    fn from(Refused { reason, detail }: Refused) -> Self {
+        let (status, slug, title) = kind_of(&reason);
+        Self::new(status, slug, title, detail)
+    }
+}
+
+/// A refusal by the room's rules is a receipt like any other. Other refusals are also problem documents.
+fn answer(mut answer: Value) -> Response {
+    let kind = answer["reason"]
+        .as_str()
+        .map(kind_of)
+        .filter(|(status, ..)| *status != StatusCode::CONFLICT);
+    if let Some(((status, slug, title), members)) = kind.zip(answer.as_object_mut()) {
+        members.extend(
+            [("type", json!(slug)), ("title", json!(title)), ("status", json!(status.as_u16()))]
+                .map(|(name, value)| (name.to_owned(), value)),
+        );
+    }
+    let mut response = ([(CACHE_CONTROL, "no-store")], Json(answer)).into_response();
+    if let Some((status, ..)) = kind {
+        *response.status_mut() = status;
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(PROBLEM_TYPE));
+        if matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE) {
+            response.headers_mut().insert(RETRY_AFTER, HeaderValue::from(1));
+        }
+    }
+    response
+}

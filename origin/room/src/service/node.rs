@@ -1,0 +1,264 @@
+//! Connects the rooms to the cluster, the streams and the operator's services.
+
+use crate::config::Rooms;
+use headwater_context::Context;
+use headwater_context::meeting::{Events, KeptEvent, RelayTree};
+use http::Request;
+use http::header::CONTENT_TYPE;
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+
+use crate::Replica;
+use crate::hub::{Limits, Node, Placement, Settings};
+use async_trait::async_trait;
+use headwater_cluster::application::Application;
+use headwater_cluster::command::{NodeState, Role};
+use headwater_cluster::id::{NodeId, WallTime};
+use headwater_cluster::view::View;
+use headwater_live::layers::newest;
+use headwater_media::StreamName;
+use parking_lot::Mutex;
+
+/// Precedes a call about rooms. Those of access control are JSON, which never starts like this.
+pub(crate) const CALL_PREFIX: u8 = b'R';
+
+const LOT_CLOSED: &str = "lot.closed";
+/// Digits of an entry's hash in the id of its event.
+const ID_DIGITS: usize = 24;
+
+/// The node around the rooms.
+pub(super) struct Surroundings {
+    pub(super) context: Arc<Context>,
+    pub(super) tree: Arc<dyn RelayTree>,
+    pub(super) events: Arc<dyn Events>,
+    /// With the index of the view that it is from.
+    pub(super) placement: Mutex<(u64, Placement)>,
+}
+
+/// The event for an entry of a room's log. It depends on nothing else.
+fn lot_closed(room: &StreamName, entry: &str) -> KeptEvent {
+    // The rooms offer only entries that they have just written or parsed, with a hash and a time.
+    let entry: Value = serde_json::from_str(entry).unwrap_or_default();
+    KeptEvent {
+        id: entry["hash"].as_str().unwrap_or_default().chars().take(ID_DIGITS).collect(),
+        name: LOT_CLOSED,
+        stream: room.clone(),
+        time: headwater_media::WallTime(entry["time"].as_i64().unwrap_or(0).saturating_mul(1_000)),
+        detail: ("lot", entry),
+    }
+}
+
+/// FNV-1a with a final mix. Every node and every version must get the same.
+fn hash(words: impl IntoIterator<Item = u64>) -> u64 {
+    let step = |hash: u64, word: u64| (hash ^ word).wrapping_mul(0x0100_0000_01b3);
+    let hash: u64 = words.into_iter().fold(0xcbf2_9ce4_8422_2325, step);
+    let hash = (hash ^ (hash >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    (hash ^ (hash >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb)
+}
+
+/// The origin for a room without a stream. One that comes or goes moves only its own rooms.
+fn spread(room: &StreamName, origins: &[u64]) -> Option<u64> {
+    let name = hash(room.as_str().bytes().map(u64::from));
+    origins.iter().copied().max_by_key(|origin| hash([name, *origin]))
+}
+
+fn placement_of(view: &View) -> Placement {
+    let nodes = view.nodes().flat_map(|node| [node.info.id.0, node.state() as u64]);
+    let owners = view.streams().map(|(_, record)| hash([record.claimant.node.0, record.epoch().0]));
+    Placement {
+        nodes: hash(nodes.chain([view.config().version])),
+        streams: owners.fold(0, u64::wrapping_add),
+    }
+}
+
+fn milliseconds(time: headwater_media::WallTime) -> u64 {
+    u64::try_from(time.micros() / 1_000).unwrap_or(0)
+}
+
+#[async_trait]
+impl Node for Surroundings {
+    fn id(&self) -> u64 {
+        self.context.cluster.node().0
+    }
+
+    fn now(&self) -> u64 {
+        // The system's clock, as for the leader's stamps: the node's own does not follow corrections.
+        milliseconds(self.context.clock.now().plus_micros(self.context.clock.off_by()))
+    }
+
+    fn settings(&self) -> Settings {
+        let config = self.context.config();
+        let rooms = config.section::<Rooms>();
+        Settings {
+            listeners_max: rooms.listeners as usize,
+            subject_rate: rooms.subject_rate,
+            address_rate: rooms.address_rate,
+            filter: rooms.filter.as_ref().map(|url| url.as_str().to_owned()),
+        }
+    }
+
+    fn is_leader(&self) -> bool {
+        self.context.cluster.is_leader()
+    }
+
+    fn origins(&self) -> Vec<u64> {
+        let view = self.context.cluster.view().borrow().clone();
+        let origins =
+            view.nodes().filter(|it| it.info.role == Role::Origin && it.state() != NodeState::Down);
+        origins.map(|record| record.info.id.0).collect()
+    }
+
+    /// The stream's owner, or its last one, so that the chat outlasts a broadcast.
+    fn host_of(&self, room: &StreamName) -> Option<u64> {
+        let view = self.context.cluster.view().borrow().clone();
+        let is_up =
+            |node: &NodeId| view.node(*node).is_some_and(|it| it.state() != NodeState::Down);
+        let owner = view.stream(room).map(|record| record.claimant.node).filter(is_up);
+        owner.map(|node| node.0).or_else(|| match view.requires_current_origins() {
+            true => spread(room, &self.origins()),
+            // The choice that older origins make.
+            false => self.origins().first().copied(),
+        })
+    }
+
+    fn parents(&self, room: &StreamName, host: u64) -> Vec<u64> {
+        self.tree.planned_parents(room, NodeId(host))
+    }
+
+    fn live_edge(&self, room: &StreamName) -> Option<u64> {
+        self.context.streams.get(room)?.tracks().iter().filter_map(newest).max().map(milliseconds)
+    }
+
+    async fn commit(&self, batch: Vec<u8>) -> Result<Vec<u8>, String> {
+        self.context.cluster.commit(batch).await.map_err(|error| error.to_string())
+    }
+
+    async fn catch_up(&self) -> Result<(), String> {
+        self.context.cluster.linearizable().await.map_err(|error| error.to_string())
+    }
+
+    async fn call(&self, node: Option<u64>, mut call: Vec<u8>) -> Result<Vec<u8>, String> {
+        call.insert(0, CALL_PREFIX);
+        match node {
+            Some(node) => self.context.cluster.call_node(NodeId(node), call).await,
+            None => self.context.cluster.call_origin(call).await,
+        }
+    }
+
+    async fn post(&self, url: &str, json: Vec<u8>) -> Result<(u16, Vec<u8>), String> {
+        let request = Request::post(url).header(CONTENT_TYPE, "application/json").body(json.into());
+        let response = self.context.client.send(request.map_err(|error| error.to_string())?).await;
+        let response = response.map_err(|error| format!("{error:#}"))?;
+        Ok((response.status().as_u16(), response.into_body().into()))
+    }
+
+    fn lot_closed(&self, room: &StreamName, entry: &str) {
+        self.events.queue(&lot_closed(room, entry));
+    }
+
+    fn limits(&self) -> Limits {
+        let config = self.context.config();
+        let (rooms, mut limits) = (config.section::<Rooms>(), Limits::default());
+        limits.subject_listeners = rooms.subject_listeners as usize;
+        limits.address_share = rooms.address_share as usize;
+        limits.unwritten = rooms.unwritten.into();
+        limits.open_rooms = rooms.open_rooms as usize;
+        limits.history_bytes = usize::try_from(rooms.history.0).unwrap_or(usize::MAX);
+        limits
+    }
+
+    fn members(&self) -> BTreeSet<u64> {
+        let view = self.context.cluster.view().borrow().clone();
+        view.nodes().filter(|it| it.info.role == Role::Origin).map(|it| it.info.id.0).collect()
+    }
+
+    fn leader(&self) -> Option<u64> {
+        self.context.cluster.leader().map(|leader| leader.0)
+    }
+
+    fn fault(&self) -> Option<String> {
+        self.context.cluster.fault().borrow().as_ref().map(ToString::to_string)
+    }
+
+    fn placement(&self) -> Option<Placement> {
+        let (view, mut cached) =
+            (self.context.cluster.view().borrow().clone(), self.placement.lock());
+        if cached.0 != view.index() {
+            *cached = (view.index(), placement_of(&view));
+        }
+        Some(cached.1)
+    }
+
+    async fn all_origins_are_current(&self) -> bool {
+        self.context.cluster.require_current_origins().await
+    }
+
+    fn closing_receivers(&self) -> Option<BTreeSet<String>> {
+        Some(self.events.all_receivers_of(LOT_CLOSED))
+    }
+
+    async fn offer_closing(&self, receiver: &str, room: &StreamName, entry: &str) -> bool {
+        let is_wanted = self.events.receivers_of(LOT_CLOSED, room).iter().any(|id| id == receiver);
+        // A receiver that does not want this room has it already.
+        if !is_wanted && self.events.all_receivers_of(LOT_CLOSED).contains(receiver) {
+            return true;
+        }
+        self.events.offer(receiver, &lot_closed(room, entry)).await.is_ok()
+    }
+}
+
+/// The rooms as the cluster's second state machine.
+pub struct Replicated(pub Arc<Replica>);
+
+impl Application for Replicated {
+    fn apply(&self, now: WallTime, batch: &[u8]) -> Vec<u8> {
+        self.0.apply(now.0, batch)
+    }
+
+    fn try_apply(&self, now: WallTime, batch: &[u8]) -> io::Result<Vec<u8>> {
+        self.0.try_apply(now.0, batch)
+    }
+
+    fn is_complete(&self) -> bool {
+        self.0.is_complete()
+    }
+
+    fn leader_changed(&self) {
+        self.0.leader_changed();
+    }
+
+    fn snapshot(&self) -> Vec<u8> {
+        self.0.snapshot()
+    }
+
+    fn restore(&self, snapshot: &[u8]) -> io::Result<()> {
+        self.0.restore(snapshot)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        // The snapshot carries what the files lack, so Raft need not stop for them.
+        if let Err(error) = self.0.sync() {
+            tracing::debug!(%error, "a snapshot carries entries that the rooms' files lack");
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rooms_spread_evenly_and_only_those_of_a_lost_origin_move() {
+        let mut hosted = [0; 3];
+        for number in 0..3_000 {
+            let room = StreamName::parse(&format!("show/{number}")).unwrap();
+            let host = spread(&room, &[1, 2, 3]).unwrap();
+            hosted[host as usize - 1] += 1;
+            assert!(host == 2 || spread(&room, &[1, 3]) == Some(host), "{room} has moved");
+        }
+        assert!(hosted.iter().all(|count| (900..1_100).contains(count)), "{hosted:?}");
+    }
+}

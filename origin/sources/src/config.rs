@@ -1,0 +1,128 @@
+//! `[[pull]]`, `[[push]]`, and the keys of `[ingest]` for backups.
+
+use headwater_config::{
+    Findings, List, NodeRole, Schema, Tree, When, nth, require_streams, secs, section,
+};
+use std::time::Duration;
+
+use headwater_access::{Secret, StreamGlob};
+use headwater_media::StreamName;
+
+use crate::remote_url::{RemoteProtocol, RemoteUrl};
+
+section! {
+    /// Publishers that stand by.
+    Backups ["ingest"] {
+        /// How long a publisher may be silent before one that stands by takes over, at its next keyframe.
+        backup_after: Duration = Duration::from_millis(300), in (Duration::from_millis(100), secs(60));
+        /// How long the main publisher must be back before it takes over from the backup. "0s": it
+        /// stands by until it is needed, or the API switches.
+        hand_back: Duration = Duration::ZERO;
+    }
+}
+
+section! {
+    /// Publishes a camera or another server's stream; repeat the section for more. One of the origins
+    /// that have the section connects.
+    Pull ["pull"] {
+        /// The stream's name.
+        stream: Option<StreamName> = None;
+        /// A URL with rtsp://, srt://, rtmp:// or rtmps://; http:// or https:// for HLS; whep:// or
+        /// wheps:// for WHEP by HTTP or HTTPS.
+        from: Option<RemoteUrl> = None;
+        /// "always", or "watched": only while the stream has viewers.
+        when: When = When::Always;
+        /// The bearer token for WHEP.
+        token: Option<Secret> = None;
+    }
+}
+
+section! {
+    /// Sends streams to another server; repeat the section for more. Every section that matches a
+    /// stream applies. Set it alike on all origins.
+    Push ["push"] {
+        /// One or more patterns of stream names.
+        streams: Vec<StreamGlob> = Vec::new();
+        /// A URL with srt://, rtmp:// or rtmps://; https:// or http:// for WHIP. {stream} in it stands
+        /// for the stream's name.
+        to: Option<RemoteUrl> = None;
+        /// The bearer token for WHIP.
+        token: Option<Secret> = None;
+    }
+}
+
+impl List for Pull {
+    fn validate(&self, earlier: &[Self], _: &mut Vec<String>) -> Result<(), String> {
+        let stream = self.stream.as_ref().ok_or("`stream` is missing")?;
+        if earlier.iter().any(|other| other.stream == self.stream) {
+            return Err(format!("{stream} has a source already"));
+        }
+        match self.from.as_ref().ok_or("`from` is missing")?.protocol() {
+            RemoteProtocol::Whip => {
+                Err("WHIP only sends: a source needs whep:// or wheps://".into())
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl List for Push {
+    fn validate(&self, _: &[Self], _: &mut Vec<String>) -> Result<(), String> {
+        require_streams(&self.streams)?;
+        match self.to.as_ref().ok_or("`to` is missing")?.protocol() {
+            RemoteProtocol::Rtsp | RemoteProtocol::Whep => {
+                Err("a target takes SRT, RTMP, RTMPS or WHIP".into())
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// This capability's part of the configuration.
+pub const SCHEMA: Schema =
+    Schema { add, check, reloaded: &["ingest.backup_after", "ingest.hand_back"] };
+
+fn add(config: &mut Tree) {
+    config.add_section(Backups::default());
+    config.add_list(Vec::<Pull>::new());
+    config.add_list(Vec::<Push>::new());
+}
+
+fn check(config: &Tree, findings: &mut Findings) {
+    let (pulls, pushes) = (config.list::<Pull>(), config.list::<Push>());
+    findings.every_match("push.streams", pushes, |push| &push.streams);
+    remotes(pulls, pushes, findings);
+    for (key, is_used) in [("pull", !pulls.is_empty()), ("push", !pushes.is_empty())] {
+        let is_ignored = is_used && config.cluster.role == NodeRole::Relay;
+        findings.warn_if(is_ignored, key, "has no effect on a relay: move it to the origins");
+    }
+}
+
+fn remotes(pulls: &[Pull], pushes: &[Push], findings: &mut Findings) {
+    let protocol = |url: &Option<RemoteUrl>| url.as_ref().map(RemoteUrl::protocol);
+    for (index, pull) in pulls.iter().enumerate() {
+        findings.warn_if(
+            pull.token.is_some() && protocol(&pull.from) != Some(RemoteProtocol::Whep),
+            nth("pull.token", index),
+            "is sent only by WHEP: put other credentials in `from`",
+        );
+    }
+    for (index, push) in pushes.iter().enumerate() {
+        let is_whip =
+            matches!(protocol(&push.to), Some(RemoteProtocol::Whip | RemoteProtocol::Http));
+        findings.warn_if(
+            push.token.is_some() && !is_whip,
+            nth("push.token", index),
+            "is sent only by WHIP: put other credentials in `to`",
+        );
+        let has_wildcard = push.streams.iter().any(|pattern| pattern.to_string().contains('*'));
+        let names_stream = push.to.as_ref().is_some_and(|url| url.as_str().contains("{stream}"));
+        findings.warn_if(
+            (has_wildcard || push.streams.len() > 1) && !names_stream,
+            nth("push.to", index),
+            "has no {stream}, so streams that are live at once compete for one target",
+        );
+        let is_repeated = pushes[..index].contains(push);
+        findings.warn_if(is_repeated, nth("push", index), "repeats an earlier section: remove it");
+    }
+}

@@ -1,0 +1,17 @@
+//! Where streams come from and go to besides their publishers and viewers: sources that are pulled,
+//! targets that are pushed to, and backup encoders.
+//!
+//! Internal to Headwater: only what the crate `headwater` re-exports is a stable API.
+#![doc(hidden)]
+
+mod config;
+mod metric_help;
+mod redundancy;
+mod remote_url;
+mod remotes;
+
+pub use self::config::{Backups, Pull, Push, SCHEMA};
+pub use self::metric_help::METRICS;
+pub use self::redundancy::{RedundancyView, Standbys};
+pub use self::remote_url::RemoteUrl;
+pub use self::remotes::Sources;

@@ -1,0 +1,10 @@
+//! The `HELP` lines of this crate's metrics.
+
+/// Each metric's name and description.
+pub const METRICS: &[(&str, &str)] = &[
+    (
+        "headwater_ingest_switches_total",
+        "Times that a publisher which stood by took its stream over, by role.",
+    ),
+    ("headwater_source_failures_total", "Failed connections to sources and targets, by direction."),
+];

@@ -1,0 +1,183 @@
+//! Decides when this node pulls a source: while the stream has no other publisher, and viewers if it needs them.
+#![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
+
+use headwater_config::When;
+use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures_util::future::join_all;
+use headwater_cluster::command::{NodeState, Role as NodeRole};
+use headwater_cluster::id::NodeId;
+use headwater_live::ingest::{Publisher, PushError};
+use headwater_live::sessions::{Role, SessionHandle, SessionInfo};
+use headwater_live::streams::PublishError;
+use headwater_media::StreamName;
+use tokio::sync::mpsc;
+
+use super::{CALL_PREFIX, Connection, PullRule, Sources, ffmpeg, rtsp, webrtc};
+use crate::redundancy::on_air;
+use crate::remote_url::RemoteProtocol;
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// How much longer each origin waits than the one before it, which may be unable to reach the source.
+const TURN: Duration = Duration::from_secs(5);
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a source stays connected after its last viewer.
+const LINGER: Duration = Duration::from_secs(10);
+/// Streams whose first viewers wait to be reported.
+const DEMANDS_MAX: usize = 256;
+
+impl Sources {
+    /// Waits for this node's turn, and pulls once.
+    pub(super) async fn pull(&self, connection: &Connection, when: When) -> anyhow::Result<()> {
+        let stream = &connection.remote.stream;
+        let is_wanted = || {
+            when == When::Always
+                || self.watched.lock().get(stream).is_some_and(|at| at.elapsed() < LINGER)
+        };
+        let mut since = Instant::now();
+        loop {
+            if !is_wanted()
+                || self.context.streams.is_draining()
+                || on_air(&self.context.cluster.view().borrow(), stream).is_some()
+            {
+                since = Instant::now();
+                connection.status.lock().0 = "idle";
+            } else if self.rank(stream).is_some_and(|rank| since.elapsed() >= TURN * rank) {
+                break;
+            }
+            tokio::time::sleep(CHECK_INTERVAL).await;
+        }
+        connection.status.lock().0 = "connecting";
+        let pull = async {
+            match connection.remote.url.protocol() {
+                RemoteProtocol::Rtsp => Box::pin(rtsp::pull(self, connection)).await,
+                RemoteProtocol::Whep => Box::pin(webrtc::pull(self, connection)).await,
+                _ => ffmpeg::pull(self, connection).await,
+            }
+        };
+        let unwatched = async {
+            while is_wanted() {
+                tokio::time::sleep(REPORT_INTERVAL).await;
+            }
+        };
+        let result = tokio::select! {
+            result = pull => result,
+            () = unwatched => Ok(()),
+        };
+        let has_yielded = |error: &anyhow::Error| {
+            error.downcast_ref::<PublishError>().is_some_and(PublishError::is_busy)
+                || matches!(error.downcast_ref(), Some(PushError::Ended(_)))
+        };
+        result.or_else(|error| if has_yielded(&error) { Ok(()) } else { Err(error) })
+    }
+
+    /// This node's place among the origins that can pull the stream. The order spreads streams over them.
+    fn rank(&self, stream: &StreamName) -> Option<u32> {
+        let mut nodes = self.pullers(stream);
+        nodes.sort_by_key(|node| {
+            let mut hasher = DefaultHasher::new();
+            (stream, node).hash(&mut hasher);
+            hasher.finish()
+        });
+        nodes.iter().position(|node| *node == self.context.cluster.node()).map(|rank| rank as u32)
+    }
+
+    fn pullers(&self, stream: &StreamName) -> Vec<NodeId> {
+        let view = self.context.cluster.view().borrow().clone();
+        let is_able = |node: &NodeId| {
+            view.node(*node)
+                .is_some_and(|it| it.state() == NodeState::Up && it.info.role == NodeRole::Origin)
+        };
+        self.rules.entries().of(stream).map(|(node, _)| node).filter(is_able).collect()
+    }
+
+    /// Claims the stream for a source that has begun to send.
+    pub(super) async fn claim(
+        &self,
+        connection: &Connection,
+    ) -> anyhow::Result<(Publisher, SessionHandle)> {
+        let stream = &connection.remote.stream;
+        let info = SessionInfo {
+            role: Role::Publisher,
+            protocol: "pull",
+            stream: stream.clone(),
+            peer: SocketAddr::from(([0; 4], 0)),
+        };
+        let session = self.context.sessions.open(info)?;
+        let publisher = self.context.streams.publish(stream, &session).await?;
+        connection.connected();
+        Ok((publisher, session))
+    }
+
+    /// Takes a report that a stream has viewers.
+    pub(super) fn note_viewers(&self, stream: &[u8]) {
+        let Some(stream) = str::from_utf8(stream).ok().and_then(|it| StreamName::parse(it).ok())
+        else {
+            return;
+        };
+        let mut watched = self.watched.lock();
+        watched.retain(|_, at| at.elapsed() < LINGER);
+        watched.insert(stream, Instant::now());
+    }
+
+    /// Tells the origins of this node's viewers of streams that are pulled on demand.
+    pub(super) async fn report_viewers(&self) {
+        let (sender, mut demands) = mpsc::channel(DEMANDS_MAX);
+        let rules = Arc::clone(&self.rules);
+        let is_on_demand = move |stream: &StreamName| {
+            // A rule that cannot be read may wait for viewers.
+            rules
+                .entries()
+                .of(stream)
+                .any(|(_, rule)| rule != &Ok(PullRule { waits_for_viewers: false }))
+        };
+        // A full queue is no loss: it has the stream already, or the viewer asks again.
+        let check = is_on_demand.clone();
+        self.context.streams.observe_demand(move |stream| {
+            check(stream) && (sender.try_send(stream.clone()).is_ok() || !sender.is_closed())
+        });
+        let (mut streams, mut due, mut reported) =
+            (self.context.streams.watch(), Instant::now(), BTreeSet::new());
+        loop {
+            let mut names: Vec<_> = self
+                .context
+                .streams
+                .list()
+                .iter()
+                .map(|it| it.name().clone())
+                .filter(&is_on_demand)
+                .collect();
+            tokio::select! {
+                Some(stream) = demands.recv() => names = vec![stream],
+                _ = streams.changed() => continue,
+                () = tokio::time::sleep_until(due.into()), if !names.is_empty() => {
+                    names.retain(|it| self.context.sessions.viewers(it) + headwater_hls::service::viewers(&self.context.packager, it) > 0);
+                }
+            }
+            if Instant::now() >= due {
+                (due, reported) = (Instant::now() + REPORT_INTERVAL, BTreeSet::new());
+            }
+            names.retain(|stream| reported.insert(stream.clone()));
+            let calls = names.iter().flat_map(|stream| {
+                self.pullers(stream).into_iter().map(move |node| self.report(node, stream))
+            });
+            let _ =
+                tokio::time::timeout(REPORT_INTERVAL, join_all(calls.collect::<Vec<_>>())).await;
+        }
+    }
+
+    async fn report(&self, node: NodeId, stream: &StreamName) {
+        let name = stream.as_str().as_bytes();
+        if node == self.context.cluster.node() {
+            self.note_viewers(name);
+        } else if let Err(error) =
+            self.context.cluster.call_node(node, [&[CALL_PREFIX], name].concat()).await
+        {
+            tracing::debug!(%stream, error, "cannot tell an origin of a stream's viewers");
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! Makes the node's capabilities, and joins those that must meet.
+
+use std::sync::Arc;
+
+use headwater_ads::AdService;
+use headwater_context::stream_rules::StreamRules;
+use headwater_context::{Capability, Context};
+use headwater_drm::{ContentKeys, DrmService};
+use headwater_mesh::Mesh;
+use headwater_observe::Observer;
+use headwater_record::RecordService;
+use headwater_room::{Replica, RoomService};
+use headwater_sources::{Sources, Standbys};
+use headwater_webrtc::WebRtcService;
+
+use crate::app::App;
+
+/// A capability has a field only if the node's own routes or commands call it.
+pub(crate) struct Capabilities {
+    /// In the order in which they finish.
+    pub(crate) all: Vec<Arc<dyn Capability>>,
+    pub(crate) webrtc: Arc<WebRtcService>,
+    pub(crate) rooms: Arc<RoomService>,
+    pub(crate) ads: Arc<AdService>,
+    pub(crate) recordings: Arc<RecordService>,
+    pub(crate) standbys: Arc<Standbys>,
+    pub(crate) observer: Arc<Observer>,
+}
+
+impl Capabilities {
+    /// The cluster was opened with `replica`, and the packager was made with `keys`.
+    pub(crate) fn new(
+        app: &Arc<App>,
+        context: &Arc<Context>,
+        rules: &mut StreamRules,
+        replica: Arc<Replica>,
+        keys: Arc<ContentKeys>,
+    ) -> Self {
+        let observer = Observer::new(context, app.probes());
+        let webrtc = WebRtcService::new(
+            context,
+            app.current_sfu(),
+            app.webrtc.clone(),
+            Some(observer.clone()),
+        );
+        let rooms = RoomService::new(context, replica, app.bridge.clone(), observer.events());
+        let ads = AdService::new(context, rules.share());
+        let recordings = RecordService::new(context, observer.events());
+        let standbys = Standbys::new(context);
+        let all: Vec<Arc<dyn Capability>> = vec![
+            webrtc.clone(),
+            Mesh::new(context, Arc::clone(&app.bridge)),
+            rooms.clone(),
+            DrmService::new(context, keys),
+            recordings.clone(),
+            ads.clone(),
+            Sources::new(context, rules.share()),
+            standbys.clone(),
+            // Last, since the others have events to send as they finish.
+            observer.clone(),
+        ];
+        Self { all, webrtc, rooms, ads, recordings, standbys, observer }
+    }
+}

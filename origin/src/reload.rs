@@ -1,0 +1,100 @@
+//! Applies a changed configuration to the running node.
+
+use crate::app::App;
+use crate::config::{Config, SCHEMAS};
+use headwater_config::Tree;
+use headwater_context::Capability;
+use std::sync::{Arc, OnceLock};
+use tokio::sync::watch;
+
+use anyhow::Context as _;
+use parking_lot::Mutex;
+
+use crate::access::SharedAccess;
+
+/// The node's keys that start like this take effect at once, as do the sections that can be repeated.
+const RELOADED: &[&str] = &[
+    "auth.",
+    "cluster.forget_relays_after",
+    "cluster.join_secret",
+    "cluster.relay_secret",
+    "limits.client_",
+    "limits.uplink_load",
+    "limits.webrtc_load",
+    "log.filter",
+    "play.",
+];
+
+type Load = Box<dyn Fn() -> anyhow::Result<Config> + Send + Sync>;
+
+/// Reloads a node's configuration.
+pub struct Reloader {
+    app: Arc<App>,
+    current: watch::Sender<Arc<Tree>>,
+    access: Arc<SharedAccess>,
+    capabilities: Vec<Arc<dyn Capability>>,
+    load: OnceLock<Load>,
+    /// Keeps an older file from being applied after a newer one.
+    turn: Mutex<()>,
+}
+
+impl Reloader {
+    pub(crate) fn new(
+        app: &Arc<App>,
+        current: watch::Sender<Arc<Tree>>,
+        access: Arc<SharedAccess>,
+        capabilities: Vec<Arc<dyn Capability>>,
+    ) -> Arc<Self> {
+        app.sessions.set_client_share(current.borrow().limits.client_connection_share);
+        let (load, turn) = Default::default();
+        Arc::new(Self { app: Arc::clone(app), current, access, capabilities, load, turn })
+    }
+
+    /// Sets where [`Self::reload`] gets the configuration. Only the first call has an effect.
+    pub fn load_with(&self, load: impl Fn() -> anyhow::Result<Config> + Send + Sync + 'static) {
+        self.load.get_or_init(|| Box::new(load));
+    }
+
+    /// Reads and applies the configuration. Returns the changed keys that need a restart.
+    ///
+    /// # Errors
+    /// The configuration is invalid. Nothing has changed then, and the error is logged.
+    pub async fn reload(self: Arc<Self>) -> anyhow::Result<Vec<String>> {
+        let reloaded = tokio::task::spawn_blocking(move || self.apply()).await?;
+        match &reloaded {
+            Ok(keys) if keys.is_empty() => tracing::info!("reloaded the configuration"),
+            Ok(keys) => tracing::warn!(
+                keys = keys.join(", "),
+                "reloaded the configuration; some keys need a restart"
+            ),
+            Err(error) => {
+                let error = format!("{error:#}");
+                tracing::error!(error, "cannot reload the configuration; the old one stays in use");
+            }
+        }
+        let result = if reloaded.is_ok() { "ok" } else { "failed" };
+        metrics::counter!("headwater_config_reloads_total", "result" => result).increment(1);
+        reloaded
+    }
+
+    fn apply(&self) -> anyhow::Result<Vec<String>> {
+        let _turn = self.turn.lock();
+        let config = self.load.get().context("this node has no configuration to read again")?()?;
+        let new = config.tree();
+        self.capabilities.iter().try_for_each(|capability| capability.check_reload(new))?;
+        self.access.configure(new.access_settings()?);
+        let old = self.current.send_replace(Arc::clone(new));
+        self.capabilities.iter().for_each(|capability| capability.reloaded(&old, new));
+        if let Some(sfu) = &*self.app.sfu.load() {
+            sfu.limit_load(new.limits.webrtc_load);
+        }
+        self.app.sessions.set_client_share(new.limits.client_connection_share);
+        crate::logging::set_filter(&config.values().log);
+        for warning in new.warnings() {
+            tracing::warn!("{warning}");
+        }
+        let reloaded = || RELOADED.iter().chain(SCHEMAS.iter().flat_map(|schema| schema.reloaded));
+        let changed = self.app.config.tree().differences(new).into_iter();
+        Ok(changed.filter(|key| !reloaded().any(|start| key.starts_with(start))).collect())
+    }
+}
